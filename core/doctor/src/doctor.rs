@@ -49,6 +49,7 @@ impl Doctor {
     }
 
     /// Runs all checks, which takes a few seconds at most on a working machine. Needs a Tokio runtime.
+    #[quorate_macros::boxed]
     pub async fn run(self) -> Report {
         let Self { data_dir, api_port, ports, backend, docker } = self;
         let mut needed = api_port.map(Ports::of_server).unwrap_or_default();

@@ -220,6 +220,7 @@ impl Cluster {
     ///
     /// # Errors
     /// No member with this id runs in this process.
+    #[quorate_macros::boxed]
     pub async fn kill_member(&self, id: MemberId) -> Result<(), Error> {
         let local = self.members.lock().await.remove(&id).ok_or_else(|| not_running(id))?;
         local.member.kill().await;
@@ -232,6 +233,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The member is already running, or cannot run.
+    #[quorate_macros::boxed]
     pub async fn restart_member(&self, id: MemberId) -> Result<(), Error> {
         let mut members = self.members.lock().await;
         if members.contains_key(&id) {
@@ -268,6 +270,7 @@ impl Cluster {
     ///
     /// # Errors
     /// No such node runs in this process.
+    #[quorate_macros::boxed]
     pub async fn kill_node(&self, name: &str) -> Result<(), Error> {
         let mut nodes = self.nodes.lock().await;
         let number = (0..self.parts.agents).find(|number| self.parts.nodes.name(*number) == name);
@@ -286,6 +289,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The node is already running, was never part of this process, or cannot run.
+    #[quorate_macros::boxed]
     pub async fn restart_node(&self, name: &str) -> Result<(), Error> {
         let mut nodes = self.nodes.lock().await;
         let number = (0..self.parts.agents).find(|number| self.parts.nodes.name(*number) == name);
@@ -354,7 +358,7 @@ impl Cluster {
         self.stop(StopMode::LeaveTasks).await
     }
 
-    /// Boxed for the same reason as [`ClusterBuilder::start`](crate::ClusterBuilder::start).
+    /// Boxed, so that it is not compiled again in each program.
     fn stop(mut self, mode: StopMode) -> BoxFuture<'static, Result<(), Error>> {
         let pods = self.parts.stop_pods.take().zip(self.parts.data_dir.clone());
         let pods = pods.map(|(nodes, dir)| nodes.stop_pods(dir, self.parts.seams.clone()));

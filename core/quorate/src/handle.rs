@@ -170,6 +170,7 @@ impl Handle {
     ///
     /// # Errors
     /// No node runs the pod, that node does not answer, or there is no such log.
+    #[quorate_macros::boxed]
     pub async fn logs(
         &self,
         pod: &ObjectKey,
@@ -192,6 +193,7 @@ impl Handle {
     ///
     /// # Errors
     /// As for [`Self::logs`], the container is not running, or its executor does not support this.
+    #[quorate_macros::boxed]
     pub async fn exec(
         &self,
         pod: &ObjectKey,
@@ -210,6 +212,7 @@ impl Handle {
     ///
     /// # Errors
     /// As for [`Self::exec`].
+    #[quorate_macros::boxed]
     pub async fn attach(
         &self,
         pod: &ObjectKey,

@@ -5,8 +5,8 @@
 //! A blob is stored in chunks, because requests have a size limit. Its entry is written last: a blob without an entry
 //! does not exist. If two processes store the same content, they write the same keys and values.
 
-use async_trait::async_trait;
 use quorate_images::{Blobs, Digest};
+use quorate_macros::async_impl;
 use quorate_store::{Error, KeyRange, Op, RangeRequest, SharedStore, Txn};
 use std::fmt;
 use std::io;
@@ -79,7 +79,7 @@ impl BlobStore {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Blobs for BlobStore {
     async fn read(&self, digest: &Digest, limit: u64) -> io::Result<Option<Vec<u8>>> {
         let Some(length) = self.length(digest).await.map_err(io::Error::other)? else {

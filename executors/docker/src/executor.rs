@@ -13,13 +13,13 @@ use crate::pins::Pins;
 use crate::pod_groups::PodGroups;
 use crate::stopper::Stopper;
 use crate::{blueprint, image, names, session, state};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, iter};
 use quorate_executor::{
     Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, NamespaceMode,
     Observed, PodResources, Pull, Resources, Started, Stop, TaskExtras, TaskId, TaskSpec, Usage,
 };
+use quorate_macros::async_impl;
 use quorate_seams::{Seams, spawn_detached};
 use quorate_types::Uid;
 use std::collections::BTreeMap;
@@ -91,6 +91,7 @@ impl DockerExecutor {
     ///
     /// # Errors
     /// [`Error::Io`] if the directory for the executor's records cannot be created.
+    #[quorate_macros::boxed]
     pub async fn connect(options: DockerOptions, seams: Seams) -> Result<Arc<Self>, Error> {
         let engine = Arc::new(Client::new(options.socket.clone()));
         Self::over(engine, options, seams).await
@@ -241,7 +242,7 @@ impl Shared {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for DockerExecutor {
     fn kind(&self) -> &'static str {
         KIND

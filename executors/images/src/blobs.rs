@@ -32,7 +32,7 @@ impl BlobDir {
     }
 }
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl Blobs for BlobDir {
     async fn read(&self, digest: &Digest, limit: u64) -> io::Result<Option<Vec<u8>>> {
         let path = self.dir.join(digest.hex());

@@ -125,6 +125,7 @@ impl Images {
     ///
     /// # Errors
     /// There is no such program, or it cannot be fetched now.
+    #[quorate_macros::boxed]
     pub async fn fetch(&self, reference: &Reference, pull: &Pull) -> Result<PathBuf, Failure> {
         self.resolve(reference, pull, &mut Vec::new()).await
     }

@@ -1,7 +1,6 @@
 //! The executor: it keeps images and writable layers, and leaves tasks to the shims.
 
 use crate::{OciOptions, config, requirements};
-use async_trait::async_trait;
 use futures::stream::BoxStream;
 use quorate_executor::{
     Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, NamespaceMode,
@@ -9,6 +8,7 @@ use quorate_executor::{
     TaskSpec, Usage, disk_usage, in_user_namespace, is_plain_name, remove_tree, signal_number,
 };
 use quorate_images::layers::LayerStore;
+use quorate_macros::async_impl;
 use quorate_process::{Container, ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate_seams::{OsDisk, Seams, spawn_blocking};
 use quorate_types::{ContextError, Uid};
@@ -96,7 +96,7 @@ async fn blocking<T: Send + 'static>(
     done.map_err(|error| Error::io(what, error))
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for OciExecutor {
     fn kind(&self) -> &'static str {
         self.handler

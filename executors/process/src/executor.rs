@@ -11,7 +11,6 @@ use crate::pod::Pod;
 use crate::procfs::Process;
 use crate::shim::{can_mount, can_sandbox, has_landlock};
 use crate::{image, nsswitch, session, usage, work_dir};
-use async_trait::async_trait;
 use futures::stream::BoxStream;
 use quorate_executor::{
     Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, Mount, Observed,
@@ -19,6 +18,7 @@ use quorate_executor::{
     is_plain_name,
 };
 use quorate_images::Images;
+use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{OsDisk, Seams, spawn_blocking};
 use quorate_types::Uid;
@@ -218,7 +218,7 @@ impl ProcessExecutor {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for ProcessExecutor {
     fn kind(&self) -> &'static str {
         KIND

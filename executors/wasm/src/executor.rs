@@ -10,13 +10,13 @@ use crate::programs::Programs;
 use crate::records::Records;
 use crate::runtime::GuestRuntime;
 use crate::tasks::{Start, Tasks};
-use async_trait::async_trait;
 use futures::stream::BoxStream;
 use quorate_executor::{
     Capabilities, Error, Event, Executor, Found, Health, Observed, Pull, Security, Started, Stop,
     TaskExtras, TaskId, TaskSpec, Usage, is_plain_name,
 };
 use quorate_images::{ImageOptions, Images, Platform};
+use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{OsDisk, Seams, SharedClock, TaskSet, spawn_blocking};
 use quorate_types::Uid;
@@ -207,7 +207,7 @@ pub(crate) fn unreachable(reason: String) -> Error {
     Error::Unreachable { executor: KIND, reason }
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for WasmExecutor {
     fn kind(&self) -> &'static str {
         KIND

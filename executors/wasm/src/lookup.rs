@@ -5,8 +5,8 @@
 use crate::guest::ComponentGuest;
 use crate::names::Unresolved;
 use crate::network::NetworkAccess;
-use async_trait::async_trait;
 use futures::future::{BoxFuture, FutureExt};
+use quorate_macros::async_impl;
 use quorate_seams::spawn;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -42,7 +42,7 @@ enum State {
     Answered(Answer),
 }
 
-#[async_trait]
+#[async_impl]
 impl Pollable for Lookup {
     async fn ready(&mut self) {
         if let State::Asked(answer) = &mut self.state {

@@ -164,7 +164,7 @@ impl StdoutStream for Stream {
     }
 }
 
-#[async_trait::async_trait]
+#[quorate_macros::async_impl]
 impl Pollable for Stream {
     async fn ready(&mut self) {}
 }

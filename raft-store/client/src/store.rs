@@ -7,8 +7,8 @@ use crate::leader::follow;
 use crate::options::Options;
 use crate::request_ids::WrappedTxn;
 use crate::{leases, request, response, watch};
-use async_trait::async_trait;
 use etcd_client::Client;
+use quorate_macros::async_impl;
 use quorate_seams::{Monotonic, Task, spawn, timeout};
 use quorate_store::{
     Error, LeaseGranted, LeaseTimeToLive, Op, PutOp, RangeRequest, RangeResponse, Status, Store,
@@ -292,7 +292,7 @@ fn reads(txn: &Txn) -> Vec<Revision> {
     txn.ops_of_both_branches().flat_map(of).collect()
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for EtcdStore {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.inner.in_time(self.inner.read(&request)).await

@@ -5,9 +5,9 @@
 //! outcome is unknown, the caller gets the error.
 
 use crate::RunningMember;
-use async_trait::async_trait;
 use bytes::Bytes;
 use quorate_machine::Proposer;
+use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, Seams, Task, spawn};
 use quorate_store::{
@@ -245,7 +245,7 @@ fn may_move_on(error: &Error) -> bool {
     error.is_transient() && error.certainty() == Certainty::DefinitelyNot
 }
 
-#[async_trait]
+#[async_impl]
 impl Proposer for FailoverStore {
     async fn propose(&self, machine: &str, command: Bytes) -> Result<(Revision, Bytes), Error> {
         self.ask_member(|id, _| {
@@ -260,7 +260,7 @@ impl Proposer for FailoverStore {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for FailoverStore {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let request = &request;

@@ -2,8 +2,8 @@
 
 use crate::Error;
 use crate::launcher::{MemberLauncher, RunningMember};
-use async_trait::async_trait;
 use quorate_machine::{Machines, Proposer};
+use quorate_macros::async_impl;
 use quorate_seams::{SharedClock, Task, spawn};
 use quorate_store::{AutoCompaction, MemoryStore, SharedStore, auto_compact};
 use quorate_types::MemberId;
@@ -26,7 +26,7 @@ impl MemoryLauncher {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl MemberLauncher for MemoryLauncher {
     fn ids(&self) -> Vec<MemberId> {
         vec![MemberId(1)]
@@ -47,7 +47,7 @@ struct MemoryMember {
     _compactor: Task<()>,
 }
 
-#[async_trait]
+#[async_impl]
 impl RunningMember for MemoryMember {
     fn store(&self) -> SharedStore {
         self.store.clone()

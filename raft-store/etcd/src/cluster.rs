@@ -115,7 +115,7 @@ impl Shared {
     }
 }
 
-#[tonic::async_trait]
+#[quorate_macros::async_impl]
 impl Cluster for ClusterService {
     async fn member_add(
         &self,

@@ -30,7 +30,7 @@ impl HealthService {
     }
 }
 
-#[tonic::async_trait]
+#[quorate_macros::async_impl]
 impl Health for HealthService {
     type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
 
@@ -47,7 +47,7 @@ impl Health for HealthService {
     async fn watch(
         &self,
         request: Request<HealthCheckRequest>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
+    ) -> Result<Response<<Self as Health>::WatchStream>, Status> {
         if !self.knows(&request.into_inner().service) {
             // The service may become known later, so the stream stays open (required by the
             // protocol).

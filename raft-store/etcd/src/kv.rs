@@ -46,7 +46,7 @@ fn unexpected(response: &OpResponse) -> Status {
     Status::internal(format!("unexpected response from the store: {response:?}"))
 }
 
-#[tonic::async_trait]
+#[quorate_macros::async_impl]
 impl Kv for KvService {
     type RangeStreamStream = Chunks;
 

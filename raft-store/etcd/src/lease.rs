@@ -70,7 +70,7 @@ fn seconds(ttl: Duration) -> i64 {
     i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX)
 }
 
-#[tonic::async_trait]
+#[quorate_macros::async_impl]
 impl Lease for LeaseService {
     type LeaseKeepAliveStream = BoxStream<'static, Result<pb::LeaseKeepAliveResponse, Status>>;
 
@@ -106,7 +106,7 @@ impl Lease for LeaseService {
     async fn lease_keep_alive(
         &self,
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
-    ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
+    ) -> Result<Response<<Self as Lease>::LeaseKeepAliveStream>, Status> {
         let context = Arc::clone(&self.0);
         let credentials = Arc::new(Credentials::of(request.metadata(), request.extensions()));
         let mut requests = request.into_inner().fuse();

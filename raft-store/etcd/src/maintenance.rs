@@ -89,7 +89,7 @@ fn no_space(request: &pb::AlarmRequest) -> Option<Alarm> {
     (request.alarm == i32::from(pb::AlarmType::Nospace)).then_some(alarm)
 }
 
-#[tonic::async_trait]
+#[quorate_macros::async_impl]
 impl Maintenance for MaintenanceService {
     type SnapshotStream = BoxStream<'static, Result<pb::SnapshotResponse, Status>>;
 
@@ -184,7 +184,7 @@ impl Maintenance for MaintenanceService {
     async fn snapshot(
         &self,
         request: Request<pb::SnapshotRequest>,
-    ) -> Result<Response<Self::SnapshotStream>, Status> {
+    ) -> Result<Response<<Self as Maintenance>::SnapshotStream>, Status> {
         self.root(&request).await?;
         Ok(Response::new(snapshot::stream(&self.0, self.0.members())))
     }

@@ -63,6 +63,7 @@ impl Listener {
     ///
     /// # Errors
     /// Any error of the operating system, or an encrypted URL without a certificate.
+    #[quorate_macros::boxed]
     pub async fn bind_urls(urls: &[Url], tls: Option<ServerTls>) -> Result<Self, ListenError> {
         Sockets::bind(urls, tls).await.map(Self::of)
     }

@@ -9,8 +9,8 @@ use crate::apply::{Registered, Unsupported, ops};
 use crate::state::{Source, Writes, with_prefix};
 use crate::versions::Versions;
 use crate::{Error, Machines, Proposer};
-use async_trait::async_trait;
 use bytes::Bytes;
+use quorate_macros::async_impl;
 use quorate_store::{
     Compare, Error as StoreError, KeyValue, Op, OpResponse, RangeRequest, SharedStore, Txn,
 };
@@ -92,7 +92,7 @@ struct Cached {
     active: Revision,
 }
 
-#[async_trait]
+#[async_impl]
 impl Proposer for InMemory {
     async fn propose(&self, name: &str, command: Bytes) -> Result<(Revision, Bytes), StoreError> {
         let invalid = |reason| StoreError::Invalid { reason };

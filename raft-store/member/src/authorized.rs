@@ -15,10 +15,10 @@ use crate::space::Writer;
 use crate::store::unexpected;
 use crate::version;
 use crate::watch_set::{Reader, WatchSet};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use quorate_auth::{AuthChange, AuthState, Caller};
+use quorate_macros::async_impl;
 use quorate_mvcc::{Command, Mvcc, Reply};
 use quorate_raft::Method;
 use quorate_store::{
@@ -223,7 +223,7 @@ impl Authorized {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for Authorized {
     async fn range(&self, mut request: RangeRequest) -> Result<RangeResponse, Error> {
         if request.consistency == Consistency::Linearizable {

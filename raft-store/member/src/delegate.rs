@@ -7,9 +7,9 @@ use crate::member::Member;
 use crate::member_store::MemberStore;
 use crate::metrics::Metrics;
 use crate::space::Writer;
-use async_trait::async_trait;
 use bytes::Bytes;
 use quorate_auth::Caller;
+use quorate_macros::async_impl;
 use quorate_mvcc::{Alarm, Operations};
 use quorate_raft::{ClusterMember, MembershipError};
 use quorate_store::{
@@ -176,7 +176,7 @@ impl Member {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for Member {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.inner.core.inner.read(request).await

@@ -51,6 +51,7 @@ impl MemberStore {
     /// # Errors
     /// No leader confirmed its leadership, or this member cannot read its own state. Failures of
     /// other members are part of the result.
+    #[quorate_macros::boxed]
     pub async fn verify(&self) -> Result<Integrity, Error> {
         self.inner.consensus.read_barrier().await?;
         let revision = self.inner.state()?.revision();

@@ -9,7 +9,6 @@ use crate::peer_network::{Bound, Serving};
 use crate::platform::Platform;
 use crate::rebuild::{self, Replacement};
 use crate::watchdog;
-use futures::future::BoxFuture;
 use quorate_log::RaftLog;
 use quorate_mvcc::{HashKv, History, Inspection, Mvcc, RocksDb, RocksOptions};
 use quorate_raft::Parts;
@@ -77,20 +76,8 @@ impl Member {
     /// The address or the directory is in use; the directory belongs to another member, has a
     /// damaged log or was restored from an older copy; the state is damaged and cannot be rebuilt;
     /// or the options are invalid. Nothing has been overwritten then.
+    #[quorate_macros::boxed]
     pub async fn start(options: MemberOptions, seams: Seams) -> Result<Self, Error> {
-        Self::boxed_start(options, seams).await
-    }
-
-    /// Boxed, so that the large future is compiled here and not in every crate that starts a
-    /// member.
-    fn boxed_start(
-        options: MemberOptions,
-        seams: Seams,
-    ) -> BoxFuture<'static, Result<Self, Error>> {
-        Box::pin(Self::open(options, seams))
-    }
-
-    async fn open(options: MemberOptions, seams: Seams) -> Result<Self, Error> {
         options.check()?;
         let network = Bound::bind(&options, Arc::clone(&seams.clock)).await?;
         let (opened, within) = (options.clone(), seams.clone());
@@ -257,16 +244,8 @@ impl Member {
     ///
     /// # Errors
     /// The state could not be flushed; the log still has the missing entries.
+    #[quorate_macros::boxed]
     pub async fn shutdown(&self) -> Result<(), Error> {
-        self.boxed_shutdown().await
-    }
-
-    /// Boxed for the same reason as the start.
-    fn boxed_shutdown(&self) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(self.stop_in_order())
-    }
-
-    async fn stop_in_order(&self) -> Result<(), Error> {
         self.inner.core.hand_over().await;
         let Some(running) = self.take_running() else { return Ok(()) };
         let state = Arc::clone(&running.state);
@@ -291,6 +270,7 @@ impl Member {
     /// Stops as abruptly as a killed process, as far as that is possible from within: sockets close
     /// at once, requests fail, nothing is handed over or flushed. The directory can be opened again
     /// when the call returns.
+    #[quorate_macros::boxed]
     pub async fn kill(&self) {
         let Some(running) = self.take_running() else { return };
         drop(self.stop(running).await);

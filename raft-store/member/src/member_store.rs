@@ -17,7 +17,6 @@ use crate::status::follow;
 use crate::sweep;
 use crate::version::VersionMonitor;
 use crate::watching::Watches;
-use futures::future::BoxFuture;
 use quorate_auth::SimpleTokens;
 use quorate_log::RaftLog;
 use quorate_mvcc::{AuthGate, HashKv, History, Mvcc};
@@ -90,23 +89,14 @@ impl MemberStore {
     ///
     /// # Errors
     /// As [`Consensus::start`].
+    #[quorate_macros::boxed]
     pub async fn start_within(
         options: Options,
         parts: Parts,
         quota: Quota,
     ) -> Result<Self, quorate_raft::Error> {
-        Self::boxed_start(options, parts, quota).await
-    }
-
-    /// Boxed, so that the large future is compiled here and not in every crate that starts a
-    /// member.
-    fn boxed_start(
-        options: Options,
-        parts: Parts,
-        quota: Quota,
-    ) -> BoxFuture<'static, Result<Self, quorate_raft::Error>> {
         let span = tracing::debug_span!("member", id = %options.id);
-        Box::pin(Self::assemble(options, parts, quota).instrument(span))
+        Self::assemble(options, parts, quota).instrument(span).await
     }
 
     async fn assemble(
@@ -275,6 +265,7 @@ impl MemberStore {
 
     /// If this member leads, hands leadership to another voter and waits until one has taken over,
     /// at most one election timeout.
+    #[quorate_macros::boxed]
     pub async fn hand_over(&self) {
         let inner = &self.inner;
         if self.status().leading().is_none() {
@@ -305,16 +296,8 @@ impl MemberStore {
 
     /// Stops all tasks and closes the log; requests are refused from now on. The caller still owns
     /// the state and has to close it. Call this only once.
+    #[quorate_macros::boxed]
     pub async fn stop(&self) {
-        self.boxed_stop().await;
-    }
-
-    /// Boxed for the same reason as the start.
-    fn boxed_stop(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.stop_all())
-    }
-
-    async fn stop_all(&self) {
         self.refuse();
         self.inner.tasks.stop().await;
         self.inner.maintenance.end().await;

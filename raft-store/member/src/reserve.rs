@@ -2,7 +2,7 @@
 
 use crate::member_store::MemberStore;
 use crate::space::Writer;
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_store::{
     Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore, Status, Store,
     Txn, TxnResponse, WatchRequest, WatchStream,
@@ -26,7 +26,7 @@ impl MemberStore {
 #[derive(Debug)]
 struct WithReserve(MemberStore);
 
-#[async_trait]
+#[async_impl]
 impl Store for WithReserve {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.0.range(request).await

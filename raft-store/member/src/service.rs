@@ -3,9 +3,9 @@
 use crate::integrity::serve_hash;
 use crate::leader_contact::LeaderContact;
 use crate::leases::Leases;
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
+use quorate_macros::async_impl;
 use quorate_mvcc::Mvcc;
 use quorate_raft::{Consensus, Inbound, Method};
 use std::sync::{Arc, Weak};
@@ -19,7 +19,7 @@ pub(crate) struct Service {
     pub(crate) state: Weak<Mvcc>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Inbound for Service {
     async fn call(&self, method: Method, body: Bytes) -> Result<Bytes, String> {
         match method {

@@ -5,8 +5,8 @@ use crate::read_txn::consistency;
 use crate::space::Writer;
 use crate::status::status_of;
 use crate::version;
-use async_trait::async_trait;
 use futures::future::BoxFuture;
+use quorate_macros::async_impl;
 use quorate_mvcc::{Command, Mvcc, Reply};
 use quorate_raft::Method;
 use quorate_seams::spawn_blocking;
@@ -184,7 +184,7 @@ impl MemberStore {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for MemberStore {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.inner.read(request).await

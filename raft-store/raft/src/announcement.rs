@@ -19,6 +19,7 @@ use quorate_types::MemberId;
 impl Consensus {
     /// Tells every other member at which address this one listens. Returns, for each of them, the
     /// address at which it calls this member from now on, or why that is not known.
+    #[quorate_macros::boxed]
     pub async fn announce(&self, addr: &str) -> Vec<Result<String, CallError>> {
         let node = &self.inner.node;
         let body = wire::encode_message(&Announcement {

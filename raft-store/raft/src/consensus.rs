@@ -45,7 +45,6 @@ use crate::state_machine::StateMachine;
 use crate::task_bundle::bundled;
 use crate::transport::Transport;
 use crate::types::Raft;
-use futures::future::BoxFuture;
 use quorate_log::RaftLog;
 use quorate_mvcc::Mvcc;
 use quorate_seams::{Seams, TaskSet, spawn_detached};
@@ -104,17 +103,8 @@ impl Consensus {
     /// # Errors
     /// The options are invalid, log and state cannot be read or do not match, or another member has
     /// seen more of the log than it holds.
+    #[quorate_macros::boxed]
     pub async fn start(options: Options, parts: Parts) -> Result<Self, Error> {
-        Self::boxed_start(options, parts).await
-    }
-
-    /// Boxed, so that this crate compiles the future with all of openraft, and not every crate that
-    /// starts a member.
-    fn boxed_start(options: Options, parts: Parts) -> BoxFuture<'static, Result<Self, Error>> {
-        Box::pin(Self::assemble(options, parts))
-    }
-
-    async fn assemble(options: Options, parts: Parts) -> Result<Self, Error> {
         let Parts { log, state, transport, seams: Seams { clock, .. } } = parts;
         let config = Arc::new(options.config()?);
         let scratch = Scratch::open(&options.scratch).map_err(|error| Error::Directory {
@@ -216,6 +206,7 @@ impl Consensus {
 
     /// Stops taking part, and waits until log and state are no longer in use. Pending requests fail
     /// with an error whose outcome is unknown.
+    #[quorate_macros::boxed]
     pub async fn shutdown(&self) {
         self.inner.sole.forget_members();
         self.inner.tasks.stop().await;
@@ -246,6 +237,7 @@ impl Consensus {
     ///
     /// # Errors
     /// The reason why it stopped, unless [`Consensus::shutdown`] was called.
+    #[quorate_macros::boxed]
     pub async fn ended(&self) -> Result<(), Error> {
         self.inner.leadership.ended().await
     }
@@ -264,6 +256,7 @@ impl Consensus {
 
     /// Transfers leadership to another voter, if this member leads. Returns once the request is
     /// sent; [`Consensus::leadership`] shows whether it succeeds.
+    #[quorate_macros::boxed]
     pub async fn transfer_leadership(&self, to: MemberId) {
         // openraft steps down and waits for the named member, even if that is this member itself or
         // one without a vote.
@@ -277,6 +270,7 @@ impl Consensus {
     }
 
     /// Makes the state durable, so that the log before it can be purged.
+    #[quorate_macros::boxed]
     pub async fn make_durable(&self) {
         if let Err(error) = self.inner.node.raft.trigger().snapshot().await {
             tracing::debug!(%error, "no snapshot is built: the member is stopping");

@@ -11,15 +11,15 @@ use crate::task_bundle::stream_with_tasks;
 use crate::transport::{Inbound, Method};
 use crate::types::{LogId, Snapshot};
 use crate::wire::{self, HelloResponse};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
+use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
 use quorate_types::ClusterId;
 use std::sync::Arc;
 
-#[async_trait]
+#[async_impl]
 impl Inbound for Consensus {
     async fn call(&self, method: Method, body: Bytes) -> Result<Bytes, String> {
         match method {

@@ -76,6 +76,7 @@ impl Consensus {
     /// none, or if openraft has ended. It covers the order of the purged, durable, applied,
     /// committed and last entries. With debug assertions enabled for the crate `validit`, openraft
     /// also checks this at every access, which costs a third of a simulation's time.
+    #[quorate_macros::boxed]
     pub async fn broken_invariant(&self) -> Option<String> {
         let raft = &self.inner.node.raft;
         let checked =

@@ -183,7 +183,7 @@ mod tests {
     use super::*;
     use crate::tests::member::{UnaryTransport, first_of, follow};
     use crate::wire::{HelloResponse, Reply};
-    use async_trait::async_trait;
+    use quorate_macros::async_impl;
     use quorate_mvcc::MemoryDb;
     use quorate_seams::World;
     use std::sync::atomic::{AtomicU64, Ordering};
@@ -195,7 +195,7 @@ mod tests {
     #[derive(Debug)]
     struct Leader(Arc<AtomicU64>);
 
-    #[async_trait]
+    #[async_impl]
     impl UnaryTransport for Leader {
         async fn unary(&self, to: &Peer, method: Method, _: Duration) -> Result<Bytes, CallError> {
             let log = self.0.load(Ordering::Relaxed);

@@ -211,7 +211,7 @@ pub(crate) async fn read_index(
 mod tests {
     use super::*;
     use crate::tests::member::{UnaryTransport, first_of};
-    use async_trait::async_trait;
+    use quorate_macros::async_impl;
     use quorate_mvcc::MemoryDb;
     use quorate_seams::{Host, SharedClock, World, timeout};
 
@@ -219,7 +219,7 @@ mod tests {
     #[derive(Debug)]
     struct SlowTransport(SharedClock);
 
-    #[async_trait]
+    #[async_impl]
     impl UnaryTransport for SlowTransport {
         async fn unary(&self, to: &Peer, _: Method, limit: Duration) -> Result<Bytes, CallError> {
             let read = timeout(&*self.0, limit, self.0.sleep(Duration::from_secs(60))).await;

@@ -1,9 +1,9 @@
 //! A stopped member answers at once. In virtual time, a caller that retries without a pause would then loop forever.
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use quorate_log::{Identity, RaftLog};
+use quorate_macros::async_impl;
 use quorate_member::{MemberStore, Timing};
 use quorate_mvcc::{MemoryDb, Mvcc};
 use quorate_raft::{CallError, Method, Options, Parts, Peer, Retention, Transport};
@@ -23,7 +23,7 @@ fn refused(to: &Peer) -> CallError {
     CallError::NotSent { peer: to.to_string(), reason: "nobody is there".to_owned() }
 }
 
-#[async_trait]
+#[async_impl]
 impl Transport for NoPeers {
     async fn call(&self, to: &Peer, _: Method, _: Bytes, _: Duration) -> Result<Bytes, CallError> {
         Err(refused(to))

@@ -7,11 +7,11 @@ use crate::proto::peer_client::PeerClient;
 use crate::proto::{Frame, Request};
 use crate::tls::ClientTls;
 use crate::{CONNECTION_WINDOW, MAX_MESSAGE_BYTES, STREAM_WINDOW};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::{BoxFuture, Either, select};
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt};
+use quorate_macros::async_impl;
 use quorate_raft::{CallError, ClusterMember, Lane, Method, Peer, Transport, decode_description};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, timeout};
@@ -217,7 +217,7 @@ fn call_error(to: &Peer, status: &Status) -> CallError {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Transport for GrpcTransport {
     async fn call(
         &self,

@@ -53,6 +53,7 @@ impl Listener {
     ///
     /// # Errors
     /// As [`Sockets::bind`].
+    #[quorate_macros::boxed]
     pub async fn bind_urls(urls: &[Url], tls: Option<ServerTls>) -> Result<Self, ListenError> {
         Sockets::bind(urls, tls).await.map(Self::from)
     }
@@ -126,7 +127,7 @@ fn failed(reason: String) -> Status {
     Status::unavailable(reason)
 }
 
-#[tonic::async_trait]
+#[quorate_macros::async_impl]
 impl Peer for Service {
     type AppendStream = BoxStream<'static, Result<Frame, Status>>;
 
@@ -147,7 +148,7 @@ impl Peer for Service {
     async fn append(
         &self,
         request: tonic::Request<Streaming<Frame>>,
-    ) -> Result<Response<Self::AppendStream>, Status> {
+    ) -> Result<Response<<Self as Peer>::AppendStream>, Status> {
         self.identity.check(request.metadata())?;
         // A broken request stream simply ends: the replies to requests that have arrived remain
         // valid.

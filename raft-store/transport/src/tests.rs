@@ -1,8 +1,8 @@
 use crate::{GrpcTransport, Identity, KeepAlive, Listener, Server};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
+use quorate_macros::async_impl;
 use quorate_raft::{CallError, Inbound, Lane, Method, Peer, Transport};
 use quorate_seams::SystemClock;
 use quorate_types::{ClusterId, MemberId};
@@ -17,7 +17,7 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 /// Responds with the request's body.
 pub(crate) struct Echo;
 
-#[async_trait]
+#[async_impl]
 impl Inbound for Echo {
     async fn call(&self, method: Method, body: Bytes) -> Result<Bytes, String> {
         match method {

@@ -42,7 +42,7 @@ impl<M: Maintainer> MaintenancePaths<M> {
     }
 }
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl<M: Maintainer> Paths for MaintenancePaths<M> {
     fn contains(&self, path: &str) -> bool {
         path.starts_with(ROOT)

@@ -160,6 +160,7 @@ impl Channel {
     ///
     /// # Errors
     /// No server responds in time.
+    #[quorate_macros::boxed]
     pub async fn ask(&self, call: &Call) -> Result<(StatusCode, Vec<u8>), Unanswered> {
         let Answer { response, guard: _guard } = self.send(call).await?;
         let status = response.status();
@@ -191,6 +192,7 @@ impl Channel {
     ///
     /// # Errors
     /// No server responds.
+    #[quorate_macros::boxed]
     pub async fn try_upgrade(
         &self,
         call: &Call,

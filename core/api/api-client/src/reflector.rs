@@ -41,6 +41,7 @@ impl Reflector {
     }
 
     /// Waits for the next change, however long it takes. Dropping the future loses nothing.
+    #[quorate_macros::boxed]
     pub async fn next(&mut self) -> Reflected {
         loop {
             match self.step().await {

@@ -20,8 +20,9 @@ pub use syncing::SyncingCache;
 use crate::snapshot::{Definition, Values};
 use crate::{CacheChange, Error, Snapshot, index};
 use feed::Feed;
+use futures::future::BoxFuture;
 use quorate_resources::{Object, Objects, Registry, WriteThrough};
-use quorate_seams::{SharedClock, Task, spawn, timeout};
+use quorate_seams::{SharedClock, Task, spawn};
 use quorate_types::{GroupKind, Revision};
 use std::fmt;
 use std::sync::Arc;
@@ -90,6 +91,7 @@ impl CacheBuilder {
     ///
     /// # Errors
     /// The first listing failed. After it, the cache recovers from every error by itself.
+    #[quorate_macros::boxed]
     pub async fn start(self, objects: Objects) -> Result<Arc<Cache>, Error> {
         let registry = Arc::clone(objects.registry());
         let snapshot = Snapshot::empty(self.definitions.into(), registry);
@@ -153,6 +155,7 @@ impl Cache {
     ///
     /// # Errors
     /// The first listing failed.
+    #[quorate_macros::boxed]
     pub async fn start(objects: Objects) -> Result<Arc<Self>, Error> {
         Self::builder().start(objects).await
     }
@@ -202,16 +205,27 @@ impl Cache {
         mut f: impl FnMut(&Snapshot) -> Option<T>,
     ) -> Option<T> {
         let mut latest = self.publisher.latest.subscribe();
-        let found = async {
-            loop {
-                let snapshot = latest.borrow_and_update().clone();
-                if let Some(value) = f(&snapshot) {
-                    return Some(value);
-                }
-                latest.changed().await.ok()?;
+        let mut limit = clock.sleep(limit);
+        let mut snapshot = latest.borrow_and_update().clone();
+        loop {
+            if let Some(value) = f(&snapshot) {
+                return Some(value);
             }
-        };
-        timeout(&**clock, limit, found).await.flatten()
+            snapshot = Self::next_before(&mut latest, &mut limit).await?;
+        }
+    }
+
+    /// The part of [`Self::until`] that need not be compiled for each condition.
+    async fn next_before(
+        latest: &mut watch::Receiver<Snapshot>,
+        limit: &mut BoxFuture<'static, ()>,
+    ) -> Option<Snapshot> {
+        tokio::select! {
+            biased;
+            changed = latest.changed() => changed.ok()?,
+            () = limit => return None,
+        }
+        Some(latest.borrow_and_update().clone())
     }
 }
 

@@ -1,7 +1,7 @@
 //! A store that remembers the revision of the last write made through it, so that a reconciler sees its own
 //! writes.
 
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_store::{
     Certainty, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore,
     Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
@@ -91,7 +91,7 @@ pub(crate) async fn current_revision(store: &SharedStore) -> Result<Revision, Er
     Ok(store.range(request).await?.revision)
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for OwnWrites {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.inner.range(request).await

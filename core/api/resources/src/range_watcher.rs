@@ -146,7 +146,7 @@ impl Open {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use async_trait::async_trait;
+    use quorate_macros::async_impl;
     use quorate_seams::ManualClock;
     use quorate_store::{
         Error, LeaseGranted, LeaseTimeToLive, MemoryStore, RangeRequest, RangeResponse, Status,
@@ -187,7 +187,7 @@ mod tests {
     #[derive(Debug)]
     struct RemoteStore(Arc<MemoryStore>);
 
-    #[async_trait]
+    #[async_impl]
     impl Store for RemoteStore {
         async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
             self.0.range(request).await

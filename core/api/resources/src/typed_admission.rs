@@ -43,7 +43,7 @@ impl<K: Kind, P: TypedAdmission<K>> ForKind<K, P> {
     }
 }
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl<K: Kind, P: TypedAdmission<K>> Admission for ForKind<K, P> {
     fn name(&self) -> &'static str {
         self.plugin.name()

@@ -1,8 +1,8 @@
 //! A store that encrypts values when they are written and decrypts them when they are read.
 
-use async_trait::async_trait;
 use futures::StreamExt;
 use quorate_auth::encryption::{Encryption, EncryptionError, SALT_BYTES, is_sealed};
+use quorate_macros::async_impl;
 use quorate_seams::SharedRandom;
 use quorate_store::{
     CompareTarget, Error, Event, KeyValue, LeaseGranted, LeaseTimeToLive, Op, OpResponse,
@@ -108,7 +108,7 @@ impl EncryptedStore {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for EncryptedStore {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let mut response = self.store.range(request).await?;

@@ -3,6 +3,7 @@
 //! `quorate` re-exports them. The macros only generate calls: `quorate::run` and `quorate-resources` do the work.
 
 mod attributes;
+mod boxed;
 mod case;
 mod fault;
 mod kind;
@@ -33,6 +34,23 @@ pub fn main(arguments: TokenStream, function: TokenStream) -> TokenStream {
         error.extend(self::tokens("fn main() {}"));
     }
     error
+}
+
+/// For Quorate's own crates: `#[async_trait]` for the impl of a trait for a local type, but quicker to compile.
+#[doc(hidden)]
+#[proc_macro_attribute]
+pub fn async_impl(_: TokenStream, block: TokenStream) -> TokenStream {
+    let block = syn::parse_macro_input!(block);
+    boxed::trait_impl(block).unwrap_or_else(syn::Error::into_compile_error).into()
+}
+
+/// For Quorate's own crates: compiles an inherent async method once, at the price of an allocation for each call. Otherwise
+/// every crate that awaits it compiles it again, with all that it awaits or spawns.
+#[doc(hidden)]
+#[proc_macro_attribute]
+pub fn boxed(_: TokenStream, method: TokenStream) -> TokenStream {
+    let method = syn::parse_macro_input!(method);
+    boxed::method(method).unwrap_or_else(syn::Error::into_compile_error).into()
 }
 
 /// Makes a struct a kind, with a schema, defaults, validation and columns.

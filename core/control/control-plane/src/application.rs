@@ -1,6 +1,6 @@
 //! The reconcilers of an application.
 
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Triggers, Watch};
 use quorate_types::{GroupKind, ObjectKey};
 use std::any::Any;
@@ -32,7 +32,7 @@ struct Extended {
     extension: Arc<dyn Any + Send + Sync>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Extended {
     fn name(&self) -> &'static str {
         self.reconciler.name()

@@ -1,10 +1,10 @@
 //! Custom and external metrics from a server of Kubernetes' metrics APIs.
 
-use async_trait::async_trait;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_api_client::{Call, Channel, ClientOptions, OptionsError};
 use quorate_controllers::{Metrics, MetricsError, PodSample};
 use quorate_kinds::{LabelSelector, label_selector};
+use quorate_macros::async_impl;
 use quorate_resources::timestamp;
 use quorate_seams::SystemClock;
 use quorate_types::{ObjectKey, Quantity, Requirement, Selector};
@@ -76,7 +76,7 @@ impl MetricsServer {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Metrics for MetricsServer {
     async fn pods(
         &self,

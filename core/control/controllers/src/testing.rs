@@ -396,7 +396,7 @@ impl std::fmt::Debug for DenyingAdmission {
     }
 }
 
-#[async_trait::async_trait]
+#[quorate_macros::async_impl]
 impl Admission for DenyingAdmission {
     fn name(&self) -> &'static str {
         "refusing"

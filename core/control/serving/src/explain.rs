@@ -7,7 +7,7 @@
 //! Invariant: access needs a role, as for any other path. Administrators have it, and so has everybody whose role lists
 //! the path in `nonResourceURLs`.
 
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_scheduler::Explanation;
 use quorate_seams::spawn_blocking;
 use quorate_server::{PathReply, PathRequest, Paths};
@@ -40,7 +40,7 @@ impl fmt::Debug for ExplainPaths {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Paths for ExplainPaths {
     fn contains(&self, path: &str) -> bool {
         path.starts_with(ROOT)

@@ -17,11 +17,11 @@
 mod nodes;
 
 use crate::Storage;
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{BoxStream, unfold};
 use futures::{FutureExt, StreamExt};
 use nodes::NodeLines;
+use quorate_macros::async_impl;
 use quorate_network::{DeclaredCidrs, policy};
 use quorate_reconcile::{Cache, Changes, Snapshot};
 use quorate_resources::{GroupKind, Object, ObjectKey};
@@ -90,7 +90,7 @@ impl NetworkPaths {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Paths for NetworkPaths {
     fn contains(&self, path: &str) -> bool {
         path == PATH || path == NODES_PATH

@@ -7,11 +7,11 @@
 //! ```
 
 use crate::{Cause, Error};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::unfold;
 use quorate_api_client::{Fingerprint, JoinToken};
+use quorate_macros::async_impl;
 use quorate_seams::{Task, spawn};
 use quorate_server::access::{Action, Authorizer, Rule, Target, User, Verdict};
 use quorate_server::pki::write_private;
@@ -78,7 +78,7 @@ impl Servers {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Paths for Servers {
     fn contains(&self, path: &str) -> bool {
         path == LIST_PATH
@@ -100,7 +100,7 @@ impl Paths for Servers {
 #[derive(Debug)]
 pub(crate) struct ServerAuthorizer;
 
-#[async_trait]
+#[async_impl]
 impl Authorizer for ServerAuthorizer {
     async fn authorize(
         &self,

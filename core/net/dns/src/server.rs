@@ -83,6 +83,7 @@ impl DnsServer {
     /// # Errors
     /// The address is in use or does not belong to this machine, the port requires privileges, or there is no tokio
     /// runtime.
+    #[quorate_macros::boxed]
     pub async fn bind(
         address: SocketAddr,
         zone: LiveZone,

@@ -4,9 +4,9 @@ use crate::annotations::{STRICT, is_strict, restrictions};
 use crate::class::class_of;
 use crate::hosts::{Hosts, named};
 use crate::routes::host_patterns;
-use async_trait::async_trait;
 use quorate_kinds::gate::Tenant;
 use quorate_kinds::{Ingress, Namespace};
+use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
 use quorate_types::{ObjectKey, Selector};
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 #[non_exhaustive]
 pub struct IngressAdmission;
 
-#[async_trait]
+#[async_impl]
 impl Admission for IngressAdmission {
     fn name(&self) -> &'static str {
         "IngressAdmission"

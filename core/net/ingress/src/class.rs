@@ -1,7 +1,7 @@
 //! Selects the Ingresses that this controller serves: those whose class names it.
 
-use async_trait::async_trait;
 use quorate_kinds::{Ingress, IngressClass, Namespace};
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Kind, Object, Typed};
 use quorate_types::ObjectKey;
@@ -54,7 +54,7 @@ fn is_default(class: &Object) -> bool {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DefaultClass;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for DefaultClass {
     fn name(&self) -> &'static str {
         "ingressclass"

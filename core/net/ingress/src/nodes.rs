@@ -3,9 +3,9 @@
 use crate::IngressOptions;
 use crate::class::serves;
 use crate::status::update_nodes;
-use async_trait::async_trait;
 use quorate_kinds::k8s_openapi::api::core::v1::NodeCondition;
 use quorate_kinds::{Ingress, IngressClass, Node};
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::Kind;
 use quorate_types::ObjectKey;
@@ -19,7 +19,7 @@ pub const CONDITION: &str = "IngressServed";
 #[derive(Clone, Copy, Debug)]
 pub struct NodeReporter;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for NodeReporter {
     fn name(&self) -> &'static str {
         "ingressnodes"

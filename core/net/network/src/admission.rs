@@ -10,8 +10,8 @@ pub use node_ports::NODE_PORTS;
 mod service_ranges;
 
 use crate::{AgreedRange, ClusterRange, DeclaredCidrs, cidr_rules, cidrs};
-use async_trait::async_trait;
 use futures::future::try_join;
+use quorate_macros::async_impl;
 use quorate_pod_network::ClusterCidrs;
 use quorate_resources::{
     Admission, Claims, Error, FieldError, FieldReason, Object, Objects, Operation,
@@ -148,7 +148,7 @@ fn checked(ranges: &ClusterCidrs, service: &Object, wanted: &str) -> Result<Ipv4
     })
 }
 
-#[async_trait]
+#[async_impl]
 impl Admission for ServiceAddresses {
     fn name(&self) -> &'static str {
         "ServiceAddresses"

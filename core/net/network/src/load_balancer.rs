@@ -4,9 +4,9 @@
 
 use crate::gate::{api, internal_ip};
 use crate::table::{SERVICE_LABEL, SIMULATED_LABEL};
-use async_trait::async_trait;
 use quorate_kinds::gate::Gate;
 use quorate_kinds::{EndpointSlice, Node, Service};
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Kind, Object, Typed};
 use quorate_types::{GroupKind, ObjectKey, Selector};
@@ -25,7 +25,7 @@ const OFF: &str = "quorate.dev/service-lb-disabled";
 #[derive(Clone, Copy, Debug)]
 pub struct ExternalLoadBalancers;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for ExternalLoadBalancers {
     fn name(&self) -> &'static str {
         "service-lb"
@@ -82,7 +82,7 @@ pub(crate) fn published(service: &Service) -> impl Iterator<Item = IpAddr> {
 #[derive(Clone, Copy, Debug)]
 pub struct LoadBalancers;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for LoadBalancers {
     fn name(&self) -> &'static str {
         "service-lb"

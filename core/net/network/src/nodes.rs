@@ -5,8 +5,8 @@ use crate::cidrs::{self, PODS};
 use crate::gate::{add_ranges, pod_subnet};
 use crate::node_subnets::{ADDRESSED, NUMBERED, NodeSubnets};
 use crate::{LoopbackRange, cidr_rules};
-use async_trait::async_trait;
 use quorate_kinds::gate::Gate;
+use quorate_macros::async_impl;
 use quorate_pod_network::{ClusterCidrs, Subnet};
 use quorate_resources::{
     Admission, Claims, Error, GroupKind, Object, ObjectKey, Objects, Operation,
@@ -140,7 +140,7 @@ impl NodeAddresses {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Admission for NodeAddresses {
     fn name(&self) -> &'static str {
         "NodeAddresses"

@@ -151,6 +151,7 @@ impl Agent {
     ///
     /// # Errors
     /// As for [`Agent::logs`].
+    #[quorate_macros::boxed]
     pub async fn log_bytes(
         &self,
         pod: &ObjectKey,
@@ -165,6 +166,7 @@ impl Agent {
     ///
     /// # Errors
     /// As for [`Agent::logs`].
+    #[quorate_macros::boxed]
     pub async fn stream_logs(
         &self,
         pod: &ObjectKey,
@@ -204,6 +206,7 @@ impl Agent {
     /// # Errors
     /// [`Error::NoPod`], [`Error::NoRun`], or the executor's error: the container is not running,
     /// or the executor does not support `exec`.
+    #[quorate_macros::boxed]
     pub async fn exec(
         &self,
         pod: &ObjectKey,
@@ -219,6 +222,7 @@ impl Agent {
     ///
     /// # Errors
     /// As for [`Agent::exec`].
+    #[quorate_macros::boxed]
     pub async fn attach(
         &self,
         pod: &ObjectKey,
@@ -233,6 +237,7 @@ impl Agent {
     ///
     /// # Errors
     /// [`Error::NoPod`], or [`Error::Port`] if the port does not accept connections.
+    #[quorate_macros::boxed]
     pub async fn connect(&self, pod: &ObjectKey, port: u16) -> Result<TcpStream, Error> {
         streams::connect(&self.node, &self.managers, pod, port).await
     }
@@ -243,6 +248,7 @@ impl Agent {
     ///
     /// # Errors
     /// An executor could not stop its tasks. The agent has stopped nevertheless.
+    #[quorate_macros::boxed]
     pub async fn stop(&self, mode: StopMode) -> Result<(), Error> {
         let Some(running) = self.running.lock().take() else { return Ok(()) };
         running.heartbeat.stop().await;
@@ -297,6 +303,7 @@ impl Agent {
     /// # Errors
     /// [`Error::Option`] while the agent is running, because it would restart the tasks; or an
     /// executor failed.
+    #[quorate_macros::boxed]
     pub async fn kill_workloads(&self) -> Result<usize, Error> {
         if self.running.lock().is_some() {
             let reason =

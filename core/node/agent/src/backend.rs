@@ -74,7 +74,7 @@ impl HostGateway {
     pub(crate) const NAME: &str = "host-gw";
 }
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl NetworkBackend for HostGateway {
     fn name(&self) -> &'static str {
         Self::NAME

@@ -50,6 +50,7 @@ impl Signals {
     }
 
     /// Waits for the next signal, and returns what it means for the pods.
+    #[quorate_macros::boxed]
     pub async fn next(&mut self) -> StopMode {
         tokio::select! {
             biased;

@@ -1,9 +1,9 @@
 //! Access to the control plane for agents in the same process: objects, and tokens of service accounts.
 
 use crate::{ControlPlane, StatusChange};
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
+use quorate_macros::async_impl;
 use quorate_resources::{DeleteOptions, Error, Object, Objects};
 use quorate_seams::Seams;
 use quorate_types::{GroupKind, ObjectKey};
@@ -27,7 +27,7 @@ impl WithTokens {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl ControlPlane for WithTokens {
     fn seams(&self) -> &Seams {
         self.0.seams()

@@ -3,13 +3,13 @@
 //! Pods in this process are reached through its agents, all others through the nodes that run them.
 
 use crate::{NodeClient, NodeError};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{SinkExt, StreamExt};
 use quorate_agent::{Agent, LogOptions, NodePage};
 use quorate_executor::{ExecEvent, ExecSession, ExecSpec};
 use quorate_kinds::Pod;
+use quorate_macros::async_impl;
 use quorate_reconcile::Cache;
 use quorate_seams::Task;
 use quorate_server::access::JoinTokens;
@@ -101,7 +101,7 @@ fn message(error: impl ToString) -> String {
     error.to_string()
 }
 
-#[async_trait]
+#[async_impl]
 impl PodLogs for Pods {
     async fn read(
         &self,
@@ -153,7 +153,7 @@ impl PodLogs for Pods {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl PodStreams for Pods {
     async fn exec(
         &self,

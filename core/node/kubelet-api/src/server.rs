@@ -59,6 +59,7 @@ pub struct NodeServer {
 
 impl NodeServer {
     /// Listens on a free port of this address.
+    #[quorate_macros::boxed]
     pub async fn open(address: IpAddr) -> io::Result<Self> {
         Self::new(TcpListener::bind((address, 0)).await?)
     }

@@ -1,11 +1,11 @@
 //! Access to the control plane over its HTTP API, for a node with credentials of its own.
 
 use crate::identity::Identity;
-use async_trait::async_trait;
 use hyper::Method;
 use quorate_agent::ControlPlane;
 use quorate_api_client::{Call, Client, Selection};
 use quorate_kinds::k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
+use quorate_macros::async_impl;
 use quorate_resources::{DeleteOptions, Error, Object};
 use quorate_seams::Seams;
 use quorate_store::Error as StoreError;
@@ -49,7 +49,7 @@ pub(crate) fn pods_of(node: &str) -> Selection {
     Selection::of(GroupKind::new("", "Pod")).field("spec.nodeName", node)
 }
 
-#[async_trait]
+#[async_impl]
 impl ControlPlane for Remote {
     fn seams(&self) -> &Seams {
         &self.seams

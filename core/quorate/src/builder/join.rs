@@ -3,11 +3,11 @@
 use super::ClusterBuilder;
 use super::server_client::HttpServerClient;
 use crate::{Error, ServeOptions};
-use async_trait::async_trait;
 use quorate_admin::JoinTarget;
 use quorate_agent::pod_range::PodNetworks;
 use quorate_api_client::JoinToken;
 use quorate_embedded::{AdvertisedAddress, JoinClient, Peers, ServerLauncher, ServerSettings};
+use quorate_macros::async_impl;
 use quorate_network::is_local;
 use quorate_network::own_address::{self, SavedAddress};
 use quorate_seams::Seams;
@@ -144,7 +144,7 @@ impl ClusterBuilder {
 #[derive(Debug)]
 struct Target(JoinTarget, Vec<String>);
 
-#[async_trait]
+#[async_impl]
 impl JoinClient for Target {
     fn secret(&self) -> &str {
         self.0.token().secret()

@@ -129,7 +129,7 @@ impl ClusterBuilder {
         found
     }
 
-    /// Boxed for the same reason as the start.
+    /// Boxed, so that it is not compiled again in each program.
     fn recover(mut self, how: Recovery) -> BoxFuture<'static, Result<Self, Error>> {
         Box::pin(async move {
             self.check()?;

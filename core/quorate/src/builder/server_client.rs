@@ -1,8 +1,8 @@
 //! The requests with which servers ask each other for their incarnations.
 
-use async_trait::async_trait;
 use quorate_api_client::{Call, Channel, ClientOptions, Fingerprint, Trust};
 use quorate_embedded::{ServerClient, Unanswered};
+use quorate_macros::async_impl;
 use quorate_seams::SharedClock;
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ use serde_json::Value;
 #[derive(Debug)]
 pub(super) struct HttpServerClient(pub(super) SharedClock);
 
-#[async_trait]
+#[async_impl]
 impl ServerClient for HttpServerClient {
     async fn send(&self, url: &str, authority: &str, request: &Value) -> Result<Value, Unanswered> {
         let trust = Trust::Certificate(authority.parse().or(Err(Unanswered::Untrusted))?);

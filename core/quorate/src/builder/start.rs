@@ -6,7 +6,6 @@ use crate::cluster::{Parts, Reconcilers};
 use crate::node::{NodeLauncher, NodeTiming};
 use crate::range::RangeSource;
 use crate::{Cluster, Error};
-use futures::future::BoxFuture;
 use quorate_controllers::{ControllerOptions, DefaultTolerationSeconds, NodeLifecycleOptions};
 use quorate_embedded::{DirLock, Layout, MemberLauncher, MemberSettings, MemoryLauncher};
 use quorate_reconcile::RuntimeMetrics;
@@ -29,17 +28,8 @@ impl ClusterBuilder {
     /// # Errors
     /// An invalid setting, a directory of another cluster, an address in use, or a member or node that cannot run.
     /// Existing data is never overwritten.
-    pub async fn start(self) -> Result<Cluster, Error> {
-        self.boxed().await
-    }
-
-    /// The future of the whole start is large. Boxed, it is not compiled again in each program, which halves their
-    /// build time.
-    fn boxed(self) -> BoxFuture<'static, Result<Cluster, Error>> {
-        Box::pin(self.launch())
-    }
-
-    async fn launch(mut self) -> Result<Cluster, Error> {
+    #[quorate_macros::boxed]
+    pub async fn start(mut self) -> Result<Cluster, Error> {
         self.check()?;
         if self.agents > 0 {
             self.node.check().await?;
@@ -226,8 +216,8 @@ impl ClusterBuilder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use async_trait::async_trait;
     use quorate_embedded::{Error, RunningMember};
+    use quorate_macros::async_impl;
     use quorate_seams::SystemClock;
     use quorate_seams::sync::Mutex;
     use quorate_store::{MemoryStore, SharedStore};
@@ -252,7 +242,7 @@ mod tests {
         Error::Member { member, reason: "is broken".to_owned() }
     }
 
-    #[async_trait]
+    #[async_impl]
     impl MemberLauncher for Broken {
         fn ids(&self) -> Vec<MemberId> {
             vec![MemberId(1), MemberId(2), MemberId(3)]
@@ -266,7 +256,7 @@ mod tests {
         }
     }
 
-    #[async_trait]
+    #[async_impl]
     impl RunningMember for Member {
         fn store(&self) -> SharedStore {
             MemoryStore::new(SystemClock::shared())

@@ -2,7 +2,6 @@
 
 use super::{Cluster, DEFAULT_NAMESPACE};
 use crate::Error;
-use futures::future::BoxFuture;
 use quorate_resources::Applied;
 use quorate_resources::manifest::{self, ManifestError, PathError};
 use std::path::Path;
@@ -22,16 +21,9 @@ impl Cluster {
     /// # Errors
     /// The error names file, document, line, path and reason. Documents before the faulty one stay applied. A manifest
     /// without objects is an error.
+    #[quorate_macros::boxed]
     pub async fn apply(&self, file: &str, text: &str) -> Result<Vec<Applied>, ManifestError> {
-        self.boxed_apply(file, text).await
-    }
-
-    fn boxed_apply<'a>(
-        &'a self,
-        file: &'a str,
-        text: &'a str,
-    ) -> BoxFuture<'a, Result<Vec<Applied>, ManifestError>> {
-        Box::pin(manifest::apply_in(&self.objects, DEFAULT_NAMESPACE, file, text))
+        manifest::apply_in(&self.objects, DEFAULT_NAMESPACE, file, text).await
     }
 
     /// Applies a YAML or JSON file, in UTF-8 or UTF-16, like [`Cluster::apply`]. It may be a pipe, such as

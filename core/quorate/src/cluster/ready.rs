@@ -3,7 +3,6 @@
 use super::Cluster;
 use crate::Error;
 use crate::members::LocalMember;
-use futures::future::BoxFuture;
 use quorate_agent::{AgentStatus, LeaseState};
 use quorate_kinds as kinds;
 use quorate_reconcile::Snapshot;
@@ -30,15 +29,8 @@ impl Cluster {
     ///
     /// # Errors
     /// [`Error::NotInTime`], which names what is not ready.
+    #[quorate_macros::boxed]
     pub async fn ready(&self, limit: Duration) -> Result<(), Error> {
-        self.boxed_ready(limit).await
-    }
-
-    fn boxed_ready(&self, limit: Duration) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(self.all_ready(limit))
-    }
-
-    async fn all_ready(&self, limit: Duration) -> Result<(), Error> {
         let clock = &*self.parts.seams.clock;
         let end = clock.now() + limit;
         let late = |what: String| Error::NotInTime { what, limit };

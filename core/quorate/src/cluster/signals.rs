@@ -1,7 +1,6 @@
 //! Running until a signal ends the process.
 
 use crate::{Cluster, Error};
-use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use quorate_agent::StopMode;
@@ -35,6 +34,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As for [`Cluster::failed`], or something could not stop in order.
+    #[quorate_macros::boxed]
     pub async fn run_until_signal(self) -> Result<(), Error> {
         let stopping = self.shutdown_signal(Duration::ZERO);
         self.run_until(stopping.map(Ok::<(), Error>)).await
@@ -56,7 +56,7 @@ impl Cluster {
             let (mode, mut failure, is_running) = tokio::select! {
                 biased;
                 mode = signals.next() => (mode, None, true),
-                failure = self.boxed_failed() => (StopMode::LeaveTasks, Some(failure), true),
+                failure = self.failed() => (StopMode::LeaveTasks, Some(failure), true),
                 failure = &mut work => (StopMode::LeaveTasks, failure, false),
             };
             let exit = signals.exit_on_next(mode);
@@ -90,13 +90,10 @@ impl Cluster {
         async move { drop(drain.wait_for(|drain| drain.has_begun).await) }
     }
 
-    fn boxed_failed(&self) -> BoxFuture<'_, Error> {
-        Box::pin(self.failed())
-    }
-
     /// Waits until the cluster can no longer work, and returns the reason: more than half of the members in this
     /// process have failed in a way that only a restart repairs, the only one was removed from its cluster, or the data
     /// directory was moved or removed. Call [`Cluster::shutdown`] afterwards.
+    #[quorate_macros::boxed]
     pub async fn failed(&self) -> Error {
         tokio::select! {
             failure = self.members_failed() => failure,

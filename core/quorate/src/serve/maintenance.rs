@@ -2,14 +2,14 @@
 
 use crate::members::StoreHandle;
 use crate::{Error, Maintenance};
-use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_admin::{Maintainer, Request};
+use quorate_macros::async_impl;
 use quorate_member::Role;
 use serde_json::{Value, json};
 use std::io::Write;
 
-#[async_trait]
+#[async_impl]
 impl Maintainer for StoreHandle {
     type Error = Error;
 

@@ -10,10 +10,10 @@ use crate::members::StoreHandle;
 use crate::node::address::NodeAddress;
 use crate::node::role;
 use crate::{Cluster, Error};
-use async_trait::async_trait;
 use metrics::ClusterMetrics;
 use quorate_api_client::JoinToken;
 use quorate_kubelet_api::{NodeClient, Pods, RemoteNodes};
+use quorate_macros::async_impl;
 use quorate_server::access::JoinTokens;
 use quorate_server::{Api, PodReach};
 use quorate_serving::{
@@ -179,7 +179,7 @@ impl Cluster {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reserve for StoreHandle {
     async fn store(&self) -> Option<SharedStore> {
         self.running().await.first().map(|member| member.reserve())

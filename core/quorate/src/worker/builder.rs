@@ -149,7 +149,7 @@ impl WorkerBuilder {
         servers: impl IntoIterator<Item = S>,
         token: &JoinToken,
     ) -> Result<Worker, Error> {
-        self.start(servers, Some(token)).await
+        self.start(owned(servers), Some(token)).await
     }
 
     /// Like [`Self::join`] without a token, for a node that has joined before.
@@ -160,12 +160,13 @@ impl WorkerBuilder {
         self,
         servers: impl IntoIterator<Item = S>,
     ) -> Result<Worker, Error> {
-        self.start(servers, None).await
+        self.start(owned(servers), None).await
     }
 
-    async fn start<S: AsRef<str>>(
+    #[quorate_macros::boxed]
+    async fn start(
         mut self,
-        servers: impl IntoIterator<Item = S>,
+        servers: Vec<String>,
         token: Option<&JoinToken>,
     ) -> Result<Worker, Error> {
         self.node.check().await?;
@@ -194,4 +195,8 @@ impl WorkerBuilder {
         options.manifests = self.manifests;
         Ok(Worker { node: registration.start(options, configure).await?, _lock: lock })
     }
+}
+
+fn owned(urls: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<String> {
+    urls.into_iter().map(|url| url.as_ref().to_owned()).collect()
 }

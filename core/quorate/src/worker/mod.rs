@@ -53,6 +53,7 @@ impl Worker {
     ///
     /// # Errors
     /// The agent has stopped, but not in order.
+    #[quorate_macros::boxed]
     pub async fn stop(self) -> Result<(), Error> {
         self.end(StopMode::LeaveTasks).await
     }

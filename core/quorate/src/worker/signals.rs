@@ -13,6 +13,7 @@ impl Worker {
     ///
     /// # Errors
     /// As for [`Worker::stop`].
+    #[quorate_macros::boxed]
     pub async fn run_until_signal(self) -> Result<(), Error> {
         let mut signals = Signals::listen()?;
         let mode = signals.next().await;

@@ -7,8 +7,8 @@ use crate::cluster::Cluster;
 use crate::history::node_of;
 use crate::plan::Choices;
 use crate::server::{Api, Request, SERVERS};
-use async_trait::async_trait;
 use quorate_agent::ControlPlane;
+use quorate_macros::async_impl;
 use quorate_resources::incarnation::{Fence, serves};
 use quorate_resources::{DeleteOptions, Error, Object, ObjectList, Objects};
 use quorate_seams::{Host, Seams, timeout};
@@ -134,7 +134,7 @@ impl Client {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl ControlPlane for Client {
     fn seams(&self) -> &Seams {
         &self.seams

@@ -6,12 +6,12 @@
 use crate::cluster::{Cluster, State};
 use crate::plan::Choices;
 use crate::workload::Kind;
-use async_trait::async_trait;
 use futures::stream::BoxStream;
 use quorate_executor::{
     Capabilities, Error, Event, Executor, ExitCause, ExitRecord, Found, Health, Observed, Started,
     Stop, TaskId, TaskSpec,
 };
+use quorate_macros::async_impl;
 use quorate_seams::{Host, Monotonic};
 use quorate_types::Uid;
 use std::sync::Arc;
@@ -163,7 +163,7 @@ impl State {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for FakeExecutor {
     fn kind(&self) -> &'static str {
         "fake"

@@ -7,8 +7,8 @@ use crate::pods::Pods;
 use crate::scope::Scope;
 use crate::slots::{can_wait, until_slot};
 use crate::volumes::Volumes;
-use async_trait::async_trait;
 use quorate_kinds::{Lease, Node, Pod};
+use quorate_macros::async_impl;
 use quorate_reconcile::queue::Outcome;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::{Change, Kind};
@@ -130,7 +130,7 @@ struct Nodes {
     inbox: Inbox,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Nodes {
     fn name(&self) -> &'static str {
         "simulated-nodes"

@@ -5,8 +5,8 @@ use crate::behavior::{PodBehavior, PodBehaviors};
 use crate::inbox::Inbox;
 use crate::scope::{Scope, node_name};
 use crate::status::{self, PodAddresses};
-use async_trait::async_trait;
 use quorate_kinds::{Node, Pod};
+use quorate_macros::async_impl;
 use quorate_reconcile::queue::Outcome;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, DeleteOptions, Kind, Object, timestamp};
@@ -84,7 +84,7 @@ impl Pods {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Pods {
     fn name(&self) -> &'static str {
         "simulated-pods"

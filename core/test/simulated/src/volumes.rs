@@ -3,8 +3,8 @@
 
 use crate::inbox::Inbox;
 use crate::scope::Scope;
-use async_trait::async_trait;
 use quorate_kinds::PersistentVolume;
+use quorate_macros::async_impl;
 use quorate_reconcile::queue::Outcome;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::{Change, Kind, Object};
@@ -29,7 +29,7 @@ impl Volumes {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Volumes {
     fn name(&self) -> &'static str {
         "simulated-volumes"

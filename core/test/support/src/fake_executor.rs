@@ -1,6 +1,5 @@
 //! An executor that is controlled by the test.
 
-use async_trait::async_trait;
 use futures::sink::{SinkExt, drain};
 use futures::stream::{BoxStream, StreamExt};
 use quorate_executor::{
@@ -8,6 +7,7 @@ use quorate_executor::{
     Found, Health, Observed, PodResources, Resources, Started, Stop, TaskExtras, TaskId, TaskSpec,
     Usage,
 };
+use quorate_macros::async_impl;
 use quorate_seams::SystemClock;
 use quorate_types::Uid;
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,7 +118,7 @@ impl FakeExecutor {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for FakeExecutor {
     fn kind(&self) -> &'static str {
         "fake"

@@ -117,6 +117,7 @@ impl Builder {
     ///
     /// # Errors
     /// Two kinds have the same name, or a definition is invalid.
+    #[quorate_macros::boxed]
     pub async fn start(self) -> Result<ControlPlane, Error> {
         let seams = Seams { clock: RuntimeClock::shared(), ..Seams::system() };
         let store = MemoryStore::new(seams.clock.clone());

@@ -2,12 +2,12 @@
 
 use super::{Fault, alter, output};
 use crate::Cut;
-use async_trait::async_trait;
 use futures::stream::{BoxStream, StreamExt, iter, pending};
 use quorate_executor::{
     Capabilities, Error, Event, ExecSession, ExecSpec, Executor, ExitCause, ExitRecord, Found,
     Health, Observed, SharedExecutor, Started, Stop, TaskId, TaskSpec,
 };
+use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
 use quorate_types::Uid;
 use std::collections::BTreeMap;
@@ -107,7 +107,7 @@ impl Drop for Faulty {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for Faulty {
     fn kind(&self) -> &'static str {
         "faulty"

@@ -9,7 +9,6 @@ use super::{
     Image, Message, Resources, Session, Terminal,
 };
 use crate::image::{name_and_tag, registry};
-use async_trait::async_trait;
 use bollard::auth::DockerCredentials;
 use bollard::exec::{CreateExecOptions, ResizeExecOptions, StartExecOptions, StartExecResults};
 use bollard::query_parameters::{
@@ -24,6 +23,7 @@ use futures::channel::mpsc;
 use futures::sink::SinkExt;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt, once};
 use quorate_executor::{Error, ExecInput, Login, TerminalSize, Usage};
+use quorate_macros::async_impl;
 use quorate_seams::spawn_detached;
 use quorate_seams::sync::Mutex;
 use std::collections::HashMap;
@@ -153,7 +153,7 @@ async fn finish<T>(
     progress.map_err(fault).try_for_each(async |_| Ok(())).await
 }
 
-#[async_trait]
+#[async_impl]
 impl Engine for Client {
     async fn probe(&self) -> EngineResult<EngineInfo> {
         Ok(EngineInfo::clone(&self.negotiate().await?.1))

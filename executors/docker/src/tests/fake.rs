@@ -4,14 +4,16 @@ use crate::engine::{
     Container, ContainerConfig, ContainerEvent, Engine, EngineError, EngineInfo, EngineResult,
     Image, Message, Phase, Resources, SHAREABLE, Session, Terminal,
 };
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::stream::{BoxStream, StreamExt, iter, once, pending};
 use quorate_executor::{Login, TerminalSize, Usage};
+use quorate_macros::async_impl;
+use quorate_seams::SharedClock;
 use quorate_seams::sync::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard};
+use std::time::Duration;
 
 /// The sizes of an image in its description and in the list, as with the containerd image store.
 const PACKED_BYTES: u64 = 300;
@@ -48,6 +50,8 @@ pub(crate) struct EngineState {
     pub(crate) messages: BTreeMap<String, Vec<Message>>,
     /// Numbers of messages after which the next log streams break.
     pub(crate) break_logs_after: Vec<usize>,
+    /// How long each message of a log takes to arrive.
+    pub(crate) message_delay: Option<(SharedClock, Duration)>,
     pub(crate) injections: Vec<(&'static str, Injection)>,
     /// All calls that were carried out.
     pub(crate) done: Vec<String>,
@@ -195,7 +199,7 @@ impl EngineState {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Engine for FakeEngine {
     async fn probe(&self) -> EngineResult<EngineInfo> {
         self.act("probe", "", |_| Ok(EngineInfo::default())).await
@@ -336,7 +340,14 @@ impl Engine for FakeEngine {
             let broken = Err(EngineError::Lost("connection reset".to_owned()));
             return iter(messages.into_iter().take(most).map(Ok).chain([broken])).boxed();
         }
-        let all = iter(messages.into_iter().map(Ok));
+        let delay = world.message_delay.clone();
+        let all = iter(messages).then(move |message| {
+            let arrival = delay.as_ref().map(|(clock, delay)| clock.sleep(*delay));
+            async move {
+                futures::future::OptionFuture::from(arrival).await;
+                Ok(message)
+            }
+        });
         if follow && !ended { all.chain(pending()).boxed() } else { all.boxed() }
     }
 

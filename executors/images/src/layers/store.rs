@@ -79,6 +79,7 @@ impl LayerStore {
     ///
     /// # Errors
     /// It does not exist, is refused, or cannot be fetched now.
+    #[quorate_macros::boxed]
     pub async fn pull(&self, image: &str, how: &Pull) -> Result<Image, Failure> {
         let name = Name::parse(image)?;
         let turn = self.turn(&name);

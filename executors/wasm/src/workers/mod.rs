@@ -20,13 +20,13 @@ pub use worker::maybe_worker;
 
 use crate::WasmExecutor;
 use crate::executor::{KIND, done};
-use async_trait::async_trait;
 use futures::stream::BoxStream;
 use orders::{State, WorkerDirs, WorkerSpec};
 use quorate_executor::{
     Capabilities, Error, Event, Executor, ExitCause, ExitRecord, Found, Health, Observed, Pull,
     Security, SharedExecutor, Started, Stop, TaskExtras, TaskId, TaskSpec, Usage,
 };
+use quorate_macros::async_impl;
 use quorate_seams::spawn_blocking;
 use quorate_types::Uid;
 use std::collections::BTreeMap;
@@ -147,7 +147,7 @@ fn named(task: &TaskId, worker: Started) -> Started {
     Started { external_id: format!("wasm://{task}"), ..worker }
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for WasmWorkers {
     fn kind(&self) -> &'static str {
         KIND

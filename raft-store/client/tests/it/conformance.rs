@@ -2,7 +2,7 @@
 
 use crate::servers::{Quorate, handle, upstream_etcd};
 use crate::suite;
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_store::conformance::{ClockControl, Fixture, StoreFactory, Suite};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ impl Remote {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl StoreFactory for Remote {
     async fn fresh(&self) -> Fixture {
         match self.server {

@@ -4,9 +4,9 @@
 //! encrypted before every member can read it.
 
 use crate::{Error, MemberLauncher, RunningMember};
-use async_trait::async_trait;
 use quorate_encryption::{EncryptedStore, Encryption, Marker};
 use quorate_machine::Proposer;
+use quorate_macros::async_impl;
 use quorate_member::{Member, Role};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Seams, Task, timeout};
@@ -62,7 +62,7 @@ impl EncryptingLauncher {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl MemberLauncher for EncryptingLauncher {
     fn ids(&self) -> Vec<MemberId> {
         self.launcher.ids()
@@ -150,7 +150,7 @@ impl EncryptedMember {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl RunningMember for EncryptedMember {
     fn store(&self) -> SharedStore {
         self.sealing(self.member.store())

@@ -4,7 +4,7 @@ use super::member::DurableMember;
 use super::staging::Staging;
 use crate::layout::read_json;
 use crate::{Error, Identity, MemberLauncher, MemberSettings, RunningMember};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_member::{ClusterMember, MemberOptions, REVISION_BUMP, Restore, Role, restore_above};
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
@@ -53,7 +53,7 @@ impl LocalLauncher {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl MemberLauncher for LocalLauncher {
     fn ids(&self) -> Vec<MemberId> {
         self.addresses.keys().copied().collect()

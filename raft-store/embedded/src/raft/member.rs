@@ -2,8 +2,8 @@
 
 use crate::layout::is_released;
 use crate::{Error, MemberSettings, MemberTiming, RunningMember};
-use async_trait::async_trait;
 use futures::future::join;
+use quorate_macros::async_impl;
 use quorate_member::{Member, MemberOptions, Retention, Timing, WhenFull};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Task, spawn, spawn_detached, timeout};
@@ -121,7 +121,7 @@ impl Drop for DurableMember {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl RunningMember for DurableMember {
     fn store(&self) -> SharedStore {
         self.member.store()

@@ -40,6 +40,7 @@ impl Membership {
     }
 
     /// Adds a member as a learner.
+    #[quorate_macros::boxed]
     pub async fn add(&self, name: &str, address: SocketAddr) -> Result<(), Error> {
         self.check_added_by_hand()?;
         let address = self.url(address)?;
@@ -53,6 +54,7 @@ impl Membership {
     }
 
     /// Promotes a learner to a voter.
+    #[quorate_macros::boxed]
     pub async fn promote(&self, name: &str) -> Result<(), Error> {
         let id = self.member(name).await?.id;
         let promoted = raft_member(&self.running, "extended")?.promote(id).await;
@@ -60,6 +62,7 @@ impl Membership {
     }
 
     /// Removes a member permanently.
+    #[quorate_macros::boxed]
     pub async fn remove(&self, name: &str) -> Result<(), Error> {
         let id = self.member(name).await?.id;
         // This comes first, because the removal may stop the only member in this process.
@@ -74,6 +77,7 @@ impl Membership {
     }
 
     /// Replaces a member by a new one of the same name. An interrupted call can be repeated.
+    #[quorate_macros::boxed]
     pub async fn replace(&self, name: &str, address: Option<SocketAddr>) -> Result<(), Error> {
         self.check_added_by_hand()?;
         let (lost, next, address) = self.replacement(name, address).await?;
@@ -85,6 +89,7 @@ impl Membership {
     }
 
     /// Transfers leadership from this process's member to another one.
+    #[quorate_macros::boxed]
     pub async fn move_leader(&self, name: &str) -> Result<(), Error> {
         let next = self.member(name).await?;
         let member = raft_member(&self.running, "made the leader")?;

@@ -4,7 +4,7 @@ use super::peer_member::PeerMember;
 use super::staging::Staging;
 use super::{Peers, grow};
 use crate::{Error, MemberLauncher, MemberSettings, RunningMember};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_member::{
     ClusterMember, MemberOptions, REVISION_BUMP, Restore, Role, owner, restore_above,
 };
@@ -79,7 +79,7 @@ impl PeerLauncher {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl MemberLauncher for PeerLauncher {
     fn peer_scheme(&self) -> Option<&'static str> {
         Some(self.peers.scheme())

@@ -3,7 +3,7 @@
 use super::member::{DurableMember, raft_timing};
 use super::server::Server;
 use crate::{Error, MemberSettings, RunningMember};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_member::{Member, MemberOptions, MemberStore};
 use quorate_seams::{Clock, SharedClock, Task, spawn};
 use quorate_store::SharedStore;
@@ -133,7 +133,7 @@ impl PeerMember {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl RunningMember for PeerMember {
     fn store(&self) -> SharedStore {
         self.member.store()

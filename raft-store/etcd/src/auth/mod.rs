@@ -106,7 +106,7 @@ fn wire_permission(permission: &Permission) -> authpb::Permission {
     authpb::Permission { perm_type: kind.into(), key, range_end }
 }
 
-#[tonic::async_trait]
+#[quorate_macros::async_impl]
 impl Auth for AuthService {
     async fn auth_enable(
         &self,

@@ -40,7 +40,7 @@ fn given(leader: Option<electionpb::LeaderKey>) -> Result<electionpb::LeaderKey,
     leader.ok_or_else(|| Status::unknown(NO_LEADER_GIVEN))
 }
 
-#[tonic::async_trait]
+#[quorate_macros::async_impl]
 impl Election for ElectionService {
     type ObserveStream = BoxStream<'static, Result<electionpb::LeaderResponse, Status>>;
 
@@ -90,7 +90,7 @@ impl Election for ElectionService {
     async fn observe(
         &self,
         request: Request<electionpb::LeaderRequest>,
-    ) -> Result<Response<Self::ObserveStream>, Status> {
+    ) -> Result<Response<<Self as Election>::ObserveStream>, Status> {
         let (caller, electionpb::LeaderRequest { name }) = Caller::of(&self.0, request);
         Ok(Response::new(observe(caller, prefix(&name))))
     }

@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 #[derive(Debug)]
 pub(crate) struct LockService(pub(crate) Routes);
 
-#[tonic::async_trait]
+#[quorate_macros::async_impl]
 impl Lock for LockService {
     async fn lock(
         &self,

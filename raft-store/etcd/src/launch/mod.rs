@@ -45,6 +45,7 @@ impl Etcd {
     ///
     /// # Errors
     /// See [`LaunchError`].
+    #[quorate_macros::boxed]
     pub async fn start(config: &Config, seams: Seams) -> Result<Self, LaunchError> {
         for note in &config.notes {
             tracing::warn!("{note}");
@@ -158,6 +159,7 @@ impl Etcd {
     ///
     /// # Errors
     /// The state could not be flushed; the log still has the missing entries.
+    #[quorate_macros::boxed]
     pub async fn stop(self) -> Result<(), LaunchError> {
         for task in self.tasks {
             task.stop().await;

@@ -1,9 +1,9 @@
 //! Times the heartbeats to other members.
 
 use super::Histograms;
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
+use quorate_macros::async_impl;
 use quorate_raft::{CallError, Lane, Method, Peer, Transport};
 use quorate_seams::SharedClock;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub(crate) struct MeasuredTransport {
     pub(crate) times: Arc<Histograms>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Transport for MeasuredTransport {
     async fn call(
         &self,

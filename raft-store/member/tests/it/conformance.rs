@@ -2,8 +2,8 @@
 
 use crate::cluster::{all_ready, free_addresses, leader_first, options, start, start_ready};
 use crate::suite;
-use async_trait::async_trait;
 use quorate_auth::{AuthChange, Caller};
+use quorate_macros::async_impl;
 use quorate_member::Timing;
 use quorate_store::conformance::{ClockControl, Fixture, StoreFactory, Suite};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 struct OneMember;
 
-#[async_trait]
+#[async_impl]
 impl StoreFactory for OneMember {
     async fn fresh(&self) -> Fixture {
         let root = tempfile::tempdir().unwrap();
@@ -29,7 +29,7 @@ const NO_ELECTIONS: Timing = Timing {
     election_max: Duration::from_millis(2600),
 };
 
-#[async_trait]
+#[async_impl]
 impl StoreFactory for FollowerOfThree {
     async fn fresh(&self) -> Fixture {
         let root = tempfile::tempdir().unwrap();
@@ -48,7 +48,7 @@ impl StoreFactory for FollowerOfThree {
 /// A member with authentication enabled, used as root.
 struct OnBehalfOfRoot;
 
-#[async_trait]
+#[async_impl]
 impl StoreFactory for OnBehalfOfRoot {
     async fn fresh(&self) -> Fixture {
         let root = tempfile::tempdir().unwrap();

@@ -2,7 +2,7 @@
 
 use crate::single::Single;
 use crate::suite;
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_mvcc::{MemoryDb, Mvcc, Options, RocksDb, RocksOptions};
 use quorate_seams::ManualClock;
 use quorate_store::conformance::{ClockControl, Fixture, StoreFactory, Suite};
@@ -16,7 +16,7 @@ fn options() -> Options {
     Options { ring_events: 8, compaction_step: 3, ..Options::default() }
 }
 
-#[async_trait]
+#[async_impl]
 impl StoreFactory for OnMemory {
     async fn fresh(&self) -> Fixture {
         let clock = ManualClock::new();
@@ -25,7 +25,7 @@ impl StoreFactory for OnMemory {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl StoreFactory for OnRocks {
     async fn fresh(&self) -> Fixture {
         let clock = ManualClock::new();

@@ -1,6 +1,6 @@
 //! The simplest store on top of the state: one member, no log, every proposal is committed at once.
 
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_mvcc::lease::LeaseKeeper;
 use quorate_mvcc::{
     ApplyEntry, Command, EntryKind, LeaseChange, LeaseUpdate, Mvcc, Outcome, Reply,
@@ -109,7 +109,7 @@ impl Core {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for Single {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.core.mvcc.range(&request)

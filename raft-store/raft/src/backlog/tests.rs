@@ -8,13 +8,13 @@ use crate::tests::member::{NoPeers, UnaryTransport, follow, options_of, start};
 use crate::transport::{CallError, Inbound, Method, Peer, Transport};
 use crate::types::{Entry, Payload, Proposal, TypeConfig, Vote, log_id};
 use crate::wire::{self, Envelope, HelloResponse};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::{join, join_all};
 use futures::{StreamExt, stream};
 use openraft::entry::RaftEntry;
 use openraft::raft::AppendEntriesRequest;
 use quorate_log::RaftLog;
+use quorate_macros::async_impl;
 use quorate_mvcc::{Alarm, AlarmKind, Command, MemoryDb};
 use quorate_seams::{Host, Moment, World, sleep_until};
 use quorate_store::{Error, Txn};
@@ -130,7 +130,7 @@ fn maintenance_passes_the_writes_that_are_held() {
 #[derive(Debug)]
 struct Leader;
 
-#[async_trait]
+#[async_impl]
 impl UnaryTransport for Leader {
     async fn unary(&self, to: &Peer, method: Method, _: Duration) -> Result<Bytes, CallError> {
         if method == Method::Hello {

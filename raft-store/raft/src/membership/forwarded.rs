@@ -67,8 +67,8 @@ mod tests {
     use crate::tests::member::{first_of, follow};
     use crate::transport::{CallError, Method, Peer, Transport};
     use crate::types::log_id;
-    use async_trait::async_trait;
     use futures::stream::BoxStream;
+    use quorate_macros::async_impl;
     use quorate_mvcc::MemoryDb;
     use quorate_seams::World;
     use quorate_store::{Certainty, Error};
@@ -101,7 +101,7 @@ mod tests {
         Err(CallError::NotSent { peer: to.to_string(), reason: "it does not run".to_owned() })
     }
 
-    #[async_trait]
+    #[async_impl]
     impl Transport for FakePeer {
         async fn call(
             &self,

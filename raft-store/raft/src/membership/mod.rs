@@ -242,6 +242,7 @@ impl Consensus {
     /// See [`MembershipError`]. Nothing has changed then, except possibly after
     /// [`MembershipError::Store`]. If the leader's first answer was lost, a successful promotion is
     /// reported as [`MembershipError::NotLearner`].
+    #[quorate_macros::boxed]
     pub async fn change_members(
         &self,
         change: MembershipChange,

@@ -4,11 +4,11 @@ use crate::tests::member::first_of;
 use crate::transport::{CallError, Method, Peer, Transport};
 use crate::types::{LogId, Node};
 use crate::wire::{self, HelloResponse};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use openraft::raft::VoteResponse;
+use quorate_macros::async_impl;
 use quorate_mvcc::{Command, MemoryDb};
 use quorate_seams::{Clock, Host, World, spawn_detached};
 use quorate_store::Txn;
@@ -91,7 +91,7 @@ impl Script {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Transport for Script {
     async fn call(
         &self,

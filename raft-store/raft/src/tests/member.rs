@@ -22,7 +22,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(crate) struct NoPeers;
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl UnaryTransport for NoPeers {
     async fn unary(&self, _: &Peer, _: Method, _: Duration) -> Result<Bytes, CallError> {
         panic!("there is nobody to call")

@@ -2,10 +2,10 @@
 
 use super::pipe::{Received, Receiver, Traffic, pipe};
 use super::{Net, host_of};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
+use quorate_macros::async_impl;
 use quorate_raft::{CallError, Inbound, Method, Peer, Transport};
 use quorate_seams::{SharedClock, spawn, timeout};
 use quorate_types::MemberId;
@@ -98,7 +98,7 @@ fn arriving<T: Send + 'static>(
     .boxed()
 }
 
-#[async_trait]
+#[async_impl]
 impl Transport for SimTransport {
     async fn call(
         &self,

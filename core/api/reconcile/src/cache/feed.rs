@@ -53,6 +53,7 @@ impl Feed {
     }
 
     /// Follows the store until it is dropped.
+    #[quorate_macros::boxed]
     pub(super) async fn run(mut self) {
         let mut failures = 0;
         loop {
@@ -190,6 +191,7 @@ impl Feed {
     }
 
     /// Replaces the snapshot by a listing. After an error the snapshot may contain a part of the listing.
+    #[quorate_macros::boxed]
     async fn list(&mut self, request: RangeRequest) -> Result<(), Error> {
         let (old, objects) = (self.snapshot.clone(), self.objects.clone());
         self.snapshot.forget_damaged();

@@ -1,10 +1,11 @@
 use super::*;
 use crate::CacheChange;
 use crate::testing::{LIMIT, Parent, World, child, child_kind, parent, parent_kind};
-use async_trait::async_trait;
 use futures::StreamExt;
+use quorate_macros::async_impl;
 use quorate_resources::{Change, DeleteOptions, KindInfo};
 use quorate_seams::sync::Mutex;
+use quorate_seams::timeout;
 use quorate_store::{
     Error as StoreError, LeaseGranted, LeaseTimeToLive, Op, RangeRequest, RangeResponse,
     SharedStore, Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
@@ -321,7 +322,7 @@ struct Cut {
     cuts: Arc<Cuts>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for Cut {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, StoreError> {
         self.cuts.limited.fetch_add(usize::from(request.limit > 0), Ordering::Relaxed);

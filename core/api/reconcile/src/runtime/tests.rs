@@ -1,7 +1,7 @@
 use super::*;
 use crate::testing::{Child, LIMIT, Parent, World, child, child_kind, parent, parent_kind};
 use crate::{Context, Error, Next, Watch};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_resources::{Change, Kind};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Monotonic, timeout};
@@ -17,7 +17,7 @@ struct ChildCreator {
     passes: AtomicUsize,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for ChildCreator {
     fn name(&self) -> &'static str {
         "breeder"
@@ -135,7 +135,7 @@ impl Busy {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Busy {
     fn name(&self) -> &'static str {
         "busy"
@@ -235,7 +235,7 @@ impl Probe {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Probe {
     fn name(&self) -> &'static str {
         "probe"
@@ -427,7 +427,7 @@ async fn a_hot_loop_is_throttled_and_counted_without_delaying_other_keys() {
 #[derive(Debug, Default)]
 struct PanickingWatch(Probe);
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for PanickingWatch {
     fn name(&self) -> &'static str {
         "squeamish"
@@ -514,7 +514,7 @@ impl Held {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Held {
     fn name(&self) -> &'static str {
         "held"

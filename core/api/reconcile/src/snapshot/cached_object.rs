@@ -193,10 +193,14 @@ impl CachedObject {
         match object.decode::<K>() {
             Ok(value) => Some(Arc::new(value)),
             Err(error) => {
-                tracing::warn!(kind = %self.kind, key = %self.key, %error, "object skipped");
+                self.log_skipped(&error);
                 None
             }
         }
+    }
+
+    fn log_skipped(&self, error: &dyn fmt::Display) {
+        tracing::warn!(kind = %self.kind, key = %self.key, %error, "object skipped");
     }
 
     fn id(&self) -> (&GroupKind, &ObjectKey) {

@@ -26,7 +26,7 @@ async fn until(calls: &mut mpsc::UnboundedReceiver<Call>, name: &str, children: 
 /// Reports what it finds for each key, as a reconciler that uses [`Snapshot::get`].
 struct Observer(mpsc::UnboundedSender<Call>);
 
-#[async_trait::async_trait]
+#[quorate_macros::async_impl]
 impl Reconciler for Observer {
     fn name(&self) -> &'static str {
         "observer"

@@ -17,7 +17,7 @@ struct Quota(i64);
 
 const COUNTER: &str = "/quota/widgets";
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl Admission for Quota {
     fn name(&self) -> &'static str {
         "quota"
@@ -70,7 +70,7 @@ async fn claims_hold_a_quota_under_concurrency() {
 #[derive(Debug, Default)]
 struct Reader(AtomicUsize);
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl Admission for Reader {
     fn name(&self) -> &'static str {
         "reader"
@@ -109,7 +109,7 @@ async fn admission_reads_are_memoized_per_commit() {
 #[derive(Debug)]
 struct Host;
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl Admission for Host {
     fn name(&self) -> &'static str {
         "host"
@@ -184,7 +184,7 @@ async fn a_typed_plugin_sees_values_of_its_kind_only() {
 #[derive(Debug)]
 struct Total;
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl Admission for Total {
     fn name(&self) -> &'static str {
         "total"

@@ -1,7 +1,7 @@
 //! Many groups of changes, of which some are refused.
 
 use crate::world::{World, key, kind, widget, with_spec};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_resources::{
     Admission, Admitted, Change, Claims, DeleteOptions, Error, Object, Objects, Operation,
 };
@@ -21,7 +21,7 @@ fn labelled(object: &Object, label: &str) -> Result<(), Error> {
     Err(Error::denied(object, label))
 }
 
-#[async_trait]
+#[async_impl]
 impl Admission for RejectingAdmission {
     fn name(&self) -> &'static str {
         "picky"

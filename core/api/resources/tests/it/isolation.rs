@@ -1,7 +1,7 @@
 //! What a request can make the store and admission believe about other objects.
 
 use crate::world::{World, key, kind, widget};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_resources::{
     Admission, Claims, Error, Object, ObjectKey, Objects, Operation, PageRequest,
 };
@@ -43,7 +43,7 @@ async fn a_page_stays_in_its_namespace_wherever_it_is_told_to_begin() {
 #[derive(Debug)]
 struct FixedLabels;
 
-#[async_trait]
+#[async_impl]
 impl Admission for FixedLabels {
     fn name(&self) -> &'static str {
         "FixedLabels"

@@ -1,7 +1,7 @@
 //! A store that yields before every request, so that concurrent futures interleave, and that can interfere
 //! with the next transaction. No transaction may be over the store's limits.
 
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_resources::Revision;
 use quorate_store::{
     Error, LeaseGranted, LeaseTimeToLive, MemoryStore, RangeRequest, RangeResponse, Status, Store,
@@ -56,7 +56,7 @@ impl Yielding {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for Yielding {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         yield_now().await;

@@ -11,8 +11,8 @@ pub(crate) use oidc::{is_oidc_path, oidc_document};
 
 use super::node::is_deleted;
 use super::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
-use async_trait::async_trait;
 use quorate_auth::jwt::{Algorithm, Error as JwtError, Jwt, KeyFiles};
+use quorate_macros::async_impl;
 use quorate_resources::{
     Error, Excerpt, GroupKind, Object, ObjectKey, Objects, Uid, decode_unmanaged, timestamp,
 };
@@ -255,7 +255,7 @@ impl AccountTokens {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Authenticator for AccountTokens {
     async fn authenticate(
         &self,

@@ -93,7 +93,7 @@ impl AuthenticateError {
 #[derive(Debug)]
 pub(super) struct AlwaysAdmin;
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl Authenticator for AlwaysAdmin {
     async fn authenticate(
         &self,

@@ -58,7 +58,7 @@ pub enum Verdict {
 #[derive(Debug)]
 pub(super) struct Masters;
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl Authorizer for Masters {
     async fn authorize(&self, user: &User, _: &Action) -> Result<Verdict, Error> {
         Ok(match user.is_master() {
@@ -80,7 +80,7 @@ impl Authorizer for Masters {
 #[derive(Debug)]
 pub(super) struct AlwaysAllow;
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl Authorizer for AlwaysAllow {
     async fn authorize(&self, _: &User, _: &Action) -> Result<Verdict, Error> {
         Ok(Verdict::Allow(String::new()))

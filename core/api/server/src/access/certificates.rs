@@ -2,8 +2,8 @@
 
 use super::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
 use crate::pki::Leaf;
-use async_trait::async_trait;
 use quorate_auth::certificate::subject;
+use quorate_macros::async_impl;
 use quorate_seams::SharedClock;
 use quorate_seams::sync::Mutex;
 use quorate_tls::{Unsupported, Verifier};
@@ -70,7 +70,7 @@ pub(crate) fn verifier(
     Ok(Arc::new(verifier.allow_unauthenticated()))
 }
 
-#[async_trait]
+#[async_impl]
 impl Authenticator for Certificates {
     /// Certificates are checked for every request, because a connection may outlast its certificate.
     async fn authenticate(

@@ -3,9 +3,9 @@
 mod key_set;
 
 use super::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
-use async_trait::async_trait;
 use key_set::KeySet;
 use quorate_auth::jwt::{Algorithm, Jwt};
+use quorate_macros::async_impl;
 use quorate_seams::SharedClock;
 use quorate_types::ContextError;
 use serde_json::Value;
@@ -122,7 +122,7 @@ impl Oidc {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Authenticator for Oidc {
     async fn authenticate(
         &self,

@@ -53,7 +53,7 @@ async fn bad_credentials_never_make_somebody_anonymous() {
 #[derive(Debug)]
 struct FixedVerdict(Verdict);
 
-#[async_trait::async_trait]
+#[quorate_macros::async_impl]
 impl Authorizer for FixedVerdict {
     async fn authorize(&self, _: &User, _: &Action) -> Result<Verdict, Error> {
         Ok(self.0.clone())

@@ -1,7 +1,7 @@
 //! Authentication by static tokens, from a file in Kubernetes' format.
 
 use super::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use std::collections::HashMap;
 use std::fmt;
 use thiserror::Error;
@@ -83,7 +83,7 @@ fn values(line: &str) -> Option<Vec<String>> {
     (!quoted).then_some(values)
 }
 
-#[async_trait]
+#[async_impl]
 impl Authenticator for Tokens {
     async fn authenticate(
         &self,

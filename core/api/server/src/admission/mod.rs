@@ -18,10 +18,10 @@ mod validations;
 pub(crate) use subresource::{admit_proxy, admit_token};
 
 use crate::outbound::PodReach;
-use async_trait::async_trait;
 use configured::{Configured, Hooks};
 use futures::future::join_all;
 use hook::Hook;
+use quorate_macros::async_impl;
 use quorate_resources::patch::json_patch;
 use quorate_resources::schema::{Schemas, prune, prune_structural};
 use quorate_resources::{
@@ -67,7 +67,7 @@ struct Change<'a> {
     namespace: BTreeMap<String, String>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Admission for Webhooks {
     fn name(&self) -> &'static str {
         "Webhooks"

@@ -180,6 +180,7 @@ impl Api {
 
     /// Follows the APIServices and checks their servers, for as long as it is polled. Without this, APIServices are only
     /// stored. One call serves all instances that are derived from each other.
+    #[quorate_macros::boxed]
     pub async fn run_aggregator(&self) {
         self.aggregator().run(self.objects(), &self.inner.providers.reach).await;
     }

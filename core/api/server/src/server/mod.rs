@@ -189,6 +189,7 @@ impl Server {
 
     /// Stops listening, completes requests in progress for up to ten seconds, and closes all connections.
     /// Watches, followed logs and sessions with pods are closed at once.
+    #[quorate_macros::boxed]
     pub async fn stop(self) {
         self.accepting.stop().await;
         self.stopping.send_replace(true);

@@ -2,7 +2,7 @@
 //!
 //! Requests with `dryRun=All` are handled like all others, but with this store.
 
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_store::{
     Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore, Status, Store,
     Txn, TxnResponse, WatchRequest, WatchStream,
@@ -19,7 +19,7 @@ fn refused() -> Error {
     Error::Invalid { reason: "not supported in a dry run".to_owned() }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for DryRun {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.0.range(request).await

@@ -2,11 +2,11 @@
 //! status of each pod from its image.
 
 use crate::spike::Demand;
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::stream::BoxStream;
 use futures::{SinkExt, StreamExt, sink};
+use quorate_macros::async_impl;
 use quorate_reconcile::{Cache, Running, Runtime};
 use quorate_resources::{GroupKind, Object, ObjectKey, Objects};
 use quorate_seams::{Seams, Task, spawn};
@@ -230,7 +230,7 @@ fn running(since: &impl serde::Serialize) -> Value {
 #[derive(Debug)]
 struct Containers;
 
-#[async_trait]
+#[async_impl]
 impl PodLogs for Containers {
     async fn read(&self, pod: &ObjectKey, _: &str, query: &LogQuery) -> Result<String, String> {
         let (second, line) = match query.since_ms {
@@ -255,7 +255,7 @@ impl PodLogs for Containers {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl PodStreams for Containers {
     async fn exec(
         &self,

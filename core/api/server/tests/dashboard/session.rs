@@ -4,7 +4,7 @@
 use crate::chromium::Page;
 use crate::cluster::{Cluster, create};
 use crate::spike::Demand;
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_resources::{DeleteOptions, GroupKind, ObjectKey, Objects};
 use quorate_server::access::{
     self, Access, AuthenticateError, Authenticated, Authenticator, Credentials, Rbac, User,
@@ -23,7 +23,7 @@ struct Tokens {
     down: AtomicBool,
 }
 
-#[async_trait]
+#[async_impl]
 impl Authenticator for Tokens {
     async fn authenticate(
         &self,

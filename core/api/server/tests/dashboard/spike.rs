@@ -2,8 +2,8 @@
 
 use crate::chromium::Page;
 use crate::cluster::{Cluster, create};
-use async_trait::async_trait;
 use quorate_controllers::{Metrics, MetricsError};
+use quorate_macros::async_impl;
 use quorate_resources::ObjectKey;
 use quorate_server::access::Access;
 use quorate_types::Quantity;
@@ -22,7 +22,7 @@ pub(crate) struct Demand {
     connections: Arc<AtomicU64>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Metrics for Demand {
     fn period(&self) -> Duration {
         Duration::from_secs(1)

@@ -2,12 +2,12 @@
 
 use crate::client::{Client, MAPS, map};
 use crate::world::{World, create};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, iter};
 use http_body_util::BodyExt;
 use hyper::Response;
 use hyper::body::Incoming;
+use quorate_macros::async_impl;
 use quorate_resources::{GroupKind, ObjectKey};
 use quorate_server::{
     Api, LogQuery, PathReply, PathRequest, Paths, PodCommand, PodConnection, PodLogs, PodSession,
@@ -25,7 +25,7 @@ use tokio::net::TcpStream;
 #[derive(Debug)]
 struct Truncated;
 
-#[async_trait]
+#[async_impl]
 impl PodLogs for Truncated {
     async fn read(&self, _: &ObjectKey, _: &str, _: &LogQuery) -> Result<String, String> {
         Err("it cannot be read".to_owned())
@@ -43,7 +43,7 @@ impl PodLogs for Truncated {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Paths for Truncated {
     fn contains(&self, path: &str) -> bool {
         path == "/torn"
@@ -56,7 +56,7 @@ impl Paths for Truncated {
 }
 
 /// A pod that sends less than it announces.
-#[async_trait]
+#[async_impl]
 impl PodStreams for Truncated {
     async fn exec(
         &self,
@@ -85,7 +85,7 @@ impl PodStreams for Truncated {
 #[derive(Debug, Default)]
 struct Once(AtomicBool);
 
-#[async_trait]
+#[async_impl]
 impl PodLogs for Once {
     async fn read(&self, _: &ObjectKey, _: &str, _: &LogQuery) -> Result<String, String> {
         match self.0.swap(true, Ordering::Relaxed) {

@@ -4,12 +4,12 @@
 
 use crate::client::{Client, map, read};
 use crate::world::{self, create};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::join_all;
 use http_body_util::{BodyExt, Empty};
 use hyper::Request;
+use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
 use quorate_seams::{ManualClock, Seams, spawn};
 use quorate_server::access::{Access, Tokens};
@@ -178,7 +178,7 @@ struct Gate {
     open: Semaphore,
 }
 
-#[async_trait]
+#[async_impl]
 impl Admission for Gate {
     fn name(&self) -> &'static str {
         "Gate"

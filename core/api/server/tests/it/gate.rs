@@ -2,7 +2,6 @@
 
 use crate::client::{Client, MAPS, map, read};
 use crate::world::{self, create, namespace};
-use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -10,6 +9,7 @@ use futures::stream::{BoxStream, StreamExt, pending};
 use futures::{SinkExt, sink};
 use http_body_util::{BodyExt, Empty};
 use hyper::{Request, Response};
+use quorate_macros::async_impl;
 use quorate_resources::{ObjectKey, Objects};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SystemClock, spawn_detached};
@@ -66,7 +66,7 @@ async fn serve(connection: PodConnection, received: Arc<Mutex<Vec<String>>>) {
     received.lock().push(text);
 }
 
-#[async_trait]
+#[async_impl]
 impl PodStreams for Nodes {
     async fn exec(
         &self,
@@ -110,7 +110,7 @@ impl PodStreams for Nodes {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl PodLogs for Nodes {
     async fn read(&self, _: &ObjectKey, _: &str, _: &LogQuery) -> Result<String, String> {
         Ok(String::new())

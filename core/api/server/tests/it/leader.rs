@@ -2,10 +2,10 @@
 
 use crate::client::{Client, MAPS, map, read};
 use crate::world::{self, create};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 use http_body_util::BodyExt;
+use quorate_macros::async_impl;
 use quorate_resources::Objects;
 use quorate_seams::{Clock, ManualClock, Seams};
 use quorate_server::{Api, PathReply, PathRequest, Paths, Server};
@@ -30,7 +30,7 @@ struct Member {
     is_cut_off: AtomicBool,
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for Member {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let needs_leader = request.consistency == Consistency::Linearizable;
@@ -85,7 +85,7 @@ impl Store for Member {
 #[derive(Debug)]
 struct Changes;
 
-#[async_trait]
+#[async_impl]
 impl Paths for Changes {
     fn contains(&self, path: &str) -> bool {
         path == "/changes"

@@ -2,7 +2,6 @@
 
 use crate::client::{Client, read};
 use crate::world::{World, create};
-use async_trait::async_trait;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -10,6 +9,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
+use quorate_macros::async_impl;
 use quorate_resources::ObjectKey;
 use quorate_seams::{spawn, spawn_detached};
 use quorate_server::{
@@ -28,7 +28,7 @@ const SERVICE: &str = "/api/v1/namespaces/default/services";
 #[derive(Debug)]
 struct Nodes(SocketAddr);
 
-#[async_trait]
+#[async_impl]
 impl PodStreams for Nodes {
     async fn exec(
         &self,

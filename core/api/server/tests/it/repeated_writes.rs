@@ -1,9 +1,9 @@
 //! Writes whose first transaction fails, and what the controllers' cache has after them.
 
 use crate::world::create;
-use async_trait::async_trait;
 use bytes::Bytes;
 use http_body_util::Full;
+use quorate_macros::async_impl;
 use quorate_reconcile::Cache;
 use quorate_resources::{
     Admission, Admitted, Change, Claims, Error, GroupKind, Object, ObjectKey, Objects, Operation,
@@ -18,7 +18,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 struct Rival;
 
-#[async_trait]
+#[async_impl]
 impl Admission for Rival {
     fn name(&self) -> &'static str {
         "Rival"

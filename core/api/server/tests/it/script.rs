@@ -32,7 +32,7 @@ impl Kubectl {
         if self == Self::New { "new" } else { "old" }
     }
 
-    /// The program: `.ci/peers` fetches the old one.
+    /// The program: `scripts/peers` fetches the old one.
     pub(crate) fn find(self) -> Option<PathBuf> {
         installed(if self == Self::New { "kubectl" } else { "kubectl-1.20" })
     }
@@ -180,6 +180,8 @@ async fn once(world: &World, kubectl: &Path, home: &Path, case: &Case) -> Result
         .args(words(&case.command))
         .current_dir(&manifests)
         .env("HOME", home)
+        // It ends before its garbage matters.
+        .env("GOGC", "1000")
         .env("KUBECONFIG", home.join("kubeconfig"))
         .env("KUBECACHEDIR", home.join("cache"))
         .stdin(Stdio::piped())

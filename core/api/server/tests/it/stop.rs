@@ -1,7 +1,7 @@
 //! A server that stops: it completes requests in progress, and ends watches.
 
 use crate::world::{World, create};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_resources::ObjectKey;
 use quorate_seams::spawn;
 use quorate_server::{Api, LogQuery, PodLogs, Server};
@@ -18,7 +18,7 @@ struct Slow {
     read: Notify,
 }
 
-#[async_trait]
+#[async_impl]
 impl PodLogs for Slow {
     async fn read(&self, _: &ObjectKey, _: &str, _: &LogQuery) -> Result<String, String> {
         self.asked.notify_one();

@@ -4,7 +4,6 @@
 
 use crate::script::Kubectl;
 use crate::world::{World, create};
-use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -12,6 +11,7 @@ use futures::channel::mpsc;
 use futures::stream::{BoxStream, StreamExt, once, select, unfold};
 use futures::{SinkExt, sink};
 use hyper::header::{AUTHORIZATION, ORIGIN, SEC_WEBSOCKET_PROTOCOL};
+use quorate_macros::async_impl;
 use quorate_resources::ObjectKey;
 use quorate_seams::{Task, spawn, spawn_detached};
 use quorate_server::access::{Access, Tokens};
@@ -37,7 +37,7 @@ struct Machine {
     echo: SocketAddr,
 }
 
-#[async_trait]
+#[async_impl]
 impl PodStreams for Machine {
     async fn exec(
         &self,
@@ -74,7 +74,7 @@ impl PodStreams for Machine {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl PodLogs for Machine {
     async fn read(&self, _: &ObjectKey, container: &str, _: &LogQuery) -> Result<String, String> {
         Ok(format!("{container} is alive\n"))

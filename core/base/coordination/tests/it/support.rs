@@ -1,7 +1,7 @@
 //! A store with faults, and waiting.
 
-use async_trait::async_trait;
 use quorate_coordination::Session;
+use quorate_macros::async_impl;
 use quorate_seams::{ManualClock, SystemClock, timeout};
 use quorate_store::{
     Error, LeaseGranted, LeaseTimeToLive, MemoryStore, RangeRequest, RangeResponse, SharedStore,
@@ -74,7 +74,7 @@ pub(crate) async fn settle() {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for Faulty {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.memory.range(request).await

@@ -7,7 +7,7 @@ use crate::{
     Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, Status, Store, Txn,
     TxnResponse, WatchRequest, WatchStream,
 };
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
 use quorate_types::{LeaseId, MemberId, Revision, Term};
@@ -113,7 +113,7 @@ impl MemoryStore {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for MemoryStore {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.shared.with(|state, _| state.range(&request))

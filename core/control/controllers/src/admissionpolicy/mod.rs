@@ -7,8 +7,8 @@
 //! Without the feature `policies` it writes nothing. It runs all the same, so that a seed of the simulation has the same
 //! tasks, and so the same outcome, in every build.
 
-use async_trait::async_trait;
 use quorate_kinds::ValidatingAdmissionPolicy;
+use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::{FieldError, Kind, Object, Registry};
 use quorate_types::ObjectKey;
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 #[derive(Debug, Default)]
 pub(crate) struct PolicyStatus;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for PolicyStatus {
     fn name(&self) -> &'static str {
         "validatingadmissionpolicy-status"

@@ -111,7 +111,7 @@ pub trait Metrics: Send + Sync + Debug + 'static {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AgentMetrics;
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl Metrics for AgentMetrics {
     async fn resource(
         &self,

@@ -17,10 +17,10 @@ pub use metrics::{AgentMetrics, Metrics, MetricsError, PodSample};
 
 use crate::budget;
 use crate::objects::edit;
-use async_trait::async_trait;
 use behavior::{Normalized, ScaleHistory, limit};
 use measure::{Measured, MetricFailure, ScaleTarget, measure};
 use quorate_kinds::{HorizontalPodAutoscaler, LabelSelector, Pod};
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, EventType, Next, Reconciler, Watch};
 use quorate_resources::{Change, Object, Typed};
 use quorate_seams::sync::Mutex;
@@ -73,7 +73,7 @@ struct Decision {
     reason: String,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Autoscalers {
     fn name(&self) -> &'static str {
         "horizontalpodautoscaler"

@@ -178,7 +178,7 @@ fn a_short_stabilization_window_delays_only_the_first_evaluation() {
 #[derive(Debug, Default)]
 struct FakeMetrics(Mutex<BTreeMap<String, Quantity>>, Mutex<bool>);
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl Metrics for FakeMetrics {
     async fn resource(
         &self,

@@ -12,9 +12,9 @@ use crate::objects::condition::Condition;
 use crate::objects::{condition, edit, pods, select};
 use crate::workload::cache::WorkloadCache;
 use crate::workload::pod_view::{CachedPods, PodView};
-use async_trait::async_trait;
 use plan::Counts;
 use quorate_kinds::{LabelSelector, PodDisruptionBudget, label_selector};
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
@@ -36,7 +36,7 @@ pub(crate) struct Budgets {
     pods: WorkloadCache<CachedPods<SelectedPods>>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Budgets {
     fn name(&self) -> &'static str {
         "disruption"

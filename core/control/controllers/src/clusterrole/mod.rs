@@ -6,8 +6,8 @@
 
 mod desired;
 
-use async_trait::async_trait;
 use quorate_kinds::ClusterRole;
+use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::{Kind, Typed};
 use quorate_types::ObjectKey;
@@ -17,7 +17,7 @@ use serde_json::json;
 #[derive(Debug, Default)]
 pub(crate) struct ClusterRoles;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for ClusterRoles {
     fn name(&self) -> &'static str {
         "clusterrole"

@@ -13,11 +13,11 @@ mod times;
 use crate::job;
 use crate::objects::separate_commits::commit_separately;
 use crate::objects::{edit, namespaces};
-use async_trait::async_trait;
 use desired::Jobs;
 use events::Event;
 use quorate_kinds::cron::{Schedule, ScheduleError};
 use quorate_kinds::{CronJob, CronJobSpec};
+use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, EventType, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Object, Typed, timestamp};
 use quorate_types::{GroupKind, ObjectKey};
@@ -46,7 +46,7 @@ struct Plan {
     wait: Option<i64>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for CronJobs {
     fn name(&self) -> &'static str {
         "cronjob"

@@ -23,10 +23,10 @@ use crate::workload::pod_writes::{self, Written};
 use crate::workload::revision::{self, History};
 use crate::workload::share::{Round, resolve};
 use crate::workload::slow_start::BATCH;
-use async_trait::async_trait;
 use daemon_nodes::{DaemonNodes, Plan, View};
 use plan::Update;
 use quorate_kinds::{DaemonSet, DaemonSetSpec, IntOrString};
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     Backoff, CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
@@ -57,7 +57,7 @@ struct Retry {
     next: Monotonic,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for DaemonSets {
     fn name(&self) -> &'static str {
         "daemonset"

@@ -5,7 +5,7 @@
 
 use crate::objects::edit::deletion_of_any_version;
 use crate::objects::separate_commits::{commit_separately, committed_objects};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::custom::{CLEANUP, definition_kind, served_kind};
 use quorate_resources::{Change, Object};
@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct Definitions;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Definitions {
     fn name(&self) -> &'static str {
         "crdfinalizer"

@@ -14,9 +14,9 @@ mod status;
 use crate::objects::seconds::seconds;
 use crate::objects::{condition, edit, namespaces, select};
 use crate::workload::{events, owned};
-use async_trait::async_trait;
 use diff::Sets;
 use quorate_kinds::{Deployment, ReplicaSet};
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
@@ -48,7 +48,7 @@ struct Progress {
     since: Monotonic,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Deployments {
     fn name(&self) -> &'static str {
         "deployment"

@@ -21,10 +21,10 @@ use crate::objects::{namespaces, select};
 use crate::workload::cache::WorkloadCache;
 use crate::workload::outdated::Outdated;
 use crate::workload::owned;
-use async_trait::async_trait;
 use desired::{Backend, MANAGED_BY, MANAGER, SERVICE_NAME};
 use layout::{Layout, LegacyEndpoints, Revised};
 use quorate_kinds::Service;
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
@@ -49,7 +49,7 @@ struct View<'a> {
     selector: &'a Selector,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for EndpointSlices {
     fn name(&self) -> &'static str {
         "endpointslice"

@@ -8,8 +8,8 @@ mod ages;
 use crate::objects::edit;
 use crate::objects::separate_commits::commit_separately;
 use ages::Ages;
-use async_trait::async_trait;
 use quorate_kinds::Event;
+use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::{Kind, Object, timestamp};
 use quorate_seams::sync::Mutex;
@@ -28,7 +28,7 @@ pub(crate) struct Events {
     ages: Arc<Mutex<Ages>>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Events {
     fn name(&self) -> &'static str {
         "event"

@@ -11,8 +11,8 @@
 mod plan;
 
 use crate::objects::separate_commits::commit_separately;
-use async_trait::async_trait;
 use plan::Owner;
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
@@ -29,7 +29,7 @@ const MAX_UNSEEN_OWNERS: usize = 4;
 #[derive(Debug, Default)]
 pub(crate) struct GarbageCollector;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for GarbageCollector {
     fn name(&self) -> &'static str {
         "garbage"

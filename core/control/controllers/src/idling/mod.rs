@@ -8,9 +8,9 @@
 mod services;
 
 use crate::objects::{edit, namespaces};
-use async_trait::async_trait;
 use quorate_kinds::idling::{self, AFTER_SECONDS, Idling, PREVIOUS_REPLICAS};
 use quorate_kinds::{Deployment, Service};
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
@@ -48,7 +48,7 @@ enum Phase {
     Idle,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Idler {
     fn name(&self) -> &'static str {
         "idling"

@@ -4,8 +4,8 @@
 
 use crate::admission::{default_class, local_read};
 use crate::objects::edit;
-use async_trait::async_trait;
 use quorate_kinds::{Ingress, IngressClass};
+use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
 use serde_json::json;
 
@@ -18,7 +18,7 @@ const LEGACY_CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DefaultIngressClass;
 
-#[async_trait]
+#[async_impl]
 impl Admission for DefaultIngressClass {
     fn name(&self) -> &'static str {
         "DefaultIngressClass"

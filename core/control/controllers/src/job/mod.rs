@@ -31,10 +31,10 @@ use crate::workload::cache::WorkloadCache;
 use crate::workload::pod_view::{CachedPods, PodView};
 use crate::workload::slow_start::SlowStart;
 use crate::workload::{owned, pod_writes};
-use async_trait::async_trait;
 use owned_pods::{AwaitingReplacement, OwnedPods, View};
 use plan::{ObservedJob, Plan};
 use quorate_kinds::{Job, JobSpec};
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
@@ -56,7 +56,7 @@ pub(crate) struct Jobs {
     slow: SlowStart,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Jobs {
     fn name(&self) -> &'static str {
         "job"

@@ -6,8 +6,8 @@ mod check;
 
 use crate::admission::local_read;
 use amounts::{Amounts, read};
-use async_trait::async_trait;
 use quorate_kinds::LimitRange;
+use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
 use quorate_types::GroupKind;
 use quorate_types::limits::MAX_OBJECT_BYTES;
@@ -43,7 +43,7 @@ impl Limit {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Admission for Limits {
     fn name(&self) -> &'static str {
         "LimitRanger"

@@ -10,9 +10,9 @@ mod conditions;
 mod plan;
 
 use crate::objects::{edit, namespaces};
-use async_trait::async_trait;
 use conditions::Remaining;
 use quorate_kinds::Pod;
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Kind, Object, timestamp};
 use quorate_store::RangeRequest;
@@ -29,7 +29,7 @@ const DELETE_BATCH_SIZE: usize = 4096;
 #[derive(Debug, Default)]
 pub(crate) struct Namespaces;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Namespaces {
     fn name(&self) -> &'static str {
         "namespace"

@@ -3,7 +3,7 @@
 use super::NodeLifecycleOptions;
 use super::taints::{NOT_READY, UNREACHABLE};
 use crate::objects::edit;
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
 use serde_json::{Value, json};
 
@@ -23,7 +23,7 @@ impl DefaultTolerationSeconds {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Admission for DefaultTolerationSeconds {
     fn name(&self) -> &'static str {
         "DefaultTolerationSeconds"

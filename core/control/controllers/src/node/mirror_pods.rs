@@ -2,8 +2,8 @@
 
 use crate::admission::local_read;
 use crate::objects::{namespaces, pods};
-use async_trait::async_trait;
 use quorate_kinds::gate::Tenant;
+use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
 use quorate_types::ObjectKey;
 
@@ -11,7 +11,7 @@ use quorate_types::ObjectKey;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MirrorPods;
 
-#[async_trait]
+#[async_impl]
 impl Admission for MirrorPods {
     fn name(&self) -> &'static str {
         "MirrorPods"

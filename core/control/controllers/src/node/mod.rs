@@ -31,8 +31,8 @@ pub(crate) use taint_eviction::TaintEvictions;
 pub(crate) use taints::{OUT_OF_SERVICE, is_out_of_service};
 
 use crate::objects::{edit, nodes, pods};
-use async_trait::async_trait;
 use health::{Health, NodeHealth};
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
@@ -77,7 +77,7 @@ pub(crate) struct Nodes {
     arrivals: Mutex<BTreeMap<String, lost_node::Arrivals>>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Nodes {
     fn name(&self) -> &'static str {
         "node"

@@ -9,7 +9,7 @@
 use super::disruption::TYPE;
 use crate::objects::condition::{self, Condition};
 use crate::objects::edit;
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Watch};
 use quorate_resources::{Change, Object, timestamp};
 use quorate_seams::Monotonic;
@@ -31,7 +31,7 @@ pub(crate) struct StaleDisruptions {
     since: Mutex<BTreeMap<ObjectKey, (Option<Uid>, Monotonic)>>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for StaleDisruptions {
     fn name(&self) -> &'static str {
         "stalepoddisruption"

@@ -9,8 +9,8 @@
 
 use super::{NodeLifecycleOptions, disruption, taints};
 use crate::objects::{nodes, pods};
-use async_trait::async_trait;
 use quorate_kinds::Pod;
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
@@ -33,7 +33,7 @@ pub(crate) struct TaintEvictions {
     since: Arc<Mutex<TaintedSince>>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for TaintEvictions {
     fn name(&self) -> &'static str {
         "tainteviction"

@@ -11,9 +11,9 @@ mod ended_pods;
 
 use crate::objects::edit;
 use crate::objects::separate_commits::commit_separately;
-use async_trait::async_trait;
 use ended_pods::{EndedPods, has_ended};
 use quorate_kinds::Pod;
+use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::Kind;
 use quorate_seams::sync::Mutex;
@@ -38,7 +38,7 @@ impl PodGarbageCollector {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for PodGarbageCollector {
     fn name(&self) -> &'static str {
         "podgc"

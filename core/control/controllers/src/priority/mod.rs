@@ -5,8 +5,8 @@
 
 use crate::admission::local_read;
 use crate::objects::edit;
-use async_trait::async_trait;
 use quorate_kinds::PriorityClass;
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{
     Admission, Change, Claims, FieldError, Kind, Metadata, Object, Objects, Operation,
@@ -24,7 +24,7 @@ const PREEMPTS: &str = "PreemptLowerPriority";
 #[derive(Clone, Copy, Debug)]
 pub struct Priorities;
 
-#[async_trait]
+#[async_impl]
 impl Admission for Priorities {
     fn name(&self) -> &'static str {
         "Priority"
@@ -143,7 +143,7 @@ fn invalid(pod: &Object, fault: FieldError) -> quorate_resources::Error {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SystemClasses;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for SystemClasses {
     fn name(&self) -> &'static str {
         "priorityclass"

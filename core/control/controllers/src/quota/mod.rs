@@ -14,9 +14,9 @@ use crate::admission::local_read;
 use crate::limits::amounts::{Amounts, add, read};
 use crate::objects::{edit, namespaces, pods};
 use crate::workload::cache::WorkloadCache;
-use async_trait::async_trait;
 use count::Bounds;
 use quorate_kinds::ResourceQuota;
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::pod::is_resized;
 use quorate_resources::{
@@ -34,7 +34,7 @@ use usage::QuotaUsage;
 #[derive(Clone, Copy, Debug)]
 pub struct Quotas;
 
-#[async_trait]
+#[async_impl]
 impl Admission for Quotas {
     fn name(&self) -> &'static str {
         "ResourceQuota"
@@ -196,7 +196,7 @@ pub(crate) struct Usage {
     reported: Arc<AtomicI64>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Usage {
     fn name(&self) -> &'static str {
         "resourcequota"

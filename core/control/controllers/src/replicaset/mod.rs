@@ -22,10 +22,10 @@ use crate::workload::pod_view::{CachedPods, PodView};
 use crate::workload::pod_writes::{self, Written};
 use crate::workload::slow_start::{BATCH, SlowStart};
 use crate::workload::{owned, template};
-use async_trait::async_trait;
 use owned_pods::{OwnedPods, View};
 use plan::Scale;
 use quorate_kinds::ReplicaSet;
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Object, Typed, timestamp};
 use quorate_seams::sync::Mutex;
@@ -44,7 +44,7 @@ pub(crate) struct ReplicaSets {
     slow: SlowStart,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for ReplicaSets {
     fn name(&self) -> &'static str {
         "replicaset"

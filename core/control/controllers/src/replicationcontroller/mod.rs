@@ -5,8 +5,8 @@
 //! It is converted to a replica set for reconciling, but owns its pods itself.
 
 use crate::replicaset::ReplicaSets;
-use async_trait::async_trait;
 use quorate_kinds::{LabelSelector, ReplicaSet, ReplicaSetSpec, ReplicationController};
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Kind, Typed};
 use quorate_types::{ObjectKey, Selector};
@@ -16,7 +16,7 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(crate) struct ReplicationControllers(ReplicaSets);
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for ReplicationControllers {
     fn name(&self) -> &'static str {
         "replicationcontroller"

@@ -11,9 +11,9 @@ pub use mark::mark_restored;
 use crate::node::is_out_of_service;
 use crate::objects::separate_commits::commit_separately;
 use crate::objects::{edit, nodes};
-use async_trait::async_trait;
 use quorate_kinds::Pod;
 use quorate_kinds::restore::{HELD, UNCONFIRMED};
+use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Kind, Object};
 use quorate_seams::bug;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(crate) struct HeldPods;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for HeldPods {
     fn name(&self) -> &'static str {
         "restore"

@@ -3,11 +3,11 @@
 use super::{OCI, follows_nodes, has_plain_images};
 use crate::admission::{default_class, local_read};
 use crate::objects::{edit, pods};
-use async_trait::async_trait;
 use quorate_kinds::runtime_class::{
     self, BUILT_IN, DOCKER, IS_DEFAULT, LABEL_PREFIX, NAMESPACE_DEFAULT, PROCESS, READS_ANNOTATION,
 };
 use quorate_kinds::{Namespace, Node, Pod, RuntimeClass};
+use quorate_macros::async_impl;
 use quorate_resources::pod::security::PodView;
 use quorate_resources::pod::{RUNTIME_CLASS_ANNOTATION as ANNOTATION, quantity};
 use quorate_resources::{
@@ -26,7 +26,7 @@ const MAX_NODES: usize = 100;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PodRuntimeClass;
 
-#[async_trait]
+#[async_impl]
 impl Admission for PodRuntimeClass {
     fn name(&self) -> &'static str {
         "RuntimeClass"

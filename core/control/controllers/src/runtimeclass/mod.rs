@@ -15,9 +15,9 @@ pub(crate) use admission::PodRuntimeClass;
 use crate::limits::amounts::containers;
 use crate::objects::separate_commits::commit_separately;
 use crate::objects::{edit, pods};
-use async_trait::async_trait;
 use quorate_kinds::runtime_class::{self, DOCKER, IS_DEFAULT, ImageSource, OCI, PROCESS};
 use quorate_kinds::{Node, Pod, RuntimeClass};
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Error as ObjectError, Kind, Object, Objects, PageRequest};
 use quorate_types::ObjectKey;
@@ -36,7 +36,7 @@ const PODS: &str = "pods";
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DefaultRuntimeClass;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for DefaultRuntimeClass {
     fn name(&self) -> &'static str {
         "runtimeclass"

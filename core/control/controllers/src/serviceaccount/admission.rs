@@ -4,8 +4,8 @@
 use super::NAME;
 use crate::admission::local_read;
 use crate::objects::{canonical, edit, pods};
-use async_trait::async_trait;
 use quorate_kinds::{ConfigMap, Node, Pod, ServiceAccount};
+use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
 use quorate_types::ObjectKey;
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ const MAX_PULL_SECRETS_BYTES: usize = 32 << 10;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PodAccounts;
 
-#[async_trait]
+#[async_impl]
 impl Admission for PodAccounts {
     fn name(&self) -> &'static str {
         "ServiceAccount"
@@ -51,7 +51,7 @@ pub(crate) struct ServiceAccountAdmission {
     agents_are_current: AtomicBool,
 }
 
-#[async_trait]
+#[async_impl]
 impl Admission for ServiceAccountAdmission {
     fn name(&self) -> &'static str {
         "ServiceAccount"

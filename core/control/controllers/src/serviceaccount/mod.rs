@@ -9,8 +9,8 @@ pub use admission::PodAccounts;
 pub(crate) use admission::ServiceAccountAdmission;
 
 use crate::objects::namespaces;
-use async_trait::async_trait;
 use quorate_kinds::ServiceAccount;
+use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Error as ObjectError, Kind, Object};
 use quorate_types::ObjectKey;
@@ -21,7 +21,7 @@ pub(crate) const NAME: &str = "default";
 #[derive(Debug, Default)]
 pub(crate) struct ServiceAccounts;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for ServiceAccounts {
     fn name(&self) -> &'static str {
         "serviceaccount"

@@ -25,10 +25,10 @@ use crate::workload::revision::{self, History};
 use crate::workload::share::{Round, resolve};
 use crate::workload::slow_start::BATCH;
 use crate::workload::{owned, pod_writes};
-use async_trait::async_trait;
 use owned_pods::{OwnedPods, View};
 use plan::{DesiredSet, Plan};
 use quorate_kinds::StatefulSet;
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
@@ -53,7 +53,7 @@ struct ObservedSet<'a> {
     wanted: DesiredSet,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for StatefulSets {
     fn name(&self) -> &'static str {
         "statefulset"

@@ -6,7 +6,7 @@ use crate::testing::{
     DenyingAdmission, World, config_map, deployment, kind, manifest, object, pod, service,
 };
 use crate::{ControllerOptions, all};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -52,7 +52,7 @@ fn budget(name: &str, app: &str) -> Object {
 #[derive(Debug)]
 struct Fixed;
 
-#[async_trait]
+#[async_impl]
 impl Admission for Fixed {
     fn name(&self) -> &'static str {
         "fixed"

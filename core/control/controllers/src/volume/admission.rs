@@ -4,8 +4,8 @@ use super::class;
 use super::names::{CLAIM_IN_USE, VOLUME_IN_USE};
 use crate::admission::local_read;
 use crate::objects::edit;
-use async_trait::async_trait;
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, StorageClass, storage_class};
+use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
 use quorate_types::{ObjectKey, Quantity};
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ fn is_claim(object: &Object) -> bool {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DefaultStorageClass;
 
-#[async_trait]
+#[async_impl]
 impl Admission for DefaultStorageClass {
     fn name(&self) -> &'static str {
         "DefaultStorageClass"
@@ -47,7 +47,7 @@ impl Admission for DefaultStorageClass {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StorageObjectInUseProtection;
 
-#[async_trait]
+#[async_impl]
 impl Admission for StorageObjectInUseProtection {
     fn name(&self) -> &'static str {
         "StorageObjectInUseProtection"
@@ -79,7 +79,7 @@ impl Admission for StorageObjectInUseProtection {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PersistentVolumeClaimResize;
 
-#[async_trait]
+#[async_impl]
 impl Admission for PersistentVolumeClaimResize {
     fn name(&self) -> &'static str {
         "PersistentVolumeClaimResize"

@@ -7,11 +7,11 @@
 use super::{claim_at, claim_of, users};
 use crate::node::is_out_of_service;
 use crate::objects::{edit, pods};
-use async_trait::async_trait;
 use quorate_kinds::csi::{attachments, requires_attachment, unique_name, volumes_in_use};
 use quorate_kinds::{
     CSIDriver, Node, PersistentVolume, PersistentVolumeClaim, Pod, VolumeAttachment,
 };
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
@@ -28,7 +28,7 @@ const RECHECK: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AttachDetach;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for AttachDetach {
     fn name(&self) -> &'static str {
         "attachdetach"

@@ -6,8 +6,8 @@
 
 use super::users;
 use crate::objects::{edit, pods};
-use async_trait::async_trait;
 use quorate_kinds::{PersistentVolumeClaim, Pod};
+use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::pod::ephemeral_claims;
 use quorate_resources::{Change, Kind, Object};
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct EphemeralVolumes;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for EphemeralVolumes {
     fn name(&self) -> &'static str {
         "ephemeralvolume"

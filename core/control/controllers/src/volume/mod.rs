@@ -32,13 +32,13 @@ pub(crate) use local::{LocalClass, LocalProvisioner};
 pub(crate) use protection::Protection;
 
 use crate::objects::edit;
-use async_trait::async_trait;
 use binding::{Notice, Step};
 use names::{BIND_COMPLETED, BOUND_BY_CONTROLLER};
 use phase::Phase;
 use quorate_kinds::{
     PersistentVolume, PersistentVolumeClaim, StorageClass, is_volume_reserved, storage_class,
 };
+use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch, index,
 };
@@ -52,7 +52,7 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Volumes;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Volumes {
     fn name(&self) -> &'static str {
         "persistentvolume"

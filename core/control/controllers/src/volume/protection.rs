@@ -7,8 +7,8 @@
 use super::names::{CLAIM_IN_USE, VOLUME_IN_USE};
 use super::users;
 use crate::objects::{edit, pods};
-use async_trait::async_trait;
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim};
+use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Kind, Object};
 use quorate_types::{GroupKind, ObjectKey};
@@ -18,7 +18,7 @@ use serde_json::json;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Protection;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for Protection {
     fn name(&self) -> &'static str {
         "storageprotection"

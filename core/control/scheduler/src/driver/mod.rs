@@ -82,6 +82,7 @@ impl Scheduler {
     }
 
     /// Schedules until the future is dropped.
+    #[quorate_macros::boxed]
     pub async fn run(self) {
         let name = self.profiles.first().map_or("default-scheduler", SchedulerProfile::name);
         let events = EventRecorder::start(name, Arc::clone(&self.cache), self.objects.clone());

@@ -104,10 +104,12 @@ pub(crate) trait AnyPlugin: Send + Sync + fmt::Debug {
 /// Calls a plugin and catches a panic, which then counts as a refusal of the pod, so that the
 /// scheduler keeps running.
 pub(super) fn guarded<T>(plugin: &str, call: impl FnOnce() -> T) -> Result<T, Refusal> {
-    catch_unwind(AssertUnwindSafe(call)).map_err(|_| {
-        tracing::error!(plugin, "scheduler plugin panicked");
-        Refusal(format!("plugin {plugin} panicked"))
-    })
+    catch_unwind(AssertUnwindSafe(call)).map_err(|_| panicked(plugin))
+}
+
+fn panicked(plugin: &str) -> Refusal {
+    tracing::error!(plugin, "scheduler plugin panicked");
+    Refusal(format!("plugin {plugin} panicked"))
 }
 
 /// Lets a plugin remove nodes from the list. If it returns an error or panics, all remaining nodes

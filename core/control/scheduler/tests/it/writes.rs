@@ -2,8 +2,8 @@
 
 use crate::manifest::{class, node, on, pod, requesting, volume_claim, with};
 use crate::world::{World, key, node_of, reason};
-use async_trait::async_trait;
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, Pod};
+use quorate_macros::async_impl;
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Admission, Change, Claims, Error, Kind, Object, Objects, Operation};
 use quorate_scheduler::{Permit, Plugin, PodView, Refusal, SchedulerOptions, SchedulerProfile};
@@ -54,7 +54,7 @@ struct Gate {
     held: AtomicUsize,
 }
 
-#[async_trait]
+#[async_impl]
 impl Admission for Gate {
     fn name(&self) -> &'static str {
         "gate"

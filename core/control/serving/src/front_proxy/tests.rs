@@ -1,7 +1,7 @@
 use super::*;
 use crate::pod_api::published::object;
-use async_trait::async_trait;
 use quorate_controllers::Metrics;
+use quorate_macros::async_impl;
 use quorate_seams::{spawn, timeout};
 use quorate_server::access::{Access, Certificates, Rbac};
 use quorate_server::{Api, PathReply, PathRequest, Paths, Server, ServerOptions, ServerTls};
@@ -15,7 +15,7 @@ use std::time::Duration;
 #[derive(Debug)]
 struct Adapter;
 
-#[async_trait]
+#[async_impl]
 impl Paths for Adapter {
     fn contains(&self, path: &str) -> bool {
         path == "/apis/custom.metrics.k8s.io/v1beta1/namespaces/shop/services/web/hits"

@@ -1,8 +1,8 @@
 //! Reports where policies are not enforced.
 
 use super::peers::selected;
-use async_trait::async_trait;
 use quorate_kinds::{NetworkPolicy, Node, Pod};
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Kind, Object};
 use quorate_types::{GroupKind, ObjectKey};
@@ -17,7 +17,7 @@ pub const CONDITION: &str = "NetworkPolicyEnforced";
 #[derive(Clone, Copy, Debug)]
 pub struct PolicyReporter;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for PolicyReporter {
     fn name(&self) -> &'static str {
         "networkpolicy"

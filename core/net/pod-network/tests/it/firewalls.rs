@@ -244,7 +244,7 @@ fn install_firewalls() -> Option<()> {
     let cache = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or_else(home);
     let root =
         cache.map(|cache| cache.join("quorate/peers/firewalls")).filter(|root| root.is_dir());
-    let root = require(Need::Peer("ufw and firewalld, which .ci/peers unpacks"), root)?;
+    let root = require(Need::Peer("ufw and firewalld, which scripts/peers unpacks"), root)?;
     rustix::thread::unshare(UnshareFlags::NEWNS).unwrap();
     sh(&format!(
         "mount --make-rprivate /; mount -t tmpfs run /run; mount -t tmpfs log /var/log

@@ -234,6 +234,7 @@ impl AgentBuilder {
     ///
     /// # Errors
     /// [`Error::Option`] or [`Error::Io`]. Later failures are reported in the status of the pods concerned.
+    #[quorate_macros::boxed]
     pub async fn start(self) -> Result<Agent, Error> {
         self.check()?;
         let disk = self.objects.seams().disk.clone();

@@ -18,9 +18,9 @@ mod verifier;
 
 use super::{NetworkBackend, PeerNode};
 use crate::{PodAddresses, Ports};
-use async_trait::async_trait;
 use peer::Peer;
 use quorate_kinds::k8s_openapi::ByteString;
+use quorate_macros::async_impl;
 use quorate_pod_network::Tunnel;
 use quorate_seams::Backoff;
 use quorate_seams::sync::{Mutex, RwLock};
@@ -147,7 +147,7 @@ impl Tls {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl NetworkBackend for Tls {
     fn name(&self) -> &'static str {
         "tls"

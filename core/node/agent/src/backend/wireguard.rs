@@ -2,8 +2,8 @@
 
 use super::{NetworkBackend, PeerNode};
 use crate::Ports;
-use async_trait::async_trait;
 use quorate_kinds::k8s_openapi::ByteString;
+use quorate_macros::async_impl;
 use quorate_pod_network::{WireGuard as Interface, WireGuardPeer};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedRandom, spawn_blocking};
@@ -42,7 +42,7 @@ impl WireGuard {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl NetworkBackend for WireGuard {
     fn name(&self) -> &'static str {
         "wireguard"

@@ -2,13 +2,13 @@
 
 use super::Panics;
 use crate::counters::Counters;
-use async_trait::async_trait;
 use futures::stream::{BoxStream, StreamExt, empty};
 use quorate_executor::{
     Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, Observed,
     PodResources, Pull, Resources, SharedExecutor, Started, Stop, TaskExtras, TaskId, TaskSpec,
     Usage,
 };
+use quorate_macros::async_impl;
 use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::future::{pending, ready};
@@ -82,7 +82,7 @@ fn operation_type(call: &str) -> Option<&'static str> {
     })
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for Guarded {
     fn kind(&self) -> &'static str {
         self.kind

@@ -265,7 +265,7 @@ fn others(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use async_trait::async_trait;
+    use quorate_macros::async_impl;
     use serde_json::json;
 
     fn node(name: &str, range: Value, address: &str, ways: &[&str]) -> Arc<Object> {
@@ -314,7 +314,7 @@ mod tests {
     #[derive(Debug)]
     struct Fake(&'static str);
 
-    #[async_trait]
+    #[async_impl]
     impl NetworkBackend for Fake {
         fn name(&self) -> &'static str {
             self.0

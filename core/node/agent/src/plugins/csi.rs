@@ -6,7 +6,7 @@ use crate::csi::{
     NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest, Result, VolumeCapability, VolumeDriver,
 };
 use crate::volumes::Plugin;
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_types::ErrorContext;
 use quorate_types::name::check_dns_subdomain;
 use std::collections::BTreeMap;
@@ -145,7 +145,7 @@ impl CsiDriver {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl VolumeDriver for CsiDriver {
     fn name(&self) -> &str {
         &self.name

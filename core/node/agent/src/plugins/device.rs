@@ -2,8 +2,8 @@
 
 use super::{MAX_MESSAGE_BYTES, Plugins, call, messages, start};
 use crate::devices::{Allocation, Device, DeviceManager, DevicePlugin, Result};
-use async_trait::async_trait;
 use quorate_executor::{DeviceNode, Mount};
+use quorate_macros::async_impl;
 use quorate_seams::spawn;
 use quorate_seams::sync::Mutex;
 use quorate_types::ContextError;
@@ -117,7 +117,7 @@ impl SocketPlugin {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl DevicePlugin for SocketPlugin {
     fn resource_name(&self) -> &str {
         &self.resource

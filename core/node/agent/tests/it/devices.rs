@@ -11,7 +11,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 struct Plugin;
 
-#[async_trait::async_trait]
+#[quorate_macros::async_impl]
 impl DevicePlugin for Plugin {
     fn resource_name(&self) -> &'static str {
         "example.com/file"

@@ -51,7 +51,7 @@ fn unless(done: ErrorKind, outcome: io::Result<()>) -> Result<()> {
     }
 }
 
-#[async_trait::async_trait]
+#[quorate_macros::async_impl]
 impl VolumeDriver for SharedStorage {
     fn name(&self) -> &str {
         "shared.example.com"

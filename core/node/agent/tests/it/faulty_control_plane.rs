@@ -1,8 +1,8 @@
 //! A control plane that can be disconnected from the agent, reject writes, or not respond.
 
-use async_trait::async_trait;
 use quorate_agent::ControlPlane;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
+use quorate_macros::async_impl;
 use quorate_resources::{DeleteOptions, Error, Object, Objects};
 use quorate_seams::Seams;
 use quorate_seams::sync::Mutex;
@@ -71,7 +71,7 @@ impl FaultyControlPlane {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl ControlPlane for FaultyControlPlane {
     fn seams(&self) -> &Seams {
         self.objects.seams()

@@ -5,8 +5,8 @@ use super::transport::{Listener, PeerTransport};
 use super::{RETRY, address, host_at};
 use crate::client::request;
 use crate::cluster::{BoxError, Cluster};
-use async_trait::async_trait;
 use quorate_embedded::{JoinClient, ServerClient, Unanswered};
+use quorate_macros::async_impl;
 use quorate_member::net::{PeerAuthority, TlsError};
 use quorate_member::{MemberOptions, Platform};
 use quorate_mvcc::StateDb;
@@ -44,7 +44,7 @@ impl SimPlatform {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Platform for SimPlatform {
     fn tune(&self, mut options: MemberOptions) -> MemberOptions {
         (options.log.segment_bytes, options.log.cache_bytes) = (256 << 10, 1 << 20);
@@ -96,7 +96,7 @@ impl Platform for SimPlatform {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl ServerClient for SimPlatform {
     async fn send(&self, url: &str, _: &str, request: &Value) -> Result<Value, Unanswered> {
         let answer = self.ask(url, request.clone()).await.or(Err(Unanswered::Unreachable))?;
@@ -108,7 +108,7 @@ impl ServerClient for SimPlatform {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl JoinClient for SimPlatform {
     fn secret(&self) -> &str {
         &self.token

@@ -4,8 +4,8 @@
 use super::RETRY;
 use crate::cluster::Cluster;
 use crate::plan::Choices;
-use async_trait::async_trait;
 use futures::StreamExt;
+use quorate_macros::async_impl;
 use quorate_seams::{Host, spawn_detached};
 use quorate_store::{
     Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore, Status, Store,
@@ -26,7 +26,7 @@ pub(super) struct SlowStore {
     pub(super) host: Host,
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for SlowStore {
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
         let (store, cluster, host) = (self.store.clone(), self.cluster.clone(), self.host);

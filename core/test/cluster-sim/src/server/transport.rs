@@ -2,11 +2,11 @@
 
 use super::host_at;
 use crate::cluster::Cluster;
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::channel::{mpsc, oneshot};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, future};
+use quorate_macros::async_impl;
 use quorate_raft::{CallError, Inbound, Method, Peer, Transport};
 use quorate_seams::{Host, spawn, timeout};
 use quorate_types::{ClusterId, MemberId};
@@ -102,7 +102,7 @@ fn pipe(
     (send, arrived.scan((), |(), item| future::ready(item)).boxed())
 }
 
-#[async_trait]
+#[async_impl]
 impl Transport for PeerTransport {
     async fn call(
         &self,

@@ -262,7 +262,7 @@ impl ServerLauncher {
     }
 }
 
-#[async_trait]
+#[quorate_macros::async_impl]
 impl MemberLauncher for ServerLauncher {
     async fn settle(&self) -> Result<(), Error> {
         grow::convert(&self.settings, self.own.join.is_some()).await?;

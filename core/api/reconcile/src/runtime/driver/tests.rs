@@ -15,7 +15,7 @@ use tracing::subscriber::{DefaultGuard, set_default};
 /// Opens these streams one after another. Its calls never end.
 struct Hanging(Mutex<Vec<Triggers>>);
 
-#[async_trait::async_trait]
+#[quorate_macros::async_impl]
 impl Reconciler for Hanging {
     fn name(&self) -> &'static str {
         "hanging"

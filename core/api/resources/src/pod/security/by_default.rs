@@ -3,7 +3,7 @@
 use super::Level;
 use super::policy::ENFORCE;
 use crate::{Admission, Claims, Error, Object, Objects, Operation};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 
 /// The namespace of the cluster's own components.
 const SYSTEM: &str = "kube-system";
@@ -22,7 +22,7 @@ impl EnforcedByDefault {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Admission for EnforcedByDefault {
     fn name(&self) -> &'static str {
         "PodSecurityDefault"

@@ -9,8 +9,8 @@ use crate::access::rule_index::RuleIndex;
 use crate::access::{
     Action, Authorizer, FieldSelector, ResourceAction, Rule, Target, User, Verdict,
 };
-use async_trait::async_trait;
 use quorate_kinds::{NodeSelector, selects_node};
+use quorate_macros::async_impl;
 use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -308,7 +308,7 @@ fn lies_on(volume: &Object, node: &str) -> bool {
         && required.is_some_and(|required| selects_node(&required, node, &hostname))
 }
 
-#[async_trait]
+#[async_impl]
 impl Authorizer for NodeAuthorizer {
     async fn authorize(&self, user: &User, action: &Action) -> Result<Verdict, Error> {
         self.authorize_selected(user, action, &FieldSelector::default()).await

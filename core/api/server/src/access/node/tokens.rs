@@ -4,7 +4,7 @@ use super::joined::{any_sharing_token, shares_token};
 use super::secret::{ID_LENGTH, JoinTokenInfo, NAMESPACE, admits, bound_to, key, object};
 use super::{BOOTSTRAPPERS, NODE, NODES, TOKEN_USER, get_local};
 use crate::access::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_resources::{Error, Metadata, Object, ObjectKey, Objects};
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
@@ -154,7 +154,7 @@ fn parts(token: &str) -> Option<(&str, &str)> {
     (parts.0.len() == ID_LENGTH && plain(parts.0) && plain(parts.1)).then_some(parts)
 }
 
-#[async_trait]
+#[async_impl]
 impl Authenticator for JoinTokens {
     async fn authenticate(
         &self,

@@ -18,7 +18,7 @@ pub(crate) use escalation::may_write;
 
 use super::{Action, Authorizer, Rule, User, Verdict};
 use crate::storage::RangeWatcher;
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_resources::{Error, Object, Objects, decode_stored};
 use quorate_seams::sync::RwLock;
 use quorate_store::{Consistency, KeyRange, RangeRequest, Sort, SortTarget};
@@ -75,6 +75,7 @@ impl Rbac {
     ///
     /// # Errors
     /// The store failed.
+    #[quorate_macros::boxed]
     pub async fn bootstrap(&self) -> Result<(), Error> {
         bootstrap::run(&self.objects).await
     }
@@ -164,7 +165,7 @@ fn readable(kv: &quorate_store::KeyValue) -> Option<Object> {
     .ok()
 }
 
-#[async_trait]
+#[async_impl]
 impl Authorizer for Rbac {
     async fn authorize(&self, user: &User, action: &Action) -> Result<Verdict, Error> {
         Ok(self.policy().await?.decide(user, action))

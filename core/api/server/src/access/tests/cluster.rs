@@ -8,7 +8,6 @@ use crate::access::{
 use crate::pki::Authority;
 use crate::response::SentBody;
 use crate::{Api, PathReply, PathRequest, Paths, abort_on_error};
-use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -16,6 +15,7 @@ use futures::StreamExt;
 use futures::stream::{once, pending};
 use http_body_util::{BodyExt, Full};
 use hyper::{Request, Response};
+use quorate_macros::async_impl;
 use quorate_resources::{DeleteOptions, Object, Objects};
 use quorate_seams::{Clock, ManualClock};
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
@@ -58,7 +58,7 @@ impl Client {
 #[derive(Debug)]
 struct Network;
 
-#[async_trait]
+#[async_impl]
 impl Paths for Network {
     fn contains(&self, path: &str) -> bool {
         path == NETWORK

@@ -7,9 +7,9 @@ use crate::access::{
 };
 use crate::response::SentBody;
 use crate::{Api, PodCommand, PodConnection, PodSession, PodStreamError, PodStreams, Server};
-use async_trait::async_trait;
 use futures::{SinkExt, StreamExt};
 use http_body_util::BodyExt;
+use quorate_macros::async_impl;
 use quorate_resources::{Object, ObjectKey};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -189,7 +189,7 @@ async fn a_watch_ends_with_its_role_and_outlasts_other_changes() {
 #[derive(Debug, Default)]
 struct Closing(AtomicBool);
 
-#[async_trait]
+#[async_impl]
 impl Authenticator for Closing {
     async fn authenticate(
         &self,
@@ -216,7 +216,7 @@ async fn an_authenticator_of_the_application_is_asked_again() {
 #[derive(Debug)]
 struct Idle;
 
-#[async_trait]
+#[async_impl]
 impl PodStreams for Idle {
     async fn exec(
         &self,

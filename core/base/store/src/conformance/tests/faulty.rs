@@ -7,8 +7,8 @@ use crate::{
     RevisionFilter, Sort, SortTarget, Status, Store, Txn, TxnResponse, WatchBatch, WatchRequest,
     WatchStream,
 };
-use async_trait::async_trait;
 use futures::{StreamExt, stream};
+use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
 use quorate_types::{LeaseId, Revision};
 use std::collections::{BTreeMap, BTreeSet};
@@ -363,7 +363,7 @@ fn drop_duplicates(ops: &mut Vec<Op>) {
     });
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for FaultyStore {
     async fn range(&self, mut request: RangeRequest) -> Result<RangeResponse, Error> {
         let asked = request.clone();

@@ -5,16 +5,16 @@ mod faulty;
 
 use super::{ClockControl, Fixture, StoreFactory, Suite, run};
 use crate::MemoryStore;
-use async_trait::async_trait;
 use catalogue::{CATALOGUE, Fault};
 use faulty::FaultyStore;
+use quorate_macros::async_impl;
 use quorate_seams::{ManualClock, SystemClock};
 use std::sync::Arc;
 use std::time::Duration;
 
 struct Memory;
 
-#[async_trait]
+#[async_impl]
 impl StoreFactory for Memory {
     async fn fresh(&self) -> Fixture {
         let clock = ManualClock::new();
@@ -24,7 +24,7 @@ impl StoreFactory for Memory {
 
 struct MemoryInRealTime;
 
-#[async_trait]
+#[async_impl]
 impl StoreFactory for MemoryInRealTime {
     async fn fresh(&self) -> Fixture {
         Fixture::new(MemoryStore::new(SystemClock::shared()), ClockControl::Real)
@@ -33,7 +33,7 @@ impl StoreFactory for MemoryInRealTime {
 
 struct Faulty(Option<Fault>);
 
-#[async_trait]
+#[async_impl]
 impl StoreFactory for Faulty {
     async fn fresh(&self) -> Fixture {
         let clock = ManualClock::new();
@@ -86,7 +86,7 @@ fn the_suite_is_as_large_as_promised_and_its_names_differ() {
 #[tokio::test]
 async fn a_panicking_factory_fails_its_case_and_no_other() {
     struct Broken;
-    #[async_trait]
+    #[async_impl]
     impl StoreFactory for Broken {
         async fn fresh(&self) -> Fixture {
             panic!("no disk");

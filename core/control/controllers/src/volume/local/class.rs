@@ -6,8 +6,8 @@
 use super::PROVISIONER_NAME;
 use crate::objects::{edit, namespaces};
 use crate::volume::class::{IS_DEFAULT, is_default};
-use async_trait::async_trait;
 use quorate_kinds::StorageClass;
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Kind, Object};
 use quorate_types::ObjectKey;
@@ -19,7 +19,7 @@ const NAME: &str = "local";
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LocalClass;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for LocalClass {
     fn name(&self) -> &'static str {
         "storageclass"

@@ -17,11 +17,11 @@ use super::binding::Notice;
 use super::names::{ON_NODE, PROVISIONED_BY, PROVISIONER, SELECTED_NODE};
 use super::{class as classes, fit, phase};
 use crate::objects::{edit, nodes};
-use async_trait::async_trait;
 use quorate_kinds::{
     Node, PersistentVolume, PersistentVolumeClaim, claimed_storage, is_volume_free_for,
     volume_capacity,
 };
+use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch, index};
 use quorate_resources::{Change, Kind, Object, Typed};
 use quorate_types::{ContextError, GroupKind, ObjectKey};
@@ -33,7 +33,7 @@ use volume::HOSTNAME;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LocalProvisioner;
 
-#[async_trait]
+#[async_impl]
 impl Reconciler for LocalProvisioner {
     fn name(&self) -> &'static str {
         "localprovisioner"

@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpSocket};
 #[derive(Debug)]
 struct NoReserve;
 
-#[async_trait::async_trait]
+#[quorate_macros::async_impl]
 impl Reserve for NoReserve {
     async fn store(&self) -> Option<SharedStore> {
         None

@@ -3,7 +3,7 @@
 use crate::csi::{NodePublishVolumeRequest, NodeUnpublishVolumeRequest, Result, VolumeDriver};
 use crate::mount_table::MountTable;
 use crate::volumes::unmount_below;
-use async_trait::async_trait;
+use quorate_macros::async_impl;
 use quorate_seams::{SharedClock, spawn_blocking, timeout};
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
@@ -42,7 +42,7 @@ fn is_mounted(target: &Path) -> io::Result<bool> {
     Ok(!MountTable::read()?.below(&parent).is_empty())
 }
 
-#[async_trait]
+#[async_impl]
 impl VolumeDriver for Nfs {
     fn name(&self) -> &str {
         NAME

@@ -1,9 +1,9 @@
 use super::*;
 use crate::events::EventQueue;
 use crate::{AgentOptions, ControlPlane, NodeResources};
-use async_trait::async_trait;
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
+use quorate_macros::async_impl;
 use quorate_reconcile::Cache;
 use quorate_resources::{DeleteOptions, Error, Object, Objects};
 use quorate_seams::sync::Mutex;
@@ -22,7 +22,7 @@ struct Issuer {
     severed: Mutex<bool>,
 }
 
-#[async_trait]
+#[async_impl]
 impl ControlPlane for Issuer {
     fn seams(&self) -> &Seams {
         self.objects.seams()
