@@ -88,7 +88,7 @@ impl Outputs {
             return Ok(());
         }
         let name = names::container(task);
-        match self.calls.ask(output.read(&self.calls, &name, false)).await {
+        match output.read(&self.calls, &name, false).await {
             Err(EngineError::Lost(reason)) => return Err(EngineError::Lost(reason)),
             // The engine has responded and has no more output, and the task has exited in any case.
             Err(fault) => tracing::warn!(%task, %fault, "output may be incomplete"),
@@ -135,16 +135,19 @@ impl Output {
         }
     }
 
-    /// Copies messages from the end of the file on, until the stream ends.
+    /// Copies messages from the end of the file on, until the stream ends. Unless it follows, the time limit
+    /// applies to each batch: a long output may take any time, as long as it keeps coming.
     async fn read(&self, calls: &Calls, name: &str, follow: bool) -> EngineResult<()> {
         let since_secs = self.since_secs().map_err(|error| self.unusable(&error))?;
         let mut reading = Reading::default();
         let messages = calls.engine.logs(name, since_secs, follow);
         let mut batches = messages.ready_chunks(BATCH);
-        while let Some(batch) = batches.next().await {
+        loop {
+            let next = async { Ok(batches.next().await) };
+            let batch = if follow { next.await } else { calls.ask(next).await };
+            let Some(batch) = batch? else { return Ok(()) };
             self.write(&mut reading, batch)?;
         }
-        Ok(())
     }
 
     fn since_secs(&self) -> io::Result<i64> {
