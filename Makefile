@@ -2,10 +2,10 @@
 
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate/target
 # cargo, with a RocksDB that is compiled once for this machine.
-CARGO ?= .ci/cargo
+CARGO ?= scripts/cargo
 KEEP ?= 0
 
-.PHONY: demo showcase test doc release-check install dist vm-test lint bench bench-api bench-executors bench-peers bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-peers bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -19,7 +19,7 @@ help:
 	@echo "make demo KEEP=1  the same, left running at the end"
 	@echo "make showcase     a movie recommender of five services, autoscaled under load"
 	@echo "make test         every test and doctest: CRATE=quorate-dns for those of one crate"
-	@echo "make install      installs mini-kube, its shim and quorate-etcd with cargo install"
+	@echo "make install      installs mini-kube, its shim and quorate-etcd into ~/.cargo/bin, or BINDIR; make uninstall removes them"
 	@echo "make dist         archives and Debian packages: ARCHS=x86_64 for one processor, BIN=folder for programs that are built"
 	@echo "make vm-test      the package in an emulated machine with systemd and firewalls (as root): STEPS='ufw reboot'"
 	@echo "make lint         formatting and clippy"
@@ -47,15 +47,15 @@ help:
 	@echo "make bench-store  the store, in process and over gRPC: STORE='put range' for some of it"
 
 prepare:
-	@.ci/prepare
+	@scripts/prepare
 
 prepare-tests:
-	@.ci/prepare --tests
+	@scripts/prepare --tests
 
 # Only what the demo runs, and nothing of it optimized but RocksDB: it is over in seconds, so compiling is what counts. For
 # the same reason nothing is kept for incremental compilation, which makes a first build a sixth longer.
 # `make demo DEMO=--workspace` shares its build with the tests instead.
-PLAIN = quorate-types quorate-seams quorate-store quorate-log quorate-mvcc quorate-raft openraft tokio regex-automata ring lz4-sys
+PLAIN = quorate-types quorate-seams quorate-log quorate-mvcc quorate-raft quorate-resources bytes h2 http openraft serde_json tokio ring lz4-sys
 DEMO ?= --package quickstart --config profile.dev.incremental=false $(foreach crate,$(PLAIN),--config profile.dev.package.$(crate).opt-level=0)
 demo: prepare
 	$(CARGO) build $(DEMO) --bins
@@ -70,6 +70,8 @@ showcase: prepare
 # tests together: tests bring features along, and what has those is another build. After that, the tests of
 # one crate compile only what has changed: .ci/workspace has them built as part of all.
 test: export QUORATE_SKIPPED = $(abspath $(CARGO_TARGET_DIR))/skipped-tests
+# Otherwise nextest starts itself once more for each test.
+test: export NEXTEST_DOUBLE_SPAWN = 0
 test: prepare-tests
 	@mkdir -p $(CARGO_TARGET_DIR) && : >$(QUORATE_SKIPPED)
 ifdef CRATE
@@ -77,7 +79,7 @@ ifdef CRATE
 else
 	$(CARGO) build --workspace --bins --tests
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
-	  $(CARGO) nextest run --workspace --test-threads $$(($$(nproc) + 1)); \
+	  $(CARGO) nextest run --workspace --test-threads $$((4 * $$(nproc))); \
 	else \
 	  $(CARGO) test --workspace --lib --bins --tests; \
 	fi
@@ -92,12 +94,18 @@ doc: prepare
 release-check:
 	@.ci/release-check $(CHECKS)
 
-# Faster than `cargo install --git`, which compiles RocksDB again.
+# One build for all programs: `cargo install` would resolve the features of each package alone, and compile their common
+# crates again. They go where it puts them.
+PROGRAMS = mini-kube quorate-shim quorate-etcd quorate-etcdutl
+RELEASE = --locked --release --package mini-kube --package quorate-process --package quorate-etcd --features mini-kube/wasm --bins
+BINDIR ?= $(or $(CARGO_INSTALL_ROOT),$(CARGO_HOME),$(HOME)/.cargo)/bin
 install: export QUORATE_COMMIT = $(shell git rev-parse HEAD 2>/dev/null)
 install: prepare
-	$(CARGO) install --locked --path examples/mini-kube --features wasm
-	$(CARGO) install --locked --path executors/process
-	$(CARGO) install --locked --path raft-store/etcd
+	$(CARGO) build $(RELEASE)
+	install -D -t "$(BINDIR)" $(addprefix $(CARGO_TARGET_DIR)/release/,$(PROGRAMS))
+
+uninstall:
+	rm -f $(addprefix "$(BINDIR)"/,$(PROGRAMS))
 
 dist: $(if $(BIN),,prepare)
 	@CARGO="$(CARGO)" examples/mini-kube/packaging/dist
@@ -176,11 +184,11 @@ bench: prepare
 
 # The programs of `make dist`.
 bench-peers: prepare
-	$(CARGO) build --release --package mini-kube --package quorate-process --package quorate-etcd --features mini-kube/wasm --bins
+	$(CARGO) build $(RELEASE)
 	@BIN=$(CARGO_TARGET_DIR)/release benches/peers/run $(PEERS)
 
 bench-executors: prepare
-	$(CARGO) build --release --package mini-kube --package quorate-process --features mini-kube/wasm --bins
+	$(CARGO) build $(RELEASE)
 	@BIN=$(CARGO_TARGET_DIR)/release benches/peers/run-executors $(EXECUTORS)
 
 bench-api: prepare

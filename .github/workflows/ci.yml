@@ -25,7 +25,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
-      - run: .ci/prepare --tests
+      - run: scripts/prepare --tests
       - run: sudo systemctl stop docker.socket docker.service && sudo rm -f /var/run/docker.sock
       - name: Create a user with the toolchain and the checkout
         run: |

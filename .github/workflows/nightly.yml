@@ -33,14 +33,14 @@ jobs:
             run: make api-differential
           - name: podman
             run: |
-              eval "$(.ci/peers)"
-              QUORATE_CASES=all .ci/cargo test --package quorate-docker podman
+              eval "$(scripts/peers)"
+              QUORATE_CASES=all scripts/cargo test --package quorate-docker podman
           - name: pytest and envtest
             run: |
-              .ci/cargo build --package mini-kube --target-dir target
+              scripts/cargo build --package mini-kube --target-dir target
               BIN=target/debug examples/mini-kube/testing/run
-          - name: the README's program, optimized
-            run: .ci/outside release
+          - name: the README's program from git, also optimized
+            run: .ci/outside git release
           - name: release-check
             run: |
               make release-check
@@ -51,7 +51,7 @@ jobs:
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update -qq && sudo apt-get install -qq crun libfaketime nftables podman
-      - run: .ci/prepare --tests
+      - run: scripts/prepare --tests
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" bash -ec "$SUITE"
         env:
           SUITE: ${{ matrix.run }}

@@ -55,8 +55,7 @@ impl Demo {
         cluster.ready(TIMEOUT).await?;
         let root = workspace.root().to_owned();
         let leader = cluster.leader().map_or_else(|| "nobody".to_owned(), |id| id.to_string());
-        let demo =
-            Self { cluster, root, traffic: None, lost_member: None, lost_node: None };
+        let demo = Self { cluster, root, traffic: None, lost_member: None, lost_node: None };
         Ok((demo, format!("3 members, member {leader} leads, 3 nodes are ready")))
     }
 

@@ -1,7 +1,10 @@
 //! Which crates are compiled for what: none twice, and none that a program does not need.
 
-use crate::{cargo, output};
+use crate::{cargo, here, output};
 use std::collections::BTreeSet;
+
+/// The crates of other projects that the README's program may need.
+const MAX_DEPENDENCIES: usize = 253;
 
 /// All packages that are built for the workspace, with their features.
 fn builds(edges: &str) -> BTreeSet<String> {
@@ -50,4 +53,16 @@ fn the_demo_compiles_only_what_it_runs() {
         let found = crates.iter().find(|name| name.split(' ').next() == Some(needless));
         assert_eq!(found, None, "the demo does not run it");
     }
+}
+
+/// Every embedder compiles these. `docs/getting-started/build-times.md` states the limit.
+#[test]
+fn the_readmes_program_gains_no_dependencies() {
+    let readme = std::fs::read_to_string(here("../../README.md")).expect("the README");
+    let line = readme.lines().find(|line| line.starts_with("quorate = ")).expect("its manifest");
+    let features = line.split(['[', ']']).nth(1).expect("features").replace('"', "");
+    let what = ["--edges", "normal,build", "--format", "{p}"];
+    let mut crates = tree(&[["--package", "quorate", "--features", &features], what].concat());
+    crates.retain(|name| !name.starts_with("quorate"));
+    assert!((100..=MAX_DEPENDENCIES).contains(&crates.len()), "{}: {crates:#?}", crates.len());
 }

@@ -67,6 +67,8 @@ sed -i '/^\tginkgo.It(/,/^\t})/d' test/e2e/network/service.go
 
 # The programs mostly wait, so nothing is optimized.
 export GO111MODULE=off CGO_ENABLED=0 GOPATH="$cache/go" GOCACHE="$cache/go-cache"
+# By default, the compiler spends much of its time on collecting garbage.
+export GOGC=800 GOMEMLIMIT=2GiB
 quick=(-tags providerless -gcflags='k8s.io/...=-N -l -dwarf=false' -ldflags='-s -w')
 mkdir -p "$root"/{pause,sample-apiserver,etcd/usr/local/bin,tools/usr/local/bin}
 # This one needs code that the next step deletes.

@@ -135,6 +135,8 @@ pub(crate) fn client(program: &Path, kubeconfig: &Path, home: &Path) -> Command 
     command
         .env("KUBECONFIG", kubeconfig)
         .env("HOME", home)
+        // It ends before its garbage matters.
+        .env("GOGC", "1000")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
