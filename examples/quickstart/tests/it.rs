@@ -7,6 +7,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 #[allow(dead_code, reason = "only processes matter here")]
 #[path = "../leftovers.rs"]
@@ -32,7 +33,12 @@ fn pods_stop_after(signal: Signal) -> Option<String> {
     let mut errors = String::new();
     demo.stderr.take().unwrap().read_to_string(&mut errors).unwrap();
     assert!(!demo.wait().unwrap().success());
-    assert_eq!(running(dir.path()), 0, "{errors}");
+    // A shim answers before it exits.
+    let begun = Instant::now();
+    while running(dir.path()) > 0 {
+        assert!(begun.elapsed() < Duration::from_secs(60), "processes are left: {errors}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
     lines.last()
 }
 
