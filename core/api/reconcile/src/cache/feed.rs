@@ -21,6 +21,8 @@ const PAGE: usize = 4096;
 const SMALL_LIST_OBJECTS: usize = 512;
 /// Number of objects that one task decodes. A page of large objects has a few hundred, for several tasks.
 const OBJECTS_PER_TASK: usize = 64;
+/// How often the first listing may begin. A compaction can overtake it, above all in a full store, which keeps no history.
+const FIRST_LIST_ATTEMPTS: u32 = 20;
 /// Wait before the next attempt to reach the store.
 const RETRY: Backoff = Backoff { base: Duration::from_millis(10), limit: Duration::from_secs(2) };
 
@@ -46,7 +48,15 @@ impl Feed {
 
     /// The first listing. It contains every write that was acknowledged before.
     pub(super) async fn list_first(&mut self) -> Result<(), Error> {
-        self.list(RangeRequest::prefix(PREFIX)).await?;
+        let (empty, mut attempts) = (self.snapshot.clone(), 1);
+        while let Err(error) = self.list(RangeRequest::prefix(PREFIX)).await {
+            let is_overtaken =
+                matches!(error, Error::Store(quorate_store::Error::Compacted { .. }));
+            if !is_overtaken || attempts == FIRST_LIST_ATTEMPTS {
+                return Err(error);
+            }
+            (self.snapshot, attempts) = (empty.clone(), attempts + 1);
+        }
         // There are no subscribers yet that could need the changes.
         self.publisher.publish(&self.snapshot, Vec::new());
         Ok(())

@@ -267,6 +267,21 @@ async fn a_paginated_list_is_kept_encoded() {
     assert!(first.iter().zip(&second).all(|(one, again)| !Arc::ptr_eq(one, again)));
 }
 
+#[tokio::test]
+async fn a_first_listing_that_a_compaction_overtakes_begins_again() {
+    let cuts = Arc::new(Cuts::default());
+    cuts.page.store(2, Ordering::Relaxed);
+    let wrapped = Arc::clone(&cuts);
+    let world = World::over(|store| Arc::new(Cut { inner: store, cuts: wrapped })).await;
+    for name in ["a", "b", "c"] {
+        world.create(parent(name, 1)).await;
+    }
+    cuts.overtake.store(1, Ordering::Relaxed);
+    let snapshot = Cache::start(world.objects.clone()).await.unwrap().snapshot();
+    let names: Vec<_> = snapshot.scan(&parent_kind()).map(|it| it.metadata.name.clone()).collect();
+    assert_eq!(names, ["b", "c"]);
+}
+
 /// A large listing is decoded in another way than a small one.
 #[tokio::test]
 async fn objects_have_the_defaults_that_were_added_to_their_kind_since() {
@@ -295,6 +310,8 @@ struct Cuts {
     limited: AtomicUsize,
     /// The most keys of a page, if it is not zero: stores end pages early where values are large.
     page: AtomicUsize,
+    /// If not zero, the next page is followed by the deletion of its first key, and by a compaction.
+    overtake: AtomicUsize,
     open: Mutex<Vec<Arc<Notify>>>,
     held: watch::Sender<bool>,
 }
@@ -333,7 +350,12 @@ impl Store for Cut {
             0 => {}
             most => request.limit = request.limit.min(most),
         }
-        self.inner.page(request).await
+        let page = self.inner.page(request).await?;
+        if self.cuts.overtake.swap(0, Ordering::Relaxed) > 0 {
+            let delete = Txn::delete(page.kvs[0].key.clone());
+            self.compact(self.txn(delete).await?.revision).await?;
+        }
+        Ok(page)
     }
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, StoreError> {
         self.inner.txn(txn).await
