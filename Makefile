@@ -79,7 +79,7 @@ ifdef CRATE
 else
 	$(CARGO) build --workspace --bins --tests
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
-	  $(CARGO) nextest run --workspace --test-threads $$((4 * $$(nproc))); \
+	  $(CARGO) nextest run --workspace --test-threads $$((3 * $$(nproc))); \
 	else \
 	  $(CARGO) test --workspace --lib --bins --tests; \
 	fi
