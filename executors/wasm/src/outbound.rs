@@ -69,18 +69,17 @@ async fn send(
 /// Connects to the first address of a host that is permitted and accepts the connection.
 async fn connect(reach: &NetworkAccess, host: &str, port: u16) -> Result<TcpStream, Error> {
     let found = reach.look_up(host).await.map_err(without_address)?;
-    let mut last = Error::HttpRequestDenied;
+    let mut permitted = Vec::new();
     for ip in found {
         let address = SocketAddr::new(ip, port);
-        if !reach.reaches(address).await {
-            continue;
-        }
-        match TcpStream::connect(address).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => last = Error::Connect(error),
+        if reach.reaches(address).await {
+            permitted.push(address);
         }
     }
-    Err(last)
+    if permitted.is_empty() {
+        return Err(Error::HttpRequestDenied);
+    }
+    quorate_http::dial_any(permitted).await.map_err(Error::Connect)
 }
 
 /// The error that a guest gets if a host has no address.

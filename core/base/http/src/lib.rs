@@ -1,6 +1,10 @@
-//! Opens the connections of all HTTP clients: TLS, ALPN, and the task that runs each.
+//! Opens the connections of all HTTP clients: TCP, TLS, ALPN, and the task that runs each.
 //!
 //! The caller brings the stream, because some lead through a tunnel or into a pod, and sets the time limit.
+
+mod dial;
+
+pub use dial::{dial, dial_any};
 
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::{http1, http2};
@@ -16,6 +20,9 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+
+/// The limit of all headers of a message together, as in Kubernetes. A token with many groups is long.
+pub const MAX_HEADER_BYTES: u32 = 1 << 20;
 
 /// An HTTP/2 server that has been silent for this long is pinged, and has as long to answer.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
@@ -107,6 +114,7 @@ impl<B: RequestBody> Connection<B> {
             .keep_alive_interval(KEEP_ALIVE)
             .keep_alive_timeout(KEEP_ALIVE)
             .keep_alive_while_idle(true)
+            .max_header_list_size(MAX_HEADER_BYTES)
             .handshake(TokioIo::new(stream))
             .await?;
         let task = spawn(async move {

@@ -108,7 +108,7 @@ impl Gate {
             }
         }
         match host {
-            Some(host) => TcpStream::connect((host, port)).await,
+            Some(host) => quorate_http::dial(host, port).await,
             None => TcpStream::connect((pod_ip, port)).await,
         }
     }

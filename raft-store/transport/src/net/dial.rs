@@ -10,7 +10,7 @@ use std::io;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::UnixStream;
 use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
 
@@ -64,8 +64,7 @@ impl Dialer {
             };
         }
         let (host, port) = url.host_and_port().ok_or(io::ErrorKind::InvalidInput)?;
-        let tcp = TcpStream::connect((host, port)).await?;
-        tcp.set_nodelay(true)?;
+        let tcp = quorate_http::dial(host, port).await?;
         if secure { self.tls()?.connect(host, url, tcp).await } else { Ok(Box::new(tcp)) }
     }
 

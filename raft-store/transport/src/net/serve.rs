@@ -92,6 +92,7 @@ impl Serving {
             .initial_stream_window_size(self.stream_window)
             .initial_connection_window_size(self.connection_window)
             .max_concurrent_streams(self.max_streams)
+            .max_header_list_size(quorate_http::MAX_HEADER_BYTES)
             .max_frame_size(self.frame_bytes)
             .max_pending_accept_reset_streams(MAX_GIVEN_UP)
             .max_local_error_reset_streams(MAX_FAULTS)

@@ -22,7 +22,7 @@ use std::fmt;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 
 /// How many endpoints of a Service are compared with their pods for one request.
 const MAX_ENDPOINTS_TRIED: usize = 16;
@@ -194,7 +194,7 @@ fn has_address(pod: &Object, address: &str) -> bool {
 
 /// Connects to the host in the URL of a webhook or an OpenID provider.
 pub(crate) async fn to_url(host: &str, port: u16) -> io::Result<Outbound> {
-    Ok(Outbound { stream: Box::new(TcpStream::connect((host, port)).await?), permit: None })
+    Ok(Outbound { stream: Box::new(quorate_http::dial(host, port).await?), permit: None })
 }
 
 /// Connects to the Service of a webhook or an aggregated server: to any ready endpoint, or to its external name.
@@ -222,7 +222,7 @@ pub(crate) async fn to_service(
     // The addresses that are checked are those that are dialled, whatever the name resolves to a moment later.
     let addresses: Vec<SocketAddr> = lookup_host((host.as_str(), port)).await?.collect();
     addresses.iter().try_for_each(|address| check(address.ip(), is_pod))?;
-    Ok(Outbound { stream: Box::new(TcpStream::connect(&addresses[..]).await?), permit: None })
+    Ok(Outbound { stream: Box::new(quorate_http::dial_any(addresses).await?), permit: None })
 }
 
 /// Checks an address behind such a Service. It may be one of this machine, unless it comes from the status of a pod.

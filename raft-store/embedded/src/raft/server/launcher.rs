@@ -18,7 +18,7 @@ use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::net::lookup_host;
 use tokio::sync::{Notify, watch};
 
 /// How long a server that was admitted waits for the leader's first call.
@@ -210,7 +210,9 @@ impl ServerLauncher {
         let mut cause = "no answer".to_owned();
         let calls = async {
             for _ in 0..CALLS {
-                let Err(error) = TcpStream::connect(peer).await else { return true };
+                let call =
+                    async { quorate_http::dial_any(lookup_host(peer).await?.collect()).await };
+                let Err(error) = call.await else { return true };
                 cause = error.to_string();
                 clock.sleep(CALL_PAUSE).await;
             }
