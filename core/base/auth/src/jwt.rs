@@ -29,8 +29,8 @@ pub use key::Algorithm;
 
 /// The default time to live of a token.
 pub const JWT_TTL: Duration = Duration::from_secs(300);
-/// The longest token that is accepted; only the user's name can be long.
-const MAX_BYTES: usize = 16 * 1024;
+/// The longest token that is accepted: all that fits into the headers of a request.
+const MAX_BYTES: usize = 1 << 20;
 /// How many seconds the clock of the issuer may be ahead, as in Kubernetes.
 const LEEWAY: f64 = 60.0;
 

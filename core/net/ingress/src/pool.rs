@@ -114,6 +114,7 @@ impl Pool {
         }
         let shaken = http2::Builder::new(self.tasks.clone())
             .timer(TokioTimer::new())
+            .max_header_list_size(quorate_http::MAX_HEADER_BYTES)
             .handshake(TokioIo::new(stream))
             .await;
         let (sender, connection) = shaken.map_err(io::Error::other)?;

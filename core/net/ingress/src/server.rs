@@ -165,6 +165,7 @@ impl Server {
             .timer(TokioTimer::new())
             .keep_alive_interval(HEADER_TIMEOUT)
             .keep_alive_timeout(PING_TIMEOUT);
+        http2.max_header_list_size(quorate_http::MAX_HEADER_BYTES);
         http2.max_pending_accept_reset_streams(MAX_RESET_STREAMS);
         let mut connection =
             pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));

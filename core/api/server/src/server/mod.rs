@@ -26,6 +26,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use leader::{Leader, LeaderMonitor, NoLeader, RequiresLeader};
+use quorate_http::MAX_HEADER_BYTES;
 use quorate_seams::{SharedClock, Task, TaskSet, spawn, timeout};
 use std::convert::Infallible;
 use std::future::Future;
@@ -55,9 +56,8 @@ const MAX_STREAMS: u32 = 250;
 const MAX_PENDING_RESETS: usize = 4 * MAX_STREAMS as usize;
 /// The flow-control window of HTTP/2: how much a client may send before the server reads it.
 const WINDOW: u32 = 128 * 1024;
-/// The read buffer of HTTP/1.1, which also limits the request line and headers together. The URL alone may have half
-/// of it.
-const READ_BUFFER: usize = 128 * 1024;
+/// The most headers of a request in HTTP/1.1. A proxy that impersonates a user sends one for each group.
+const MAX_HEADERS: usize = 1000;
 /// The default limit of connections.
 const MAX_CONNECTIONS: usize = 10_000;
 /// How long to wait after a failed accept, which is usually caused by a lack of file descriptors.
@@ -302,7 +302,8 @@ impl Acceptor {
             http1::Builder::new()
                 .timer(TokioTimer::new())
                 .header_read_timeout(HEADER_TIMEOUT)
-                .max_buf_size(READ_BUFFER)
+                .max_buf_size(MAX_HEADER_BYTES as usize)
+                .max_headers(MAX_HEADERS)
                 .serve_connection(TokioIo::new(stream), service)
                 .with_upgrades()
         );
@@ -342,6 +343,7 @@ impl Acceptor {
             .keep_alive_interval(KEEP_ALIVE_INTERVAL)
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
             .max_concurrent_streams(MAX_STREAMS)
+            .max_header_list_size(MAX_HEADER_BYTES)
             .max_pending_accept_reset_streams(MAX_PENDING_RESETS)
             .initial_stream_window_size(WINDOW)
             .initial_connection_window_size(WINDOW)

@@ -92,6 +92,7 @@ async fn who(
 async fn certificates_and_tokens_authenticate_over_http1_and_http2() {
     let home = tempfile::tempdir().unwrap();
     let world = World::secured(home.path()).await;
+    let long = "a".repeat(1_000_000);
     for two in [true, false] {
         let who = async |user, token| who(&world, home.path(), user, token, two).await;
         assert_eq!(who(Some("alice"), None).await, (201, json!("alice")));
@@ -109,6 +110,7 @@ async fn certificates_and_tokens_authenticate_over_http1_and_http2() {
         );
         assert_eq!(who(None, Some("guessed")).await, (401, json!("Unauthorized")));
         assert_eq!(who(None, None).await, (403, json!("Forbidden")), "anonymous");
+        assert_eq!(who(Some("alice"), Some(&long)).await, (201, json!("alice")), "a long header");
     }
 }
 

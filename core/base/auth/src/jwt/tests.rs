@@ -74,6 +74,18 @@ fn forged(header: &str, claims: &str, key: &Jwt) -> String {
 }
 
 #[test]
+fn a_token_may_have_thousands_of_groups() {
+    let jwt = signer("HS256", b"secret", None);
+    for (groups, fits) in [(340, true), (19_000, true), (21_000, false)] {
+        let claims =
+            serde_json::json!({ "iss": "a", "exp": 2000, "groups": vec!["g".repeat(36); groups] });
+        let token = forged(r#"{"alg":"HS256"}"#, &claims.to_string(), &jwt);
+        assert_eq!(Jwt::claimed_issuer(&token).is_some(), fits);
+        assert_eq!(jwt.verify_claims(&token, at(1000)).is_some(), fits);
+    }
+}
+
+#[test]
 fn a_token_cannot_choose_the_algorithm() {
     let rsa = signer("RS256", RSA_PKCS8.as_bytes(), Some(RSA_SPKI));
     let claims = r#"{"username":"root","revision":7,"exp":2000}"#;

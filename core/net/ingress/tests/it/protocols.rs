@@ -59,7 +59,8 @@ async fn each_host_has_its_certificate_and_http_2() {
     let shaken = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await;
     let (mut sender, connection) = shaken.unwrap();
     let _running = spawn(async move { drop(connection.await) });
-    let request = Request::post("https://a.test/x").body(Full::<Bytes>::from("123")).unwrap();
+    let request = Request::post("https://a.test/x").header("cookie", "a".repeat(100_000));
+    let request = request.body(Full::<Bytes>::from("123")).unwrap();
     let answer = text(sender.send_request(request).await.unwrap()).await;
     assert_eq!(answer, (200, "web POST /x 3 a.test https 127.0.0.1".to_owned()));
 }
