@@ -5,5 +5,7 @@
 mod client;
 mod location;
 mod options;
+#[cfg(test)]
+mod tests;
 
 pub use options::S3Options;

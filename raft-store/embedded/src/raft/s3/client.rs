@@ -2,8 +2,10 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Incoming;
+use futures::stream;
+use http_body_util::combinators::BoxBody;
+use http_body_util::{BodyExt, Limited, StreamBody};
+use hyper::body::{Frame, Incoming};
 use hyper::header::{CONTENT_LENGTH, HOST};
 use hyper::{Request, Response, StatusCode};
 use jiff::Timestamp;
@@ -13,19 +15,30 @@ use quorate_seams::{Seams, timeout};
 use quorate_tls::Verifier;
 use rustls::ClientConfig;
 use rusty_s3::{Bucket, Credentials, Method, S3Action};
+use socket2::SockRef;
+use std::convert::Infallible;
 use std::fmt::Display;
 use std::io::{Error, ErrorKind, Result};
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::sync::Notify;
 
 /// How long a signature is valid: as much as S3 lets clocks differ.
 const VALIDITY: Duration = Duration::from_secs(900);
 /// The pauses before a request is repeated.
-const PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
+pub(super) const PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
 /// The limit of answers that are not objects. A page of a listing has 1,000 keys of up to 1 KiB.
 const MAX_TEXT_BYTES: usize = 8 << 20;
+/// A body is handed to the connection in pieces of this size, each of which counts as progress.
+const CHUNK_BYTES: usize = 8 << 10;
+/// How much the kernel may hold that it has not sent yet. By default, megabytes would seem to have left at once.
+const UNSENT_BYTES: u32 = 128 << 10;
+/// The only namespace that `rusty-s3` reads.
+const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
+
+type Body = BoxBody<Bytes, Infallible>;
 
 pub(super) struct Client {
     pub(super) bucket: Bucket,
@@ -38,7 +51,7 @@ pub(super) struct Client {
 /// A response, with the connection on which its body arrives.
 pub(super) struct Answer {
     pub(super) response: Response<Incoming>,
-    _connection: Connection<Full<Bytes>>,
+    _connection: Connection<Body>,
 }
 
 impl Client {
@@ -48,20 +61,23 @@ impl Client {
         mut action: impl S3Action<'a>,
         body: Bytes,
     ) -> Result<Answer> {
-        let is_final =
-            |it: StatusCode| !it.is_server_error() && it != StatusCode::TOO_MANY_REQUESTS;
         let mut pauses = PAUSES.into_iter();
-        let answer = loop {
+        loop {
             let request = self.sign(&mut action, body.clone())?;
-            match (self.in_time(self.exchange(request)).await, pauses.next()) {
-                (Ok(answer), _) if is_final(answer.response.status()) => break answer,
-                (_, Some(pause)) => self.seams.clock.sleep(pause).await,
-                (last, None) => break last?,
-            }
-        };
-        match answer.response.status() {
-            status if status.is_success() => Ok(answer),
-            status => Err(self.refusal(status, &self.text(answer).await.unwrap_or_default())),
+            let error = match self.while_progressing(request).await {
+                Ok(answer) if answer.response.status().is_success() => return Ok(answer),
+                Ok(answer) => {
+                    let status = answer.response.status();
+                    let text = self.text(answer).await.unwrap_or_default();
+                    if !may_pass(status, &text) {
+                        return Err(self.refusal(status, &text));
+                    }
+                    self.refusal(status, &text)
+                }
+                Err(error) => error,
+            };
+            let pause = pauses.next().ok_or(error)?;
+            self.seams.clock.sleep(pause).await;
         }
     }
 
@@ -72,10 +88,29 @@ impl Client {
         parser: fn(&str) -> std::result::Result<T, E>,
     ) -> Result<T> {
         let text = self.text(answer).await?;
+        let text = in_amazons_namespace(&text).unwrap_or(text);
         parser(&text).map_err(|error| match element(&text, "Code") {
             Some(_) => self.refusal(StatusCode::OK, &text),
             None => Error::other(format!("the answer is not that of S3: {error}")),
         })
+    }
+
+    /// Sends a request once. The time limit starts anew whenever the server takes more of the body.
+    async fn while_progressing(&self, request: Request<Bytes>) -> Result<Answer> {
+        let progress = Arc::new(Notify::new());
+        let request = request.map(|body| in_chunks(body, Arc::clone(&progress)));
+        let mut exchange = pin!(self.exchange(request));
+        loop {
+            let step = async {
+                tokio::select! {
+                    answer = &mut exchange => answer.map(Some),
+                    () = progress.notified() => Ok(None),
+                }
+            };
+            if let Some(answer) = self.in_time(step).await? {
+                return Ok(answer);
+            }
+        }
     }
 
     /// Waits for the server, and names it in errors.
@@ -87,11 +122,7 @@ impl Client {
             .map_err(|it| Error::new(it.kind(), format!("{server}: {it}")))
     }
 
-    fn sign<'a, A: S3Action<'a>>(
-        &self,
-        action: &mut A,
-        body: Bytes,
-    ) -> Result<Request<Full<Bytes>>> {
+    fn sign<'a, A: S3Action<'a>>(&self, action: &mut A, body: Bytes) -> Result<Request<Bytes>> {
         let mut request = Request::builder().method(A::METHOD.to_str());
         if matches!(A::METHOD, Method::Put | Method::Post) {
             request = request.header(CONTENT_LENGTH, body.len());
@@ -99,21 +130,25 @@ impl Client {
         // The signature covers the body only through this. Buckets with Object Lock require it.
         if matches!(A::METHOD, Method::Put) {
             let checksum = BASE64_STANDARD.encode(Md5::digest(&body));
-            request = request.header("content-md5", &checksum);
             action.headers_mut().insert("content-md5", checksum);
+        }
+        for (name, value) in action.headers_mut().iter() {
+            request = request.header(name, value);
         }
         let now = Timestamp::from_second(self.seams.clock.wall().as_secs()).unwrap_or_default();
         let url = action.sign_with_time(VALIDITY, &now);
         let target = format!("{}?{}", url.path(), url.query().unwrap_or_default());
-        request.uri(target).header(HOST, url.authority()).body(body.into()).map_err(Error::other)
+        request.uri(target).header(HOST, url.authority()).body(body).map_err(Error::other)
     }
 
-    async fn exchange(&self, request: Request<Full<Bytes>>) -> Result<Answer> {
+    async fn exchange(&self, request: Request<Body>) -> Result<Answer> {
         let url = self.bucket.base_url();
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
         let tls = if url.scheme() == "https" { Some((self.tls()?, host)) } else { None };
-        let stream = TcpStream::connect((host, url.port_or_known_default().unwrap_or(443))).await?;
-        stream.set_nodelay(true)?;
+        let stream = quorate_http::dial(host, url.port_or_known_default().unwrap_or(443)).await?;
+        // Without it, progress is only seen later.
+        #[cfg(target_os = "linux")]
+        let _ = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES);
         let mut connection = Connection::open(stream, tls).await?;
         let response = connection.send(request).await.map_err(Error::other)?;
         Ok(Answer { response, _connection: connection })
@@ -142,6 +177,31 @@ impl Client {
     }
 }
 
-fn element<'t>(xml: &'t str, name: &str) -> Option<&'t str> {
+fn may_pass(status: StatusCode, text: &str) -> bool {
+    status.is_server_error()
+        || matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT)
+        || element(text, "Code") == Some("RequestTimeout")
+}
+
+fn in_chunks(mut body: Bytes, progress: Arc<Notify>) -> Body {
+    if body.is_empty() {
+        return Body::default();
+    }
+    let chunks = std::iter::from_fn(move || {
+        progress.notify_one();
+        (!body.is_empty()).then(|| Ok(Frame::data(body.split_to(CHUNK_BYTES.min(body.len())))))
+    });
+    StreamBody::new(stream::iter(chunks)).boxed()
+}
+
+/// The root element of an answer. Other vendors give it a namespace of their own, or none, and some send blanks before it.
+fn in_amazons_namespace(xml: &str) -> Option<String> {
+    let mut tags = xml.match_indices('<').map(|(at, _)| &xml[at + 1..]);
+    let (root, content) = tags.find(|tag| !tag.starts_with(['?', '!']))?.split_once('>')?;
+    let root: Vec<&str> = root.split_whitespace().filter(|it| !it.starts_with("xmlns=")).collect();
+    Some(format!("<{} xmlns=\"{NAMESPACE}\">{}", root.join(" "), content.trim_end()))
+}
+
+pub(super) fn element<'t>(xml: &'t str, name: &str) -> Option<&'t str> {
     Some(xml.split_once(&format!("<{name}>"))?.1.split_once('<')?.0)
 }

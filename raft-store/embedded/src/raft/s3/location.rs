@@ -1,15 +1,17 @@
 //! Lists, uploads, downloads and deletes files. None is held in memory as a whole.
 
-use super::client::Client;
+use super::client::{Answer, Client, PAUSES, element};
 use crate::Error;
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use hyper::header::ETAG;
-use rusty_s3::actions::{CompleteMultipartUploadResponse, CreateMultipartUpload, ListObjectsV2};
+use hyper::StatusCode;
+use hyper::header::{CONTENT_RANGE, ETAG, HeaderName};
+use rusty_s3::S3Action;
+use rusty_s3::actions::{CreateMultipartUpload, ListObjectsV2, ListObjectsV2Response};
 use std::io;
 use std::path::{Path, PathBuf};
 use tokio::fs::File;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
 
 /// Files are uploaded in parts of this size, unless there would be too many.
 const PART_BYTES: u64 = 8 << 20;
@@ -39,7 +41,7 @@ impl Location {
         let mut bytes = 0;
         for _ in 0..MAX_PAGES {
             let answer = client.send(action.clone(), Bytes::new()).await.map_err(failed)?;
-            let page = client.parse(answer, ListObjectsV2::parse_response).await.map_err(failed)?;
+            let (page, is_truncated) = client.parse(answer, parse_page).await.map_err(failed)?;
             bytes +=
                 page.contents.iter().map(|it| size_of::<String>() + it.key.len()).sum::<usize>();
             if bytes > MAX_LISTED_BYTES {
@@ -50,9 +52,24 @@ impl Location {
                     .iter()
                     .filter_map(|it| Some(it.key.strip_prefix(&prefix)?.to_owned())),
             );
-            match page.next_continuation_token.filter(|token| !token.is_empty()) {
-                Some(token) => action.with_continuation_token(token),
-                None => return Ok(names),
+            match (page.next_continuation_token, page.contents.last()) {
+                (Some(token), _) => action.with_continuation_token(token),
+                (None, _) if !is_truncated => return Ok(names),
+                // Such a server knows only the first version of listings, or leaves the token out.
+                (None, object) => {
+                    let folder = page.common_prefixes.last().map(|it| &it.prefix);
+                    let last = object.map(|it| &it.key).max(folder);
+                    let last =
+                        last.filter(|it| action.query_mut().get("marker") != Some(it.as_str()));
+                    let stuck = || {
+                        failed(io::Error::other(
+                            "the listing is truncated, and cannot be continued",
+                        ))
+                    };
+                    let last = last.ok_or_else(stuck)?;
+                    action.query_mut().insert("marker", last.clone());
+                    action.with_start_after(last.clone());
+                }
             }
         }
         Err(failed(io::Error::other(format!(
@@ -97,15 +114,49 @@ impl Location {
         })
     }
 
+    /// A download that breaks is resumed for as long as it gets further.
     async fn get(&self, file: &Path) -> io::Result<()> {
         let client @ Client { bucket, credentials, .. } = &self.client;
-        let action = bucket.get_object(Some(credentials), &self.key);
-        let mut answer = client.send(action, Bytes::new()).await?;
-        let (body, mut file) = (answer.response.body_mut(), File::create(file).await?);
+        let mut action = bucket.get_object(Some(credentials), &self.key);
+        let mut answer = client.send(action.clone(), Bytes::new()).await?;
+        let version = header(&answer, ETAG).map(str::to_owned);
+        let mut file =
+            File::options().write(true).create(true).truncate(true).mode(0o600).open(file).await?;
+        let (mut furthest, mut pauses) = (0, PAUSES.into_iter());
+        loop {
+            let Some(broken) = self.receive(answer, &mut file).await? else { return Ok(()) };
+            let length = file.stream_position().await?;
+            if length > furthest {
+                (furthest, pauses) = (length, PAUSES.into_iter());
+            }
+            let pause = pauses.next().ok_or(broken)?;
+            client.seams.clock.sleep(pause).await;
+            action.headers_mut().insert("range", format!("bytes={length}-"));
+            answer = client.send(action.clone(), Bytes::new()).await?;
+            if header(&answer, ETAG) != version.as_deref() {
+                return Err(io::Error::other("the object was replaced meanwhile"));
+            }
+            let range = header(&answer, CONTENT_RANGE).unwrap_or_default();
+            if answer.response.status() != StatusCode::PARTIAL_CONTENT {
+                file.set_len(0).await?;
+                file.rewind().await?;
+            } else if !range.starts_with(&format!("bytes {length}-")) {
+                return Err(io::Error::other(
+                    "the server has sent another range than was asked for",
+                ));
+            }
+        }
+    }
+
+    /// Appends a body to a file. It fails if the file does, and returns the reason if the body has broken off.
+    async fn receive(&self, mut answer: Answer, file: &mut File) -> io::Result<Option<io::Error>> {
+        let body = answer.response.body_mut();
         loop {
             let next = async { body.frame().await.transpose().map_err(io::Error::other) };
-            let Some(frame) = client.in_time(next).await? else { return file.flush().await };
-            file.write_all(&frame.into_data().unwrap_or_default()).await?;
+            match self.client.in_time(next).await {
+                Ok(Some(frame)) => file.write_all(&frame.into_data().unwrap_or_default()).await?,
+                ended => return file.flush().await.map(|()| ended.err()),
+            }
         }
     }
 
@@ -136,14 +187,18 @@ impl Location {
             }
             let action = bucket.upload_part(Some(credentials), key, number, upload);
             let answer = client.send(action, part).await?;
-            let tag = answer.response.headers().get(ETAG).and_then(|tag| tag.to_str().ok());
+            let tag = header(&answer, ETAG);
             tags.push(tag.ok_or_else(|| io::Error::other("the answer has no ETag"))?.to_owned());
         }
         let tags: Vec<&str> = tags.iter().map(String::as_str).collect();
         let action =
             bucket.complete_multipart_upload(Some(credentials), key, upload, tags.into_iter());
         let answer = client.send(action.clone(), action.body().into()).await?;
-        client.parse(answer, CompleteMultipartUploadResponse::parse).await.map(drop)
+        // Vendors differ in what the result contains, and some call it a response.
+        let is_complete = |xml: &str| {
+            xml.starts_with("<CompleteMultipartUpload").then_some(()).ok_or("it has no result")
+        };
+        client.parse(answer, is_complete).await
     }
 
     fn key_of(&self, name: &str) -> String {
@@ -159,41 +214,19 @@ impl Location {
     }
 }
 
+/// A page of a listing, and whether more follow. `rusty-s3` would refuse one that is truncated and has no token.
+fn parse_page(xml: &str) -> io::Result<(ListObjectsV2Response, bool)> {
+    let page = ListObjectsV2::parse_response(&xml.replace("<IsTruncated>true</IsTruncated>", ""));
+    Ok((page.map_err(io::Error::other)?, element(xml, "IsTruncated") == Some("true")))
+}
+
+fn header(answer: &Answer, name: HeaderName) -> Option<&str> {
+    answer.response.headers().get(name)?.to_str().ok()
+}
+
 /// Reads this many bytes, or the rest.
 async fn read(file: &mut File, bytes: u64) -> io::Result<Bytes> {
     let mut part = Vec::with_capacity(bytes.try_into().unwrap_or_default());
     file.take(bytes).read_to_end(&mut part).await?;
     Ok(part.into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::S3Options;
-    use super::*;
-    use quorate_seams::Seams;
-    use tokio::io::{AsyncBufReadExt, BufReader};
-    use tokio::net::TcpListener;
-
-    const PAGE: &[u8] = b"HTTP/1.1 200 OK\r\n\r\n<ListBucketResult xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">\
-        <NextContinuationToken>more</NextContinuationToken></ListBucketResult>";
-
-    #[tokio::test]
-    async fn a_listing_without_an_end_fails() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let endpoint = format!("http://{}", listener.local_addr().unwrap());
-        let options = S3Options::default().endpoint(endpoint).credentials("id", "secret");
-        let folder = options.locate("s3://b/c", &Seams::system()).unwrap();
-        let serve = async {
-            for _ in 0..2 * MAX_PAGES {
-                let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
-                while lines.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
-                lines.get_mut().write_all(PAGE).await.unwrap();
-            }
-        };
-        let error = tokio::select! {
-            listed = folder.list() => listed.unwrap_err().to_string(),
-            () = serve => panic!("the client still asks for more"),
-        };
-        assert!(error.contains("does not end within 1000 pages"), "{error}");
-    }
 }

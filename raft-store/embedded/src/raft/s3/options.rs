@@ -47,7 +47,7 @@ impl S3Options {
         Self { virtual_hosted, ..self }
     }
 
-    /// How long a request of up to 8 MiB may take, and a download may stall. Default: two minutes.
+    /// How long a request, an upload or a download may make no progress. Default: two minutes.
     #[must_use]
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout: Some(timeout), ..self }
