@@ -3,7 +3,7 @@
 use super::support::{Node, until};
 use crate::engine::Message;
 use quorate_executor::{Executor, Observed};
-use quorate_seams::SystemClock;
+use quorate_seams::RuntimeClock;
 use std::time::Duration;
 
 fn messages(count: usize) -> Vec<Message> {
@@ -63,14 +63,14 @@ async fn an_exit_is_reported_only_after_the_log_is_complete() {
     assert_eq!(texts(&node), expected(50));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn output_may_take_longer_than_a_call_while_it_keeps_coming() {
     let node = Node::running().await;
     node.engine.world().messages.insert(node.name.clone(), messages(50));
-    node.engine.world().message_delay = Some((SystemClock::shared(), Duration::from_secs(3600)));
+    node.engine.world().message_delay = Some((RuntimeClock::shared(), Duration::from_secs(3600)));
     node.engine.exit(&node.name, 4);
     assert!(matches!(node.observe().await, Observed::Unreachable(_)));
-    node.engine.world().message_delay = Some((SystemClock::shared(), Duration::from_millis(10)));
+    node.engine.world().message_delay = Some((RuntimeClock::shared(), Duration::from_millis(10)));
     assert_eq!(node.exit_record().await.code, Some(4));
     assert_eq!(texts(&node), expected(50));
 }

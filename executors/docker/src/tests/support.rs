@@ -4,7 +4,7 @@ use super::fake::FakeEngine;
 use crate::options::DockerOptions;
 use crate::{DockerExecutor, names};
 use quorate_executor::{Executor, ExitRecord, Observed, PullPolicy, Started, TaskId, TaskSpec};
-use quorate_seams::{Seams, SystemClock};
+use quorate_seams::{RuntimeClock, Seams, SystemClock};
 use quorate_types::Uid;
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,7 +95,9 @@ impl Node {
 }
 
 async fn open(engine: &FakeEngine, options: DockerOptions) -> Arc<DockerExecutor> {
-    DockerExecutor::over(Arc::new(engine.clone()), options, Seams::system()).await.unwrap()
+    let mut seams = Seams::system();
+    seams.clock = RuntimeClock::shared();
+    DockerExecutor::over(Arc::new(engine.clone()), options, seams).await.unwrap()
 }
 
 /// Polls until a condition holds.
