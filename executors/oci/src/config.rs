@@ -5,6 +5,7 @@ use quorate_executor::{
     Error, Mount, MountPropagation, NamespaceMode, Seccomp, TaskExtras, TaskSpec, in_user_namespace,
 };
 use quorate_images::layers::ImageConfig;
+use quorate_process::SeccompProfile;
 use quorate_types::ContextError;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashSet};
@@ -112,7 +113,6 @@ pub(crate) fn of(
         user::resolve(security, image.user.as_deref().unwrap_or(""), layers).map_err(invalid)?;
     let capabilities = privileges::capabilities(security).map_err(invalid)?;
     let names: Vec<_> = capabilities.iter_names().map(|(name, _)| format!("CAP_{name}")).collect();
-    let held = if user["uid"] == 0 { &names[..] } else { &[] };
     let home = spec.env.iter().all(|(name, _)| name != "HOME").then(|| format!("HOME={home}"));
     let env: Vec<_> =
         spec.env.iter().map(|(name, value)| format!("{name}={value}")).chain(home).collect();
@@ -126,6 +126,7 @@ pub(crate) fn of(
         linux["resources"] =
             json!({ "devices": [{ "allow": security.privileged, "access": "rwm" }] });
     }
+    let mut annotations = json!({});
     if security.privileged {
         linux["devices"] = privileges::devices(Path::new("/dev")).into();
     } else {
@@ -134,7 +135,11 @@ pub(crate) fn of(
         match &security.seccomp {
             Seccomp::Unconfined => {}
             Seccomp::Localhost(path) => linux["seccomp"] = seccomp::read(path).map_err(invalid)?,
-            _ => linux["seccomp"] = seccomp::default_profile(capabilities),
+            _ => {
+                let profile = SeccompProfile::new(capabilities);
+                (linux["seccomp"], annotations) =
+                    (profile.to_oci(), seccomp::annotations(&profile));
+            }
         }
     }
     for device in &extras.devices {
@@ -151,12 +156,14 @@ pub(crate) fn of(
         "process": {
             "args": spec.command, "env": env, "user": user, "terminal": spec.console.tty,
             "cwd": spec.working_dir.as_deref().map(Path::to_string_lossy),
-            "capabilities": { "bounding": names, "effective": held, "permitted": held },
+            // At `execve`, a user other than root keeps only those that the program's file grants.
+            "capabilities": { "bounding": names, "effective": names, "permitted": names },
             "noNewPrivileges": security.no_new_privileges,
         },
         "mounts": kernel_mounts(security.privileged, extras.sandbox),
         "linux": linux,
         "hooks": hooks,
+        "annotations": annotations,
     }))
 }
 

@@ -19,6 +19,7 @@ mod former;
 mod options;
 mod privileges;
 mod requirements;
+mod root_copy;
 mod seccomp;
 mod user;
 

@@ -1,34 +1,10 @@
-//! Seccomp profiles. The default one refuses the calls that affect or observe the whole machine, unless
-//! the container has the capability that they belong to.
+//! Seccomp profiles in the forms that runtimes take.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+use quorate_process::SeccompProfile;
 use quorate_types::{ContextError, ErrorContext};
-use rustix::io::Errno;
-use rustix::thread::{CapabilitySet, UnshareFlags};
 use serde_json::{Value, json};
 use std::path::Path;
-
-const ALWAYS: &str = "add_key io_uring_enter io_uring_register io_uring_setup kexec_file_load \
-                      kexec_load keyctl pivot_root request_key swapoff swapon userfaultfd";
-
-const WITHOUT: [(CapabilitySet, &str); 9] = [
-    (
-        CapabilitySet::SYS_ADMIN,
-        "bpf fanotify_init fsconfig fsmount fsopen fspick lookup_dcookie mount mount_setattr \
-         move_mount open_tree perf_event_open quotactl setdomainname sethostname setns syslog \
-         umount umount2 unshare",
-    ),
-    (CapabilitySet::DAC_READ_SEARCH, "open_by_handle_at"),
-    (CapabilitySet::SYS_BOOT, "reboot"),
-    (CapabilitySet::SYS_MODULE, "delete_module finit_module init_module"),
-    (CapabilitySet::SYS_PACCT, "acct"),
-    (CapabilitySet::SYS_PTRACE, "kcmp pidfd_getfd"),
-    (CapabilitySet::SYS_RAWIO, "ioperm iopl"),
-    (CapabilitySet::SYS_TIME, "clock_settime clock_settime64 settimeofday stime"),
-    (CapabilitySet::SYS_TTY_CONFIG, "vhangup"),
-];
-
-/// Sockets of this family reach the hypervisor from any network namespace.
-const AF_VSOCK: u32 = 40;
 
 /// Reads a profile of the node, in the format of the OCI runtime specification.
 pub(crate) fn read(path: &Path) -> Result<Value, ContextError> {
@@ -56,29 +32,15 @@ fn parse(text: &str) -> Result<Value, ContextError> {
     Ok(profile)
 }
 
-pub(crate) fn default_profile(capabilities: CapabilitySet) -> Value {
-    let refuse = |names: &str, errno: Errno| {
-        let names: Vec<_> = names.split(' ').collect();
-        json!({ "names": names, "action": "SCMP_ACT_ERRNO", "errnoRet": errno.raw_os_error() })
-    };
-    let refuse_if = |name: &str, mask: u32, value: u32| {
-        let mut rule = refuse(name, Errno::PERM);
-        rule["args"] =
-            json!([{ "index": 0, "op": "SCMP_CMP_MASKED_EQ", "value": mask, "valueTwo": value }]);
-        rule
-    };
-    let mut rules = vec![refuse(ALWAYS, Errno::PERM), refuse_if("socket", u32::MAX, AF_VSOCK)];
-    let lacking = WITHOUT.iter().filter(|(needed, _)| !capabilities.contains(*needed));
-    rules.extend(lacking.map(|(_, names)| refuse(names, Errno::PERM)));
-    if !capabilities.contains(CapabilitySet::SYS_ADMIN) {
-        // The kernel itself refuses the other namespaces. No filter can read the flags of `clone3`.
-        let users = UnshareFlags::NEWUSER.bits();
-        rules.extend([refuse_if("clone", users, users), refuse("clone3", Errno::NOSYS)]);
+/// Annotations that give crun the compiled profile. It would otherwise compile `linux.seccomp` at each start, as other
+/// runtimes do, and leave out the calls that its libseccomp does not know.
+pub(crate) fn annotations(profile: &SeccompProfile) -> Value {
+    let Some(program) = profile.to_bpf() else { return json!({}) };
+    let mut bytes = Vec::new();
+    for instruction in program {
+        bytes.extend(instruction.code.to_ne_bytes());
+        bytes.extend([instruction.jt, instruction.jf]);
+        bytes.extend(instruction.k.to_ne_bytes());
     }
-    let architectures: &[&str] = match std::env::consts::ARCH {
-        "x86_64" => &["SCMP_ARCH_X86_64", "SCMP_ARCH_X86"],
-        "aarch64" => &["SCMP_ARCH_AARCH64", "SCMP_ARCH_ARM"],
-        _ => &[],
-    };
-    json!({ "defaultAction": "SCMP_ACT_ALLOW", "architectures": architectures, "syscalls": rules })
+    json!({ "run.oci.seccomp_bpf_data": BASE64_STANDARD.encode(bytes) })
 }

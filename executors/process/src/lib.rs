@@ -69,9 +69,9 @@ mod offline;
 mod options;
 mod pod;
 mod probe;
-mod procfs;
 mod records;
 mod scm_rights;
+mod seccomp;
 mod self_exec;
 mod session;
 mod shim;
@@ -82,9 +82,13 @@ mod usage;
 mod wire;
 mod work_dir;
 
+use quorate_executor::procfs;
+
 pub use cgroup::{Unenforced, check_limits, remove_cgroups};
 #[doc(hidden)]
 pub use container::Container;
 pub use executor::ProcessExecutor;
 pub use options::{ProcessOptions, ShimCommand};
+#[doc(hidden)]
+pub use seccomp::SeccompProfile;
 pub use shim::maybe_shim;

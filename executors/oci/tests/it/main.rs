@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod confinement;
 mod containers;
+mod copies;
 mod layers;
 mod namespaces;
 mod registry;

@@ -5,13 +5,15 @@
 //! and the capabilities are applied while the process is root, and the user is changed after
 //! them.
 
-use super::{landlock_rules, seccomp, sys};
+use super::{landlock_rules, sys};
+use crate::seccomp::SeccompProfile;
 use quorate_executor::{Seccomp, Security};
 use quorate_types::ContextError;
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{
     CapabilitySet, CapabilitySets, capabilities, remove_capability_from_bounding_set,
-    set_capabilities, set_no_new_privs, set_thread_groups, set_thread_res_gid, set_thread_res_uid,
+    set_capabilities, set_keep_capabilities, set_no_new_privs, set_thread_groups,
+    set_thread_res_gid, set_thread_res_uid,
 };
 use std::io;
 use std::path::PathBuf;
@@ -24,7 +26,9 @@ pub(super) struct Confinement {
     groups: Option<Vec<Gid>>,
     /// Capabilities that the process and everything that it executes lose.
     capabilities: CapabilitySet,
-    filters: Vec<seccomp::Filter>,
+    /// Those that stay permitted until `execve`. With `no_new_privs`, a file can grant no others.
+    permitted: CapabilitySet,
+    filter: Option<Vec<libc::sock_filter>>,
     no_new_privileges: bool,
     /// The only paths to which it can write, if Landlock has to enforce that.
     writable: Option<Vec<PathBuf>>,
@@ -39,10 +43,11 @@ impl Confinement {
         };
         let (dropped, added): (CapabilitySet, CapabilitySet) =
             (named(&security.drop_capabilities)?, named(&security.add_capabilities)?);
-        let filters = match &security.seccomp {
-            Seccomp::RuntimeDefault => seccomp::filters(added)?,
-            _ => Vec::new(),
-        };
+        // Of a container's default capabilities, only `SYS_CHROOT` matters to the profile.
+        let held = (CapabilitySet::SYS_CHROOT - dropped) | added;
+        let held = if security.privileged { CapabilitySet::all() } else { held };
+        let filter =
+            (security.seccomp == Seccomp::RuntimeDefault).then(|| filter(held)).transpose()?;
         let ids = security.user.iter().chain(&security.group).chain(&security.groups);
         // To the kernel, this number means "no change", which would leave the process root.
         if ids.copied().any(|id| id == u32::MAX) {
@@ -59,10 +64,19 @@ impl Confinement {
             group: group.map(Gid::from_raw),
             groups,
             capabilities: dropped.difference(added),
-            filters,
+            permitted: if security.no_new_privileges { added } else { CapabilitySet::empty() },
+            filter,
             no_new_privileges: security.no_new_privileges,
             writable: None,
         })
+    }
+
+    /// An isolated task has no rights on its machine, so it gets no capability from a file of it.
+    pub(super) fn isolated(self, is_isolated: bool) -> Self {
+        Self {
+            permitted: if is_isolated { CapabilitySet::empty() } else { self.permitted },
+            ..self
+        }
     }
 
     /// Restricts writes to these paths, if there are any.
@@ -80,12 +94,12 @@ impl Confinement {
         if let Some(writable) = &self.writable {
             landlock_rules::write_only_to(writable)?;
         }
-        for filter in &self.filters {
-            // Only a process without `CAP_SYS_ADMIN` has to give up set-user-ID programs for this.
-            if sys::add_filter(filter).is_err() {
-                set_no_new_privs(true)?;
-                sys::add_filter(filter)?;
-            }
+        // Only a process without `CAP_SYS_ADMIN` has to give up set-user-ID programs for this.
+        if let Some(filter) = &self.filter
+            && sys::add_filter(filter).is_err()
+        {
+            set_no_new_privs(true)?;
+            sys::add_filter(filter)?;
         }
         for capability in self.capabilities.iter() {
             match remove_capability_from_bounding_set(capability) {
@@ -105,6 +119,9 @@ impl Confinement {
             if user != geteuid() && !user.is_root() {
                 lost = CapabilitySet::all();
             }
+            if !self.permitted.is_empty() {
+                set_keep_capabilities(true)?;
+            }
             set_thread_res_uid(user, user, user)?;
         }
         if !lost.is_empty() {
@@ -113,7 +130,8 @@ impl Confinement {
             let own = capabilities(None)?;
             let inheritable = own.inheritable.difference(lost);
             let kept = |set: CapabilitySet| if geteuid().is_root() { set } else { set - lost };
-            let (effective, permitted) = (kept(own.effective), kept(own.permitted));
+            let effective = kept(own.effective);
+            let permitted = kept(own.permitted) | (own.permitted & self.permitted);
             set_capabilities(None, CapabilitySets { effective, permitted, inheritable })?;
         }
         if self.no_new_privileges {
@@ -129,6 +147,14 @@ impl Confinement {
 /// The field that is invalid, and why.
 pub(crate) fn check(security: &Security) -> Result<(), ContextError> {
     Confinement::of(security).map(drop)
+}
+
+fn filter(capabilities: CapabilitySet) -> Result<Vec<libc::sock_filter>, ContextError> {
+    SeccompProfile::new(capabilities).to_bpf().ok_or_else(|| {
+        let architecture = std::env::consts::ARCH;
+        format!("seccompProfile: there is no RuntimeDefault for {architecture}; use Unconfined")
+            .into()
+    })
 }
 
 fn capability(name: &str) -> Result<CapabilitySet, ContextError> {

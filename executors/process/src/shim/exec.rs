@@ -148,6 +148,7 @@ impl Program {
             cgroup_procs: launch.groups.iter().map(procs).collect::<Result<_, _>>()?,
             confinement: Confinement::of(&launch.security)
                 .map_err(io::Error::other)?
+                .isolated(launch.isolation.is_some())
                 .write_only_to(launch.writable.clone()),
             isolation: Isolation::of(launch, inherited)?,
             bundle,

@@ -7,7 +7,7 @@
 //! its main loop, `task` the state of a task, `conn` the connections, and `pump` copies output to
 //! the log. `reaper` and `exec` run in forked processes. `sandbox` is the network that a pod's
 //! tasks share, and `pod_namespaces` what an isolated pod has besides. `mount_ns`, `mount_points`,
-//! `file_mounts`, `userns`, `landlock_rules`, `confine`, `seccomp` and `syscalls` restrict what a
+//! `file_mounts`, `userns`, `landlock_rules` and `confine` restrict what a
 //! task sees and does. `explain` describes why a program does not start, `sweep` replaces dead
 //! reapers, `watchdog` is the timer of a deadline, and `sys` contains the unsafe system calls.
 //! `bundle` hands a task to an OCI runtime; `pause` and `pod_users` hold namespaces that containers share.
@@ -28,12 +28,10 @@ mod pod_users;
 mod pump;
 mod reaper;
 mod sandbox;
-mod seccomp;
 mod server;
 mod setup;
 mod sweep;
 mod sys;
-mod syscalls;
 mod task;
 mod userns;
 mod watchdog;

@@ -48,6 +48,8 @@ pub(crate) fn run(
         "link" => say(&format!("link {}", link(value)?))?,
         "write" => write(value)?,
         "refused" => refused(value)?,
+        #[cfg(unix)]
+        "syscall" => syscall(value)?,
         // Resource usage and network.
         "alloc" => allocate(number(value)?)?,
         "spin" => spin(Duration::from_millis(number(value)?)),
@@ -173,6 +175,13 @@ fn refused(path: &str) -> Result<(), String> {
         Ok(()) => say("written"),
         Err(_) => say("refused"),
     }
+}
+
+/// Parses `number:argument`, and prints the call's `errno`.
+#[cfg(unix)]
+fn syscall(value: &str) -> Result<(), String> {
+    let (call, first) = value.split_once(':').ok_or("wants number:argument")?;
+    say(&format!("errno {}", sys::errno_of(number(call)?, number(first)?)))
 }
 
 /// Allocates and touches memory.

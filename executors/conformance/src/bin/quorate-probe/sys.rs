@@ -18,6 +18,7 @@ unsafe extern "C" {
     fn getpid() -> i32;
     fn getuid() -> u32;
     fn setsid() -> i32;
+    fn syscall(number: isize, ...) -> isize;
     fn _exit(code: i32) -> !;
 }
 
@@ -66,6 +67,15 @@ pub(crate) fn leave_session() {
     // SAFETY: does not access this program's memory. For a group leader, this is an error without
     // effect.
     unsafe { setsid() };
+}
+
+/// Makes a system call whose further arguments are all -1. Returns 0 if it succeeds.
+pub(crate) fn errno_of(number: isize, first: isize) -> i32 {
+    // SAFETY: -1 is no address of this program, and no case passes one as the first argument.
+    match unsafe { syscall(number, first, -1_isize, -1_isize, -1_isize, -1_isize, -1_isize) } {
+        -1 => std::io::Error::last_os_error().raw_os_error().unwrap_or(-1),
+        _ => 0,
+    }
 }
 
 extern "C" fn leave(_number: i32) {
