@@ -2,12 +2,12 @@
 
 use super::damage::named;
 use super::stop_pods::until;
-use super::{Machine, end, may_mount};
+use super::{LIMIT, Machine, end, may_mount};
 use crate::world::{condition, key};
 use quorate_agent::{Agent, StopMode, stop_pods};
 use quorate_kinds::PodStatus;
 use quorate_test_support::{Need, built, require};
-use quorate_types::GroupKind;
+use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -149,4 +149,38 @@ async fn a_pod_shrinks_only_once_it_has_freed_the_memory() {
     resized(&machine, "32Mi").await;
     assert_eq!(limits(&uid), (500, 32));
     machine.delete("web").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_namespace_that_enforces_a_standard_limits_the_processes_of_each_container() {
+    let (kind, shop) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("shop"));
+    for (level, label, expected) in [
+        ("privileged", None, None),
+        ("baseline", None, Some(4096)),
+        ("restricted", Some("0"), Some(4096)),
+        ("baseline", Some("20000"), Some(20_000)),
+    ] {
+        let (Some(shim), machine) = (built("quorate-shim"), Machine::new().await) else { return };
+        let can = machine.options(&shim).executors[0].capabilities();
+        let Some(()) = require(Need::Platform("a writable pids cgroup"), can.limits_pids) else {
+            return;
+        };
+        machine.pod("web", IDLE).await;
+        let mut namespace = machine.objects.get(&kind, &shop).await.unwrap();
+        let labels = &mut namespace.metadata.labels;
+        labels.insert("pod-security.kubernetes.io/enforce".into(), level.into());
+        labels.extend(label.map(|it| ("quorate.dev/pids-limit".into(), it.into())));
+        let version = machine.objects.update(namespace).await.unwrap().metadata.resource_version;
+        let cached = machine.cache.until(&machine.clock, LIMIT, |all| {
+            (all.object(&kind, &shop)?.metadata.resource_version == version).then_some(())
+        });
+        cached.await.unwrap();
+        let _agent = machine.agent(&shim).await;
+        machine.ready("web").await;
+        let limit = groups(&format!("{}_main", machine.uid("web"))).iter().find_map(|task| {
+            fs::read_to_string(task.join("pids.max")).ok()?.trim().parse::<u32>().ok()
+        });
+        machine.delete("web").await;
+        assert_eq!(limit, expected, "{level} {label:?}");
+    }
 }
