@@ -5,56 +5,17 @@ mod container;
 
 use crate::blobs::read_up_to;
 use crate::keep::ContentCache;
+use crate::locks::Locks;
 use crate::registry::{MAX_MANIFEST_BYTES, Manifest, Part, Registries};
-use crate::{Blobs, Digest, Failure, Reference, Remote};
+use crate::{Blobs, Digest, Failure, Platform, Reference, Remote};
 use quorate_executor::{Pull, PullPolicy, is_plain_name};
-use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, spawn_blocking};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
-
-/// The platform that a program runs on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Platform {
-    os: Option<&'static str>,
-    architecture: &'static str,
-}
-
-impl Platform {
-    /// Native programs for this machine.
-    #[must_use]
-    pub fn host() -> Self {
-        let architecture = match std::env::consts::ARCH {
-            "x86_64" => "amd64",
-            "aarch64" => "arm64",
-            other => other,
-        };
-        Self { os: Some(std::env::consts::OS), architecture }
-    }
-
-    /// WebAssembly with any system interface.
-    #[must_use]
-    pub fn wasm() -> Self {
-        Self { os: None, architecture: "wasm" }
-    }
-
-    pub(crate) fn fits(&self, os: &str, architecture: &str) -> bool {
-        self.os.is_none_or(|own| own == os) && self.architecture == architecture
-    }
-}
-
-impl fmt::Display for Platform {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.os {
-            Some(os) => write!(f, "{os}/{}", self.architecture),
-            None => f.write_str(self.architecture),
-        }
-    }
-}
+use std::sync::Arc;
 
 /// Settings of [`Images`].
 #[derive(Clone, Debug)]
@@ -96,10 +57,9 @@ pub struct Images {
     keep: Arc<ContentCache>,
     registries: Registries,
     /// Locks for the content that is being fetched, so that other callers wait for it.
-    under_way: Mutex<HashMap<Digest, Weak<tokio::sync::Mutex<()>>>>,
-    /// By the manifest of a container image: the content that leads to its module, which comes last.
+    under_way: Locks,
     #[cfg(feature = "layers")]
-    modules: Mutex<HashMap<Digest, Vec<Digest>>>,
+    modules: container::Modules,
 }
 
 impl Images {
@@ -114,9 +74,9 @@ impl Images {
             options,
             keep,
             registries,
-            under_way: Mutex::default(),
+            under_way: Locks::default(),
             #[cfg(feature = "layers")]
-            modules: Mutex::default(),
+            modules: container::Modules::default(),
         })
     }
 
@@ -190,7 +150,7 @@ impl Images {
         fetching: impl Future<Output = Result<Vec<u8>, Failure>>,
     ) -> Result<PathBuf, Failure> {
         needed.push(*digest);
-        let turn = self.turn(digest);
+        let turn = self.under_way.get(*digest);
         let _turn = turn.lock().await;
         if let Some(path) = self.find(*digest).await {
             return Ok(path);
@@ -216,17 +176,6 @@ impl Images {
         spawn_blocking(move || keep.find(&digest)).await.flatten()
     }
 
-    fn turn(&self, digest: &Digest) -> Arc<tokio::sync::Mutex<()>> {
-        let mut under_way = self.under_way.lock();
-        under_way.retain(|_, turn| turn.strong_count() > 0);
-        let known = under_way.get(digest).and_then(Weak::upgrade);
-        known.unwrap_or_else(|| {
-            let turn = Arc::default();
-            under_way.insert(*digest, Arc::downgrade(&turn));
-            turn
-        })
-    }
-
     async fn of_blobs(&self, digest: &Digest) -> Result<Vec<u8>, Failure> {
         let none = "this node has no blobs; use file:///path or oci://host/name@sha256:<digest>";
         let blobs = self.options.blobs.as_ref().ok_or_else(|| Failure::Source(none.to_owned()))?;
@@ -241,7 +190,7 @@ impl Images {
         pull: &Pull,
         needed: &mut Vec<Digest>,
     ) -> Result<PathBuf, Failure> {
-        let mut visit = self.registries.visit(remote, &pull.logins);
+        let visit = self.registries.visit(remote, &pull.logins);
         let (what, mut digest) = (remote.to_string(), remote.digest);
         // First the index of all platforms, if there is one, then the manifest for ours.
         for _ in 0..2 {
@@ -254,7 +203,7 @@ impl Images {
                     (digest, &manifest),
                     pull,
                     needed,
-                    &mut visit,
+                    &visit,
                 ))
                 .await;
             }

@@ -14,7 +14,7 @@
 //! - Content that is referenced by digest has this digest. No server or network has to be trusted,
 //!   and files on disk are verified once after each start.
 //! - The same content is never fetched twice at the same time, and never if it is already on disk.
-//! - A password is sent only to its registry or to the token server that the registry names, and
+//! - A login is sent only to its registry or to the token server that the registry names, and
 //!   only over TLS or loopback.
 
 mod blobs;
@@ -24,6 +24,8 @@ mod images;
 mod keep;
 #[cfg(feature = "layers")]
 pub mod layers;
+mod locks;
+mod platform;
 mod reference;
 mod registry;
 mod room;
@@ -32,7 +34,8 @@ mod trust;
 pub use blobs::{BlobDir, Blobs};
 pub use digest::Digest;
 pub use failure::Failure;
-pub use images::{ImageOptions, Images, Platform};
+pub use images::{ImageOptions, Images};
+pub use platform::Platform;
 pub use reference::{Reference, Remote};
 pub use room::{make_room, mark_used};
 pub use trust::Trust;

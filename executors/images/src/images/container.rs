@@ -6,6 +6,8 @@ use crate::registry::{MAX_MANIFEST_BYTES, Manifest, RepositoryClient};
 use crate::{Digest, Failure};
 use quorate_executor::Pull;
 use quorate_seams::spawn_blocking;
+use quorate_seams::sync::Mutex;
+use std::collections::HashMap;
 use std::fs::File;
 use std::future::ready;
 use std::path::PathBuf;
@@ -15,6 +17,9 @@ const MAX_LAYERS: usize = 128;
 /// Beyond this many images, their modules are searched again.
 const MAX_REMEMBERED: usize = 1024;
 
+/// By the manifest of a container image: the content that leads to its module, which comes last.
+pub(super) type Modules = Mutex<HashMap<Digest, Vec<Digest>>>;
+
 impl Images {
     /// The module of the image whose manifest has this digest.
     pub(super) async fn of_container(
@@ -23,9 +28,9 @@ impl Images {
         (digest, manifest): (Digest, &Manifest),
         pull: &Pull,
         needed: &mut Vec<Digest>,
-        visit: &mut RepositoryClient<'_>,
+        visit: &RepositoryClient<'_>,
     ) -> Result<PathBuf, Failure> {
-        let turn = self.turn(&digest);
+        let turn = self.under_way.get(digest);
         let _turn = turn.lock().await;
         let known = self.modules.lock().get(&digest).cloned().unwrap_or_default();
         if let Some(module) = known.last()
@@ -53,7 +58,7 @@ impl Images {
         manifest: &Manifest,
         pull: &Pull,
         needed: &mut Vec<Digest>,
-        visit: &mut RepositoryClient<'_>,
+        visit: &RepositoryClient<'_>,
     ) -> Result<Vec<u8>, Failure> {
         let unfit = |reason| Failure::Unfit { what: what.to_owned(), reason };
         let (config, layers) = manifest.config_and_layers().map_err(unfit)?;

@@ -1,5 +1,6 @@
 //! The JSON documents of the OCI image specification.
 
+use crate::registry::nullable;
 use crate::{Digest, Failure};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -30,7 +31,9 @@ pub struct ImageConfig {
 pub(super) struct Configuration {
     #[serde(skip)]
     pub(super) digest: String,
+    #[serde(default)]
     pub(super) os: String,
+    #[serde(default)]
     pub(super) architecture: String,
     pub(super) config: Option<ImageConfig>,
     pub(super) rootfs: RootFs,
@@ -38,6 +41,7 @@ pub(super) struct Configuration {
 
 #[derive(Deserialize)]
 pub(super) struct RootFs {
+    #[serde(deserialize_with = "nullable")]
     pub(super) diff_ids: Vec<String>,
 }
 
@@ -45,8 +49,12 @@ pub(super) struct RootFs {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Listing {
+    #[serde(rename = "schemaVersion")]
+    pub(super) schema_version: u32,
     pub(super) config: Option<Link>,
+    #[serde(deserialize_with = "nullable")]
     pub(super) layers: Vec<Link>,
+    #[serde(deserialize_with = "nullable")]
     pub(super) manifests: Vec<Link>,
 }
 
@@ -56,6 +64,9 @@ pub(super) struct Listing {
 pub(super) struct Link {
     pub(super) digest: String,
     pub(super) size: u64,
+    #[serde(deserialize_with = "nullable")]
+    pub(super) urls: Vec<String>,
+    #[serde(deserialize_with = "nullable")]
     pub(super) annotations: BTreeMap<String, String>,
 }
 

@@ -1,20 +1,31 @@
 //! Container images, unpacked for overlayfs. This needs the feature `layers`, and root.
 //!
 //! Invariants: a directory in `layers/` is verified, complete and durable before it gets its name,
-//! the chain ID of the image specification, and loses that name before it is deleted. All unfinished
-//! work lies in `tmp/`, which is emptied at each start.
+//! the chain ID of the image specification, and loses that name before it is deleted. A file in
+//! `downloads/` is the beginning of a blob, and is not trusted until the whole has its digest. All other
+//! unfinished work lies in `tmp/`, which is emptied at each start.
 
 mod archive;
+mod archives;
+mod attributes;
+mod collect;
+mod copy;
 mod documents;
 mod headers;
+mod import;
 mod merged;
 pub(crate) mod module;
 mod name;
 mod source;
+mod space;
+mod sparse;
 mod store;
 mod stream;
 mod unpack;
+mod whiteout;
 
+pub use copy::copy_layers;
 pub use documents::ImageConfig;
 pub use merged::open_in_image;
 pub use store::{Image, ImageSources, LayerStore};
+pub use whiteout::unfit_for_overlay;

@@ -2,9 +2,10 @@
 
 use super::documents::{Configuration, parse, unfit};
 use super::stream::decompress;
+use super::unpack::normalized;
 use crate::Failure;
 use std::io::{self, Read};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 /// What a layer has at a path.
 pub(crate) enum Found {
@@ -66,16 +67,4 @@ fn whites_out(entry: &Path, wanted: &Path) -> bool {
     name.is_some_and(|name| {
         wanted.starts_with(entry.with_file_name(if name == ".wh..opq" { "" } else { name }))
     })
-}
-
-fn normalized(path: &Path) -> PathBuf {
-    let mut plain = PathBuf::new();
-    for part in path.components() {
-        match part {
-            Component::Normal(name) => plain.push(name),
-            Component::ParentDir => _ = plain.pop(),
-            _ => {}
-        }
-    }
-    plain
 }

@@ -1,15 +1,15 @@
-//! Reads an image's documents and blobs from a registry or an archive.
+//! Reads an image's documents from a registry or an archive, and finds those for this machine.
 
 use super::archive::{Archive, Root};
 use super::documents::{Configuration, Link, Listing, digest, parse, unfit, verify};
-use crate::registry::{MAX_MANIFEST_BYTES, Manifest, Part, RepositoryClient};
+use crate::registry::{MAX_MANIFEST_BYTES, Manifest, RepositoryClient};
 use crate::{Digest, Failure, Platform};
-use std::fs::File;
-use std::io::{Read, Seek, Take};
-use std::path::Path;
 
-/// An index of an archive, one of platforms, and the manifest.
-const MAX_DEPTH: usize = 3;
+/// How many indexes and manifests are read for one image.
+const MAX_MANIFESTS: usize = 32;
+
+/// The configuration and the layers of an image.
+pub(super) type Resolved = (Configuration, Vec<Link>);
 
 pub(super) enum Source<'a> {
     Archive(Archive),
@@ -17,71 +17,95 @@ pub(super) enum Source<'a> {
 }
 
 impl Source<'_> {
-    /// The configuration and the layers for this machine.
-    pub(super) async fn resolve(
-        &mut self,
-        root: Root,
-    ) -> Result<(Configuration, Vec<Link>), Failure> {
-        let (config, layers) = match root {
-            Root::Manifest(reference) => self.manifest(reference).await?,
+    pub(super) async fn resolve(&self, root: Root) -> Result<Resolved, Failure> {
+        match root {
+            Root::Manifest(name) => self.search(self.manifest(digest(&name)?).await?).await,
             Root::Saved(saved) => {
+                let found = self.configuration(&saved.config).await?;
+                check_platform(&found)?;
                 let link = |digest| Link { digest, ..Link::default() };
-                (saved.config, saved.layers.into_iter().map(link).collect())
+                Ok((found, saved.layers.into_iter().map(link).collect()))
             }
-        };
-        let bytes = self.document("blobs", &config).await?;
-        let digest = Digest::of(&bytes).to_string();
-        Ok((Configuration { digest, ..parse("its configuration", &bytes)? }, layers))
-    }
-
-    async fn manifest(&mut self, mut reference: String) -> Result<(String, Vec<Link>), Failure> {
-        for _ in 0..MAX_DEPTH {
-            let bytes = self.document("manifests", &reference).await?;
-            let listing: Listing = parse("its manifest", &bytes)?;
-            if listing.manifests.is_empty() {
-                let config = listing.config.ok_or_else(|| unfit("it", "is no container image"))?;
-                return Ok((digest(&config.digest)?.to_string(), listing.layers));
-            }
-            let (Part::Manifest(next) | Part::Program(next)) =
-                Manifest::read("it", &bytes)?.part("it", &Platform::host())?;
-            reference = next.to_string();
         }
-        Err(unfit("it", "has too many nested indexes"))
     }
 
-    async fn document(&mut self, sort: &str, reference: &str) -> Result<Vec<u8>, Failure> {
-        let bytes = match self {
-            Self::Archive(archive) => archive.read(reference)?,
-            Self::Registry(client) => {
-                client.fetch(sort, reference, MAX_MANIFEST_BYTES, None).await?
+    /// Starts at a manifest or an index. Where an index names no platforms, configurations decide.
+    pub(super) async fn search(&self, mut bytes: Vec<u8>) -> Result<Resolved, Failure> {
+        let (mut pending, mut first_failure) = (Vec::new(), None);
+        for _ in 0..MAX_MANIFESTS {
+            match self.examine(&bytes, &mut pending).await {
+                Ok(Some(found)) => return Ok(found),
+                Ok(None) => {}
+                Err(failure @ Failure::Unfit { .. }) => _ = first_failure.get_or_insert(failure),
+                Err(failure) => return Err(failure),
             }
-        };
-        if let Ok(wanted) = reference.parse() {
-            verify(wanted, Digest::of(&bytes))?;
+            // An archive may have only some of the manifests that its index lists.
+            while let (Self::Archive(archive), [_, .., next]) = (self, &pending[..])
+                && archive.member(&next.to_string()).is_err()
+            {
+                pending.pop();
+            }
+            let Some(next) = pending.pop() else { break };
+            bytes = self.manifest(next).await?;
         }
-        Ok(bytes)
+        Err(first_failure.unwrap_or_else(|| unfit("it", "has too many nested indexes")))
     }
 
-    /// A layer that is not verified yet. A download lies in `scratch`, without a name.
-    pub(super) async fn layer(
-        &mut self,
-        link: &Link,
-        scratch: &Path,
-    ) -> Result<Take<File>, Failure> {
+    /// Returns the image of a manifest, or pushes the entries of an index, the best last.
+    async fn examine(
+        &self,
+        bytes: &[u8],
+        pending: &mut Vec<Digest>,
+    ) -> Result<Option<Resolved>, Failure> {
+        let listing: Listing = parse("its manifest", bytes)?;
+        if listing.schema_version == 1 {
+            return Err(unfit(
+                "it",
+                "has a manifest of schema 1; push it again with a current tool",
+            ));
+        }
+        if !listing.manifests.is_empty() {
+            let entries = Manifest::read("it", bytes)?.candidates("it", &Platform::host())?;
+            pending.extend(entries.into_iter().rev());
+            return Ok(None);
+        }
+        let config = listing.config.ok_or_else(|| unfit("it", "is no container image"))?;
+        let found = self.configuration(&digest(&config.digest)?.to_string()).await?;
+        check_platform(&found)?;
+        Ok(Some((found, listing.layers)))
+    }
+
+    async fn manifest(&self, digest: Digest) -> Result<Vec<u8>, Failure> {
         match self {
-            Self::Archive(archive) => archive.member(&link.digest),
-            Self::Registry(client) => {
-                let (name, failed) =
-                    (digest(&link.digest)?.to_string(), || Failure::io("storing a layer"));
-                let mut file = tempfile::tempfile_in(scratch).map_err(failed())?;
-                // The limit also applies to the text of an error.
-                client
-                    .fetch("blobs", &name, link.size.max(MAX_MANIFEST_BYTES), Some(&file))
-                    .await?;
-                let size = file.stream_position().map_err(failed())?;
-                file.rewind().map_err(failed())?;
-                Ok(file.take(size))
-            }
+            Self::Archive(archive) => read(archive, &digest.to_string()),
+            Self::Registry(client) => client.manifest(&digest).await,
         }
     }
+
+    async fn configuration(&self, name: &str) -> Result<Configuration, Failure> {
+        let bytes = match self {
+            Self::Archive(archive) => read(archive, name)?,
+            Self::Registry(client) => client.blob(&digest(name)?, MAX_MANIFEST_BYTES).await?,
+        };
+        let digest = Digest::of(&bytes).to_string();
+        Ok(Configuration { digest, ..parse("its configuration", &bytes)? })
+    }
+}
+
+/// A member, which is verified if its name is a digest.
+fn read(archive: &Archive, name: &str) -> Result<Vec<u8>, Failure> {
+    let bytes = archive.read(name)?;
+    if let Ok(wanted) = name.parse() {
+        verify(wanted, Digest::of(&bytes))?;
+    }
+    Ok(bytes)
+}
+
+/// Variants only choose among the entries of an index.
+fn check_platform(Configuration { os, architecture, .. }: &Configuration) -> Result<(), Failure> {
+    let host = Platform::host();
+    if architecture.is_empty() || host.rank(os, architecture, "").is_some() {
+        return Ok(());
+    }
+    Err(unfit("it", format!("is for {os}/{architecture}, but this node is {host}")))
 }

@@ -1,46 +1,92 @@
-//! A minimal HTTP client. It opens one connection per request, because programs are few and large.
+//! A minimal HTTP client. It opens one connection per request, because blobs are few and large.
 
 use super::proxy::{Origin, Proxies, Proxy};
+use super::url::resolve;
 use crate::Trust;
 use bytes::Bytes;
-use http_body_util::{BodyExt, Empty};
-use hyper::body::Body as _;
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Body as _, Incoming};
 use hyper::header::{
-    AUTHORIZATION, HOST, HeaderName, LOCATION, PROXY_AUTHORIZATION, USER_AGENT, WWW_AUTHENTICATE,
+    ACCEPT_ENCODING, AUTHORIZATION, AsHeaderName, HOST, HeaderName, LOCATION, PROXY_AUTHORIZATION,
+    USER_AGENT,
 };
-use hyper::{HeaderMap, Request, StatusCode, Uri};
+use hyper::{HeaderMap, Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use quorate_http::{Connection, Io};
-use quorate_metrics::Progress;
 use quorate_seams::{SharedClock, timeout};
+use std::collections::HashMap;
 use std::fmt;
-use std::fs::File;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 /// Time limit for connecting, with the tunnel of a proxy and the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a server may send nothing, before its response and within it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of redirects.
-const MAX_REDIRECTS: usize = 5;
+const MAX_REDIRECTS: usize = 10;
 
-type Headers = Vec<(HeaderName, String)>;
+#[derive(Clone, Default)]
+pub(super) struct HttpRequest {
+    pub(super) method: Method,
+    pub(super) url: Uri,
+    pub(super) headers: Vec<(HeaderName, String)>,
+    /// The header `Authorization` for each server. After a redirect, none gets that of another.
+    pub(super) authorizations: HashMap<Origin, String>,
+    /// It is not sent to another server either.
+    pub(super) body: Bytes,
+}
 
-/// The response of a server.
+impl HttpRequest {
+    pub(super) fn get(url: Uri) -> Self {
+        Self { url, ..Self::default() }
+    }
+}
+
+/// The response of a server, whose body is still to be read.
 pub(super) struct HttpResponse {
+    /// Where redirects have led.
+    pub(super) url: Uri,
     pub(super) status: u16,
-    /// The `WWW-Authenticate` headers.
-    pub(super) challenges: Vec<String>,
-    pub(super) body: Vec<u8>,
-    location: Option<String>,
+    pub(super) headers: HeaderMap,
+    body: Incoming,
+    clock: SharedClock,
+    _connection: Connection<Full<Bytes>>,
+}
+
+impl HttpResponse {
+    pub(super) fn header(&self, name: impl AsHeaderName) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    /// Of the unread body, if the server has announced it.
+    pub(super) fn length(&self) -> Option<u64> {
+        self.body.size_hint().exact()
+    }
+
+    pub(super) async fn chunk(&mut self) -> io::Result<Option<Bytes>> {
+        let frame = timeout(&*self.clock, IDLE_TIMEOUT, self.body.frame()).await;
+        let frame = frame.ok_or_else(silent)?.transpose().map_err(broken)?;
+        Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
+    }
+
+    /// A body of at most `limit` bytes.
+    pub(super) async fn bytes(mut self, limit: u64) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        while self.length().unwrap_or(0).saturating_add(bytes.len() as u64) <= limit {
+            let Some(data) = self.chunk().await? else { return Ok(bytes) };
+            bytes.extend_from_slice(&data);
+        }
+        Err(io::ErrorKind::FileTooLarge.into())
+    }
 }
 
 /// Sends requests.
 pub(super) struct Client {
-    clock: SharedClock,
+    pub(super) clock: SharedClock,
+    /// The servers that the operator allows without TLS.
+    pub(super) insecure: Vec<Origin>,
     /// A file of certificate authorities that replaces the system's. Read for each connection,
     /// because it may change.
     authorities: Option<PathBuf>,
@@ -55,56 +101,43 @@ impl fmt::Debug for Client {
 
 impl Client {
     pub(super) fn new(clock: SharedClock, authorities: Option<PathBuf>, proxies: Proxies) -> Self {
-        Self { clock, authorities, proxies }
+        Self { clock, insecure: Vec::new(), authorities, proxies }
     }
 
-    /// Gets a resource of at most `limit` bytes and follows redirects. Credentials are not sent to
-    /// other servers, and those cannot ask for any.
-    pub(super) async fn get(
-        &self,
-        url: Uri,
-        headers: Headers,
-        limit: u64,
-    ) -> io::Result<HttpResponse> {
-        self.get_into(url, headers, limit, None).await
+    /// Whether a server may send the node to a URL. One with TLS must not reach what listens without
+    /// it in the node's network, and only a local one what listens on its loopback.
+    pub(super) fn may_follow(&self, from: &Uri, to: &Uri) -> bool {
+        let is_http = matches!(to.scheme_str(), Some("http" | "https"));
+        let (Ok(from), Ok(to)) = (Origin::of(from), Origin::of(to)) else { return false };
+        let stays_plain = !from.secure && (from.is_local() || !to.is_local());
+        is_http && (to.secure || stays_plain || self.insecure.contains(&to))
     }
 
-    /// The same, but with a `sink` the resource is written there, and no body is kept in memory.
-    pub(super) async fn get_into(
-        &self,
-        mut url: Uri,
-        mut headers: Headers,
-        limit: u64,
-        sink: Option<&File>,
-    ) -> io::Result<HttpResponse> {
-        let mut is_elsewhere = false;
+    /// Sends a request, and follows redirects.
+    pub(super) async fn send(&self, mut request: HttpRequest) -> io::Result<HttpResponse> {
         for _ in 0..=MAX_REDIRECTS {
-            let mut answer = self.ask(&url, &headers, limit, sink).await?;
-            if is_elsewhere {
-                answer.challenges.clear();
-            }
-            let Some(next) = answer.location.as_deref().filter(|_| is_redirect(answer.status))
-            else {
-                return Ok(answer);
+            let answer = Box::pin(self.round_trip(&request)).await?;
+            let next = match (answer.status, answer.headers.get(LOCATION)) {
+                (301..=303 | 307 | 308, Some(location)) => {
+                    resolve(&request.url, location.as_bytes())?
+                }
+                _ => return Ok(answer),
             };
-            let next = beside(&url, next)?;
-            if next.authority() != url.authority() || next.scheme() != url.scheme() {
-                headers.retain(|(name, _)| *name != AUTHORIZATION);
-                is_elsewhere = true;
+            let server = Origin::of(&next)?;
+            if !self.may_follow(&request.url, &next) {
+                return Err(io::Error::other(format!("refused a redirect: {}", lacks_tls(&next))));
             }
-            url = next;
+            if !request.body.is_empty() && server != Origin::of(&request.url)? {
+                return Err(io::Error::other("refused to redirect a login to another server"));
+            }
+            request.url = next;
         }
         Err(io::Error::other("too many redirects"))
     }
 
-    async fn ask(
-        &self,
-        url: &Uri,
-        headers: &Headers,
-        limit: u64,
-        sink: Option<&File>,
-    ) -> io::Result<HttpResponse> {
-        let server = Origin::of(url)?;
+    async fn round_trip(&self, request: &HttpRequest) -> io::Result<HttpResponse> {
+        let url = request.url.clone();
+        let server = Origin::of(&url)?;
         let proxy = self.proxies.to(&server)?;
         let connecting = async {
             let late = || Err(io::Error::new(io::ErrorKind::TimedOut, "timed out connecting"));
@@ -116,21 +149,33 @@ impl Client {
                 let through = format!("through the proxy {} of {variable}", origin.authority());
                 io::Error::new(error.kind(), format!("{through}: {error}"))
             }
+            None if is_not_tls(&error) => io::Error::other(lacks_tls(&url)),
             None => error,
         })?;
-        let mut request = request(url, headers)?;
+        let mut request = encode(request, &server)?;
         if let Some(proxy) = proxy.filter(|_| !server.secure) {
             // Without a tunnel, the request itself tells the proxy where to go.
             *request.uri_mut() = url.clone();
             authorize(&mut request, &proxy)?;
         }
-        self.round_trip(stream, request, limit, sink).await
+        let mut connection = Connection::http1(stream).await.map_err(broken)?;
+        let answer = timeout(&*self.clock, IDLE_TIMEOUT, connection.send(request)).await;
+        let (head, body) = answer.ok_or_else(silent)?.map_err(broken)?.into_parts();
+        let (status, clock) = (head.status.as_u16(), self.clock.clone());
+        Ok(HttpResponse {
+            url,
+            status,
+            headers: head.headers,
+            body,
+            clock,
+            _connection: connection,
+        })
     }
 
     /// A stream that takes requests for a server.
     async fn connect(&self, server: &Origin, proxy: Option<&Proxy>) -> io::Result<Box<dyn Io>> {
         let first = proxy.map_or(server, |proxy| &proxy.origin);
-        let stream = TcpStream::connect((first.host.as_str(), first.port)).await?;
+        let stream = quorate_http::dial(&first.host, first.port).await?;
         let stream = self.secure(first, Box::new(stream)).await?;
         match proxy.filter(|_| server.secure) {
             Some(proxy) => self.secure(server, tunnel(stream, server, proxy).await?).await,
@@ -149,58 +194,12 @@ impl Client {
         };
         Ok(Box::new(trust.handshake_over(&to.host, stream).await?))
     }
-
-    async fn round_trip(
-        &self,
-        stream: impl Io,
-        request: Request<Empty<Bytes>>,
-        limit: u64,
-        sink: Option<&File>,
-    ) -> io::Result<HttpResponse> {
-        let silent = || io::Error::new(io::ErrorKind::TimedOut, "timed out waiting for data");
-        let pulling = Progress::new(format!("pulling {}", request.uri().path()));
-        let mut connection = Connection::http1(stream).await.map_err(io::Error::other)?;
-        let answer = timeout(&*self.clock, IDLE_TIMEOUT, connection.send(request)).await;
-        let answer = answer.ok_or_else(silent)?.map_err(io::Error::other)?;
-        let (head, mut body) = answer.into_parts();
-        let total = body.size_hint().exact().unwrap_or(0);
-        if total > limit {
-            return Err(io::ErrorKind::FileTooLarge.into());
-        }
-        pulling.set_total(total);
-        let capacity = if sink.is_some() { 0 } else { usize::try_from(total).unwrap_or(0) };
-        let (mut bytes, mut length) = (Vec::with_capacity(capacity), 0);
-        while let Some(frame) =
-            timeout(&*self.clock, IDLE_TIMEOUT, body.frame()).await.ok_or_else(silent)?
-        {
-            let frame = frame.map_err(io::Error::other)?;
-            let data = frame.data_ref().map_or(&[][..], |data| &data[..]);
-            match sink {
-                Some(mut file) if head.status == StatusCode::OK => {
-                    io::Write::write_all(&mut file, data)?;
-                }
-                Some(_) => break,
-                None => bytes.extend_from_slice(data),
-            }
-            length += data.len() as u64;
-            pulling.add(data.len() as u64);
-            if length > limit {
-                return Err(io::ErrorKind::FileTooLarge.into());
-            }
-        }
-        Ok(HttpResponse {
-            status: head.status.as_u16(),
-            challenges: texts(&head.headers, &WWW_AUTHENTICATE).collect(),
-            location: texts(&head.headers, &LOCATION).next(),
-            body: bytes,
-        })
-    }
 }
 
 /// Asks a proxy for a tunnel to a server.
 async fn tunnel(stream: Box<dyn Io>, server: &Origin, proxy: &Proxy) -> io::Result<Box<dyn Io>> {
     let request = Request::connect(server.authority()).header(HOST, server.authority());
-    let mut request = request.body(Empty::new()).map_err(io::Error::other)?;
+    let mut request = request.body(Full::default()).map_err(io::Error::other)?;
     authorize(&mut request, proxy)?;
     let mut connection = Connection::http1(stream).await.map_err(io::Error::other)?;
     let answer = connection.send(request).await.map_err(io::Error::other)?;
@@ -216,43 +215,51 @@ async fn tunnel(stream: Box<dyn Io>, server: &Origin, proxy: &Proxy) -> io::Resu
     Ok(Box::new(TokioIo::new(upgraded)))
 }
 
-fn authorize(request: &mut Request<Empty<Bytes>>, proxy: &Proxy) -> io::Result<()> {
+fn authorize(request: &mut Request<Full<Bytes>>, proxy: &Proxy) -> io::Result<()> {
     if let Some(value) = &proxy.authorization {
         request.headers_mut().insert(PROXY_AUTHORIZATION, value.parse().map_err(io::Error::other)?);
     }
     Ok(())
 }
 
-fn texts(headers: &HeaderMap, name: &HeaderName) -> impl Iterator<Item = String> {
-    headers.get_all(name).iter().filter_map(|value| value.to_str().ok().map(str::to_owned))
-}
-
-fn request(url: &Uri, headers: &Headers) -> io::Result<Request<Empty<Bytes>>> {
-    let path = url.path_and_query().map_or("/", |path| path.as_str());
-    let authority = url.authority().map(ToString::to_string).unwrap_or_default();
-    let mut request = Request::get(path).header(HOST, authority).header(USER_AGENT, "quorate");
+fn encode(request: &HttpRequest, server: &Origin) -> io::Result<Request<Full<Bytes>>> {
+    let HttpRequest { method, url, headers, authorizations, body } = request;
+    let path = url.path_and_query().map_or_else(|| "/".to_owned(), ToString::to_string);
+    let mut encoded = Request::builder().method(method).uri(path).header(HOST, host(url));
+    encoded = encoded.header(USER_AGENT, "quorate").header(ACCEPT_ENCODING, "identity");
     for (name, value) in headers {
-        request = request.header(name, value);
+        encoded = encoded.header(name, value);
     }
-    request.body(Empty::new()).map_err(io::Error::other)
+    if let Some(value) = authorizations.get(server) {
+        encoded = encoded.header(AUTHORIZATION, value);
+    }
+    encoded.body(Full::new(body.clone())).map_err(io::Error::other)
 }
 
-fn is_redirect(status: u16) -> bool {
-    matches!(status, 301 | 302 | 303 | 307 | 308)
+/// The host of a URL, with the port if it has one.
+pub(super) fn host(url: &Uri) -> &str {
+    url.authority().and_then(|it| it.as_str().rsplit('@').next()).unwrap_or_default()
 }
 
-/// Resolves the location of a redirect. Never leads from HTTPS to HTTP.
-fn beside(url: &Uri, location: &str) -> io::Result<Uri> {
-    let whole = if location.starts_with('/') {
-        let scheme = url.scheme_str().unwrap_or("https");
-        let authority = url.authority().map(ToString::to_string).unwrap_or_default();
-        format!("{scheme}://{authority}{location}")
-    } else {
-        location.to_owned()
-    };
-    let next: Uri = whole.parse().map_err(io::Error::other)?;
-    let safe = next.scheme_str() == Some("https") || url.scheme_str() == Some("http");
-    safe.then_some(next).ok_or_else(|| io::Error::other("refused a redirect to a URL without TLS"))
+/// Says how to allow a server without TLS.
+pub(super) fn lacks_tls(url: &Uri) -> String {
+    let host = host(url);
+    format!("{host} has no TLS; for containers, --registry-mirror {host}=http://{host} allows that")
+}
+
+fn is_not_tls(error: &io::Error) -> bool {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+    matches!(cause, Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)))
+}
+
+fn silent() -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, "timed out waiting for data")
+}
+
+fn broken(error: hyper::Error) -> io::Error {
+    let kind =
+        if error.is_parse() { io::ErrorKind::InvalidData } else { io::ErrorKind::UnexpectedEof };
+    io::Error::new(kind, error)
 }
 
 #[cfg(test)]
@@ -264,17 +271,33 @@ mod tests {
     use rustls::pki_types::{CertificateDer, PrivateKeyDer};
     use std::sync::Arc;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpStream};
     use tokio_rustls::TlsAcceptor;
 
+    impl Client {
+        async fn get(&self, url: Uri, limit: u64) -> io::Result<Vec<u8>> {
+            self.send(HttpRequest::get(url)).await?.bytes(limit).await
+        }
+    }
+
     #[test]
-    fn a_redirect_never_leaves_tls() {
-        let at = |text: &'static str| Uri::from_static(text);
-        let (secure, plain) = (at("https://a/v2/x"), at("http://127.0.0.1:5000/v2/x"));
-        assert_eq!(beside(&secure, "/y?z").unwrap(), at("https://a/y?z"));
-        assert_eq!(beside(&secure, "https://b/y").unwrap(), at("https://b/y"));
-        assert_eq!(beside(&plain, "/y").unwrap(), at("http://127.0.0.1:5000/y"));
-        assert!(beside(&secure, "http://b/y").is_err());
+    fn a_redirect_leaves_tls_only_for_an_allowed_server() {
+        let mut client = Client::new(SystemClock::shared(), None, Proxies::read(|_| None));
+        client.insecure.push(Origin::of(&Uri::from_static("http://allowed.test")).unwrap());
+        for (from, to, expected) in [
+            ("https://a.test", "https://b.test", true),
+            ("https://a.test", "http://b.test", false),
+            ("https://a.test", "http://localhost:5001", false),
+            ("https://a.test", "http://allowed.test:80", true),
+            ("https://a.test", "http://allowed.test:81", false),
+            ("http://allowed.test", "http://b.test", true),
+            ("http://allowed.test", "ftp://b.test", false),
+            ("http://allowed.test", "http://localhost:5001", false),
+            ("http://localhost:5000", "http://localhost:5001", true),
+        ] {
+            let may = client.may_follow(&Uri::from_static(from), &Uri::from_static(to));
+            assert_eq!(may, expected, "{from} {to}");
+        }
     }
 
     #[tokio::test]
@@ -290,7 +313,7 @@ mod tests {
             let _ = stream.read_to_end(&mut Vec::new()).await;
         });
         let client = Client::new(SystemClock::shared(), None, Proxies::read(|_| None));
-        let refused = client.get(url, Vec::new(), 999).await.err().unwrap();
+        let refused = client.get(url, 999).await.unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::FileTooLarge);
     }
 
@@ -334,7 +357,7 @@ mod tests {
                 Some(authorities.clone()),
                 Proxies::read(|_| None),
             );
-            client.get(url, Vec::new(), 10).await.map(|answer| answer.body)
+            client.get(url, 10).await
         };
         assert_eq!(get("localhost", &authorities).await.unwrap(), b"hi");
         assert!(get("127.0.0.1", &authorities).await.is_err(), "it is not called that");
@@ -381,7 +404,7 @@ mod tests {
                 |name: &str| name.starts_with("HTTP").then(|| format!("http://{login}@{at}"));
             let (authorities, proxies) = (Some(authorities.clone()), Proxies::read(value));
             let client = Client::new(SystemClock::shared(), authorities, proxies);
-            client.get(Uri::from_static(url), Vec::new(), 10).await.map(|answer| answer.body)
+            client.get(Uri::from_static(url), 10).await
         };
         assert_eq!(get("u:p", "https://registry.test/").await.unwrap(), b"hi");
         assert_eq!(get("u:p", "http://registry.test/").await.unwrap(), b"ho");

@@ -1,23 +1,23 @@
 //! Manifests of artifacts.
 
 use crate::{Digest, Failure, Platform};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;
 
-/// The supported media types of manifests.
+/// The supported media types of manifests, and any for blobs.
 pub(super) const ACCEPTED: &str = "application/vnd.oci.image.manifest.v1+json, \
     application/vnd.oci.image.index.v1+json, \
     application/vnd.docker.distribution.manifest.v2+json, \
-    application/vnd.docker.distribution.manifest.list.v2+json";
+    application/vnd.docker.distribution.manifest.list.v2+json, */*";
 
 /// A manifest of one artifact, or an index with one manifest per platform.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Manifest {
     #[cfg(feature = "layers")]
     config: Option<Config>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "nullable")]
     layers: Vec<Layer>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "nullable")]
     manifests: Vec<Entry>,
 }
 
@@ -33,7 +33,7 @@ struct Layer {
     #[serde(rename = "mediaType", default)]
     media_type: String,
     digest: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "nullable")]
     annotations: BTreeMap<String, String>,
 }
 
@@ -63,6 +63,15 @@ struct PlatformName {
     architecture: String,
     #[serde(default)]
     os: String,
+    #[serde(default, deserialize_with = "nullable")]
+    variant: String,
+}
+
+/// Programs in Go write `null` for an empty list or map.
+pub(crate) fn nullable<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    from: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
 /// What to fetch next.
@@ -85,20 +94,43 @@ impl Manifest {
     /// The program for a platform, or the manifest that describes it.
     pub(crate) fn part(&self, what: &str, platform: &Platform) -> Result<Part, Failure> {
         let unfit = |reason: String| Failure::Unfit { what: what.to_owned(), reason };
-        let parsed = |digest: &str| digest.parse::<Digest>().map_err(unfit);
         if self.manifests.is_empty() {
-            return parsed(&self.program(what)?.digest).map(Part::Program);
+            return self.program(what)?.digest.parse().map(Part::Program).map_err(unfit);
         }
+        Ok(Part::Manifest(self.candidates(what, platform)?[0]))
+    }
+
+    /// The entries of an index that may run on a platform: at least one, the best first, and those
+    /// that name no platform last.
+    pub(crate) fn candidates(
+        &self,
+        what: &str,
+        platform: &Platform,
+    ) -> Result<Vec<Digest>, Failure> {
+        let unfit = |reason: String| Failure::Unfit { what: what.to_owned(), reason };
         // Other tools, such as scanners, may take it for the other one.
         if !self.layers.is_empty() {
             return Err(unfit("is both a manifest and an index".to_owned()));
         }
-        let fits = |entry: &&Entry| {
-            entry.platform.as_ref().is_some_and(|name| platform.fits(&name.os, &name.architecture))
-        };
-        let entry = self.manifests.iter().find(fits);
-        let entry = entry.ok_or_else(|| unfit(format!("has no program for {platform}")))?;
-        parsed(&entry.digest).map(Part::Manifest)
+        let (mut ranked, mut others) = (Vec::new(), Vec::new());
+        for Entry { digest, platform: name } in &self.manifests {
+            match name.as_ref().filter(|name| !name.architecture.is_empty()) {
+                None => ranked.push((None, digest)),
+                Some(PlatformName { os, architecture, variant }) => {
+                    match platform.rank(os, architecture, variant) {
+                        None => others.push(format!("{os}/{architecture}/{variant}")),
+                        rank => ranked.push((rank, digest)),
+                    }
+                }
+            }
+        }
+        if ranked.is_empty() {
+            let others: Vec<_> = others.iter().map(|name| name.trim_end_matches('/')).collect();
+            let others = others.join(", ");
+            return Err(unfit(format!("has no program for {platform}, only for {others:.300}")));
+        }
+        ranked.sort_by_key(|(rank, _)| (rank.is_none(), *rank));
+        ranked.iter().map(|(_, digest)| digest.parse().map_err(unfit)).collect()
     }
 
     /// The only layer that is a program. Layers that only a container engine can unpack do not
@@ -195,7 +227,7 @@ mod tests {
         assert_eq!(wasm, Ok(Part::Manifest(Digest::of(b"wasm"))));
         assert!(matches!(part(index, &Platform::host()), Ok(Part::Manifest(_))));
         let none = part(json!({ "manifests": [entry("plan9", "mips")] }), &Platform::wasm());
-        assert_eq!(none.unwrap_err(), "it has no program for wasm");
+        assert_eq!(none.unwrap_err(), "it has no program for wasm, only for plan9/mips");
     }
 
     #[test]

@@ -1,227 +1,181 @@
-//! Fetches artifacts from registries by digest, with the necessary subset of the OCI distribution
-//! protocol.
+//! Fetches manifests and blobs from registries and their mirrors, by the OCI distribution protocol.
 //!
-//! Not with the crate `oci-client`, because it adds reqwest and sixty more dependencies for two
-//! requests.
+//! Not with the crate `oci-client`: it does not resume, and brings an HTTP client of its own, with
+//! another verifier of certificates.
 
 mod auth;
+mod download;
+mod endpoint;
 #[cfg(test)]
 mod fuzz;
 mod http;
 mod manifest;
 mod proxy;
+mod retry;
+mod url;
 
 use crate::{Digest, Failure, Remote};
-use auth::Challenge;
-use http::{Client, HttpResponse};
+use auth::Authorizer;
+use endpoint::{Endpoint, Wanted};
+use http::Client;
 use hyper::Uri;
-use hyper::header::{ACCEPT, AUTHORIZATION};
 use proxy::Proxies;
 use quorate_executor::Login;
 use quorate_seams::SharedClock;
-use std::fs::File;
+use std::collections::BTreeMap;
+use std::io;
 use std::path::PathBuf;
+use url::RepositoryUrl;
 
+pub(crate) use download::Download;
+#[cfg(feature = "layers")]
+pub(crate) use manifest::nullable;
 pub(crate) use manifest::{Manifest, Part};
 
 /// Maximum size of a manifest in bytes, the limit of registries.
 pub(crate) const MAX_MANIFEST_BYTES: u64 = 4 << 20;
-
-/// The names of Docker Hub, and its actual host.
-const DOCKER_HUB: [&str; 2] = ["docker.io", "index.docker.io"];
-const DOCKER_HUB_HOST: &str = "registry-1.docker.io";
+/// How many of a descriptor's `urls` are tried.
+const MAX_URLS: usize = 8;
 
 /// A client for registries.
 #[derive(Debug)]
 pub(crate) struct Registries {
     client: Client,
+    mirrors: BTreeMap<String, String>,
+    mirrors_only: bool,
 }
 
-/// Access to one repository, with or without credentials.
+/// Access to one repository, for one pull.
 pub(crate) struct RepositoryClient<'a> {
     client: &'a Client,
-    remote: &'a Remote,
-    /// The pod's logins for the registry.
-    logins: Vec<&'a Login>,
-    /// The `Authorization` header, once the registry has requested one.
-    authorization: Option<String>,
+    /// The mirror, and then the registry.
+    endpoints: Vec<(RepositoryUrl, Endpoint<'a>)>,
 }
 
 impl Registries {
     pub(crate) fn new(clock: SharedClock, authorities: Option<PathBuf>) -> Self {
-        Self { client: Client::new(clock, authorities, Proxies::from_env()) }
+        let client = Client::new(clock, authorities, Proxies::from_env());
+        Self { client, mirrors: BTreeMap::new(), mirrors_only: false }
+    }
+
+    #[cfg(feature = "layers")]
+    pub(crate) fn with_mirrors(mut self, mirrors: BTreeMap<String, String>, only: bool) -> Self {
+        let plain = mirrors.values().filter(|mirror| mirror.starts_with("http://"));
+        self.client.insecure =
+            plain.filter_map(|it| proxy::Origin::of(&it.parse().ok()?).ok()).collect();
+        Self { mirrors, mirrors_only: only, ..self }
     }
 
     pub(crate) fn visit<'a>(
         &'a self,
-        remote: &'a Remote,
+        remote: &Remote,
         logins: &'a [Login],
     ) -> RepositoryClient<'a> {
-        let is_for = |login: &&Login| login.is_for_repository(&remote.registry, &remote.name);
-        let logins = logins.iter().filter(is_for).collect();
-        RepositoryClient { client: &self.client, remote, logins, authorization: None }
+        let is_registry = |host: &str| host.eq_ignore_ascii_case(&remote.registry);
+        let mirror = self.mirrors.iter().find(|(registry, _)| is_registry(registry));
+        let mirror = mirror.map(|(_, mirror)| RepositoryUrl::new(mirror, remote));
+        let asks_registry =
+            !mirror.as_ref().is_some_and(|it| self.mirrors_only || is_registry(&it.host));
+        let registry = asks_registry.then(|| RepositoryUrl::new(&remote.registry, remote));
+        let endpoints = mirror.into_iter().chain(registry).map(|url| {
+            let logins = logins.iter().filter(|login| {
+                [&url.name, &remote.name]
+                    .iter()
+                    .any(|name| login.is_for_repository(&url.host, name))
+            });
+            let authorizer = Authorizer::new(&self.client, &url.name, logins.collect());
+            let has_fallback = asks_registry && !is_registry(&url.host);
+            (url, Endpoint::new(authorizer, has_fallback))
+        });
+        RepositoryClient { client: &self.client, endpoints: endpoints.collect() }
     }
-}
-
-/// The authentication that a registry requests, if it has denied access. If it accepts either,
-/// prefer a token to a password, because a token grants less.
-fn challenge(answer: &HttpResponse) -> Option<Challenge> {
-    let headers = answer.challenges.iter().filter(|_| answer.status == 401);
-    let challenges = headers.filter_map(|header| auth::parse(header));
-    challenges.max_by_key(|one| matches!(one, Challenge::Bearer(_)))
-}
-
-/// Whether a registry is on this machine. Local registries use HTTP, as is customary.
-fn is_local(registry: &str) -> bool {
-    let host = registry.rsplit_once(':').map_or(registry, |(host, port)| {
-        if port.bytes().all(|byte| byte.is_ascii_digit()) { host } else { registry }
-    });
-    let host = host.trim_matches(['[', ']']);
-    host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
-}
-
-/// Whether a registry may send the node to this token server.
-fn may_ask(registry: &str, server: &str) -> bool {
-    is_local(registry) || server.parse::<Uri>().is_ok_and(|url| url.scheme_str() == Some("https"))
-}
-
-/// The URL of a repository. On Docker Hub, a name without a namespace is in `library`.
-fn repository_url(Remote { registry, name, .. }: &Remote) -> String {
-    if DOCKER_HUB.contains(&registry.as_str()) {
-        let namespace = if name.contains('/') { "" } else { "library/" };
-        return format!("https://{DOCKER_HUB_HOST}/v2/{namespace}{name}");
-    }
-    let scheme = if is_local(registry) { "http" } else { "https" };
-    format!("{scheme}://{registry}/v2/{name}")
 }
 
 impl RepositoryClient<'_> {
     /// The manifest with this digest.
-    pub(crate) async fn manifest(&mut self, digest: &Digest) -> Result<Vec<u8>, Failure> {
-        self.fetch("manifests", &digest.to_string(), MAX_MANIFEST_BYTES, None).await
+    pub(crate) async fn manifest(&self, digest: &Digest) -> Result<Vec<u8>, Failure> {
+        self.read("manifests", *digest, MAX_MANIFEST_BYTES).await
     }
 
-    /// The layer with this digest.
-    pub(crate) async fn blob(&mut self, digest: &Digest, limit: u64) -> Result<Vec<u8>, Failure> {
-        self.fetch("blobs", &digest.to_string(), limit, None).await
+    /// The blob with this digest.
+    pub(crate) async fn blob(&self, digest: &Digest, limit: u64) -> Result<Vec<u8>, Failure> {
+        self.read("blobs", *digest, limit).await
     }
 
-    /// Content by its digest or tag. With a `sink`, it is written there instead of being returned.
-    pub(crate) async fn fetch(
-        &mut self,
-        sort: &str,
-        reference: &str,
-        limit: u64,
-        sink: Option<&File>,
-    ) -> Result<Vec<u8>, Failure> {
-        let what = format!("{}/{sort}/{reference}", repository_url(self.remote));
-        let url: Uri = what.parse().map_err(|_| {
-            Failure::Form("its registry must be a host with an optional port".into())
-        })?;
-        let mut answer = self.ask(&url, limit, sink).await.map_err(Failure::io(&what))?;
-        let Some(challenge) = challenge(&answer) else { return self.check_response(answer, &url) };
-        // Like a kubelet, try all logins: each may have access to other repositories. If they have
-        // expired, the artifact may still be public.
-        let logins: Vec<_> = self.logins.iter().copied().map(Some).chain([None]).collect();
-        for login in logins {
-            let shown = self.credentials(&challenge, login).await?;
-            if shown.is_none() || shown == self.authorization {
-                continue;
-            }
-            self.authorization = shown;
-            answer = self.ask(&url, limit, sink).await.map_err(Failure::io(&what))?;
-            // Some registries hide what a user may not see.
-            if !matches!(answer.status, 401 | 403 | 404) {
-                break;
-            }
-        }
-        self.check_response(answer, &url)
-    }
-
-    async fn ask(
+    /// The manifest of a tag; `None` if that is still the `known` one.
+    #[cfg(feature = "layers")]
+    pub(crate) async fn tag(
         &self,
-        url: &Uri,
-        limit: u64,
-        sink: Option<&File>,
-    ) -> std::io::Result<HttpResponse> {
-        let mut headers = vec![(ACCEPT, manifest::ACCEPTED.to_owned())];
-        headers.extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
-        self.client.get_into(url.clone(), headers, limit, sink).await
+        tag: &str,
+        known: Option<Digest>,
+    ) -> Result<Option<Vec<u8>>, Failure> {
+        let wanted = Wanted { known, limit: MAX_MANIFEST_BYTES, ..Wanted::default() };
+        let mut download = Download::in_memory();
+        let found = self.fetch(&format!("manifests/{tag}"), &[], wanted, &mut download).await?;
+        Ok((Some(found) != known).then_some(download.bytes))
     }
 
-    /// The `Authorization` header that the registry requests, for a login or for nobody; `None` if
-    /// there is none.
-    async fn credentials(
+    /// Completes and verifies the download of a layer, whose descriptor has these fields.
+    #[cfg(feature = "layers")]
+    pub(crate) async fn layer(
         &self,
-        challenge: &Challenge,
-        login: Option<&Login>,
-    ) -> Result<Option<String>, Failure> {
-        match challenge {
-            Challenge::Basic => Ok(login.map(auth::basic)),
-            // A registry elsewhere must not direct the node to what listens on its loopback.
-            Challenge::Bearer(realm) if !may_ask(&self.remote.registry, &realm.url) => {
-                let reason = format!("names a token server without TLS, {}", realm.url);
-                Err(Failure::Unfit { what: self.remote.registry.clone(), reason })
-            }
-            Challenge::Bearer(realm) => {
-                let token = auth::token(self.client, realm, login).await;
-                token.map_err(Failure::io(format!("asking {} for a token", realm.url)))
-            }
-        }
+        digest: Digest,
+        size: u64,
+        urls: &[String],
+        mut download: Download,
+    ) -> Result<(), Failure> {
+        let limit = size.max(MAX_MANIFEST_BYTES);
+        let wanted = Wanted { digest: Some(digest), known: None, size, limit };
+        self.fetch(&format!("blobs/{digest}"), urls, wanted, &mut download).await.map(drop)
     }
 
-    fn check_response(&self, answer: HttpResponse, url: &Uri) -> Result<Vec<u8>, Failure> {
-        let registry = self.remote.registry.clone();
-        match answer.status {
-            200 => Ok(answer.body),
-            404 => Err(Failure::Missing(url.to_string())),
-            status @ (401 | 403) => {
-                let advice = match self.logins.is_empty() {
-                    false => "the pull secret's user may lack access to it",
-                    true => {
-                        "name a pull secret with a login for it, or run `docker login` on the node"
-                    }
-                };
-                Err(Failure::Refused { registry, status, advice })
-            }
-            status => {
-                let source = std::io::Error::other(format!("the registry responded with {status}"));
-                Err(Failure::Io { what: url.to_string(), source })
+    async fn read(&self, sort: &str, digest: Digest, limit: u64) -> Result<Vec<u8>, Failure> {
+        let wanted = Wanted { digest: Some(digest), limit, ..Wanted::default() };
+        let mut download = Download::in_memory();
+        self.fetch(&format!("{sort}/{digest}"), &[], wanted, &mut download).await?;
+        Ok(download.bytes)
+    }
+
+    /// Asks one server after the other for a path of the repository, and then tries `urls`.
+    async fn fetch(
+        &self,
+        path: &str,
+        urls: &[String],
+        wanted: Wanted,
+        download: &mut Download,
+    ) -> Result<Digest, Failure> {
+        let invalid = || Failure::Form("its registry must be a host with an optional port".into());
+        let anonymous = Endpoint::new(Authorizer::new(self.client, "", Vec::new()), false);
+        let mut places: Vec<(Uri, _)> = Vec::new();
+        for (repository, endpoint) in &self.endpoints {
+            places.push((repository.join(path).parse().map_err(|_| invalid())?, endpoint));
+        }
+        places.sort_by_key(|(_, endpoint)| endpoint.has_failed());
+        for url in urls.iter().take(MAX_URLS).filter_map(|url| url.parse().ok()) {
+            if places.iter().all(|(from, _)| self.client.may_follow(from, &url)) {
+                places.push((url, &anonymous));
             }
         }
+        let mut failures = Vec::new();
+        for (url, endpoint) in places {
+            match Box::pin(endpoint.fetch(&url, wanted, download)).await {
+                Err(failure) if !is_of_disk(&failure) => failures.push(failure),
+                done => return done,
+            }
+        }
+        Err(failures.into_iter().reduce(both).unwrap_or_else(invalid))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn is_of_disk(failure: &Failure) -> bool {
+    matches!(failure, Failure::Io { what, .. } if what == endpoint::STORING)
+}
 
-    #[test]
-    fn a_short_name_on_docker_hub_is_in_the_library() {
-        for (registry, name, url) in [
-            ("docker.io", "web", "https://registry-1.docker.io/v2/library/web"),
-            ("index.docker.io", "team/web", "https://registry-1.docker.io/v2/team/web"),
-            ("a.test", "web", "https://a.test/v2/web"),
-        ] {
-            let (registry, name, digest) = (registry.into(), name.into(), Digest::of(b""));
-            assert_eq!(repository_url(&Remote { registry, name, digest }), url);
-        }
-    }
-
-    #[test]
-    fn only_registries_of_this_machine_go_without_tls() {
-        for local in ["localhost", "localhost:5000", "127.0.0.1:5000", "127.9.9.9", "[::1]:5000"] {
-            assert!(is_local(local), "{local}");
-        }
-        for remote in ["ghcr.io", "10.0.0.1:5000", "localhost.example.com", "[fd00::1]:5000"] {
-            assert!(!is_local(remote), "{remote}");
-        }
-    }
-
-    #[test]
-    fn only_a_registry_of_this_machine_may_name_a_token_server_without_tls() {
-        assert!(may_ask("a.test", "https://auth.test/token"));
-        assert!(may_ask("localhost:5000", "http://localhost:5001/token"));
-        assert!(!may_ask("a.test", "http://localhost:5001/token"));
+/// The failures of two servers as one.
+fn both(first: Failure, second: Failure) -> Failure {
+    let what = format!("{first}; after that");
+    match first.is_transient() || second.is_transient() {
+        true => Failure::Io { what, source: io::Error::other(second) },
+        false => Failure::Unfit { what: format!("{what}:"), reason: second.to_string() },
     }
 }

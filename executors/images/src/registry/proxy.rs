@@ -10,7 +10,7 @@ use std::io;
 use std::net::IpAddr;
 
 /// A server: where a URL leads.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Origin {
     /// Without the brackets of an IPv6 address.
     pub(super) host: String,
@@ -48,6 +48,15 @@ impl Origin {
             true => format!("[{}]:{}", self.host, self.port),
             false => format!("{}:{}", self.host, self.port),
         }
+    }
+
+    pub(super) fn is_local(&self) -> bool {
+        super::url::is_local(&self.authority())
+    }
+
+    /// Whether it may get credentials.
+    pub(super) fn is_confidential(&self) -> bool {
+        self.secure || self.is_local()
     }
 
     /// Whether an entry of `NO_PROXY` stands for this server.
@@ -103,8 +112,7 @@ impl Proxies {
             false => ("HTTP_PROXY", &self.http),
         };
         let mut exceptions = self.exceptions.split(',').map(str::trim).filter(|it| !it.is_empty());
-        let is_local = super::is_local(&server.authority());
-        if value.is_empty() || is_local || exceptions.any(|entry| server.matches(entry)) {
+        if value.is_empty() || server.is_local() || exceptions.any(|entry| server.matches(entry)) {
             return Ok(None);
         }
         let invalid = || {

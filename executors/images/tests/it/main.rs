@@ -5,5 +5,8 @@
 #[cfg(feature = "layers")]
 mod containers;
 mod fake;
+#[cfg(feature = "layers")]
+mod pulls;
 mod registries;
 mod sources;
+mod transfers;

@@ -1,10 +1,10 @@
 //! Artifacts from registries.
 
-use crate::fake::{Answer, Registry, held, images, manifest, status};
+use crate::fake::{Answer, Registry, held, images, manifest, status, with_header};
 use bytes::Bytes;
 use futures::future::join_all;
 use hyper::Response;
-use hyper::header::{LOCATION, WWW_AUTHENTICATE};
+use hyper::header::{LOCATION, RETRY_AFTER, WWW_AUTHENTICATE};
 use quorate_executor::{Login, Pull, PullPolicy};
 use quorate_images::{Digest, Failure};
 
@@ -17,7 +17,7 @@ fn login(registry: &str, password: &str) -> Pull {
 }
 
 fn challenge(header: &str) -> Answer {
-    Response::builder().status(401).header(WWW_AUTHENTICATE, header).body("".into()).unwrap()
+    with_header(401, WWW_AUTHENTICATE, header)
 }
 
 #[tokio::test]
@@ -116,7 +116,7 @@ async fn a_bearer_challenge_gets_a_token_from_its_realm() {
 #[tokio::test]
 async fn an_overloaded_token_server_is_not_a_denial() {
     let dir = tempfile::tempdir().unwrap();
-    let tokens = Registry::start(|_| status(429)).await;
+    let tokens = Registry::start(|_| with_header(429, RETRY_AFTER, "0")).await;
     let realm = format!("Bearer realm=\"http://{}/token\"", tokens.address);
     let registry = Registry::start(move |_| challenge(&realm)).await;
     let failed = images(dir.path()).fetch(&registry.reference(b"x"), &Pull::default()).await;
@@ -222,17 +222,67 @@ async fn a_public_artefact_is_fetched_despite_an_expired_login() {
 #[tokio::test]
 async fn a_redirect_target_cannot_ask_for_the_login() {
     let dir = tempfile::tempdir().unwrap();
-    let tokens = Registry::start(|_| status(401)).await;
-    let realm = format!("Bearer realm=\"http://{}/token\"", tokens.address);
-    let storage = Registry::start(move |_| challenge(&realm)).await;
-    let place = format!("http://{}/store", storage.address);
-    let registry = Registry::start(move |_| {
-        Response::builder().status(307).header(LOCATION, &place).body("".into()).unwrap()
-    })
-    .await;
+    let tokens = Registry::start(|_| Response::new(r#"{"token":"public"}"#.into())).await;
+    let other = behind(&tokens, "public").await;
+    let at = other.address;
+    let registry =
+        Registry::start(move |asked| with_header(307, LOCATION, &format!("//{at}{}", asked.path)))
+            .await;
     let pull = login(&registry.address.to_string(), "secret");
+    images(dir.path()).fetch(&registry.reference(&manifest(PROGRAM)), &pull).await.unwrap();
+    for asked in [tokens.asked(), registry.asked()].concat() {
+        assert_eq!((asked.authorization, &*asked.body), (None, ""));
+    }
+}
+
+/// A registry that wants this token, and names no scope.
+async fn behind(tokens: &Registry, token: &str) -> Registry {
+    let realm = format!("Bearer realm=\"http://{}/token\",service=web", tokens.address);
+    let (content, valid) = ([manifest(PROGRAM), PROGRAM.into()], Some(format!("Bearer {token}")));
+    Registry::start(move |asked| match asked.authorization == valid {
+        true => held(&content, asked),
+        false => challenge(&realm),
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_large_token_is_requested_with_get_or_oauth_and_always_with_a_scope() {
+    let rest = "client_id=quorate&scope=repository:team/web:pull&service=web";
+    for (user, request) in [
+        ("team", "GET /token?service=web&scope=repository:team/web:pull ".to_owned()),
+        ("team", format!("POST /token grant_type=password&username=team&password=a%2Bb&{rest}")),
+        (
+            Login::IDENTITY_TOKEN_USER,
+            format!("POST /token grant_type=refresh_token&refresh_token=a%2Bb&{rest}"),
+        ),
+    ] {
+        let (dir, token) = (tempfile::tempdir().unwrap(), "t".repeat(200_000));
+        let body = format!(r#"{{"token":"","access_token":"{token}"}}"#);
+        let tokens = Registry::start(move |it| {
+            match format!("{} {} {}", it.method, it.path, it.body) == request {
+                true => Response::new(body.clone().into()),
+                false => status(405),
+            }
+        })
+        .await;
+        let registry = behind(&tokens, &token).await;
+        let mut pull = login(&registry.address.to_string(), "a+b");
+        pull.logins[0].user = user.to_owned();
+        images(dir.path()).fetch(&registry.reference(&manifest(PROGRAM)), &pull).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn an_identity_token_is_not_redirected_to_another_server() {
+    let (dir, other) = (tempfile::tempdir().unwrap(), Registry::of(&[]).await);
+    let place = format!("http://{}/token", other.address);
+    let tokens = Registry::start(move |_| with_header(307, LOCATION, &place)).await;
+    let registry = behind(&tokens, "t").await;
+    let mut pull = login(&registry.address.to_string(), "secret");
+    pull.logins[0].user = Login::IDENTITY_TOKEN_USER.to_owned();
     images(dir.path()).fetch(&registry.reference(b"x"), &pull).await.unwrap_err();
-    assert_eq!((storage.asked().len(), tokens.asked().len()), (1, 0));
+    assert_eq!((tokens.asked().len(), other.asked().len()), (1, 0));
 }
 
 #[tokio::test]

@@ -7,8 +7,7 @@ use quorate_images::layers::ImageSources;
 use quorate_test_support::installed;
 use serde_json::{Value, json};
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
+use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use tar::EntryType::Regular;
@@ -80,6 +79,7 @@ async fn an_image_is_pulled_from_a_mirror_and_verified() {
     let address =
         |line: String| Some(line.split_once("listening on ")?.1.split_once('"')?.0.to_owned());
     let mut sources = ImageSources::default();
+    sources.mirrors_only = true;
     sources
         .mirrors
         .insert("localhost".into(), log.find_map(|line| address(line.unwrap())).unwrap());
@@ -99,20 +99,6 @@ async fn an_image_is_pulled_from_a_mirror_and_verified() {
     assert_eq!((fs::read(layers[0].join("file")).unwrap(), stored(dir)), (b"text".into(), 1));
     let always = Pull { policy: PullPolicy::Always, ..usual };
     assert!(store.pull(IMAGE, &always).await.unwrap_err().is_transient());
-}
-
-#[tokio::test]
-async fn a_registry_that_limits_requests_is_asked_again_later() {
-    let (dir, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
-    let image = format!("{}/test", listener.local_addr().unwrap());
-    std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept().unwrap();
-        BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
-        stream.write_all(b"HTTP/1.1 429 Slow\r\ncontent-length: 0\r\n\r\n").unwrap();
-    });
-    let store = store(dir.path(), ImageSources::default());
-    let failure = store.pull(&image, &Pull::default()).await.unwrap_err();
-    assert!(failure.is_transient() && failure.to_string().ends_with("with 429"), "{failure}");
 }
 
 #[tokio::test]
