@@ -67,3 +67,30 @@ fn read(layers: &[PathBuf], path: &str) -> io::Result<String> {
     open_in_image(layers, path.as_ref())?.take(MAX_TABLE_BYTES).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rustix::fs::{CWD, FileType, Mode, mknodat};
+    use std::fs;
+
+    #[test]
+    fn the_users_and_groups_of_an_image_are_bounded_and_hide_no_root() {
+        let dir = tempfile::tempdir().unwrap();
+        let (layers, etc) = ([dir.path().to_owned()], dir.path().join("etc"));
+        let security = Security { non_root: true, ..Security::default() };
+        let groups =
+            |user| resolve(&security, user, &layers).map(|it| it.0["additionalGids"].clone());
+        fs::create_dir(&etc).unwrap();
+        fs::write(etc.join("passwd"), "web:x:7:8::/:\n4294967296:x:0:0::/:\n").unwrap();
+        for user in ["", "+0", "-1", "2147483648", "4294967296", "7:4294967295"] {
+            assert!(groups(user).is_err(), "{user}");
+        }
+        let filler = "#".repeat(1 << 20);
+        fs::write(etc.join("group"), format!("a:x:50:web\n{filler}\nb:x:51:web\n")).unwrap();
+        assert_eq!(groups("web").unwrap(), json!([8, 50]));
+        fs::remove_file(etc.join("group")).unwrap();
+        mknodat(CWD, etc.join("group"), FileType::Fifo, Mode::RUSR, 0).unwrap();
+        assert_eq!(groups("web").unwrap(), json!([8]));
+    }
+}

@@ -62,10 +62,15 @@ async fn a_read_only_mount_rejects_writes() {
         let bench = Bench::new();
         let volume = bench.path("volume");
         std::fs::create_dir(&volume).unwrap();
-        let Some(mut spec) = probing(&bench, form, &["refused=/volume/new"]) else { return };
+        std::fs::write(volume.join("old"), "kept").unwrap();
+        let Some(mut spec) = probing(&bench, form, &["refused=/volume/new", "refused=/volume/old"])
+        else {
+            return;
+        };
         spec.mounts = vec![mount(&volume, "/volume", true)];
         assert!(bench.run_out(&spec).await.succeeded());
-        assert_eq!(lines(&spec), ["refused"]);
+        assert_eq!(lines(&spec), ["refused"; 2]);
+        assert_eq!(std::fs::read_to_string(volume.join("old")).unwrap(), "kept");
         assert!(!volume.join("new").exists());
     }
 }
