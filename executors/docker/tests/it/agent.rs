@@ -52,12 +52,16 @@ impl Machine {
         Agent::builder(self.objects.clone(), self.cache.clone(), options).start().await.unwrap()
     }
 
-    /// Creates a pod whose probe reads a file of a ConfigMap before its other steps.
+    /// Creates a pod whose probe reads a file of a ConfigMap, mounted below itself, before its other steps.
     async fn pod(&self, name: &str, steps: &[&str]) {
-        let args: Vec<&str> = ["read=/etc/shop/greeting"].iter().chain(steps).copied().collect();
+        let args: Vec<&str> = ["read=/etc/shop/inner/file"].iter().chain(steps).copied().collect();
         let main = json!({
             "name": "main", "image": self.bench.image, "args": args,
-            "volumeMounts": [{"name": "settings", "mountPath": "/etc/shop", "readOnly": true}],
+            "volumeMounts": [
+                {"name": "settings", "mountPath": "/etc/shop", "readOnly": true},
+                {"name": "settings", "mountPath": "/etc/shop/inner"},
+                {"name": "settings", "mountPath": "/etc/shop/inner/file", "subPath": "greeting"},
+            ],
         });
         let spec = json!({
             "nodeName": NODE, "runtimeClassName": "docker", "terminationGracePeriodSeconds": 1,

@@ -10,7 +10,7 @@ use crate::context::NodeContext;
 use crate::error::BoxError;
 use crate::network::{NetworkMode, dns};
 use crate::volumes::{self, Mounts};
-use quorate_executor::{SharedExecutor, TaskId};
+use quorate_executor::{Mount, SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod};
 use quorate_seams::{Monotonic, spawn_blocking};
 use quorate_types::{ContextError, ErrorContext, Uid};
@@ -130,6 +130,33 @@ impl PodVolumes {
             .await
             .ok_or("creating /etc/hosts and similar files failed, see the agent's log")?;
         Ok(made.with_context(|| format!("container {name:?}: /etc/hosts and similar files"))?)
+    }
+
+    /// Creates the mount points that lie in read-only mounts. If one stays missing, the executor
+    /// reports that, unless it can do without.
+    pub(super) async fn create_mount_points(
+        &self,
+        pod: &Pod,
+        container: &Container,
+        mounts: &[Mount],
+        executor: &str,
+    ) {
+        let Some(spec) = &pod.spec else { return };
+        let mut points = volumes::mount_points(spec, container, mounts);
+        // A process gets a missing one in a copy of its directory, which only updates do not reach.
+        points.retain(|point| executor != "process" || point.is_among_files());
+        if points.is_empty() {
+            return;
+        }
+        let (_turn, pod) = (self.turn.lock().await, self.uid.clone());
+        let create = move || {
+            for point in points {
+                if let Err(error) = point.create() {
+                    tracing::warn!(%pod, path = %point.path.display(), %error, "cannot create a mount point");
+                }
+            }
+        };
+        spawn_blocking(create).await;
     }
 
     /// The mounts of a container. `env` is used to expand `subPathExpr`.

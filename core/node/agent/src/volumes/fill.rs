@@ -10,8 +10,10 @@
 
 use super::claim::{ClaimedVolume, VolumeSource};
 use super::directory::{create_dirs, create_file, names, target};
+use super::links::show;
 use super::{Content, File, Volumes, budget, memory, path_of};
 use quorate_executor::{Descriptor, remove_tree};
+use quorate_seams::{Disk, OsDisk};
 use rustix::fs::{
     AtFlags, Gid, Mode, OFlags, chmod, chownat, fchmod, fstatvfs, mkdirat, renameat, symlinkat,
     unlinkat,
@@ -27,7 +29,7 @@ use std::path::{Path, PathBuf};
 type Files = BTreeMap<PathBuf, File>;
 
 /// The link that an update replaces.
-const DATA: &str = "..data";
+pub(super) const DATA: &str = "..data";
 /// The temporary name of the new link.
 const NEXT: &str = "..next";
 
@@ -85,7 +87,7 @@ pub(crate) fn fill(pod_dir: &Path, volumes: &Volumes, group: Option<u32>) -> io:
 
 /// A directory that only the agent can change. It is created if necessary.
 pub(crate) fn own_dir(path: &Path) -> io::Result<Descriptor> {
-    std::fs::create_dir_all(path)?; // The agent's own path.
+    OsDisk.create_dir_all(path)?; // The agent's own path.
     Descriptor::open(path)
 }
 
@@ -145,7 +147,7 @@ fn write(volume: &Descriptor, files: &Files, group: Option<u32>, rationed: bool)
     if target(volume, DATA).as_ref() != Some(&name) || !are_complete(volume, &name, files) {
         remove_in(volume, name.as_os_str())?;
         if rationed {
-            check_room(volume, files)?;
+            check_room(volume, files.iter().map(|it| budget::size(it.0, it.1)).sum())?;
         }
         let fresh = create_dirs(volume, &name, Some(OPEN))?;
         for (path, file) in files {
@@ -159,15 +161,16 @@ fn write(volume: &Descriptor, files: &Files, group: Option<u32>, rationed: bool)
         }
         link(&name, volume, DATA)?;
     }
-    show(volume, files, name.as_os_str())
+    show(volume, Path::new(""), volume)?;
+    remove_versions(volume, name.as_os_str())
 }
 
 /// The machine's services and the tokens of all other pods need the same tmpfs.
-fn check_room(volume: &Descriptor, files: &Files) -> io::Result<()> {
-    let (room, needed) = (fstatvfs(volume)?, files.iter().map(|it| budget::size(it.0, it.1)));
+pub(super) fn check_room(volume: &Descriptor, needed: u64) -> io::Result<()> {
+    let room = fstatvfs(volume)?;
     let spare = room.f_bavail.saturating_sub(room.f_blocks / 4).saturating_mul(room.f_frsize);
     // A tmpfs without a limit has no blocks, or no inodes.
-    if (room.f_blocks > 0 && needed.sum::<u64>() > spare) || room.f_ffree < room.f_files / 4 {
+    if (room.f_blocks > 0 && needed > spare) || room.f_ffree < room.f_files / 4 {
         let reason = "less than a quarter of the node's memory for secrets would stay free";
         return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
     }
@@ -183,29 +186,13 @@ fn are_complete(volume: &Descriptor, directory: &Path, files: &Files) -> bool {
     })
 }
 
-/// Creates the links to the top-level files, and removes outdated links and all versions of the
-/// files but the current one.
-fn show(volume: &Descriptor, files: &Files, current: &OsStr) -> io::Result<()> {
-    let wanted: BTreeSet<&OsStr> = files.keys().filter_map(|path| path.iter().next()).collect();
-    for name in names(volume)? {
-        let is_dir = volume.exact(&name).and_then(|it| it.metadata()).is_ok_and(|it| it.is_dir());
-        let is_outdated = match name.as_encoded_bytes().starts_with(b"..") {
-            true => is_dir && name != current,
-            // Earlier releases created a directory for a `subPath` that the volume did not contain.
-            // It may be mounted, and stays until there is such a file.
-            false => is_dir == wanted.contains(name.as_os_str()),
-        };
-        if is_outdated {
-            remove_in(volume, &name)?;
-        }
-    }
-    for name in wanted {
-        match symlinkat(Path::new(DATA).join(name), volume, name) {
-            Ok(()) | Err(Errno::EXIST) => {}
-            Err(errno) => return Err(errno.into()),
-        }
-    }
-    Ok(())
+/// Removes all versions of the files but the current one.
+fn remove_versions(volume: &Descriptor, current: &OsStr) -> io::Result<()> {
+    let mut names = names(volume)?;
+    names.retain(|it| {
+        it.as_encoded_bytes().starts_with(b"..") && it != current && target(volume, it).is_none()
+    });
+    names.iter().try_for_each(|name| remove_in(volume, name))
 }
 
 /// Atomically makes `name` a symbolic link to a path, whatever it pointed to before.
@@ -219,7 +206,7 @@ fn link(path: &Path, dir: &Descriptor, name: &str) -> io::Result<()> {
     Ok(renameat(dir, NEXT, dir, name)?)
 }
 
-fn remove_in(dir: &Descriptor, name: &OsStr) -> io::Result<()> {
+pub(super) fn remove_in(dir: &Descriptor, name: &OsStr) -> io::Result<()> {
     remove(&dir.proc_path().join(name))
 }
 

@@ -3,6 +3,7 @@
 use super::budget::MAX_VOLUMES;
 use super::directory::{create_dirs, target};
 use super::drivers::DriverVolume;
+use super::fill::DATA;
 use super::read::relative;
 use crate::env::expand;
 use quorate_executor::{Descriptor, Mount};
@@ -123,7 +124,7 @@ fn is_replaceable(path: &Path, allowed: &[PathBuf]) -> bool {
 }
 
 /// Whether only the agent writes to a volume.
-fn has_only_files(volume: &Volume) -> bool {
+pub(super) fn has_only_files(volume: &Volume) -> bool {
     !is_writable(volume)
         && volume.persistent_volume_claim.is_none()
         && volume.nfs.is_none()
@@ -195,6 +196,10 @@ fn find(pod_dir: &Path, of: &Volume, sub_path: Option<&Path>) -> io::Result<(Pat
         Some(path) => Descriptor::open_exact(path)?,
     };
     let mode = root.metadata()?.mode() & 0o7777;
+    // The visible name may be a mount point, whose links work only in the whole volume.
+    let current = Path::new(DATA).join(sub_path);
+    let is_part = has_only_files(of) && sub_path.iter().next().is_some_and(|first| first != DATA);
+    let sub_path = if is_part { current.as_path() } else { sub_path };
     // Such a volume may be in memory, and has a budget that new directories would get around.
     if has_only_files(of) && root.beneath(sub_path).is_err() {
         let empty = create_dirs(&Descriptor::open(pod_dir)?, Path::new(EMPTY), Some(0o755))?;
