@@ -1,13 +1,15 @@
-//! Finds images in the archives of `docker save` and in OCI archives, without extracting those.
+//! Finds images in the archives of `docker save` and in OCI archives.
 
 use super::documents::{Listing, parse};
 use super::name::Name;
+use super::space::{Limited, Space};
+use super::stream::{compression, decompress};
 use crate::Failure;
 use crate::registry::MAX_MANIFEST_BYTES;
 use serde::Deserialize;
 use std::collections::HashMap;
-use std::fs::{self, File};
-use std::io::{self, Read, Seek, SeekFrom, Take};
+use std::fs::File;
+use std::io::{self, BufReader, Read, Seek, SeekFrom, Take};
 use std::path::Path;
 
 const NAMES: [&str; 2] = ["io.containerd.image.name", "org.opencontainers.image.ref.name"];
@@ -19,7 +21,7 @@ pub(super) struct Archive {
 }
 
 /// An entry of Docker's `manifest.json`.
-#[derive(Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Saved {
     pub(super) config: String,
@@ -34,24 +36,101 @@ pub(super) enum Root {
     Manifest(String),
 }
 
-impl Archive {
-    /// The first `*.tar` of a directory that has the image. Unreadable ones are skipped.
-    pub(super) fn find(dir: &Path, name: &Name) -> Option<(Self, Root)> {
-        let mut paths: Vec<_> = fs::read_dir(dir).ok()?.flatten().map(|it| it.path()).collect();
-        paths.retain(|path| path.extension().is_some_and(|it| it == "tar"));
-        paths.sort();
-        paths.iter().find_map(|path| {
-            let archive = Self::open(path).ok()?;
-            let root = archive.root(name)?;
-            Some((archive, root))
-        })
+/// The images that an archive has.
+#[derive(Debug, Default)]
+pub(super) struct Catalog {
+    saved: Vec<Saved>,
+    /// The digests in `index.json`, with their names.
+    indexed: Vec<(String, Option<String>)>,
+}
+
+impl Catalog {
+    pub(super) fn read(path: &Path) -> io::Result<Self> {
+        let (file, is_compressed) = open(path)?;
+        if is_compressed {
+            return Self::of(tar::Archive::new(decompress(file)?).entries()?, u64::MAX);
+        }
+        let length = file.metadata()?.len();
+        Self::of(tar::Archive::new(file).entries_with_seek()?, length)
     }
 
-    fn open(path: &Path) -> io::Result<Self> {
-        let (mut tar, mut members) = (tar::Archive::new(File::open(path)?), HashMap::new());
-        let mut links = Vec::new();
-        let plain =
-            |name: &[u8]| String::from_utf8_lossy(name).trim_start_matches(['.', '/']).to_owned();
+    fn of(entries: tar::Entries<'_, impl Read>, length: u64) -> io::Result<Self> {
+        let damaged = || io::Error::other("it is incomplete, damaged, or no tar file");
+        let mut catalog = Self::default();
+        let mut why =
+            "it lists no image in manifest.json or index.json; write it with `docker save`"
+                .to_owned();
+        for entry in entries {
+            // The library's errors quote the file's bytes.
+            let entry =
+                entry.map_err(|it| if it.raw_os_error().is_some() { it } else { damaged() })?;
+            if entry.raw_file_position().saturating_add(entry.size()) > length {
+                return Err(damaged());
+            }
+            let (name, mut bytes) = (plain(&entry.path_bytes()), Vec::new());
+            if name == "manifest.json" || name == "index.json" {
+                entry.take(MAX_MANIFEST_BYTES).read_to_end(&mut bytes)?;
+                if let Err(failure) = catalog.add(&name, &bytes) {
+                    why = failure.to_string();
+                }
+            }
+        }
+        if catalog.saved.is_empty() && catalog.indexed.is_empty() {
+            return Err(io::Error::other(why));
+        }
+        Ok(catalog)
+    }
+
+    fn add(&mut self, document: &str, bytes: &[u8]) -> Result<(), Failure> {
+        if document == "manifest.json" {
+            self.saved = parse(document, bytes)?;
+            return Ok(());
+        }
+        let named = parse::<Listing>(document, bytes)?.manifests.into_iter().map(|link| {
+            let name = NAMES.iter().find_map(|key| link.annotations.get(*key)).cloned();
+            (link.digest, name)
+        });
+        self.indexed = named.collect();
+        Ok(())
+    }
+
+    pub(super) fn root(&self, name: &Name) -> Option<Root> {
+        let is_it = |text: &String| Name::parse(text).is_ok_and(|found| found == *name);
+        if let Some(one) = self.saved.iter().find(|it| it.repo_tags.iter().flatten().any(is_it)) {
+            return Some(Root::Saved(one.clone()));
+        }
+        let found = self.indexed.iter().find(|(digest, named)| match name.tag {
+            Some(_) => named.as_ref().is_some_and(is_it),
+            None => *digest == name.remote.digest.to_string(),
+        });
+        found.map(|(digest, _)| Root::Manifest(digest.clone()))
+    }
+}
+
+/// A file, and whether it is compressed.
+fn open(path: &Path) -> io::Result<(File, bool)> {
+    let mut file = File::open(path)?;
+    let is_compressed = compression(&mut BufReader::new(&file))?.is_some();
+    file.rewind()?;
+    Ok((file, is_compressed))
+}
+
+fn plain(name: &[u8]) -> String {
+    String::from_utf8_lossy(name).trim_start_matches(['.', '/']).to_owned()
+}
+
+impl Archive {
+    /// A compressed archive is expanded into a file without a name in `scratch`.
+    pub(super) fn open(path: &Path, scratch: &Path, space: Space<'_>) -> io::Result<Self> {
+        let (mut file, is_compressed) = open(path)?;
+        if is_compressed {
+            let mut stream = Limited(decompress(file)?, space);
+            file = tempfile::tempfile_in(scratch)?;
+            io::copy(&mut stream, &mut file)?;
+            file.rewind()?;
+        }
+        let (mut tar, mut members, mut links) =
+            (tar::Archive::new(file), HashMap::new(), Vec::new());
         for entry in tar.entries_with_seek()? {
             let entry = entry?;
             let name = plain(&entry.path_bytes());
@@ -66,25 +145,10 @@ impl Archive {
         Ok(Self { file: tar.into_inner(), members })
     }
 
-    fn root(&self, name: &Name) -> Option<Root> {
-        let is_it = |text: &String| Name::parse(text).is_ok_and(|found| found == *name);
-        if let Ok(all) = self.read("manifest.json").and_then(|it| parse::<Vec<Saved>>("it", &it))
-            && let Some(one) = all.into_iter().find(|it| it.repo_tags.iter().flatten().any(is_it))
-        {
-            return Some(Root::Saved(one));
-        }
-        let index: Listing = parse("it", &self.read("index.json").ok()?).ok()?;
-        let found = index.manifests.into_iter().find(|link| match name.tag {
-            Some(_) => NAMES.iter().find_map(|key| link.annotations.get(*key)).is_some_and(is_it),
-            None => link.digest == name.remote.digest.to_string(),
-        });
-        found.map(|link| Root::Manifest(link.digest))
-    }
-
     /// A member by its name or digest. Only one can be read at a time.
     pub(super) fn member(&self, name: &str) -> Result<Take<File>, Failure> {
         let what = format!("{name} in its archive");
-        let found = self.members.get(&name.replace("sha256:", "blobs/sha256/"));
+        let found = self.members.get(&plain(name.as_bytes()).replace("sha256:", "blobs/sha256/"));
         let (offset, size) = *found.ok_or_else(|| Failure::Missing(what.clone()))?;
         let mut file = self.file.try_clone().map_err(Failure::io(&what))?;
         file.seek(SeekFrom::Start(offset)).map_err(Failure::io(&what))?;

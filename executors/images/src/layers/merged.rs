@@ -1,20 +1,16 @@
 //! Finds files in a stack of layers as overlayfs would, without mounting it.
 
-use quorate_executor::{Descriptor, in_user_namespace};
-use rustix::fs::{AtFlags, FileType, getxattr, statat};
+use super::whiteout::{is_opaque, is_whiteout};
+use quorate_executor::Descriptor;
+use rustix::fs::{AtFlags, FileType, statat};
 use rustix::io::Errno;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
 /// As in the kernel.
-const MAX_LINKS: usize = 40;
-
-/// The attribute of a directory that hides those of lower layers.
-pub(super) fn opaque_attribute() -> &'static str {
-    if in_user_namespace() { "user.overlay.opaque" } else { "trusted.overlay.opaque" }
-}
+pub(super) const MAX_LINKS: usize = 40;
 
 pub(super) fn type_of(dir: &Descriptor, name: &OsStr) -> Option<FileType> {
     Some(FileType::from_raw_mode(statat(dir, name, AtFlags::SYMLINK_NOFOLLOW).ok()?.st_mode))
@@ -37,7 +33,7 @@ impl Merged {
                 Some(_) => break,
                 None => continue,
             };
-            let is_opaque = getxattr(inner.proc_path(), opaque_attribute(), &mut [0_u8; 1]).is_ok();
+            let is_opaque = is_opaque(&inner);
             found.push(inner);
             if is_opaque {
                 break;
@@ -49,8 +45,7 @@ impl Merged {
     /// The directory that holds an entry, and its type.
     pub(super) fn entry(&self, name: &OsStr) -> io::Result<(&Descriptor, FileType)> {
         let topmost = self.0.iter().find_map(|dir| Some((dir, type_of(dir, name)?)));
-        // The only devices are whiteouts.
-        Ok(topmost.filter(|(_, kind)| *kind != FileType::CharacterDevice).ok_or(Errno::NOENT)?)
+        Ok(topmost.filter(|(dir, _)| !is_whiteout(dir, name)).ok_or(Errno::NOENT)?)
     }
 }
 
@@ -59,6 +54,16 @@ impl Merged {
 /// # Errors
 /// The image has no such file.
 pub fn open_in_image(layers: &[PathBuf], path: &Path) -> io::Result<File> {
+    let (holder, name) = locate(layers, path, true)?;
+    holder.exact(name)?.reader()
+}
+
+/// The directory that holds a file of an image, and its name there. `follow` applies to a link at the path's end.
+pub(super) fn locate(
+    layers: &[PathBuf],
+    path: &Path,
+    follow: bool,
+) -> io::Result<(Descriptor, OsString)> {
     let mut path = path.to_owned();
     for _ in 0..MAX_LINKS {
         let (mut dir, mut walked, mut rest) =
@@ -69,13 +74,12 @@ pub fn open_in_image(layers: &[PathBuf], path: &Path) -> io::Result<File> {
                 Component::ParentDir => break walked.parent().unwrap_or(&walked).to_owned(),
                 _ => continue,
             };
+            let is_last = rest.clone().next().is_none();
             match dir.entry(name)? {
-                (holder, FileType::Symlink) => {
+                (holder, FileType::Symlink) if follow || !is_last => {
                     break walked.join(holder.proc_path().join(name).read_link()?);
                 }
-                (holder, _) if rest.clone().next().is_none() => {
-                    return holder.exact(name)?.reader();
-                }
+                (holder, _) if is_last => return Ok((holder.exact("")?, name.to_owned())),
                 _ => walked.push(name),
             }
             dir = dir.enter(name)?;

@@ -1,23 +1,21 @@
-//! Readers that decompress, hash and bound a layer.
+//! Readers that decompress and hash a layer.
 
 use crate::Digest;
 use flate2::bufread::MultiGzDecoder;
 use ring::digest::{Context, SHA256};
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
-use std::cell::Cell;
 use std::io::{self, BufRead, BufReader, Read};
 
-/// Hashes what is read, and fails beyond a budget.
-pub(super) struct Metered<'a, R> {
+/// Hashes what is read.
+pub(super) struct Hashed<R> {
     inner: R,
     hash: Context,
-    budget: &'a Cell<u64>,
 }
 
-impl<'a, R: Read> Metered<'a, R> {
-    pub(super) fn new(inner: R, budget: &'a Cell<u64>) -> Self {
-        Self { inner, hash: Context::new(&SHA256), budget }
+impl<R: Read> Hashed<R> {
+    pub(super) fn new(inner: R) -> Self {
+        Self { inner, hash: Context::new(&SHA256) }
     }
 
     /// Reads the rest, and returns the digest of the whole.
@@ -27,25 +25,37 @@ impl<'a, R: Read> Metered<'a, R> {
     }
 }
 
-impl<R: Read> Read for Metered<'_, R> {
+impl<R: Read> Read for Hashed<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.inner.read(buffer)?;
-        let left = self.budget.get().checked_sub(length as u64);
-        self.budget
-            .set(left.ok_or_else(|| io::Error::other("a header or its padding is too long"))?);
         self.hash.update(&buffer[..length]);
         Ok(length)
     }
 }
 
-/// Tells the compression by the first bytes, because media types are often wrong.
+/// Tells the compression by the first bytes, because media types and file names are often wrong.
+pub(super) fn compression(source: &mut impl BufRead) -> io::Result<Option<&'static str>> {
+    Ok(match source.fill_buf()? {
+        [0x1f, 0x8b, ..] => Some("gzip"),
+        // The second is a skippable frame.
+        [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Some("zstd"),
+        [b'B', b'Z', b'h', _, b'1', b'A', b'Y', b'&', ..] => Some("bzip2"),
+        [0xfd, b'7', b'z', b'X', b'Z', ..] => Some("xz"),
+        [0x04, 0x22, 0x4d, 0x18, ..] => Some("lz4"),
+        _ => None,
+    })
+}
+
 pub(super) fn decompress<'a>(blob: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
     let mut source = BufReader::with_capacity(1 << 16, blob);
-    Ok(match source.fill_buf()? {
-        [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(source)),
-        [0x28, 0xb5, 0x2f, 0xfd, ..] => Box::new(Zstd { source, frame: FrameDecoder::new() }),
-        _ => Box::new(source),
-    })
+    match compression(&mut source)? {
+        None => Ok(Box::new(source)),
+        Some("gzip") => Ok(Box::new(MultiGzDecoder::new(source))),
+        Some("zstd") => Ok(Box::new(Zstd { source, frame: FrameDecoder::new() })),
+        Some(other) => {
+            Err(io::Error::other(format!("it is compressed with {other}; use gzip or zstd")))
+        }
+    }
 }
 
 /// Any number of frames; the library's own reader ends after the first.
