@@ -76,6 +76,11 @@ impl ImageCache {
         self.images.lock().contains_key(image)
     }
 
+    /// The size of all images.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.images.lock().values().map(|entry| entry.bytes).sum()
+    }
+
     /// The images that were used at this time or later.
     pub(crate) fn used_since(&self, since_ms: i64) -> Vec<String> {
         let images = self.images.lock();
@@ -86,8 +91,8 @@ impl ImageCache {
     /// The image to remove next, which is the least recently used one, if all together take more
     /// than `limit` bytes. Never one of `kept`.
     pub(crate) fn excess(&self, limit: u64, kept: &BTreeSet<String>) -> Option<String> {
+        let total = self.bytes();
         let images = self.images.lock();
-        let total: u64 = images.values().map(|entry| entry.bytes).sum();
         let others = images.iter().filter(|(name, _)| total > limit && !kept.contains(*name));
         others.min_by_key(|(_, entry)| entry.used_ms).map(|(name, _)| name.clone())
     }

@@ -39,6 +39,8 @@ pub struct State {
     /// The directory of images, and files in it that no task needs.
     pub image_filesystem: Option<PathBuf>,
     pub unused_images: Vec<PathBuf>,
+    /// The bytes that the last `free_image_space` asked for.
+    pub space_to_free: Option<u64>,
     /// Pulling the image `held` never completes.
     pub held: bool,
     /// Calls that panic.
@@ -274,6 +276,11 @@ impl Executor for FakeExecutor {
 
     async fn image_filesystem(&self) -> Result<Option<PathBuf>, Error> {
         Ok(self.state().image_filesystem.clone())
+    }
+
+    async fn free_image_space(&self, bytes: u64) -> Result<(), Error> {
+        self.state().space_to_free = Some(bytes);
+        Ok(())
     }
 
     async fn remove_unused_images(&self) -> Result<(), Error> {

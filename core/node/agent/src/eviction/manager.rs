@@ -11,6 +11,7 @@
 //! A condition of the node stays for a while after the last
 //! sign of a shortage, so that the node is not filled up again immediately.
 
+use super::image_gc::collect_images;
 use super::ranking::{Candidate, candidate, victim};
 use super::signals::{Disk, Kernel, Shortage};
 use crate::context::NodeContext;
@@ -83,6 +84,10 @@ pub(crate) struct EvictionManager {
 impl EvictionManager {
     /// Monitors the node's resources until the future is dropped.
     pub(crate) async fn run(self) {
+        futures::future::join(self.monitor(), collect_images(&self.node)).await;
+    }
+
+    async fn monitor(&self) {
         let limits = self.node.options.memory_pressure.clone();
         let MemoryPressure { every, kernel, .. } = limits.clone().unwrap_or_default();
         let (kernel, clock) = (Kernel::at(&kernel), self.node.seams.clock.clone());

@@ -1,6 +1,7 @@
 //! Ends pods for the sake of the node: under pressure, above their limits for disk space, and
 //! before the machine shuts down.
 
+mod image_gc;
 mod local_storage;
 mod manager;
 mod ranking;

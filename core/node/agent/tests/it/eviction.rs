@@ -221,6 +221,17 @@ async fn a_lack_of_inodes_evicts_the_pod_with_most_files() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn images_are_collected_before_their_disk_is_under_pressure() {
+    let (world, _agent) = World::with_agent().await;
+    let Some(disk) = SmallDisk::new() else { return };
+    std::fs::write(disk.0.path().join("file"), vec![1; 56 << 20]).unwrap();
+    world.executor.state().image_filesystem = Some(disk.0.path().to_owned());
+    let is_asked = || world.executor.state().space_to_free.is_some_and(|bytes| bytes >> 20 == 4);
+    world.passing(world.eventually("80 % of the disk may stay used", is_asked)).await;
+    world.node_condition("DiskPressure", "False").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_image_filesystem_loses_unused_images_and_then_the_largest_layer() {
     let (world, _agent) = World::with_agent().await;
     let Some(disk) = SmallDisk::new() else { return };
