@@ -72,6 +72,8 @@ pub struct Capabilities {
     pub user_namespaces: bool,
     /// Tasks get their [`TaskExtras::devices`]. Without this, the agent passes them as mounts.
     pub devices: bool,
+    /// [`Executor::exec_with_timeout`] kills a command at its timeout, if it runs on this machine.
+    pub exec_timeouts: bool,
 }
 
 /// Whether an executor's backend can be used.
@@ -274,6 +276,16 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
         Ok(())
     }
 
+    /// Removes unused images that this executor has fetched, the least recently used first, until this
+    /// many bytes are freed. Images that were just fetched or used stay. The agent calls it while the
+    /// image file system is 85 % full or more. By default, this does nothing.
+    ///
+    /// # Errors
+    /// The backend cannot be used.
+    async fn free_image_space(&self, _bytes: u64) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Hints about tasks that may have changed, from now on. The stream ends only with the
     /// executor.
     fn events(&self) -> BoxStream<'static, Event>;
@@ -285,6 +297,21 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// command cannot be started, or the backend cannot be used.
     async fn exec(&self, task: &TaskId, _exec: &ExecSpec) -> Result<ExecSession, Error> {
         Err(unsupported(self.kind(), "running a command in", task))
+    }
+
+    /// Like [`Executor::exec`], for probes and hooks: a command that still runs after `timeout` is killed
+    /// with its children, even if its session has been dropped. What a command that ends in time has
+    /// started goes on. Optional: [`Capabilities::exec_timeouts`]. By default, the timeout is ignored.
+    ///
+    /// # Errors
+    /// As for [`Executor::exec`].
+    async fn exec_with_timeout(
+        &self,
+        task: &TaskId,
+        exec: &ExecSpec,
+        _timeout: Duration,
+    ) -> Result<ExecSession, Error> {
+        self.exec(task, exec).await
     }
 
     /// Attaches to the main process of a running task: to its output from now on and, with `stdin`,

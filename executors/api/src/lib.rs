@@ -36,6 +36,8 @@ pub mod memory;
 mod observed;
 #[doc(hidden)]
 pub mod pause;
+#[doc(hidden)]
+pub mod procfs;
 mod pull;
 pub mod record;
 mod rootless;

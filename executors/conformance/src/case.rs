@@ -54,6 +54,8 @@ pub enum Need {
     Sysctls,
     /// [`Capabilities::resize`].
     Resize,
+    /// [`Capabilities::exec_timeouts`].
+    ExecTimeouts,
 }
 
 impl Need {
@@ -77,6 +79,7 @@ impl Need {
             Self::Namespaces => capabilities.namespaces,
             Self::Sysctls => capabilities.sysctls,
             Self::Resize => capabilities.resize,
+            Self::ExecTimeouts => capabilities.exec_timeouts,
             Self::Files => subject.shares_files,
             Self::Processes => subject.shares_processes,
             Self::Network => subject.shares_network,

@@ -12,7 +12,7 @@ use crate::output::Outputs;
 use crate::pins::Pins;
 use crate::pod_groups::PodGroups;
 use crate::stopper::Stopper;
-use crate::{blueprint, image, names, session, state};
+use crate::{blueprint, exec_timeout, image, names, session, state};
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, iter};
 use quorate_executor::{
@@ -121,6 +121,34 @@ impl DockerExecutor {
         let sees_networks = sees_networks();
         let (enforced, info) = (info.enforced, quorate_seams::sync::Mutex::new(info));
         Ok(Arc::new(Self { shared: Arc::new(shared), feed, enforced, info, sees_networks }))
+    }
+
+    /// Returns the engine's ID of the command, too.
+    async fn start_exec(
+        &self,
+        task: &TaskId,
+        exec: &ExecSpec,
+    ) -> Result<(String, ExecSession), Error> {
+        let (calls, name) = (&self.shared.calls, names::container(task));
+        let opened = calls.engine.exec(&name, &exec.command, exec.tty, exec.stdin);
+        match self.shared.while_running(task, opened).await? {
+            Ok(opened) => {
+                if let Some(size) = exec.size {
+                    let terminal = Terminal::Command(opened.id.clone());
+                    // If this fails, the command runs in a terminal of the wrong size.
+                    let _ = calls.ask(calls.engine.resize(&terminal, size)).await;
+                }
+                Ok((
+                    opened.id.clone(),
+                    session::of(opened, calls.clone(), task.to_string(), exec.tty),
+                ))
+            }
+            Err(EngineError::Refused(reason)) => {
+                let command = exec.command.join(" ");
+                Err(Error::Start { task: task.clone(), command, reason })
+            }
+            Err(fault) => Err(unreachable(&format!("running a command in {task}"), &fault)),
+        }
     }
 
     /// Loads the images of an archive that `docker save` has written.
@@ -256,6 +284,8 @@ impl Executor for DockerExecutor {
         capabilities.file_mounts = true;
         capabilities.security = true;
         capabilities.exec = true;
+        // Without privileges, only the commands of the same user can be killed.
+        capabilities.exec_timeouts = self.sees_networks;
         capabilities.attach = true;
         capabilities.usage = true;
         capabilities.namespaces = true;
@@ -404,6 +434,12 @@ impl Executor for DockerExecutor {
         Ok(dirs.into_iter().find(|dir| dir.is_dir()))
     }
 
+    async fn free_image_space(&self, bytes: u64) -> Result<(), Error> {
+        let limit = self.shared.image_cache.bytes().saturating_sub(bytes);
+        let evicted = self.shared.evict_images(limit, MIN_IMAGE_AGE, None).await;
+        evicted.map_err(|fault| unreachable("removing unused images", &fault))
+    }
+
     async fn remove_unused_images(&self) -> Result<(), Error> {
         let evicted = self.shared.evict_images(0, MIN_IMAGE_AGE, None).await;
         evicted.map_err(|fault| unreachable("removing unused images", &fault))
@@ -414,23 +450,17 @@ impl Executor for DockerExecutor {
     }
 
     async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
-        let (calls, name) = (&self.shared.calls, names::container(task));
-        let opened = calls.engine.exec(&name, &exec.command, exec.tty, exec.stdin);
-        match self.shared.while_running(task, opened).await? {
-            Ok(opened) => {
-                if let Some(size) = exec.size {
-                    let terminal = Terminal::Command(opened.id.clone());
-                    // If this fails, the command runs in a terminal of the wrong size.
-                    let _ = calls.ask(calls.engine.resize(&terminal, size)).await;
-                }
-                Ok(session::of(opened, calls.clone(), task.to_string(), exec.tty))
-            }
-            Err(EngineError::Refused(reason)) => {
-                let command = exec.command.join(" ");
-                Err(Error::Start { task: task.clone(), command, reason })
-            }
-            Err(fault) => Err(unreachable(&format!("running a command in {task}"), &fault)),
-        }
+        Ok(self.start_exec(task, exec).await?.1)
+    }
+
+    async fn exec_with_timeout(
+        &self,
+        task: &TaskId,
+        exec: &ExecSpec,
+        timeout: Duration,
+    ) -> Result<ExecSession, Error> {
+        let (id, session) = self.start_exec(task, exec).await?;
+        Ok(exec_timeout::enforce(session, self.shared.calls.clone(), id, timeout))
     }
 
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {

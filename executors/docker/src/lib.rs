@@ -37,6 +37,7 @@ mod calls;
 mod diagnosis;
 mod engine;
 mod engine_name;
+mod exec_timeout;
 mod executor;
 mod feed;
 mod image;

@@ -9,6 +9,7 @@ use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
+use std::time::Duration;
 
 /// Maximum length in bytes of an order to a reaper, including the arguments, because it has to fit
 /// into one message.
@@ -21,6 +22,8 @@ pub(crate) struct ExecRequest {
     pub(crate) argv: Vec<String>,
     /// Whether its standard input is a terminal, which then becomes its controlling terminal.
     pub(crate) tty: bool,
+    /// How long it may run before it is killed.
+    pub(crate) timeout: Option<Duration>,
 }
 
 impl ExecRequest {

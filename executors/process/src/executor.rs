@@ -23,7 +23,6 @@ use quorate_seams::sync::Mutex;
 use quorate_seams::{OsDisk, Seams, spawn_blocking};
 use quorate_types::Uid;
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -230,6 +229,7 @@ impl Executor for ProcessExecutor {
         capabilities.contains_descendants = true;
         capabilities.exit_signals = true;
         capabilities.exec = true;
+        capabilities.exec_timeouts = true;
         capabilities.attach = true;
         capabilities.usage = true;
         capabilities.deadlines = true;
@@ -393,7 +393,17 @@ impl Executor for ProcessExecutor {
 
     async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
         let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
-        session::exec(&pod, task, exec).await
+        session::exec(&pod, task, exec, None).await
+    }
+
+    async fn exec_with_timeout(
+        &self,
+        task: &TaskId,
+        exec: &ExecSpec,
+        timeout: Duration,
+    ) -> Result<ExecSession, Error> {
+        let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
+        session::exec(&pod, task, exec, Some(timeout)).await
     }
 
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {
@@ -446,6 +456,6 @@ fn make_room(log: &Path, spec: &TaskSpec) {
         spec.security.user.is_none_or(|user| user == rustix::process::geteuid().as_raw());
     if (is_agent || log == Path::new(TERMINATION_LOG)) && !spec.mounts.iter().any(within) {
         // If the directory does not exist, the task gets a directory of its own.
-        let _ = File::create_new(log);
+        let _ = OsDisk::create_private(log);
     }
 }

@@ -182,9 +182,11 @@ impl Pod {
         &self,
         task: &TaskId,
         spec: &ExecSpec,
+        timeout: Option<Duration>,
         streams: &[OwnedFd],
     ) -> Result<(), Error> {
-        let op = Op::Exec { task: task.clone(), argv: spec.command.clone(), tty: spec.tty };
+        let op =
+            Op::Exec { task: task.clone(), argv: spec.command.clone(), tty: spec.tty, timeout };
         match self.ask_with(op, streams).await {
             Ok(Reply::Done) => Ok(()),
             Ok(other) => Err(unexpected(other, task)),

@@ -27,6 +27,7 @@ use std::future::pending;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncReadExt, Interest};
 use tokio::net::UnixStream;
@@ -88,10 +89,15 @@ fn read(descriptor: &OwnedFd) -> io::Result<Bytes> {
 }
 
 /// Runs a command in a task.
-pub(crate) async fn exec(pod: &Pod, task: &TaskId, spec: &ExecSpec) -> Result<ExecSession, Error> {
+pub(crate) async fn exec(
+    pod: &Pod,
+    task: &TaskId,
+    spec: &ExecSpec,
+    timeout: Option<Duration>,
+) -> Result<ExecSession, Error> {
     let failed = |error| Error::io(format!("making streams for a command in {task}"), error);
     let (ours, theirs) = streams(spec).map_err(failed)?;
-    pod.exec(task, spec, &theirs).await?;
+    pod.exec(task, spec, timeout, &theirs).await?;
     drop(theirs);
     let (input, writing) = input(ours.input);
     let listening = Listening {

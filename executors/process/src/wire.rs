@@ -82,6 +82,9 @@ pub(crate) enum Op {
         task: TaskId,
         argv: Vec<String>,
         tty: bool,
+        /// When it is killed. Shims that do not know this field let it run.
+        #[serde(default)]
+        timeout: Option<Duration>,
     },
     /// The reply is [`Reply::Attached`], followed by the task's output until it ends.
     Attach {

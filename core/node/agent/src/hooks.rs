@@ -64,7 +64,7 @@ fn read_hook(container: &Container, handler: &LifecycleHandler) -> Result<Hook, 
 }
 
 impl Hook {
-    /// Runs the hook.
+    /// Runs the hook without a timeout.
     ///
     /// # Errors
     /// Why it failed.
@@ -75,7 +75,7 @@ impl Hook {
         clock: &SharedClock,
     ) -> Result<(), ContextError> {
         match self {
-            Self::Act(action) => execute(gate, action, subject).await,
+            Self::Act(action) => execute(gate, action, subject, None).await,
             Self::Sleep(time) => {
                 clock.sleep(*time).await;
                 Ok(())
@@ -111,6 +111,9 @@ impl GracefulStop {
         let began = self.clock.now();
         let running = async {
             let done = match &self.hook {
+                Some(Hook::Act(action)) => {
+                    execute(&self.gate, action, &self.target, Some(self.grace)).await
+                }
                 Some(hook) => hook.run(&self.gate, &self.target, &self.clock).await,
                 None => Ok(()),
             };

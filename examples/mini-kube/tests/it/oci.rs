@@ -53,7 +53,21 @@ spec:
   runtimeClassName: tenants
   hostUsers: false
   terminationGracePeriodSeconds: 1
-  containers: [{name: shell, image: 'localhost/debian:1', command: [sh], stdin: true}]
+  containers:
+  - name: shell
+    image: localhost/debian:1
+    command: [sh]
+    stdin: true
+    # The first attempt hangs. Later ones succeed once it has been killed.
+    readinessProbe:
+      periodSeconds: 1
+      timeoutSeconds: 2
+      exec:
+        command:
+        - sh
+        - -c
+        - if read pid </tmp/first; then ! kill -0 $pid; else
+          read pid _ </proc/self/stat; echo $pid >/tmp/first; kill -STOP $pid; fi
 ";
 
 /// Runs its arguments as the manual does without root, for a user who has subordinate IDs.

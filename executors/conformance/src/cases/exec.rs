@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::sink::SinkExt;
 use futures::stream::StreamExt;
 use quorate_executor::{Error, ExecEvent, ExecSession, ExecSpec, TaskSpec};
+use std::time::Duration;
 
 pub(super) const CASES: &[Case] = &[
     case!("exec.a_command_runs_and_its_end_is_told", runs, [Exec]),
@@ -17,6 +18,11 @@ pub(super) const CASES: &[Case] = &[
     case!("exec.it_runs_beside_the_task_and_leaves_it_alone", beside, [Exec]),
     case!("exec.its_output_is_not_in_the_log", not_logged, [Exec]),
     case!("exec.it_ends_with_its_task", ends, [Exec, Processes]),
+    case!(
+        "exec.a_timeout_kills_a_command_with_its_children_and_no_other",
+        timeout,
+        [ExecTimeouts, Processes]
+    ),
     case!("exec.what_does_not_run_has_no_commands", ended, [Exec]),
     case!("exec.a_missing_program_is_told", missing, [Exec]),
     case!("exec.when_not_offered_it_is_unsupported", not_offered).without(Need::Exec),
@@ -140,6 +146,33 @@ async fn ends(b: &Bench<'_>) -> Verdict {
     holds("it runs", matches!(first, Some(Ok(ExecEvent::Stdout(_)))), &first)?;
     b.kill(&spec.id).await?;
     b.no_process_left("after its end")
+}
+
+async fn timeout(b: &Bench<'_>) -> Verdict {
+    let spec = b.running(&["out=up", "hang"]).await?;
+    let mut left = open(b, &spec, &command(b, &spec, &["out=running", "hang"])).await?;
+    b.answer("the command says something", left.events.next()).await?;
+    let others = b.processes();
+    drop(left);
+    // A child in a session of its own, and an orphan.
+    let exec =
+        command(b, &spec, &["ignore=15", "spawn=setsid hang", "spawn=spawn=hang out=all", "hang"]);
+    // The first one is killed while it starts. On a busy machine, further ones are, too.
+    for millis in [0, 500, 2000, 8000, 16_000] {
+        let timeout = Duration::from_millis(millis);
+        let session = b.executor().exec_with_timeout(&spec.id, &exec, timeout).await;
+        let said = listen(b, &mut session.map_err(Failure::call("running a command"))?).await?;
+        same("its exit code", Some(137), said.code)?;
+        b.until("only the task and the command whose client has left run", async || {
+            let now = b.processes();
+            if now == others { Ok(()) } else { Err(format!("{now:?} instead of {others:?}")) }
+        })
+        .await?;
+        if millis > 0 && !said.stdout.is_empty() {
+            return Ok(());
+        }
+    }
+    holds("it runs until its timeout", false, "no output")
 }
 
 async fn ended(b: &Bench<'_>) -> Verdict {

@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 /// Disconnects the executors that were created with it from their backend.
 #[derive(Clone, Debug, Default)]
@@ -277,6 +278,15 @@ impl Executor for Faulty {
             return Err(Error::Absent(task.clone()));
         }
         self.inner.exec(task, exec).await
+    }
+
+    async fn exec_with_timeout(
+        &self,
+        task: &TaskId,
+        exec: &ExecSpec,
+        timeout: Duration,
+    ) -> Result<ExecSession, Error> {
+        self.inner.exec_with_timeout(task, exec, timeout).await
     }
 
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {

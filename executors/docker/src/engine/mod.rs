@@ -278,6 +278,8 @@ pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
     async fn resize(&self, terminal: &Terminal, size: TerminalSize) -> EngineResult<()>;
     /// The exit code of a command; `None` while it is running.
     async fn exec_code(&self, id: &str) -> EngineResult<Option<i32>>;
+    /// The process ID of a command on the engine's machine, and the ID of its container; `None` unless it is running.
+    async fn exec_process(&self, id: &str) -> EngineResult<Option<(i32, String)>>;
     /// The resource usage of a container.
     async fn usage(&self, name: &str) -> EngineResult<Usage>;
     /// The size of a container's writable layer in bytes. Slow.

@@ -383,6 +383,10 @@ impl Engine for FakeEngine {
         Ok(None)
     }
 
+    async fn exec_process(&self, _id: &str) -> EngineResult<Option<(i32, String)>> {
+        Ok(None)
+    }
+
     async fn usage(&self, name: &str) -> EngineResult<Usage> {
         self.act("usage", name, |_| Ok(Usage::default())).await
     }

@@ -24,7 +24,7 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
-const DIFFERENT: &str = "errors.a_missing errors.a_failed events.an_end exec.input exec.a_terminal exit.a_kill \
+const DIFFERENT: &str = "errors.a_missing errors.a_failed events.an_end exec.input exec.a_terminal exec.a_timeout exit.a_kill \
                          attach.input limits.a_task_beyond limits.usage mounts.read_only namespaces.tasks network.tasks \
                          recovery.a_failed recovery.output resize security.only streams.a_line streams.bytes \
                          stop.a_graceful launch.nothing streams.every_line network.pods";

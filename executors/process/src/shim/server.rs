@@ -9,6 +9,7 @@ use super::task::{Active, Message, Task};
 use super::watchdog::Watchdog;
 use super::{sweep, sys, task};
 use crate::cgroup::Group;
+use crate::exec_request::ExecRequest;
 use crate::launch::Launch;
 use crate::records::{Records, Run, Stored};
 use crate::wire::{Op, Refusal, Reply, Request, State, VERSION};
@@ -228,7 +229,9 @@ impl Server {
             Op::Stop { task, how } => self.stop(&task, how),
             Op::Remove(task) => self.remove(&task),
             Op::Sandbox { host_name } => return self.open_sandbox(conn, host_name.as_deref()),
-            Op::Exec { task, argv, tty } => self.exec(conn, &task, argv, tty),
+            Op::Exec { task, argv, tty, timeout } => {
+                self.exec(conn, &task, &ExecRequest { argv, tty, timeout })
+            }
             Op::Attach { task, stdin } => return self.attach(conn, &task, stdin),
             Op::List => {
                 let states = self.tasks.iter().map(|(id, task)| (id.clone(), task.state()));
@@ -381,12 +384,12 @@ impl Server {
         }
     }
 
-    fn exec(&mut self, conn: ConnId, id: &TaskId, argv: Vec<String>, tty: bool) -> Reply {
+    fn exec(&mut self, conn: ConnId, id: &TaskId, request: &ExecRequest) -> Reply {
         let descriptors = self.conns.descriptors(conn);
-        let command = argv.join(" ");
+        let command = request.argv.join(" ");
         let begun = match self.tasks.get(id) {
             None => return Reply::Refused(Refusal::Absent),
-            Some(Task::Active(active)) => active.exec(argv, tty, &descriptors),
+            Some(Task::Active(active)) => active.exec(request, &descriptors),
             Some(_) => Err(io::Error::other("its task does not run")),
         };
         match begun {

@@ -213,23 +213,18 @@ impl Active {
     }
 
     /// Asks the reaper to run an additional command. The error says why that is not possible.
-    pub(super) fn exec(
-        &self,
-        argv: Vec<String>,
-        tty: bool,
-        descriptors: &[OwnedFd],
-    ) -> io::Result<()> {
+    pub(super) fn exec(&self, request: &ExecRequest, descriptors: &[OwnedFd]) -> io::Result<()> {
         if self.started.is_none() || self.orphaned {
             return Err(io::Error::other("its task does not run"));
         }
-        let (command, path) = (argv.first().map_or("", String::as_str), self.launch.path());
+        let (command, path) = (request.argv.first().map_or("", String::as_str), self.launch.path());
         let there = |file: &PathBuf| is_executable(&self.launch.cwd.join(file));
         // If the task has its own mounts, only its reaper can tell whether the file exists.
         let sees_host = self.launch.container.is_none() && self.launch.mount_namespace().is_none();
         if sees_host && !candidates(command, path).iter().any(there) {
             return Err(io::Error::other(explain::missing(command, path)));
         }
-        ExecRequest { argv, tty }.send(&self.control, descriptors)
+        request.send(&self.control, descriptors)
     }
 
     /// Sends the output to this connection from now on. Returns the descriptor of the input if

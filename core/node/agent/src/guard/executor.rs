@@ -178,6 +178,10 @@ impl Executor for Guarded {
         self.ask("image_filesystem", self.executor.image_filesystem()).await
     }
 
+    async fn free_image_space(&self, bytes: u64) -> Result<(), Error> {
+        self.ask("free_image_space", self.executor.free_image_space(bytes)).await
+    }
+
     async fn remove_unused_images(&self) -> Result<(), Error> {
         self.ask("remove_unused_images", self.executor.remove_unused_images()).await
     }
@@ -201,6 +205,17 @@ impl Executor for Guarded {
 
     async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
         let session = self.ask("exec", self.executor.exec(task, exec)).await?;
+        Ok(self.session("exec", session))
+    }
+
+    async fn exec_with_timeout(
+        &self,
+        task: &TaskId,
+        exec: &ExecSpec,
+        timeout: Duration,
+    ) -> Result<ExecSession, Error> {
+        let session =
+            self.ask("exec", self.executor.exec_with_timeout(task, exec, timeout)).await?;
         Ok(self.session("exec", session))
     }
 

@@ -1,20 +1,21 @@
 //! Runs the attempts of one probe, one after the other.
 //!
-//! Invariant: a probe never has more than one command running. Executors cannot cancel a command,
-//! so otherwise each period would add another one if the command hangs.
+//! Executors kill a command at its timeout. Where that is impossible, a probe has at most
+//! [`MAX_COMMANDS`], so that they do not pile up.
 
 use super::check::check_through;
 use super::{Probe, ProbeAction, Subject, exec};
 use crate::gate::Gate;
-use futures::future::BoxFuture;
-use quorate_seams::{SharedClock, timeout};
+use quorate_seams::{SharedClock, Task, spawn, timeout};
 use quorate_types::ContextError;
+
+const MAX_COMMANDS: usize = 8;
 
 /// The state that earlier attempts have left.
 #[derive(Default)]
 pub(super) struct Attempts {
-    /// A command that is still running after its timeout.
-    left: Option<BoxFuture<'static, Result<(), ContextError>>>,
+    /// The commands that have timed out.
+    overdue: Vec<Task<()>>,
 }
 
 impl Attempts {
@@ -29,16 +30,20 @@ impl Attempts {
         let ProbeAction::Exec { command } = &probe.action else {
             return check_through(gate, probe, subject, clock).await;
         };
-        if let Some(left) = &mut self.left
-            && timeout(&**clock, probe.timeout, left).await.is_none()
-        {
-            return Err(format!("command {command:?} still runs from an earlier probe").into());
+        self.overdue.retain(|command| !command.is_finished());
+        if self.overdue.len() >= MAX_COMMANDS {
+            return Err(format!(
+                "command {command:?} still runs from {MAX_COMMANDS} earlier probes"
+            )
+            .into());
         }
-        let (subject, command) = (subject.clone(), command.clone());
-        let mut running: BoxFuture<'static, _> =
-            Box::pin(async move { exec::succeed(&subject, &command).await });
-        let answer = timeout(&**clock, probe.timeout, &mut running).await;
-        self.left = answer.is_none().then_some(running);
-        answer.unwrap_or_else(|| Err(format!("no answer within {:?}", probe.timeout).into()))
+        let (subject, command, limit) = (subject.clone(), command.clone(), probe.timeout);
+        let mut running =
+            Box::pin(async move { exec::succeed(&subject, &command, Some(limit)).await });
+        if let Some(answer) = timeout(&**clock, limit, &mut running).await {
+            return answer;
+        }
+        self.overdue.push(spawn(async move { drop(running.await) }));
+        Err(format!("no answer within {limit:?}").into())
     }
 }

@@ -11,6 +11,7 @@ use quorate_seams::{SharedClock, timeout};
 use quorate_tls::{HTTP1, HTTP2};
 use quorate_types::{ContextError, ErrorContext};
 use std::net::IpAddr;
+use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// Maximum number of redirects, as with a kubelet.
@@ -43,16 +44,17 @@ pub(super) async fn check_through(
     subject: &Subject,
     clock: &SharedClock,
 ) -> Result<(), ContextError> {
-    timeout(&**clock, probe.timeout, execute(gate, &probe.action, subject))
+    timeout(&**clock, probe.timeout, execute(gate, &probe.action, subject, Some(probe.timeout)))
         .await
         .unwrap_or_else(|| Err(format!("no answer within {:?}", probe.timeout).into()))
 }
 
-/// Executes a probe's action without a timeout.
+/// Executes a probe's action. The caller has to limit the wait: `kill_after` only ends a command.
 pub(crate) async fn execute(
     gate: &Gate,
     action: &ProbeAction,
     subject: &Subject,
+    kill_after: Option<Duration>,
 ) -> Result<(), ContextError> {
     let ip = subject.ip;
     match action {
@@ -83,7 +85,7 @@ pub(crate) async fn execute(
             }
             grpc::serving(stream, &authority, service).await
         }
-        ProbeAction::Exec { command } => exec::succeed(subject, command).await,
+        ProbeAction::Exec { command } => exec::succeed(subject, command, kill_after).await,
     }
 }
 

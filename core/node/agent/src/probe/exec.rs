@@ -5,17 +5,25 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use quorate_executor::{Error, ExecEvent, ExecSpec};
 use quorate_types::{ContextError, ErrorContext};
+use std::time::Duration;
 
 /// How much of the command's output an error message contains, in bytes.
 const MAX_OUTPUT_BYTES: usize = 1024;
 
 /// Runs a command in the task, which must exit with 0. The error contains the exit code and the output.
-pub(super) async fn succeed(subject: &Subject, command: &[String]) -> Result<(), ContextError> {
+pub(super) async fn succeed(
+    subject: &Subject,
+    command: &[String],
+    timeout: Option<Duration>,
+) -> Result<(), ContextError> {
     let context = || format!("command {command:?}");
     let executor = subject.executor.as_ref().ok_or("there is no executor").with_context(context)?;
     let spec = ExecSpec { command: command.to_vec(), ..ExecSpec::default() };
-    let session = executor.exec(&subject.task, &spec).await.with_context(context)?;
-    outcome(session.events).await.with_context(context)
+    let session = match timeout {
+        Some(timeout) => executor.exec_with_timeout(&subject.task, &spec, timeout).await,
+        None => executor.exec(&subject.task, &spec).await,
+    };
+    outcome(session.with_context(context)?.events).await.with_context(context)
 }
 
 async fn outcome(

@@ -184,13 +184,13 @@ async fn a_command_in_the_container_decides_whether_it_is_ready() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hanging_exec_probe_is_not_started_again() {
+async fn commands_that_cannot_be_killed_neither_block_a_probe_nor_pile_up() {
     let (world, _agent) = World::with_agent().await;
     let probe = json!({"exec": {"command": ["/bin/hang"]}, "periodSeconds": 1});
     let container = json!({"name": "main", "image": "app", "readinessProbe": probe});
     world.pod("web", json!({"containers": [container]})).await;
     let commands = || world.executor.state().commands.len();
-    world.eventually("it is probed", || commands() > 0).await;
+    pass_until(&world, "web", |_| commands() >= 8).await;
     world.pass(Duration::from_secs(30)).await;
-    assert_eq!(commands(), 1);
+    assert_eq!(commands(), 8);
 }

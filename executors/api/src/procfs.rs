@@ -1,6 +1,6 @@
 //! Finds processes through `/proc`, and kills all descendants of a process.
 //!
-//! Reapers, shims and the agent (for processes of a dead shim) use this. Invariant: a signal only
+//! Reapers, shims and the agent (for processes without a shim) use this. Invariant: a signal only
 //! reaches the process that was observed, even if its process ID has been reused meanwhile. For
 //! that, the start time is compared after opening a pidfd.
 
@@ -16,13 +16,14 @@ const FREEZE_ROUNDS: usize = 64;
 
 /// A process according to `/proc/<pid>/stat`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Process {
-    pub(crate) pid: i32,
-    pub(crate) parent: i32,
+pub struct Process {
+    pub pid: i32,
+    pub parent: i32,
+    session: i32,
     /// Start time in clock ticks since boot. Together with the process ID, it identifies a process.
-    pub(crate) ticks: u64,
+    pub ticks: u64,
     /// Whether it has exited but its parent has not collected it yet.
-    pub(crate) zombie: bool,
+    pub zombie: bool,
 }
 
 impl Process {
@@ -33,18 +34,20 @@ impl Process {
         Some(Self {
             pid: head.parse().ok()?,
             parent: parent.parse().ok()?,
-            ticks: fields.nth(17)?.parse().ok()?,
+            session: fields.nth(1)?.parse().ok()?,
+            ticks: fields.nth(15)?.parse().ok()?,
             zombie: matches!(state, "Z" | "X"),
         })
     }
 
     /// Reads the process with this ID; `None` if there is none.
-    pub(crate) fn read(pid: i32) -> Option<Self> {
-        Self::parse(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+    pub fn read(pid: i32) -> Option<Self> {
+        // The kernel may cut the name of a program within a character.
+        Self::parse(&String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/stat")).ok()?))
     }
 
     /// Whether this process still exists and has not exited.
-    pub(crate) fn lives(pid: i32, ticks: u64) -> bool {
+    pub fn lives(pid: i32, ticks: u64) -> bool {
         Self::read(pid).is_some_and(|process| process.ticks == ticks && !process.zombie)
     }
 
@@ -55,7 +58,7 @@ impl Process {
     }
 
     /// Sends a signal. Does nothing if the process is gone or may not be signalled by this user.
-    pub(crate) fn signal(&self, signal: Signal) {
+    pub fn signal(&self, signal: Signal) {
         if let Some(fd) = self.open() {
             // The process may be gone, or this user may not signal it. The caller checks again
             // anyway.
@@ -66,7 +69,7 @@ impl Process {
 
 /// The descendants of a process, without the subtrees of the `except` processes. While processes
 /// fork and exit, some may be missing, so repeat the call until the result is empty.
-pub(crate) fn descendants(root: i32, except: &[i32]) -> Vec<Process> {
+pub fn descendants(root: i32, except: &[i32]) -> Vec<Process> {
     let mut table = None;
     walk(root, except, |parent| match children(parent) {
         Ok(children) => children,
@@ -117,13 +120,39 @@ fn scan() -> Vec<Process> {
         .collect()
 }
 
-/// Kills the descendants of a process. It first stops them until no new ones appear, so that none
-/// can escape by forking. One call may not be enough, so repeat it until there are no descendants.
-pub(crate) fn kill_descendants(root: i32, except: &[i32]) {
+/// Kills the descendants of a process. One call may not be enough, so repeat it until there are none.
+pub fn kill_descendants(root: i32, except: &[i32]) {
+    kill_all(|| descendants(root, except));
+}
+
+/// Kills a command with its descendants, and the sessions that they have created, where its orphans
+/// are. Only a daemon escapes, which has left both its parent and its session.
+pub fn kill_command(command: Process) {
+    kill_all(|| family(command, scan()));
+}
+
+fn family(command: Process, mut rest: Vec<Process>) -> Vec<Process> {
+    let is_command = |it: &mut Process| (it.pid, it.ticks) == (command.pid, command.ticks);
+    let mut pending: Vec<_> = rest.extract_if(.., is_command).collect();
+    // Any other session is the command's, although its leader may have exited, as with crun.
+    let parent = rest.iter().find(|it| it.pid == command.parent);
+    let inherited = parent.map_or(command.session, |it| it.session);
+    let mut found = Vec::new();
+    while let Some(next) = pending.pop() {
+        let session = (next.session != inherited).then_some(next.session);
+        pending
+            .extend(rest.extract_if(.., |it| it.parent == next.pid || Some(it.session) == session));
+        found.push(next);
+    }
+    found
+}
+
+/// Stops processes until no new ones appear, so that none can escape by forking, and then kills them.
+fn kill_all(find: impl Fn() -> Vec<Process>) {
     let mut seen = HashSet::new();
     let mut stopped = Vec::new();
     for _ in 0..FREEZE_ROUNDS {
-        let mut fresh = descendants(root, except);
+        let mut fresh = find();
         fresh.retain(|process| seen.insert((process.pid, process.ticks)));
         if fresh.is_empty() {
             break;
@@ -142,14 +171,14 @@ mod tests {
 
     #[test]
     fn a_command_name_cannot_forge_fields() {
-        let rest = "S 7 1 1 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 1 0 5151 0 0 0";
+        let rest = "S 7 1 9 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 1 0 5151 0 0 0";
         let process = Process::parse(&format!("42 (evil) Z 1 ) {rest}")).unwrap();
-        assert_eq!(process, Process { pid: 42, parent: 7, ticks: 5151, zombie: false });
+        assert_eq!(process, Process { pid: 42, parent: 7, session: 9, ticks: 5151, zombie: false });
     }
 
     #[test]
     fn descendants_are_transitive_and_stop_at_the_excepted() {
-        let process = |pid, parent| Process { pid, parent, ticks: 0, zombie: false };
+        let process = |pid, parent| Process { pid, parent, session: 0, ticks: 0, zombie: false };
         let all = [process(2, 1), process(3, 2), process(4, 3), process(5, 2), process(6, 1)];
         let pids = |root, except: &[i32]| {
             let children = |parent| all.iter().copied().filter(|p| p.parent == parent).collect();
@@ -160,6 +189,16 @@ mod tests {
         assert_eq!(pids(2, &[]), [3, 4, 5]);
         assert_eq!(pids(2, &[3]), [5]);
         assert_eq!(pids(4, &[]), [0; 0]);
+    }
+
+    #[test]
+    fn a_command_s_family_has_only_the_sessions_that_it_has_created() {
+        let all =
+            [(1, 0, 1), (2, 1, 1), (3, 2, 9), (4, 1, 9), (5, 4, 5), (6, 1, 1), (7, 1, 7)].map(
+                |(pid, parent, session)| Process { pid, parent, session, ticks: 0, zombie: false },
+            );
+        assert_eq!(family(all[1], all.into()), all[1..5]);
+        assert!(family(Process { ticks: 1, ..all[1] }, all.into()).is_empty());
     }
 
     #[test]
