@@ -1,7 +1,7 @@
 //! The conformance suite for executors, and what a container takes from its image.
 
 use crate::support::{IMAGE, archives, configuration, dir, save, tar};
-use quorate_conformance::{Probe, Subject, cases, run_side_by_side};
+use quorate_conformance::{Case, Probe, Subject, cases, run_side_by_side};
 use quorate_executor::{Error, Observed, Seccomp, SharedExecutor, TaskExtras, TaskId, TaskSpec};
 use quorate_oci::{OciExecutor, OciOptions};
 use quorate_seams::{OsRandom, Random, Seams, SystemClock};
@@ -9,6 +9,7 @@ use quorate_test_support::installed;
 use quorate_types::Uid;
 use serde_json::{Value, json};
 use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 use tar::EntryType::{Regular, Symlink};
@@ -36,15 +37,26 @@ pub(crate) async fn exit_code(executor: &SharedExecutor, task: &TaskId) -> Optio
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_runc_it_holds_to_the_contract() {
-    run_suite("runc").await;
+    run_suite("runc", &cases()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_crun_it_holds_to_the_contract() {
-    run_suite("crun").await;
+    run_suite("crun", &cases()).await;
 }
 
-async fn run_suite(runtime: &str) {
+/// With `RUNC` and `CRUN`, the tests above run all cases on them.
+#[tokio::test(flavor = "multi_thread")]
+async fn current_runtimes_pass_the_cases_that_depend_on_a_runtime() {
+    let areas = ["attach.", "exec.a_", "limits.", "mounts.", "namespaces.", "security."];
+    let mut chosen = cases();
+    chosen.retain(|case| areas.iter().any(|area| case.name.starts_with(area)));
+    for runtime in ["runc-current", "crun-current"] {
+        run_suite(runtime, &chosen).await;
+    }
+}
+
+async fn run_suite(runtime: &str, cases: &[Case]) {
     let Some((dir, runtime)) = dir().zip(installed(runtime)) else { return };
     let mut options = OciOptions::default();
     (options.images, options.runtime) = (archives(dir.path()), Some(runtime));
@@ -62,14 +74,21 @@ async fn run_suite(runtime: &str) {
         subject.missing_image = "localhost/missing:1".to_owned();
         subject
     });
-    let report = run_side_by_side(&subjects, &cases()).await;
-    assert!(report.failures().next().is_none() && report.passed() > 100, "{report}");
+    let report = run_side_by_side(&subjects, cases).await;
+    assert!(
+        report.failures().next().is_none() && report.passed() > cases.len() * 2 / 3,
+        "{:?}: {report}",
+        options.runtime
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_container_has_the_files_and_the_user_of_its_image_and_is_confined() {
     let Some(dir) = dir() else { return };
-    let dir = dir.path();
+    run_layered_image(dir.path()).await;
+}
+
+pub(crate) async fn run_layered_image(dir: &Path) {
     let Some(options) = options(dir) else { return };
     let probe = Probe::build(dir).unwrap().rootfs().unwrap();
     let lower = tar(&[
@@ -82,6 +101,7 @@ async fn a_container_has_the_files_and_the_user_of_its_image_and_is_confined() {
         (".wh.gone", Regular, b""),
         ("srv/.wh..wh..opq", Regular, b""),
         ("srv/new", Regular, b"fresh"),
+        ("srv/empty", Regular, b""),
     ]);
     // The user owns the hidden files, so it could write them if they were still there.
     let steps = [
@@ -89,14 +109,14 @@ async fn a_container_has_the_files_and_the_user_of_its_image_and_is_confined() {
         "refused=old",
         "read=new",
         "write=new:changed",
+        "write=empty:filled",
         "read=/proc/self/status",
         "read=/proc/mounts",
     ];
     let config = json!({ "Entrypoint": [Probe::IN_IMAGE], "Cmd": steps, "User": "web", "WorkingDir": "/srv" });
     let layers = [&probe[..], &lower, &probe, &upper];
     save(dir, &configuration(&layers, &config), &layers);
-    let (executor, pod) =
-        (open(dir, &options).unwrap(), Uid::from_random(std::process::id().into()));
+    let (executor, pod) = (open(dir, &options).unwrap(), Uid::from_random(OsRandom.next_u128()));
     for attempt in 0..2 {
         let spec =
             TaskSpec::new(TaskId { pod: pod.clone(), name: "main".into(), attempt }, IMAGE, dir);
@@ -112,10 +132,13 @@ async fn a_container_has_the_files_and_the_user_of_its_image_and_is_confined() {
             "Groups:\t8 50",
             "Seccomp:\t2",
             "/proc/sys proc ro",
+            " / overlay rw,nodev",
             " /sys/firmware ",
         ] {
             assert!(log.contains(text), "{text}: {log}");
         }
+        let written = executor.written(&spec.id).await.unwrap();
+        assert!(written > 0 && written < probe.len() as u64 / 2, "{written}");
         executor.remove(&spec.id).await.unwrap();
     }
     executor.remove_pod(&pod).await.unwrap();
@@ -201,4 +224,44 @@ async fn volumes_of_the_image_are_writable_and_the_host_name_is_the_pod_s() {
         );
         executor.remove_pod(&spec.id.pod).await.unwrap();
     }
+}
+
+/// Edits the bundle at `create`, and fails at the call that the file `fail` beside it names.
+const WRAPPER: &str = r#"#!/bin/sh
+for word; do
+  case $last in --bundle) bundle=$word;; --log) log=$word;; esac
+  case $word in create|start|run) verb=$word;; esac
+  last=$word
+done
+if [ "$verb" = "$(cat "${0%/*}/fail")" ]; then echo "{\"msg\": \"no $verb\"}" >>"$log"; exit 1; fi
+if [ "$verb" = create ]; then sed -i s/exit=1/exit=7/ "$bundle/config.json"; fi
+exec RUNTIME "$@"
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wrapper_of_the_runtime_acts_on_create_and_may_fail_at_either_call() {
+    let Some(dir) = dir() else { return };
+    let dir = dir.path();
+    let Some(mut options) = options(dir) else { return };
+    let wrapper = dir.join("wrapper");
+    let runtime = options.runtime.replace(wrapper.clone()).unwrap();
+    std::fs::write(&wrapper, WRAPPER.replace("RUNTIME", runtime.to_str().unwrap())).unwrap();
+    std::fs::set_permissions(wrapper, PermissionsExt::from_mode(0o755)).unwrap();
+    let layer = Probe::build(dir).unwrap().rootfs().unwrap();
+    save(dir, &configuration(&[&layer], &json!({ "Cmd": [Probe::IN_IMAGE, "exit=1"] })), &[&layer]);
+    let (executor, pod) = (open(dir, &options).unwrap(), Uid::from_random(OsRandom.next_u128()));
+    for (failing, code) in [("create", None), ("start", None), ("neither", Some(7))] {
+        std::fs::write(dir.join("fail"), failing).unwrap();
+        let spec = TaskSpec::new(
+            TaskId { pod: pod.clone(), name: failing.into(), attempt: 0 },
+            IMAGE,
+            dir,
+        );
+        executor.create(&spec).await.unwrap();
+        let started = format!("{:?}", executor.start(&spec.id).await);
+        assert_eq!(started.contains(&format!("no {failing}")), code.is_none(), "{started}");
+        assert_eq!(exit_code(&executor, &spec.id).await, code);
+        executor.remove(&spec.id).await.unwrap();
+    }
+    executor.remove_pod(&pod).await.unwrap();
 }

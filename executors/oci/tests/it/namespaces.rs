@@ -8,6 +8,7 @@ use quorate_executor::{
     TaskSpec,
 };
 use quorate_seams::{OsRandom, Random};
+use quorate_test_support::installed;
 use quorate_test_support::netns::{run, until};
 use quorate_types::Uid;
 use serde_json::json;
@@ -23,9 +24,14 @@ struct Node {
 
 impl Node {
     fn new() -> Option<Self> {
+        Self::with_runtime(installed("runc")?)
+    }
+
+    fn with_runtime(runtime: PathBuf) -> Option<Self> {
         let dir = dir()?;
         let (path, config) = (dir.path(), json!({ "Entrypoint": [Probe::IN_IMAGE] }));
-        let (options, layer) = (options(path)?, Probe::build(path).unwrap().rootfs().unwrap());
+        let (mut options, layer) = (options(path)?, Probe::build(path).unwrap().rootfs().unwrap());
+        options.runtime = Some(runtime);
         save(path, &configuration(&[&layer], &config), &[&layer]);
         Some(Self { executor: open(path, &options).unwrap(), dir })
     }
@@ -147,7 +153,14 @@ async fn a_debugger_sees_the_processes_of_its_target_while_that_runs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pods_with_their_own_users_are_not_root_on_the_node_and_own_their_files() {
-    let Some(node) = Node::new() else { return };
+    for runtime in ["runc", "runc-current", "crun-current"] {
+        if let Some(node) = installed(runtime).and_then(Node::with_runtime) {
+            run_with_own_users(&node).await;
+        }
+    }
+}
+
+async fn run_with_own_users(node: &Node) {
     let (volume, mut extras) = (node.dir.path().join("volume"), TaskExtras::default());
     fs::create_dir(&volume).unwrap();
     extras.user_namespace = true;

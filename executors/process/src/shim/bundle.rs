@@ -2,10 +2,12 @@
 //!
 //! The reaper builds the bundle on a tmpfs in a mount namespace of its own, and works in it. So the
 //! container's variables reach no disk, and its mounts and the runtime's state end with the reaper.
-//! The runtime detaches, which makes the container's first process a child of the reaper.
+//! The runtime is called with `create` and then `start`, as wrappers expect it. After the first call,
+//! the container's first process is a child of the reaper.
 
 mod console;
 mod mounts;
+mod reserved;
 
 pub(super) use console::exec_with_terminal;
 
@@ -21,8 +23,8 @@ use crate::launch::Launch;
 use crate::procfs::Process;
 use crate::scm_rights;
 use quorate_executor::{Console, Descriptor, in_user_namespace};
-use rustix::fs::{MemfdFlags, Mode, OFlags, memfd_create, open};
-use rustix::process::{Pid, Signal};
+use rustix::fs::{MemfdFlags, Mode, OFlags, memfd_create, open, symlink};
+use rustix::process::{Pid, Signal, WaitStatus};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{self, Write};
@@ -32,6 +34,8 @@ use std::path::{Path, PathBuf};
 
 /// The name of every container, since each has a state directory of its own.
 const ID: &str = "task";
+/// Makes the runtime write its errors to the file `log` of the bundle.
+const LOG: [&str; 4] = ["--log", "log", "--log-format", "json"];
 
 #[derive(Debug)]
 pub(super) struct Bundle {
@@ -75,10 +79,10 @@ impl Bundle {
         !left.is_empty()
     }
 
-    /// The runtime as a task. It is privileged, so nothing of the pod is in its arguments or variables.
+    /// The runtime's `create` as a task. It is privileged, so nothing of the pod is in its arguments or variables.
     pub(super) fn runtime(&self) -> Launch {
-        let mut args =
-            vec!["--log", "log", "--log-format", "json", "run", "--detach", "--pid-file", "pid"];
+        let dir = self.dir.display().to_string();
+        let mut args = [&LOG[..], &["create", "--bundle", &dir, "--pid-file", "pid"]].concat();
         if self.task.console.tty {
             args.extend(["--console-socket", "console"]);
         }
@@ -91,6 +95,27 @@ impl Bundle {
             groups: Vec::new(),
             ..self.task.clone()
         }
+    }
+
+    /// The runtime's `start`.
+    pub(super) fn start(&self) -> ExecRequest {
+        ExecRequest {
+            argv: self.command(&[&LOG[..], &["start"]].concat()),
+            tty: false,
+            timeout: None,
+        }
+    }
+
+    /// The result of either call.
+    pub(super) fn outcome(status: WaitStatus) -> io::Result<()> {
+        if status.exit_status() == Some(0) {
+            return Ok(());
+        }
+        let log = read("log").unwrap_or_default();
+        let last: Value = log.lines().last().and_then(|it| it.parse().ok()).unwrap_or_default();
+        let said =
+            last["msg"].as_str().unwrap_or("the runtime has failed; see the container's log");
+        Err(io::Error::other(format!("{said:.2000}")))
     }
 
     fn command(&self, args: &[&str]) -> Vec<String> {
@@ -136,7 +161,9 @@ impl Bundle {
         let mut config = self.container.config.clone();
         self.mount(config["mounts"].as_array_mut().ok_or(io::ErrorKind::InvalidInput)?)?;
         if let Some(users) = &self.users {
-            join(&mut config, "user", &users.namespace);
+            // From any path in `/proc/PID`, runc concludes that the namespace has the ID map of that process.
+            symlink(path_of(users.namespace.first()), "userns")?;
+            join(&mut config, "user", &self.dir.join("userns").to_string_lossy());
             config["linux"]["uidMappings"] = users.mappings();
             config["linux"]["gidMappings"] = users.mappings();
             for stream in [streams.stdin.as_fd(), streams.stdout.as_fd(), streams.stderr.as_fd()] {
@@ -144,7 +171,7 @@ impl Bundle {
             }
         }
         if let Some(pids) = &self.pids {
-            join(&mut config, "pid", pids);
+            join(&mut config, "pid", &path_of(pids.first()));
         }
         match self.task.groups.first().and_then(|group| cgroup_path(group.dir())) {
             Some(group) => config["linux"]["cgroupsPath"] = json!(Path::new("/").join(group)),
@@ -158,22 +185,15 @@ impl Bundle {
     }
 }
 
-/// A container whose runtime has not detached yet.
+/// A container that its runtime has not started yet.
 #[derive(Debug)]
 pub(super) struct Starting {
     console: Option<UnixListener>,
 }
 
 impl Starting {
-    /// Once the runtime has exited: the container's first process and its terminal.
-    pub(super) fn finish(self, has_succeeded: bool) -> io::Result<(Pid, Option<OwnedFd>)> {
-        if !has_succeeded {
-            let log = read("log").unwrap_or_default();
-            let last: Value = log.lines().last().and_then(|it| it.parse().ok()).unwrap_or_default();
-            let said =
-                last["msg"].as_str().unwrap_or("the runtime has failed; see the container's log");
-            return Err(io::Error::other(format!("{said:.2000}")));
-        }
+    /// After the runtime's `start`: the container's first process and its terminal.
+    pub(super) fn finish(self) -> io::Result<(Pid, Option<OwnedFd>)> {
         Ok((read_pid("pid")?, self.console.as_ref().map(receive_terminal).transpose()?))
     }
 }
@@ -193,10 +213,9 @@ fn receive_terminal(console: &UnixListener) -> io::Result<OwnedFd> {
 }
 
 /// Makes a namespace of the configuration an existing one.
-fn join(config: &mut Value, kind: &str, namespace: &Sandbox) {
+fn join(config: &mut Value, kind: &str, path: &str) {
     let all = config["linux"]["namespaces"].as_array_mut().into_iter().flatten();
-    all.filter(|it| it["type"] == kind)
-        .for_each(|it| it["path"] = json!(path_of(namespace.first())));
+    all.filter(|it| it["type"] == kind).for_each(|it| it["path"] = json!(path));
 }
 
 /// Where the runtime finds a descriptor of the reaper.

@@ -16,8 +16,9 @@ use super::sys;
 use super::watchdog::Watchdog;
 use crate::context::Context;
 use crate::exec_request::{ExecRequest, ExecStatus, MAX_REQUEST_BYTES};
-use crate::procfs::kill_descendants;
+use crate::procfs::{Process, kill_command, kill_descendants};
 use crate::scm_rights;
+use quorate_seams::{Monotonic, SharedClock, SystemClock};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType, send, socketpair};
 use rustix::pipe::{PipeFlags, pipe_with};
@@ -96,16 +97,28 @@ pub(super) fn fork(
     }
 }
 
+/// An additional command that is running.
+struct Exec {
+    pid: Pid,
+    /// The pipe for reporting its exit.
+    report: OwnedFd,
+    /// When it is killed.
+    deadline: Option<Monotonic>,
+    /// What a runtime reads for it.
+    _file: Option<File>,
+}
+
 struct Reaper<'p> {
     /// The task's own program.
     program: &'p Program,
     watchdog: Option<&'p Watchdog>,
     files: Option<FileMounts>,
-    /// Additional commands that are running, the pipes for reporting their exits, and the files
-    /// that a runtime reads for them.
-    execs: Vec<(Pid, OwnedFd, Option<File>)>,
+    clock: SharedClock,
+    execs: Vec<Exec>,
     /// Set while the main process is still the runtime of a container.
     starting: Option<Starting>,
+    /// Kept for the runtime's `start` while its `create` runs.
+    streams: Option<Streams>,
     control: OwnedFd,
     children: OwnedFd,
     main: Pid,
@@ -160,9 +173,8 @@ impl<'p> Reaper<'p> {
                 sys::exit_now(0)
             }
         };
-        // From now on, only the task holds its streams, so the shim sees their end when the task is
-        // gone.
-        drop(streams);
+        // Only a running task holds its streams, so the shim sees their end when the task is gone.
+        let streams = starting.is_some().then_some(streams);
         let executing = Some(executing);
         let (status, terminate, ending, alone) = (None, false, false, false);
         let execs = Vec::new();
@@ -170,8 +182,10 @@ impl<'p> Reaper<'p> {
             program,
             watchdog,
             files,
+            clock: SystemClock::shared(),
             execs,
             starting,
+            streams,
             control,
             children,
             main,
@@ -199,6 +213,7 @@ impl<'p> Reaper<'p> {
             }
             self.ending |= ready.expired;
             let childless = self.reap()?;
+            self.kill_overdue_execs();
             if !self.ending && !childless {
                 self.signal();
             } else if childless {
@@ -224,7 +239,11 @@ impl<'p> Reaper<'p> {
         let files = self.files.as_ref().map(|files| PollFd::new(files, PollFlags::PRI));
         fds.extend(control.into_iter().chain(executing).chain(watchdog).chain(files));
         let retry = self.files.as_ref().and_then(FileMounts::timeout);
-        match poll(&mut fds, self.ending.then_some(EXIT_POLL_INTERVAL).or(retry).as_ref()) {
+        let due = self.execs.iter().filter_map(|exec| exec.deadline).min();
+        let due = due.and_then(|due| Timespec::try_from(due - self.clock.now()).ok());
+        let timeout =
+            [self.ending.then_some(EXIT_POLL_INTERVAL), retry, due].into_iter().flatten().min();
+        match poll(&mut fds, timeout.as_ref()) {
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
             Err(errno) => return Err(errno.into()),
         }
@@ -251,10 +270,18 @@ impl<'p> Reaper<'p> {
         send_report(&self.control, &report)
     }
 
-    /// Makes the container's first process the main one, after its runtime has exited.
-    fn detached(&mut self, runtime: WaitStatus) -> io::Result<()> {
+    /// After the runtime's `create`, calls its `start`. After that, makes the container's first process
+    /// the main one.
+    fn runtime_exited(&mut self, status: WaitStatus) -> io::Result<()> {
         self.executed()?;
-        match self.starting.take().map(|it| it.finish(runtime.exit_status() == Some(0))) {
+        let mut outcome = Bundle::outcome(status);
+        if let Some(streams) = self.streams.take() {
+            outcome = outcome.and_then(|()| self.start_container(&streams));
+            if outcome.is_ok() {
+                return Ok(());
+            }
+        }
+        match self.starting.take().map(|it| outcome.and_then(|()| it.finish())) {
             Some(Ok((pid, terminal))) => {
                 self.main = pid;
                 let report =
@@ -271,6 +298,14 @@ impl<'p> Reaper<'p> {
             None => {}
         }
         self.ending = true;
+        Ok(())
+    }
+
+    fn start_container(&mut self, streams: &Streams) -> io::Result<()> {
+        let bundle = self.program.bundle.as_ref().filter(|_| !self.ending);
+        let bundle = bundle.ok_or_else(|| io::Error::other("it was killed before its start"))?;
+        let start = Main::fork(&self.program.beside(bundle.start())?, streams)?;
+        (self.main, self.executing) = (start.pid, Some(start.executing));
         Ok(())
     }
 
@@ -295,7 +330,7 @@ impl<'p> Reaper<'p> {
         if self.ending {
             return;
         }
-        let tty = request.tty;
+        let (tty, deadline) = (request.tty, request.timeout.map(|it| self.clock.now() + it));
         let file = self.program.bundle.as_ref().map(|it| it.wrap(&mut request, &stdin)).transpose();
         let (file, program) = match file.and_then(|file| Ok((file, self.program.beside(request)?)))
         {
@@ -304,7 +339,7 @@ impl<'p> Reaper<'p> {
         };
         let parent = getpid();
         match sys::fork() {
-            Ok(Some(pid)) => self.execs.push((pid, report, file)),
+            Ok(Some(pid)) => self.execs.push(Exec { pid, report, deadline, _file: file }),
             Ok(None) => {
                 let streams = Streams { stdin: stdin.into(), stdout, stderr };
                 let status = match &file {
@@ -319,17 +354,29 @@ impl<'p> Reaper<'p> {
         }
     }
 
+    /// They have not been collected yet, so their IDs cannot have been reused.
+    fn kill_overdue_execs(&mut self) {
+        let now = self.clock.now();
+        for exec in &mut self.execs {
+            if exec.deadline.take_if(|deadline| *deadline <= now).is_some()
+                && let Some(command) = Process::read(exec.pid.as_raw_nonzero().get())
+            {
+                kill_command(command);
+            }
+        }
+    }
+
     /// Collects children that have exited. Returns whether there are none left.
     fn reap(&mut self) -> io::Result<bool> {
         let mut signals = [0; 512];
         // This only clears the descriptor. `wait` says which children have exited.
         let _ = rustix::io::read(&self.children, &mut signals);
-        if self.starting.is_some() {
+        while self.starting.is_some() {
             // No other child is collected before it is known which one is the container.
             let Some((_, status)) = waitpid(Some(self.main), WaitOptions::NOHANG)? else {
                 return Ok(false);
             };
-            self.detached(status)?;
+            self.runtime_exited(status)?;
         }
         loop {
             match wait(WaitOptions::NOHANG) {
@@ -348,9 +395,8 @@ impl<'p> Reaper<'p> {
 
     /// Reports the exit of an additional command. Exits of other descendants are not reported.
     fn part(&mut self, pid: Pid, status: WaitStatus) {
-        if let Some(at) = self.execs.iter().position(|(exec, ..)| *exec == pid) {
-            let (_, report, _) = self.execs.swap_remove(at);
-            ExecStatus::from(status).send(&report);
+        if let Some(at) = self.execs.iter().position(|exec| exec.pid == pid) {
+            ExecStatus::from(status).send(&self.execs.swap_remove(at).report);
         }
     }
 
