@@ -1,6 +1,6 @@
 //! The executor: it keeps images and writable layers, and leaves tasks to the shims.
 
-use crate::{OciOptions, config, requirements};
+use crate::{OciOptions, config, requirements, root_copy};
 use futures::stream::BoxStream;
 use quorate_executor::{
     Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, NamespaceMode,
@@ -29,12 +29,15 @@ pub struct OciExecutor {
     runtime: PathBuf,
     /// Has a directory for each pod, with one for each task.
     containers: PathBuf,
+    /// Whether containers get copies of their images instead of mounts of overlayfs.
+    copies: bool,
     images: Arc<LayerStore>,
     shims: Arc<ProcessExecutor>,
 }
 
 impl OciExecutor {
-    /// Creates an executor with a directory of its own, on a file system that overlayfs can write to.
+    /// Creates an executor with a directory of its own. Where overlayfs cannot write, it logs a warning,
+    /// and each container gets a copy of its image.
     ///
     /// # Errors
     /// [`Error::Unreachable`] without a runtime, a shim, root or cgroups. [`Error::Io`] if the directory
@@ -53,7 +56,6 @@ impl OciExecutor {
         let runtime = options.find_runtime().map_err(unfit)?;
         let failed = |error| Error::io(format!("opening {}", dir.display()), error);
         let dir = OsDisk::private_dir(dir).map_err(failed)?;
-        requirements::check_directory(&dir).map_err(unfit)?;
         let images = LayerStore::open(&dir.join("images"), options.images, seams.clock.clone());
         let images = Arc::new(images.map_err(failed)?);
         let shim = options.shim.map_or_else(ShimCommand::beside, ShimCommand::Program);
@@ -62,6 +64,7 @@ impl OciExecutor {
             seams,
         )?;
         requirements::check_shims(shims.capabilities()).map_err(unfit)?;
+        let copies = root_copy::is_needed(&dir).map_err(failed)?;
         // These also tell whoever stops the pods of a node that this executor has worked there, and with what.
         fs::create_dir_all(dir.join("containers")).map_err(failed)?;
         let link = dir.join("runtime");
@@ -70,7 +73,14 @@ impl OciExecutor {
             let _ = fs::remove_file(&link);
             symlink(&runtime, link).map_err(failed)?;
         }
-        Ok(Arc::new(Self { handler, runtime, containers: dir.join("containers"), images, shims }))
+        Ok(Arc::new(Self {
+            handler,
+            runtime,
+            containers: dir.join("containers"),
+            copies,
+            images,
+            shims,
+        }))
     }
 
     fn dir(&self, task: &TaskId) -> Option<PathBuf> {
@@ -140,7 +150,9 @@ impl Executor for OciExecutor {
 
     async fn create_with(&self, spec: &TaskSpec, extras: &TaskExtras) -> Result<(), Error> {
         spec.check()?;
-        if let Some(what) = config::unsupported(extras) {
+        let needs_overlay = (self.copies && extras.user_namespace)
+            .then_some("`hostUsers: false` with a data directory that overlayfs cannot write to");
+        if let Some(what) = config::unsupported(extras).or(needs_overlay) {
             return Err(Error::Unsupported { executor: self.handler, what: what.to_owned() });
         }
         let present = Pull { policy: PullPolicy::Never, logins: Vec::new() };
@@ -174,6 +186,11 @@ impl Executor for OciExecutor {
             pod_users: extras.user_namespace,
             bidirectional: config::bidirectional(&extras),
         };
+        if self.copies {
+            let (layers, dir) = (container.layers.clone(), container.dir.clone());
+            blocking("copying a container's image", move || root_copy::create(&layers, &dir))
+                .await?;
+        }
         self.shims.create_container(&spec, &extras, container).await
     }
 
@@ -202,6 +219,15 @@ impl Executor for OciExecutor {
         blocking("removing a pod's layers", remove).await
     }
 
+    async fn free_image_space(&self, bytes: u64) -> Result<(), Error> {
+        let images = self.images.clone();
+        blocking("removing unused layers", move || images.free(bytes)).await
+    }
+
+    async fn image_filesystem(&self) -> Result<Option<PathBuf>, Error> {
+        Ok(Some(self.containers.clone()))
+    }
+
     async fn remove_unused_images(&self) -> Result<(), Error> {
         let images = self.images.clone();
         blocking("removing unused layers", move || images.remove_unused()).await
@@ -210,7 +236,9 @@ impl Executor for OciExecutor {
     async fn written(&self, task: &TaskId) -> Result<u64, Error> {
         let dir =
             self.dir(task).filter(|dir| dir.exists()).ok_or_else(|| Error::Absent(task.clone()))?;
-        blocking("measuring a writable layer", move || disk_usage(&dir.join("upper"))).await
+        let measure =
+            move || root_copy::growth(&dir).unwrap_or_else(|| disk_usage(&dir.join("upper")));
+        blocking("measuring a writable layer", measure).await
     }
 
     fn events(&self) -> BoxStream<'static, Event> {
@@ -251,6 +279,15 @@ impl Executor for OciExecutor {
 
     async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
         self.shims.exec(task, exec).await
+    }
+
+    async fn exec_with_timeout(
+        &self,
+        task: &TaskId,
+        exec: &ExecSpec,
+        timeout: Duration,
+    ) -> Result<ExecSession, Error> {
+        self.shims.exec_with_timeout(task, exec, timeout).await
     }
 
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {

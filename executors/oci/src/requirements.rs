@@ -5,9 +5,6 @@ use quorate_types::ContextError;
 use rustix::thread::move_into_link_name_space;
 use std::fs::File;
 use std::os::fd::AsFd;
-use std::path::Path;
-
-const OVERLAYFS_MAGIC: i128 = 0x794c_7630;
 
 pub(crate) fn check_user() -> Result<(), ContextError> {
     // A shim returns to this namespace after it has created a pod's.
@@ -19,17 +16,6 @@ pub(crate) fn check_user() -> Result<(), ContextError> {
         return Ok(());
     }
     Err("containers need root; or start this program with `unshare --map-auto --map-root-user --mount --ipc`".into())
-}
-
-pub(crate) fn check_directory(dir: &Path) -> Result<(), ContextError> {
-    if rustix::fs::statfs(dir).is_ok_and(|found| i128::from(found.f_type) == OVERLAYFS_MAGIC) {
-        return Err(format!(
-            "{} is on overlayfs, which cannot hold layers; use a volume",
-            dir.display()
-        )
-        .into());
-    }
-    Ok(())
 }
 
 pub(crate) fn check_shims(can: Capabilities) -> Result<(), ContextError> {

@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 pub struct Container {
     /// A program with the command line of runc.
     pub runtime: PathBuf,
-    /// Its own directory, with the empty directories `upper`, `work` and `bundle`.
+    /// Its own directory, with the empty directories `upper`, `work` and `bundle`. If it also has
+    /// `rootfs`, that is its root file system, and the layers are not used.
     pub dir: PathBuf,
     /// The lower directories of its root file system, the topmost first.
     pub layers: Vec<PathBuf>,

@@ -9,7 +9,7 @@ use quorate_executor::{Descriptor, Mount, in_user_namespace, memory};
 use rustix::fs::{AtFlags, Mode, OFlags, ResolveFlags, chmodat, mkdir, mkdirat, openat2, symlink};
 use rustix::io::Errno;
 use rustix::mount::{
-    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_change, unmount,
+    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_change, mount_remount, unmount,
 };
 use rustix::process::fchdir;
 use serde_json::{Value, json};
@@ -28,7 +28,12 @@ impl Bundle {
         let own = tmpfs(0o711)?;
         place(&own, Descriptor::open(&self.dir)?)?;
         fchdir(&own)?;
-        self.mount_root().context("mounting its layers with overlayfs")?;
+        mkdir("rootfs", Mode::RWXU)?;
+        match Descriptor::open(self.container.dir.join("rootfs")) {
+            Ok(copy) => mount_copy(&copy).context("mounting the copy of its image")?,
+            Err(_) => self.mount_layers().context("mounting its layers with overlayfs")?,
+        }
+        self.check_reserved_paths()?;
         let mut of_image = Vec::new();
         for path in &self.container.volumes {
             let dir = self
@@ -149,7 +154,7 @@ impl Bundle {
         Ok(tree)
     }
 
-    fn mount_root(&self) -> io::Result<()> {
+    fn mount_layers(&self) -> io::Result<()> {
         // The options have to fit into one page, so each layer gets a short link.
         let links: Vec<_> = (0..self.container.layers.len()).map(|at| at.to_string()).collect();
         for (layer, link) in self.container.layers.iter().zip(&links) {
@@ -170,7 +175,6 @@ impl Bundle {
         let mut options =
             format!("lowerdir={},upperdir=own/upper,workdir=own/work,volatile", links.join(":"));
         options.extend(in_user_namespace().then_some(",userxattr"));
-        mkdir("rootfs", Mode::RWXU)?;
         Ok(mount(
             "overlay",
             "rootfs",
@@ -179,4 +183,13 @@ impl Bundle {
             CString::new(options)?.as_c_str(),
         )?)
     }
+}
+
+fn mount_copy(copy: &Descriptor) -> io::Result<()> {
+    place(&clone(copy, "", false)?, Descriptor::open("rootfs")?)?;
+    // In a user namespace the flags may be locked, and no image has devices.
+    if !in_user_namespace() {
+        mount_remount("rootfs", MountFlags::BIND | MountFlags::NODEV, c"")?;
+    }
+    Ok(())
 }
