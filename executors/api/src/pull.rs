@@ -7,7 +7,7 @@ use std::fmt;
 pub struct Pull {
     /// When to pull it.
     pub policy: PullPolicy,
-    /// The pod's credentials for registries; empty for anonymous access.
+    /// The credentials of the pod and its node, in the order in which to try them; empty for anonymous access.
     pub logins: Vec<Login>,
 }
 
@@ -40,6 +40,21 @@ pub struct Login {
 const DOCKER: [&str; 3] = ["docker.io", "index.docker.io", "registry-1.docker.io"];
 
 impl Login {
+    /// The user of a login whose password is an identity token, as with Docker's credential helpers.
+    pub const IDENTITY_TOKEN_USER: &str = "<token>";
+
+    /// The OAuth 2 refresh token, if these credentials are one.
+    #[must_use]
+    pub fn identity_token(&self) -> Option<&str> {
+        (self.user == Self::IDENTITY_TOKEN_USER).then_some(self.password.as_str())
+    }
+
+    /// Orders logins as a kubelet tries them: names before wildcards, and longer paths first. Those
+    /// for the same place keep their order.
+    pub fn sort(logins: &mut [Self]) {
+        logins.sort_by(|a, b| b.host_and_path().cmp(&a.host_and_path()));
+    }
+
     /// Whether these credentials are for a registry, given as host or `host:port`.
     #[must_use]
     pub fn is_for(&self, registry: &str) -> bool {
@@ -59,6 +74,7 @@ impl Login {
     fn host_and_path(&self) -> (&str, &str) {
         let bare = self.registry.trim_start_matches("https://").trim_start_matches("http://");
         let (host, path) = bare.split_once('/').unwrap_or((bare, ""));
+        let host = if DOCKER.contains(&host) { DOCKER[0] } else { host };
         match path.split_once('/').unwrap_or((path, "")) {
             ("v1" | "v2", rest) => (host, rest),
             _ => (host, path),
@@ -66,12 +82,19 @@ impl Login {
     }
 }
 
-/// Whether a host has this name, in which each part may contain one `*`.
+/// Whether a host has this name, in which each part may contain `*`.
 fn matches(name: &str, host: &str) -> bool {
     let [names, parts] = [name, host].map(|text| text.split_inclusive(['.', ':']));
-    let is_one = |(name, part): (&str, &str)| match name.split_once('*') {
-        Some((begin, end)) => part.strip_prefix(begin).is_some_and(|rest| rest.ends_with(end)),
-        None => name == part,
+    let is_one = |(name, part): (&str, &str)| {
+        let Some((begin, rest)) = name.split_once('*') else { return name == part };
+        let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));
+        let inner = part.strip_prefix(begin).and_then(|rest| rest.strip_suffix(end));
+        inner.is_some_and(|inner| {
+            middle
+                .split('*')
+                .try_fold(inner, |rest, piece| Some(rest.split_once(piece)?.1))
+                .is_some()
+        })
     };
     names.clone().count() == parts.clone().count() && names.zip(parts).all(is_one)
 }
@@ -106,6 +129,8 @@ mod tests {
             ("*.example.com/team", "a.example.com", true),
             ("*.example.com:5000", "a.example.com:5000", true),
             ("*-good.example.com", "very-good.example.com", true),
+            ("*-docker-*.example.com", "eu-docker-1.example.com", true),
+            ("*-docker-*.example.com", "eu-docker.example.com", false),
             ("a.*.com", "a.example.com", true),
             ("*.example.com", "example.com", false),
             ("*.example.com", "a.b.example.com", false),

@@ -16,7 +16,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | values and traits | `error`, `message`, `time`, `state`, `address`, `capacity`, `pod_spec`, `mount_table`, `pod_logs`, `grpc`, `counters`, `control_plane`, `csi`, `backend`, `guard` |
+//! | values and traits | `error`, `message`, `time`, `state`, `address`, `capacity`, `pod_spec`, `mount_table`, `pod_logs`, `grpc`, `counters`, `control_plane`, `csi`, `backend`, `guard`, `logins` |
 //! | one pod | `crash_guard`, `gate`, `env`, `probe`, `hooks`, `machine`, `journal`, `status`, `status_manager` |
 //! | shared by all parts | `options`, `events`, `context`, `pod_manager` |
 //! | parts of the node | `admission`, `logs`, `usage`, `images`, `volumes`, `devices`, `plugins`, `stats`, `network`, `node_status`, `eviction` |
@@ -69,6 +69,7 @@ mod images;
 #[doc(hidden)]
 pub mod init;
 mod journal;
+mod logins;
 mod logs;
 pub mod machine;
 mod message;
@@ -106,6 +107,7 @@ pub use agent::{Agent, AgentBuilder, StopMode};
 pub use capacity::{Capacity, NodeResources};
 pub use control_plane::{ControlPlane, StatusChange};
 pub use error::Error;
+pub use logins::CredentialProviders;
 pub use logs::LogOptions;
 pub use machine::RestartBackOff;
 pub use options::{AgentOptions, MemoryPressure};

@@ -191,9 +191,11 @@ impl Engine for Client {
             // The engine may compare the address with the registry's.
             let is_pattern = login.registry.contains('*');
             let address = if is_pattern { registry(image) } else { &login.registry };
+            let token = login.identity_token();
             DockerCredentials {
-                username: Some(login.user.clone()),
-                password: Some(login.password.clone()),
+                username: token.is_none().then(|| login.user.clone()),
+                password: token.is_none().then(|| login.password.clone()),
+                identitytoken: token.map(str::to_owned),
                 serveraddress: Some(address.to_owned()),
                 ..Default::default()
             }
@@ -388,6 +390,12 @@ impl Engine for Client {
         let running = found.running.unwrap_or_default();
         let code = found.exit_code.and_then(|code| i32::try_from(code).ok());
         Ok(code.filter(|_| !running))
+    }
+
+    async fn exec_process(&self, id: &str) -> EngineResult<Option<(i32, String)>> {
+        let found = self.docker().await?.inspect_exec(id).await.map_err(fault)?;
+        let pid = found.pid.and_then(|pid| i32::try_from(pid).ok());
+        Ok(pid.filter(|pid| *pid > 0 && found.running == Some(true)).zip(found.container_id))
     }
 
     async fn usage(&self, name: &str) -> EngineResult<Usage> {

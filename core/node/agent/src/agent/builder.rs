@@ -12,6 +12,7 @@ use crate::eviction::{EvictionManager, LocalStorageLimits};
 use crate::gate::Gates;
 use crate::images::ImageManager;
 use crate::journal::Journal;
+use crate::logins::{CredentialProviders, docker_config};
 use crate::network::{NetworkConfig, NetworkManager, NetworkMode, dns, dns_checkpoint};
 use crate::node_status::{Heartbeat, NodeStatusManager};
 use crate::pod::Managers;
@@ -73,6 +74,7 @@ impl Agent {
             #[cfg(feature = "plugins")]
             kubelet_dir: None,
             sysctls: AllowedSysctls::default(),
+            credential_providers: CredentialProviders::default(),
         }
     }
 }
@@ -102,6 +104,7 @@ pub struct AgentBuilder {
     #[cfg(feature = "plugins")]
     kubelet_dir: Option<PathBuf>,
     sysctls: AllowedSysctls,
+    credential_providers: CredentialProviders,
 }
 
 impl AgentBuilder {
@@ -204,6 +207,7 @@ impl AgentBuilder {
     }
 
     /// Lets stock CSI drivers and device plugins register in this absolute directory, usually `/var/lib/kubelet`.
+    /// Its `config.json` may have logins for registries.
     #[cfg(feature = "plugins")]
     #[must_use]
     pub fn kubelet_dir(self, dir: impl Into<PathBuf>) -> Self {
@@ -229,6 +233,20 @@ impl AgentBuilder {
         self
     }
 
+    /// Checks patterns for [`Self::allowed_unsafe_sysctls`] as a start does.
+    #[doc(hidden)]
+    pub fn check_unsafe_sysctls(patterns: &[String]) -> Result<(), Error> {
+        let mut sysctls = AllowedSysctls::default();
+        patterns.iter().for_each(|pattern| sysctls.add(pattern));
+        check_sysctls(&sysctls)
+    }
+
+    /// Sets the programs that fetch logins for registries, for the pulls of all executors.
+    #[must_use]
+    pub fn image_credential_providers(self, credential_providers: CredentialProviders) -> Self {
+        Self { credential_providers, ..self }
+    }
+
     /// Checks the options, reads the journal and starts. The control plane need not be reachable:
     /// registration is repeated until it succeeds.
     ///
@@ -240,6 +258,10 @@ impl AgentBuilder {
         let disk = self.objects.seams().disk.clone();
         let journal = Journal::open(disk, self.options.dir.join("journal"))?;
         let records = journal.load()?;
+        let dirs = [self.options.dir.clone()].into_iter();
+        #[cfg(feature = "plugins")]
+        let dirs = dirs.chain(self.kubelet_dir.clone());
+        let login_files = docker_config::files(&Vec::from_iter(dirs));
         let (pod_addresses, mode) = self.open_network().await;
         let options = AgentOptions { pod_addresses, ..self.options };
         let (events, broadcaster) = EventQueue::new();
@@ -306,6 +328,8 @@ impl AgentBuilder {
             statuses: Arc::default(),
             devices,
             logs_dir: self.logs_dir,
+            login_files,
+            credential_providers: self.credential_providers,
             lease,
             admission: Admission::new(node.clone(), gates.clone(), self.sysctls),
             crashes: CrashGuard::open(crashes, node.options.kernel(), clock),
@@ -345,11 +369,7 @@ impl AgentBuilder {
 
     fn check(&self) -> Result<(), Error> {
         self.options.check()?;
-        let sysctls = self.sysctls.check();
-        sysctls.map_err(|error| Error::Option {
-            option: "allowed_unsafe_sysctls",
-            reason: error.to_string(),
-        })?;
+        check_sysctls(&self.sysctls)?;
         let mut resources = BTreeSet::new();
         for name in self.device_plugins.iter().map(|plugin| plugin.resource_name()) {
             let twice =
@@ -380,6 +400,11 @@ impl AgentBuilder {
         };
         opened.unwrap_or((range, NetworkMode::Shared))
     }
+}
+
+fn check_sysctls(sysctls: &AllowedSysctls) -> Result<(), Error> {
+    let option = "allowed_unsafe_sysctls";
+    sysctls.check().map_err(|error| Error::Option { option, reason: error.to_string() })
 }
 
 /// Reclaims local volumes, renews tokens and serves DNS until the future is dropped. An agent that

@@ -5,6 +5,7 @@ use crate::crash_guard::CrashGuard;
 use crate::devices::DeviceManager;
 use crate::gate::Gates;
 use crate::journal::Journal;
+use crate::logins::CredentialProviders;
 use crate::network::NetworkManager;
 use crate::node_status::NodeLease;
 use crate::pod_manager::PodManager;
@@ -23,6 +24,9 @@ pub(crate) struct Managers {
     pub(crate) devices: Arc<DeviceManager>,
     /// Where log collectors look for the logs of pods.
     pub(crate) logs_dir: Option<PathBuf>,
+    /// The files that may have the node's logins. They are read for each pull.
+    pub(crate) login_files: Vec<PathBuf>,
+    pub(crate) credential_providers: CredentialProviders,
     pub(crate) statuses: Arc<StatusManager>,
     pub(crate) lease: Arc<NodeLease>,
     pub(crate) admission: Admission,

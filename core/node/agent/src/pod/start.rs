@@ -14,7 +14,7 @@ use super::isolation::{ipc_namespace, pid_namespace, propagation};
 use super::plan::enforceable;
 use super::pod_volumes::PodVolumes;
 use super::ports::warn_if_port_taken;
-use super::pull::{node_logins, pull};
+use super::pull::pull;
 use super::reach::objection;
 use super::relabel::relabel;
 use super::resources::{cpu_request, limits_in, oom_score};
@@ -26,6 +26,7 @@ use crate::env::resolve;
 use crate::error::BoxError;
 use crate::gate::Gate;
 use crate::hooks::Hook;
+use crate::logins::docker_config;
 use crate::machine::{PULL_FAILED, StartFailure};
 use crate::network::dns;
 use crate::pod_logs;
@@ -33,13 +34,13 @@ use crate::pod_spec::{host_name, on_host_network};
 use crate::probe::Subject;
 use crate::status::{ContainerEvent, is_terminal};
 use quorate_executor::{
-    Console, Error, Pull, PullPolicy, SharedExecutor, Started, Stop, TaskExtras, TaskId, TaskSpec,
-    signal_number,
+    Console, Error, Login, Pull, PullPolicy, SharedExecutor, Started, Stop, TaskExtras, TaskId,
+    TaskSpec, signal_number,
 };
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use quorate_kinds::restore::{HELD, UNCONFIRMED};
 use quorate_seams::spawn_blocking;
-use quorate_types::{ContextError, ErrorContext, ObjectKey};
+use quorate_types::{ContextError, ErrorContext, GroupKind, ObjectKey};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -48,6 +49,13 @@ use tracing::{Instrument, Span};
 
 /// The waiting reason of a container whose `postStart` hook has failed.
 pub(super) const POST_START_FAILED: &str = "PostStartHookError";
+
+/// The processes and threads that a container may have where a Pod Security Standard is enforced.
+const DEFAULT_PIDS_LIMIT: u64 = 4096;
+/// The label by which a namespace sets another limit.
+const PIDS_LIMIT_LABEL: &str = "quorate.dev/pids-limit";
+/// Below the most that the kernel accepts, since an executor may add a process of its own.
+const MAX_PIDS_LIMIT: u64 = 4_000_000;
 
 /// The outcome of a start.
 #[derive(Debug)]
@@ -107,7 +115,7 @@ impl ContainerStart {
                 true => StartOutcome::Cancelled,
                 false => StartOutcome::failed("CreateContainerConfigError", error),
             })?;
-        let image_id = self.pull(&spec, &pull).await?;
+        let image_id = self.pull(&spec, pull).await?;
         remove_former_run(&self.node, &self.task).await;
         extras.sandbox = self.connect(extras.host_name.as_deref()).await?;
         if let Some(pod) = &self.pod.spec {
@@ -135,7 +143,7 @@ impl ContainerStart {
     }
 
     /// Returns the digest of the image, if the executor knows any.
-    async fn pull(&self, task: &TaskSpec, how: &Pull) -> Result<Option<String>, StartOutcome> {
+    async fn pull(&self, task: &TaskSpec, mut how: Pull) -> Result<Option<String>, StartOutcome> {
         let (image, mut cancel, clock) = (&task.image, self.cancel.clone(), &self.node.seams.clock);
         let report = async {
             self.executor.compiling(image).await;
@@ -151,7 +159,11 @@ impl ContainerStart {
             if fetches {
                 self.report(task, "Pulling", format!("Pulling image {image:?}"));
             }
-            self.executor.pull(image, how).instrument(span::pull(image)).await?;
+            if fetches || (id.is_err() && how.policy != PullPolicy::Never) {
+                let may_have = !fetches && how.policy == PullPolicy::IfMissing;
+                how.logins.extend(Box::pin(self.node_logins(task, may_have)).await);
+            }
+            self.executor.pull(image, &how).instrument(span::pull(image)).await?;
             if fetches || matches!(id, Ok(None)) {
                 id = self.executor.image_id(image).await;
             }
@@ -172,6 +184,36 @@ impl ContainerStart {
             never = report => never,
             pulled = pulled => pulled.map_err(not_pulled),
         }
+    }
+
+    /// The logins of the node itself. If it `may_have` the image, the executor is asked for that first: a container
+    /// that needs no registry must not wait for a credential provider.
+    async fn node_logins(&self, task: &TaskSpec, may_have: bool) -> Vec<Login> {
+        let (image, providers, seams) =
+            (&task.image, &self.managers.credential_providers, &self.node.seams);
+        let files = self.managers.login_files.iter();
+        let mut logins: Vec<_> =
+            files.flat_map(|file| docker_config::read(&*seams.disk, file)).collect();
+        let present = Pull { policy: PullPolicy::Never, logins: Vec::new() };
+        if providers.matches(image)
+            && !(may_have && self.executor.pull(image, &present).await.is_ok())
+        {
+            for outcome in providers.provide(image, &*seams.clock).await {
+                match outcome {
+                    Ok(provided) => logins.extend(provided),
+                    Err(error) => {
+                        tracing::warn!(task = %task.id, %error, "pulling without a provider's login");
+                        let reason = "FailedToRetrieveImagePullCredentials";
+                        self.record(
+                            task,
+                            ContainerEvent::warning(&task.id.name, reason, error.to_string()),
+                        );
+                    }
+                }
+            }
+        }
+        Login::sort(&mut logins);
+        logins
     }
 
     /// Controllers replace a pod in a terminal phase without waiting for its node.
@@ -259,8 +301,7 @@ impl ContainerStart {
         if let Some(objection) = objection {
             self.connections.overrule(&objection).await?;
         }
-        let mut pull = pull(spec, container, &sources);
-        pull.logins.extend(node_logins(&*self.node.seams.disk, &options.dir));
+        let pull = pull(spec, container, &sources);
         let synced = self
             .volumes
             .sync(&self.pod, self.pod_ip, self.cancel.clone())
@@ -285,6 +326,9 @@ impl ContainerStart {
         // Static pods and those that an agent with other options has admitted are checked only here.
         extras.sysctls = self.managers.admission.sysctls.of(spec)?;
         let capabilities = self.executor.capabilities();
+        if capabilities.limits_pids {
+            task.resources.pids = self.pids_limit(namespace).await;
+        }
         if capabilities.mount_propagation {
             let warn = |message| self.warn_without_effect(&task, message);
             extras.mount_propagation = propagation(spec, container, &task.mounts, warn)?;
@@ -297,6 +341,12 @@ impl ContainerStart {
             task.mounts.extend(own.mounts);
             extras.termination_log = own.termination_log;
         }
+        if capabilities.file_mounts {
+            let kind = self.executor.kind();
+            let created =
+                self.volumes.create_mount_points(&self.pod, container, &task.mounts, kind);
+            self.unless_cancelled(created).await?;
+        }
         extras.relabel = relabel(spec, container, &task, &options.dir);
         for allocation in self
             .unless_cancelled(self.managers.devices.allocate(&self.task, spec, container))
@@ -305,6 +355,17 @@ impl ContainerStart {
             self.managers.devices.apply(allocation, capabilities, &mut task, &mut extras).await?;
         }
         Ok(TaskRequest { spec: task, extras, pull })
+    }
+
+    /// How many processes and threads the container may have.
+    async fn pids_limit(&self, namespace: &str) -> Option<u64> {
+        let default = (!self.connections.is_entitled().await).then_some(DEFAULT_PIDS_LIMIT);
+        let (kind, key) = (GroupKind::new("", "Namespace"), ObjectKey::cluster(namespace));
+        let namespace =
+            self.managers.gates.namespaces.snapshot().and_then(|all| all.object(&kind, &key));
+        let own =
+            namespace.and_then(|it| it.metadata.labels.get(PIDS_LIMIT_LABEL)?.parse::<u64>().ok());
+        own.filter(|limit| *limit > 0).map(|limit| limit.min(MAX_PIDS_LIMIT)).or(default)
     }
 
     /// For steps that wait for a file server or a plugin.
