@@ -20,6 +20,9 @@ async fn join(options: &Agent) -> Result<Worker> {
     for oci in options.node.oci() {
         worker = worker.oci(oci);
     }
+    if let Some((config, bin_dir)) = options.node.credential_providers() {
+        worker = worker.image_credential_providers(config, bin_dir);
+    }
     if let Some(dir) = &options.manifests {
         worker = worker.manifests(dir);
     }

@@ -62,8 +62,9 @@ ends with it, and the exit status is the command's. It needs no root, and many c
     Test(TestCluster),
     /// Check whether this machine can run a server or an agent.
     #[command(after_help = "\
-Checks kernel, cgroups, ports, firewall, clock, container engine and disk, and changes nothing. Run
-it as the user that will run mini-kube. The exit status is 1 if a check fails; warnings do not count.")]
+Checks kernel, cgroups, ports, firewall, clock, container engine, disk and the options of the node,
+and changes nothing. Run it as the user that will run mini-kube. The exit status is 1 if a check
+fails; warnings do not count.")]
     Doctor(Doctor),
     /// Stop the pods that a cluster or an agent has left running.
     #[command(after_help = "\

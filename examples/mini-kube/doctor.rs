@@ -3,7 +3,7 @@
 use crate::arguments::{Doctor, Role};
 use crate::print;
 use quorate::agent::PodAddresses;
-use quorate::{Error, Result};
+use quorate::{Cluster, Error, Result};
 
 /// Where the package keeps its data.
 const SYSTEM_DIR: &str = "/var/lib/mini-kube";
@@ -11,14 +11,10 @@ const SYSTEM_DIR: &str = "/var/lib/mini-kube";
 /// Returns the report, or prints it and fails.
 pub(crate) async fn run(options: &Doctor) -> Result<String> {
     let usual = if PodAddresses::may_have_networks() { SYSTEM_DIR } else { "." };
-    let mut doctor = quorate::doctor::Doctor::new(options.data_dir.clone().unwrap_or(usual.into()));
-    doctor =
-        doctor.ports(options.node.ports()).network_backend(options.node.network_backend.clone());
+    let builder = Cluster::builder().data_dir(options.data_dir.clone().unwrap_or(usual.into()));
+    let mut doctor = options.node.configure(builder).ports(options.node.ports()).doctor().await;
     if options.role == Role::Server {
         doctor = doctor.server(options.port);
-    }
-    if let Some(socket) = &options.node.docker {
-        doctor = doctor.docker(socket);
     }
     let report = doctor.run().await;
     if report.is_ok() {

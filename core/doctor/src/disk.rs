@@ -19,6 +19,7 @@ const PRESSURE_BYTES: u64 = 1 << 30;
 /// Types of file systems, from `linux/magic.h`.
 const TMPFS: u32 = 0x0102_1994;
 const NFS: u32 = 0x6969;
+const OVERLAYFS: u32 = 0x794c_7630;
 
 /// Only a server depends on quick syncs.
 pub(crate) fn check(data_dir: &Path, is_server: bool, clock: &dyn Clock) -> Vec<Finding> {
@@ -55,6 +56,7 @@ fn kind(dir: &Path) -> Option<Finding> {
     let cause = match u32::try_from(i128::from(rustix::fs::statfs(dir).ok()?.f_type)).ok()? {
         TMPFS => "is in memory (tmpfs): all data is lost when the machine restarts",
         NFS => "is on NFS, where locks and syncs fail with the network",
+        OVERLAYFS => "is on overlayfs: each container of crun or runc needs a copy of its image",
         _ => return None,
     };
     let remedy = "choose a data directory on a local disk";

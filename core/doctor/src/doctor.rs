@@ -14,6 +14,7 @@ pub struct Doctor {
     ports: Ports,
     backend: Backend,
     docker: Option<PathBuf>,
+    added: Vec<Finding>,
 }
 
 impl Doctor {
@@ -21,7 +22,14 @@ impl Doctor {
     #[must_use]
     pub fn new(data_dir: impl Into<PathBuf>) -> Self {
         let (ports, backend) = (Ports::default(), Backend::default());
-        Self { data_dir: data_dir.into(), api_port: None, ports, backend, docker: None }
+        Self {
+            data_dir: data_dir.into(),
+            api_port: None,
+            ports,
+            backend,
+            docker: None,
+            added: Vec::new(),
+        }
     }
 
     /// The machine also runs a server, which serves the API at this port.
@@ -48,10 +56,17 @@ impl Doctor {
         Self { docker: Some(socket.into()), ..self }
     }
 
+    /// Adds the result of a check that the caller has made.
+    #[must_use]
+    pub fn finding(mut self, check: Check, severity: Severity, message: impl Into<String>) -> Self {
+        self.added.push(check.found(severity, message));
+        self
+    }
+
     /// Runs all checks, which takes a few seconds at most on a working machine. Needs a Tokio runtime.
     #[quorate_macros::boxed]
     pub async fn run(self) -> Report {
-        let Self { data_dir, api_port, ports, backend, docker } = self;
+        let Self { data_dir, api_port, ports, backend, docker, added } = self;
         let mut needed = api_port.map(Ports::of_server).unwrap_or_default();
         needed.extend(ports.of_node(&backend));
         let (free, open) = (needed.clone(), needed);
@@ -60,13 +75,16 @@ impl Doctor {
         let findings = [
             blocking(Check::Kernel, move || kernel::check(&backend)).await,
             blocking(Check::Cgroups, || vec![executors::cgroups()]).await,
-            blocking(Check::Ports, move || ports::check(&free)).await,
+            blocking(Check::Ports, move || ports::check(&free, ports)).await,
             blocking(Check::Firewall, move || firewall::check(&open, is_server)).await,
             vec![clock::check(now)],
             executors::engine(docker.as_deref()).await,
             blocking(Check::Disk, move || disk::check(&data_dir, is_server, &*time)).await,
+            added,
         ];
-        Report { findings: findings.concat() }
+        let mut findings = findings.concat();
+        findings.sort_by_key(|finding| finding.check);
+        Report { findings }
     }
 }
 

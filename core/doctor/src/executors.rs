@@ -19,9 +19,7 @@ pub(crate) fn cgroups() -> Finding {
 #[cfg(feature = "docker")]
 pub(crate) async fn engine(socket: Option<&Path>) -> Vec<Finding> {
     let Some(socket) = socket else {
-        return vec![
-            Check::Engine.skipped("none is given; only pods with container images need one"),
-        ];
+        return vec![Check::Engine.skipped("no Docker Engine is given")];
     };
     match quorate_docker::diagnose(socket).await {
         Ok(found) => {

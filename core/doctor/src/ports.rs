@@ -2,7 +2,9 @@
 
 use crate::{Check, Finding};
 use quorate_agent::Ports;
+use quorate_agent::backend::Backend;
 use quorate_pod_network::firewall::{Port, Protocol};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
@@ -10,8 +12,6 @@ use std::path::{Path, PathBuf};
 
 /// The ports of the Ingress proxy, without which everything else works.
 const INGRESS: [u16; 2] = [80, 443];
-/// The ports that a node does not insist on.
-const DEFAULTS: [u16; 3] = [Ports::KUBELET, Ports::TLS, Ports::WIREGUARD];
 /// The states in `/proc/net` of a TCP socket that listens, and of an unconnected UDP socket.
 const LISTENING: [&str; 2] = ["0A", "07"];
 
@@ -22,16 +22,32 @@ enum Holder {
     Other(String),
 }
 
-pub(crate) fn check(ports: &[Port]) -> Vec<Finding> {
+/// Whether this is a default port that was not set, which a node does not insist on.
+fn may_move(port: &Port, of_node: Ports) -> bool {
+    let number = *port.numbers.start();
+    let is_set = [of_node.kubelet(number), of_node.backend(number)].contains(&of_node);
+    !is_set && of_node.of_node(&Backend::Auto).contains(port)
+}
+
+pub(crate) fn check(ports: &[Port], of_node: Ports) -> Vec<Finding> {
+    let mut purposes = BTreeMap::new();
     let (mut problems, mut free, mut ours) = (Vec::new(), Vec::new(), Vec::new());
     for (port, number) in ports.iter().flat_map(|it| it.numbers.clone().map(move |n| (it, n))) {
         let protocol = if port.protocol == Protocol::Udp { "udp" } else { "tcp" };
         let (name, purpose) = (format!("{number}/{protocol}"), port.purpose);
+        if number != 0
+            && !may_move(port, of_node)
+            && let Some(other) = purposes.insert((protocol, number), purpose)
+        {
+            let cause = format!("{name} is given to both {other} and {purpose}");
+            problems.push(Check::Ports.failure(cause, "choose another port for one of them"));
+            continue;
+        }
         match bind(protocol, number) {
             Ok(()) => free.push(name),
             Err(error) if error.kind() == ErrorKind::AddrInUse => match holder(protocol, number) {
                 Holder::Ours => ours.push(name),
-                Holder::Other(holder) if DEFAULTS.contains(&number) => problems
+                Holder::Other(holder) if may_move(port, of_node) => problems
                     .push(Check::Ports.warning(
                     format!(
                         "{name} ({purpose}) is in use by {holder}, so the node would take another"

@@ -20,6 +20,8 @@ pub enum Check {
     Engine,
     /// Whether the data directory is writable, has room, and syncs quickly.
     Disk,
+    /// What a start would say about the settings of the node: runtimes, paths and files.
+    Options,
 }
 
 /// How much a finding matters.
@@ -46,7 +48,7 @@ pub struct Finding {
     pub severity: Severity,
     /// What was found; for a problem, its cause.
     pub message: String,
-    /// What to do about a problem.
+    /// What to do about a problem, unless the message says that.
     pub remedy: Option<String>,
 }
 
@@ -54,7 +56,7 @@ pub struct Finding {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Report {
-    /// At least one for each [`Check`], in their order.
+    /// In the order of [`Check`], and at least one for each but [`Check::Options`].
     pub findings: Vec<Finding>,
 }
 

@@ -58,13 +58,24 @@ pub(crate) struct Node {
     /// Run no container images by crun or runc.
     #[arg(long)]
     pub(super) disable_oci: bool,
-    /// Directory of *.tar files from 'docker save' or in the OCI layout, searched before registries.
+    /// Directory of archives from 'docker save' or in the OCI layout (plain, gzip or zstd), searched
+    /// before registries.
     #[arg(long, value_name = "DIR")]
     image_archives: Option<PathBuf>,
-    /// Hosts to ask in place of registries, separated by commas.
+    /// Mirrors to ask first, as [http://]HOST[:PORT][/PATH], separated by commas; HOST=http://HOST allows
+    /// a registry without TLS.
     #[arg(long, value_name = "REGISTRY=MIRROR")]
     #[arg(value_delimiter = ',', value_parser = values::mirror)]
     registry_mirror: Vec<(String, String)>,
+    /// Never ask a registry that has a mirror.
+    #[arg(long)]
+    disable_default_registry_endpoint: bool,
+    /// The kubelet's CredentialProviderConfig, or a directory of them: programs that log in to registries.
+    #[arg(long, value_name = "PATH", requires = "image_credential_provider_bin_dir")]
+    image_credential_provider_config: Option<PathBuf>,
+    /// Directory of these programs.
+    #[arg(long, value_name = "DIR", requires = "image_credential_provider_config")]
+    image_credential_provider_bin_dir: Option<PathBuf>,
     /// Programs with runc's command line, by the handler of their runtime class; separated by commas.
     #[arg(long, value_name = "HANDLER=PATH")]
     #[arg(value_delimiter = ',', value_parser = values::runtime)]
@@ -169,6 +180,7 @@ impl Node {
         let mut options = OciOptions::default();
         options.images.archives.clone_from(&self.image_archives);
         options.images.mirrors.extend(self.registry_mirror.iter().cloned());
+        options.images.mirrors_only = self.disable_default_registry_endpoint;
         let is_wanted = self.asks_for_oci() || self.docker.is_none();
         options.optional = !self.asks_for_oci();
         let mut all = Vec::from_iter(is_wanted.then(|| options.clone()));
@@ -177,6 +189,12 @@ impl Node {
             all.push(options.clone());
         }
         all
+    }
+
+    /// Their configuration, and the directory of their programs.
+    pub(crate) fn credential_providers(&self) -> Option<(&Path, &Path)> {
+        let config = self.image_credential_provider_config.as_deref();
+        config.zip(self.image_credential_provider_bin_dir.as_deref())
     }
 
     pub(crate) fn kubelet_dir(&self) -> Option<&Path> {
@@ -202,6 +220,9 @@ impl Node {
         }
         for options in self.oci() {
             builder = builder.oci(options);
+        }
+        if let Some((config, bin_dir)) = self.credential_providers() {
+            builder = builder.image_credential_providers(config, bin_dir);
         }
         builder = self.kubelet_dir().into_iter().fold(builder, ClusterBuilder::kubelet_dir);
         builder = self.pod_logs_dir().into_iter().fold(builder, ClusterBuilder::pod_logs_dir);

@@ -18,7 +18,8 @@ pub(crate) struct Dev {
     port: u16,
     #[arg(skip = (Ipv4Addr::LOCALHOST, 0))]
     pub(crate) listen: SocketAddr,
-    /// Serve HTTPS and enforce RBAC; without it, any user of the machine can run pods.
+    /// Serve HTTPS and enforce RBAC; without it, any user of the machine can run pods. A data directory
+    /// keeps it.
     #[arg(long)]
     pub(crate) tls: bool,
     /// Number of store members: 1, 3 or 5.

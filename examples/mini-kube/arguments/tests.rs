@@ -314,12 +314,25 @@ fn a_runtime_has_a_handler_of_its_own() {
 }
 
 #[test]
-fn a_mirror_is_a_host_for_a_host() {
+fn a_mirror_may_have_a_path_and_lack_tls() {
     let line = "server --data-dir /d --oci --registry-mirror";
     let server = parse!(Server, "{line} A.test=https://m.test/,b.test=localhost:5000");
     let mirrors = server.node.oci().remove(0).images.mirrors;
     assert_eq!([&mirrors["a.test"], &mirrors["b.test"]], ["m.test", "localhost:5000"]);
-    for wrong in ["https://m.test", "a.test=", "a.test=http://m.test", "a.test=m.test/cache"] {
+    for (given, mirror) in [
+        ("http://a.test:5000", "http://a.test:5000"),
+        ("HTTP://[FD00::1]:5000/v2/Cache/", "http://[fd00::1]:5000/v2/Cache"),
+        ("https://a.test:5000", "https://a.test:5000"),
+        ("https://m.test/cache", "m.test/cache"),
+    ] {
+        let server =
+            parse!(Server, "{line} a.test:5000={given} --disable-default-registry-endpoint");
+        let images = server.node.oci().remove(0).images;
+        assert_eq!((&*images.mirrors["a.test:5000"], images.mirrors_only), (mirror, true));
+    }
+    let all =
+        "https://m.test a= a=http:// a=http:/m a=htp://m a=m:500o a=u@m a=m?x a/team=m http://a=m";
+    for wrong in all.split(' ') {
         assert!(parse(&format!("{line} {wrong}")).is_err(), "{wrong}");
     }
 }

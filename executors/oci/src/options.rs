@@ -1,8 +1,11 @@
 //! Settings of an executor, and the search for its runtime.
 
+use crate::requirements;
 use quorate_executor::in_user_namespace;
 use quorate_images::layers::ImageSources;
+use quorate_process::ProcessExecutor;
 use quorate_types::ContextError;
+use rustix::fs::{Access, access};
 use std::path::{Path, PathBuf, absolute};
 use std::{env, fs};
 
@@ -23,6 +26,10 @@ pub struct OciOptions {
     pub optional: bool,
 }
 
+fn is_program(path: &Path) -> bool {
+    path.is_file() && access(path, Access::EXEC_OK).is_ok()
+}
+
 impl Default for OciOptions {
     fn default() -> Self {
         Self {
@@ -36,11 +43,24 @@ impl Default for OciOptions {
 }
 
 impl OciOptions {
+    /// Checks whether this process could run containers, and returns the runtime. Changes nothing.
+    ///
+    /// # Errors
+    /// Root, a runtime or cgroups are missing.
+    pub fn check(&self) -> Result<PathBuf, ContextError> {
+        requirements::check_user()?;
+        let runtime = self.find_runtime()?;
+        requirements::check_shims(ProcessExecutor::expected_capabilities())?;
+        Ok(runtime)
+    }
+
     pub(crate) fn find_runtime(&self) -> Result<PathBuf, ContextError> {
         if let Some(named) = &self.runtime {
-            let found = absolute(named).ok().filter(|path| path.is_file());
-            return found
-                .ok_or_else(|| format!("the runtime {} does not exist", named.display()).into());
+            let found = absolute(named).ok().filter(|path| is_program(path));
+            return found.ok_or_else(|| {
+                format!("the runtime {} does not exist or is not executable", named.display())
+                    .into()
+            });
         }
         // crun refuses controllers in both versions of cgroups. Only the machine's root can hide one from it.
         let hybrid =
@@ -52,7 +72,7 @@ impl OciOptions {
         let find = |dirs: &[PathBuf]| {
             let mut files =
                 names.iter().flat_map(|name| dirs.iter().map(move |dir| dir.join(name)));
-            files.find(|file| file.is_absolute() && file.is_file())
+            files.find(|file| file.is_absolute() && is_program(file))
         };
         let found = find(beside.as_slice()).or_else(|| find(&path));
         found.ok_or_else(|| {

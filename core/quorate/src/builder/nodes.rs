@@ -9,6 +9,13 @@ use std::net::IpAddr;
 node_settings!(ClusterBuilder);
 
 impl ClusterBuilder {
+    /// A doctor for a node with these settings, whose report includes the checks that a start makes of them. Without a
+    /// data directory, it checks the current one.
+    #[quorate_macros::boxed]
+    pub async fn doctor(self) -> quorate_doctor::Doctor {
+        self.node.doctor(&self.data_dir.unwrap_or_else(|| ".".into())).await
+    }
+
     /// The number of nodes in this process, at most 100; none by default. On a server with peers they need the feature
     /// `server`, and are named after it.
     ///

@@ -3,6 +3,7 @@
 mod abandoned;
 #[cfg(feature = "server")]
 pub(crate) mod address;
+mod check;
 #[cfg(feature = "server")]
 pub(crate) mod clients;
 mod context;

@@ -3,13 +3,12 @@
 use super::NodeTiming;
 use super::context::{ExecutorFactory, NodeContext};
 use crate::Error;
-use crate::paths::warn_of_missing;
 use futures::future::{join_all, try_join_all};
 use quorate_agent::backend::Backend;
 use quorate_agent::csi::VolumeDriver;
 use quorate_agent::devices::DevicePlugin;
 use quorate_agent::pod_range::{AddressUsers, PodNetworks, PodRange};
-use quorate_agent::{AgentBuilder, AgentOptions, Capacity, NodeResources};
+use quorate_agent::{AgentBuilder, AgentOptions, Capacity, CredentialProviders, NodeResources};
 use quorate_embedded::Members;
 use quorate_kinds::runtime_class::{IMAGE_SOURCE, ImageSource};
 use quorate_network::{CidrOptions, ClusterRange, DeclaredCidrs};
@@ -39,7 +38,11 @@ pub(crate) struct NodeOptions {
     /// The shim program, if one was configured.
     pub(crate) shim: Option<PathBuf>,
     /// Whether nodes run without the process executor.
-    shim_failed: bool,
+    pub(super) shim_failed: bool,
+    /// The configuration of credential providers, and the directory of their programs.
+    pub(crate) provider_paths: Option<(PathBuf, PathBuf)>,
+    /// Loaded from there when the settings are checked.
+    pub(super) providers: CredentialProviders,
     pub(crate) host_paths: Vec<PathBuf>,
     pub(crate) unsafe_sysctls: Vec<String>,
     pub(crate) labels: BTreeMap<String, String>,
@@ -81,6 +84,18 @@ macro_rules! node_settings {
             #[must_use]
             pub fn shim(mut self, program: impl Into<std::path::PathBuf>) -> Self {
                 self.node.shim = Some(crate::paths::absolute(program));
+                self
+            }
+
+            /// Fetches logins for registries with the kubelet's credential providers. `config` is a
+            /// `CredentialProviderConfig` or a directory of them, and `bin_dir` has the programs.
+            #[must_use]
+            pub fn image_credential_providers(
+                mut self,
+                config: impl Into<std::path::PathBuf>,
+                bin_dir: impl Into<std::path::PathBuf>,
+            ) -> Self {
+                self.node.provider_paths = Some((crate::paths::absolute(config), crate::paths::absolute(bin_dir)));
                 self
             }
 
@@ -191,22 +206,6 @@ macro_rules! node_settings {
 pub(crate) use node_settings;
 
 impl NodeOptions {
-    /// Fails if the nodes could not run any pods. If they have other executors, an unusable shim only disables process
-    /// pods, which is logged.
-    pub(crate) async fn check(&mut self) -> Result<(), Error> {
-        warn_of_missing("host_path", &self.host_paths);
-        warn_of_missing("images", &self.images);
-        #[cfg(feature = "process")]
-        if let Err(error) = super::process::check_shim(self.shim.clone()).await {
-            if self.executors.is_empty() && self.docker.is_none() {
-                return Err(error);
-            }
-            tracing::warn!(%error, "pods cannot run as processes");
-            self.shim_failed = true;
-        }
-        Ok(())
-    }
-
     /// Decides on the addresses of pods and Services, before any node starts. `range` is the cluster's range on this
     /// machine.
     pub(crate) async fn settle_networks(
@@ -290,11 +289,12 @@ impl NodeOptions {
         })?;
         let (resources, drivers) = (self.resources.clone(), self.drivers.clone());
         let (sysctls, logs) = (self.unsafe_sysctls.clone(), self.pod_logs_dir.clone());
+        let providers = self.providers.clone();
         let devices = if number == 0 { self.device_plugins.clone() } else { Vec::new() };
         #[cfg(feature = "plugins")]
         let kubelet_dir = self.kubelet_dir.clone().filter(|_| number == 0);
         Ok(move |agent: AgentBuilder| {
-            let agent = agent.allowed_unsafe_sysctls(sysctls);
+            let agent = agent.allowed_unsafe_sysctls(sysctls).image_credential_providers(providers);
             let agent = logs.into_iter().fold(agent, AgentBuilder::pod_logs_dir);
             let agent = devices.into_iter().fold(agent, AgentBuilder::device_plugin);
             #[cfg(feature = "plugins")]

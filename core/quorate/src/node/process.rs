@@ -10,17 +10,16 @@ fn command(shim: Option<PathBuf>) -> ShimCommand {
     shim.map_or_else(ShimCommand::beside, ShimCommand::Program)
 }
 
-/// Fails if the configured shim, or else the default one, cannot be used.
-pub(super) async fn check_shim(shim: Option<PathBuf>) -> Result<(), Error> {
+/// Why the configured shim, or else the default one, cannot be used.
+pub(super) async fn shim_fault(shim: Option<PathBuf>) -> Option<String> {
     let command = command(shim);
     let checked = quorate_seams::spawn_blocking(move || command.check()).await;
-    let reason = match checked {
-        Some(Ok(())) => return Ok(()),
+    Some(match checked {
+        Some(Ok(())) => return None,
         Some(Err(quorate_executor::Error::Unreachable { reason, .. })) => reason,
         Some(Err(error)) => error.to_string(),
         None => "looking for quorate-shim panicked; see the log".to_owned(),
-    };
-    Err(Error::Builder { field: "agents", reason })
+    })
 }
 
 /// The factory of each node's process executor.

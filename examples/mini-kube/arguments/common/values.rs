@@ -23,17 +23,39 @@ pub(crate) fn file(path: PathBuf) -> Result<PathBuf, Invalid> {
     Ok(path.ok_or("does not stand for standard input or output here: name a file")?)
 }
 
-/// The hosts of a registry and its mirror.
+/// The host of a registry, and its mirror as `[http://]HOST[:PORT][/PATH]`.
 pub(crate) fn mirror(text: &str) -> Result<(String, String), Invalid> {
-    let host = |text: &str| {
-        let host = text.trim().trim_start_matches("https://").trim_end_matches('/');
-        (!host.is_empty() && !host.contains(['/', '@', '='])).then(|| host.to_ascii_lowercase())
+    let both = text
+        .split_once('=')
+        .and_then(|(registry, mirror)| endpoint(registry).zip(endpoint(mirror)));
+    let expected = "expected HOST[:PORT]=[http://]HOST[:PORT][/PATH]; HOST=http://HOST allows a registry without TLS";
+    let (registry, mirror) =
+        both.filter(|(registry, _)| !registry.contains('/')).ok_or(expected)?;
+    // This is how a registry on loopback is asked with TLS.
+    let scheme = if mirror == registry && text.contains("=https://") { "https://" } else { "" };
+    Ok((registry, format!("{scheme}{mirror}")))
+}
+
+fn endpoint(text: &str) -> Option<String> {
+    let (scheme, rest) = text.trim().split_once("://").unwrap_or(("https", text.trim()));
+    let scheme = match scheme.to_ascii_lowercase().as_str() {
+        "https" => "",
+        "http" => "http://",
+        _ => return None,
     };
-    let hosts =
-        text.split_once('=').and_then(|(registry, mirror)| host(registry).zip(host(mirror)));
-    Ok(hosts.ok_or(
-        "expected REGISTRY=MIRROR, each as HOST[:PORT]; all but loopback addresses need TLS",
-    )?)
+    let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let is_plain = |it: char| it.is_ascii_graphic() && !"@=?#".contains(it);
+    (rest.chars().all(is_plain)
+        && !host.is_empty()
+        && !host.starts_with(':')
+        && !has_invalid_port(host))
+    .then(|| format!("{scheme}{}{}", host.to_ascii_lowercase(), path.trim_end_matches('/')))
+}
+
+/// A client would take a port that it cannot read for the default one.
+fn has_invalid_port(host: &str) -> bool {
+    let port = host.rsplit(']').next().and_then(|end| end.split_once(':'));
+    port.is_some_and(|(_, port)| port.parse::<u16>().is_err())
 }
 
 /// The handler of a runtime class and its program.
@@ -101,9 +123,7 @@ pub(crate) fn url(text: &str) -> Result<String, Invalid> {
     let expected = "expected a URL such as https://a.internal:6443 or https://[fd00::1]:6443";
     let url = text.trim();
     let host = url.split_once("://").ok_or(expected)?.1.trim_end_matches('/');
-    let port = host.rsplit(']').next().and_then(|end| end.split_once(':'));
-    // A client would take a port that it cannot read for 443.
-    if port.is_some_and(|(_, port)| port.parse::<u16>().is_err()) {
+    if has_invalid_port(host) {
         return Err(expected.into());
     }
     ClientOptions::new([url])?;

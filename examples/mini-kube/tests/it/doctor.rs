@@ -54,6 +54,63 @@ fn a_taken_port_a_firewall_and_a_missing_engine_fail_with_their_causes() {
 }
 
 #[test]
+fn the_doctor_and_a_start_find_the_same_faults_in_the_options() {
+    let Some(()) = machine() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let without_programs = |line: String| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
+        command.args(line.split_whitespace()).current_dir(&dir).env("PATH", dir.path());
+        let output = command.env_remove("RUST_LOG").output().unwrap();
+        assert_eq!(output.status.code(), Some(1), "{line}: {output:?}");
+        text(&[output.stdout, output.stderr].concat())
+    };
+    let paths = "--images /no/images --host-path /no/host --image-archives /no/archives \
+                 --kubelet-dir /dev/null/kubelet --pod-logs-dir /dev/null/logs";
+    let faults = [
+        ("--oci", "runc"),
+        (paths, "runc"),
+        ("--oci-runtime other=/etc/passwd,oci=/bin/true", "/etc/passwd"),
+        ("--allowed-unsafe-sysctls vm.*", "vm.*"),
+        (
+            "--image-credential-provider-config no.yaml --image-credential-provider-bin-dir .",
+            "no.yaml",
+        ),
+    ];
+    for (options, cause) in faults {
+        let report = without_programs(format!("doctor agent --data-dir data {options}"));
+        let start = without_programs(format!("dev --tls --data-dir data {options}"));
+        assert!(
+            has(&report, ["FAILED", "options"], cause) && start.contains(cause),
+            "{report}{start}"
+        );
+        for path in options.split(' ').filter(|word| word.starts_with('/')) {
+            assert!(
+                has(&report, ["warning", "options"], path) && start.contains(path),
+                "{report}{start}"
+            );
+        }
+    }
+    assert!(!dir.path().join("data").exists());
+}
+
+#[test]
+fn a_port_that_is_set_has_to_be_free_and_serve_one_purpose() {
+    let Some(()) = machine() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let _taken = TcpListener::bind("0.0.0.0:10250").unwrap();
+    for (options, severity, cause) in [
+        ("", "warning", "would take another"),
+        ("--kubelet-port 10250", "FAILED", "in use"),
+        ("--kubelet-port 6445", "FAILED", "both"),
+    ] {
+        let report = text(
+            &mini_kube(&format!("doctor --data-dir {} {options}", dir.path().display())).stdout,
+        );
+        assert!(has(&report, [severity, "ports"], cause), "{report}");
+    }
+}
+
+#[test]
 fn another_user_learns_what_needs_root() {
     let Some(()) = machine() else { return };
     // That user may not be able to enter the directory of the program.
@@ -66,4 +123,5 @@ fn another_user_learns_what_needs_root() {
     assert!(has(&report, ["warning", "kernel"], "share the machine's network"), "{report}");
     assert!(has(&report, ["skipped", "firewall"], "root"), "{report}");
     assert!(has(&report, ["FAILED", "disk"], "cannot write in /usr"), "{report}");
+    assert!(has(&report, ["skipped", "options"], "containers need root"), "{report}");
 }

@@ -15,6 +15,7 @@ mod harness;
 mod helm;
 mod kills;
 mod kubelet;
+mod logins;
 mod machines;
 mod maintenance;
 mod nodes;

@@ -2,7 +2,10 @@
 
 use super::groups::CONTROLLERS;
 use super::subtree::{Host, PARENT, writable};
+use crate::ProcessExecutor;
+use crate::shim::can_mount;
 use crate::systemd::Manager;
+use quorate_executor::Capabilities;
 use quorate_executor::cgroup::Cgroup;
 use std::fs;
 use std::path::Path;
@@ -30,16 +33,28 @@ impl Unenforced {
 /// # Errors
 /// At least one kind of limit would not be enforced.
 pub fn check_limits() -> Result<String, Unenforced> {
-    check(&Host::read())
+    check(&Host::read(), &CONTROLLERS)
 }
 
-fn check(host: &Host) -> Result<String, Unenforced> {
+impl ProcessExecutor {
+    /// What containers need of the capabilities that an executor would have. Changes nothing, and blocks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expected_capabilities() -> Capabilities {
+        let mut capabilities = Capabilities::default();
+        capabilities.file_mounts = can_mount();
+        capabilities.limits_pids = check(&Host::read(), &["pids"]).is_ok();
+        capabilities
+    }
+}
+
+fn check(host: &Host, controllers: &[&str]) -> Result<String, Unenforced> {
     let mut roots = Vec::new();
-    for name in CONTROLLERS {
+    for name in controllers {
         let root = Cgroup::mounted(&host.mounts, name, Path::new(""));
         roots.push(root.ok_or_else(|| missing(name))?.dir);
     }
-    let all = CONTROLLERS.join(", ");
+    let all = controllers.join(", ");
     let Some(mount) = &host.unified else {
         for root in roots {
             writable(&root.join(PARENT)).or_else(|_| writable(&root))?;
@@ -59,7 +74,7 @@ fn check(host: &Host) -> Result<String, Unenforced> {
         }
     };
     let offered = fs::read_to_string(group.join("cgroup.controllers")).unwrap_or_default();
-    match CONTROLLERS.iter().find(|name| !offered.split_whitespace().any(|it| it == **name)) {
+    match controllers.iter().find(|name| !offered.split_whitespace().any(|it| it == **name)) {
         None => Ok(format!("cgroup v2 with {all}, {place}")),
         Some(name) => Err(Unenforced::new(
             format!("the controller {name} is not delegated to {}", group.display()),
@@ -93,7 +108,7 @@ mod tests {
         let host = Host { mounts, unified: Some(mount.path().to_owned()), ..Host::default() };
         let with = |controllers: &str| {
             fs::write(mount.path().join("cgroup.controllers"), controllers).unwrap();
-            check(&host)
+            check(&host, &CONTROLLERS)
         };
         assert!(
             with("cpu io memory pids\n").unwrap().starts_with("cgroup v2 with cpu, memory, pids")
