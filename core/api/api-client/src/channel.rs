@@ -250,6 +250,9 @@ impl Channel {
                     false => Err(lost("the cluster was restored meanwhile".to_owned(), true)),
                 }
             }
+            Some(Err(error)) if error.is_parse() && !server.secure => {
+                Err(lost(format!("{error}: if the server has TLS, its URL needs https://"), true))
+            }
             // A canceled request was never sent.
             Some(Err(error)) => Err(lost(error.to_string(), !error.is_canceled())),
             None => Err(lost(format!("no response within {:?}", call.timeout), true)),
@@ -268,7 +271,8 @@ impl Channel {
             return Ok(slot);
         }
         let server = state.servers[state.at].clone();
-        let opened = connection::open(&server, self.shared.tls.clone());
+        let has_token = self.shared.options.token.is_some();
+        let opened = connection::open(&server, self.shared.tls.clone(), has_token);
         let reason = match timeout(&*self.shared.clock, CONNECT_TIMEOUT, opened).await {
             Some(Ok(connection)) => return Ok(state.insert(connection, identity)),
             Some(Err(error)) => error.to_string(),

@@ -1,7 +1,7 @@
 //! One connection to one server.
 
 use crate::Call;
-use crate::server::Server;
+use crate::server::{NEEDS_TLS, Server, is_loopback};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -14,7 +14,6 @@ use quorate_types::Revision;
 use rustls::ClientConfig;
 use std::io;
 use std::sync::Arc;
-use tokio::net::TcpStream;
 
 pub(crate) type Connection = quorate_http::Connection<Full<Bytes>>;
 pub(crate) type Sender = quorate_http::Sender<Full<Bytes>>;
@@ -32,11 +31,13 @@ pub(crate) struct Sent<'a> {
 pub(crate) async fn open(
     server: &Server,
     tls: Option<Arc<ClientConfig>>,
+    has_token: bool,
 ) -> io::Result<Connection> {
-    let stream = TcpStream::connect((server.host.as_str(), server.port)).await?;
-    // Small requests must not wait for each other (Nagle's algorithm). If this fails, they are
-    // only slower.
-    let _ = stream.set_nodelay(true);
+    let stream = quorate_http::dial(&server.host, server.port).await?;
+    // Since the options were checked, servers may have been added, and names may lead elsewhere.
+    if has_token && !server.secure && !is_loopback(stream.peer_addr()?) {
+        return Err(io::Error::other(NEEDS_TLS));
+    }
     let untrusted =
         || io::Error::other("https needs a trusted certificate: set ClientOptions::trust");
     let tls = server.secure.then(|| tls.ok_or_else(untrusted)).transpose()?;

@@ -4,7 +4,8 @@
 //! process. [`Reflector`] lists the objects of a kind and follows their changes.
 //!
 //! Invariants: requests go to one server, and to the next one when it fails; a write that may have been executed is never
-//! sent again; a reflector reports the latest state of every object, whichever servers and connections fail.
+//! sent again; a reflector reports the latest state of every object, whichever servers and connections fail; without
+//! TLS, a token is sent only to loopback addresses.
 //!
 //! ```no_run
 //! use quorate_api_client::{Client, ClientOptions, Reflected, Reflector, Selection, Trust};

@@ -74,11 +74,21 @@ impl ClientOptions {
         self
     }
 
+    /// Checks that each server may get credentials: it has TLS, or is on loopback. This blocks to look up the host
+    /// names of `http://` URLs.
+    ///
+    /// # Errors
+    /// Names the first server that may not.
+    pub fn check_secure(&self) -> Result<(), OptionsError> {
+        self.servers.iter().try_for_each(Server::check_secure)
+    }
+
     /// Sends a bearer token with every request.
     ///
     /// # Errors
-    /// The token has characters that an HTTP header cannot carry.
+    /// The token has characters that an HTTP header cannot carry, or a server fails [`Self::check_secure`].
     pub fn token(mut self, token: &str) -> Result<Self, OptionsError> {
+        self.check_secure()?;
         let value = HeaderValue::try_from(format!("Bearer {token}"));
         let mut value = value.map_err(|_| OptionsError::Token)?;
         value.set_sensitive(true);

@@ -3,6 +3,17 @@
 use crate::OptionsError;
 use hyper::Uri;
 use std::fmt;
+use std::net::{SocketAddr, ToSocketAddrs};
+
+/// Why a server gets no credentials.
+pub(crate) const NEEDS_TLS: &str =
+    "must start with https://: without TLS, credentials are sent only to loopback addresses";
+
+/// Whether a connection to this address stays on the machine.
+pub(crate) fn is_loopback(address: SocketAddr) -> bool {
+    let ip = address.ip().to_canonical();
+    ip.is_loopback() || ip.is_unspecified()
+}
 
 /// A server, parsed from its URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +40,15 @@ impl Server {
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
         let port = uri.port_u16().unwrap_or(if secure { 443 } else { 80 });
         Ok(Self { secure, host, port })
+    }
+
+    /// Fails unless it has TLS or is on loopback. Without TLS, this blocks to look up a name.
+    pub(crate) fn check_secure(&self) -> Result<(), OptionsError> {
+        let addresses = || (self.host.as_str(), self.port).to_socket_addrs();
+        match self.secure || addresses().is_ok_and(|mut all| all.all(is_loopback)) {
+            true => Ok(()),
+            false => Err(OptionsError::Server { url: self.to_string(), reason: NEEDS_TLS }),
+        }
     }
 
     /// Host and port, as in the header `Host`.

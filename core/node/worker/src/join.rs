@@ -110,6 +110,9 @@ impl Registration {
     ) -> Result<Self, Error> {
         let JoinOptions { name, dir, seams, .. } = &options;
         let urls: Vec<String> = urls.into_iter().map(|url| url.as_ref().to_owned()).collect();
+        let client = ClientOptions::new(&urls).map_err(|error| failed(name, error))?;
+        // Also without a token: a node runs whatever its servers say.
+        client.check_secure().map_err(|error| failed(name, error))?;
         let secret = token.map(JoinToken::secret);
         if secret.is_some_and(|secret| secret.starts_with("server-")) {
             let reason = "this token is for servers: a node needs the one in the file join-token of a server";
@@ -127,8 +130,9 @@ impl Registration {
             checked.map_err(|reason| failed(name, reason))?;
         }
         predecessor::check(&seams.disk, dir, name, authority).await?;
-        let client = ClientOptions::new(&urls)
-            .and_then(|client| secret.into_iter().try_fold(client, ClientOptions::token))
+        let client = secret
+            .into_iter()
+            .try_fold(client, ClientOptions::token)
             .map(|client| client.trust(Trust::Certificate(authority)))
             .map(|client| client.name("quorate-agent").identity(identity.shown()))
             .and_then(|client| Client::new(client, Arc::clone(&registry), seams.clock.clone()))

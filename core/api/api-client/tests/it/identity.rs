@@ -1,10 +1,14 @@
-//! Client certificates.
+//! Client certificates and tokens.
 
 use crate::world::{World, any, map};
-use quorate_api_client::{ClientIdentity, ClientOptions};
+use quorate_api_client::{Call, Channel, ClientIdentity, ClientOptions};
+use quorate_seams::SystemClock;
 use quorate_server::access::{Access, Certificates, User};
 use quorate_server::pki::Authority;
 use quorate_server::{Api, Server, ServerOptions, ServerTls};
+use quorate_test_support::netns;
+use std::io::Read;
+use std::net::TcpListener;
 use std::sync::Arc;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,4 +35,43 @@ async fn a_certificate_is_replaced_without_another_client() {
     identity.replace(&world.pki.admin.certificate, &world.pki.admin.key).unwrap();
     client.create(&map("a", "")).await.unwrap();
     server.stop().await;
+}
+
+#[test]
+fn a_token_needs_tls_or_loopback() {
+    let with = |url| ClientOptions::new(["https://192.0.2.1", url]).unwrap().token("s3cret");
+    for url in
+        ["http://127.1.2.3", "http://localhost:1", "http://[::1]", "http://[::ffff:127.0.0.1]"]
+    {
+        with(url).unwrap();
+    }
+    for url in ["http://192.0.2.1", " HTTP://[2001:db8::1]", "http://localhost@192.0.2.1"] {
+        let error = with(url).unwrap_err().to_string();
+        assert!(error.contains("must start with https://"), "{error}");
+    }
+}
+
+#[test]
+fn a_further_server_without_tls_gets_no_token() {
+    netns::on_machine(|| {
+        netns::run("ip address add 192.0.2.1/32 dev lo");
+        let listener = TcpListener::bind("192.0.2.1:80").unwrap();
+        let options = ClientOptions::new(["http://127.0.0.1"]).unwrap().token("s3cret").unwrap();
+        let lost = tokio::runtime::Runtime::new().unwrap().block_on(async {
+            let channel = Channel::new(options, SystemClock::shared()).unwrap();
+            channel.set_further_servers(&["http://192.0.2.1"]).await.unwrap();
+            channel.ask(&Call::get("/version")).await.unwrap_err()
+        });
+        assert!(lost.reason.contains("must start with https://"), "{lost}");
+        assert_eq!(listener.accept().unwrap().0.read(&mut [0]).unwrap(), 0);
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn plain_http_to_a_tls_server_names_https() {
+    let world = World::new().await;
+    let server = world.server(any()).await;
+    let options = ClientOptions::new([format!("http://{}", server.address())]).unwrap();
+    let lost = world.client_with(options).channel().ask(&Call::get("/version")).await.unwrap_err();
+    assert!(lost.reason.contains("needs https://"), "{lost}");
 }
