@@ -2,7 +2,7 @@
 
 use crate::arguments::Dev;
 use crate::{announce, network};
-use quorate::{Cluster, ClusterBuilder, NodeTiming, Result};
+use quorate::{Cluster, ClusterBuilder, NodeTiming, Result, ServeOptions};
 use std::time::{Duration, Instant};
 
 /// Timeout for the nodes to become ready.
@@ -13,7 +13,7 @@ pub(crate) async fn run(dev: &Dev) -> Result<()> {
     let begun = Instant::now();
     let cluster = start(dev).await?;
     let url = cluster.api_url().unwrap_or_default();
-    let open = match dev.tls {
+    let open = match has_tls(dev) {
         true => "",
         false => "without --tls, every user of this machine has full access to the cluster\n",
     };
@@ -42,12 +42,16 @@ pub(crate) fn builder(dev: &Dev) -> Result<ClusterBuilder> {
         // Simulated nodes use the defaults of Kubernetes: with shorter intervals, thousands of
         // nodes would send thousands of heartbeats per second.
         Some(nodes) => builder.simulated_nodes(nodes),
-        None => builder.node_timing(timing(dev.tls)),
+        None => builder.node_timing(timing(has_tls(dev))),
     };
     if let Some(address) = dev.node_address {
         builder = builder.node_address(address);
     }
     Ok(dev.node.configure(builder).ports(dev.common.ports(&dev.node)))
+}
+
+fn has_tls(dev: &Dev) -> bool {
+    dev.tls || ServeOptions::was_secured(&dev.common.data_dir)
 }
 
 /// Short intervals, so that a lost node is noticed within seconds. With TLS, nodes in other

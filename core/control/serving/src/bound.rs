@@ -58,6 +58,12 @@ impl BoundServer {
     ) -> Result<Self, Error> {
         // Users see the path of the kubeconfig, and may have another working directory.
         let dir = dir.map(|dir| std::path::absolute(&dir).unwrap_or(dir));
+        if !options.has_tls() && dir.as_deref().is_some_and(ServeOptions::was_secured) {
+            tracing::warn!(
+                "keeping TLS, because the data directory has been served with it: add --tls (`ServeOptions::tls`)"
+            );
+            options = options.tls();
+        }
         let oidc = options.oidc.take().map(|it| Oidc::new(it, seams.clock.clone())).transpose();
         let oidc =
             oidc.map_err(|error| Error::Setting { field: "serve", reason: error.to_string() })?;

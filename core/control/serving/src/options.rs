@@ -1,5 +1,6 @@
 //! Settings of the API server: address, TLS, authentication, audit log.
 
+use crate::keys::JOIN_TOKEN;
 use crate::machine::{AdvertiseAddress, Machine};
 use quorate_server::ServerOptions;
 use quorate_server::access::{Authenticator, OidcOptions};
@@ -95,6 +96,8 @@ impl ServeOptions {
     /// The first start creates the authority, certificates and the key that signs tokens of service accounts: in `pki/`
     /// of the data directory, or in the store if the cluster has several processes. The certificate of a server at
     /// `0.0.0.0` is valid for all addresses of the machine.
+    ///
+    /// A data directory that has been served with TLS keeps it, even if a later start lacks this call.
     #[must_use]
     pub fn tls(mut self) -> Self {
         self.tls.get_or_insert(TlsSource::Own);
@@ -190,6 +193,12 @@ impl ServeOptions {
     #[must_use]
     pub fn has_tls(&self) -> bool {
         self.tls.is_some()
+    }
+
+    /// Whether the API of this data directory has been served with TLS, which it then keeps.
+    #[must_use]
+    pub fn was_secured(data_dir: &Path) -> bool {
+        ["pki/sa.key", JOIN_TOKEN].iter().any(|name| data_dir.join(name).exists())
     }
 
     /// Adds the configured limits to the settings of a server.

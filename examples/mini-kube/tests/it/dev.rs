@@ -98,9 +98,11 @@ fn rbac_is_enforced_with_tls() {
     let before = certificate(&kube);
     kube.stop();
 
-    // A restart keeps the certificate authority and the service accounts, and renews the
-    // administrator's certificate.
-    let again = MiniKube::start(dir.path(), &kubectl, &["--tls"]);
+    // Even without the flag, a restart keeps TLS, the certificate authority and the service
+    // accounts. It renews the administrator's certificate.
+    let again = MiniKube::start(dir.path(), &kubectl, &[]);
+    assert!(again.ok("config view", "").contains("server: https://"));
+    assert!(text(&again.run("get secrets --as nobody", "").stderr).contains("forbidden"));
     assert_ne!(certificate(&again), before);
     assert!(again.ok("get serviceaccount viewer", "").contains("viewer"));
     again.stop();
