@@ -6,11 +6,15 @@ use crate::{BackupSchedule, Error, Maintenance};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate_embedded::{
-    DirLock, Identity, Layout, MemberLauncher, RunningMember, ScratchDir, finish_restore,
+    DirLock, Identity, Layout, LocalLauncher, MemberLauncher, RunningMember, ScratchDir,
+    finish_restore,
 };
 use quorate_network::RangeClaim;
-use quorate_seams::{Seams, Task, spawn};
+use quorate_seams::{OsDisk, Seams, Task, spawn, spawn_blocking};
 use quorate_store::{KeyRange, RangeRequest};
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,7 +81,7 @@ impl ClusterBuilder {
     /// and miss nothing.
     ///
     /// # Errors
-    /// The directory already holds a cluster, or the file is not a backup or is damaged. Nothing is left behind then.
+    /// The directory already holds a cluster, or the file fails [`Self::check_backup`]. Nothing is left behind then.
     pub async fn restore(self, backup: impl Into<PathBuf> + Send) -> Result<Self, Error> {
         self.recover(Recovery::Restore(backup.into())).await
     }
@@ -86,7 +90,7 @@ impl ClusterBuilder {
     /// its nodes keep their running pods and their volumes. Fixed [`Self::peers`] are not asked: stop all first.
     ///
     /// # Errors
-    /// The cluster still runs, here or on other servers; or the file is not a backup or is damaged. Nothing has changed
+    /// The cluster still runs, here or on other servers; or the file fails [`Self::check_backup`]. Nothing has changed
     /// then.
     pub async fn restore_in_place(self, backup: impl Into<PathBuf> + Send) -> Result<Self, Error> {
         self.recover(Recovery::InPlace(backup.into())).await
@@ -114,15 +118,22 @@ impl ClusterBuilder {
     ) -> Result<BackupInfo, Error> {
         let (backup, seams) = (backup.into(), self.seams.clone().unwrap_or_else(Seams::system));
         let name = format!("quorate-trial-{:032x}", seams.random.next_u128());
-        let (dir, range) = (ScratchDir::new(std::env::temp_dir().join(name))?, RangeClaim::any()?);
-        let launcher = self.local_launcher(
-            Identity::new(&seams, 1, range.range().octet()),
-            dir.path(),
-            &seams,
-        );
+        let dir = ScratchDir::new(std::env::temp_dir().join(name))?;
         let (backup, _download) = self.fetch(backup, dir.path(), &seams).await?;
-        launcher.restore(&backup).await?;
-        let launcher = self.encrypted(launcher, &seams).await?;
+        self.rehearse(&backup, dir.path(), &seams).await
+    }
+
+    /// Restores a backup to a scratch directory below `dir`, and reads all of it.
+    async fn rehearse(
+        &self,
+        backup: &Path,
+        dir: &Path,
+        seams: &Seams,
+    ) -> Result<BackupInfo, Error> {
+        let dir = ScratchDir::new(dir.join(".trial"))?;
+        let plain = Arc::new(LocalLauncher::isolated(self.member_settings(dir.path(), seams)));
+        let launcher = self.encrypted(plain.clone(), seams).await?;
+        plain.restore(backup).await?;
         let member = launcher.start(launcher.ids()[0]).await?;
         let found = read_all(&*member).await;
         member.kill().await;
@@ -167,31 +178,35 @@ impl ClusterBuilder {
                 self.local_launcher(identity, dir, &seams)
             }
         };
+        let (Recovery::Restore(backup) | Recovery::InPlace(backup)) = &how else {
+            return Ok(launcher.force_new_cluster().await?);
+        };
+        let (backup, _download) = self.fetch(backup.clone(), dir, &seams).await?;
+        // Not in the system's temporary directory, which may be too small.
+        self.rehearse(&backup, dir, &seams).await?;
         Ok(match how {
-            Recovery::Restore(backup) => {
-                let (backup, _download) = self.fetch(backup, dir, &seams).await?;
-                launcher.restore(&backup).await
-            }
-            Recovery::InPlace(backup) => {
-                let (backup, _download) = self.fetch(backup, dir, &seams).await?;
-                launcher.restore_in_place(&backup).await
-            }
-            Recovery::Force => launcher.force_new_cluster().await,
+            Recovery::InPlace(_) => launcher.restore_in_place(&backup).await,
+            _ => launcher.restore(&backup).await,
         }?)
     }
 
-    /// The file of a backup. One in S3 is downloaded to a directory below `dir`, which is returned too.
+    /// The file of a backup. One in S3 or in a pipe is copied to a directory below `dir`, which is returned too.
     async fn fetch(
         &self,
         backup: PathBuf,
         dir: &Path,
         seams: &Seams,
     ) -> Result<(PathBuf, Option<ScratchDir>), Error> {
-        let Some(url) = backup.to_str().filter(|it| it.starts_with("s3://")) else {
+        let url = backup.to_str().filter(|it| it.starts_with("s3://"));
+        if url.is_none() && !backup.metadata().is_ok_and(|it| it.file_type().is_fifo()) {
             return Ok((backup, None));
-        };
+        }
         let dir = ScratchDir::new(dir.join(".download"))?;
-        Ok((self.download(url, dir.path(), seams).await?, Some(dir)))
+        let file = match url {
+            Some(url) => self.download(url, dir.path(), seams).await?,
+            None => spool(backup, dir.path().join("backup")).await?,
+        };
+        Ok((file, Some(dir)))
     }
 
     #[cfg(feature = "s3")]
@@ -236,6 +251,16 @@ enum Recovery {
     Restore(PathBuf),
     InPlace(PathBuf),
     Force,
+}
+
+/// Copies a pipe to a file, which can be read twice.
+async fn spool(pipe: PathBuf, file: PathBuf) -> Result<PathBuf, Error> {
+    let path = pipe.clone();
+    let copy =
+        move || io::copy(&mut File::open(pipe)?, &mut OsDisk::create_private(&file)?).map(|_| file);
+    let copied =
+        spawn_blocking(copy).await.unwrap_or_else(|| Err(io::Error::other("copying panicked")));
+    copied.map_err(|source| Error::Io { path, source })
 }
 
 async fn read_all(member: &dyn RunningMember) -> Result<BackupInfo, Error> {

@@ -3,7 +3,6 @@
 use crate::noise;
 use quorate::store::{RangeRequest, Txn};
 use quorate::{BackupSchedule, Cluster};
-use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
@@ -23,7 +22,10 @@ async fn a_backup_becomes_a_cluster_of_another_size() {
     assert!(again.contains("exists"), "{again}");
     let (copy, bytes) = old.maintenance().backup_to(Vec::new()).await.unwrap();
     assert_eq!(bytes, copy.len() as u64);
-    std::fs::File::create(dir.path().join("copy")).unwrap().write_all(&copy).unwrap();
+    // A pipe can be read only once.
+    let pipe = dir.path().join("copy");
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    std::thread::spawn(move || std::fs::write(pipe, copy).unwrap());
     old.shutdown().await.unwrap();
 
     for (name, members) in [("backup", 3), ("copy", 1)] {
@@ -36,7 +38,7 @@ async fn a_backup_becomes_a_cluster_of_another_size() {
         assert!(cluster.store().status().compacted > written, "old watches do not go on");
         assert_eq!(cluster.maintenance().members().await.len() as u64, members);
         cluster.shutdown().await.unwrap();
-        let used = builder().restore(dir.path().join(name)).await.unwrap_err().to_string();
+        let used = builder().restore(&file).await.unwrap_err().to_string();
         assert!(used.contains("not used yet"), "{used}");
         builder().start().await.unwrap().shutdown().await.unwrap();
     }

@@ -144,6 +144,14 @@ async fn with_encryption_a_backup_has_no_token_of_servers() {
     assert!(keyless.contains("encrypted values"), "{keyless}");
     assert!(!a.server_token().unwrap().secret().as_bytes()[7..].windows(12).any(contains));
     shut_down([b, a]).await;
+
+    let keyless = server(dir.path(), "new").restore(&backup).await.unwrap_err().to_string();
+    assert!(keyless.contains("encrypted values") && !dir.path().join("new").exists(), "{keyless}");
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replacen("AAAA", "BBBB", 1))
+        .unwrap();
+    let wrong = server(dir.path(), "a").encryption_config(&file).restore_in_place(&backup).await;
+    let wrong = wrong.unwrap_err().to_string();
+    assert!(wrong.contains("decrypt") && !dir.path().join("a/replaced").exists(), "{wrong}");
 }
 
 struct Counter;
@@ -178,6 +186,8 @@ async fn a_server_needs_the_state_machines_of_its_cluster_and_a_backup_has_them(
     b.maintenance().backup(&backup).await.unwrap();
     shut_down([b, a]).await;
 
+    let error = server(dir.path(), "restored").restore(&backup).await.unwrap_err().to_string();
+    assert!(error.contains("counter"), "{error}");
     let restored = server(dir.path(), "restored").machine(Counter).restore(&backup).await.unwrap();
     let restored = restored.start().await.unwrap();
     let c = joining(server(dir.path(), "c"), &restored).machine(Counter).start().await.unwrap();

@@ -5,7 +5,9 @@ use super::staging::Staging;
 use crate::layout::read_json;
 use crate::{Error, Identity, MemberLauncher, MemberSettings, RunningMember};
 use quorate_macros::async_impl;
-use quorate_member::{ClusterMember, MemberOptions, REVISION_BUMP, Restore, Role, restore_above};
+use quorate_member::{
+    ClusterMember, MemberOptions, PeerSockets, REVISION_BUMP, Restore, Role, restore_above,
+};
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -21,6 +23,7 @@ pub struct LocalLauncher {
     identity: Identity,
     addresses: BTreeMap<MemberId, SocketAddr>,
     settings: MemberSettings,
+    listens: bool,
 }
 
 impl LocalLauncher {
@@ -32,7 +35,13 @@ impl LocalLauncher {
     ) -> Self {
         let addresses = (0..=u8::MAX).map(|number| SocketAddr::from((host(number), PEER_PORT)));
         let addresses = (1..=identity.members).map(MemberId).zip(addresses).collect();
-        Self { identity, addresses, settings }
+        Self { identity, addresses, settings, listens: true }
+    }
+
+    /// A single member that opens no port, so that only this process can read it.
+    pub fn isolated(settings: MemberSettings) -> Self {
+        let identity = Identity::new(&settings.seams, 1, 0);
+        Self { listens: false, ..Self::new(identity, |_| Ipv4Addr::LOCALHOST, settings) }
     }
 
     pub(super) async fn start_member(&self, id: MemberId) -> Result<DurableMember, Error> {
@@ -45,6 +54,7 @@ impl LocalLauncher {
             MemberOptions::new(self.identity.cluster, id, dir, address).peers(peers.clone());
         // The cluster may have moved to another address range since it was formed.
         options.addresses = peers;
+        options.sockets = (!self.listens).then(PeerSockets::default);
         DurableMember::start(options, &self.settings).await
     }
 
