@@ -168,6 +168,12 @@ impl MemberStore {
         Ok(size.unwrap_or_else(|| Err(panicked("report its size")))?)
     }
 
+    /// The size that [`WhenFull::Recover`] measures every second, if it has. This waits for no disk.
+    #[must_use]
+    pub fn last_size(&self) -> Option<u64> {
+        self.inner.space_recovery.size()
+    }
+
     /// The alarms raised as far as this member has applied the log, sorted; empty once it has
     /// stopped.
     #[must_use]

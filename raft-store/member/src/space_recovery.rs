@@ -21,7 +21,7 @@ use quorate_raft::Consensus;
 use quorate_seams::{Monotonic, SharedClock, timeout};
 use quorate_store::{Error, Txn};
 use quorate_types::{MemberId, Revision};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -46,6 +46,8 @@ pub(crate) struct SpaceRecovery {
     quota: u64,
     /// Whether the state is still full after its history was freed.
     full: AtomicBool,
+    /// The result of the last size check; 0 before the first.
+    size: AtomicU64,
     wanted: Notify,
     /// Changes after every size check.
     looked: watch::Sender<()>,
@@ -54,11 +56,15 @@ pub(crate) struct SpaceRecovery {
 impl SpaceRecovery {
     pub(crate) fn new(quota: u64) -> Self {
         let (full, wanted) = (AtomicBool::new(false), Notify::new());
-        Self { quota, full, wanted, looked: watch::Sender::new(()) }
+        Self { quota, full, size: AtomicU64::new(0), wanted, looked: watch::Sender::new(()) }
     }
 
     pub(crate) fn is_full(&self) -> bool {
         self.full.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn size(&self) -> Option<u64> {
+        Some(self.size.load(Ordering::Relaxed)).filter(|size| *size > 0)
     }
 
     /// Updates the full mark after history was freed; `size` is what remains.
@@ -179,6 +185,7 @@ impl SpaceRecoveryTask {
     async fn look(&self, state: &Arc<Mvcc>, last: &mut Option<Monotonic>) -> Result<(), Error> {
         for _ in 0..MAX_ROUNDS {
             let size = state.size()?;
+            self.space_recovery.size.store(size, Ordering::Relaxed);
             let since = last.map(|last| self.clock.now() - last);
             let tight = size >= self.space_recovery.quota / 4 * 3;
             if !tight || !self.space_recovery.is_worthwhile(size, state.outdated(), since) {

@@ -35,14 +35,13 @@ pub(super) struct ClusterMetrics {
     nodes: WeakNodes,
     #[cfg(feature = "raft")]
     store: crate::members::StoreHandle,
-    /// The only member in this process, if there is just one.
-    only_member: Option<Weak<dyn RunningMember>>,
+    members: Vec<Weak<dyn RunningMember>>,
 }
 
 impl ClusterMetrics {
     pub(super) fn of(cluster: &Cluster) -> Self {
         // Nothing else holds the lock: members are only started and stopped once the API is served.
-        let mut running = cluster.handle.0.store.running().now_or_never().unwrap_or_default();
+        let running = cluster.handle.0.store.running().now_or_never().unwrap_or_default();
         Self {
             controllers: cluster.controller_metrics(),
             endpoints: cluster.endpoints.clone(),
@@ -50,7 +49,28 @@ impl ClusterMetrics {
             nodes: Arc::downgrade(&cluster.nodes),
             #[cfg(feature = "raft")]
             store: cluster.handle.0.store.clone(),
-            only_member: running.pop().filter(|_| running.is_empty()).as_ref().map(Arc::downgrade),
+            members: running.iter().map(Arc::downgrade).collect(),
+        }
+    }
+
+    /// Size and quota of each member on disk, and the replication if there is just one in this process.
+    #[cfg(feature = "raft")]
+    fn durable(&self, page: &mut Page) {
+        let running: Vec<_> = self.members.iter().filter_map(Weak::upgrade).collect();
+        let mut gauge = |name, help, read: fn(&quorate_member::Member) -> Option<u64>| {
+            page.head(name, Type::Gauge, help);
+            for member in running.iter().filter_map(|running| running.durable()) {
+                if let Some(value) = read(member) {
+                    page.value(name, &[("member", &member.id().to_string())], value);
+                }
+            }
+        };
+        gauge("quorate_state_bytes", "Size of the store.", |it| it.core().last_size());
+        gauge("quorate_quota_bytes", "Size at which the store is full.", |it| {
+            Some(it.quota_bytes())
+        });
+        if let [only] = &running[..] {
+            quorate_embedded::write_metrics(&**only, page);
         }
     }
 
@@ -93,9 +113,7 @@ impl fmt::Display for ClusterMetrics {
             page.value(name, &[("member", &leader.to_string())], 1);
         }
         #[cfg(feature = "raft")]
-        if let Some(member) = self.only_member.as_ref().and_then(Weak::upgrade) {
-            quorate_embedded::write_metrics(&*member, &mut page);
-        }
+        self.durable(&mut page);
         quorate_serving::write_traffic(self.traffic.as_ref(), &mut page);
         self.panics(&mut page);
         #[cfg(feature = "raft")]
