@@ -7,6 +7,7 @@ mod majority;
 
 use crate::arguments::{CONFIG_DIR, ConfigFile, DATA_DIR, Uninstall};
 use quorate::network::RangeRegistry;
+use quorate::seams::{Disk, OsDisk};
 use quorate::{Error, Result};
 use quorate_embedded::{DirLock, Layout};
 use std::fs;
@@ -99,7 +100,7 @@ async fn remove(dir: &Path, docker: Option<&Path>, delete_data: bool) -> Result<
     if !nodes.is_empty() {
         done = format!("{name}: {}", crate::stop_pods(dir, docker).await?);
     }
-    let _lock = DirLock::take(dir)?;
+    let _lock = DirLock::take_to_clean_up(dir)?;
     if let Some(socket) = docker {
         quorate::docker::uninstall(socket, dir, delete_data).await?;
     }
@@ -123,7 +124,7 @@ async fn remove(dir: &Path, docker: Option<&Path>, delete_data: bool) -> Result<
     }
     // Without a trailing slash, which would follow a link.
     if dir.components().as_path().is_symlink() {
-        fs::create_dir_all(&real).map_err(at(dir))?;
+        OsDisk.create_dir_all(&real).map_err(at(dir))?;
     }
     Ok(format!("{done}{name}: deleted the data\n"))
 }

@@ -4,6 +4,7 @@
 //! behind stays charged to it. Both cgroup versions are supported, even mixed on one machine.
 
 use crate::PodResources;
+use quorate_seams::OsDisk;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -49,7 +50,7 @@ impl Cgroup {
 
     /// Creates the group unless it exists, and enables a controller for it and its children.
     pub fn create(&self, controller: &str) -> io::Result<()> {
-        fs::create_dir_all(&self.dir)?;
+        OsDisk::create_public_dir(&self.dir)?;
         if !self.unified {
             return Ok(rustix::fs::access(&self.dir, rustix::fs::Access::WRITE_OK)?);
         }

@@ -5,6 +5,7 @@
 
 use crate::CriLines;
 use quorate_seams::sync::Mutex;
+use quorate_seams::{Disk, OsDisk};
 use rustix::fs::{Mode, OFlags};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -55,7 +56,7 @@ impl LogFile {
     pub fn open(path: &Path) -> io::Result<Self> {
         let open = match (Open::at(path), path.parent()) {
             (Err(error), Some(parent)) if error.kind() == io::ErrorKind::NotFound => {
-                fs::create_dir_all(parent)?;
+                OsDisk.create_dir_all(parent)?;
                 Open::at(path)?
             }
             (opened, _) => opened?,

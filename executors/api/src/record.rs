@@ -22,6 +22,7 @@
 //! # Ok::<_, std::io::Error>(())
 //! ```
 
+use quorate_seams::OsDisk;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -90,7 +91,7 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
 /// The operating system's error.
 pub fn write<T: Serialize>(path: &Path, value: &T) -> io::Result<()> {
     let temporary = path.with_added_extension("new");
-    fs::write(&temporary, encode(value)?)?;
+    OsDisk::write_private(&temporary, &encode(value)?)?;
     fs::rename(&temporary, path)
 }
 

@@ -8,6 +8,7 @@ use rustix::fs::{FlockOperation, flock, fstat};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// Name of the lock file in a pod's runtime directory.
@@ -25,8 +26,12 @@ impl PodLock {
     /// `NotFound` if the directory does not exist.
     pub(crate) fn take(dir: &Path) -> io::Result<Option<Self>> {
         loop {
-            let file =
-                OpenOptions::new().create(true).truncate(false).write(true).open(dir.join(NAME))?;
+            let file = OpenOptions::new()
+                .create(true)
+                .truncate(false)
+                .write(true)
+                .mode(0o600)
+                .open(dir.join(NAME))?;
             match flock(&file, FlockOperation::NonBlockingLockExclusive) {
                 Ok(()) => {}
                 Err(rustix::io::Errno::WOULDBLOCK) => return Ok(None),

@@ -112,7 +112,7 @@ impl Records {
     /// Records that a task is about to start, and again when it is running. This does not use a
     /// rename, which would delay the start. Even a torn record says that the task may have run.
     pub(crate) fn run(&self, task: &TaskId, run: Run) -> io::Result<()> {
-        fs::write(self.path(task, "run"), record::encode(&run)?)
+        OsDisk::write_private(&self.path(task, "run"), &record::encode(&run)?)
     }
 
     /// Durably records how a task ended. The reason for a failed start may quote its values, so that

@@ -7,7 +7,7 @@
 
 use crate::launch::Launch;
 use quorate_executor::{Error, Mount, TaskSpec};
-use std::fs::{self, DirBuilder};
+use std::fs::DirBuilder;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, lchown};
 use std::path::{Path, PathBuf};
@@ -40,7 +40,6 @@ pub(crate) fn provide(launch: &mut Launch, spec: &TaskSpec) -> Result<(), Error>
 
 /// Creates the directory if it is missing, and returns its canonical path.
 fn make(dir: &Path, user: Option<u32>, group: Option<u32>) -> io::Result<PathBuf> {
-    dir.parent().map_or(Ok(()), fs::create_dir_all)?;
     DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
     if user.is_some() {
         lchown(dir, user, group)?;

@@ -13,7 +13,7 @@
 use crate::program::Kind;
 use quorate_executor::Error;
 use quorate_images::{make_room, mark_used};
-use quorate_seams::disk::{OsDisk, replace};
+use quorate_seams::disk::{Disk, OsDisk, replace};
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fs;
@@ -51,7 +51,7 @@ impl Cache {
     pub(crate) fn open(dir: PathBuf, node: &str, limit: u64) -> Result<Self, Error> {
         let at = dir.join("key");
         let failed = |error| Error::io(format!("key file {}", at.display()), error);
-        fs::create_dir_all(&dir).map_err(failed)?;
+        OsDisk.create_dir_all(&dir).map_err(failed)?;
         let key = key(&at).map_err(failed)?;
         let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
         Ok(Self { dir, key, node: node.to_owned(), limit })

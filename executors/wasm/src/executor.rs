@@ -24,6 +24,7 @@ use rustix::fs::{FlockOperation, flock};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -184,7 +185,8 @@ fn pause() {
 fn lock(options: &WasmOptions) -> Result<File, Error> {
     let path = options.dir.join("lock");
     let shown = path.display();
-    let file = File::create(&path).map_err(|error| Error::io(format!("opening {shown}"), error))?;
+    let file = File::options().append(true).create(true).mode(0o600).open(&path);
+    let file = file.map_err(|error| Error::io(format!("opening {shown}"), error))?;
     let mut taken = flock(&file, FlockOperation::NonBlockingLockExclusive);
     for _ in 0..LOCK_TIMEOUT.as_millis() / LOCK_RETRY_INTERVAL.as_millis() {
         if taken != Err(rustix::io::Errno::WOULDBLOCK) {

@@ -12,7 +12,7 @@
 use quorate_executor::{
     ExitCause, ExitRecord, TaskId, TaskSpec, is_plain_name, memory, record, remove_tree,
 };
-use quorate_seams::disk::{OsDisk, replace};
+use quorate_seams::disk::{Disk, OsDisk, replace};
 use quorate_types::Uid;
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -53,28 +53,28 @@ struct RunFile {
 
 impl Records {
     pub(crate) fn open(dir: PathBuf) -> io::Result<Self> {
-        fs::create_dir_all(&dir)?;
+        OsDisk.create_dir_all(&dir)?;
         let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
         Ok(Self { dir, boot: boot.trim().to_owned() })
     }
 
     /// Records that a task exists.
     pub(crate) fn create(&self, spec: &TaskSpec) -> io::Result<()> {
-        fs::create_dir_all(self.pod_dir(&spec.id.pod))?;
+        OsDisk.create_dir_all(&self.pod_dir(&spec.id.pod))?;
         // An interrupted removal may have left these files.
         record::remove(&self.path(&spec.id, "run"))?;
         record::remove(&self.path(&spec.id, "exit"))?;
         memory::link(&self.path(&spec.id, "values"))?;
-        fs::write(self.values(&spec.id), record::encode(spec)?)?;
+        OsDisk::write_private(&self.values(&spec.id), &record::encode(spec)?)?;
         let (command, args, env) = Default::default();
         let bare = TaskSpec { command, args, env, ..spec.clone() };
         let file = TaskFile { boot: self.boot.clone(), spec: bare, in_memory: true };
-        fs::write(self.path(&spec.id, "task"), record::encode(&file)?)
+        OsDisk::write_private(&self.path(&spec.id, "task"), &record::encode(&file)?)
     }
 
     /// Records that a task is about to run.
     pub(crate) fn run(&self, task: &TaskId, started_ms: i64) -> io::Result<()> {
-        fs::write(self.path(task, "run"), record::encode(&RunFile { started_ms })?)?;
+        OsDisk::write_private(&self.path(task, "run"), &record::encode(&RunFile { started_ms })?)?;
         memory::remove(&self.path(task, "values"))
     }
 

@@ -4,7 +4,7 @@ use crate::Error;
 use crate::layout::unusable;
 use quorate_seams::OsDisk;
 use std::fs::{DirBuilder, File, TryLockError};
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 
@@ -22,13 +22,28 @@ pub struct DirLock {
 }
 
 impl DirLock {
-    /// Locks a directory, and creates it if necessary.
+    /// Fails if a directory has the data of another user. It changes nothing. An unused directory, such as a mount
+    /// point, may belong to anybody.
+    pub fn check_owner(dir: &Path) -> Result<(), Error> {
+        let checked = match dir.join(LOCK_FILE).metadata() {
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => OsDisk::check_owner(dir),
+            _ => markers(dir).try_for_each(|name| OsDisk::check_owner(&dir.join(name))),
+        };
+        checked.map_err(|error| Error::Layout { path: dir.to_owned(), reason: error.to_string() })
+    }
+
+    /// Locks a directory that passes [`Self::check_owner`], and creates it if necessary.
     pub fn take(dir: &Path) -> Result<Self, Error> {
+        Self::check_owner(dir)?;
+        Self::take_to_clean_up(dir)
+    }
+
+    /// Locks the directory of any user, for work that adds no files to it.
+    pub fn take_to_clean_up(dir: &Path) -> Result<Self, Error> {
         let path = dir.join(LOCK_FILE);
         let io = |source| unusable(dir, &source);
         // An earlier run may have left its directory readable to others. The first release made no lock file.
-        let is_ours =
-            MARKER_FILES.iter().any(|names| names.iter().all(|name| dir.join(name).exists()));
+        let is_ours = markers(dir).next().is_some();
         DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io)?;
         let mut options = File::options();
         let file =
@@ -46,6 +61,12 @@ impl DirLock {
         file.set_len(0).and_then(|()| write!(file, "{}", std::process::id())).map_err(io)?;
         Ok(Self { _file: file })
     }
+}
+
+/// The names that show that a directory has been used.
+fn markers(dir: &Path) -> impl Iterator<Item = &'static str> {
+    let is_complete = move |names: &&[&str]| names.iter().all(|name| dir.join(name).exists());
+    MARKER_FILES.into_iter().filter(is_complete).flatten().copied()
 }
 
 fn in_use(dir: &Path, mut file: File) -> Error {

@@ -43,6 +43,7 @@ impl DataDir {
         member: MemberId,
         may_form: bool,
     ) -> Result<Self, Error> {
+        check_user(path)?;
         disk.create_dir_all(path).map_err(Error::io(path))?;
         let lock = lock(path)?;
         let mut dir = Self { path: path.to_owned(), identity: String::new(), _lock: lock };
@@ -155,6 +156,17 @@ impl DataDir {
     }
 }
 
+/// Checks that no other user has run a member in a data directory, unless its files were opened to their group, as
+/// Kubernetes does for `fsGroup`. It changes nothing.
+///
+/// # Errors
+/// The directory is another user's.
+pub fn check_user(path: &Path) -> Result<(), Error> {
+    let file = path.join("identity");
+    let is_shared = file.metadata().is_ok_and(|found| found.permissions().mode() & 0o020 != 0);
+    if is_shared { Ok(()) } else { OsDisk::check_owner(&file).map_err(Error::io(path)) }
+}
+
 /// The cluster and member that own a data directory; `None` if it has not been used yet.
 ///
 /// # Errors
@@ -255,6 +267,7 @@ mod tests {
     use super::*;
     use quorate_log::{Identity, Options, RaftLog};
     use quorate_seams::{Crash, Disk, Seams, SimDisk};
+    use quorate_test_support::{Need, require};
 
     const CLUSTER: ClusterId = ClusterId(7);
     const MEMBER: MemberId = MemberId(1);
@@ -291,6 +304,19 @@ mod tests {
             assert!(error.to_string().contains(path.to_str().unwrap()), "{error}");
         }
         assert_eq!(std::fs::read(path.join("identity")).unwrap(), before);
+    }
+
+    #[test]
+    fn the_directory_of_another_user_is_refused_unless_it_is_shared() {
+        let root = tempfile::tempdir().unwrap();
+        let file = root.path().join("identity");
+        drop(open(root.path(), CLUSTER, MEMBER).unwrap());
+        let given = std::os::unix::fs::chown(&file, Some(4711), None);
+        let Some(()) = require(Need::Privilege("root, for chown"), given) else { return };
+        let error = open(root.path(), CLUSTER, MEMBER).unwrap_err().to_string();
+        assert!(error.contains("belongs to user 4711"), "{error}");
+        std::fs::set_permissions(&file, PermissionsExt::from_mode(0o660)).unwrap();
+        open(root.path(), CLUSTER, MEMBER).unwrap();
     }
 
     #[test]

@@ -86,7 +86,7 @@ pub use backup::{
 };
 pub use custom::Executed;
 #[cfg(feature = "node")]
-pub use data_dir::owner;
+pub use data_dir::{check_user, owner};
 #[cfg(feature = "node")]
 pub use error::Error;
 #[cfg(feature = "node")]

@@ -19,7 +19,7 @@
 
 use crate::error::ignore_not_found;
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Monotonic, SharedClock, Task, spawn};
+use quorate_seams::{Disk, Monotonic, OsDisk, SharedClock, Task, spawn};
 use quorate_types::Uid;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -350,10 +350,10 @@ impl PodGuard {
             // Written in place, a death between truncating and writing would lose the count.
             let temporary = self.file.with_added_extension(TEMPORARY);
             let write = || {
-                fs::write(&temporary, serde_json::to_vec(record)?)?;
+                OsDisk::write_private(&temporary, &serde_json::to_vec(record)?)?;
                 fs::rename(&temporary, &self.file)
             };
-            write().or_else(|_| fs::create_dir_all(&self.node.dir).and_then(|()| write()))
+            write().or_else(|_| OsDisk.create_dir_all(&self.node.dir).and_then(|()| write()))
         };
         if let Err(error) = saved {
             tracing::debug!(file = %self.file.display(), %error, "cannot record the work on a pod");

@@ -13,6 +13,7 @@
 
 use crate::error::ignore_not_found;
 use quorate_executor::{Started, TaskId, TaskSpec, remove_tree};
+use quorate_seams::{Disk, OsDisk};
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder};
 use std::io;
@@ -52,9 +53,9 @@ pub(crate) fn prepare(
 ) -> io::Result<PathBuf> {
     let claim = |dir: &Path| {
         private_dir(dir)?;
-        fs::write(dir.join(OWNER), pod_dir.canonicalize()?.as_os_str().as_bytes())
+        OsDisk::write_private(&dir.join(OWNER), pod_dir.canonicalize()?.as_os_str().as_bytes())
     };
-    fs::create_dir_all(pod_dir)?;
+    OsDisk.create_dir_all(pod_dir)?;
     if let Some(root) = root.filter(|_| pod_dir.join(LOGS).symlink_metadata().is_err()) {
         let dir = root.join(format!("{pod}_{}", task.pod));
         // The link may exist by now, if another container of the pod is starting.
@@ -66,7 +67,7 @@ pub(crate) fn prepare(
         claim(&dir)?;
     }
     let log = file(pod_dir, task);
-    fs::create_dir_all(log.parent().unwrap_or(pod_dir)).map(|()| log)
+    OsDisk.create_dir_all(log.parent().unwrap_or(pod_dir)).map(|()| log)
 }
 
 /// The names in it are those of all teams' pods.

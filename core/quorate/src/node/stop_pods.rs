@@ -20,7 +20,9 @@ impl NodeOptions {
 
     async fn stop_nodes(mut self, dir: PathBuf, seams: Seams) -> Result<usize, Error> {
         let nodes = nodes_in(&dir, &seams)?;
-        let _lock = DirLock::take(&dir)?;
+        // Only the directories of nodes are written to.
+        nodes.iter().try_for_each(|(_, dir)| DirLock::check_owner(dir))?;
+        let _lock = DirLock::take_to_clean_up(&dir)?;
         #[cfg(feature = "oci")]
         for (_, dir) in &nodes {
             self.add_former_oci(&dir.join("run"))?;

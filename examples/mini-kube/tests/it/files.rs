@@ -1,11 +1,14 @@
 //! The files of a cluster: only their owner can read them, and the cluster does not start if its
 //! log is lost.
 
-use super::harness::{MiniKube, below, mini_kube, text};
-use quorate_test_support::installed;
+use super::harness::{MiniKube, below, mini_kube, own_network, succeeded, text};
+use super::processes::kill_all;
+use quorate_test_support::netns::until;
+use quorate_test_support::{Need, installed, require};
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::PathBuf;
+use std::process::Command;
 
 #[test]
 fn data_is_private_and_a_missing_raft_log_is_reported() {
@@ -29,4 +32,91 @@ fn data_is_private_and_a_missing_raft_log_is_reported() {
     let told = text(&ended.stderr);
     assert!(!ended.status.success(), "{told}");
     assert!(told.contains(log.to_str().unwrap()) && told.contains("missing"), "{told}");
+}
+
+#[test]
+fn root_can_only_uninstall_the_directory_of_another_user() {
+    let Some(kubectl) = installed("kubectl") else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let (data, at) = (dir.path().join("data"), dir.path().display());
+    let give = || below(&data).iter().try_for_each(|path| lchown(path, Some(4711), None));
+    // While it is unused, it may be anybody's.
+    fs::create_dir(&data).unwrap();
+    let Some(()) = require(Need::Privilege("root, for chown"), give()) else { return };
+    let kube = MiniKube::start(dir.path(), &kubectl, &["--agents", "0"]);
+    succeeded("backup", &mini_kube(&format!("store backup {at}/backup --data-dir {at}/data")));
+    kube.stop();
+    give().unwrap();
+    let changed = |path: &PathBuf| path.metadata().unwrap().modified().unwrap();
+    let times = || Vec::from_iter(below(&data).iter().map(changed));
+    let before = times();
+    let restore = format!("restore --in-place {at}/backup dev");
+    for line in [&*restore, "force-new-cluster", "dev --port 0 --disable-oci"] {
+        let told = text(&mini_kube(&format!("{line} --data-dir {at}/data")).stderr);
+        assert!(told.contains("belongs to user 4711"), "{line}: {told}");
+    }
+    assert_eq!(times(), before);
+    succeeded("uninstall", &mini_kube(&format!("uninstall --delete-data --data-dir {at}/data")));
+    assert!(!data.exists());
+}
+
+const READER: &str = r#"
+apiVersion: v1
+kind: Pod
+metadata: {name: reader}
+spec:
+  restartPolicy: Never
+  securityContext: {runAsUser: 4711}
+  volumes:
+    - {name: dir, hostPath: {path: HOST/dir, type: DirectoryOrCreate}}
+    - {name: file, hostPath: {path: HOST/file, type: FileOrCreate}}
+  containers:
+    - name: main
+      image: file:///bin/sh
+      args: [-ec, "ls /a/dir; cat /a/file /etc/hosts /var/run/secrets/*/*/namespace"]
+      volumeMounts: [{name: dir, mountPath: /a/dir}, {name: file, mountPath: /a/file}]
+"#;
+
+#[test]
+fn modes_do_not_depend_on_the_umask() {
+    let Some(kubectl) = installed("kubectl") else { return };
+    let Some(()) = require(Need::Privilege("root, for networks"), own_network()) else { return };
+    for umask in ["000", "077"] {
+        let dir = tempfile::tempdir().unwrap();
+        let host = dir.path().join("host");
+        fs::create_dir(&host).unwrap();
+        let line = format!(
+            "umask {umask}; exec \"$0\" dev --port 0 --disable-oci --data-dir \"$PWD/data\" --host-path host"
+        );
+        let mut command = Command::new("sh");
+        command.args(["-c", &line, env!("CARGO_BIN_EXE_mini-kube")]).current_dir(dir.path());
+        let kube = MiniKube::spawn(&mut command, dir.path(), &kubectl);
+        kube.ok("create -f -", &READER.replace("HOST", host.to_str().unwrap()));
+        kube.ok("wait pod/reader --for=jsonpath={.status.phase}=Succeeded --timeout=60s", "");
+        kube.stop();
+        kill_all(dir.path());
+        let mode = |path: &PathBuf| path.metadata().unwrap().mode() & 0o777;
+        assert_eq!(["dir", "file"].map(|name| mode(&host.join(name))), [0o755, 0o644]);
+        for place in ["data", "data/nodes/node-1", "data/nodes/node-1/pods"] {
+            let mut all = dir.path().join(place).read_dir().unwrap().map(|it| it.unwrap().path());
+            assert_eq!(all.find(|path| mode(path) & 0o077 != 0), None, "umask {umask}");
+        }
+    }
+}
+
+#[test]
+fn metrics_have_the_size_and_quota_of_each_member() {
+    let Some(kubectl) = installed("kubectl") else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let kube =
+        MiniKube::start(dir.path(), &kubectl, &["--agents=0", "--members=3", "--quota=64Mi"]);
+    let values = |name: &str| -> Vec<u64> {
+        let page = kube.ok("get --raw /metrics", "");
+        page.lines()
+            .filter_map(|it| it.strip_prefix(name)?.split_once(' ')?.1.parse().ok())
+            .collect()
+    };
+    assert_eq!(values("quorate_quota_bytes"), [64 << 20; 3]);
+    until("three sizes", || values("quorate_state_bytes").len() == 3);
+    assert!(values("quorate_state_bytes").iter().all(|size| (1000..64 << 20).contains(size)));
 }

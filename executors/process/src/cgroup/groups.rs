@@ -17,8 +17,9 @@ use quorate_executor::{PodResources, Resources, TaskId};
 use quorate_types::Uid;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// The controllers that enforce limits.
@@ -262,7 +263,11 @@ impl Group {
             let what = what.display().to_string();
             move |error: io::Error| io::Error::new(error.kind(), format!("{what}: {error}"))
         };
-        match fs::create_dir(&self.dir) {
+        // Programs of any user read their limits there, whatever the umask.
+        let created = DirBuilder::new().mode(0o755).create(&self.dir);
+        match created
+            .and_then(|()| fs::set_permissions(&self.dir, PermissionsExt::from_mode(0o755)))
+        {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
                 return Err(named(&self.dir)(error));
             }

@@ -9,6 +9,7 @@
 
 use crate::context::Context;
 use crate::systemd::Manager;
+use quorate_seams::OsDisk;
 use quorate_types::fnv;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fs;
@@ -73,7 +74,7 @@ impl Scope {
         };
         let dir = mount.join(find()?.ok_or_else(gone)?);
         let shims = dir.join(SHIMS);
-        let joined = fs::create_dir_all(&shims)
+        let joined = OsDisk::create_public_dir(&shims)
             .and_then(|()| fs::write(shims.join("cgroup.procs"), holder.0.id().to_string()));
         joined.context(shims.display())?;
         if existing.is_some() {

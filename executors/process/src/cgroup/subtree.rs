@@ -16,6 +16,7 @@ use super::scope::{self, Scope};
 use crate::context::Context;
 use crate::systemd::{self, Manager, Unit};
 use quorate_executor::cgroup::Cgroup;
+use quorate_seams::OsDisk;
 use quorate_seams::sync::Mutex;
 use rustix::fs::{Access, access};
 use std::path::{Path, PathBuf};
@@ -226,7 +227,7 @@ fn vacate(group: &Path) -> io::Result<()> {
         if processes.is_empty() {
             return Ok(());
         }
-        fs::create_dir_all(&leaf)?;
+        OsDisk::create_public_dir(&leaf)?;
         for process in processes.lines() {
             match fs::write(leaf.join("cgroup.procs"), process) {
                 // The process has exited meanwhile.

@@ -50,6 +50,8 @@ impl Etcd {
         for note in &config.notes {
             tracing::warn!("{note}");
         }
+        // Before certificates are generated there.
+        quorate_member::check_user(&config.data_dir)?;
         let clock = SharedClock::clone(&seams.clock);
         let options = server_options(config)?;
         let peer = peer_tls(config, &clock)?;

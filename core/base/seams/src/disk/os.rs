@@ -44,6 +44,45 @@ impl OsDisk {
         Ok(dir)
     }
 
+    /// Checks that a file or directory, if it can be found, belongs to this process's user. It changes nothing.
+    ///
+    /// # Errors
+    /// It belongs to another user, who could not read what this one adds.
+    pub fn check_owner(path: &Path) -> io::Result<()> {
+        let Ok(owner) = path.metadata().map(|found| found.uid()) else { return Ok(()) };
+        let user = rustix::process::geteuid().as_raw();
+        if owner == user || may_map_owners(path) {
+            return Ok(());
+        }
+        let reason = format!(
+            "it belongs to user {owner}, but this is user {user}: run this as its owner, choose another \
+             directory, or hand it over with `chown -R`"
+        );
+        Err(io::Error::new(io::ErrorKind::PermissionDenied, reason))
+    }
+
+    /// Creates a directory and its missing parents with mode 0755, whatever the umask: for what pods of any user read.
+    ///
+    /// # Errors
+    /// One of them cannot be created.
+    pub fn create_public_dir(dir: &Path) -> io::Result<()> {
+        let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.is_dir();
+        let missing: Vec<_> = dir.ancestors().take_while(is_missing).collect();
+        DirBuilder::new().recursive(true).mode(0o755).create(dir)?;
+        missing
+            .iter()
+            .try_for_each(|dir| std::fs::set_permissions(dir, Permissions::from_mode(0o755)))
+    }
+
+    /// Like [`std::fs::write`], but only its owner can access a new file.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
+        let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path);
+        io::Write::write_all(&mut file?, bytes)
+    }
+
     /// Creates a file that only its owner can access.
     ///
     /// # Errors
@@ -78,6 +117,13 @@ impl OsDisk {
         let flags = rustix::fs::XattrFlags::empty();
         Ok(rustix::fs::setxattr(dir, "system.posix_acl_default", &owner_alone(), flags)?)
     }
+}
+
+/// Whether the file system may show a user's own files as those of another, as NFS does with `root_squash`.
+fn may_map_owners(path: &Path) -> bool {
+    // NFS, CIFS, SMB2, 9p and FUSE.
+    const TYPES: [i128; 5] = [0x6969, 0xFF53_4D42, 0xFE53_4D42, 0x0102_1997, 0x6573_5546];
+    rustix::fs::statfs(path).is_ok_and(|found| TYPES.contains(&i128::from(found.f_type)))
 }
 
 /// The ACL in the kernel's binary format: all permissions for the owner, none for group and others.

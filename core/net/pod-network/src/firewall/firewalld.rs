@@ -8,6 +8,7 @@ use super::opening::{Opening, Traffic};
 use super::pods::Pods;
 use super::program::run;
 use super::ruleset::{Field, Table, Trace};
+use quorate_seams::OsDisk;
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -143,9 +144,12 @@ impl Record {
     }
 
     fn write(&self, lines: impl Iterator<Item = String>) -> io::Result<()> {
-        fs::create_dir_all(RECORDS)?;
+        OsDisk::create_public_dir(Path::new(RECORDS))?;
         let temporary = self.0.with_added_extension("new");
-        fs::write(&temporary, lines.map(|line| line + "\n").collect::<String>())?;
+        OsDisk::write_private(
+            &temporary,
+            lines.map(|line| line + "\n").collect::<String>().as_bytes(),
+        )?;
         fs::rename(temporary, &self.0)
     }
 

@@ -14,7 +14,7 @@ use crate::error::ignore_not_found;
 use crate::status::ContainerEvent;
 use quorate_dns::{DnsOptions, DnsServer, LiveZone};
 use quorate_pod_network::{DnsRedirect, PodNetwork};
-use quorate_seams::{Monotonic, spawn_blocking};
+use quorate_seams::{Monotonic, OsDisk, spawn_blocking};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr, SocketAddrV4};
@@ -163,7 +163,7 @@ impl NodeDns<'_> {
 fn note(node: &NodeContext, has_dns: bool) {
     let file = node.options.dir.join(FILE);
     let noted = match has_dns {
-        true => fs::write(&file, ""),
+        true => OsDisk::write_private(&file, b""),
         false => fs::remove_file(&file),
     };
     if let Err(error) = ignore_not_found(noted) {

@@ -10,6 +10,7 @@ use hosts::hosts;
 use quorate_dns::ResolvConf;
 use quorate_executor::{Mount, TaskId, TaskSpec, remove_tree};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod};
+use quorate_seams::OsDisk;
 use resolv_conf::of_pod;
 use rustix::fs::{Mode, OFlags, fchmod};
 use std::fs;
@@ -77,7 +78,7 @@ impl Run<'_> {
             // The mount point has to exist on the machine, whose file system processes see.
             // Otherwise all of /run would have to be mounted anew, and files that appear there
             // later would be missing.
-            let _ = fs::create_dir_all(API_ACCESS); // The agent's own path.
+            let _ = OsDisk::create_public_dir(Path::new(API_ACCESS)); // The agent's own path.
             own.mounts.push(mount(directory, Path::new(API_ACCESS), true));
         }
         Ok(own)

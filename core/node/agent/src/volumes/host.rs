@@ -3,7 +3,7 @@
 use super::directory::{create_dirs, create_file};
 use quorate_executor::Descriptor;
 use quorate_types::{ContextError, ErrorContext};
-use rustix::fs::OFlags;
+use rustix::fs::{Mode, OFlags, fchmod};
 use rustix::io::Errno;
 use std::fs::Metadata;
 use std::io;
@@ -110,10 +110,15 @@ impl HostPath {
         };
         let path = self.path.strip_prefix(base).map_err(io::Error::other)?;
         match (self.kind, path.parent().zip(path.file_name())) {
-            (Kind::Directory { create: true }, _) => return create_dirs(&root, path, None),
+            (Kind::Directory { create: true }, _) => return create_dirs(&root, path, Some(0o755)),
             (Kind::File { create: true }, Some((parent, name))) => {
-                match create_file(&root.beneath(parent)?, name, OFlags::APPEND, 0o666) {
-                    Ok(_) | Err(Errno::LOOP) => {}
+                let dir = root.beneath(parent)?;
+                let opened = match create_file(&dir, name, OFlags::EXCL, 0o600) {
+                    Err(Errno::EXIST) => create_file(&dir, name, OFlags::APPEND, 0o644).map(drop),
+                    new => new.and_then(|file| fchmod(file, Mode::from_raw_mode(0o644))),
+                };
+                match opened {
+                    Ok(()) | Err(Errno::LOOP) => {}
                     Err(errno) => return Err(errno.into()),
                 }
             }

@@ -12,6 +12,7 @@ use super::{is_set_up, path_of, read};
 use crate::error::ignore_not_found;
 use quorate_executor::share_tree;
 use quorate_resources::Object;
+use quorate_seams::{Disk, OsDisk};
 use quorate_types::{ContextError, Uid};
 use serde_json::Value;
 use std::fs;
@@ -96,8 +97,8 @@ impl LocalPath {
         // After a power failure, the record must not exist without the directory. Some file systems
         // cannot sync directories.
         let _ = fs::File::open(node_dir.join(VOLUMES)).and_then(|volumes| volumes.sync_all());
-        fs::create_dir_all(node_dir.join(MADE))?;
-        fs::write(self.made(node_dir), self.volume.as_str())
+        OsDisk.create_dir_all(&node_dir.join(MADE))?;
+        OsDisk::write_private(&self.made(node_dir), self.volume.as_str().as_bytes())
     }
 
     fn made(&self, node_dir: &Path) -> PathBuf {

@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 use std::fmt::{self, Write as _};
 use std::fs::File;
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::sync::Arc;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
@@ -46,7 +47,7 @@ impl Outputs {
                 // Writes to stderr, which systemd's journal captures; there is no direct connection
                 // to the journal.
                 "stderr" | "default" | "systemd/journal" => Box::new(io::stderr()),
-                path => Box::new(File::options().create(true).append(true).open(path)?),
+                path => Box::new(File::options().create(true).append(true).mode(0o644).open(path)?),
             })
         };
         let outputs = names.iter().map(open).collect::<io::Result<_>>()?;

@@ -15,7 +15,7 @@ use crate::error::{BoxError, ignore_not_found};
 use crate::volumes::unmount_below;
 use quorate_executor::record;
 use quorate_kinds::csi::unique_name;
-use quorate_seams::spawn_blocking;
+use quorate_seams::{Disk, OsDisk, spawn_blocking};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
@@ -90,9 +90,9 @@ impl Paths {
 
     /// Records which driver and volume the directories belong to. Returns the capacity that the volume had before.
     pub(super) fn note(&self, data: &Data) -> io::Result<i64> {
-        fs::create_dir_all(&self.pod)?;
+        OsDisk.create_dir_all(&self.pod)?;
         write(&self.pod, data)?;
-        fs::create_dir_all(&self.volume)?;
+        OsDisk.create_dir_all(&self.volume)?;
         if let Some(link) = self.link() {
             // Volumes may be open to all users.
             for dir in [&self.staging, &self.target].into_iter().filter_map(|it| it.parent()) {
