@@ -24,6 +24,8 @@ pub(crate) struct ExecRequest {
     pub(crate) tty: bool,
     /// How long it may run before it is killed.
     pub(crate) timeout: Option<Duration>,
+    /// Whether its output is discarded after its session.
+    pub(crate) drain: bool,
 }
 
 impl ExecRequest {

@@ -185,8 +185,13 @@ impl Pod {
         timeout: Option<Duration>,
         streams: &[OwnedFd],
     ) -> Result<(), Error> {
-        let op =
-            Op::Exec { task: task.clone(), argv: spec.command.clone(), tty: spec.tty, timeout };
+        let op = Op::Exec {
+            task: task.clone(),
+            argv: spec.command.clone(),
+            tty: spec.tty,
+            timeout,
+            drain: !spec.tty,
+        };
         match self.ask_with(op, streams).await {
             Ok(Reply::Done) => Ok(()),
             Ok(other) => Err(unexpected(other, task)),

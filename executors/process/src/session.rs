@@ -1,8 +1,8 @@
 //! The agent's side of `exec` and `attach`.
 //!
 //! The streams of an additional command are pipes, or a terminal, between the command and the
-//! agent. No data passes through the shim, a full pipe blocks its writer, and either side ends the
-//! pipe by closing it. For the main process of a task, the shim forwards the output, because that
+//! agent. No data passes through the shim, a full pipe blocks its writer, and after the session the
+//! reaper discards the output. For the main process of a task, the shim forwards the output, because that
 //! also goes to the log, and hands over the descriptor of the input.
 
 use crate::convert::unreachable;
@@ -102,7 +102,8 @@ pub(crate) async fn exec(
     let (input, writing) = input(ours.input);
     let listening = Listening {
         outputs: [Some(ours.stdout), ours.stderr],
-        phase: Phase::Runs(Box::pin(status(ours.status))),
+        phase: Phase::Runs(Box::pin(status(ours.status.clone()))),
+        _status: ours.status,
         task: task.clone(),
         command: spec.command.join(" "),
         _writing: writing,
@@ -202,6 +203,8 @@ struct Listening {
     phase: Phase,
     task: TaskId,
     command: String,
+    /// While this is open, the reaper leaves the output alone.
+    _status: End,
     /// Ends with the session.
     _writing: Option<Task<()>>,
 }

@@ -85,6 +85,9 @@ pub(crate) enum Op {
         /// When it is killed. Shims that do not know this field let it run.
         #[serde(default)]
         timeout: Option<Duration>,
+        /// Whether the reaper discards its output once the agent has closed the pipe for the report.
+        #[serde(default)]
+        drain: bool,
     },
     /// The reply is [`Reply::Attached`], followed by the task's output until it ends.
     Attach {

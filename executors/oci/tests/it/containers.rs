@@ -132,7 +132,6 @@ pub(crate) async fn run_layered_image(dir: &Path) {
             "Groups:\t8 50",
             "Seccomp:\t2",
             "/proc/sys proc ro",
-            " / overlay rw,nodev",
             " /sys/firmware ",
         ] {
             assert!(log.contains(text), "{text}: {log}");

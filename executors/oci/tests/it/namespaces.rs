@@ -2,10 +2,11 @@
 
 use crate::containers::{exit_code, open, options};
 use crate::support::{IMAGE, configuration, dir, save};
+use futures::StreamExt;
 use quorate_conformance::Probe;
 use quorate_executor::{
-    Error, Mount, MountPropagation, NamespaceMode, SharedExecutor, Stop, TaskExtras, TaskId,
-    TaskSpec,
+    Error, ExecEvent, ExecSpec, Mount, MountPropagation, NamespaceMode, SharedExecutor, Stop,
+    TaskExtras, TaskId, TaskSpec,
 };
 use quorate_seams::{OsRandom, Random};
 use quorate_test_support::installed;
@@ -209,4 +210,38 @@ async fn only_a_bidirectional_mount_is_a_peer_of_the_node_s() {
         lines.map(|it| it.split(' ').nth(4).unwrap()).collect()
     };
     assert_eq!([with("shared"), with("master")], [["/both"], ["/down"]], "{inside}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_may_open_its_streams_and_leave_them_to_a_background_process() {
+    for runtime in ["runc", "crun", "runc-current", "crun-current"] {
+        let Some(node) = installed(runtime).and_then(Node::with_runtime) else { continue };
+        for (user_namespace, user) in [(false, 101), (true, 0), (true, 101)] {
+            let mut spec = node.task(&pod(), &format!("{user_namespace}-{user}"), &[]);
+            let mut extras = TaskExtras::default();
+            (spec.security.user, extras.user_namespace) = (Some(user), user_namespace);
+            let shm = node.start(&spec, &extras).await.join("root/dev/shm");
+            let command = [
+                Probe::IN_IMAGE,
+                "write=/dev/stdin:a",
+                "write=/dev/stdout:b",
+                "write=/dev/stderr:c",
+                "spawn=wait=/dev/shm/go flood=200000 err=more write=/dev/shm/done:x",
+            ];
+            let command = command.map(str::to_owned).into();
+            let exec = ExecSpec { command, stdin: true, ..ExecSpec::default() };
+            let session = node.executor.exec(&spec.id, &exec).await.unwrap();
+            let events: Vec<_> = session.events.map(Result::unwrap).collect().await;
+            assert_eq!(
+                events.last(),
+                Some(&ExecEvent::Exited(0)),
+                "{runtime}, {}: {events:?}",
+                spec.id
+            );
+            let go = [Probe::IN_IMAGE, "write=/dev/shm/go:x"].map(str::to_owned).into();
+            node.executor.exec(&spec.id, &ExecSpec { command: go, ..exec }).await.unwrap();
+            until("the background process has printed", || shm.join("done").exists());
+        }
+        node.clear().await;
+    }
 }

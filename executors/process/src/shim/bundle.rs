@@ -6,10 +6,11 @@
 //! the container's first process is a child of the reaper.
 
 mod console;
+mod detached;
 mod mounts;
 mod reserved;
 
-pub(super) use console::exec_with_terminal;
+pub(super) use detached::exec_in_container;
 
 use super::exec::Streams;
 use super::pod_users::{self, PodUsers};
@@ -103,6 +104,7 @@ impl Bundle {
             argv: self.command(&[&LOG[..], &["start"]].concat()),
             tty: false,
             timeout: None,
+            drain: false,
         }
     }
 
@@ -126,7 +128,8 @@ impl Bundle {
     }
 
     /// Turns a command into a call of the runtime, which needs the file until it has ended.
-    pub(super) fn wrap(&self, request: &mut ExecRequest, stdin: &OwnedFd) -> io::Result<File> {
+    pub(super) fn wrap(&self, request: &mut ExecRequest, streams: &Streams) -> io::Result<File> {
+        self.give_streams(streams)?;
         let mut process = self.container.config["process"].clone();
         (process["args"], process["terminal"]) = (json!(request.argv), json!(request.tty));
         if let Some(env) = process["env"].as_array_mut().filter(|_| request.tty)
@@ -134,26 +137,26 @@ impl Bundle {
         {
             env.push(json!("TERM=xterm"));
         }
-        if let Ok(size) = rustix::termios::tcgetwinsize(stdin) {
+        if let Ok(size) = rustix::termios::tcgetwinsize(&streams.stdin) {
             process["consoleSize"] = json!({ "height": size.ws_row, "width": size.ws_col });
         }
         let mut file = File::from(memfd_create("process", MemfdFlags::CLOEXEC)?);
         file.write_all(process.to_string().as_bytes())?;
         let path = path_of(&file);
-        let mut args = vec!["exec", "--process", &path];
-        let [socket, pid_file] = console::file_names(&file);
+        let [socket, pid_file] = detached::file_names(&file);
+        let mut args = vec!["exec", "--process", &path, "--detach", "--pid-file", &pid_file];
         if std::mem::take(&mut request.tty) {
-            args.extend([
-                "--tty",
-                "--detach",
-                "--console-socket",
-                &socket,
-                "--pid-file",
-                &pid_file,
-            ]);
+            args.extend(["--tty", "--console-socket", &socket]);
         }
         request.argv = self.command(&args);
         Ok(file)
+    }
+
+    /// The runtime gives them to the container's user, but only if they belong to one of the pod's.
+    fn give_streams(&self, streams: &Streams) -> io::Result<()> {
+        let Some(users) = &self.users else { return Ok(()) };
+        let all = [streams.stdin.as_fd(), streams.stdout.as_fd(), streams.stderr.as_fd()];
+        all.into_iter().try_for_each(|stream| users.give_stream(stream))
     }
 
     /// Builds the bundle and makes it the working directory.
@@ -166,10 +169,8 @@ impl Bundle {
             join(&mut config, "user", &self.dir.join("userns").to_string_lossy());
             config["linux"]["uidMappings"] = users.mappings();
             config["linux"]["gidMappings"] = users.mappings();
-            for stream in [streams.stdin.as_fd(), streams.stdout.as_fd(), streams.stderr.as_fd()] {
-                users.give_stream(stream)?;
-            }
         }
+        self.give_streams(streams)?;
         if let Some(pids) = &self.pids {
             join(&mut config, "pid", &path_of(pids.first()));
         }

@@ -29,6 +29,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::FileTypeExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -345,6 +346,9 @@ impl Program {
             // Programs may open their streams again, for example through `/dev/stdout`.
             for stream in [&streams.stdout, &streams.stderr] {
                 fchown(stream, Some(user), Some(group))?;
+            }
+            if streams.stdin.metadata()?.file_type().is_fifo() {
+                fchown(&streams.stdin, Some(user), Some(group))?;
             }
         }
         if let Some(score) = &self.oom_score {

@@ -5,7 +5,7 @@
 //!
 //! Modules: `entry` takes over before `main`, `setup` turns the process into a shim, `server` is
 //! its main loop, `task` the state of a task, `conn` the connections, and `pump` copies output to
-//! the log. `reaper` and `exec` run in forked processes. `sandbox` is the network that a pod's
+//! the log. `reaper`, `drain` and `exec` run in forked processes. `sandbox` is the network that a pod's
 //! tasks share, and `pod_namespaces` what an isolated pod has besides. `mount_ns`, `mount_points`,
 //! `file_mounts`, `userns`, `landlock_rules` and `confine` restrict what a
 //! task sees and does. `explain` describes why a program does not start, `sweep` replaces dead
@@ -15,6 +15,7 @@
 mod bundle;
 mod confine;
 mod conn;
+mod drain;
 mod entry;
 mod exec;
 mod explain;

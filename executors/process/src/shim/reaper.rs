@@ -7,7 +7,8 @@
 //! shim dies, its socket closes, and the reaper kills everything as well, as it does at the task's
 //! deadline.
 
-use super::bundle::{Bundle, Starting, exec_with_terminal};
+use super::bundle::{Bundle, Starting, exec_in_container};
+use super::drain::Drain;
 use super::exec::{Program, Streams};
 use super::file_mounts::FileMounts;
 use super::pod_namespaces::NodePids;
@@ -115,6 +116,7 @@ struct Reaper<'p> {
     files: Option<FileMounts>,
     clock: SharedClock,
     execs: Vec<Exec>,
+    drain: Drain,
     /// Set while the main process is still the runtime of a container.
     starting: Option<Starting>,
     /// Kept for the runtime's `start` while its `create` runs.
@@ -183,6 +185,7 @@ impl<'p> Reaper<'p> {
             watchdog,
             files,
             clock: SystemClock::shared(),
+            drain: Drain::default(),
             execs,
             starting,
             streams,
@@ -214,6 +217,7 @@ impl<'p> Reaper<'p> {
             self.ending |= ready.expired;
             let childless = self.reap()?;
             self.kill_overdue_execs();
+            self.drain.run(self.clock.now());
             if !self.ending && !childless {
                 self.signal();
             } else if childless {
@@ -238,8 +242,10 @@ impl<'p> Reaper<'p> {
         let is_watched = watchdog.is_some();
         let files = self.files.as_ref().map(|files| PollFd::new(files, PollFlags::PRI));
         fds.extend(control.into_iter().chain(executing).chain(watchdog).chain(files));
+        fds.extend(self.drain.poll_fds());
         let retry = self.files.as_ref().and_then(FileMounts::timeout);
-        let due = self.execs.iter().filter_map(|exec| exec.deadline).min();
+        let due =
+            self.execs.iter().filter_map(|exec| exec.deadline).chain(self.drain.paused_until).min();
         let due = due.and_then(|due| Timespec::try_from(due - self.clock.now()).ok());
         let timeout =
             [self.ending.then_some(EXIT_POLL_INTERVAL), retry, due].into_iter().flatten().min();
@@ -330,8 +336,14 @@ impl<'p> Reaper<'p> {
         if self.ending {
             return;
         }
+        if request.drain {
+            // The command can run without that.
+            let _ = self.drain.add(&report, [&stdout, &stderr]);
+        }
+        let streams = Streams { stdin: stdin.into(), stdout, stderr };
         let (tty, deadline) = (request.tty, request.timeout.map(|it| self.clock.now() + it));
-        let file = self.program.bundle.as_ref().map(|it| it.wrap(&mut request, &stdin)).transpose();
+        let file =
+            self.program.bundle.as_ref().map(|it| it.wrap(&mut request, &streams)).transpose();
         let (file, program) = match file.and_then(|file| Ok((file, self.program.beside(request)?)))
         {
             Ok(both) => both,
@@ -341,11 +353,10 @@ impl<'p> Reaper<'p> {
         match sys::fork() {
             Ok(Some(pid)) => self.execs.push(Exec { pid, report, deadline, _file: file }),
             Ok(None) => {
-                let streams = Streams { stdin: stdin.into(), stdout, stderr };
                 let status = match &file {
-                    Some(file) if tty => exec_with_terminal(&program, file, &streams, &report)
+                    Some(file) => exec_in_container(&program, file, tty, &streams, &report)
                         .unwrap_or_else(|error| ExecStatus::Failed(error.to_string())),
-                    _ => ExecStatus::Failed(program.execute(&streams, parent, &report)),
+                    None => ExecStatus::Failed(program.execute(&streams, parent, &report)),
                 };
                 status.send(&report);
                 sys::exit_now(127)

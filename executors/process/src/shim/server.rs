@@ -229,8 +229,8 @@ impl Server {
             Op::Stop { task, how } => self.stop(&task, how),
             Op::Remove(task) => self.remove(&task),
             Op::Sandbox { host_name } => return self.open_sandbox(conn, host_name.as_deref()),
-            Op::Exec { task, argv, tty, timeout } => {
-                self.exec(conn, &task, &ExecRequest { argv, tty, timeout })
+            Op::Exec { task, argv, tty, timeout, drain } => {
+                self.exec(conn, &task, &ExecRequest { argv, tty, timeout, drain })
             }
             Op::Attach { task, stdin } => return self.attach(conn, &task, stdin),
             Op::List => {

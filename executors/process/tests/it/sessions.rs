@@ -101,6 +101,16 @@ async fn background_processes_of_an_exec_end_with_the_task() {
 }
 
 #[tokio::test]
+async fn a_command_prints_on_after_its_client_has_left() {
+    let ((node, spec), dir) = (sleeping().await, tempfile::tempdir().unwrap());
+    let done = dir.path().join("done");
+    // More than a pipe holds.
+    let script = format!("seq 50000 && seq 50000 >&2 && touch {}", done.display());
+    drop(node.executor.exec(&spec.id, &shell(&script)).await.unwrap());
+    until("it has printed everything", || done.exists()).await;
+}
+
+#[tokio::test]
 async fn dropping_a_tty_session_hangs_up_its_command() {
     let (node, spec) = sleeping().await;
     let token = token();
