@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// The annotation of a Deployment with the time without connections after which it is scaled to zero.
 pub const AFTER_SECONDS: &str = "quorate.dev/idle-after-seconds";
-/// The annotation of an idle Deployment with the replicas that it gets back.
+/// The annotation of an idle Deployment with the replicas that it gets back. No pod is created while it is set.
 pub const PREVIOUS_REPLICAS: &str = "quorate.dev/previous-replicas";
 /// The annotation of a Service with its [`Idling`], as JSON.
 pub const ANNOTATION: &str = "quorate.dev/idling";
@@ -30,6 +30,12 @@ pub struct Idling {
     /// Whether its pods are gone or about to go, so that new connections have to wait.
     pub idle: bool,
     after_seconds: u32,
+    /// How long its pods may take to stop. New ones start only after that.
+    #[serde(default)]
+    pub stop_seconds: u32,
+    /// How long the probes of its pods allow them to take for a start.
+    #[serde(default)]
+    pub start_seconds: u32,
 }
 
 impl Idling {
@@ -38,7 +44,8 @@ impl Idling {
     pub fn of_deployment(deployment: &Metadata) -> Option<Self> {
         let seconds = deployment.annotations.get(AFTER_SECONDS)?.parse().ok();
         let after_seconds = seconds.filter(|seconds| *seconds >= MIN_SECONDS)?;
-        Some(Self { deployment: deployment.name.clone(), idle: false, after_seconds })
+        let deployment = deployment.name.clone();
+        Some(Self { deployment, idle: false, after_seconds, stop_seconds: 0, start_seconds: 0 })
     }
 
     /// What the controller has written into a Service.

@@ -136,9 +136,9 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
 
 /// The admission plugins for the built-in kinds, in the order in which they run. They settle
 /// the service accounts and runtime classes of pods, set the priorities of pods and default
-/// classes, apply the rules for claims and volumes, set default requests and limits and check their
-/// bounds, and enforce the quotas of namespaces. [`DefaultTolerationSeconds`] is not among them,
-/// because it depends on the options of the controllers.
+/// classes, apply the rules for claims and volumes, keep the state of Deployments that scale to zero,
+/// set default requests and limits and check their bounds, and enforce the quotas of namespaces.
+/// [`DefaultTolerationSeconds`] is not among them, because it depends on the options of the controllers.
 #[must_use]
 pub fn admission() -> Vec<Arc<dyn Admission>> {
     vec![
@@ -150,6 +150,7 @@ pub fn admission() -> Vec<Arc<dyn Admission>> {
         Arc::new(DefaultIngressClass),
         Arc::new(StorageObjectInUseProtection),
         Arc::new(PersistentVolumeClaimResize),
+        Arc::new(idling::IdlingState),
         Arc::new(Limits),
         Arc::new(Quotas),
     ]

@@ -7,7 +7,7 @@
 use crate::backend::{Backends, Connection};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use quorate_kinds::idling::need_pods;
+use quorate_kinds::idling::{Idling, need_pods};
 use quorate_resources::{Error, Object};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock, timeout};
@@ -19,7 +19,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// How long a connection waits for a pod.
+/// How long a connection waits for a pod, besides the time in which old pods stop and the time that
+/// probes allow for a start.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(60);
 /// The shortest time between two reports about a Service.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
@@ -51,8 +52,14 @@ struct Services {
 /// Each open connection to a Service has a reference to this.
 #[derive(Debug, Default)]
 pub(crate) struct Demand {
-    /// Notified while connections wait.
+    /// Notified while the Service is idle.
     is_held: Arc<Notify>,
+}
+
+impl Demand {
+    pub(crate) fn report_now(&self) {
+        self.is_held.notify_one();
+    }
 }
 
 /// A connection to a Service that is scaled to zero when it is idle.
@@ -61,6 +68,7 @@ pub struct Hold<'a> {
     clock: &'a SharedClock,
     backends: &'a Backends,
     demand: Arc<Demand>,
+    arrived: Monotonic,
     deadline: Monotonic,
     /// When the first pods have not accepted it.
     first_refused: Option<Monotonic>,
@@ -75,8 +83,10 @@ impl Activator {
     /// `None` at once if the Service is never scaled to zero, or does not admit the client.
     pub async fn hold<'a>(&'a self, backends: &'a Backends, client: IpAddr) -> Option<Hold<'a>> {
         let demand = self.count(backends.idles_after(client)?);
-        let (clock, deadline) = (&self.clock, self.clock.now() + HOLD_TIMEOUT);
-        let hold = Hold { clock, backends, demand, deadline, first_refused: None };
+        backends.register(&demand);
+        let (clock, arrived) = (&self.clock, self.clock.now());
+        let deadline = arrived + HOLD_TIMEOUT;
+        let mut hold = Hold { clock, backends, demand, arrived, deadline, first_refused: None };
         // Boxed, so that the futures of other connections stay small.
         Box::pin(hold.wait_for_pods()).await;
         Some(hold)
@@ -162,11 +172,25 @@ impl Hold<'_> {
         connection.demand = Some(Arc::clone(&self.demand));
     }
 
-    async fn wait_for_pods(&self) {
+    /// A Service stays idle until its old pods are gone.
+    fn extend_deadline(&mut self, idling: &Idling) {
+        let [stop, start] =
+            [idling.stop_seconds, idling.start_seconds].map(|it| Duration::from_secs(it.into()));
+        let stopped =
+            if idling.idle { self.clock.now().min(self.arrived + stop) } else { self.arrived };
+        self.deadline = self.deadline.max(stopped + start + HOLD_TIMEOUT);
+    }
+
+    async fn wait_for_pods(&mut self) {
         while self.clock.now() < self.deadline {
             let replaced = self.backends.replaced.notified();
-            if self.backends.is_idle() {
-                self.demand.is_held.notify_one();
+            let service = self.backends.idling();
+            let idling = service.as_deref().map(|(_, idling)| idling);
+            if let Some(idling) = idling {
+                self.extend_deadline(idling);
+            }
+            if idling.is_some_and(|idling| idling.idle) {
+                self.demand.report_now();
             } else if !self.backends.is_empty() {
                 return;
             }

@@ -8,7 +8,7 @@ use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -41,6 +41,8 @@ struct State {
     /// Whether these are the servers of the API.
     is_api: bool,
     idling: Option<IdlingService>,
+    /// Those of the open connections: one for each idle time that the Service has had.
+    demands: Vec<Weak<Demand>>,
 }
 
 impl State {
@@ -132,6 +134,9 @@ impl Backends {
         state.sources.clone_from(&wanted.sources);
         state.is_api = wanted.is_api;
         state.idling.clone_from(&wanted.idling);
+        if wanted.idling.as_deref().is_some_and(|(_, idling)| idling.idle) {
+            state.demands.iter().filter_map(Weak::upgrade).for_each(|demand| demand.report_now());
+        }
         drop(state);
         self.replaced.notify_waiters();
     }
@@ -143,8 +148,15 @@ impl Backends {
         state.admits(client).then(|| (service.clone(), idling.after()))
     }
 
-    pub(crate) fn is_idle(&self) -> bool {
-        self.state.lock().idling.as_deref().is_some_and(|(_, idling)| idling.idle)
+    pub(crate) fn idling(&self) -> Option<IdlingService> {
+        self.state.lock().idling.clone()
+    }
+
+    /// Has these connections reported at once if the Service becomes idle while they are open.
+    pub(crate) fn register(&self, demand: &Arc<Demand>) {
+        let (demands, demand) = (&mut self.state.lock().demands, Arc::downgrade(demand));
+        demands.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&demand));
+        demands.push(demand);
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -55,13 +55,15 @@ pub(crate) struct State {
     pub(crate) founder: Option<Host>,
     /// When the faults that were injected so far end.
     pub(crate) faults_end: Option<Duration>,
+    /// The metric that autoscalers read.
+    pub(crate) load: i64,
     pub(crate) counts: Counts,
     pub(crate) violations: Vec<String>,
 }
 
 impl Cluster {
-    pub(crate) fn new(world: &World, scratch: &Path) -> Arc<Self> {
-        let plan = Plan::draw(&*world.random("plan"));
+    pub(crate) fn new(world: &World, seed: u64, scratch: &Path) -> Arc<Self> {
+        let plan = Plan::draw(seed, &*world.random("plan"));
         let machine = |host: &Host| (*host, Machine::new(*host, scratch));
         let state = State {
             plan: plan.clone(),
@@ -74,6 +76,7 @@ impl Cluster {
             incarnations: Vec::new(),
             founder: None,
             faults_end: None,
+            load: 2,
             counts: Counts::default(),
             violations: Vec::new(),
         };

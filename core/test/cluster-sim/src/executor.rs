@@ -21,6 +21,9 @@ use std::time::Duration;
 const LATENCY: Duration = Duration::from_millis(150);
 /// The longest time that the task of a Job takes, and that any task takes to exit after SIGTERM.
 const WORK: Duration = Duration::from_secs(5);
+/// The image that takes long to pull, and the longest time for that.
+pub(crate) const SLOW_IMAGE: &str = "program:slow";
+const PULL: Duration = Duration::from_secs(15);
 
 /// One run of a container.
 pub(crate) struct Task {
@@ -180,7 +183,10 @@ impl Executor for FakeExecutor {
         Health::Healthy
     }
 
-    async fn prepare(&self, _image: &str) -> Result<(), Error> {
+    async fn prepare(&self, image: &str) -> Result<(), Error> {
+        if image == SLOW_IMAGE {
+            self.cluster.clock.sleep(self.cluster.random.up_to(PULL)).await;
+        }
         self.call(|_| Ok(())).await
     }
 

@@ -27,6 +27,8 @@ pub(crate) struct History {
     renewals: BTreeMap<String, Vec<Duration>>,
     /// The pods of each Job whose finalizer was removed: how many had succeeded, and how many had not.
     pub(crate) counted: BTreeMap<&'static str, (u64, u64)>,
+    /// The pods that a waking has to wait for, each with the number of wakings before its creation.
+    pub(crate) wakings: BTreeMap<String, u64>,
     /// Pods whose container has exited successfully.
     pub(crate) succeeded: BTreeSet<Uid>,
     /// Pods that the user has tried to delete, and whether by force.
@@ -97,6 +99,9 @@ impl State {
                 Some(object) => objects.insert(name, Arc::clone(object)),
                 None => objects.remove(&name),
             };
+            if let Some(new) = &new {
+                self.check_idling(old.as_deref(), new);
+            }
             changes.extend(old.map(|old| (old, new)));
         }
         for (old, new) in &changes {

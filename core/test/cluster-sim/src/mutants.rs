@@ -35,4 +35,8 @@ pub(crate) const CATALOGUE: &[Mutant] = &[
     mutant("restored-pods-start-at-once", "a pod that has moved since the backup runs twice"),
     mutant("agent-confirms-a-restore-at-once", "a pod starts while its other copy is ending"),
     mutant("agent-ignores-a-restored-pod", "a pod whose deletion was undone never runs"),
+    mutant("waking-ignores-old-pods", "a connection starts a pod beside one that still stops"),
+    mutant("scaling-up-ignores-old-pods", "new replicas start a pod beside one that still stops"),
+    mutant("unready-pods-are-idle", "a slow start is cut short"),
+    mutant("updates-lose-the-idling-state", "nothing wakes a Deployment after a rollback"),
 ];

@@ -21,6 +21,8 @@ pub(crate) const CPUS: usize = 2;
 pub(crate) struct Plan {
     pub(crate) nodes: Vec<Host>,
     pub(crate) workloads: Vec<Workload>,
+    /// A further Deployment, which is scaled to zero when it is idle.
+    pub(crate) idling: Option<Workload>,
     /// Each kind is enabled independently, so that there are runs with rare combinations.
     pub(crate) faults: Vec<Fault>,
     /// The longest time between two faults.
@@ -36,11 +38,12 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    pub(crate) fn draw(random: &dyn Random) -> Self {
+    pub(crate) fn draw(seed: u64, random: &dyn Random) -> Self {
         let percent = random.pick(&[0, 15, 15, 35, 35, 35, 35, 60, 60, 100]);
-        Self {
+        let mut plan = Self {
             nodes: (11..random.pick(&[14, 14, 15])).map(Host).collect(),
             workloads: Workload::draw_all(random),
+            idling: None,
             faults: Fault::ALL.into_iter().filter(|_| random.chance(percent)).collect(),
             fault_gap: Duration::from_secs(random.pick(&[5, 12, 25])),
             loses_machine: random.chance(30),
@@ -49,7 +52,15 @@ impl Plan {
                 .collect(),
             has_slow_caches: random.chance(30),
             keep_entries: random.pick(&[20, 1000]),
+        };
+        // By number, so that it is none of the seeds that tests and the README name for other reasons.
+        if seed > 100 && seed.is_multiple_of(5) {
+            plan.idling = Some(Workload::draw_idling(random));
+            // A restore may undo a sleep or a waking.
+            plan.disasters.clear();
+            plan.workloads.truncate(1);
         }
+        plan
     }
 
     /// The workload of a pod, whose name begins with that of the workload.

@@ -18,6 +18,8 @@ pub struct Counts {
     pub evictions: u64,
     /// Containers killed at their failover deadline.
     pub deadlines: u64,
+    /// Times that a Deployment got replicas again after it had been idle.
+    pub wakings: u64,
     /// Revisions of the store.
     pub revisions: u64,
     /// Virtual seconds.
@@ -36,6 +38,7 @@ impl Counts {
             stops: self.stops + other.stops,
             evictions: self.evictions + other.evictions,
             deadlines: self.deadlines + other.deadlines,
+            wakings: self.wakings + other.wakings,
             revisions: self.revisions + other.revisions,
             seconds: self.seconds + other.seconds,
             polls: self.polls + other.polls,

@@ -11,7 +11,7 @@ use crate::report::Counts;
 use crate::server::{SERVERS, SPARE};
 use crate::user::User;
 use crate::{disaster, node, server};
-use futures::future::{join, join_all};
+use futures::future::{join_all, join3};
 use quorate_seams::{Choice, World, timeout};
 use quorate_sim::{Report, Simulation};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ fn simulate(seed: u64) -> Report<Counts> {
     let world = World::new(seed);
     let scratch = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
     let scratch = scratch.expect("a directory for temporary files");
-    let cluster = Cluster::new(&world, scratch.path());
+    let cluster = Cluster::new(&world, seed, scratch.path());
     let Cluster { control, random, plan, .. } = &*cluster;
     control.set_choice(random.pick(&[Choice::Any, Choice::Any, Choice::Fifo, Choice::Lifo]));
     control.set_timer_slack(Duration::from_micros(random.pick(&[1, 300, 3000])));
@@ -73,7 +73,7 @@ async fn phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     phase(cluster, "the start", user.create_namespace(), State::has_converged).await?;
 
     let changes = join_all(plan.workloads.iter().map(|workload| user.operate(*workload)));
-    let faults = join(changes, Chaos::new(cluster).run());
+    let faults = join3(changes, Chaos::new(cluster).run(), user.operate_idling());
     phase(cluster, "the end of the faults", faults, State::has_recovered).await?;
 
     if plan.loses_machine {
@@ -87,9 +87,14 @@ async fn phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     // The next phase says what is missing.
     let _ = timeout(&*cluster.clock, JOB_TIMEOUT, jobs).await;
     phase(cluster, "convergence", async {}, State::has_converged).await?;
+    if let Some(workload) = plan.idling {
+        phase(cluster, "the last sleep", async {}, State::has_fallen_asleep).await?;
+        phase(cluster, "the last waking", user.connect(workload), State::has_woken).await?;
+    }
 
     cluster.state().history.is_ending = true;
-    let deletions = join_all(plan.workloads.iter().map(|workload| user.delete_workload(*workload)));
+    let workloads = plan.workloads.iter().chain(&plan.idling);
+    let deletions = join_all(workloads.map(|workload| user.delete_workload(*workload)));
     phase(cluster, "the deletion of everything", deletions, State::is_empty).await
 }
 

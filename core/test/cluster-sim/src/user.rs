@@ -1,6 +1,10 @@
 //! The user, who changes workloads, and the operator, who retires machines. Both repeat a request until they know its
 //! outcome.
 
+mod idling;
+
+pub(crate) use idling::Load;
+
 use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::history::number;

@@ -39,6 +39,9 @@ const LARGE: &str = "large";
 /// Its pods ask for automatic failover.
 const SINGLETON: &str = "singleton";
 
+/// It is scaled to zero when it is idle.
+pub(crate) const IDLING: &str = "idling";
+
 const ALL: [(&str, Kind); 6] = [
     ("web", Kind::Deployment),
     (LARGE, Kind::Deployment),
@@ -63,6 +66,18 @@ impl Workload {
             is_ordered: random.chance(50),
         };
         chosen.map(draw).collect()
+    }
+
+    pub(crate) fn draw_idling(random: &dyn Random) -> Self {
+        Self {
+            name: IDLING,
+            kind: Kind::Deployment,
+            replicas: 1 + random.below(2),
+            is_steady: false,
+            toleration: random.pick(&[0, 5, 15]),
+            failover_after: None,
+            is_ordered: false,
+        }
     }
 
     pub(crate) fn group_kind(&self) -> GroupKind {

@@ -35,6 +35,13 @@ fn seeds_with_disasters_are_clean() {
     assert_eq!((restores, refusals), (3, 3), "the plans of these seeds have changed");
 }
 
+#[test]
+fn waking_adds_no_second_writer() {
+    let report = CLUSTER.run(105);
+    assert_eq!(report.violations, Vec::<String>::new());
+    assert!(report.counts.wakings > 3, "the plan of this seed has changed: {:?}", report.counts);
+}
+
 /// The agent's cache never showed that status, so the rollback changed nothing in it.
 #[test]
 fn a_status_that_a_rollback_has_undone_is_written_again() {

@@ -4,13 +4,15 @@
 //! kept for rollbacks. A rolling update never wants more than `desired + maxSurge` pods, and never
 //! scales down below `desired - maxUnavailable` available pods. All replica sets change in one
 //! transaction. Replicas added during a rollout are distributed over the replica sets in proportion
-//! to their sizes, so that a deployment can grow even if its new pods never become ready.
+//! to their sizes, so that a deployment can grow even if its new pods never become ready. One
+//! that was idle gets no pods until the idling controller has woken it, whatever its replicas.
 
 mod desired;
 mod diff;
 mod rollout;
 mod status;
 
+use crate::idling;
 use crate::objects::seconds::seconds;
 use crate::objects::{condition, edit, namespaces, select};
 use crate::workload::{events, owned};
@@ -21,8 +23,8 @@ use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
 use quorate_resources::{Change, Typed};
-use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
+use quorate_seams::{Monotonic, bug};
 use quorate_types::{GroupKind, ObjectKey};
 use rollout::{Limits, Size, Sizes};
 use serde_json::json;
@@ -188,15 +190,18 @@ impl Rollout {
     fn changes(&self) -> Vec<Change> {
         let new = self.sets.new.as_ref().map(diff::size);
         let old = self.old_sizes();
+        let is_asleep =
+            idling::is_asleep(&self.deployment.object) && !bug("scaling-up-ignores-old-pods");
+        let limits = if is_asleep { Limits { desired: 0, ..self.limits } } else { self.limits };
         if self.is_paused() {
-            let (new, old) = rollout::paused(new, &old, self.limits);
+            let (new, old) = rollout::paused(new, &old, limits);
             let sizes = Sizes { new: new.unwrap_or(0), old };
             let revision =
                 self.sets.new.as_ref().map_or(0, |set| desired::revision_of(&set.object));
             return diff::resize(&self.deployment, &self.sets, &sizes, revision);
         }
         let revision = self.sets.revision();
-        let sizes = self.sizes(new.unwrap_or_default(), &old);
+        let sizes = self.sizes(new.unwrap_or_default(), &old, limits);
         let mut changes = diff::resize(&self.deployment, &self.sets, &sizes, revision);
         if self.sets.new.is_none() {
             let object = &self.deployment.object;
@@ -207,18 +212,18 @@ impl Rollout {
         changes
     }
 
-    fn sizes(&self, new: Size, old: &[Size]) -> Sizes {
+    fn sizes(&self, new: Size, old: &[Size], limits: Limits) -> Sizes {
         if !desired::is_recreate(&self.deployment.spec) {
-            let grows = self.sets.were_for_fewer(self.limits.desired);
+            let grows = self.sets.were_for_fewer(limits.desired);
             let step = if grows { rollout::grown } else { rollout::rolling };
-            return step(new, old, self.limits);
+            return step(new, old, limits);
         }
         let left = |set: &Typed<ReplicaSet>| {
             let status = set.status.as_ref();
             let ending = status.and_then(|status| status.terminating_replicas).unwrap_or(0);
             diff::size(set).existing + i64::from(ending)
         };
-        rollout::recreate(new, old, self.sets.old.iter().map(left).sum(), self.limits)
+        rollout::recreate(new, old, self.sets.old.iter().map(left).sum(), limits)
     }
 
     fn facts(&self, overdue: bool) -> StatusInput {

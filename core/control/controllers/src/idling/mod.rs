@@ -1,13 +1,23 @@
 //! The idling controller: scales a Deployment to zero when its Services have no connections, and
 //! back when they have. See [`quorate_kinds::idling`].
 //!
-//! Guarantees: before the pods go, their Services are idle for [`GRACE`]. In that time proxies learn
-//! to hold new connections, and report those that they have just forwarded. A Deployment that somebody
-//! else has scaled to zero stays there. The idle time starts again after a change of leader.
+//! Guarantees: idle time passes only while all pods are ready, or have missed the progress deadline
+//! outside of a rollout. It starts again after a change of leader.
+//! Before the pods go, proxies get time to hold new connections, and to report those that they
+//! have just forwarded. The pods are gone before new ones are created, whoever asks for those. A
+//! Deployment that somebody else has scaled to zero stays there.
 
+mod admission;
+mod machine;
+mod pods;
 mod services;
 
+pub(crate) use admission::IdlingState;
+pub(crate) use pods::pod_deletion;
+
 use crate::objects::{edit, namespaces};
+use machine::{Observed, Phase, State};
+use pods::OldPods;
 use quorate_kinds::idling::{self, AFTER_SECONDS, Idling, PREVIOUS_REPLICAS};
 use quorate_kinds::{Deployment, Service};
 use quorate_macros::async_impl;
@@ -15,37 +25,18 @@ use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
 use quorate_resources::{Change, Kind, Object};
-use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::Value;
 use services::Services;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
-
-/// The time for a change of a Service to reach all proxies, and for their reports to come back.
-const GRACE: Duration = Duration::from_secs(2);
-/// The time between two checks whether the endpoints of deleted pods are gone.
-const DRAIN_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The controller.
 #[derive(Debug, Default)]
 pub(crate) struct Idler {
-    /// The Deployments that ask for it, each with the time at which its phase began.
-    phases: Arc<Mutex<BTreeMap<ObjectKey, (Phase, Monotonic)>>>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
-    /// It cannot be woken, so its replicas are left alone.
-    Disabled,
-    /// Begins again with each report of connections.
-    Active,
-    /// Proxies hold new connections, and the pods still run.
-    Draining,
-    /// It is scaled to zero.
-    Idle,
+    /// The Deployments that ask for it.
+    phases: Arc<Mutex<BTreeMap<ObjectKey, State>>>,
 }
 
 #[async_impl]
@@ -76,7 +67,7 @@ impl Reconciler for Idler {
                 return Vec::new();
             }
             // Now, so that a Service that is created during the first call is not missed.
-            phases.lock().entry(change.key.clone()).or_insert(UNKNOWN);
+            phases.lock().entry(change.key.clone()).or_default();
             vec![change.key.clone()]
         };
         let of_event = |snapshot: &Snapshot, change: &CacheChange| {
@@ -100,19 +91,16 @@ impl Reconciler for Idler {
         let deployment = snapshot.object(&Deployment::group_kind(), key);
         let deployment = deployment.filter(|it| !it.metadata.is_deleting());
         let services = Services::read(snapshot, key, deployment.as_deref());
-        let idling = deployment.as_ref().and_then(|it| Idling::of_deployment(&it.metadata));
-        let (Some(deployment), Some(idling)) = (&deployment, idling) else {
+        let asks =
+            |it: &Arc<Object>| is_asleep(it) || Idling::of_deployment(&it.metadata).is_some();
+        let Some(deployment) = deployment.filter(asks) else {
             self.phases.lock().remove(key);
-            let scaled = deployment.and_then(|it| scale(&it, false));
-            cx.commit(services.annotate(None).chain(scaled).collect()).await?;
+            cx.commit(services.annotate(None)).await?;
             return Ok(Next::Done);
         };
-        self.step(cx, deployment, &services, idling).await
+        self.step(cx, &deployment, &services).await
     }
 }
-
-/// The phase of a Deployment that has not been reconciled yet.
-const UNKNOWN: (Phase, Monotonic) = (Phase::Disabled, Monotonic(Duration::ZERO));
 
 impl Idler {
     async fn step(
@@ -120,45 +108,65 @@ impl Idler {
         cx: &Context,
         deployment: &Arc<Object>,
         services: &Services<'_>,
-        mut idling: Idling,
     ) -> Result<Next, Error> {
-        let (before, since) = self.phases.lock().get(&deployment.key()).copied().unwrap_or(UNKNOWN);
-        let (lasted, reports) = (cx.clock().now() - since, services.reports());
-        let (was_idle, obstacle) = (previous_replicas(deployment).is_some(), services.obstacle());
-        let phase = match before {
-            _ if obstacle.is_some() || (replicas(deployment) == 0 && !was_idle) => Phase::Disabled,
-            _ if !reports.is_empty() => Phase::Active,
-            _ if was_idle => Phase::Idle,
-            Phase::Active if lasted >= idling.after() => Phase::Draining,
-            Phase::Draining if lasted < GRACE => Phase::Draining,
-            Phase::Draining => Phase::Idle,
-            Phase::Disabled | Phase::Active | Phase::Idle => Phase::Active,
+        let (key, is_asleep) = (deployment.key(), is_asleep(deployment));
+        let old =
+            if is_asleep { OldPods::read(cx.snapshot(), deployment)? } else { OldPods::default() };
+        let (idling, reports) = (Idling::of_deployment(&deployment.metadata), services.reports());
+        let obstacle = idling.as_ref().and_then(|_| services.obstacle());
+        let idling = idling.filter(|_| obstacle.is_none());
+        let seen = Observed {
+            idle_after: idling.as_ref().map(Idling::after),
+            replicas: replicas(deployment),
+            is_asleep,
+            has_old_pods: !old.are_gone(),
+            is_ready: pods::are_ready(deployment),
+            ready_deadline: pods::ready_deadline(deployment),
+            has_connections: !reports.is_empty(),
         };
-        // Held connections must not be released to the pods that are being deleted.
-        if (before, phase) == (Phase::Idle, Phase::Active) && lasted < GRACE && services.are_ready()
-        {
-            return Ok(Next::After(DRAIN_INTERVAL));
+        let before = self.phases.lock().get(&key).copied().unwrap_or_default();
+        let mut state = before.next(cx.clock().now(), &seen);
+        let phase = state.phase;
+
+        let mut changes = match (phase, idling) {
+            (Phase::Disabled, _) => services.annotate(None),
+            // Its Services go on holding connections until the old pods are gone.
+            (_, None) => Vec::new(),
+            (_, Some(mut idling)) => {
+                idling.idle = phase.holds_connections();
+                idling.stop_seconds = old.stop_seconds(deployment);
+                idling.start_seconds = pods::start_seconds(deployment);
+                services.annotate(Some(&idling))
+            }
+        };
+        // Reports stay until they have had their effect, so that a new leader finds them.
+        if phase != Phase::Waking {
+            changes.extend(scale(deployment, phase == Phase::Idle));
+            changes.extend(reports.iter().map(edit::deletion));
         }
-        idling.idle = matches!(phase, Phase::Draining | Phase::Idle);
-        let changes = services
-            .annotate(Some(&idling).filter(|_| phase != Phase::Disabled))
-            .chain(scale(deployment, phase == Phase::Idle))
-            .chain(reports.iter().map(edit::deletion));
-        cx.commit(changes.collect()).await?;
-        let since = if phase == before && reports.is_empty() { since } else { cx.clock().now() };
-        self.phases.lock().insert(deployment.key(), (phase, since));
-        if let Some(obstacle) = obstacle {
+        if seen.has_connections && !is_asleep {
+            // A write that returns an error may still have deleted the reports.
+            self.phases.lock().insert(key.clone(), state);
+        }
+        cx.commit(changes).await?;
+        if state.since != before.since {
+            // Proxies learn of a phase only once it is written.
+            state.since = cx.clock().now();
+        }
+        self.phases.lock().insert(key, state);
+
+        if let (Phase::Disabled, Some(obstacle)) = (phase, obstacle) {
             let message = format!("Not scaled to zero when idle: {obstacle}");
             cx.event(deployment, EventType::Warning, "IdlingDisabled", message).await;
-        } else if phase == Phase::Idle && !was_idle {
-            let message = format!("No connections for {} s", idling.after().as_secs());
+        } else if phase == Phase::Idle && !is_asleep {
+            let seconds = seen.idle_after.unwrap_or_default().as_secs();
+            let message = format!("No connections for {seconds} s");
             cx.event(deployment, EventType::Normal, "ScaledToZero", message).await;
+        } else if phase == Phase::Waking && before.phase != phase {
+            let message = "New pods start when the terminating ones are gone";
+            cx.event(deployment, EventType::Normal, "WaitingForOldPods", message).await;
         }
-        Ok(match phase {
-            Phase::Active => Next::After((since + idling.after()) - cx.clock().now()),
-            Phase::Draining => Next::After((since + GRACE) - cx.clock().now()),
-            Phase::Disabled | Phase::Idle => Next::Done,
-        })
+        Ok(state.timeout(cx.clock().now(), &seen).map_or(Next::Done, Next::After))
     }
 }
 
@@ -170,20 +178,24 @@ fn replicas(deployment: &Object) -> i64 {
     deployment.pointer("/spec/replicas").and_then(Value::as_i64).unwrap_or(1)
 }
 
-/// The replicas of a Deployment before this controller scaled it to zero; `None` if it has not.
+/// Whether this controller has scaled a Deployment to zero, and has not woken it since.
+pub(crate) fn is_asleep(deployment: &Object) -> bool {
+    previous_replicas(deployment).is_some()
+}
+
 fn previous_replicas(deployment: &Object) -> Option<i64> {
     let previous = deployment.metadata.annotations.get(PREVIOUS_REPLICAS)?;
-    (replicas(deployment) == 0).then(|| previous.parse::<i32>().unwrap_or(1).max(1).into())
+    (!previous.is_empty()).then(|| previous.parse::<i32>().unwrap_or(1).max(1).into())
 }
 
 /// The write that makes a Deployment idle, or not; `None` if it is so already.
 fn scale(deployment: &Arc<Object>, idle: bool) -> Option<Change> {
-    let active = previous_replicas(deployment).unwrap_or_else(|| replicas(deployment));
-    let mut new = (**deployment).clone();
-    match idle {
-        true => new.metadata.annotations.insert(PREVIOUS_REPLICAS.to_owned(), active.to_string()),
-        false => new.metadata.annotations.remove(PREVIOUS_REPLICAS),
+    let active = match replicas(deployment) {
+        0 => previous_replicas(deployment)?,
+        replicas => replicas,
     };
+    let mut new = (**deployment).clone();
+    admission::annotate(&mut new, PREVIOUS_REPLICAS, idle.then(|| active.to_string()));
     edit::set_field(&mut new, &["spec", "replicas"], Value::from(if idle { 0 } else { active }));
     edit::update(deployment, new)
 }

@@ -1,11 +1,12 @@
 //! The Services through which a Deployment gets its connections.
 
+use super::admission;
 use crate::objects::edit;
+use quorate_kinds::Service;
 use quorate_kinds::idling::{ANNOTATION, Idling, need_pods_key};
-use quorate_kinds::{EndpointSlice, Service};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Change, Kind, Object};
-use quorate_types::{GroupKind, ObjectKey, Selector};
+use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -77,32 +78,16 @@ impl<'a> Services<'a> {
         self.own().filter_map(|it| self.snapshot.object(&kind, &need_pods_key(&it.key()))).collect()
     }
 
-    /// Whether any has a ready endpoint.
-    pub(super) fn are_ready(&self) -> bool {
-        let namespace = self.deployment.namespace.as_deref().unwrap_or_default();
-        let mut slices = self.selecting.iter().flat_map(|service| {
-            let label = ("kubernetes.io/service-name", service.metadata.name.as_str());
-            self.snapshot.select::<EndpointSlice>(namespace, &Selector::from_labels([label]))
-        });
-        slices.any(|slice| {
-            let mut endpoints = slice.endpoints.iter().flatten();
-            endpoints.any(|it| it.conditions.as_ref().and_then(|it| it.ready) != Some(false))
-        })
-    }
-
     /// The writes that give them this state, or none.
-    pub(super) fn annotate(&self, idling: Option<&Idling>) -> std::vec::IntoIter<Change> {
+    pub(super) fn annotate(&self, idling: Option<&Idling>) -> Vec<Change> {
         let own = self.own().map(|service| (service, idling));
         let all = own.chain(self.former.iter().map(|service| (service, None)));
         let changes = all.filter_map(|(service, idling)| {
             let mut new = (**service).clone();
-            match idling.map(|idling| json!(idling).to_string()) {
-                Some(value) => new.metadata.annotations.insert(ANNOTATION.to_owned(), value),
-                None => new.metadata.annotations.remove(ANNOTATION),
-            };
+            admission::annotate(&mut new, ANNOTATION, idling.map(|it| json!(it).to_string()));
             edit::update(service, new)
         });
-        changes.collect::<Vec<_>>().into_iter()
+        changes.collect()
     }
 
     /// Those that select the Deployment and wake no other one.

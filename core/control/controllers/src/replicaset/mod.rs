@@ -15,6 +15,7 @@ mod plan;
 mod status;
 mod timing;
 
+use crate::idling;
 use crate::objects::{edit, namespaces, select};
 use crate::workload::batch;
 use crate::workload::cache::WorkloadCache;
@@ -199,7 +200,8 @@ impl ScaleStep {
     /// The independent changes: first adoptions, then the pods to create and to delete.
     fn changes(&self, set: &Typed<ReplicaSet>) -> Vec<Vec<Change>> {
         let made = (0..self.create).map(|_| Change::Create(template::pod(&set.object)));
-        let going = self.removed.iter().chain(&self.ended).map(edit::deletion);
+        let going = self.removed.iter().chain(&self.ended);
+        let going = going.map(|pod| idling::pod_deletion(&set.object, pod));
         let all = self.claims.iter().cloned().chain(made).chain(going);
         all.map(|change| vec![change]).collect()
     }

@@ -77,3 +77,40 @@ fn connections_share_their_reports_which_end_after_the_last_one() {
     assert_eq!(reports.get(), 11);
     assert!(activator.services.lock().active.is_empty());
 }
+
+#[test]
+fn a_connection_also_waits_while_old_pods_stop_and_as_long_as_probes_allow() {
+    let slow = |idle| {
+        let mut backing = backing(idle, 0);
+        let (_, idling) = Arc::make_mut(backing.idling.as_mut().unwrap());
+        (idling.stop_seconds, idling.start_seconds) = (200, 40);
+        backing
+    };
+    // In the second case the Service stays idle beyond the grace period.
+    for (stopping, starting) in [(150, 98), (290, 9)] {
+        let (clock, activator, backends) = start(&slow(true));
+        let mut held = pin!(activator.hold(&backends, CLIENT));
+        pass(&clock, stopping, held.as_mut());
+        backends.replace(&slow(false));
+        pass(&clock, starting, held.as_mut());
+        clock.advance(Duration::from_secs(2));
+        assert!(held.now_or_never().is_some());
+    }
+}
+
+/// That happens when the idle time is shortened.
+#[test]
+fn an_open_connection_is_reported_at_once_if_its_service_becomes_idle() {
+    let (clock, activator, backends) = start(&backing(false, 1));
+    let reports = Cell::new(0);
+    let mut running = pin!(activator.run(|event| {
+        reports.set(reports.get() + 1);
+        ready(Ok(event))
+    }));
+    let _open = activator.hold(&backends, CLIENT).now_or_never().flatten().unwrap();
+    for (idle, expected) in [(false, 1), (false, 1), (true, 2)] {
+        backends.replace(&backing(idle, 1));
+        pass(&clock, 1, running.as_mut());
+        assert_eq!(reports.get(), expected);
+    }
+}

@@ -23,6 +23,7 @@ impl State {
 
     /// No two pods of one name run, no pod of a Job runs twice, and no machine runs more than fits.
     pub(crate) fn check_start(&mut self, host: Host, id: &TaskId, pod: &str) {
+        self.check_writers(pod);
         let Some(workload) = self.plan.workload_of(pod) else { return };
         let is_rolled_back = self.history.rolled_back.contains(&id.pod);
         if is_rolled_back && workload.kind != Kind::StatefulSet {

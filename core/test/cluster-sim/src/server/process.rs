@@ -4,6 +4,7 @@ use super::slow_store::SlowStore;
 use super::{Api, RETRY, Request};
 use crate::cluster::{BoxError, Cluster};
 use crate::plan::LEASE;
+use crate::user::Load;
 use futures::future::pending;
 use futures::{FutureExt, StreamExt};
 use quorate_controllers::{ControllerOptions, NodeLifecycleOptions, mark_restored};
@@ -59,11 +60,8 @@ async fn serve(
     }
     let objects =
         quorate_controllers::admission().into_iter().fold(objects, Objects::with_admission);
-    tasks.spawn(control_plane(objects.over(Arc::new(SlowStore {
-        store,
-        cluster: cluster.clone(),
-        host,
-    }))));
+    let slow = Arc::new(SlowStore { store, cluster: cluster.clone(), host });
+    tasks.spawn(control_plane(objects.over(slow), Load(cluster.clone())));
     server.identify(&running, "uid".to_owned(), "authority".to_owned()).await?;
     let _registration = server.register(&running).await?;
     let incarnation = cluster.state().check_serves(host, id);
@@ -79,7 +77,7 @@ async fn serve(
     Ok(futures::future::join(answer, api.server.vote(&api.running)).await.1?)
 }
 
-async fn control_plane(objects: Objects) {
+async fn control_plane(objects: Objects, load: Load) {
     let cache = loop {
         if let Ok(cache) = Cache::start(objects.clone()).await {
             break cache;
@@ -87,7 +85,8 @@ async fn control_plane(objects: Objects) {
         objects.seams().clock.sleep(RETRY).await;
     };
     let node = NodeLifecycleOptions { grace: LEASE, ..NodeLifecycleOptions::default() };
-    let reconcilers = quorate_controllers::all(ControllerOptions::default().node(node));
+    let options = ControllerOptions::default().node(node).metrics(Arc::new(load));
+    let reconcilers = quorate_controllers::all(options);
     let _controllers =
         Runtime::builder(objects.clone(), Arc::clone(&cache)).reconcilers(reconcilers).start();
     let _scheduler = while_leading(Arc::clone(objects.store()), move |term| {

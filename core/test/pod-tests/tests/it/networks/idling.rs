@@ -1,7 +1,8 @@
-//! A Deployment that is scaled to zero, and the connections that wake it on two machines.
+//! A Deployment that is scaled to zero, and the connections that wake it.
 
 use super::cluster::{PAGE, PAGES, PYTHON, cluster_ip};
 use super::machine::until;
+use super::programs::{POSTGRES, database, service, with_cluster};
 use super::shim::with_shim;
 use super::two_machines::{FAR, NEAR, Order, TwoMachines};
 use crate::{TIMEOUT, key};
@@ -10,6 +11,7 @@ use quorate::kinds::{Deployment, Pod, Service};
 use quorate::reconcile::Snapshot;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
+use std::process::Command;
 
 /// Without a readiness probe, so its pods are ready before they listen.
 fn deployment() -> String {
@@ -76,5 +78,70 @@ fn no_connection_is_lost_at_any_step_towards_zero() {
             get(ingress, 50).unwrap();
         }
         machines.stop();
+    });
+}
+
+/// PostgreSQL as a Deployment whose pod goes on for five seconds after its deletion.
+fn idling_database() -> String {
+    let set = database();
+    let (manifest, claim) = set.split_once("  volumeClaimTemplates:").unwrap();
+    let mut manifest = manifest.to_owned();
+    for (old, new) in [
+        (
+            "StatefulSet\nmetadata: {",
+            "Deployment\nmetadata: {annotations: {quorate.dev/idle-after-seconds: '3'}, ",
+        ),
+        ("serviceName: db", "strategy: {type: Recreate}"),
+        ("PeriodSeconds: 5", "PeriodSeconds: 30"),
+        ("volumes: [", "volumes: [{name: data, persistentVolumeClaim: {claimName: data}}, "),
+        (
+            "readinessProbe: {",
+            "lifecycle: {preStop: {sleep: {seconds: 5}}}\n          readinessProbe: {periodSeconds: 1, ",
+        ),
+    ] {
+        assert!(manifest.contains(old), "{old}");
+        manifest = manifest.replace(old, new);
+    }
+    let spec = claim.lines().last().unwrap().trim();
+    format!(
+        "{manifest}---\n{{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {{name: data}}, {spec}}}"
+    )
+}
+
+#[test]
+fn postgresql_keeps_every_acknowledged_row_if_it_is_woken_while_it_stops() {
+    with_cluster(&[&format!("{POSTGRES}/postgres"), "/usr/bin/psql"], |runtime, cluster| {
+        runtime.block_on(cluster.apply("db.yaml", &idling_database())).unwrap();
+        let address = service(runtime, cluster, "db", 1);
+        // PostgreSQL listens before it accepts sessions, and says so.
+        let sql = |text: &str| {
+            let mut psql = Command::new("/usr/bin/psql");
+            let output =
+                psql.args(["-h", &address, "-U", "postgres", "-Atc", text]).output().unwrap();
+            let error = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success() || error.contains("is starting up"), "{error}");
+            output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+        };
+        let falls_asleep = || {
+            let is_asleep = |all: &Snapshot| {
+                let replicas = all.get::<Deployment>(&key("db")).unwrap().spec.replicas;
+                replicas == Some(0) && all.list::<Pod>().all(|pod| pod.metadata().is_deleting())
+            };
+            runtime.block_on(cluster.until(TIMEOUT, |all| is_asleep(all).then_some(()))).unwrap();
+        };
+        until("the table exists", || sql("create table t (n int)").is_some());
+        let (_, mut updates) = cluster.cache().subscribe();
+        let two_pods = runtime.spawn(async move {
+            while updates.next().await.is_some_and(|it| it.snapshot.list::<Pod>().count() < 2) {}
+        });
+        falls_asleep();
+        for _ in 0..20 {
+            until("a row is acknowledged", || sql("insert into t values (1)").is_some());
+        }
+        falls_asleep();
+        until("it has started", || sql("select 1").is_some());
+        assert_eq!(sql("select count(*) from t").unwrap().trim(), "20");
+        assert!(!two_pods.is_finished(), "two pods have had the volume at the same time");
+        two_pods.abort();
     });
 }
