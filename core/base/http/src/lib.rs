@@ -3,8 +3,10 @@
 //! The caller brings the stream, because some lead through a tunnel or into a pod, and sets the time limit.
 
 mod dial;
+mod redirect;
 
 pub use dial::{dial, dial_any};
+pub use redirect::resolve_location;
 
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::{http1, http2};

@@ -1,7 +1,6 @@
 //! A minimal HTTP client. It opens one connection per request, because blobs are few and large.
 
 use super::proxy::{Origin, Proxies, Proxy};
-use super::url::resolve;
 use crate::Trust;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
@@ -12,6 +11,7 @@ use hyper::header::{
 };
 use hyper::{HeaderMap, Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
+use quorate_http::resolve_location;
 use quorate_http::{Connection, Io};
 use quorate_seams::{SharedClock, timeout};
 use std::collections::HashMap;
@@ -119,7 +119,7 @@ impl Client {
             let answer = Box::pin(self.round_trip(&request)).await?;
             let next = match (answer.status, answer.headers.get(LOCATION)) {
                 (301..=303 | 307 | 308, Some(location)) => {
-                    resolve(&request.url, location.as_bytes())?
+                    resolve_location(&request.url, location.as_bytes())?
                 }
                 _ => return Ok(answer),
             };

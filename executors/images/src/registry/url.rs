@@ -1,15 +1,10 @@
-//! The URLs of repositories and of redirects. Pure.
+//! The URLs of repositories. Pure.
 
 use crate::Remote;
-use hyper::Uri;
-use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
-use std::io;
 
 /// The names of Docker Hub, and its actual host.
 const DOCKER_HUB: [&str; 2] = ["docker.io", "index.docker.io"];
 const DOCKER_HUB_HOST: &str = "registry-1.docker.io";
-/// What some servers fail to escape in a `Location`.
-const UNSAFE: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`');
 
 /// Where a registry, or a mirror of it, has a repository.
 pub(super) struct RepositoryUrl {
@@ -61,34 +56,6 @@ pub(super) fn is_local(registry: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
 }
 
-/// Resolves the location of a redirect, as RFC 3986 says.
-pub(super) fn resolve(base: &Uri, location: &[u8]) -> io::Result<Uri> {
-    let location = percent_encode(location, UNSAFE).to_string();
-    let (path, rest) = location.split_at(location.find(['?', '#']).unwrap_or(location.len()));
-    let scheme = base.scheme_str().unwrap_or("https");
-    let whole = if path.split_once("://").is_some_and(|(scheme, _)| !scheme.contains('/')) {
-        location.clone()
-    } else if path.starts_with("//") {
-        format!("{scheme}:{location}")
-    } else {
-        let mut segments: Vec<_> = base.path().split('/').skip(1).collect();
-        if !path.is_empty() {
-            let kept = if path.starts_with('/') { 0 } else { segments.len().saturating_sub(1) };
-            segments.truncate(kept);
-            for segment in path.trim_start_matches('/').split('/') {
-                match segment {
-                    "." => {}
-                    ".." => _ = segments.pop(),
-                    name => segments.push(name),
-                }
-            }
-        }
-        let authority = base.authority().map(ToString::to_string).unwrap_or_default();
-        format!("{scheme}://{authority}/{}{rest}", segments.join("/"))
-    };
-    whole.parse().map_err(io::Error::other)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -123,22 +90,6 @@ mod tests {
         }
         for remote in ["a.test", "10.0.0.1:5000", "localhost.example.com", "[fd00::1]:5000"] {
             assert!(!is_local(remote), "{remote}");
-        }
-    }
-
-    #[test]
-    fn a_location_may_be_relative() {
-        let base = Uri::from_static("https://a:1/v2/web/x?q");
-        for (location, url) in [
-            ("http://b/y", "http://b/y"),
-            ("//b/y", "https://b/y"),
-            ("/y//z?to=https://b/../c", "https://a:1/y//z?to=https://b/../c"),
-            ("y", "https://a:1/v2/web/y"),
-            ("./../sha256:0#part", "https://a:1/v2/sha256:0"),
-            ("../../../y", "https://a:1/y"),
-            ("?signed=a%2Fb c", "https://a:1/v2/web/x?signed=a%2Fb%20c"),
-        ] {
-            assert_eq!(resolve(&base, location.as_bytes()).unwrap().to_string(), url);
         }
     }
 }

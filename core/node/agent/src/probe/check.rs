@@ -6,7 +6,7 @@ use http_body_util::Empty;
 use hyper::header::{HOST, HeaderName, HeaderValue, LOCATION, USER_AGENT};
 use hyper::{Request, Uri};
 use quorate_executor::{SharedExecutor, TaskId};
-use quorate_http::{Connection, Io};
+use quorate_http::{Connection, Io, resolve_location};
 use quorate_seams::{SharedClock, timeout};
 use quorate_tls::{HTTP1, HTTP2};
 use quorate_types::{ContextError, ErrorContext};
@@ -138,18 +138,9 @@ impl Page {
 
     /// The target of a redirect; `None` if it is on another host, which is not probed.
     fn redirected(&self, to: &str, host: &str) -> Option<Self> {
-        if to.starts_with('/') && !to.starts_with("//") {
-            return Some(Self { path: to.to_owned(), ..self.clone() });
-        }
-        if !to.split('?').next().unwrap_or_default().contains("//") {
-            // The location is relative to the directory of the current path.
-            let asked = self.path.split('?').next().unwrap_or_default();
-            let folder = asked.rsplit_once('/').map_or("", |(folder, _)| folder);
-            return Some(Self { path: format!("{folder}/{to}"), ..self.clone() });
-        }
-        let scheme = if self.tls { "https:" } else { "http:" };
-        let whole = if to.starts_with("//") { format!("{scheme}{to}") } else { to.to_owned() };
-        let uri: Uri = whole.parse().ok()?;
+        let scheme = if self.tls { "https" } else { "http" };
+        let asked: Uri = format!("{scheme}://{host}:{}{}", self.port, self.path).parse().ok()?;
+        let uri = resolve_location(&asked, to.as_bytes()).ok()?;
         let tls = uri.scheme_str() == Some("https");
         let port = uri.port_u16().unwrap_or(if tls { 443 } else { 80 });
         let path = uri.path_and_query().map_or_else(|| "/".to_owned(), ToString::to_string);
@@ -176,7 +167,7 @@ async fn http_get(
     // The other 3xx statuses have no location to follow.
     let sends_on = matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308);
     let to = response.headers().get(LOCATION).filter(|_| sends_on);
-    Ok(to.and_then(|to| to.to_str().ok()).map(str::to_owned))
+    Ok(to.map(|to| String::from_utf8_lossy(to.as_bytes()).into_owned()))
 }
 
 fn request(
@@ -211,6 +202,8 @@ mod tests {
         let asked = page(8080, "/app/live?full=1", false);
         for (to, wanted) in [
             ("/ready?x=/", Some(page(8080, "/ready?x=/", false))),
+            ("../admin/#top", Some(page(8080, "/admin/", false))),
+            ("?full=2", Some(page(8080, "/app/live?full=2", false))),
             ("ready", Some(page(8080, "/app/ready", false))),
             ("ready?for=http://a", Some(page(8080, "/app/ready?for=http://a", false))),
             ("http://10.0.0.7:81/a?b", Some(page(81, "/a?b", false))),
