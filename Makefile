@@ -70,10 +70,11 @@ showcase: prepare
 # tests together: tests bring features along, and what has those is another build. After that, the tests of
 # one crate compile only what has changed: .ci/workspace has them built as part of all.
 test: export QUORATE_SKIPPED = $(abspath $(CARGO_TARGET_DIR))/skipped-tests
+test: export QUORATE_PROBE_CACHE = $(abspath $(CARGO_TARGET_DIR))/probe
 # Otherwise nextest starts itself once more for each test.
 test: export NEXTEST_DOUBLE_SPAWN = 0
 test: prepare-tests
-	@mkdir -p $(CARGO_TARGET_DIR) && : >$(QUORATE_SKIPPED)
+	@mkdir -p $(CARGO_TARGET_DIR) && : >$(QUORATE_SKIPPED) && rm -rf "$(QUORATE_PROBE_CACHE)"
 ifdef CRATE
 	$(CARGO) test $(addprefix --package ,$(CRATE) quorate-workspace)
 else

@@ -61,9 +61,30 @@ pub struct Probe {
 impl Probe {
     /// Builds the probe as a static executable in a directory, which is created if necessary.
     ///
+    /// If `QUORATE_PROBE_CACHE` names a directory, the probe is compiled there once, and copied. Empty it before each run.
+    ///
     /// # Errors
     /// There is no compiler, it cannot link statically, or the directory is not writable.
     pub fn build(dir: &Path) -> Result<Self, ProbeError> {
+        let Some(cache) = std::env::var_os("QUORATE_PROBE_CACHE").map(PathBuf::from) else {
+            return Self::compile_static(dir);
+        };
+        let failed = |source| ProbeError::Io { dir: cache.clone(), source };
+        let lock = std::fs::create_dir_all(&cache).and_then(|()| std::fs::File::open(&cache));
+        let _locked = lock.and_then(|file| file.lock().map(|()| file)).map_err(failed)?;
+        let (cached, path) = (cache.join("complete"), dir.join("quorate-probe"));
+        if !cached.exists() {
+            std::fs::rename(Self::compile_static(&cache)?.path, &cached).map_err(failed)?;
+        }
+        // By another process: a file that is open for writing while one of our threads forks cannot be executed.
+        let copied = Command::new("install").arg("-D").args([&cached, &path]).status();
+        match copied.is_ok_and(|status| status.success()) {
+            true => Ok(Self { path }),
+            false => Self::compile_static(dir),
+        }
+    }
+
+    fn compile_static(dir: &Path) -> Result<Self, ProbeError> {
         let main = unpack(dir)?;
         let path = dir.join("quorate-probe");
         let mut said = String::new();
