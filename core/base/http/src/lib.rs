@@ -6,7 +6,7 @@ mod dial;
 mod redirect;
 
 pub use dial::{dial, dial_any};
-pub use redirect::resolve_location;
+pub use redirect::{escape_url, resolve_location};
 
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::{http1, http2};

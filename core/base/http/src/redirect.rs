@@ -8,7 +8,7 @@ use std::io;
 /// # Errors
 /// The result is no URL.
 pub fn resolve_location(base: &Uri, location: &[u8]) -> io::Result<Uri> {
-    let location: String = location.iter().copied().map(escape).collect();
+    let location = escape_url(location);
     let location = location.split('#').next().unwrap_or_default();
     let (path, query) = location.split_at(location.find('?').unwrap_or(location.len()));
     let (scheme, path) = match path.find("://").filter(|at| !path[..*at].contains('/')) {
@@ -29,7 +29,12 @@ pub fn resolve_location(base: &Uri, location: &[u8]) -> io::Result<Uri> {
     format!("{scheme}://{authority}{path}{query}").parse().map_err(io::Error::other)
 }
 
-/// Some servers fail to do this.
+/// Percent-encodes the bytes that no URL may contain, which some servers and manifests fail to do.
+#[must_use]
+pub fn escape_url(url: &[u8]) -> String {
+    url.iter().copied().map(escape).collect()
+}
+
 fn escape(byte: u8) -> String {
     match byte.is_ascii_graphic() && !b"\"<>`".contains(&byte) {
         true => char::from(byte).into(),

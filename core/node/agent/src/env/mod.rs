@@ -133,6 +133,28 @@ fn cost(name: &str, value: &str) -> usize {
     ENTRY_BYTES + name.len() + value.len()
 }
 
+/// Expands the command of a probe. As with a kubelet, it sees only the values that are written in `env`.
+///
+/// # Errors
+/// The result is many times as long as the command and those values together.
+pub(crate) fn expand_probe_command(
+    container: &Container,
+    command: &[String],
+) -> Result<Vec<String>, ContextError> {
+    let written = container.env.iter().flatten();
+    let values: HashMap<_, _> =
+        written.map(|it| (it.name.as_str(), it.value.as_deref().unwrap_or_default())).collect();
+    let bytes: usize =
+        values.values().map(|it| it.len()).chain(command.iter().map(String::len)).sum();
+    let limit = CONTAINER_BYTES.min(16 * bytes);
+    let mut budget = Budget::new(limit);
+    let expanded =
+        command.iter().map(|it| expand_within(it, |name| values.get(name).copied(), &mut budget));
+    expanded
+        .collect::<Result<_, _>>()
+        .map_err(|_| format!("exec.command expands to more than {limit} bytes").into())
+}
+
 /// The variables of Services. If they would take more than half of the budget, the container gets only
 /// those of the API: it has not asked for the others, and must not fail because of them.
 fn links(pod: &Pod, sources: &dyn Sources, budget: &Budget) -> Vec<(String, String)> {

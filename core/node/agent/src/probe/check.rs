@@ -3,14 +3,14 @@
 use super::{Probe, ProbeAction, exec, grpc, tls};
 use crate::gate::Gate;
 use http_body_util::Empty;
-use hyper::header::{HOST, HeaderName, HeaderValue, LOCATION, USER_AGENT};
+use hyper::header::{ACCEPT, CONNECTION, HOST, HeaderName, HeaderValue, LOCATION, USER_AGENT};
 use hyper::{Request, Uri};
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_http::{Connection, Io, resolve_location};
 use quorate_seams::{SharedClock, timeout};
 use quorate_tls::{HTTP1, HTTP2};
 use quorate_types::{ContextError, ErrorContext};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 use tokio::net::TcpStream;
 
@@ -91,6 +91,7 @@ pub(crate) async fn execute(
 
 fn authority_host(host: Option<&str>, pod_ip: IpAddr) -> String {
     match (host, pod_ip) {
+        (Some(host), _) if host.parse::<Ipv6Addr>().is_ok() => format!("[{host}]"),
         (Some(host), _) => host.to_owned(),
         (None, IpAddr::V6(address)) => format!("[{address}]"),
         (None, IpAddr::V4(address)) => address.to_string(),
@@ -175,13 +176,26 @@ fn request(
     authority: &str,
     headers: &[(String, String)],
 ) -> Result<Request<Empty<bytes::Bytes>>, hyper::http::Error> {
-    let mut request = Request::get(path)
-        .header(HOST, authority)
-        .header(USER_AGENT, "kube-probe/quorate")
-        .body(Empty::new())?;
+    let mut request = Request::get(path).body(Empty::new())?;
+    let all = request.headers_mut();
     for (name, value) in headers {
-        let name = HeaderName::try_from(name.as_str())?;
-        request.headers_mut().try_insert(name, HeaderValue::try_from(value.as_str())?)?;
+        all.try_append(
+            HeaderName::try_from(name.as_str())?,
+            HeaderValue::try_from(value.as_str())?,
+        )?;
+    }
+    let defaults = [
+        (HOST, authority),
+        (USER_AGENT, "kube-probe/quorate"),
+        (ACCEPT, "*/*"),
+        (CONNECTION, "close"),
+    ];
+    for (name, default) in defaults {
+        match all.get(&name).map(HeaderValue::is_empty) {
+            Some(false) => {}
+            Some(true) if name != HOST => drop(all.remove(name)),
+            _ => drop(all.try_insert(name, HeaderValue::try_from(default)?)?),
+        }
     }
     Ok(request)
 }
@@ -189,6 +203,21 @@ fn request(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn headers_are_those_of_a_kubelet() {
+        let own = [("Cookie", "a"), ("cookie", "b"), ("User-Agent", ""), ("Host", "")];
+        let request =
+            request("/", "pod", &own.map(|(name, value)| (name.into(), value.into()))).unwrap();
+        let lines =
+            request.headers().iter().map(|(name, it)| format!("{name}: {}", it.to_str().unwrap()));
+        let mut lines: Vec<_> = lines.collect();
+        lines.sort();
+        assert_eq!(
+            lines,
+            ["accept: */*", "connection: close", "cookie: a", "cookie: b", "host: pod"]
+        );
+    }
 
     #[test]
     fn too_many_headers_fail_the_probe() {

@@ -1,6 +1,7 @@
 //! Reads the probes of a container's specification.
 
 use super::{ContainerProbes, Probe, ProbeAction};
+use crate::env::expand_probe_command;
 use quorate_kinds::k8s_openapi::api::core::v1::{
     Container, ExecAction, HTTPGetAction, LifecycleHandler, Probe as ProbeSpec, TCPSocketAction,
 };
@@ -57,8 +58,12 @@ fn read_action(container: &Container, spec: &ProbeSpec) -> Result<ProbeAction, C
         let service = grpc.service.clone().unwrap_or_default();
         return Ok(ProbeAction::Grpc { port, service, tls });
     }
-    let asked = read_asked(container, &spec.exec, &spec.http_get, &spec.tcp_socket)?;
-    asked.ok_or_else(|| "has no action, use exec, grpc, httpGet or tcpSocket".into())
+    match read_asked(container, &spec.exec, &spec.http_get, &spec.tcp_socket)? {
+        Some(ProbeAction::Exec { command }) => {
+            Ok(ProbeAction::Exec { command: expand_probe_command(container, &command)? })
+        }
+        asked => asked.ok_or_else(|| "has no action, use exec, grpc, httpGet or tcpSocket".into()),
+    }
 }
 
 /// Reads the action of a lifecycle hook; `None` if it is an action that probes do not have, such as
@@ -106,7 +111,7 @@ fn read_http(container: &Container, http: &HTTPGetAction) -> Result<ProbeAction,
     Ok(ProbeAction::HttpGet {
         host: http.host.clone().filter(|host| !host.is_empty()),
         port: read_port(container, &http.port)?,
-        path,
+        path: quorate_http::escape_url(path.as_bytes()),
         headers: headers.map(|header| (header.name.clone(), header.value.clone())).collect(),
         tls,
     })
@@ -141,6 +146,7 @@ mod tests {
         let container = json!({
             "name": "web",
             "ports": [{"name": "http", "containerPort": 8080}],
+            "env": [{"name": "USER", "value": "ada"}, {"name": "LONG", "value": "x".repeat(1000)}],
             "readinessProbe": probe,
         });
         read_probes(&serde_json::from_value(container).unwrap())
@@ -163,9 +169,20 @@ mod tests {
     }
 
     #[test]
+    fn a_command_is_expanded_and_a_path_escaped() {
+        let action = |probe| probes(probe).unwrap().readiness.unwrap().action;
+        let command = ["-Uada", "$(USER)", "$(date)"].map(str::to_owned).into();
+        let written = json!({"exec": {"command": ["-U$(USER)", "$$(USER)", "$(date)"]}});
+        assert_eq!(action(written), ProbeAction::Exec { command });
+        let get = action(json!({"httpGet": {"path": "/a b/ä%20?c=d", "port": 1}}));
+        assert!(matches!(get, ProbeAction::HttpGet { path, .. } if path == "/a%20b/%C3%A4%20?c=d"));
+    }
+
+    #[test]
     fn invalid_probes_are_refused_with_the_field_and_a_remedy() {
         for (probe, wanted) in [
             (json!({"exec": {"command": []}}), "exec.command is empty"),
+            (json!({"exec": {"command": ["$(LONG)".repeat(99)]}}), "expands to more than"),
             (json!({"grpc": {"port": 0}}), "port 0 is not between"),
             (json!({"tcpSocket": {"port": "metrics"}}), "\"metrics\" is not a named port"),
             (json!({"tcpSocket": {"port": 70000}}), "70000 is not between"),
