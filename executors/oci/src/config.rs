@@ -9,6 +9,9 @@ use quorate_process::SeccompProfile;
 use quorate_types::ContextError;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashSet};
+use std::fs::{self, File, Permissions};
+use std::io::Read;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -70,17 +73,40 @@ pub(crate) fn complete(
     spec.env = last.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     spec.env.reverse();
     spec.resources.pids = spec.resources.effective().pids.or(Some(MAX_PIDS));
-    let shm = (extras.ipc_namespace == NamespaceMode::Node).then_some(("/dev/shm", false));
-    let of_node = [("/etc/hosts", true), ("/etc/resolv.conf", true)].into_iter().chain(shm);
-    let of_node = of_node.map(|(path, read_only)| Mount { read_only, ..Mount::new(path, path) });
-    for mount in
-        of_node.chain([Mount { read_only: true, ..Mount::new(host_name_file, "/etc/hostname") }])
-    {
+    let shm =
+        (extras.ipc_namespace == NamespaceMode::Node).then(|| Mount::new("/dev/shm", "/dev/shm"));
+    let host_name = Mount { read_only: true, ..Mount::new(host_name_file, "/etc/hostname") };
+    for mount in shm.into_iter().chain([host_name]) {
         if mount.host_path.exists() && !is_mounted(spec, &mount.task_path) {
             spec.mounts.push(mount);
         }
     }
     spec.check()
+}
+
+/// Gives a task without files of its own for looking up names its pod's copies of the node's. Blocks.
+pub(crate) fn add_name_files(spec: &mut TaskSpec) {
+    for (path, name) in
+        [("/etc/hosts", TaskSpec::HOSTS), ("/etc/resolv.conf", TaskSpec::RESOLV_CONF)]
+    {
+        if is_mounted(spec, Path::new(path)) {
+            continue;
+        }
+        let (Ok(text), copy) = (fs::read(path), spec.pod_dir.join(name)) else { continue };
+        // Other containers may be reading it, or have made it as large as they like.
+        let is_current = File::open(&copy).is_ok_and(|file| {
+            let mut found = Vec::new();
+            file.take(text.len() as u64 + 1).read_to_end(&mut found).is_ok() && found == text
+        });
+        let write = || {
+            fs::write(&copy, &text)
+                .and_then(|()| fs::set_permissions(&copy, Permissions::from_mode(0o644)))
+        };
+        spec.mounts.push(match is_current || write().is_ok() {
+            true => Mount::new(&copy, path),
+            false => Mount { read_only: true, ..Mount::new(path, path) },
+        });
+    }
 }
 
 fn is_mounted(spec: &TaskSpec, path: &Path) -> bool {

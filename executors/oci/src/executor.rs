@@ -171,8 +171,10 @@ impl Executor for OciExecutor {
         extras.stop_signal = extras.stop_signal.or(of_image);
         config::complete(&mut spec, &extras, &defaults, &dir.join(HOST_NAME))?;
         let volumes = config::volumes(&spec, &defaults)?;
-        let configure =
-            move || Ok((config::of(&spec, &extras, &defaults, &layers), spec, extras, layers));
+        let configure = move || {
+            config::add_name_files(&mut spec);
+            Ok((config::of(&spec, &extras, &defaults, &layers), spec, extras, layers))
+        };
         let (config, spec, extras, layers) = blocking("configuring a container", configure).await?;
         let container = Container {
             runtime: self.runtime.clone(),

@@ -198,6 +198,7 @@ async fn volumes_of_the_image_are_writable_and_the_host_name_is_the_pod_s() {
         "write=/new/dir/a:1",
         "read=/data/old",
         "read=/etc/hostname",
+        "write=/etc/hosts:own",
     ];
     let config = json!({ "Entrypoint": [Probe::IN_IMAGE], "Cmd": steps, "Volumes": { "/data": {}, "new/dir": {} } });
     save(dir, &configuration(&[&probe, &files], &config), &[&probe, &files]);
@@ -221,6 +222,8 @@ async fn volumes_of_the_image_are_writable_and_the_host_name_is_the_pod_s() {
                 && ["F refused\n", "read kept", "read web-0"].iter().all(|it| log.contains(it)),
             "{log}"
         );
+        let hosts = std::fs::read_to_string(spec.pod_dir.join(TaskSpec::HOSTS)).unwrap();
+        assert_eq!(hosts.trim_end(), "own", "it has written to its pod's copy");
         executor.remove_pod(&spec.id.pod).await.unwrap();
     }
 }
