@@ -33,7 +33,7 @@ pub struct Idling {
     /// How long its pods may take to stop. New ones start only after that.
     #[serde(default)]
     pub stop_seconds: u32,
-    /// How long the probes of its pods allow them to take for a start.
+    /// How long its pods may take for a start.
     #[serde(default)]
     pub start_seconds: u32,
 }

@@ -19,8 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// How long a connection waits for a pod, besides the time in which old pods stop and the time that
-/// probes allow for a start.
+/// How long a connection waits for a pod, besides the time in which old pods stop and new ones may start.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(60);
 /// The shortest time between two reports about a Service.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);

@@ -14,7 +14,7 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 use std::task::Poll;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::task::coop::consume_budget;
@@ -26,18 +26,33 @@ const MIN_SPLICE_BYTES: usize = 4096;
 
 /// Forwards data until both sides have ended or one fails; reads up to `size` bytes at a time.
 pub(crate) async fn relay(
-    mut one: TcpStream,
-    mut other: TcpStream,
+    mut client: TcpStream,
+    mut pod: TcpStream,
     size: usize,
     pipes: &Pipes,
 ) -> io::Result<()> {
-    let ((from_one, to_one), (from_other, to_other)) = (one.split(), other.split());
-    let there = pass(from_one, to_other, size, pipes);
-    tokio::try_join!(there, pass(from_other, to_one, size, pipes)).map(drop)
+    let ((mut from_client, to_client), (mut from_pod, to_pod)) = (client.split(), pod.split());
+    let mut response = pin!(pass(&mut from_pod, to_client, size, pipes));
+    {
+        let mut request = pin!(pass(&mut from_client, to_pod, size, pipes));
+        tokio::select! {
+            sent = &mut request => sent?,
+            answered = &mut response => {
+                answered?;
+                return request.await;
+            }
+        }
+    }
+    // A client that has given up looks like one that waits, until a keep-alive probe is refused.
+    tokio::select! {
+        biased;
+        answered = response => answered,
+        _ = from_client.ready(Interest::ERROR) => Err(io::ErrorKind::ConnectionReset.into()),
+    }
 }
 
 async fn pass(
-    mut from: ReadHalf<'_>,
+    from: &mut ReadHalf<'_>,
     mut to: WriteHalf<'_>,
     size: usize,
     pipes: &Pipes,
@@ -48,7 +63,7 @@ async fn pass(
         let pipe = if much < SPLICE_THRESHOLD { None } else { pipes.take() };
         let (bytes, ended) = match pipe {
             Some(pipe) => pipe.pass(from.as_ref(), to.as_ref()).await?,
-            None => copy(&mut from, &mut to, size).await?,
+            None => copy(from, &mut to, size).await?,
         };
         if ended {
             return to.shutdown().await;
@@ -157,6 +172,22 @@ mod tests {
                 "much goes through pipes, which are used again"
             );
         }
+    }
+
+    #[tokio::test]
+    async fn a_client_that_is_gone_after_a_half_close_is_noticed_while_the_pod_is_silent() {
+        let ((mut client, one), (other, mut pod)) = (connection().await, connection().await);
+        let leaving = async {
+            client.shutdown().await.unwrap();
+            assert_eq!(pod.read(&mut [0]).await.unwrap(), 0);
+            // It resets the connection, as its kernel does at a keep-alive probe.
+            rustix::net::sockopt::set_socket_linger(&client, Some(std::time::Duration::ZERO))
+                .unwrap();
+            drop(client);
+        };
+        let pipes = Pipes::new(2);
+        let (ended, ()) = tokio::join!(relay(one, other, 1000, &pipes), leaving);
+        assert_eq!(ended.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
     }
 
     #[tokio::test]

@@ -12,6 +12,8 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// For a pod that waits for a node, an image or its init containers. With what proxies add, it is the five minutes of Knative.
+const UNPROBED_START_SECONDS: u32 = 240;
 const GRACE_PERIOD: &str = "/spec/terminationGracePeriodSeconds";
 
 fn number(object: &Object, pointer: &str) -> i64 {
@@ -91,7 +93,7 @@ fn is_awaited(pod: &Object, deployment: &Object) -> bool {
     !pods::is_terminal(pod) && (is_exclusive || !pods::is_stranded(pod))
 }
 
-/// The time that the probes of the template allow for a start.
+/// The time that a start may take: what the probes of the template allow, or else the progress deadline up to a bound.
 pub(super) fn start_seconds(deployment: &Object) -> u32 {
     let allowed = |container: &Value| {
         let field = |probe: &str, name: &str| container[probe][name].as_i64().unwrap_or(0);
@@ -102,7 +104,8 @@ pub(super) fn start_seconds(deployment: &Object) -> u32 {
     };
     let slowest = items(deployment, "/spec/template/spec/containers").map(allowed).max();
     let sidecars = items(deployment, "/spec/template/spec/initContainers").map(allowed);
-    sidecars.chain(slowest).fold(0, u32::saturating_add)
+    let progress = saturated(number(deployment, "/spec/progressDeadlineSeconds"));
+    sidecars.chain(slowest).fold(0, u32::saturating_add).max(progress.min(UNPROBED_START_SECONDS))
 }
 
 fn saturated(seconds: i64) -> u32 {

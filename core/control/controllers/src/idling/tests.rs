@@ -181,6 +181,15 @@ async fn proxies_learn_how_long_the_old_pods_may_stop_and_the_new_ones_start() {
     assert_eq!((idling.stop_seconds, idling.start_seconds), (200, 300));
 }
 
+#[test]
+fn a_start_without_probes_may_take_the_progress_deadline_up_to_four_minutes() {
+    for (deadline, seconds) in [(600, 240), (10, 10)] {
+        let mut deployment = json!(web());
+        deployment["spec"]["progressDeadlineSeconds"] = json!(deadline);
+        assert_eq!(pods::start_seconds(&serde_json::from_value(deployment).unwrap()), seconds);
+    }
+}
+
 #[tokio::test]
 async fn no_idle_time_passes_during_a_start_or_a_rollout() {
     let web = || with_spec(web(), &json!({ "progressDeadlineSeconds": 5 }));
