@@ -16,6 +16,7 @@ mod workload;
 
 pub(crate) use list::Warnings;
 
+use crate::idling::AFTER_SECONDS;
 use crate::json::At;
 use quorate_resources::Object;
 use quorate_resources::schema::Schemas;
@@ -69,6 +70,12 @@ fn in_values(object: &Object) -> Warnings {
         _ => {}
     }
     addresses::addresses(object, &mut found);
+    // A ReplicaSet has the annotations of its Deployment.
+    if !matches!(object.kind.as_str(), "Deployment" | "ReplicaSet")
+        && object.metadata.annotations.contains_key(AFTER_SECONDS)
+    {
+        found.extend(vec![format!("metadata.annotations[{AFTER_SECONDS}]: has no effect: only Deployments are scaled to zero")]);
+    }
     found
 }
 

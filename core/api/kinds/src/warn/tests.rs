@@ -55,6 +55,19 @@ fn deprecated_fields_cause_warnings_in_templates_too() {
 }
 
 #[test]
+fn an_idle_time_causes_a_warning_except_on_a_deployment() {
+    for (kind, count) in [("StatefulSet", 1), ("Deployment", 0)] {
+        let metadata = json!({ "name": "a", "annotations": { AFTER_SECONDS: "3" } });
+        let object = json!({ "apiVersion": "apps/v1", "kind": kind, "metadata": metadata });
+        assert_eq!(
+            in_values(&Object::from_value(object).unwrap()).into_vec().len(),
+            count,
+            "{kind}"
+        );
+    }
+}
+
+#[test]
 fn fractional_bytes_cause_a_warning() {
     let told = container(json!({ "resources": { "limits": { "memory": "512m" } } }));
     assert_eq!(told.len(), 2, "the limit, and the request that follows from it: {told:?}");
