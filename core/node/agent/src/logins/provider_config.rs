@@ -4,7 +4,7 @@ use quorate_resources::manifest;
 use quorate_types::{ContextError, ErrorContext, go_duration};
 use rustix::fs::{Access, access};
 use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -26,7 +26,7 @@ pub(super) struct ProviderConfig {
     pub(super) default_cache_duration: String,
     pub(super) args: Option<Vec<String>>,
     pub(super) env: Option<Vec<Variable>>,
-    token_attributes: Option<IgnoredAny>,
+    token_attributes: Option<Value>,
     #[serde(skip)]
     pub(super) program: PathBuf,
 }
@@ -103,8 +103,8 @@ impl ProviderConfig {
         if go_duration::parse(&self.default_cache_duration).is_none() {
             return Err("defaultCacheDuration must be a time such as 12h or 0s".into());
         }
-        if self.token_attributes.is_some() {
-            return Err("tokenAttributes is not supported: providers get no token of a pod".into());
+        if self.token_attributes.as_ref().is_some_and(|it| it["requireServiceAccount"] != false) {
+            return Err("tokenAttributes is not supported unless requireServiceAccount is false: providers get no token of a pod".into());
         }
         if !self.program.is_file() || access(&self.program, Access::EXEC_OK).is_err() {
             return Err(format!("{} is missing or not executable", self.program.display()).into());

@@ -128,4 +128,7 @@ fn a_configuration_is_read_as_editors_save_it_and_refused_with_the_cause() {
         let error = CredentialProviders::load(&file, "/bin").unwrap_err().to_string();
         assert!(error.contains(cause) && error.contains("second.yml"), "{error}");
     }
+    fs::write(&file, format!("{CONFIG}  tokenAttributes: {{requireServiceAccount: false}}\n"))
+        .unwrap();
+    CredentialProviders::load(&file, "/bin").unwrap();
 }
