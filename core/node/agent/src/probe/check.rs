@@ -2,11 +2,11 @@
 
 use super::{Probe, ProbeAction, exec, grpc, tls};
 use crate::gate::Gate;
-use http_body_util::Empty;
+use http_body_util::{BodyExt, Empty};
 use hyper::header::{ACCEPT, CONNECTION, HOST, HeaderName, HeaderValue, LOCATION, USER_AGENT};
 use hyper::{Request, Uri};
 use quorate_executor::{SharedExecutor, TaskId};
-use quorate_http::{Connection, Io, resolve_location};
+use quorate_http::{Connection, Io, escape_url, resolve_location};
 use quorate_seams::{SharedClock, timeout};
 use quorate_tls::{HTTP1, HTTP2};
 use quorate_types::{ContextError, ErrorContext};
@@ -16,6 +16,8 @@ use tokio::net::TcpStream;
 
 /// Maximum number of redirects, as with a kubelet.
 const MAX_REDIRECTS: usize = 10;
+/// How much of a body has to arrive, as with a kubelet.
+const MAX_BODY_BYTES: usize = 10 << 10;
 
 /// The container that a probe checks.
 #[derive(Clone, Debug)]
@@ -140,7 +142,10 @@ impl Page {
     /// The target of a redirect; `None` if it is on another host, which is not probed.
     fn redirected(&self, to: &str, host: &str) -> Option<Self> {
         let scheme = if self.tls { "https" } else { "http" };
-        let asked: Uri = format!("{scheme}://{host}:{}{}", self.port, self.path).parse().ok()?;
+        let asked: Uri =
+            format!("{scheme}://{host}:{}{}", self.port, escape_url(self.path.as_bytes()))
+                .parse()
+                .ok()?;
         let uri = resolve_location(&asked, to.as_bytes()).ok()?;
         let tls = uri.scheme_str() == Some("https");
         let port = uri.port_u16().unwrap_or(if tls { 443 } else { 80 });
@@ -158,7 +163,6 @@ async fn http_get(
 ) -> Result<Option<String>, ContextError> {
     let context = || format!("GET {authority}{path}");
     let request = request(path, authority, headers).with_context(context)?;
-    // Only the status matters, so the connection is closed at the end of this function.
     let mut connection = Connection::http1(stream).await.with_context(context)?;
     let response = connection.send(request).await.with_context(context)?;
     let status = response.status();
@@ -168,7 +172,16 @@ async fn http_get(
     // The other 3xx statuses have no location to follow.
     let sends_on = matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308);
     let to = response.headers().get(LOCATION).filter(|_| sends_on);
-    Ok(to.map(|to| String::from_utf8_lossy(to.as_bytes()).into_owned()))
+    if let Some(to) = to {
+        return Ok(Some(String::from_utf8_lossy(to.as_bytes()).into_owned()));
+    }
+    let (mut body, mut received) = (response.into_body(), 0);
+    while received < MAX_BODY_BYTES
+        && let Some(frame) = body.frame().await
+    {
+        received += frame.with_context(context)?.data_ref().map_or(0, bytes::Bytes::len);
+    }
+    Ok(None)
 }
 
 fn request(
@@ -176,7 +189,7 @@ fn request(
     authority: &str,
     headers: &[(String, String)],
 ) -> Result<Request<Empty<bytes::Bytes>>, hyper::http::Error> {
-    let mut request = Request::get(path).body(Empty::new())?;
+    let mut request = Request::get(escape_url(path.as_bytes())).body(Empty::new())?;
     let all = request.headers_mut();
     for (name, value) in headers {
         all.try_append(
@@ -203,6 +216,7 @@ fn request(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     #[test]
     fn headers_are_those_of_a_kubelet() {
@@ -217,6 +231,25 @@ mod tests {
             lines,
             ["accept: */*", "connection: close", "cookie: a", "cookie: b", "host: pod"]
         );
+    }
+
+    #[tokio::test]
+    async fn the_beginning_of_a_body_has_to_arrive() {
+        for (sent, succeeds) in [(3, false), (MAX_BODY_BYTES, true)] {
+            let (near, mut far) = tokio::io::duplex(1 << 16);
+            let answer = async move {
+                assert!(far.read(&mut [0; 1000]).await.unwrap() > 0);
+                let response =
+                    format!("HTTP/1.1 200 OK\r\ncontent-length: 99999\r\n\r\n{}", ".".repeat(sent));
+                far.write_all(response.as_bytes()).await.unwrap();
+            };
+            assert_eq!(tokio::join!(http_get(near, "/", "pod", &[]), answer).0.is_ok(), succeeds);
+        }
+    }
+
+    #[test]
+    fn a_path_is_escaped() {
+        assert_eq!(request("/a b/ä%20?c=d", "pod", &[]).unwrap().uri(), "/a%20b/%C3%A4%20?c=d");
     }
 
     #[test]

@@ -111,7 +111,7 @@ fn read_http(container: &Container, http: &HTTPGetAction) -> Result<ProbeAction,
     Ok(ProbeAction::HttpGet {
         host: http.host.clone().filter(|host| !host.is_empty()),
         port: read_port(container, &http.port)?,
-        path: quorate_http::escape_url(path.as_bytes()),
+        path,
         headers: headers.map(|header| (header.name.clone(), header.value.clone())).collect(),
         tls,
     })
@@ -169,13 +169,11 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_expanded_and_a_path_escaped() {
+    fn a_command_is_expanded() {
         let action = |probe| probes(probe).unwrap().readiness.unwrap().action;
         let command = ["-Uada", "$(USER)", "$(date)"].map(str::to_owned).into();
         let written = json!({"exec": {"command": ["-U$(USER)", "$$(USER)", "$(date)"]}});
         assert_eq!(action(written), ProbeAction::Exec { command });
-        let get = action(json!({"httpGet": {"path": "/a b/ä%20?c=d", "port": 1}}));
-        assert!(matches!(get, ProbeAction::HttpGet { path, .. } if path == "/a%20b/%C3%A4%20?c=d"));
     }
 
     #[test]

@@ -117,7 +117,7 @@ async fn the_largest_times_overflow_nothing() {
 async fn messages_are_short_and_cannot_control_a_terminal() {
     let (world, _agent) = World::with_agent().await;
     let path = format!("/\u{1b}[2J{}", "x".repeat(50_000));
-    let server = Server::start(POD_IP, "200 OK").await;
+    let server = Server::start(POD_IP, "404 Not Found").await;
     let probe = json!({"httpGet": {"port": server.port, "path": path}});
     world.pod("web", with(json!({"livenessProbe": probe}))).await;
     let message = world.event("Unhealthy").await;
