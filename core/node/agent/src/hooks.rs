@@ -5,6 +5,8 @@
 
 use crate::gate::Gate;
 use crate::probe::{ProbeAction, Subject, execute, read_handler};
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
 use quorate_executor::{Stop, signal_number};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, LifecycleHandler};
 use quorate_seams::{SharedClock, timeout};
@@ -84,6 +86,9 @@ impl Hook {
     }
 }
 
+/// A run of a `preStop` hook, which may begin before its container's turn to stop.
+pub(crate) type PreStop = Shared<BoxFuture<'static, Result<(), ContextError>>>;
+
 /// The graceful stop of a container that has a `preStop` hook or may still receive connections.
 #[derive(Clone, Debug)]
 pub(crate) struct GracefulStop {
@@ -106,17 +111,24 @@ pub(crate) struct StopOutcome {
 }
 
 impl GracefulStop {
-    /// Runs the hook for at most the grace period, then stops the container within the rest of it.
-    pub(crate) async fn run(self) -> StopOutcome {
+    /// Runs the hook once it is polled.
+    pub(crate) fn pre_stop(&self) -> PreStop {
+        let Self { hook, gate, target, grace, clock, .. } = self.clone();
+        let run = async move {
+            match hook {
+                Some(Hook::Act(action)) => execute(&gate, &action, &target, Some(grace)).await,
+                Some(hook) => hook.run(&gate, &target, &clock).await,
+                None => Ok(()),
+            }
+        };
+        run.boxed().shared()
+    }
+
+    /// Waits for the hook for at most the grace period, then stops the container within the rest of it.
+    pub(crate) async fn run(self, hook: PreStop) -> StopOutcome {
         let began = self.clock.now();
         let running = async {
-            let done = match &self.hook {
-                Some(Hook::Act(action)) => {
-                    execute(&self.gate, action, &self.target, Some(self.grace)).await
-                }
-                Some(hook) => hook.run(&self.gate, &self.target, &self.clock).await,
-                None => Ok(()),
-            };
+            let done = hook.await;
             self.clock.sleep_until(began + self.withdrawal).await;
             done
         };
@@ -187,7 +199,8 @@ mod tests {
             grace: Duration::from_secs(30),
             clock: clock.clone(),
         };
-        let mut stopped = std::pin::pin!(stop.run());
+        let hook = stop.pre_stop();
+        let mut stopped = std::pin::pin!(stop.run(hook));
         clock.advance(Duration::from_millis(100));
         assert!(futures::poll!(&mut stopped).is_pending());
         clock.advance(Duration::from_millis(100));

@@ -222,7 +222,8 @@ fn end_all(
     let sidecars: BTreeSet<&String> = plan.sidecars().map(|sidecar| &sidecar.name).collect();
     for (task, observed) in &seen.tasks {
         if !seen.busy.contains(&task.name) && !needed.contains(task.name.as_str()) {
-            let waited = sidecars.contains(&task.name);
+            // Only at first: a rest that keeps shrinking would look like a shorter grace period, and cut its hook short.
+            let waited = sidecars.contains(&task.name) && !decision.history.was_asked_to_stop(task);
             end(decision, task, observed, within(if waited { left } else { grace }), now);
         }
     }

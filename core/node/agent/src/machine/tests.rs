@@ -97,6 +97,21 @@ fn init_containers_run_one_by_one_before_the_others() {
 }
 
 #[test]
+fn a_sidecar_is_asked_to_stop_once_although_the_request_takes_time() {
+    let mut plan = plan(RestartPolicy::Always, 1, 1);
+    plan.init[0].sidecar = true;
+    let mut world = settled(plan);
+    world.deleting = Some(secs(30));
+    world.settle().unwrap();
+    exits(&mut world, 1, 0);
+    assert!(world.stopping.contains(&task("init0", 0)));
+    world.now = world.now + secs(1);
+    let request = StopRequest { how: Stop::Graceful { grace: secs(30) }, at: world.now };
+    world.history.note_stop(task("init0", 0), request);
+    assert_eq!(world.decide().actions, []);
+}
+
+#[test]
 fn a_sidecar_starts_in_order_always_restarts_and_stops_last() {
     let mut world = World::new(plan(RestartPolicy::Never, 2, 1));
     world.plan.init[0].sidecar = true;

@@ -12,7 +12,7 @@ use crate::machine::{Action, StopRequest};
 use crate::probe::{ProbeReport, Subject};
 use crate::status::ContainerEvent;
 use crate::volumes::remains::{self, Logs};
-use quorate_executor::{Capabilities, Stop, TaskId};
+use quorate_executor::{Capabilities, Observed, Stop, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_reconcile::EventType;
 use quorate_resources::DeleteOptions;
@@ -134,7 +134,23 @@ impl PodWorker {
         }
         let at = self.now();
         self.history.note_stop(task, StopRequest { how, at });
+        if self.ends() || self.stop_within().is_some() {
+            self.begin_hooks_of_sidecars(how);
+        }
         Ok(())
+    }
+
+    /// As with a kubelet, the hooks of all containers run together, and only the signals to sidecars wait.
+    fn begin_hooks_of_sidecars(&mut self, how: Stop) {
+        for sidecar in self.desired.plan.sidecars().filter(|it| it.hooks.pre_stop.is_some()) {
+            let runs = |task: &TaskId| {
+                matches!(self.statuses.tasks().get(task), Some(Observed::Running(_)))
+            };
+            let task = self.history.record.task(&sidecar.name).filter(runs);
+            if let Some(stop) = task.and_then(|task| self.graceful_stop(&task, how)) {
+                self.operations.begin_hook(&stop);
+            }
+        }
     }
 
     /// The graceful stop of a container that has a `preStop` hook or must be withdrawn from

@@ -2,12 +2,13 @@
 
 use super::start::{ContainerStart, StartOutcome, cancelled};
 use crate::crash_guard::{PodGuard, SET_ASIDE, Work};
-use crate::hooks::{GracefulStop, StopOutcome};
+use crate::hooks::{GracefulStop, PreStop, StopOutcome};
 use crate::machine::StartFailure;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use quorate_executor::TaskId;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, watch};
 use tracing::{Instrument, Span};
@@ -28,6 +29,8 @@ pub(super) enum Finished {
     VolumeTurn(Arc<Work>),
     /// A container that runs inside this process has settled.
     Settled,
+    /// The `preStop` hook of a sidecar has ended.
+    EarlyHook,
 }
 
 /// Operations that take too long for the worker to wait for them.
@@ -37,6 +40,8 @@ pub(super) struct Operations {
     /// At most one, for the container that was started last.
     settling: FuturesUnordered<BoxFuture<'static, ()>>,
     stops: FuturesUnordered<BoxFuture<'static, (TaskId, StopOutcome)>>,
+    /// The `preStop` hooks of the sidecars that wait for their turn to stop, and those of them that still run.
+    early_hooks: (BTreeMap<TaskId, PreStop>, FuturesUnordered<PreStop>),
     /// Whether starts are cancelled.
     cancel: watch::Sender<bool>,
     slots: Arc<Semaphore>,
@@ -48,9 +53,9 @@ pub(super) struct Operations {
 
 impl Operations {
     pub(super) fn new(guard: Arc<PodGuard>, namespace: String) -> Self {
-        let (starts, settling, stops, cancel, volume_turn) = Default::default();
+        let (starts, settling, stops, early_hooks, cancel, volume_turn) = Default::default();
         let slots = Arc::new(Semaphore::new(CONCURRENT_STARTS));
-        Self { starts, settling, stops, cancel, slots, volume_turn, guard, namespace }
+        Self { starts, settling, stops, early_hooks, cancel, slots, volume_turn, guard, namespace }
     }
 
     /// Tells a start when it is cancelled.
@@ -94,9 +99,20 @@ impl Operations {
         }
     }
 
+    /// Begins the `preStop` hook of a container that is stopped later, once.
+    pub(super) fn begin_hook(&mut self, stop: &GracefulStop) {
+        let (begun, running) = &mut self.early_hooks;
+        begun.entry(stop.target.task.clone()).or_insert_with(|| {
+            let hook = stop.pre_stop();
+            running.push(hook.clone());
+            hook
+        });
+    }
+
     /// Runs a container's `preStop` hook, then stops the container.
     pub(super) fn stop(&mut self, stop: GracefulStop, span: Span) {
-        let stop = async move { (stop.target.task.clone(), stop.run().await) };
+        let hook = self.early_hooks.0.remove(&stop.target.task).unwrap_or_else(|| stop.pre_stop());
+        let stop = async move { (stop.target.task.clone(), stop.run(hook).await) };
         self.stops.push(Box::pin(stop.instrument(span)));
     }
 
@@ -113,6 +129,7 @@ impl Operations {
             }
             Some(()) = self.settling.next() => Finished::Settled,
             Some((task, outcome)) = self.stops.next() => Finished::Stop(task, outcome),
+            Some(_) = self.early_hooks.1.next() => Finished::EarlyHook,
             Some(work) = self.volume_turn.next() => Finished::VolumeTurn(work),
             else => std::future::pending().await,
         }

@@ -517,7 +517,7 @@ impl PodWorker {
             Finished::Start(task, outcome) => self.start_finished(task, outcome),
             Finished::Stop(task, outcome) => self.stop_finished(&task, outcome),
             Finished::VolumeTurn(work) => self.update_volumes(work),
-            Finished::Settled => {}
+            Finished::Settled | Finished::EarlyHook => {}
         }
     }
 

@@ -48,6 +48,27 @@ async fn a_container_is_stopped_after_pre_stop() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_pre_stop_of_a_sidecar_runs_once_beside_the_others_and_to_its_end() {
+    let (world, _agent) = World::with_agent().await;
+    let sleep = |seconds: u32| json!({"sleep": {"seconds": seconds}});
+    let sidecar = |name: &str, hook: Value| json!({"name": name, "image": "app", "restartPolicy": "Always", "lifecycle": {"preStop": hook}});
+    let spec = json!({
+        "containers": [{"name": "main", "image": "app", "lifecycle": {"preStop": sleep(10)}}],
+        "initContainers": [sidecar("first", exec("/bin/bye")), sidecar("second", sleep(20))],
+    });
+    world.pod("web", spec).await;
+    world.status("web", "ready", |status| ready(status).then_some(())).await;
+    world.delete_pod("web").await;
+    world.eventually("its hook has run", || !world.executor.state().commands.is_empty()).await;
+    assert!(world.executor.state().stops.is_empty());
+    world.passing(world.gone("web")).await;
+    let state = world.executor.state();
+    let second = state.stops.iter().find(|(task, _)| task.name == "second").unwrap().1;
+    assert!(matches!(second, Stop::Graceful { grace } if grace.as_secs() < 15), "{second:?}");
+    assert_eq!(state.commands.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_pre_stop_does_not_block_deletion() {
     let (world, _agent) = World::with_agent().await;
     world.executor.state().codes.insert("/bin/bye".into(), 1);
