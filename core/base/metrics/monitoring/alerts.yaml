@@ -97,3 +97,10 @@ groups:
         annotations:
           summary: The server runs out of files
           description: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the files open that it may. Raise its limit (ulimit -n)."
+      - alert: QuorateStoreNearQuota
+        expr: quorate_state_bytes / quorate_quota_bytes > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The store comes near its quota
+          description: "Member {{ $labels.member }} uses {{ $value | humanizePercentage }} of it. Delete objects, or start the servers with a larger quota."
