@@ -51,8 +51,10 @@ pub(super) fn blocks<'t>(page: &'t str, opening: &str) -> Vec<&'t str> {
 async fn manifests_are_accepted() {
     let mut count = 0;
     for (page, text) in manual() {
-        // An audit policy, for example, is not an object.
-        let is_object = |yaml: &&str| yaml.starts_with("apiVersion") && !yaml.contains("audit.k8s");
+        // An audit policy and the configuration of credential providers are files, not objects.
+        let is_file =
+            |yaml: &str| yaml.contains("audit.k8s") || yaml.contains("kubelet.config.k8s");
+        let is_object = |yaml: &&str| yaml.starts_with("apiVersion") && !is_file(yaml);
         let manifests = blocks(&text, "```yaml\n").into_iter().filter(is_object);
         let manifests: Vec<&str> = manifests.collect();
         if manifests.is_empty() {
