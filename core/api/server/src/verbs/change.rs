@@ -143,7 +143,11 @@ pub(super) fn after_update(
 ) -> Vec<String> {
     let generation = stored.generation();
     if generation.is_some() && generation == live.metadata.generation {
-        return Vec::new();
+        // `kubectl annotate` makes no new generation.
+        let name = quorate_kinds::idling::AFTER_SECONDS;
+        new_warnings
+            .retain(|it| it.contains(name) && !live.metadata.annotations.contains_key(name));
+        return new_warnings;
     }
     new_warnings
         .retain(|warning| !ONLY_ON_CREATION.iter().any(|start| warning.starts_with(*start)));
