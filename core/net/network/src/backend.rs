@@ -163,6 +163,19 @@ impl Backends {
         self.state.lock().pods.is_empty()
     }
 
+    /// What [`Self::replace`] was last given, as far as it matters for connections.
+    pub(crate) fn backing(&self) -> Backing {
+        let State { pods, affinity, sources, is_api, idling, .. } = &*self.state.lock();
+        Backing {
+            pods: pods.iter().map(|pod| pod.address).collect(),
+            affinity: affinity.as_ref().map(Affinity::timeout),
+            sources: sources.clone(),
+            is_api: *is_api,
+            idling: idling.clone(),
+            is_cluster_ip: false,
+        }
+    }
+
     pub(crate) fn is_api(&self) -> bool {
         self.state.lock().is_api
     }

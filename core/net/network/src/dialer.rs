@@ -59,7 +59,7 @@ impl Dialer {
         Arc::clone(&self.policies.borrow())
     }
 
-    fn machine(&self) -> Addresses {
+    pub(crate) fn machine(&self) -> Addresses {
         let (now, mut known) = (self.clock.now(), self.machine.lock());
         known.take_if(|(_, until)| *until <= now);
         let read = || Arc::new(PodNetwork::machine_addresses().unwrap_or_default());
@@ -78,9 +78,15 @@ impl Dialer {
         if policies.is_unknown_endpoint(endpoint.ip(), || self.machine()) {
             return false;
         }
+        let allows = |port| {
+            policies.allows_on(&self.machine(), client, (endpoint.ip(), port).into(), protocol)
+        };
+        // Pods reach a server on the port after its API's, of which policies for Kubernetes know nothing.
+        let port = endpoint.port();
+        let is_server = is_api && !policies.is_pod(endpoint.ip());
         policies.is_empty()
-            || (is_api && matches!(endpoint.ip(), IpAddr::V4(it) if policies.nodes().contains(&it)))
-            || policies.allows_on(&self.machine(), client, endpoint, protocol)
+            || allows(port)
+            || (is_server && [port.saturating_sub(1), 443, 6443].into_iter().any(allows))
     }
 
     /// The address from which to connect to a pod, if it admits no other.

@@ -147,7 +147,7 @@ pub fn fuzz_rules(bytes: &[u8]) {
     all.filter_map(|it| Object::from_value(it).ok()).for_each(|object| feeder.put(object));
     let snapshot = feeder.snapshot();
 
-    let policies = PolicyTable::read(&snapshot);
+    let policies = Arc::new(PolicyTable::read(&snapshot));
     let pods = snapshot.objects(&quorate_types::GroupKind::new("", "Pod"));
     for policy in pods.filter_map(|pod| policies.of(&pod.key())) {
         for allowed in [&policy.ingress, &policy.egress].into_iter().flatten() {
@@ -169,12 +169,15 @@ pub fn fuzz_rules(bytes: &[u8]) {
     let live = changed.iter().filter_map(|(frontend, backing)| Some((frontend, backing.as_ref()?)));
     assert!(live.eq(&table.frontends));
     let mut kernel = DesiredRules::default();
-    kernel.set_policies(&policies, &BTreeSet::new());
+    kernel.set_policies(Arc::clone(&policies), BTreeSet::new());
     kernel.change(changed);
+    let filtered: BTreeSet<_> =
+        kernel.filters().ingress.groups.into_iter().flat_map(|(pods, _)| pods).collect();
     for (port, endpoints) in kernel.all() {
         assert!(endpoints.pods.is_empty() || !port.address.is_loopback(), "{port:?}");
-        let is_open = |pod: &std::net::SocketAddrV4| !policies.is_isolated(*pod.ip());
-        assert!(endpoints.only_for_pods || endpoints.pods.iter().all(is_open), "{port:?}");
+        for pod in endpoints.pods {
+            assert_eq!(filtered.contains(pod.ip()), policies.is_isolated(*pod.ip()), "{port:?}");
+        }
     }
 }
 

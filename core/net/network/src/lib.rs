@@ -52,6 +52,7 @@ mod relay;
 mod renumber;
 mod reserved;
 pub mod table;
+mod tcp;
 mod traffic;
 mod udp;
 

@@ -3,11 +3,8 @@
 //!
 //! The proxy still listens for all addresses, and the rules redirect to it what they do not forward:
 //!
-//! - connections from pods whose egress NetworkPolicies restrict, because it knows both ends;
-//! - connections to pods whose ingress they restrict, and to endpoints that are not pods, unless
-//!   the client is a pod and keeps its address;
-//! - connections to the API, to loopback addresses, and to Services without a ready pod;
-//! - load balancers that admit only some clients.
+//! - connections to endpoints that are not pods, unless the client is a pod;
+//! - connections to the API, to loopback addresses, and to Services that scale to zero.
 //!
 //! While the kernel does not accept the rules, the proxy handles everything on the ports of the
 //! Services themselves.
@@ -57,10 +54,12 @@ pub(crate) async fn follow(
     let (mut kernel, mut desired, mut cleared) =
         (Kernel::new(shared), DesiredRules::default(), None);
     desired.set_declared(DeclaredCidrs::read(declarations.seen()));
-    let here = || PodNetwork::machine_addresses().unwrap_or_default();
-    let mut ports = desired.set_policies(&policies.borrow_and_update(), &here());
-    ports.extend(desired.set_occupied(&occupied.borrow_and_update()));
+    let mut ports = desired.set_occupied(&occupied.borrow_and_update());
     loop {
+        // In each round, so that no port gets an endpoint ahead of its policies.
+        let table = Arc::clone(&policies.borrow_and_update());
+        let here = table.has_policies().then(PodNetwork::machine_addresses).and_then(Result::ok);
+        kernel.has_new_policies |= desired.set_policies(table, here.unwrap_or_default());
         let next = kernel.follow(&desired, &mut ports).await;
         if let Some(cidrs) = desired.cidrs.as_ref().filter(|it| Some(*it) != cleared.as_ref()) {
             remove_abandoned(former_ranges(cidrs)).await;
@@ -82,9 +81,7 @@ pub(crate) async fn follow(
                 desired.is_whole = update.is_whole;
                 ports.extend(desired.change(update.changed));
             }
-            _ = policies.changed() => {
-                ports.extend(desired.set_policies(&policies.borrow_and_update(), &here()));
-            }
+            _ = policies.changed() => {}
             _ = occupied.changed() => {
                 ports.extend(desired.set_occupied(&occupied.borrow_and_update()));
             }

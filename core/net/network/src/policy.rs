@@ -2,13 +2,14 @@
 //!
 //! ```text
 //! policies, pods, namespaces ── PodPolicy of each selected pod ── rules of the kernel, in the pod's network
+//!                                                              ├─ filters of the machine's rules for Services
 //!                                                              └─ the service proxy, which asks `allows`
 //! ```
 //!
 //! The semantics are those of Kubernetes: a pod that no policy selects for a direction is
 //! unrestricted in that direction; a selected pod may do whatever any of these policies allows.
-//! Both ends have to allow a connection. Connections between a pod and its own machine are always
-//! allowed, because probes and DNS depend on them. The proxy checks the policies for the client on
+//! Both ends have to allow a connection. Connections between a pod and its own machine are
+//! allowed, except for DNS and for a pod that may have no egress at all. The proxy checks the policies for the client on
 //! whose behalf it connects: see [`Dialer`](crate::Dialer).
 //!
 //! Each namespace has a budget. Policies that exceed it still isolate their pods, but allow nothing.
@@ -18,6 +19,7 @@
 //! when it needs to ([`NodeScopes`]), and its proxies do not connect to that pod until then.
 
 mod budget;
+mod filters;
 mod nodes;
 mod peers;
 mod ranges;
@@ -46,9 +48,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-/// The most unknown addresses that the kernel is told of: as many as a node can have.
-const MAX_UNKNOWN: usize = 1 << 16;
-
 /// The annotation of a Node object with the address from which the node checks the network of its pods. No policy
 /// restricts that address.
 pub const CHECK_ADDRESS: &str = "quorate.dev/network-check-address";
@@ -74,6 +73,8 @@ pub struct PodPolicy {
     pub ingress: Direction,
     /// Allowed outgoing connections.
     pub egress: Direction,
+    /// Whether its egress rules would let it reach the DNS server of a Kubernetes cluster.
+    pub allows_dns: bool,
     /// A policy that exceeds the budget, so that the pod may do less than its policies say.
     pub too_large: Option<ObjectKey>,
 }
@@ -161,24 +162,20 @@ impl PolicyTable {
         Ranges::of(all.filter(|(first, _)| self.is_elsewhere(machine, (*first).into())))
     }
 
-    /// The addresses of pods with restricted ingress, and of those whose egress is restricted or
-    /// may be. `here` has the addresses of this machine: in a large cluster, unknown addresses of
-    /// other machines are left out, whose own rules see their connections first.
-    pub(crate) fn restricted(&self, here: &BTreeSet<Ipv4Addr>) -> [BTreeSet<Ipv4Addr>; 2] {
-        let among = |direction: fn(&PodPolicy) -> &Direction| {
-            let is_among =
-                |pod: &ObjectKey| self.pods.get(pod).is_some_and(|it| direction(it).is_some());
-            self.addresses.iter().filter(|(_, pod)| is_among(pod)).map(|(ip, _)| *ip).collect()
-        };
-        let mut egress: BTreeSet<Ipv4Addr> = among(|policy| &policy.egress);
-        let is_here = |(first, _): &(Ipv4Addr, Ipv4Addr)| {
-            self.nodes.of(*first).is_some_and(|node| here.contains(&gateway(node.subnet)))
-        };
-        let (near, far): (Vec<_>, Vec<_>) = self.unknown.iter().partition(is_here);
-        let unknown = near.into_iter().chain(far);
-        let unknown = unknown.flat_map(|(first, last)| first.to_bits()..=last.to_bits());
-        egress.extend(unknown.take(MAX_UNKNOWN).map(Ipv4Addr::from_bits));
-        [among(|policy| &policy.ingress), egress]
+    /// Whether there are policies.
+    pub(crate) fn has_policies(&self) -> bool {
+        self.any
+    }
+
+    /// Whether an address is in the subnet of a node, and not its gateway.
+    pub(crate) fn is_pod(&self, address: IpAddr) -> bool {
+        v4(address)
+            .is_some_and(|it| self.nodes.of(it).is_some_and(|node| gateway(node.subnet) != it))
+    }
+
+    /// Each address that a node publishes, with the one that its machine's programs have in tunnels between nodes.
+    pub fn tunnel_addresses(&self) -> impl Iterator<Item = (Ipv4Addr, Ipv4Addr)> + '_ {
+        self.nodes.tunnel_addresses()
     }
 
     /// The addresses of nodes, as they publish them.

@@ -3,35 +3,31 @@
 
 use crate::activator::Activator;
 use crate::backend::{Backends, Connection};
-use crate::connection_limit::{AddressShare, ConnectionLimit, ConnectionPermit};
+use crate::connection_limit::ConnectionLimit;
 use crate::dialer::Dialer;
 use crate::gate::Tenants;
-use crate::keep_alive::keep_alive;
-use crate::listeners::{Listeners, Port, listen};
+use crate::listeners::{Listeners, Port};
 use crate::machine::is_local;
 use crate::machine_ports::{self, MachinePorts};
 use crate::nftables::{self, TableUpdate};
 use crate::policy::PolicyWatch;
 use crate::refusals::{Cause, Refusals, report};
-use crate::relay::{Pipes, relay};
+use crate::relay::Pipes;
 use crate::table::{Changed, Frontend, LiveTable, Protocol, is_listed};
-use crate::traffic::{Flow, ServiceTraffic};
-use crate::udp;
+use crate::traffic::ServiceTraffic;
+use crate::{tcp, udp};
 use futures::FutureExt;
 use quorate_reconcile::{Cache, Changes, EventRecorder, EventType};
 use quorate_resources::{Object, Objects};
 use quorate_seams::{Seams, Task, TaskSet, spawn, timeout};
-use rustix::net::sockopt::set_tcp_nodelay;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::os::fd::AsFd;
 use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 /// Pause after a socket error, which may repeat immediately.
@@ -288,7 +284,7 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) traffic: ServiceTraffic,
     pub(crate) connection_limit: ConnectionLimit,
-    pipes: Pipes,
+    pub(crate) pipes: Pipes,
     pub(crate) dialer: Dialer,
     pub(crate) listeners: Listeners,
     pub(crate) machine_ports: MachinePorts,
@@ -316,7 +312,7 @@ impl Shared {
     }
 
     /// Waits until the policies for a client are known. Returns `false` if that takes too long.
-    async fn knows(&self, client: IpAddr) -> bool {
+    pub(crate) async fn knows(&self, client: IpAddr) -> bool {
         if !self.dialer.policies().is_unknown(client) {
             return true;
         }
@@ -380,8 +376,10 @@ async fn follow(
                 served.remove(frontend);
                 continue;
             };
-            let one = served.entry(*frontend).or_insert_with(|| {
+            let one = served.entry(*frontend).and_modify(|one| one.backends.replace(backing));
+            one.or_insert_with(|| {
                 let backends = Arc::new(Backends::default());
+                backends.replace(backing);
                 let is_redirectable = backing.is_cluster_ip && !frontend.address.ip().is_loopback();
                 let (backends_too, shared, connections) =
                     (backends.clone(), shared.clone(), connections.clone());
@@ -394,7 +392,6 @@ async fn follow(
                 ));
                 Served { backends, _serving }
             });
-            one.backends.replace(backing);
         }
         // An error means that the receiver has ended, with the proxy or because it needs no more
         // updates.
@@ -455,7 +452,7 @@ async fn serve_frontend(
             match (port, protocol) {
                 (None, _) => std::future::pending().await,
                 (Some(port), Protocol::Tcp) => {
-                    accept(address, port, backends, shared, connections).await;
+                    tcp::accept(address, port, backends, shared, connections).await;
                 }
                 (Some(port), Protocol::Udp) => udp::serve(address, port, backends, shared).await,
             }
@@ -467,174 +464,11 @@ async fn serve_frontend(
     }
 }
 
-async fn accept(
-    address: SocketAddr,
-    port: Port,
-    backends: Arc<Backends>,
-    shared: Arc<Shared>,
-    connections: Arc<TaskSet>,
-) {
-    let (listener, _notice) = listen::<TcpListener>(address, port, &shared).await;
-    let flow = shared.traffic.at(address);
-    // Accepted connections inherit these options.
-    prepare(&listener);
-    let share = AddressShare::default();
-    loop {
-        match listener.accept().await {
-            Ok((client, from)) => {
-                let Some(permit) = shared.connection_limit.acquire(&share, address) else {
-                    shared.traffic.turn_away();
-                    continue;
-                };
-                let (backends, shared, flow) = (backends.clone(), shared.clone(), flow.clone());
-                let from = origin(from, client.local_addr());
-                connections.spawn(serve(client, from, backends, shared, (flow, permit)));
-            }
-            Err(error) => {
-                // The process is out of file descriptors, or the client left before it was
-                // accepted.
-                tracing::warn!(%address, %error, "cannot accept a connection to a Service");
-                shared.seams.clock.sleep(ERROR_BACKOFF).await;
-            }
-        }
-    }
-}
-
-/// Sets `TCP_NODELAY`, so that small answers are sent at once, and keep-alive, to detect lost
-/// peers. Both are optional, so errors are ignored.
-fn prepare(socket: &impl AsFd) {
-    let _ = set_tcp_nodelay(socket, true);
-    let _ = keep_alive(socket);
-}
-
 /// The address of the client. A connection from this machine itself has the same address at both
 /// ends, and counts as one from localhost.
 pub(crate) fn origin(from: SocketAddr, to: io::Result<SocketAddr>) -> IpAddr {
     match to {
         Ok(to) if to.ip() == from.ip() => Ipv4Addr::LOCALHOST.into(),
         _ => from.ip(),
-    }
-}
-
-/// Serves one connection. No data is sent before a pod has accepted, so trying another pod is safe.
-async fn serve(
-    client: TcpStream,
-    from: IpAddr,
-    backends: Arc<Backends>,
-    shared: Arc<Shared>,
-    (flow, _permit): (Arc<Flow>, ConnectionPermit),
-) {
-    let Some((pod, _counted)) = connect(&backends, &shared, from).await else {
-        shared.counters.refused.fetch_add(1, Ordering::Relaxed);
-        flow.refuse();
-        return;
-    };
-    shared.counters.forwarded.fetch_add(1, Ordering::Relaxed);
-    let _open = flow.forward();
-    prepare(&pod);
-    // Either side may close or reset the connection at any time; that is not an error of the proxy.
-    let _ = relay(client, pod, shared.options.buffer_bytes, &shared.pipes).await;
-}
-
-async fn connect(
-    backends: &Arc<Backends>,
-    shared: &Shared,
-    client: IpAddr,
-) -> Option<(TcpStream, Connection)> {
-    if !shared.knows(client).await {
-        return None;
-    }
-    let mut hold = shared.dialer.activator().hold(backends, client).await;
-    loop {
-        if let Some((pod, mut chosen)) = connect_to_any(backends, shared, client).await {
-            hold.inspect(|hold| hold.keep_for(&mut chosen));
-            return Some((pod, chosen));
-        }
-        if !hold.as_mut()?.retry().await {
-            return None;
-        }
-    }
-}
-
-/// Tries each pod once.
-async fn connect_to_any(
-    backends: &Arc<Backends>,
-    shared: &Shared,
-    client: IpAddr,
-) -> Option<(TcpStream, Connection)> {
-    let clock = &shared.seams.clock;
-    let mut tried = BTreeSet::new();
-    loop {
-        let chosen = shared.choose(backends, &tried, client, Protocol::Tcp)?;
-        let (address, limit) = (chosen.address, shared.options.connect_timeout);
-        let has_others = || {
-            let is_api = backends.is_api();
-            let is_allowed = |pod| shared.dialer.allows(client, pod, Protocol::Tcp, is_api);
-            backends.any(|pod| pod != address && !tried.contains(&pod) && is_allowed(pod))
-        };
-        let attempt = shared.dialer.connect_within(address, limit, &has_others).await;
-        match attempt {
-            Ok(pod) => return Some((pod, chosen)),
-            Err(_) => {
-                backends.eject(chosen.address, clock.now());
-                shared.counters.retried.fetch_add(1, Ordering::Relaxed);
-                tried.insert(chosen.address);
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::table::Backing;
-    use quorate_seams::unused_loopback;
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::task::yield_now;
-
-    /// Serves an address that has this pod as its only backend.
-    fn lead(address: SocketAddr, pod: &TcpListener, shared: &Arc<Shared>) -> Task<()> {
-        let (backends, pods) = (Backends::default(), BTreeSet::from([pod.local_addr().unwrap()]));
-        backends.replace(&Backing { pods, ..Backing::default() });
-        spawn(accept(address, Port::Own, Arc::new(backends), Arc::clone(shared), Arc::default()))
-    }
-
-    async fn pod() -> TcpListener {
-        TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap()
-    }
-
-    /// Connects as soon as there is a listener.
-    async fn client(address: SocketAddr) -> TcpStream {
-        loop {
-            match TcpStream::connect(address).await {
-                Ok(stream) => return stream,
-                Err(_) => yield_now().await,
-            }
-        }
-    }
-
-    #[tokio::test]
-    async fn a_flood_at_a_hanging_pod_leaves_connections_for_other_services() {
-        let (silent, web) = (pod().await, pod().await);
-        let seams = Seams::system();
-        let shared = Shared::new(seams, ProxyOptions::default());
-        let shared = Arc::new(Shared { connection_limit: ConnectionLimit::new(8), ..shared });
-        let addresses = unused_loopback(2).unwrap();
-        let (flooded, quiet) = (addresses[0], addresses[1]);
-        let _serving = [lead(flooded, &silent, &shared), lead(quiet, &web, &shared)];
-        let mut flood = Vec::new();
-        for _ in 0..20 {
-            flood.push(client(flooded).await);
-        }
-        while shared.traffic.turned_away() < 16 {
-            yield_now().await;
-        }
-        let mut asking = client(quiet).await;
-        let answering = async { web.accept().await.unwrap().0.write_all(b"hello").await };
-        let mut said = String::new();
-        let (answered, heard) = tokio::join!(answering, asking.read_to_string(&mut said));
-        answered.and(heard).unwrap();
-        assert_eq!(said, "hello");
-        assert_eq!(shared.traffic.turned_away(), 16, "the others are still open");
     }
 }

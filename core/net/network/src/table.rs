@@ -154,6 +154,18 @@ pub struct Backing {
     pub(crate) idling: Option<IdlingService>,
 }
 
+impl Backing {
+    /// Whether connections are refused, because there is no pod and none will be woken.
+    pub(crate) fn rejects(&self) -> bool {
+        self.pods.is_empty() && self.idling.is_none()
+    }
+
+    /// Whether the kernel could not do what the Service asks for.
+    pub(crate) fn needs_proxy(&self) -> bool {
+        self.is_api || self.idling.is_some() || self.affinity == Some(Duration::ZERO)
+    }
+}
+
 /// A Service whose pods are scaled to zero when they are idle. Only the proxy sees when its
 /// connections begin and end.
 pub(crate) type IdlingService = Arc<(ObjectKey, Idling)>;

@@ -44,8 +44,8 @@ impl Drop for Forwarded {
 }
 
 impl Flow {
-    pub(crate) fn refuse(&self) {
-        self.refused.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn refuse(&self, connections: u64) {
+        self.refused.fetch_add(connections, Ordering::Relaxed);
     }
 
     pub(crate) fn forward(self: &Arc<Self>) -> Forwarded {
@@ -102,7 +102,7 @@ mod tests {
             (ServiceTraffic::default(), SocketAddr::from(([127, 1, 128, 1], 80)));
         let flow = traffic.at(address);
         let (one, _two) = (flow.forward(), flow.forward());
-        traffic.at(address).refuse();
+        traffic.at(address).refuse(1);
         drop(one);
         traffic.at(address).pass(5);
         assert_eq!(traffic.read()[&address], Connections { forwarded: 7, refused: 1, open: 1 });

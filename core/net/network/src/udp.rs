@@ -119,7 +119,7 @@ impl Relay {
                 Some(pod) => drop(pod.send(&datagram).await),
                 None => {
                     self.shared.counters.refused.fetch_add(1, Ordering::Relaxed);
-                    self.flow.refuse();
+                    self.flow.refuse(1);
                 }
             }
         }

@@ -59,6 +59,7 @@ pub(crate) const NFT_MSG_NEWRULE: u16 = 0xa06;
 pub(crate) const NFT_MSG_GETRULE: u16 = 0xa07;
 pub(crate) const NFT_MSG_DELRULE: u16 = 0xa08;
 pub(crate) const NFT_MSG_NEWSET: u16 = 0xa09;
+pub(crate) const NFT_MSG_DELSET: u16 = 0xa0b;
 pub(crate) const NFT_MSG_NEWSETELEM: u16 = 0xa0c;
 pub(crate) const NFT_MSG_GETSETELEM: u16 = 0xa0d;
 pub(crate) const NFT_MSG_DELSETELEM: u16 = 0xa0e;

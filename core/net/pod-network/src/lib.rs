@@ -67,7 +67,7 @@ pub use network::PodNetwork;
 #[expect(deprecated, reason = "the former name stays")]
 pub use next_hop::{NextHop, Way};
 pub use restrict::{Exception, Restrictions};
-pub use services::{DnsRedirect, Endpoints, ServicePort, ServiceRules};
+pub use services::{DnsRedirect, Endpoints, Filter, PolicyFilters, ServicePort, ServiceRules};
 pub use subnet::Subnet;
 pub use tunnel::Tunnel;
 pub use wireguard::{WireGuard, WireGuardPeer};

@@ -18,7 +18,6 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
-use std::slice;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The prefix of the names of bridges.
@@ -167,6 +166,16 @@ impl PodNetwork {
     /// # Errors
     /// The kernel refuses; the former restrictions stay in force.
     pub fn restrict(&self, namespace: impl AsFd, rules: &Restrictions) -> Result<(), Error> {
+        let egress = with_peers(rules.egress.as_ref(), vec![(self.gateway(), self.gateway())]);
+        self.isolate(namespace, &Restrictions { ingress: rules.ingress.clone(), egress })
+    }
+
+    /// Like [`Self::restrict`], but the pod may send to its node only as the rules say, and to Services only if they
+    /// allow any egress.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn isolate(&self, namespace: impl AsFd, rules: &Restrictions) -> Result<(), Error> {
         let (namespace, rules) = (namespace.as_fd(), self.with_node(rules));
         let restrict = || {
             enter(namespace)?;
@@ -179,20 +188,14 @@ impl PodNetwork {
             .map_err(Error::doing("setting nftables rules for the traffic of a pod"))
     }
 
-    /// Adds exceptions for the pod's gateway and for the Services behind it: the Service proxy itself checks which pods
-    /// may connect to each other.
+    /// Adds exceptions for the pod's gateway and for the Services behind it: the machine checks connections to these
+    /// once it has chosen an endpoint.
     fn with_node(&self, rules: &Restrictions) -> Restrictions {
-        let gateway = (self.gateway(), self.gateway());
-        let cidrs = self.cidrs();
-        let services = cidrs.services().iter().map(|range| (range.first(), range.last()));
-        let own: Vec<_> = [gateway].into_iter().chain(services).collect();
-        let with = |rules: &Option<Vec<Exception>>, peers: &[(Ipv4Addr, Ipv4Addr)]| {
-            let node = Exception { peers: Some(peers.to_vec()), ports: None };
-            rules.as_ref().map(|rules| [slice::from_ref(&node), rules.as_slice()].concat())
-        };
+        let services = self.cidrs().services().iter().map(|it| (it.first(), it.last())).collect();
+        let egress = with_peers(rules.egress.as_ref().filter(|all| !all.is_empty()), services);
         Restrictions {
-            ingress: with(&rules.ingress, &[gateway]),
-            egress: with(&rules.egress, &own),
+            ingress: with_peers(rules.ingress.as_ref(), vec![(self.gateway(), self.gateway())]),
+            egress: egress.or_else(|| rules.egress.clone()),
         }
     }
 
@@ -248,6 +251,12 @@ impl PodNetwork {
         Ipv4Addr::from_bits(self.pods.first().to_bits() + 1)
     }
 
+    /// The source address of the machine's own programs on routes that cannot carry the machine's address. It is not
+    /// the gateway, because all pods admit the proxies that connect from there.
+    fn tunnel_address(&self) -> Ipv4Addr {
+        self.pods.first()
+    }
+
     fn index(&self, socket: &Socket) -> io::Result<u32> {
         socket.index(&self.bridge)?.ok_or_else(|| Errno::NODEV.into())
     }
@@ -283,8 +292,18 @@ impl PodNetwork {
         let addressed = route::add_address(up, device, address, range.prefix());
         let everywhere = Subnet::new(Ipv4Addr::UNSPECIFIED, 0);
         inside.execute(&route::add_gateway(addressed, everywhere, self.gateway()))?;
+        // That may be the tunnel address of the first node.
+        unless(Errno::SRCH, inside.execute(&route::remove_broadcast(range.first())))?;
         POD_SYSCTLS.iter().try_for_each(|(name, value)| sysctl::set(name, value))
     }
+}
+
+/// The exceptions of a restricted direction, and one for these peers.
+fn with_peers(
+    rules: Option<&Vec<Exception>>,
+    peers: Vec<(Ipv4Addr, Ipv4Addr)>,
+) -> Option<Vec<Exception>> {
+    Some([&[Exception { peers: Some(peers), ports: None }], rules?.as_slice()].concat())
 }
 
 /// Moves the calling thread into a pod's network namespace, for good.

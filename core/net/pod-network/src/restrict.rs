@@ -13,7 +13,7 @@
 pub(crate) mod raw;
 
 use crate::kernel::{
-    NFPROTO_INET, NFT_MSG_DELTABLE, NFT_MSG_NEWCHAIN, NFT_MSG_NEWRULE, NFT_MSG_NEWSET,
+    AF_INET, NFPROTO_INET, NFT_MSG_DELTABLE, NFT_MSG_NEWCHAIN, NFT_MSG_NEWRULE, NFT_MSG_NEWSET,
     NFT_MSG_NEWSETELEM, NFT_MSG_NEWTABLE, NFT_SET_CONSTANT, NFT_SET_ELEM_INTERVAL_END,
     NFT_SET_INTERVAL, NFTA_SET_ELEM_FLAGS, NFTA_SET_ELEM_KEY, NFTA_SET_ELEM_LIST_ELEMENTS,
     NFTA_SET_ELEM_LIST_SET, NFTA_SET_FLAGS, NFTA_SET_ID, NFTA_SET_KEY_LEN, NFTA_SET_KEY_TYPE,
@@ -55,9 +55,10 @@ pub struct Exception {
 
 /// What differs between received and sent packets.
 #[derive(Clone, Copy, Debug)]
-struct Side {
+pub(crate) struct Side<'a> {
     family: u8,
-    chain: &'static str,
+    table: &'a str,
+    chain: &'a str,
     /// The netfilter hook.
     hook: u32,
     /// The key of the interface on which packets arrive or leave.
@@ -66,10 +67,21 @@ struct Side {
     peer: u32,
 }
 
-const INGRESS: Side =
-    Side { family: NFPROTO_INET, chain: "ingress", hook: 1, interface: 4, peer: 12 };
-const EGRESS: Side =
-    Side { family: NFPROTO_INET, chain: "egress", hook: 3, interface: 5, peer: 16 };
+const INGRESS: Side<'_> =
+    Side { family: NFPROTO_INET, table: NAME, chain: "ingress", hook: 1, interface: 4, peer: 12 };
+const EGRESS: Side<'_> = Side { chain: "egress", hook: 3, interface: 5, peer: 16, ..INGRESS };
+
+impl<'a> Side<'a> {
+    /// A regular chain of one of the machine's tables for IPv4.
+    pub(crate) fn in_chain(table: &'a str, chain: &'a str, peer: u32) -> Self {
+        Self { family: AF_INET, table, chain, peer, ..INGRESS }
+    }
+
+    /// The name of the set with the peers of an exception.
+    pub(crate) fn set(self, number: usize) -> String {
+        format!("{}-{number}", self.chain)
+    }
+}
 
 /// The number of IPv4 among the network protocols.
 const IPV4: u8 = 2;
@@ -107,7 +119,7 @@ fn table(batch: Batch, family: u8, message: u16) -> Batch {
 }
 
 /// A chain that drops what no rule accepts, and its table.
-fn chain(batch: Batch, side: Side) -> Batch {
+fn chain(batch: Batch, side: Side<'_>) -> Batch {
     let batch = table(batch, side.family, NFT_MSG_NEWTABLE);
     batch.add(NFT_MSG_NEWCHAIN, NLM_F_CREATE, &head(side.family, 0), |of| {
         of.text(TABLE, NAME);
@@ -124,22 +136,23 @@ fn chain(batch: Batch, side: Side) -> Batch {
     })
 }
 
-fn is_loopback(of: &mut Attributes<'_>, side: Side, is: Is) {
+fn is_loopback(of: &mut Attributes<'_>, side: Side<'_>, is: Is) {
     load_meta(of, 1, side.interface);
     compare(of, is, &LOOPBACK.to_ne_bytes());
 }
 
-fn allow_all(batch: Batch, side: Side, exceptions: &[Exception]) -> Batch {
-    exceptions.iter().enumerate().fold(batch, |batch, (number, exception)| {
-        allow(batch, side, &format!("{}-{number}", side.chain), exception)
-    })
+pub(crate) fn allow_all(batch: Batch, side: Side<'_>, exceptions: &[Exception]) -> Batch {
+    exceptions
+        .iter()
+        .enumerate()
+        .fold(batch, |batch, (number, exception)| allow(batch, side, &side.set(number), exception))
 }
 
 /// A rule that accepts the packets for which all expressions hold.
-fn rule(batch: Batch, side: Side, steps: impl FnOnce(&mut Attributes<'_>)) -> Batch {
+fn rule(batch: Batch, side: Side<'_>, steps: impl FnOnce(&mut Attributes<'_>)) -> Batch {
     let flags = NLM_F_CREATE | NLM_F_APPEND;
     batch.add(NFT_MSG_NEWRULE, flags, &head(side.family, 0), |of| {
-        of.text(TABLE, NAME);
+        of.text(TABLE, side.table);
         of.text(CHAIN, side.chain);
         of.nest(RULE_EXPRESSIONS, |of| {
             steps(of);
@@ -149,9 +162,9 @@ fn rule(batch: Batch, side: Side, steps: impl FnOnce(&mut Attributes<'_>)) -> Ba
 }
 
 /// The rules for one exception: one for each range of ports.
-fn allow(batch: Batch, side: Side, set: &str, exception: &Exception) -> Batch {
+fn allow(batch: Batch, side: Side<'_>, set: &str, exception: &Exception) -> Batch {
     let batch = match &exception.peers {
-        Some(peers) => addresses(batch, side.family, set, peers),
+        Some(peers) => addresses(batch, side, set, peers),
         None => batch,
     };
     let ports = exception.ports.as_ref().map(|ports| ports.iter().copied().map(Some).collect());
@@ -160,7 +173,7 @@ fn allow(batch: Batch, side: Side, set: &str, exception: &Exception) -> Batch {
         rule(batch, side, |of| {
             if side.family == raw::NETDEV {
                 raw::is_ipv4(of);
-            } else if exception.peers.is_some() {
+            } else if side.family == NFPROTO_INET && exception.peers.is_some() {
                 load_meta(of, 1, PROTOCOL_OF_NETWORK);
                 compare(of, Is::Equal, &[IPV4]);
             }
@@ -181,10 +194,15 @@ fn allow(batch: Batch, side: Side, set: &str, exception: &Exception) -> Batch {
 }
 
 /// A set of address ranges.
-fn addresses(batch: Batch, family: u8, name: &str, ranges: &[(Ipv4Addr, Ipv4Addr)]) -> Batch {
-    let of_family = head(family, 0);
+pub(crate) fn addresses(
+    batch: Batch,
+    side: Side<'_>,
+    name: &str,
+    ranges: &[(Ipv4Addr, Ipv4Addr)],
+) -> Batch {
+    let of_family = head(side.family, 0);
     let batch = batch.add(NFT_MSG_NEWSET, NLM_F_CREATE, &of_family, |of| {
-        of.text(TABLE, NAME);
+        of.text(TABLE, side.table);
         of.text(NFTA_SET_NAME, name);
         big(of, NFTA_SET_FLAGS, NFT_SET_CONSTANT | NFT_SET_INTERVAL);
         big(of, NFTA_SET_KEY_TYPE, ADDRESS);
@@ -193,7 +211,7 @@ fn addresses(batch: Batch, family: u8, name: &str, ranges: &[(Ipv4Addr, Ipv4Addr
     });
     ranges.chunks(MAX_ELEMENTS).fold(batch, |batch, ranges| {
         batch.add(NFT_MSG_NEWSETELEM, NLM_F_CREATE, &of_family, |of| {
-            of.text(TABLE, NAME);
+            of.text(TABLE, side.table);
             of.text(NFTA_SET_ELEM_LIST_SET, name);
             of.nest(NFTA_SET_ELEM_LIST_ELEMENTS, |of| {
                 for (first, last) in ranges {

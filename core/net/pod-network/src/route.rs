@@ -19,6 +19,7 @@ const ROUTE: usize = 12;
 
 /// Constants of `linux/rtnetlink.h` for routes without a gateway.
 const RTA_PREFSRC: u16 = 7;
+const RTN_BROADCAST: u8 = 3;
 const RTN_UNREACHABLE: u8 = 7;
 const RT_SCOPE_LINK: u8 = 253;
 /// The next hops of a route that has several.
@@ -43,6 +44,8 @@ pub(crate) struct Route {
     pub(crate) ours: bool,
     pub(crate) device: Option<u32>,
     pub(crate) gateway: Option<IpAddr>,
+    /// The source address that packets of this machine itself get.
+    pub(crate) source: Option<Ipv4Addr>,
 }
 
 /// The next hop of a route.
@@ -127,6 +130,12 @@ pub(crate) fn remove_local(to: Subnet) -> Batch {
     Batch::default().add(RTM_DELROUTE, NLM_F_ACK, &head, |of| of.put(RTA_DST, &to.first().octets()))
 }
 
+/// Makes the first address of an interface's range an ordinary one. Before Linux 5.14 it is for broadcasts.
+pub(crate) fn remove_broadcast(address: Ipv4Addr) -> Batch {
+    let head = [AF_INET, 32, 0, 0, RT_TABLE_LOCAL, 0, RT_SCOPE_NOWHERE, RTN_BROADCAST, 0, 0, 0, 0];
+    Batch::default().add(RTM_DELROUTE, NLM_F_ACK, &head, |of| of.put(RTA_DST, &address.octets()))
+}
+
 /// Adds a route through a gateway.
 pub(crate) fn add_gateway(batch: Batch, to: Subnet, gateway: Ipv4Addr) -> Batch {
     add(batch, to, Hop::Gateway(gateway), true)
@@ -202,5 +211,6 @@ pub(crate) fn read(body: &[u8]) -> Option<Route> {
         ours: protocol == RTPROT_QUORATE,
         device: value(RTA_OIF).map(u32::from_ne_bytes),
         gateway: value(RTA_GATEWAY).map(IpAddr::from).or_else(via),
+        source: value(RTA_PREFSRC).map(Ipv4Addr::from),
     })
 }

@@ -18,6 +18,7 @@
 //! - Connections that are not forwarded to a pod are redirected to the port on which the proxy listens. Without a
 //!   redirection they reach whoever listens on the very address of the Service, and nobody else (see `shield`).
 //! - A pod that calls another one keeps its address (see `detour`).
+//! - Source ranges and policies are in force before the ports that they protect (see `filters`).
 //! - A change of a Service is atomic, unless it affects a thousand of its pods. Open connections stay as they are.
 //!   A first packet that is passing the rules at that instant may match none, and then reaches the proxy, too.
 //! - A response that is not translated back, because it comes too late for its connection, is dropped: the client would
@@ -30,6 +31,7 @@ mod chains;
 mod claim;
 mod detour;
 mod dns;
+mod filters;
 mod flows;
 mod installed;
 mod machine;
@@ -48,6 +50,8 @@ use crate::{ClusterCidrs, Error, Subnet};
 use claim::{Claim, remove};
 use detour::Detour;
 pub use dns::DnsRedirect;
+use filters::Filters;
+pub use filters::{Filter, PolicyFilters};
 use installed::{Change, Installed};
 use machine::Machine;
 use rules::Layout;
@@ -84,15 +88,19 @@ pub struct Endpoints {
     /// Session affinity: how long a client keeps its pod. `None` if each connection may go to another one.
     pub affinity: Option<Duration>,
     /// Whether connections are forwarded only if they come from a pod and keep its address. Others are left to the
-    /// proxy. This is for endpoints that judge callers by their addresses, or that are not pods.
+    /// proxy. This is for endpoints that are not pods.
     pub only_for_pods: bool,
+    /// Whether connections are refused while there are no pods, instead of being left to the proxy.
+    pub rejects: bool,
+    /// The clients that may connect, besides this machine itself, as in [`Exception::peers`](crate::Exception::peers).
+    pub source_ranges: Option<Vec<(Ipv4Addr, Ipv4Addr)>>,
 }
 
 impl Endpoints {
     /// These pods, with or without session affinity.
     #[must_use]
     pub fn new(pods: BTreeSet<SocketAddrV4>, affinity: Option<Duration>) -> Self {
-        Self { pods, affinity, only_for_pods: false }
+        Self { pods, affinity, ..Self::default() }
     }
 }
 
@@ -108,6 +116,10 @@ pub struct ServiceRules {
     /// Addresses of this machine, outside the cluster's range, at which Services are or were reached.
     outer: BTreeSet<Ipv4Addr>,
     installed: Installed,
+    rejected: BTreeSet<ServicePort>,
+    filters: Filters,
+    /// The policies that the next update enforces.
+    next_policies: Option<PolicyFilters>,
     passed_over: BTreeSet<Ipv4Addr>,
     redirects: BTreeMap<ServicePort, u16>,
     /// The redirections that the next update makes.
@@ -152,6 +164,9 @@ impl ServiceRules {
                 machine,
                 outer: BTreeSet::new(),
                 installed: Installed::default(),
+                rejected: BTreeSet::new(),
+                filters: Filters::default(),
+                next_policies: None,
                 passed_over: BTreeSet::new(),
                 redirects: BTreeMap::new(),
                 next_redirects: None,
@@ -213,6 +228,11 @@ impl ServiceRules {
         self.next_redirects = Some(ports);
     }
 
+    /// Replaces the policies with the next update. Open connections stay.
+    pub fn enforce(&mut self, policies: PolicyFilters) {
+        self.next_policies = Some(policies);
+    }
+
     /// Replaces the endpoints of these ports. A port without pods is no longer served. Other ports stay as they are, at
     /// no cost. The rules skip connections of pods that are `passed_over`: these are left to the proxy.
     /// After an error the rules are gone, and this value cannot be used any more.
@@ -248,10 +268,22 @@ impl ServiceRules {
     /// # Errors
     /// As for [`Self::update`]: somebody may have removed the rules.
     pub fn connections(&self) -> Result<BTreeMap<ServicePort, u64>, Error> {
+        self.count(&[sets::SERVICES, sets::SERVICES_FOR_PODS])
+    }
+
+    /// How many connections each port has refused since it lost its last pod.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn rejections(&self) -> Result<BTreeMap<ServicePort, u64>, Error> {
+        self.count(&[sets::NO_ENDPOINTS])
+    }
+
+    fn count(&self, sets: &[&str]) -> Result<BTreeMap<ServicePort, u64>, Error> {
         if !self.is_synced {
             return Ok(BTreeMap::new());
         }
-        let counted = sets::connections(&self.socket, &self.layout.table);
+        let counted = sets::connections(&self.socket, &self.layout.table, sets);
         counted.map_err(|error| self.give_up("reading the counters of Services", error))
     }
 
@@ -264,6 +296,11 @@ impl ServiceRules {
         // The first rules replace the former ones in a single transaction, if the kernel takes that much at once.
         let least = if is_first { self.socket.room() } else { 0 };
         let mut batch = self.look_around(changed)?;
+        let ranges = changed.iter().map(|(port, it)| (*port, it.source_ranges.as_ref()));
+        let filters = self.filters.change(&self.layout, self.next_policies.take(), ranges);
+        for part in filters.create {
+            batch = self.carry_out(batch.join(&part), least.max(TRANSACTION_BYTES))?;
+        }
         for (pods, there) in
             [(&self.passed_over - passed_over, false), (passed_over - &self.passed_over, true)]
         {
@@ -277,6 +314,12 @@ impl ServiceRules {
         let (mut lost, nobody) = (BTreeSet::new(), Endpoints::default());
         batch = self.replace_redirects(batch, least.max(TRANSACTION_BYTES), &mut lost)?;
         for (port, endpoints) in changed {
+            let rejects = endpoints.rejects && endpoints.pods.is_empty();
+            let differs =
+                if rejects { self.rejected.insert(*port) } else { self.rejected.remove(port) };
+            if differs {
+                batch = rules::refuse(batch, &self.layout.table, *port, rejects);
+            }
             let endpoints =
                 if endpoints.only_for_pods && !self.keeps_sources() { &nobody } else { endpoints };
             for change in self.installed.set(*port, endpoints) {
@@ -293,6 +336,10 @@ impl ServiceRules {
         }
         for change in self.installed.prune() {
             batch = rules::write(batch, &self.layout.table, change);
+        }
+        batch = self.carry_out(batch, 0)?;
+        for part in filters.delete {
+            batch = self.carry_out(batch.join(&part), TRANSACTION_BYTES)?;
         }
         self.carry_out(batch, 0)?;
         self.is_synced = true;

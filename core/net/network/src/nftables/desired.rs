@@ -1,14 +1,14 @@
 //! Decides which ports the kernel handles, from the proxy's table and the policies. Pure.
 
 use crate::DeclaredCidrs;
-use crate::policy::{PolicyTable, Ranges};
+use crate::policy::PolicyTable;
 use crate::table::{Backing, Changed, Frontend};
-use quorate_pod_network::{ClusterCidrs, Endpoints, ServicePort};
+use quorate_pod_network::{ClusterCidrs, Endpoints, PolicyFilters, ServicePort};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
-use std::time::Duration;
+use std::sync::Arc;
 
-/// The endpoints of ports in the kernel; a port without endpoints is left to the proxy.
+/// The endpoints of ports in the kernel.
 pub(super) type Ports = BTreeMap<ServicePort, Endpoints>;
 
 /// The data from which the rules are built.
@@ -17,8 +17,6 @@ pub(crate) struct DesiredRules {
     /// Whether all Services and endpoints are known.
     pub(super) is_whole: bool,
     frontends: BTreeMap<Frontend, Backing>,
-    /// The frontends behind which each pod serves.
-    frontends_by_pod: BTreeMap<IpAddr, BTreeSet<Frontend>>,
     /// The frontends at the Services' own addresses, each after whether that is a loopback address.
     cluster_ips: BTreeSet<(bool, Frontend)>,
     declared: DeclaredCidrs,
@@ -26,14 +24,9 @@ pub(crate) struct DesiredRules {
     pub(super) cidrs: Option<ClusterCidrs>,
     /// Addresses on which somebody else listens.
     occupied: BTreeSet<Frontend>,
-    /// Pods with restricted ingress.
-    guarded: BTreeSet<Ipv4Addr>,
-    /// Addresses that may be those of such pods.
-    unknown: Ranges,
-    /// Pods with restricted egress.
-    pub(super) restricted: BTreeSet<Ipv4Addr>,
-    /// Whether policies may be missing because they are not known yet.
-    pub(super) lacks_policies: bool,
+    pub(super) policies: Arc<PolicyTable>,
+    /// The addresses of this machine, as long as there are policies.
+    here: BTreeSet<Ipv4Addr>,
 }
 
 impl DesiredRules {
@@ -50,11 +43,10 @@ impl DesiredRules {
                 true => self.cluster_ips.insert(entry),
                 false => self.cluster_ips.remove(&entry),
             };
-            let former = match backing {
+            match backing {
                 Some(backing) => self.frontends.insert(frontend, backing),
                 None => self.frontends.remove(&frontend),
             };
-            self.index_pods(frontend, former.as_ref());
         }
         self.resolve();
         ports
@@ -83,23 +75,19 @@ impl DesiredRules {
         first.map(|(_, frontend)| frontend.address.ip())
     }
 
-    /// Applies changed policies on a machine with these addresses. Returns the affected ports.
+    /// Sets the policies on a machine with these addresses. Returns whether either has changed.
     pub(crate) fn set_policies(
         &mut self,
-        policies: &PolicyTable,
-        here: &BTreeSet<Ipv4Addr>,
-    ) -> Ports {
-        let [guarded, restricted] = policies.restricted(here);
-        (self.restricted, self.lacks_policies) = (restricted, !policies.is_whole());
-        let before = std::mem::replace(&mut self.unknown, policies.unknown_endpoints(here));
-        let mut ports = self.guard(guarded);
-        for changed in [before.without(&self.unknown), self.unknown.without(&before)] {
-            let pods = changed.iter().flat_map(|(first, last)| {
-                self.frontends_by_pod.range(IpAddr::V4(first)..=IpAddr::V4(last))
-            });
-            ports.extend(self.ports_of(pods.flat_map(|(_, frontends)| frontends).collect()));
-        }
-        ports
+        policies: Arc<PolicyTable>,
+        here: BTreeSet<Ipv4Addr>,
+    ) -> bool {
+        let is_same = Arc::ptr_eq(&policies, &self.policies) && here == self.here;
+        (self.policies, self.here) = (policies, here);
+        !is_same
+    }
+
+    pub(crate) fn filters(&self) -> PolicyFilters {
+        self.private().map(|cidrs| self.policies.filters(&self.here, cidrs)).unwrap_or_default()
     }
 
     /// Leaves exactly these addresses to whoever listens there. Returns the affected ports.
@@ -111,39 +99,6 @@ impl DesiredRules {
             self.port(frontend, backing)
         });
         ports.collect()
-    }
-
-    /// Sets the pods with restricted ingress. Returns the affected ports.
-    fn guard(&mut self, guarded: BTreeSet<Ipv4Addr>) -> Ports {
-        let changed = &guarded ^ &self.guarded;
-        self.guarded = guarded;
-        let frontends =
-            changed.into_iter().filter_map(|pod| self.frontends_by_pod.get(&IpAddr::V4(pod)));
-        self.ports_of(frontends.flatten().collect())
-    }
-
-    fn ports_of(&self, frontends: BTreeSet<&Frontend>) -> Ports {
-        let ports = frontends.into_iter().filter_map(|frontend| {
-            let backing = self.frontends.get(frontend)?;
-            self.port(frontend, backing)
-        });
-        ports.collect()
-    }
-
-    /// Updates the index of pods after the backing of a frontend has changed.
-    fn index_pods(&mut self, at: Frontend, former: Option<&Backing>) {
-        for pod in former.into_iter().flat_map(|backing| &backing.pods) {
-            if let Some(frontends) = self.frontends_by_pod.get_mut(&pod.ip()) {
-                frontends.remove(&at);
-                if frontends.is_empty() {
-                    self.frontends_by_pod.remove(&pod.ip());
-                }
-            }
-        }
-        let now = self.frontends.get(&at);
-        for pod in now.into_iter().flat_map(|backing| &backing.pods) {
-            self.frontends_by_pod.entry(pod.ip()).or_default().insert(at);
-        }
     }
 
     /// All ports.
@@ -167,20 +122,17 @@ impl DesiredRules {
         let pods: Option<BTreeSet<SocketAddrV4>> = backing.pods.iter().map(pod).collect();
         let suits = !port.address.is_loopback()
             && (backing.is_cluster_ip || !self.occupied.contains(frontend))
-            && !backing.is_api
-            && backing.idling.is_none()
-            && backing.affinity != Some(Duration::ZERO)
-            && backing.sources.is_none();
+            && !backing.needs_proxy();
         let pods = pods.filter(|_| suits).unwrap_or_default();
         let affinity = backing.affinity.filter(|_| !pods.is_empty());
         let mut endpoints = Endpoints::new(pods, affinity);
-        // Other clients may be masqueraded: a policy would admit them as a node.
-        let is_special = |pod: &SocketAddrV4| {
-            !cidrs.is_pod(*pod.ip())
-                || self.guarded.contains(pod.ip())
-                || self.unknown.contains(*pod.ip())
-        };
-        endpoints.only_for_pods = endpoints.pods.iter().any(is_special);
+        // The machine's firewalls forward only packets from or to pods.
+        endpoints.only_for_pods = endpoints.pods.iter().any(|pod| !cidrs.is_pod(*pod.ip()));
+        // At the machine's addresses, the proxy's socket refuses by itself.
+        endpoints.rejects =
+            backing.is_cluster_ip && !port.address.is_loopback() && backing.rejects();
+        let sources = backing.sources.as_ref().filter(|_| !endpoints.pods.is_empty());
+        endpoints.source_ranges = sources.map(|ranges| ranges.iter().collect());
         Some((port, endpoints))
     }
 }
@@ -194,6 +146,7 @@ pub(super) fn port_of(frontend: &Frontend) -> Option<ServicePort> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::policy::Ranges;
     use crate::table::Protocol;
 
     fn at(protocol: Protocol, address: &str) -> Frontend {
@@ -226,13 +179,13 @@ mod tests {
             (at(udp, "10.20.130.1:53"), to(&["10.20.1.2:53"])),
             (at(tcp, "192.168.7.1:30080"), opened.clone()),
             (at(tcp, "10.20.130.3:80"), to(&["10.20.1.2:80", "192.168.7.2:80"])),
-            // The proxy handles these.
             (
                 at(tcp, "192.168.7.1:80"),
                 Backing { sources: Some(Ranges::default()), ..opened.clone() },
             ),
-            (at(tcp, "127.0.0.1:80"), opened),
             (at(tcp, "10.20.130.2:80"), to(&[])),
+            // The proxy handles these.
+            (at(tcp, "127.0.0.1:80"), opened),
             (at(tcp, "10.20.130.4:80"), to(&["127.20.1.2:80"])),
             (at(tcp, "10.20.130.5:80"), to(&["10.20.130.1:80"])),
             (at(tcp, "10.20.130.6:443"), Backing { is_api: true, ..to(&["192.168.7.1:6444"]) }),
@@ -242,18 +195,20 @@ mod tests {
         let all = [
             "10.20.130.1:80 2 all",
             "10.20.130.3:80 2 pods",
+            "192.168.7.1:80 2 all",
             "192.168.7.1:30080 2 all",
             "10.20.130.1:53 1 all",
         ];
         assert_eq!(served(desired.all()), all);
-        let concerned = desired.guard(BTreeSet::from([[10, 20, 2, 2].into()]));
-        assert_eq!(served(concerned), ["10.20.130.1:80 2 pods", "192.168.7.1:30080 2 pods"]);
+        let having = |has: fn(&Endpoints) -> bool| -> Vec<String> {
+            let ports = desired.all().into_iter().filter(|(_, endpoints)| has(endpoints));
+            ports.map(|(port, _)| format!("{}:{}", port.address, port.port)).collect()
+        };
+        assert_eq!(having(|it| it.rejects), ["10.20.130.2:80"]);
+        assert_eq!(having(|it| it.source_ranges.is_some()), ["192.168.7.1:80"]);
 
         let gone = desired.change(Changed::from([(at(udp, "10.20.130.1:53"), None)]));
         assert_eq!((gone.len(), served(gone)), (1, Vec::new()), "it is told that nobody answers");
-        assert!(
-            desired.guard(BTreeSet::new()).len() == 4 && desired.guard(BTreeSet::new()).is_empty()
-        );
     }
 
     #[test]

@@ -9,7 +9,7 @@ use quorate_pod_network::{ClusterCidrs, Error, ServicePort, ServiceRules};
 use quorate_reconcile::Backoff;
 use quorate_seams::{Monotonic, spawn_blocking};
 use rustix::io::Errno;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -32,6 +32,8 @@ pub(super) struct Kernel {
     installed: Option<InstalledRules>,
     /// The ports to which connections for the proxy go, and whether the rules have yet to get them.
     redirects: (BTreeMap<ServicePort, u16>, bool),
+    /// Whether the rules have yet to get the desired policies.
+    pub(super) has_new_policies: bool,
     next_resync: Monotonic,
     /// Deadline for waiting for policies, once the Services are known.
     policies_deadline: Option<Monotonic>,
@@ -49,6 +51,7 @@ impl Kernel {
             shared,
             installed: None,
             redirects: Default::default(),
+            has_new_policies: false,
             next_resync: Monotonic::default(),
             policies_deadline: None,
             failures: 0,
@@ -139,7 +142,7 @@ impl Kernel {
                 let cidrs = cidrs.clone();
                 let opened = spawn_blocking(move || InstalledRules::open(cidrs)).await;
                 let Some(new) = opened.unwrap_or(Ok(None))? else { return Ok(()) };
-                (*news, self.redirects.1) = (desired.all(), true);
+                (*news, self.redirects.1, self.has_new_policies) = (desired.all(), true, true);
                 new
             }
         };
@@ -150,13 +153,15 @@ impl Kernel {
         if std::mem::take(&mut self.redirects.1) {
             installed.rules.redirect(self.redirects.0.clone());
         }
-        let (news, restricted) = (std::mem::take(news), desired.restricted.clone());
-        let shared = Arc::clone(&self.shared);
+        if std::mem::take(&mut self.has_new_policies) {
+            installed.rules.enforce(desired.filters());
+        }
+        let (news, shared) = (std::mem::take(news), Arc::clone(&self.shared));
         let update = move || -> Result<InstalledRules, Error> {
             if is_resync {
                 installed.count(&shared)?;
             }
-            installed.rules.update(&news, &restricted).map(|()| installed)
+            installed.rules.update(&news, &BTreeSet::new()).map(|()| installed)
         };
         self.installed = spawn_blocking(update).await.transpose()?;
         Ok(())
@@ -170,7 +175,8 @@ impl Kernel {
         }
         // Servers of older versions do not send policies.
         let now = self.shared.seams.clock.now();
-        desired.lacks_policies && now < *self.policies_deadline.get_or_insert(now + RESYNC_PERIOD)
+        !desired.policies.is_whole()
+            && now < *self.policies_deadline.get_or_insert(now + RESYNC_PERIOD)
     }
 
     /// Logs each new reason why the kernel's rules cannot be updated, and logs when outdated rules
@@ -209,13 +215,16 @@ fn is_denied(error: &Error) -> bool {
     matches!(error, Error::Kernel { source, .. } if Errno::from_io_error(source) == Some(Errno::PERM))
 }
 
+type Counts = BTreeMap<ServicePort, u64>;
+
 /// Rules that belong to this process.
 #[derive(Debug)]
 struct InstalledRules {
     rules: ServiceRules,
     cidrs: ClusterCidrs,
     /// The kernel's counters at the last check.
-    counted: BTreeMap<ServicePort, u64>,
+    forwarded: Counts,
+    refused: Counts,
 }
 
 impl InstalledRules {
@@ -227,7 +236,12 @@ impl InstalledRules {
                 "the kernel has no nftables for bridges (CONFIG_NF_TABLES_BRIDGE): a pod that is called through a Service sees pods of its machine as the node"
             );
         }
-        Ok(rules.map(|rules| Self { rules, cidrs, counted: BTreeMap::new() }))
+        Ok(rules.map(|rules| Self {
+            rules,
+            cidrs,
+            forwarded: Counts::new(),
+            refused: Counts::new(),
+        }))
     }
 
     /// Removes the rules, because these addresses are no longer used.
@@ -237,21 +251,28 @@ impl InstalledRules {
         }
     }
 
-    /// Adds the connections that the kernel has forwarded since the last check to the proxy's
-    /// counters.
+    /// Adds the connections that the kernel has handled since the last check to the proxy's counters.
     fn count(&mut self, shared: &Shared) -> Result<(), Error> {
-        let counted = self.rules.connections()?;
-        for (port, all) in &counted {
-            let before = self.counted.get(port).copied().unwrap_or(0);
-            // The counter restarts when the number of pods changes.
-            let more = if *all < before { *all } else { all - before };
-            if more > 0 {
-                let address = SocketAddr::from((port.address, port.port));
-                shared.traffic.at(address).pass(more);
-                shared.counters.forwarded.fetch_add(more, Ordering::Relaxed);
-            }
-        }
-        self.counted = counted;
+        advance(&mut self.forwarded, self.rules.connections()?, |address, more| {
+            shared.traffic.at(address).pass(more);
+            shared.counters.forwarded.fetch_add(more, Ordering::Relaxed);
+        });
+        advance(&mut self.refused, self.rules.rejections()?, |address, more| {
+            shared.traffic.at(address).refuse(more);
+            shared.counters.refused.fetch_add(more, Ordering::Relaxed);
+        });
         Ok(())
     }
+}
+
+/// Replaces counts, and passes on by how much each has grown.
+fn advance(known: &mut Counts, now: Counts, add: impl Fn(SocketAddr, u64)) {
+    for (port, all) in &now {
+        // The counter restarts when the number of pods changes.
+        let more = all.checked_sub(known.get(port).copied().unwrap_or(0)).unwrap_or(*all);
+        if more > 0 {
+            add((port.address, port.port).into(), more);
+        }
+    }
+    *known = now;
 }

@@ -75,6 +75,10 @@ impl Nodes {
         self.subnets.values().map(|node| gateway(node.subnet))
     }
 
+    pub(super) fn tunnel_addresses(&self) -> impl Iterator<Item = (Ipv4Addr, Ipv4Addr)> + '_ {
+        self.subnets.iter().flat_map(|(first, node)| node.addresses.iter().map(|it| (*it, *first)))
+    }
+
     /// The addresses that nodes have for pods, except those of these pods and of the nodes' checks.
     pub(super) fn unknown(&self, pods: impl Iterator<Item = Ipv4Addr>) -> Ranges {
         let known: Ranges = pods.chain(self.subnets.values().filter_map(|it| it.check)).collect();

@@ -56,6 +56,21 @@ fn parse(selector: Option<&LabelSelector>) -> Option<Selector> {
     selector.map_or(Some(Selector::everything()), |selector| label_selector(selector).ok())
 }
 
+/// Whether a rule in a namespace would select the pods of `kube-dns` by this peer.
+pub(super) fn selects_kube_dns(peer: &NetworkPolicyPeer, namespace: &str) -> bool {
+    let matches = |selector, label: &str, value: &str| {
+        parse(selector)
+            .is_some_and(|it| it.matches_map(&Labels::from([(label.into(), value.into())])))
+    };
+    let is_there = match &peer.namespace_selector {
+        Some(selector) => matches(Some(selector), "kubernetes.io/metadata.name", "kube-system"),
+        None => namespace == "kube-system",
+    };
+    peer.ip_block.is_none()
+        && is_there
+        && matches(peer.pod_selector.as_ref(), "k8s-app", "kube-dns")
+}
+
 /// The steps that it takes to compare labels with a selector.
 fn weight(selector: Option<&LabelSelector>) -> usize {
     let Some(selector) = selector else { return 1 };

@@ -32,6 +32,12 @@ impl Ranges {
         (bits <= 32).then(|| (address.to_bits() & !rest, address.to_bits() | rest))
     }
 
+    /// The addresses that are in either set.
+    #[must_use]
+    pub fn union(&self, others: &Self) -> Self {
+        Self::of(self.bits().chain(others.bits()))
+    }
+
     /// The difference of two sets.
     pub(crate) fn without(&self, others: &Self) -> Self {
         let mut left = Vec::new();

@@ -2,7 +2,7 @@
 
 use super::budget::Budget;
 use super::nodes::Nodes;
-use super::peers::{NamedPorts, Peer, Peers};
+use super::peers::{NamedPorts, Peer, Peers, selects_kube_dns};
 use super::{Allowed, PodPolicy, PolicyTable, Ranges, is_complete};
 use crate::table::Protocol;
 use quorate_kinds::k8s_openapi::api::networking::v1::{
@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 const INGRESS: &str = "Ingress";
 const EGRESS: &str = "Egress";
+const DNS_PORT: u16 = 53;
 
 /// The peers and ports of an ingress rule. Its named ports may have another number in each pod.
 type Inbound<'p> = (Option<Arc<Ranges>>, &'p [NetworkPolicyPort]);
@@ -29,6 +30,7 @@ struct Expanded<'p> {
     egress: Option<Vec<Allowed>>,
     /// Whether an ingress rule names a port.
     names_ports: bool,
+    allows_dns: bool,
     /// Whether it allows nothing for lack of budget.
     is_cut: bool,
 }
@@ -79,7 +81,7 @@ fn of_namespace<'p>(
             let [ingress, egress] = [INGRESS, EGRESS]
                 .map(|side| policies.iter().any(|it| concerns(it, side)).then(Vec::new));
             let too_large = Some(policy.object.key());
-            let closed = Arc::new(PodPolicy { ingress, egress, too_large });
+            let closed = Arc::new(PodPolicy { ingress, egress, allows_dns: false, too_large });
             return pods.iter().map(|pod| (pod, Arc::clone(&closed))).collect();
         };
         is_used.push(!selected.is_empty());
@@ -113,6 +115,7 @@ impl<'p> Expanded<'p> {
             ingress: concerns(policy, INGRESS).then(Vec::new),
             egress: concerns(policy, EGRESS).then(Vec::new),
             names_ports: false,
+            allows_dns: false,
             is_cut: true,
         }
     }
@@ -130,6 +133,7 @@ impl<'p> Expanded<'p> {
         if let Some(all) = &mut expanded.egress {
             for rule in policy.spec.iter().flat_map(|spec| &spec.egress).flatten() {
                 all.extend(outbound(rule, namespace, peers, budget)?);
+                expanded.allows_dns |= allows_dns(rule, namespace);
             }
         }
         Some(expanded)
@@ -187,6 +191,20 @@ fn outbound(
     Some(allowed)
 }
 
+/// Whether a rule is meant to allow DNS. The nodes answer in place of `kube-dns`, whose labels and address differ among
+/// distributions, so a rule that names the port counts whatever its peers are.
+fn allows_dns(rule: &NetworkPolicyEgressRule, namespace: &str) -> bool {
+    let ports = rule.ports.as_deref().unwrap_or_default();
+    let number = |name: &str, _| matches!(name, "dns" | "dns-tcp").then_some(DNS_PORT);
+    let Some(Allowed { ports, .. }) = allow(None, ports, &number) else { return false };
+    let ports = ports.unwrap_or_else(|| vec![(Protocol::Udp, 0, u16::MAX)]);
+    let to = rule.to.as_deref().unwrap_or_default();
+    let is_peer = to.is_empty() || to.iter().any(|peer| selects_kube_dns(peer, namespace));
+    ports
+        .into_iter()
+        .any(|(_, first, last)| (first..=last).contains(&DNS_PORT) && (is_peer || first == last))
+}
+
 /// What the policies that select a pod allow together. A direction that exceeds the budget allows nothing.
 fn combine(pod: &Peer, policies: &[&Expanded<'_>], budget: &mut Budget) -> PodPolicy {
     let ingress = policies.iter().any(|it| it.ingress.is_some()).then(|| {
@@ -210,6 +228,7 @@ fn combine(pod: &Peer, policies: &[&Expanded<'_>], budget: &mut Budget) -> PodPo
     PodPolicy {
         ingress: ingress.map(Option::unwrap_or_default),
         egress: egress.map(Option::unwrap_or_default),
+        allows_dns: policies.iter().any(|it| it.allows_dns),
         too_large: policies.iter().find(|it| it.is_cut).or_else(largest).map(|it| it.key.clone()),
     }
 }

@@ -124,3 +124,52 @@ fn a_policy_past_its_budget_closes_only_its_own_pods() {
         assert!(reaches(&table, 1, "10.20.2.2"));
     }
 }
+
+/// The table in which the pod of `blue` has this one rule for egress.
+fn with_egress(rule: &Value) -> PolicyTable {
+    let mut policy = policy("blue", "out", Value::Null);
+    policy["spec"] = json!({ "podSelector": {}, "policyTypes": ["Egress"], "egress": [rule] });
+    cluster([policy])
+}
+
+#[test]
+fn rules_that_are_written_for_kube_dns_allow_dns() {
+    let labels = |label: &str, value: &str| json!({ "matchLabels": { label: value } });
+    let system = labels("kubernetes.io/metadata.name", "kube-system");
+    let kube_dns =
+        json!([{ "namespaceSelector": system, "podSelector": labels("k8s-app", "kube-dns") }]);
+    let udp = |port: Value| json!([{ "protocol": "UDP", "port": port }]);
+    for (rule, expected) in [
+        (json!({ "to": kube_dns }), true),
+        (json!({ "to": kube_dns, "ports": udp("dns".into()) }), true),
+        (
+            json!({ "to": [{ "namespaceSelector": labels("name", "dns") }], "ports": udp(53.into()) }),
+            true,
+        ),
+        (json!({ "to": [{ "namespaceSelector": {} }] }), true),
+        (json!({ "to": kube_dns, "ports": [{ "port": 9153 }] }), false),
+        (json!({ "to": [{ "podSelector": {} }] }), false),
+        (json!({ "to": [{ "podSelector": {} }], "ports": udp(Value::Null) }), false),
+        (json!({ "ports": [{ "port": 443 }] }), false),
+    ] {
+        assert_eq!(with_egress(&rule).at(CLOSED.into()).unwrap().allows_dns, expected, "{rule}");
+    }
+}
+
+#[test]
+fn the_api_on_another_machine_needs_a_rule() {
+    let dialer = crate::Dialer::new(quorate_seams::ManualClock::new());
+    let to = |cidr: &str, port: u16| json!({ "to": [{ "ipBlock": { "cidr": cidr } }], "ports": [{ "port": port }] });
+    for (rule, expected) in [
+        (to("192.168.7.2/32", 6443), true),
+        (to("0.0.0.0/0", 443), true),
+        (to("192.168.7.2/32", 80), false),
+        (to("192.0.2.0/24", 6443), false),
+    ] {
+        dialer.set_policies(&Arc::new(with_egress(&rule)));
+        let allows = |is_api| {
+            dialer.allows(CLOSED.into(), ([192, 168, 7, 2], 6444).into(), Protocol::Tcp, is_api)
+        };
+        assert_eq!((allows(true), allows(false)), (expected, false), "{rule}");
+    }
+}

@@ -301,6 +301,14 @@ fn nodes_reach_their_pods_regardless_of_policies() {
     assert!(!table.allows([10, 20, 1, 3].into(), (own, 80).into(), Protocol::Udp));
 }
 
+/// The clients whose connections the kernel of a machine drops until their pods are known.
+fn unknown_clients(table: &PolicyTable, machine: &BTreeSet<Ipv4Addr>) -> Ranges {
+    let filters = table.filters(machine, &crate::ClusterCidrs::around([10, 20, 0, 0].into()));
+    Ranges::of(
+        filters.egress.unknown.0.into_iter().map(|(first, last)| (first.into(), last.into())),
+    )
+}
+
 #[test]
 fn an_unknown_pod_address_may_be_restricted() {
     let pod = APod { namespace: "red", app: "x", ip: Ipv4Addr::new(10, 20, 1, 2), web: 80 };
@@ -312,7 +320,7 @@ fn an_unknown_pod_address_may_be_restricted() {
         table([pod.object(), node.clone(), policy.object(0)])
     };
     let both = closed(Some(vec![]));
-    let [_, restricted] = both.restricted(&BTreeSet::new());
+    let restricted = unknown_clients(&both, &BTreeSet::new());
     for (client, is_unknown) in [
         ([10, 20, 1, 1], false),
         ([10, 20, 1, 2], false),
@@ -322,7 +330,7 @@ fn an_unknown_pod_address_may_be_restricted() {
     ] {
         let client = Ipv4Addr::from(client);
         assert_eq!(both.is_unknown(client.into()), is_unknown, "{client}");
-        assert_eq!(restricted.contains(&client), is_unknown, "{client}");
+        assert_eq!(restricted.contains(client), is_unknown, "{client}");
     }
     assert!(!closed(None).is_unknown([10, 20, 1, 3].into()), "everybody may connect to others");
 }
@@ -335,11 +343,11 @@ fn the_unknown_addresses_of_this_machine_are_restricted_however_large_the_cluste
     };
     let policy = APolicy { namespace: "blue", app: None, ingress: None, egress: Some(vec![]) };
     let table = table((1..=4).map(node).chain([policy.object(0)]));
-    let [_, restricted] = table.restricted(&BTreeSet::from([[10, 4, 0, 1].into()]));
+    let restricted = unknown_clients(&table, &BTreeSet::from([[10, 4, 0, 1].into()]));
     assert!(
         [[10, 4, 0, 2], [10, 4, 127, 254]]
             .iter()
-            .all(|ip| restricted.contains(&Ipv4Addr::from(*ip)))
+            .all(|ip| restricted.contains(Ipv4Addr::from(*ip)))
     );
 }
 
@@ -362,7 +370,11 @@ fn an_endpoint_on_another_machine_is_avoided_until_its_pod_is_known() {
         let table = Arc::new(table(objects));
         dialer.set_policies(&table);
         assert_eq!(dialer.allows([192, 0, 2, 7].into(), endpoint, Protocol::Tcp, false), is_known);
-        let changed = kernel.set_policies(&table, &BTreeSet::new());
-        assert!(changed.values().map(|it| it.only_for_pods).eq([!is_known]), "{changed:?}");
+        assert!(kernel.set_policies(table, BTreeSet::new()));
+        for filter in [kernel.filters().ingress, kernel.filters().ingress_from_machine] {
+            let is_dropped =
+                filter.unknown.0.iter().any(|(first, last)| (*first..=*last).contains(&pod.ip));
+            assert_eq!(is_dropped, !is_known);
+        }
     }
 }

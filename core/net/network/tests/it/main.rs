@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 #![allow(clippy::print_stdout, reason = "says which setup fails")]
 
+mod handshakes;
 mod pod;
 mod policies;
 mod programs;

@@ -15,6 +15,8 @@ use std::time::Duration;
 pub(crate) const PORT: u16 = 8080;
 
 const LIMIT: Duration = Duration::from_secs(5);
+/// After this time, a first packet counts as dropped. The kernel answers within the call that sends it.
+pub(crate) const DROPPED: Duration = Duration::from_millis(30);
 
 /// Sends its name to each client that connects, and then echoes its input, or answers `?` with the
 /// client's address. Datagrams are returned with the name in front.
@@ -124,6 +126,11 @@ pub(crate) fn ask(client: &UdpSocket) -> Option<String> {
     length.ok().map(|length| String::from_utf8_lossy(&answer[..length]).into_owned())
 }
 
+/// How a handshake fails, if it does. One whose first packet is dropped times out.
+pub(crate) fn handshake(address: SocketAddrV4) -> Result<(), io::ErrorKind> {
+    TcpStream::connect_timeout(&address.into(), DROPPED).map(drop).map_err(|error| error.kind())
+}
+
 /// A connection to a pod, which has sent its name of one letter.
 pub(crate) struct Call {
     stream: TcpStream,
@@ -133,7 +140,12 @@ pub(crate) struct Call {
 impl Call {
     /// Connects from the caller's host.
     pub(crate) fn to(address: SocketAddrV4) -> io::Result<Self> {
-        let mut stream = TcpStream::connect_timeout(&SocketAddr::V4(address), LIMIT)?;
+        Self::within(address, LIMIT)
+    }
+
+    /// The same with another limit for the handshake.
+    pub(crate) fn within(address: SocketAddrV4, limit: Duration) -> io::Result<Self> {
+        let mut stream = TcpStream::connect_timeout(&SocketAddr::V4(address), limit)?;
         stream.set_read_timeout(Some(LIMIT))?;
         let mut name = [0];
         stream.read_exact(&mut name)?;

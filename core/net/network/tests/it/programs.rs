@@ -40,6 +40,12 @@ fn until_accepted() {
     until("the proxy listens", || TcpStream::connect(WEB).is_ok());
 }
 
+/// Waits until the kernel has this many redirections to the proxy at an address.
+fn until_redirected(address: Ipv4Addr, count: usize) {
+    let target = format!(": {address} . ");
+    until("the proxy listens", || run("nft list ruleset").matches(&target).count() == count);
+}
+
 #[test]
 fn no_program_of_the_machine_answers_for_a_service_whichever_starts_first() {
     for (filters_bridges, is_first) in [(false, true), (true, false)] {
@@ -54,9 +60,9 @@ fn no_program_of_the_machine_answers_for_a_service_whichever_starts_first() {
             everybody(&world, || assert!(is_refused(WEB), "there are no rules yet"));
 
             world.serve(json!({}));
-            everybody(&world, until_accepted);
+            until_redirected(*WEB.ip(), 2);
             let web = early.unwrap_or_else(|| Program::on(WEB.port()));
-            everybody(&world, || answer(WEB, ""));
+            everybody(&world, || assert!(is_refused(WEB)));
             assert!(is_refused(other) && world.pods[&'b'].visit(|| is_refused(other)));
 
             // Only the proxy serves an affinity without a time.
@@ -115,9 +121,7 @@ fn all_services_share_a_few_ports() {
             world.put(json!({ "apiVersion": "v1", "kind": "Service", "spec": spec,
                 "metadata": { "name": format!("s{}", ip.octets()[3]), "namespace": "shop" } }));
             // Sockets that are opened at the same time may each get a new port.
-            until("it is served", || {
-                [80, 443].iter().all(|port| TcpStream::connect((*ip, *port)).is_ok())
-            });
+            until_redirected(*ip, 2);
         }
         let table = fs::read_to_string("/proc/thread-self/net/tcp").unwrap();
         let sockets = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());

@@ -1,7 +1,7 @@
 //! The guarantees of Services, whether the kernel or the proxy serves them.
 
 use super::machine::{Host, on_machine, run, until};
-use super::pod::{Call, PORT, Pod, ask, client, visit};
+use super::pod::{Call, PORT, Pod, ask, client, handshake, visit};
 use super::segment::{self, resets};
 use super::world::{SETUPS, Setup, WEB, World, address, answer};
 use quorate_network::ProxyMode;
@@ -13,7 +13,7 @@ use std::os::fd::AsRawFd;
 use std::sync::mpsc::{Sender, channel};
 
 /// Runs a test in each way, on a machine of its own.
-fn in_all_setups(test: fn(Setup)) {
+pub(crate) fn in_all_setups(test: fn(Setup)) {
     for setup in SETUPS {
         println!("{setup:?}");
         on_machine(move || test(setup));
@@ -227,7 +227,7 @@ pub(crate) fn neighbour() -> (Host, Sender<()>) {
 }
 
 /// A node object.
-fn node(name: &str, address: &str) -> Value {
+pub(crate) fn node(name: &str, address: &str) -> Value {
     let subnet = if name == "here" { "10.77.1.0/24" } else { "10.77.2.0/24" };
     json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": name }, "spec": { "podCIDR": subnet },
         "status": { "addresses": [{ "type": "InternalIP", "address": address }] } })
@@ -348,25 +348,8 @@ fn policies_apply_to_connections_through_services() {
         world.pods[&'c'].visit(|| answer(WEB, "ab"));
         answer(WEB, "ab");
         world.settled(3);
-        world.pods[&'b'].visit(|| match setup.0 {
-            // The rules in the namespace of `a` decide, which these pods do not have.
-            ProxyMode::Nftables => {
-                let mut calls = (0..64).map(|_| Call::to(WEB).unwrap());
-                assert_eq!(calls.find(|call| call.name == 'a').unwrap().seen_as(), address('b'));
-            }
-            _ => answer(WEB, "b"),
-        });
+        world.pods[&'b'].visit(|| answer(WEB, "b"));
     });
-}
-
-/// Whether the proxy itself has an open connection to a client of the Service.
-fn holds_a_connection() -> bool {
-    let table = fs::read_to_string("/proc/thread-self/net/tcp").unwrap();
-    let service = format!("{:08X}:", u32::from_ne_bytes(WEB.ip().octets()));
-    table.lines().any(|line| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        fields[1].starts_with(&service) && fields[3] == "01"
-    })
 }
 
 #[test]
@@ -394,17 +377,17 @@ fn a_pod_that_has_just_started_waits_for_its_policies() {
         publish('a', "shop");
         publish('b', "shop");
         world.pods[&'b'].visit(|| answer(WEB, ""));
-        // The kernel may leave pods to the proxy before it knows the proxy's port. A restricted pod
-        // can reach itself only through that port.
+        // A restricted pod may call itself.
         world.pods[&'a'].visit(|| answer(WEB, "a"));
         // From now on, only policies can keep a pod from connecting.
-        assert!(world.pods[&'b'].visit(|| Call::to(WEB).is_err()));
+        assert!(world.pods[&'b'].visit(|| handshake(WEB).is_err()));
         // These connect before anybody knows which pods they are.
         for (name, namespace, is_free) in [('c', "shop", false), ('d', "free", true)] {
             let pod = &world.pods[&name];
             std::thread::scope(|scope| {
-                let call = scope.spawn(|| pod.visit(|| Call::to(WEB).is_ok()));
-                until("the proxy has the connection", holds_a_connection);
+                let limit = std::time::Duration::from_secs(if is_free { 60 } else { 2 });
+                let call = scope.spawn(move || pod.visit(|| Call::within(WEB, limit).is_ok()));
+                assert!(pod.visit(|| handshake(WEB).is_err()));
                 publish(name, namespace);
                 assert_eq!(call.join().unwrap(), is_free, "{name}");
             });

@@ -1,7 +1,7 @@
 //! A machine with pods, and a proxy that serves what the test configures.
 
 use super::machine::until;
-use super::pod::{Call, PORT, Pod};
+use super::pod::{Call, DROPPED, PORT, Pod};
 use quorate_network::{Proxy, ProxyMode};
 use quorate_pod_network::{PodNetwork, Subnet};
 use quorate_reconcile::{Cache, Feeder};
@@ -126,6 +126,10 @@ impl World {
         until(&format!("{expected} in the kernel"), || self.proxy.in_kernel() == expected);
     }
 
+    pub(crate) fn refused(&self) -> u64 {
+        self.proxy.stats().refused
+    }
+
     /// The number of forwarded connections, by kernel and proxy.
     pub(crate) fn forwarded(&self) -> u64 {
         self.proxy.stats().forwarded
@@ -146,7 +150,8 @@ fn node(name: char) -> &'static str {
 pub(crate) fn answer(address: SocketAddrV4, names: &str) {
     let expected: BTreeSet<char> = names.chars().collect();
     until(&format!("{names:?} at {address}"), || {
-        let heard = (0..30).filter_map(|_| Call::to(address).ok()).map(|call| call.name);
+        let heard =
+            (0..30).filter_map(|_| Call::within(address, DROPPED).ok()).map(|call| call.name);
         heard.collect::<BTreeSet<char>>() == expected
     });
 }

@@ -23,6 +23,7 @@ impl PodNetwork {
         let close = || {
             let socket = Socket::route()?;
             let links = link::all(&socket)?;
+            self.remove_source(&socket)?;
             for tunnel in links.iter().filter(|link| link.is_tunnel()) {
                 let gateway = route::remove_address(tunnel.index, self.gateway(), 32);
                 unless(Errno::NODEV, unless(Errno::ADDRNOTAVAIL, socket.execute(&gateway)))?;

@@ -59,8 +59,9 @@ impl PodNetwork {
         let socket = Socket::route().map_err(doing)?;
         let present = self.next_hops(&socket).map_err(doing)?;
         let (mut stale, mut outcome) = (present.clone(), Ok(()));
+        let outdated = self.with_wrong_source(&socket).map_err(doing)?;
         for (to, way) in others {
-            if present.get(to) != Some(way) {
+            if present.get(to) != Some(way) || outdated.contains(to) {
                 let hop = self.hop(&socket, way);
                 let made =
                     hop.and_then(|hop| self.add_route(&socket, *to, hop, present.contains_key(to)));
@@ -87,6 +88,31 @@ impl PodNetwork {
         let outcome = outcome.and(through.map_err(Error::doing("enabling IP forwarding for pods")));
         let guarded = self.guard(others);
         outcome.and(guarded.map_err(Error::doing("dropping packets with spoofed pod addresses")))
+    }
+
+    /// The routes whose source is not the tunnel address of a node of this machine. Those of release 0.2 have a gateway.
+    fn with_wrong_source(&self, socket: &Socket) -> io::Result<BTreeSet<Subnet>> {
+        let mut ours = route::all(socket)?;
+        ours.retain(|route| route.ours);
+        let all: BTreeSet<Subnet> = ours.iter().map(|route| route.to).collect();
+        ours.retain(|it| it.source.is_some_and(|source| !all.contains(&Subnet::new(source, 32))));
+        Ok(ours.into_iter().map(|route| route.to).collect())
+    }
+
+    /// Makes the tunnel address local to this machine, and returns it.
+    fn source(&self, socket: &Socket) -> io::Result<Ipv4Addr> {
+        let address = Subnet::new(self.tunnel_address(), 32);
+        socket.execute(&route::add_local(Batch::default(), address, self.index(socket)?))?;
+        Ok(address.first())
+    }
+
+    /// Undoes that. The kernel would keep the routes that have it as their source.
+    pub(super) fn remove_source(&self, socket: &Socket) -> io::Result<()> {
+        let address = self.tunnel_address();
+        for route in route::all(socket)?.iter().filter(|it| it.ours && it.source == Some(address)) {
+            unless(Errno::SRCH, socket.execute(&route::remove(route.to)))?;
+        }
+        unless(Errno::SRCH, socket.execute(&route::remove_local(Subnet::new(address, 32))))
     }
 
     /// Replaces any route but that of the bridge: another node of this machine may just have opened the range.
@@ -125,14 +151,14 @@ impl PodNetwork {
         Ok(match way {
             NextHop::Gateway(gateway) => Hop::Gateway(*gateway),
             NextHop::Ipv6Gateway(gateway) => {
-                Hop::Ipv6Gateway { gateway: *gateway, source: self.gateway() }
+                Hop::Ipv6Gateway { gateway: *gateway, source: self.source(socket)? }
             }
             NextHop::Interface(name) => {
                 let index = socket.index(name)?.ok_or(Errno::NODEV)?;
                 // Masqueraded packets need a source address that the other machines know.
                 let address = route::add_address(Batch::default(), index, self.gateway(), 32);
                 socket.execute(&address)?;
-                Hop::Device { index, source: self.gateway() }
+                Hop::Device { index, source: self.source(socket)? }
             }
             NextHop::Nowhere => Hop::Refused,
         })

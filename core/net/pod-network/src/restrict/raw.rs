@@ -26,7 +26,7 @@ use std::io;
 
 /// The family of tables for single interfaces. Its hook for egress came with Linux 5.16.
 pub(super) const NETDEV: u8 = 5;
-const FRAMES: Side = Side { family: NETDEV, hook: 1, ..EGRESS };
+const FRAMES: Side<'_> = Side { family: NETDEV, hook: 1, ..EGRESS };
 const LOOPBACK_TABLE: &str = "quorate-loopback";
 const POSTROUTING: u32 = 4;
 

@@ -1,13 +1,19 @@
 //! The rules by which a node's DNS server answers on port 53 without listening there.
 
+use super::chains::rule;
 use super::claim::{self, Claim, remove};
-use super::rules::DESTINATION_NAT;
+use super::rules::{BEFORE_NAT, DESTINATION_NAT, IS_NEW, STATE, base};
 use super::{ServicePort, TCP, UDP, flows, redirects};
+use crate::filter::is_in;
 use crate::kernel::AF_INET;
 use crate::message::Batch;
-use crate::nftables::transaction;
+use crate::nftables::{
+    DESTINATION, Is, PROTOCOL_OF_TRANSPORT, TRANSPORT, Verdict, compare, load, load_meta, tracked,
+    transaction, verdict,
+};
+use crate::own_table::{INPUT_NAME, PREROUTING, is_named};
 use crate::socket::Socket;
-use crate::{Error, route};
+use crate::{Error, Subnet, route};
 use std::io;
 use std::net::SocketAddrV4;
 
@@ -51,6 +57,7 @@ impl DnsRedirect {
             let batch = ports.into_iter().fold(batch, |batch, port| {
                 redirects::write(batch, &table, (port, server.port()), true)
             });
+            let batch = hide_port(batch, &table, bridge, server);
             if let Err(error) = socket.execute(&transaction(|bounds| bounds.join(&batch))) {
                 // Former rules would keep queries from a server that listens on the port itself.
                 return remove(&socket, AF_INET, &table).and(Err(error));
@@ -78,6 +85,23 @@ impl Drop for DnsRedirect {
             let _ = remove(&self.socket, AF_INET, &self.table);
         }
     }
+}
+
+/// Keeps pods from the port on which the server really listens, since their policies speak of port 53.
+fn hide_port(batch: Batch, table: &str, bridge: &str, server: SocketAddrV4) -> Batch {
+    let batch = base(batch, table, "direct", ("filter", PREROUTING, BEFORE_NAT));
+    [TCP, UDP].into_iter().filter(|_| server.port() != PORT).fold(batch, |batch, protocol| {
+        rule(batch, table, "direct", |of| {
+            tracked(of, STATE, IS_NEW);
+            is_named(of, INPUT_NAME, Is::Equal, bridge);
+            is_in(of, DESTINATION, Is::Equal, Subnet::new(*server.ip(), 32));
+            load_meta(of, 1, PROTOCOL_OF_TRANSPORT);
+            compare(of, Is::Equal, &[protocol]);
+            load(of, 1, TRANSPORT, (2, 2));
+            compare(of, Is::Equal, &server.port().to_be_bytes());
+            verdict(of, Verdict::Drop);
+        })
+    })
 }
 
 /// What the names of these tables begin with, for all nodes on a bridge.

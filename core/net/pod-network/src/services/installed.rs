@@ -234,7 +234,10 @@ mod tests {
                 None => drawn,
             };
             let pods = (0..choice.pods).map(|drawn| self.pods[&(port, number(drawn))]).collect();
-            Endpoints { pods, affinity: choice.affinity, only_for_pods: choice.only_for_pods }
+            Endpoints {
+                only_for_pods: choice.only_for_pods,
+                ..Endpoints::new(pods, choice.affinity)
+            }
         }
 
         /// The pod numbers that are remembered for clients.
@@ -274,7 +277,7 @@ mod tests {
                 let affinity = (draw.below(3) == 0 && !pods.is_empty())
                     .then(|| Duration::from_secs(60 + u64::from(draw.below(2))));
                 let only_for_pods = draw.below(3) == 0 && !pods.is_empty();
-                let wanted = Endpoints { pods, affinity, only_for_pods };
+                let wanted = Endpoints { only_for_pods, ..Endpoints::new(pods, affinity) };
                 let kept = kernel.kept(port);
                 installed.set(port, &wanted).into_iter().for_each(|change| kernel.take(change));
                 assert_eq!(kernel.behind(port), wanted);

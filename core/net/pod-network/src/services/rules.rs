@@ -4,11 +4,12 @@ use super::chains::{SERVICE, UPDATE, choose, constant, load_service, rule};
 use super::claim::Claim;
 use super::installed::Change;
 use super::machine::Machine;
-use super::redirects;
 use super::sets::{
-    self, DRAWS, ENDPOINTS, FORWARDING, HAIRPINS, PASSED_OVER, SERVICES, SERVICES_FOR_PODS,
-    element, end, key,
+    self, DRAWS, ENDPOINTS, FORWARDING, HAIRPINS, NO_ENDPOINTS, PASSED_OVER, SERVICES,
+    SERVICES_FOR_PODS, element, end, key,
 };
+use super::shield::reject;
+use super::{ServicePort, redirects};
 use crate::ClusterCidrs;
 use crate::filter::is_in;
 use crate::kernel::{AF_INET, NFT_MSG_DELCHAIN, NFT_MSG_DELRULE, NFT_MSG_NEWCHAIN, NLM_F_CREATE};
@@ -34,13 +35,15 @@ const POSTROUTING: u32 = 4;
 /// The priorities of NAT. Destinations are translated before the usual -100, where Docker takes the ports that it
 /// publishes on all local addresses.
 pub(super) const DESTINATION_NAT: i32 = -110;
+pub(super) const BEFORE_NAT: i32 = DESTINATION_NAT - 10;
 const SOURCE_NAT: i32 = 100;
 
 /// Keys and flags of a packet's connection.
 pub(super) const STATE: u32 = 0;
 const IS_INVALID: u32 = 1;
-const STATUS: u32 = 2;
-const IPS_DST_NAT: u32 = 0x20;
+pub(super) const IS_NEW: u32 = 8;
+pub(super) const STATUS: u32 = 2;
+pub(super) const IPS_DST_NAT: u32 = 0x20;
 
 /// How long a caller stays in the set by which hairpins are found, in milliseconds.
 const HAIRPIN_MILLIS: u64 = 1000;
@@ -92,7 +95,20 @@ pub(super) fn create(batch: Batch, layout: &Layout, claim: &Claim) -> Batch {
     let batch = rule(batch, table, FROM_MACHINE, |of| serve(of, SERVICES));
     // The kernel passes only what is still untranslated to the next chain.
     let batch = redirects::create(batch, table, DESTINATION_NAT + 1);
-    let batch = base(batch, table, WAY_BACK, ("nat", POSTROUTING, SOURCE_NAT));
+    let mut batch = base(batch, table, WAY_BACK, ("nat", POSTROUTING, SOURCE_NAT));
+
+    for (chain, hook) in [("reject-others", PREROUTING), ("reject-machine", OUTPUT)] {
+        batch = base(batch, table, chain, ("filter", hook, BEFORE_NAT));
+        for is_tcp in [true, false] {
+            batch = rule(batch, table, chain, |of| {
+                tracked(of, STATE, IS_NEW);
+                reject(of, is_tcp, |of| {
+                    load_service(of, SERVICE);
+                    look_up(of, NO_ENDPOINTS, SERVICE, None);
+                });
+            });
+        }
+    }
 
     // Drops responses of pods that are not translated back, because they do not fit the state of their connection.
     [(FORWARDED, FORWARD), (RECEIVED, INPUT)].into_iter().fold(batch, |batch, (chain, hook)| {
@@ -141,28 +157,8 @@ fn keep_sources(batch: Batch, layout: &Layout) -> Batch {
         cidrs.all().for_each(|range| is_in(of, SOURCE, Is::Other, range));
         verdict(of, Verdict::Accept);
     });
-    // Not so a pod that gets its own call. No rule can compare two fields of a packet: the first one notes the pair
-    // that such a call would have, and the second one looks for the pair of this call.
-    let pair = |of: &mut Attributes<'_>, second: u32| {
-        tracked(of, STATUS, IPS_DST_NAT);
-        is_named(of, OUTPUT_NAME, Is::Equal, bridge);
-        load(of, SERVICE, NETWORK, (SOURCE, 4));
-        load(of, SERVICE + 1, NETWORK, (second, 4));
-    };
-    let batch = rule(batch, table, WAY_BACK, |of| {
-        pair(of, SOURCE);
-        expression(of, "dynset", |of| {
-            of.text(1, HAIRPINS);
-            big(of, 3, UPDATE);
-            big(of, 4, SERVICE);
-            of.put(6, &HAIRPIN_MILLIS.to_be_bytes());
-        });
-    });
-    let batch = rule(batch, table, WAY_BACK, |of| {
-        pair(of, DESTINATION);
-        look_up(of, HAIRPINS, SERVICE, None);
-        expression(of, "masq", |_| {});
-    });
+    // Not so a pod that gets its own call.
+    let batch = on_hairpin(batch, layout, WAY_BACK, |of| expression(of, "masq", |_| {}));
     // Clients that are pods. Without the detour, a pod on the same bridge would respond to them directly.
     cidrs.pods().iter().fold(batch, |batch, pods| {
         rule(batch, table, WAY_BACK, |of| {
@@ -172,6 +168,42 @@ fn keep_sources(batch: Batch, layout: &Layout) -> Batch {
             is_in(of, SOURCE, Is::Equal, *pods);
             verdict(of, Verdict::Accept);
         })
+    })
+}
+
+/// The rules that take an action if a pod gets its own call. No rule can compare two fields of a packet: the first one
+/// notes the pair that such a call would have, and the second one looks for the pair of this call.
+pub(super) fn on_hairpin(
+    batch: Batch,
+    Layout { table, bridge, .. }: &Layout,
+    chain: &str,
+    action: impl FnOnce(&mut Attributes<'_>),
+) -> Batch {
+    let pair = |of: &mut Attributes<'_>, second: u32| {
+        tracked(of, STATE, IS_NEW);
+        tracked(of, STATUS, IPS_DST_NAT);
+        is_named(of, OUTPUT_NAME, Is::Equal, bridge);
+        // Clients outside must not fill the set. They have left the other chain already, where bridged packets no
+        // longer tell by which interface they came.
+        if chain != WAY_BACK {
+            is_named(of, INPUT_NAME, Is::Equal, bridge);
+        }
+        load(of, SERVICE, NETWORK, (SOURCE, 4));
+        load(of, SERVICE + 1, NETWORK, (second, 4));
+    };
+    let batch = rule(batch, table, chain, |of| {
+        pair(of, SOURCE);
+        expression(of, "dynset", |of| {
+            of.text(1, HAIRPINS);
+            big(of, 3, UPDATE);
+            big(of, 4, SERVICE);
+            of.put(6, &HAIRPIN_MILLIS.to_be_bytes());
+        });
+    });
+    rule(batch, table, chain, |of| {
+        pair(of, DESTINATION);
+        look_up(of, HAIRPINS, SERVICE, None);
+        action(of);
     })
 }
 
@@ -205,6 +237,19 @@ pub(super) fn pass_over(batch: Batch, table: &str, pod: Ipv4Addr, there: bool) -
     element(batch, table, there, (PASSED_OVER, &pod.octets()), |_| {})
 }
 
+/// Refuses new connections to a port, or no longer does.
+pub(super) fn refuse(batch: Batch, table: &str, port: ServicePort, there: bool) -> Batch {
+    element(batch, table, there, (NO_ENDPOINTS, &key(port)), |_| {})
+}
+
+/// The verdict `goto`, as a value.
+pub(super) fn go_to(of: &mut Attributes<'_>, chain: &str) {
+    of.nest(2, |of| {
+        big(of, 1, (-4_i32).cast_unsigned());
+        of.text(2, chain);
+    });
+}
+
 /// The messages for a change of a Service.
 pub(super) fn write(batch: Batch, table: &str, change: Change) -> Batch {
     match change {
@@ -225,13 +270,7 @@ pub(super) fn write(batch: Batch, table: &str, change: Change) -> Batch {
         }
         Change::Port { port, choice, there } => {
             let services = if choice.only_for_pods { SERVICES_FOR_PODS } else { SERVICES };
-            element(batch, table, there, (services, &key(port)), |of| {
-                of.nest(2, |of| {
-                    // The verdict `goto`.
-                    big(of, 1, (-4_i32).cast_unsigned());
-                    of.text(2, &choice.name());
-                });
-            })
+            element(batch, table, there, (services, &key(port)), |of| go_to(of, &choice.name()))
         }
     }
 }

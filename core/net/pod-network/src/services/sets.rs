@@ -25,6 +25,7 @@ pub(super) const DRAWS: &str = "draws";
 pub(super) const FORWARDING: &str = "doors";
 pub(super) const PASSED_OVER: &str = "passed-over";
 pub(super) const HAIRPINS: &str = "hairpins";
+pub(super) const NO_ENDPOINTS: &str = "no-endpoints";
 pub(super) const REDIRECTS: &str = "redirects";
 
 /// Data types as `nft` shows them, besides that of addresses.
@@ -42,15 +43,18 @@ pub(super) fn create(batch: Batch, table: &str) -> Batch {
     let pod = [ADDRESS, PORT];
     let numbered = [PROTOCOL, ADDRESS, PORT, NUMBER];
     let client = [PROTOCOL, ADDRESS, PORT, ADDRESS];
-    let verdicts = |of: &mut Attributes<'_>| {
-        big(of, NFTA_SET_FLAGS, NFT_SET_MAP);
-        big(of, NFTA_SET_DATA_TYPE, NFT_DATA_VERDICT);
-        // Each element counts the connections that look it up.
+    // Each element counts the connections that look it up.
+    let counters = |of: &mut Attributes<'_>| {
         of.nest(NFTA_SET_EXPR, |of| {
             of.text(1, "counter");
             of.nest(2, |_| {});
         });
     };
+    let verdicts = |of: &mut Attributes<'_>| {
+        to_verdicts(of);
+        counters(of);
+    };
+    let batch = set(batch, table, (10, NO_ENDPOINTS), &port, counters);
     let batch = set(batch, table, (1, SERVICES), &port, verdicts);
     let batch = set(batch, table, (2, ENDPOINTS), &numbered, |of| data(of, NFT_SET_MAP, &pod));
     let batch = set(batch, table, (3, CLIENTS), &client, |of| {
@@ -76,6 +80,17 @@ pub(super) fn create_redirects(batch: Batch, table: &str) -> Batch {
     set(batch, table, (9, REDIRECTS), &[PROTOCOL, ADDRESS, PORT], |of| {
         data(of, NFT_SET_MAP, &[ADDRESS, PORT]);
     })
+}
+
+/// Creates a map from ports, or else from addresses, to chains.
+pub(super) fn verdict_map(table: &str, name: &str, of_ports: bool) -> Batch {
+    let key = if of_ports { &[PROTOCOL, ADDRESS, PORT][..] } else { &[ADDRESS] };
+    set(Batch::default(), table, (11, name), key, to_verdicts)
+}
+
+fn to_verdicts(of: &mut Attributes<'_>) {
+    big(of, NFTA_SET_FLAGS, NFT_SET_MAP);
+    big(of, NFTA_SET_DATA_TYPE, NFT_DATA_VERDICT);
 }
 
 /// Makes a set a map, with values of these parts.
@@ -124,7 +139,7 @@ pub(super) fn element(
         true => (NFT_MSG_NEWSETELEM, NLM_F_CREATE | NLM_F_EXCL),
         false => (NFT_MSG_DELSETELEM, 0),
     };
-    let is_map = matches!(set, SERVICES | SERVICES_FOR_PODS | ENDPOINTS | DRAWS | REDIRECTS);
+    let is_map = !matches!(set, FORWARDING | PASSED_OVER | NO_ENDPOINTS);
     batch.add(message, flags, &head(AF_INET, 0), |of| {
         of.text(TABLE, table);
         of.text(NFTA_SET_ELEM_LIST_SET, set);
@@ -152,10 +167,14 @@ pub(super) fn end(pod: SocketAddrV4) -> [u8; 8] {
     [a, b, c, d, high, low, 0, 0]
 }
 
-/// How many connections each port has had.
-pub(super) fn connections(socket: &Socket, table: &str) -> io::Result<BTreeMap<ServicePort, u64>> {
+/// How many connections each port in these sets has had.
+pub(super) fn connections(
+    socket: &Socket,
+    table: &str,
+    sets: &[&str],
+) -> io::Result<BTreeMap<ServicePort, u64>> {
     let mut found = BTreeMap::new();
-    for set in [SERVICES, SERVICES_FOR_PODS] {
+    for set in sets {
         let all = Batch::default().add(NFT_MSG_GETSETELEM, NLM_F_DUMP, &head(AF_INET, 0), |of| {
             of.text(TABLE, table);
             of.text(NFTA_SET_ELEM_LIST_SET, set);

@@ -10,7 +10,7 @@
 //! ```
 
 use super::TCP;
-use super::rules::STATE;
+use super::rules::{IS_NEW, STATE};
 use crate::Subnet;
 use crate::filter::is_in;
 use crate::message::Attributes;
@@ -20,8 +20,6 @@ use crate::nftables::{
 use crate::own_table::{INPUT, OwnTable};
 use std::io;
 
-/// The bit of a connection's state for its first packet.
-const IS_NEW: u32 = 8;
 /// The key of a socket that says whether it is bound to all addresses.
 const WILDCARD: u32 = 2;
 /// How a packet is rejected, and the ICMP code for a closed port.
@@ -35,21 +33,26 @@ pub(crate) fn shield(bridge: &str, ranges: &[Subnet]) -> io::Result<()> {
     let mut table = OwnTable::new(&name);
     table.chain("received", "filter", INPUT, 0);
     for range in ranges {
-        table.rule(|of| {
-            match_wildcard_socket(of, *range);
-            load_meta(of, 1, PROTOCOL_OF_TRANSPORT);
-            compare(of, Is::Equal, &[TCP]);
-            expression(of, "reject", |of| big(of, 1, BY_RESET));
-        });
-        table.rule(|of| {
-            match_wildcard_socket(of, *range);
-            expression(of, "reject", |of| {
-                big(of, 1, BY_ICMP);
-                of.put(2, &[PORT_UNREACHABLE]);
-            });
-        });
+        for is_tcp in [true, false] {
+            table.rule(|of| reject(of, is_tcp, |of| match_wildcard_socket(of, *range)));
+        }
     }
     table.set()
+}
+
+/// Ends a rule for TCP, or for all other protocols: answers what `matches` as a closed port does.
+pub(super) fn reject(
+    of: &mut Attributes<'_>,
+    is_tcp: bool,
+    matches: impl FnOnce(&mut Attributes<'_>),
+) {
+    load_meta(of, 1, PROTOCOL_OF_TRANSPORT);
+    compare(of, if is_tcp { Is::Equal } else { Is::Other }, &[TCP]);
+    matches(of);
+    expression(of, "reject", |of| {
+        big(of, 1, if is_tcp { BY_RESET } else { BY_ICMP });
+        of.put(2, &[PORT_UNREACHABLE]);
+    });
 }
 
 /// Continues a rule if a new connection to the range is about to reach a socket that is bound to all addresses.

@@ -1,7 +1,7 @@
 //! Machines that have only IPv6 addresses.
 
 use crate::world::{Place, range, sh};
-use quorate_pod_network::{NextHop, PodNetwork};
+use quorate_pod_network::{Exception, NextHop, PodNetwork, Restrictions};
 use quorate_test_support::netns::on_machine;
 use std::collections::BTreeMap;
 
@@ -30,6 +30,21 @@ fn pods_of_machines_without_ipv4_reach_each_other() {
         near.reaches("10.77.2.2:80");
         far.reaches("10.77.1.2:80");
         neighbour.reaches("10.77.1.2:80");
+        // A pod that admits the other machine's proxy does not thereby admit its programs.
+        let admit = |last: u8| {
+            let address = [10, 77, 2, last].into();
+            let ingress =
+                Some(vec![Exception { peers: Some(vec![(address, address)]), ports: None }]);
+            network.isolate(&near.namespace, &Restrictions { ingress, egress: None }).unwrap();
+        };
+        admit(1);
+        neighbour.misses("10.77.1.2:80");
+        admit(0);
+        neighbour.reaches("10.77.1.2:80");
+        // The route as release 0.2 has made it.
+        sh("ip route replace 10.77.2.0/24 via inet6 fd00:7::2 src 10.77.1.1 proto 81");
+        network.set_routes(&network.routes().unwrap()).unwrap();
+        assert!(sh("ip route get 10.77.2.2").contains("src 10.77.1.0"));
         network.set_routes(&BTreeMap::new()).unwrap();
         near.misses("10.77.2.2:80");
     });

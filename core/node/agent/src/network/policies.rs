@@ -13,7 +13,7 @@ use crate::pod_spec::host_name;
 use crate::status::ContainerEvent;
 use quorate_kinds::NetworkPolicy;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
-use quorate_network::policy::{Allowed, Direction, PolicyTable, PolicyWatch, Ranges, is_complete};
+use quorate_network::policy::{Allowed, PolicyTable, PolicyWatch, Ranges, is_complete};
 use quorate_pod_network::{Exception, PodNetwork, Restrictions};
 use quorate_reconcile::{Snapshot, SyncingCache};
 use quorate_resources::{Kind, Object};
@@ -33,6 +33,16 @@ const RETRY: Duration = Duration::from_secs(1);
 const POLICY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of one wait for the first policies, which is then repeated.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// Everything of ICMP, TCP, UDP and SCTP but port 53.
+const ALL_BUT_DNS: [(u8, u16, u16); 6] = [
+    (1, 0, u16::MAX),
+    (6, 0, 52),
+    (6, 54, u16::MAX),
+    (17, 0, 52),
+    (17, 54, u16::MAX),
+    (132, 0, u16::MAX),
+];
 
 /// Keeps the rules in the networks of pods in line with the policies.
 #[derive(Debug)]
@@ -155,7 +165,7 @@ impl PolicyEnforcer {
 
     async fn restrict(&self, namespace: OwnedFd, rules: Restrictions) -> Result<(), BoxError> {
         let NetworkMode::Own(network) = self.mode.borrow().clone() else { return Ok(()) };
-        let set = spawn_blocking(move || network.restrict(namespace, &rules)).await;
+        let set = spawn_blocking(move || network.isolate(namespace, &rules)).await;
         Ok(set.ok_or("setting the pod's network policies failed, see the agent's log")??)
     }
 
@@ -261,7 +271,7 @@ impl PolicyEnforcer {
 /// The addresses that no policy keeps from a pod.
 #[derive(Debug, Default)]
 struct Exempt {
-    /// Those of the nodes of its machine, in both directions.
+    /// Those of the nodes of its machine.
     own: Ranges,
     /// These, and the gateways of all nodes: from there only proxies connect, which have checked the policies for their
     /// clients.
@@ -283,26 +293,26 @@ impl Exempt {
 /// The rules that follow from the policies for a pod.
 fn restrictions(pod: &ObjectKey, table: &PolicyTable, exempt: &Exempt) -> Restrictions {
     let Some(policy) = table.of(pod) else { return Restrictions::default() };
-    let ranges = |ranges: &Ranges| ranges.iter().collect();
-    let exception = |allowed: &Allowed| Exception {
-        peers: allowed.peers.as_deref().map(ranges),
-        ports: allowed.ports.as_ref().map(|ports| {
-            ports.iter().map(|(protocol, first, last)| (protocol.number(), *first, *last)).collect()
-        }),
+    let exception =
+        |peers: &Ranges, ports| Exception { peers: Some(peers.iter().collect()), ports };
+    // An `ipBlock` that admits a machine also admits what its programs send through a tunnel.
+    let with_tunnels = |allowed: &Allowed| {
+        let mut allowed = allowed.clone();
+        if let Some(peers) = &mut allowed.peers {
+            let admitted = table.tunnel_addresses().filter(|(machine, _)| peers.contains(*machine));
+            *peers = Arc::new(peers.union(&admitted.map(|(_, tunnel)| tunnel).collect()));
+        }
+        Exception::from(&allowed)
     };
-    let side = |direction: &Direction, exempt: &Ranges| {
-        let all = direction.as_ref()?.iter().map(exception);
-        Some(
-            [Exception { peers: Some(ranges(exempt)), ports: None }]
-                .into_iter()
-                .chain(all)
-                .collect(),
-        )
-    };
-    Restrictions {
-        ingress: side(&policy.ingress, &exempt.callers),
-        egress: side(&policy.egress, &exempt.own),
-    }
+    let ingress = policy.ingress.as_ref().map(|all| {
+        [exception(&exempt.callers, None)].into_iter().chain(all.iter().map(with_tunnels)).collect()
+    });
+    let egress = policy.egress.as_ref().map(|all| {
+        let ports = (!policy.allows_dns).then(|| ALL_BUT_DNS.into());
+        let machine = (policy.allows_dns || !all.is_empty()).then(|| exception(&exempt.own, ports));
+        machine.into_iter().chain(all.iter().map(Exception::from)).collect()
+    });
+    Restrictions { ingress, egress }
 }
 
 #[cfg(test)]
@@ -322,9 +332,9 @@ mod tests {
         };
         let metadata = json!({ "name": "web", "namespace": "shop" });
         let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": { "containers": [] } });
-        let policy = json!({ "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata,
+        let mut policy = json!({ "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata,
             "spec": { "podSelector": {}, "policyTypes": ["Ingress", "Egress"] } });
-        for object in [node(1), node(2), pod, policy] {
+        for object in [node(1), node(2), pod, policy.clone()] {
             feeder.put(Object::from_value(object).unwrap());
         }
         let table = PolicyTable::read(&feeder.snapshot());
@@ -336,6 +346,16 @@ mod tests {
             all.map(|(first, _)| first.to_string()).collect()
         };
         assert_eq!(peers(rules.ingress), ["10.20.1.1", "10.20.2.1", "192.168.7.1"]);
-        assert_eq!(peers(rules.egress), ["10.20.1.1", "192.168.7.1"]);
+        assert_eq!(rules.egress, Some(Vec::new()));
+
+        let other = json!([{ "ipBlock": { "cidr": "192.168.7.2/32" } }]);
+        policy["spec"]["ingress"] = json!([{ "from": other }]);
+        policy["spec"]["egress"] = json!([{ "to": other }]);
+        feeder.put(Object::from_value(policy).unwrap());
+        let table = PolicyTable::read(&feeder.snapshot());
+        let rules = restrictions(&ObjectKey::namespaced("shop", "web"), &table, &exempt);
+        assert_eq!(peers(rules.ingress)[3..], ["10.20.2.0", "192.168.7.2"]);
+        assert_eq!(rules.egress.as_ref().unwrap()[0].ports, Some(ALL_BUT_DNS.into()));
+        assert_eq!(peers(rules.egress), ["10.20.1.1", "192.168.7.1", "192.168.7.2"]);
     }
 }

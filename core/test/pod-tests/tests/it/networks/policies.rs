@@ -19,6 +19,14 @@ for _ in range(60):
     if all(answers(ip, port) == (wanted == "yes") for ip, port, wanted in (it.split(":") for it in sys.argv[1:])): sys.exit()
 sys.exit("never so")"#;
 
+/// Succeeds as soon as the pod's name server accepts a connection, or does not, as expected.
+const TRY_DNS: &str = r#"import socket, sys
+server = open("/etc/resolv.conf").read().split("nameserver")[1].split()[0]
+def answers():
+    try: return bool(socket.create_connection((server, 53), 0.5))
+    except TimeoutError: return False
+sys.exit(not any(answers() == (sys.argv[1] == "yes") for _ in range(60)))"#;
+
 const WEB: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\n\
                    spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}\n---\n";
 /// Only friends may connect to `web`, and `closed` may connect to nobody.
@@ -71,13 +79,24 @@ fn pods_connect_as_policies_say_directly_and_through_services() {
         };
         // The pod runs already, and gets its rules a moment later.
         apply(POLICIES);
+        for port in [53, 8080] {
+            apply(&format!(
+                "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {{name: to-{port}}}\nspec:\n  \
+                 podSelector: {{matchLabels: {{app: to-{port}}}}}\n  \
+                 egress: [{{to: [{{podSelector: {{}}}}], ports: [{{port: {port}}}]}}]"
+            ));
+        }
         let clients = [
             pod("friend", "node-2", "friend", TRY, &sees("yes", "yes", "yes")),
             pod("stranger", "node-1", "stranger", TRY, &sees("no", "no", "yes")),
             pod("closed", "node-1", "closed", TRY, &sees("no", "no", "no")),
+            pod("dns-closed", "node-1", "closed", TRY_DNS, &["no"]),
+            pod("dns-other-port", "node-1", "to-8080", TRY_DNS, &["no"]),
+            pod("dns-allowed", "node-1", "to-53", TRY_DNS, &["yes"]),
         ];
         apply(&clients.concat());
-        for name in ["friend", "stranger", "closed"] {
+        for name in ["friend", "stranger", "closed", "dns-closed", "dns-other-port", "dns-allowed"]
+        {
             ends_well(&runtime, &cluster, name);
         }
         // The node itself may always connect.
