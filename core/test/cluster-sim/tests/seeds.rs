@@ -7,7 +7,8 @@ use std::process::Command;
 #[test]
 fn near_and_far_seeds_are_clean() {
     let (mut faults, mut starts) = (0, 0);
-    for seed in [1, 2, 5631] {
+    // In 498, a node loses power twice while it starts a pod that asks for failover.
+    for seed in [1, 2, 498, 5631] {
         let report = CLUSTER.run(seed);
         assert_eq!(
             report.violations,

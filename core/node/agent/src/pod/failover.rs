@@ -57,7 +57,7 @@ impl Failover {
         node: Arc<NodeContext>,
         managers: Arc<Managers>,
         executor: SharedExecutor,
-        record: &PodRecord,
+        (record, shown): (&PodRecord, Option<&PodStatus>),
         after: Duration,
     ) -> Self {
         let state = watch::Sender::new(State::Pending);
@@ -71,7 +71,10 @@ impl Failover {
             state.send_replace(State::Unsupported { why, published: false });
             None
         };
-        let (pod, assumed) = (record.uid.clone(), record.containers.is_empty());
+        // The node controller assumes the same of a pod without a start time. A first status that had
+        // that time but no condition would keep the pod from ever failing over.
+        let is_unreported = shown.is_none_or(|status| status.start_time.is_none());
+        let (pod, assumed) = (record.uid.clone(), record.containers.is_empty() || is_unreported);
         Self { node, managers, pod, after, state, assumed, _extender: extender }
     }
 

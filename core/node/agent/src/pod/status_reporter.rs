@@ -87,7 +87,8 @@ impl StatusReporter {
         if differs {
             let is_pending =
                 |status: &PodStatus| status.phase.as_deref().is_none_or(|it| it == "Pending");
-            if is_pending(before) && !is_pending(&status) && record.eviction.is_none() {
+            let ends = record.eviction.is_some() || view.seen.deleting.is_some();
+            if is_pending(before) && !is_pending(&status) && !ends {
                 let millis = u64::try_from(view.seen.wall_ms.saturating_sub(record.accepted_ms));
                 node.counters.pod_start.observe(Duration::from_millis(millis.unwrap_or(0)));
             }

@@ -306,8 +306,8 @@ impl PodWorker {
             && let Some(executor) = self.executor.clone()
         {
             let (node, managers) = (self.node.clone(), self.managers.clone());
-            let record = &self.history.record;
-            self.failover = Some(Failover::new(node, managers, executor, record, after));
+            let known = (&self.history.record, pod.status.as_ref());
+            self.failover = Some(Failover::new(node, managers, executor, known, after));
         }
         match former {
             None => {
@@ -442,11 +442,10 @@ impl PodWorker {
         None
     }
 
-    /// Reports how a pod has ended, before its deletion is confirmed. Others may still need that if
-    /// they keep its object with a finalizer.
+    /// Reports how a pod has ended, before its deletion is confirmed.
     pub(super) async fn report_end(&mut self) {
         let Some(pod) = self.desired.pod.clone() else { return };
-        if pod.metadata.finalizers.as_ref().is_none_or(Vec::is_empty) {
+        if matches!(*self.updates.borrow(), PodUpdate::Removed) {
             return;
         }
         self.messages.update(&self.node, &pod, &self.history.record).await;

@@ -66,6 +66,28 @@ pub(super) fn ephemeral_status(view: View<'_>, spec: &ContainerPlan) -> Containe
     status(view, spec, RestartPolicy::Never)
 }
 
+/// Gives an exit code to the containers of a deleted pod whose turn had come, but which never started. As with a
+/// kubelet, those behind an unfinished init container keep waiting.
+pub(super) fn end_waiting(
+    init: &mut [ContainerStatus],
+    main: &mut [ContainerStatus],
+    is_initialized: bool,
+) {
+    let waits =
+        |it: &ContainerStatus| it.state.as_ref().is_some_and(|state| state.waiting.is_some());
+    let reached = init.iter().rposition(|it| !waits(it) || it.last_state.is_some()).unwrap_or(0);
+    let due = init.iter_mut().take(reached + 1).chain(main.iter_mut().filter(|_| is_initialized));
+    for status in due.filter(|status| waits(status)) {
+        let terminated = Some(ContainerStateTerminated {
+            exit_code: UNKNOWN,
+            reason: Some("ContainerStatusUnknown".to_owned()),
+            message: Some("the pod was deleted before the container started".to_owned()),
+            ..ContainerStateTerminated::default()
+        });
+        status.state = Some(ContainerState { terminated, ..ContainerState::default() });
+    }
+}
+
 fn is_running(status: &ContainerStatus) -> bool {
     status.state.as_ref().is_some_and(|state| state.running.is_some())
 }

@@ -65,10 +65,14 @@ impl std::fmt::Debug for View<'_> {
 pub fn pod_status(view: View<'_>, before: &PodStatus) -> PodStatus {
     let plan = view.plan;
     let is_done = is_done(plan, view.history);
-    let init: Vec<_> =
+    let mut init: Vec<_> =
         plan.init.iter().map(|it| container::init_status(view, it, is_done)).collect();
-    let main: Vec<_> = plan.main.iter().map(|spec| container::main_status(view, spec)).collect();
+    let mut main: Vec<_> =
+        plan.main.iter().map(|spec| container::main_status(view, spec)).collect();
     let phase = phase::phase(view);
+    if phase::is_deleted(view) {
+        container::end_waiting(&mut init, &mut main, container::uninitialized(view).is_empty());
+    }
     let eviction = view.history.record.eviction.as_ref();
     let ended = eviction.filter(|_| phase == phase::FAILED);
     let sidecars = plan.init.iter().zip(&init).filter(|(spec, _)| spec.sidecar);

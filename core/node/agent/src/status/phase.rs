@@ -16,7 +16,7 @@ pub(super) fn phase(view: View<'_>) -> &'static str {
     if history.record.eviction.is_some() && none_alive(view) {
         return FAILED;
     }
-    if is_over(view.plan, history) || (view.seen.deleting.is_some() && all_ended(view)) {
+    if is_over(view.plan, history) || is_deleted(view) {
         let all = view.plan.proper().all(|spec| succeeded(history, &spec.name));
         return if all { SUCCEEDED } else { FAILED };
     }
@@ -30,12 +30,13 @@ fn none_alive(view: View<'_>) -> bool {
     view.seen.busy.is_empty() && view.seen.tasks.values().all(over)
 }
 
-/// Whether every container has run and none is running any more.
-fn all_ended(view: View<'_>) -> bool {
+/// Whether the pod is being deleted, and none of its containers runs any more. Some may never have run.
+pub(super) fn is_deleted(view: View<'_>) -> bool {
     let record = &view.history.record;
-    let ended =
-        |name: &str| record.containers.get(name).is_some_and(|container| container.ended.is_some());
-    none_alive(view)
+    let is_seen =
+        |name: &str| record.task(name).is_some_and(|it| view.seen.tasks.contains_key(&it));
+    view.seen.deleting.is_some()
+        && none_alive(view)
         && !view.plan.main.is_empty()
-        && view.plan.main.iter().all(|spec| ended(&spec.name))
+        && record.containers.iter().all(|(name, run)| run.ended.is_some() || is_seen(name))
 }

@@ -285,3 +285,28 @@ fn a_crash_loop_names_its_back_off_and_its_pod() {
     let expected = "back-off 1m4s restarting failed container=main pod=web_default(u)";
     assert_eq!(waiting(&case.status()).1, expected);
 }
+
+#[test]
+fn a_deleted_pod_ends_with_a_terminal_phase_in_every_stage() {
+    let ended = |code| exit(Some(code), None, ExitCause::Normal);
+    let initialized = ContainerRecord { ended: Some(ended(0)), ..Default::default() };
+    let pod = |init| case(RestartPolicy::Always, init);
+    for (mut case, expected, codes) in [
+        (pod(false), "Failed", &[Some(137)][..]),
+        (pod(true), "Failed", &[Some(137), None]),
+        (pod(true).with("init", initialized), "Failed", &[Some(0), Some(137)]),
+        (pod(false).ended(ended(7)), "Failed", &[Some(7)]),
+        (pod(false).ended(ended(0)), "Succeeded", &[Some(0)]),
+        // Nobody has seen this one end.
+        (pod(false).running(), "Running", &[None]),
+    ] {
+        case.seen.deleting = Some(std::time::Duration::ZERO);
+        let status = case.status();
+        let all = [&status.init_container_statuses, &status.container_statuses]
+            .into_iter()
+            .flatten()
+            .flatten();
+        let found: Vec<_> = all.map(|it| Some(it.state.clone()?.terminated?.exit_code)).collect();
+        assert_eq!((phase(&status), &found[..]), (expected, codes));
+    }
+}
