@@ -21,12 +21,22 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// The time limit of a request.
-const LIMIT: Duration = Duration::from_secs(5);
+pub(crate) const LIMIT: Duration = Duration::from_secs(5);
 /// Requests and responses are not encoded. Each counts as large as a pod.
 const MESSAGE_BYTES: usize = 2000;
 
 /// Runs `serve` on a server, and returns its result.
 pub(crate) async fn request<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    cluster: &Cluster,
+    link: (Host, Host),
+    serve: impl FnOnce(Arc<Api>) -> F + Send + 'static,
+) -> Result<T, StoreError> {
+    request_within(LIMIT, cluster, link, serve).await
+}
+
+/// The same with another time limit.
+pub(crate) async fn request_within<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    limit: Duration,
     cluster: &Cluster,
     (from, server): (Host, Host),
     serve: impl FnOnce(Arc<Api>) -> F + Send + 'static,
@@ -50,7 +60,7 @@ pub(crate) async fn request<T: Send + 'static, F: Future<Output = T> + Send + 's
         cluster.deliver(flow.back(), MESSAGE_BYTES).await;
         result
     };
-    timeout(&*cluster.control.clock(from), LIMIT, exchange)
+    timeout(&*cluster.control.clock(from), limit, exchange)
         .await
         .unwrap_or(Err(StoreError::Timeout))
 }

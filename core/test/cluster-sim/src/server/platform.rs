@@ -3,7 +3,7 @@
 use super::state::SavedState;
 use super::transport::{Listener, PeerTransport};
 use super::{RETRY, address, host_at};
-use crate::client::request;
+use crate::client::{LIMIT, request_within};
 use crate::cluster::{BoxError, Cluster};
 use quorate_embedded::{JoinClient, ServerClient, Unanswered};
 use quorate_macros::async_impl;
@@ -20,6 +20,8 @@ use std::time::Duration;
 
 /// More than a certificate and its key take as JSON.
 const AUTHORITY_BYTES: usize = 2048;
+/// The least time that the real client gives a server to admit another, which takes several rounds of Raft.
+const JOIN_LIMIT: Duration = Duration::from_secs(10);
 
 /// The surroundings of one process.
 #[derive(Debug)]
@@ -36,8 +38,9 @@ impl SimPlatform {
         &self,
         url: &str,
         body: Value,
+        limit: Duration,
     ) -> Result<Result<Value, quorate_embedded::Error>, quorate_store::Error> {
-        request(&self.cluster, (self.host, host_at(url)), move |api| async move {
+        request_within(limit, &self.cluster, (self.host, host_at(url)), move |api| async move {
             api.server.admit(&api.running, &body).await
         })
         .await
@@ -99,7 +102,8 @@ impl Platform for SimPlatform {
 #[async_impl]
 impl ServerClient for SimPlatform {
     async fn send(&self, url: &str, _: &str, request: &Value) -> Result<Value, Unanswered> {
-        let answer = self.ask(url, request.clone()).await.or(Err(Unanswered::Unreachable))?;
+        let answer =
+            self.ask(url, request.clone(), LIMIT).await.or(Err(Unanswered::Unreachable))?;
         answer.or(Err(Unanswered::Refused))
     }
 
@@ -119,6 +123,6 @@ impl JoinClient for SimPlatform {
     }
 
     async fn send(&self, request: Value) -> Result<Value, BoxError> {
-        Ok(self.ask(&self.join[0], request).await??)
+        Ok(self.ask(&self.join[0], request, JOIN_LIMIT).await??)
     }
 }
