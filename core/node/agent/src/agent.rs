@@ -204,7 +204,34 @@ impl Agent {
         container: &str,
         options: LogOptions,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
-        logs::follow(self.node.clone(), self.managers.pods.clone(), pod, container, options)
+        logs::follow(
+            self.node.clone(),
+            self.managers.pods.clone(),
+            pod,
+            container,
+            options,
+            logs::Until::PodEnds,
+        )
+    }
+
+    /// Like [`Self::follow_logs`], but ends when the container exits, as `kubectl logs --follow` does.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn follow_run_logs(
+        &self,
+        pod: &ObjectKey,
+        container: &str,
+        options: LogOptions,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
+        logs::follow(
+            self.node.clone(),
+            self.managers.pods.clone(),
+            pod,
+            container,
+            options,
+            logs::Until::RunEnds,
+        )
     }
 
     /// A page of the kubelet API, such as the metrics of containers, for whichever server serves it.

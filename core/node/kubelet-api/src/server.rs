@@ -335,7 +335,7 @@ impl Handler {
                 return Ok((switched(), Some(pass_on(output, upgrade).boxed())));
             }
             PodRequest::Follow(pod, container, options) => {
-                let output = self.agent.follow_logs(&pod, &container, options)?;
+                let output = self.agent.follow_run_logs(&pod, &container, options)?;
                 return Ok((switched(), Some(pass_on(output, upgrade).boxed())));
             }
             PodRequest::Connect(pod, port) => {

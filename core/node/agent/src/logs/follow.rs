@@ -1,5 +1,4 @@
-//! Follows the output of a container: existing output first, then new output until the pod
-//! terminates.
+//! Follows the output of a container: existing output first, then new output.
 //!
 //! While there is no new output, each check costs only a few system calls on the current file.
 
@@ -20,22 +19,38 @@ use std::time::Duration;
 /// Time between two checks for new output.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Follows a container's output from the position that the options specify. The stream ends with
-/// the pod, and continues across restarts of the container. If reading fails, the last item is the
-/// error.
+/// With what a followed log ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Until {
+    RunEnds,
+    /// The log continues across restarts of the container.
+    PodEnds,
+}
+
+/// Follows a container's output from the position that the options specify. If reading fails, the
+/// last item is the error.
 pub(crate) fn follow(
     node: Arc<NodeContext>,
     pods: Arc<PodManager>,
     pod: &ObjectKey,
     container: &str,
     options: LogOptions,
+    until: Until,
 ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
     let task = run(&node, &pods, pod, Some(container), options.previous)?;
     let unframer = Unframer::new(options.timestamps, options.since_ms);
     let reader = Reader::new(node.log_path(&task), unframer);
     let left = options.limit_bytes;
-    let follower =
-        Follower { node, pods, pod: pod.clone(), task, reader, tail: options.tail_lines, left };
+    let follower = Follower {
+        node,
+        pods,
+        pod: pod.clone(),
+        task,
+        reader,
+        tail: options.tail_lines,
+        left,
+        until,
+    };
     Ok(try_unfold(follower, Follower::next).boxed())
 }
 
@@ -49,12 +64,13 @@ struct Follower {
     tail: Option<usize>,
     /// Number of bytes that may still be returned.
     left: u64,
+    until: Until,
 }
 
 impl Follower {
     async fn next(mut self) -> io::Result<Option<(Bytes, Self)>> {
         while self.left > 0 {
-            // This has to come before the read: if the pod has terminated by now, the read gets the
+            // This has to come before the read: if the run has ended by now, the read gets the
             // rest of its output.
             let latest = self.latest();
             let mut output = self.read().await?;
@@ -75,12 +91,16 @@ impl Follower {
         Ok(None)
     }
 
-    /// The number of the container's latest run; `None` if the container is gone or will not run
-    /// again.
+    /// The number of the container's latest run; `None` if no more output is to come.
     fn latest(&self) -> Option<u32> {
         let (_, runs) = self.pods.runs(&self.pod).filter(|(uid, _)| *uid == self.task.pod)?;
         let latest = *runs.attempts.get(&self.task.name)?;
-        (!runs.over || latest > self.task.attempt).then_some(latest)
+        let has_restarted = latest > self.task.attempt;
+        let goes_on = match self.until {
+            Until::RunEnds => !runs.over && !has_restarted && !runs.ended.contains(&self.task.name),
+            Until::PodEnds => !runs.over || has_restarted,
+        };
+        goes_on.then_some(latest)
     }
 
     fn switch_to(&mut self, attempt: u32) {

@@ -8,7 +8,7 @@ mod follow;
 mod lines;
 mod reader;
 
-pub(crate) use follow::follow;
+pub(crate) use follow::{Until, follow};
 
 use crate::Error;
 use crate::context::NodeContext;

@@ -29,6 +29,8 @@ pub(crate) struct Runs {
     pub(crate) address: Option<IpAddr>,
     /// No container is running, and this agent will start none again.
     pub(crate) over: bool,
+    /// The containers whose latest run has ended.
+    pub(crate) ended: Vec<String>,
     /// When the node accepted the pod, in milliseconds since the Unix epoch.
     pub(crate) accepted_ms: i64,
     pub(crate) running: Arc<[RunningContainer]>,
@@ -191,12 +193,14 @@ impl PodManager {
         let key = ObjectKey::namespaced(&record.namespace, &record.name);
         let executor = record.executor.clone();
         let address = record.pod_ip.map(IpAddr::V4);
+        let ended = record.containers.iter().filter(|(_, run)| run.ended.is_some());
         let runs = Runs {
             key,
             executor,
             attempts: attempts.collect(),
             address,
             over,
+            ended: ended.map(|(name, _)| name.clone()).collect(),
             accepted_ms,
             running,
         };

@@ -65,3 +65,27 @@ async fn output_that_cannot_be_read_to_its_end_ends_with_an_error() {
     }
     assert!(agent.logs(&key("web"), None, options()).await.is_err());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_followed_log_ends_with_its_run() {
+    let (world, agent) = World::with_agent().await;
+    let uid = world.simple_pod("web").await;
+    world.running("web").await;
+    let write = |attempt| {
+        let log = world.executor.state().specs[&task(&uid, attempt)].log_path.clone();
+        std::fs::write(log, format!("T stdout F run {attempt}\n")).unwrap();
+    };
+    let [early, late] = [(); 2].map(|()| {
+        agent
+            .follow_run_logs(&key("web"), "main", LogOptions::default())
+            .unwrap()
+            .try_collect::<Vec<_>>()
+    });
+    write(0);
+    world.executor.exit(&task(&uid, 0), Some(1), None);
+    world.waiting("web", "CrashLoopBackOff").await;
+    assert_eq!(early.await.unwrap(), ["run 0\n"]);
+    world.passing(world.restarted("web", 1)).await;
+    write(1);
+    assert_eq!(late.await.unwrap(), ["run 0\n"]);
+}
