@@ -124,7 +124,17 @@ impl HostPath {
             }
             _ => {}
         }
-        root.beneath(path)
+        match root.beneath(path) {
+            // As container runtimes do. The path of a PersistentVolume may be on a disk that is not mounted yet.
+            Err(error)
+                if error.kind() == io::ErrorKind::NotFound
+                    && self.kind == Kind::Any
+                    && self.within.is_some() =>
+            {
+                create_dirs(&root, path, Some(0o755))
+            }
+            found => found,
+        }
     }
 }
 
@@ -170,7 +180,11 @@ mod tests {
         };
         assert_eq!(open("given/new", Some("DirectoryOrCreate")), Ok(given[0].join("new")));
         assert!(open("given/new", Some("File")).unwrap_err().message().contains("is not a file"));
-        assert!(open("given/none", None).unwrap_err().message().contains("No such file"));
+        assert!(
+            open("given/none", Some("Directory")).unwrap_err().message().contains("No such file")
+        );
+        assert!(HostPath::of_volume(&path("given/none"), None).unwrap().open().is_err());
+        assert!(open("given/none/below", None).unwrap().is_dir());
         assert!(open("given/out/etc", None).unwrap_err().message().contains("leads out"));
         assert!(open("given/../other", None).unwrap_err().message().contains("contains \"..\""));
         assert!(open("other", None).unwrap_err().message().contains("allows only"));
@@ -191,6 +205,8 @@ mod tests {
         let given = [outer.join("inner"), outer.clone()];
         for (name, kind) in [
             ("inner", ""),
+            ("inner/new", ""),
+            ("dangling", ""),
             ("inner/new", "DirectoryOrCreate"),
             ("inner/new", "FileOrCreate"),
             ("dangling", "DirectoryOrCreate"),
