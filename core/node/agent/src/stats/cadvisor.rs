@@ -12,7 +12,7 @@ type Metric<T> = (&'static str, &'static str, fn(&T) -> Option<u64>);
 /// The labels of the whole machine.
 const MACHINE: &str = r#"container="",id="/",image="",name="",namespace="",pod="""#;
 
-const CPU: Metric<Figures> = ("cpu_usage_seconds_total", "CPU time used.", |it| it.cpu_us);
+const CPU: Metric<Option<u64>> = ("cpu_usage_seconds_total", "CPU time used.", |it| *it);
 const WORKING_SET: Metric<Figures> =
     ("memory_working_set_bytes", "Memory without inactive files.", |it| it.working_set);
 const DETAILS: [Metric<Figures>; 9] = [
@@ -80,6 +80,11 @@ fn write<T>(page: &mut Page, prefix: &str, metrics: &[Metric<T>], all: &[Series<
     }
 }
 
+fn write_cpu(page: &mut Page, prefix: &str, all: &[Series<Figures>]) {
+    let all = all.iter().map(|(labels, _, it)| (labels.clone(), it.cpu_at_ms(), it.cpu_us));
+    write(page, prefix, &[CPU], &Vec::from_iter(all));
+}
+
 fn series(labels: String, figures: Figures) -> Series<Figures> {
     (labels, figures.at_ms, figures)
 }
@@ -142,7 +147,7 @@ pub(super) fn all(stats: &Stats, Scrape { pods, uplink }: &Scrape) -> String {
     all.extend(pods.iter().map(|pod| series(of_pod(pod, "", ""), pod.total())));
     write(&mut page, "container", &[WORKING_SET], &all);
     all.iter_mut().for_each(|(labels, ..)| labels.push_str(r#",cpu="total""#));
-    write(&mut page, "container", &[CPU], &all);
+    write_cpu(&mut page, "container", &all);
     // With a kubelet, the network belongs to the pause container.
     let traffic = pods.iter().filter_map(|pod| {
         let ([received, sent], labels) =
@@ -171,18 +176,15 @@ fn is_incomplete(pods: &[PodStats]) -> u8 {
 
 pub(super) fn resource(stats: &Stats, pods: &[PodStats]) -> String {
     let (mut page, metrics) =
-        (Page::default(), [CPU, WORKING_SET, ("swap_usage_bytes", "Swap space.", |it| it.swap)]);
+        (Page::default(), [WORKING_SET, ("swap_usage_bytes", "Swap space.", |it| it.swap)]);
     let (all, specs) = containers(pods, |pod, it| labels(pod, &[("container", &it.run.task.name)]));
-    write(&mut page, "container", &metrics, &all);
+    let totals = pods.iter().map(|pod| series(labels(pod, &[]), pod.total())).collect();
+    let node = vec![series(String::new(), stats.machine.measure(stats.now_ms()).figures)];
+    for (prefix, all) in [("container", all), ("pod", totals), ("node", node)] {
+        write_cpu(&mut page, prefix, &all);
+        write(&mut page, prefix, &metrics, &all);
+    }
     write(&mut page, "container", &[STARTED], &specs);
-    let totals: Vec<_> = pods.iter().map(|pod| series(labels(pod, &[]), pod.total())).collect();
-    write(&mut page, "pod", &metrics, &totals);
-    write(
-        &mut page,
-        "node",
-        &metrics,
-        &[series(String::new(), stats.machine.measure(stats.now_ms()).figures)],
-    );
     page.one("resource_scrape_error", Type::Gauge, INCOMPLETE, is_incomplete(pods));
     page.into_text()
 }

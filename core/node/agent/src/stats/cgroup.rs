@@ -14,6 +14,8 @@ use std::path::Path;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Figures {
     pub(super) at_ms: i64,
+    /// When the CPU time was measured, if that was before the other figures.
+    pub(super) cpu_at_ms: Option<i64>,
     pub(super) cpu_us: Option<u64>,
     pub(super) nano_cores: Option<u64>,
     pub(super) periods: Option<u64>,
@@ -32,6 +34,10 @@ pub(super) struct Figures {
 }
 
 impl Figures {
+    pub(super) fn cpu_at_ms(&self) -> i64 {
+        self.cpu_at_ms.unwrap_or(self.at_ms)
+    }
+
     pub(super) fn is_complete(&self) -> bool {
         self.cpu_us.is_some() && self.working_set.is_some()
     }

@@ -138,6 +138,7 @@ impl PodStats {
             |of: fn(&Figures) -> Option<u64>| all().filter_map(of).reduce(u64::saturating_add);
         Figures {
             at_ms: all().map(|it| it.at_ms).max().unwrap_or_default(),
+            cpu_at_ms: all().map(Figures::cpu_at_ms).max(),
             cpu_us: self.cpu_us,
             nano_cores: sum(|it| it.nano_cores),
             memory: sum(|it| it.memory),
@@ -276,14 +277,40 @@ impl ContainerStats {
         let own = &mut self.figures;
         if let Some(Sample { at_ms, usage, nano_cores }) = sample {
             if own.cpu_us.is_none() {
-                (own.cpu_us, own.at_ms) = (Some(usage.cpu_us), *at_ms);
+                (own.cpu_us, own.cpu_at_ms) = (Some(usage.cpu_us), Some(*at_ms));
             }
             for figure in [&mut own.memory, &mut own.working_set, &mut own.rss] {
                 figure.get_or_insert(usage.memory_bytes);
             }
             (own.threads, own.nano_cores) = (Some(usage.pids), *nano_cores);
         }
-        let age = Duration::from_millis(own.at_ms.abs_diff(self.run.started.started_ms).max(1000));
+        let age =
+            Duration::from_millis(own.cpu_at_ms().abs_diff(self.run.started.started_ms).max(1000));
         own.nano_cores = own.nano_cores.or(own.cpu_us.map(|spent| nano_cores(spent, age)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_executor::{Started, Usage};
+
+    #[test]
+    fn fresh_memory_does_not_get_the_time_of_an_older_cpu_sample() {
+        let task = TaskId { pod: Uid::from_stored("u"), name: "main".into(), attempt: 0 };
+        let started = Started { started_ms: 0, pid: None, external_id: String::new() };
+        let run = RunningContainer { task, started, image: String::new() };
+        let figures = Figures { at_ms: 9000, working_set: Some(7), ..Figures::default() };
+        let mut container = ContainerStats { run, groups: Arc::default(), figures };
+        container.complete(Some(&Sample {
+            at_ms: 2000,
+            usage: Usage::default(),
+            nano_cores: None,
+        }));
+        let figures = container.figures;
+        assert_eq!(
+            (figures.working_set, figures.at_ms, figures.cpu_at_ms()),
+            (Some(7), 9000, 2000)
+        );
     }
 }

@@ -64,7 +64,7 @@ impl Fields<'_> {
             memory_limit.zip(of.working_set).map(|(all, used)| all.saturating_sub(used));
         self.put("startTime", time(started_ms));
         self.name("cpu").object(|it| {
-            it.put("time", at)
+            it.put("time", time(of.cpu_at_ms()))
                 .known("usageNanoCores", of.nano_cores)
                 .known("usageCoreNanoSeconds", nanos)
         });
