@@ -84,17 +84,9 @@ pub(super) fn group(service: &Typed<Service>, backend: &Backend) -> Group {
     Group { family: family.to_owned(), ports }
 }
 
-/// The group for the slice of a service without endpoints: the ports whose numbers do not depend on
-/// pods.
-pub(super) fn no_endpoints(service: &Typed<Service>) -> Group {
-    let number = |port: &ServicePort| match &port.target_port {
-        None | Some(IntOrString::Int(0)) => Some(port.port),
-        Some(IntOrString::Int(number)) => Some(*number),
-        Some(IntOrString::String(_)) => None,
-    };
-    let ports = ports(service).iter();
-    let ports = ports.filter_map(|port| Some(endpoint_port(port, number(port)?))).collect();
-    Group { family: "IPv4".to_owned(), ports }
+/// The group for the slice of a service without endpoints.
+pub(super) fn no_endpoints() -> Group {
+    Group { family: "IPv4".to_owned(), ports: json!([]) }
 }
 
 pub(super) fn ports(service: &Typed<Service>) -> &[ServicePort] {

@@ -127,8 +127,8 @@ impl Layout {
         }
         let is_empty = self.slices.values().all(|slice| slice.size == 0);
         // An empty slice shows that the service is known but has no endpoints.
-        let spare = is_empty
-            .then(|| self.room(&service.object, &Arc::new(desired::no_endpoints(service)), ""));
+        let spare =
+            is_empty.then(|| self.room(&service.object, &Arc::new(desired::no_endpoints()), ""));
         let vacant = self.slices.iter().filter(|(_, slice)| slice.size == 0);
         for name in vacant.map(|(name, _)| name) {
             edits.entry(Arc::clone(name)).or_default();

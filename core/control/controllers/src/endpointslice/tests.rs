@@ -122,6 +122,7 @@ fn a_service_without_pods_has_one_empty_slice() {
     let slices = slices(&typed(service("web")), &[]);
     assert_eq!(slices.len(), 1);
     assert_eq!(slices[0].pointer("/endpoints"), Some(&json!([])));
+    assert_eq!(slices[0].pointer("/ports/0"), None);
 }
 
 #[test]

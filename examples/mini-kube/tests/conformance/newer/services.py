@@ -55,6 +55,7 @@ def endpoints_come_and_go(case: Case) -> None:
     managed = labelled(**{MANAGED_BY: "endpointslice-controller.k8s.io"})
     [empty] = slices.wait_for_count(1, f"{OF_SERVICE}=web", managed)
     check(not empty.get("endpoints"), f"no endpoints in {empty}")
+    check(not empty.get("ports"), f"no ports in {empty}")
     services.delete("web")
     endpoints.wait_until_gone("web")
     slices.wait_for_count(0, f"{OF_SERVICE}=web")
