@@ -233,9 +233,14 @@ impl Program {
         umask(Mode::from_raw_mode(UMASK));
         let files = mount_ns::enter(namespace, isolated.as_ref())?;
         if unprivileged {
-            userns::give_up_capabilities().context("dropping capabilities")?;
+            let dropped = if files.is_some() {
+                userns::keep_only_mounting()
+            } else {
+                userns::give_up_capabilities()
+            };
+            dropped.context("dropping capabilities")?;
         }
-        Ok(files.filter(|_| !unprivileged))
+        Ok(files)
     }
 
     /// Explains why the program could not be executed. Only this process can do that, because
@@ -269,6 +274,7 @@ impl Program {
         report: &OwnedFd,
     ) -> io::Result<Vec<Option<OwnedFd>>> {
         const PREPARING: &str = "preparing the process";
+        userns::leave_mounting_to_reaper().context("dropping capabilities")?;
         // Until `execve`, `/proc/self/fd` would lead to whatever the reaper holds.
         let ends = [streams.stdin.as_fd(), streams.stdout.as_fd(), streams.stderr.as_fd()];
         let ends = ends.into_iter().chain([report.as_fd()]).map(|end| end.as_raw_fd());

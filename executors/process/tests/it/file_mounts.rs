@@ -14,13 +14,13 @@ fn can_mount(node: &Node) -> Option<()> {
     require(Need::Privilege("CAP_SYS_ADMIN, for mounts"), node.executor.capabilities().file_mounts)
 }
 
-async fn read(node: &Node, spec: &TaskConfig, path: &Path) -> String {
+pub(crate) async fn read(node: &Node, spec: &TaskConfig, path: &Path) -> String {
     let command = shell(&format!("cat {}", path.display()));
     rest(&mut node.executor.exec(&spec.id, &command).await.unwrap()).await.0
 }
 
 /// Replaces a file as editors and DHCP clients do.
-fn replace(path: &Path) {
+pub(crate) fn replace(path: &Path) {
     fs::write(path.with_extension("new"), "host").unwrap();
     fs::rename(path.with_extension("new"), path).unwrap();
 }

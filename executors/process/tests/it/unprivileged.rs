@@ -1,5 +1,6 @@
 //! Tasks of a user without privileges.
 
+use crate::file_mounts::{read, replace};
 use crate::sessions::{rest, shell};
 use crate::support::{Node, lines, open_with, pod, said};
 use quorate_executor::{Executor, Security, TaskMount};
@@ -58,7 +59,10 @@ async fn a_task_with_a_volume(shim: &Path) {
                   (echo changed >/tmp/changed) 2>/dev/null || echo read-only; grep CapPrm /proc/self/status";
     let mut spec = node.shell(&pod(), "main", &format!("{script}; exec sleep 1000"));
     spec.security = Security { read_only_root: true, ..Security::default() };
-    spec.mounts = vec![TaskMount::new(&volume, "/volume")];
+    let file = node.dir.path().join("resolv.conf");
+    replace(&file);
+    spec.mounts =
+        vec![TaskMount::new(&volume, "/volume"), TaskMount::new(volume.join("given"), &file)];
     spec.host_name = Some("web-0".to_owned());
     node.executor.create_task(&spec).await.unwrap();
     node.executor.start(&spec.id).await.unwrap();
@@ -73,4 +77,10 @@ async fn a_task_with_a_volume(shim: &Path) {
     assert_eq!(heard.lines().collect::<Vec<_>>(), expected);
     assert!(matches!(end, Some(Ok(0))), "{end:?}");
     assert_eq!(fs::read_to_string(volume.join("made")).unwrap(), "heard\nheard\n");
+
+    replace(&file);
+    assert_eq!(read(&node, &spec, &file).await, "hello\n");
+    // The reaper has the capability for that, and is out of the task's reach.
+    let traces = shell("cat /proc/$PPID/environ >/dev/null 2>&1 || echo denied");
+    assert_eq!(rest(&mut node.executor.exec(&spec.id, &traces).await.unwrap()).await.0, "denied\n");
 }
