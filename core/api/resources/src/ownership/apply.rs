@@ -220,7 +220,8 @@ fn prune(value: &mut Value, last: &FieldSet, kept: &FieldSet, schema: Option<Sch
                 let place = element(list, item, value);
                 let Some(last) = last.below.get(&place) else { return true };
                 let kept = kept.below.get(&place).unwrap_or(&nobody);
-                if last.here && kept.is_empty() {
+                // Fields that others have only updated do not keep an item: it would lose its keys.
+                if last.here && !kept.here {
                     return false;
                 }
                 prune(value, last, kept, item);

@@ -178,3 +178,17 @@ fn kubectl_takes_over_what_it_has_applied_on_the_client() {
     assert!(applied(2, "kubectl-patch", "kubectl").is_err());
     assert!(applied(2, IN_PROCESS, "helm").is_ok());
 }
+
+#[test]
+fn an_omitted_item_is_removed_although_another_has_updated_a_field_of_it() {
+    let schemas = schemas();
+    let with =
+        |image| json!({ "spec": { "parts": [{ "name": "a", "image": image }, { "name": "b" }] } });
+    let (live, entries) =
+        apply(Vec::new(), &Value::Null, &with("x"), of(&schemas), &by("one"), false).unwrap();
+    let entries = write(entries, &live, &with("y"), of(&schemas), &by("kubectl-set"));
+    let next = json!({ "spec": { "parts": [{ "name": "b" }] } });
+    let (live, entries) =
+        apply(entries, &with("y"), &next, of(&schemas), &by("one"), false).unwrap();
+    assert_eq!((live, entries.len()), (next, 1));
+}
