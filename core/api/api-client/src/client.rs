@@ -17,8 +17,8 @@ use std::time::Duration;
 
 /// Most objects in one page of a list.
 const PAGE: &str = "500";
-/// The time limit for the deletion of a CustomResourceDefinition: the server waits up to 30 seconds for the finalizers
-/// of its objects.
+/// The time limit for the deletion of a CustomResourceDefinition: the server deletes its objects first, and one of
+/// release 0.2 waits up to 30 seconds for their finalizers.
 const DEFINITION_GONE: Duration = Duration::from_secs(40);
 
 /// The objects behind an HTTP API. Cheap to clone; clones share their connections.
@@ -232,9 +232,10 @@ fn write(method: Method, path: String, value: &impl Serialize) -> Result<Call, E
 
 fn deletion(options: &DeleteOptions) -> Value {
     let policy = match options.propagation {
-        Propagation::Background => "Background",
-        Propagation::Foreground => "Foreground",
-        Propagation::Orphan => "Orphan",
+        // As in process, the default leaves the object's finalizers alone.
+        Propagation::Background => None,
+        Propagation::Foreground => Some("Foreground"),
+        Propagation::Orphan => Some("Orphan"),
     };
     let mut body =
         json!({ "kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": policy });

@@ -22,6 +22,9 @@ pub struct Request {
     pub dry_run: bool,
     /// The `apiVersion` in which the object was sent; empty for the one in which its kind is stored.
     pub api_version: String,
+    /// Whether a deletion names its propagation policy. Only then does `Background` remove the finalizers `orphan` and
+    /// `foregroundDeletion`.
+    pub names_propagation: bool,
     warnings: Arc<Mutex<Vec<String>>>,
     extension: Option<Arc<dyn Any + Send + Sync>>,
 }

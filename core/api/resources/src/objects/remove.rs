@@ -11,10 +11,10 @@ const ORPHAN: &str = "orphan";
 /// The finalizer that keeps an object until its dependents are gone.
 const FOREGROUND: &str = "foregroundDeletion";
 
-/// Builds the object after a deletion request.
+/// Builds the object after a deletion request. Unless the request names a policy, the finalizers decide it.
 pub(super) fn delete<'i>(
     info: &'i KindInfo,
-    options: &DeleteOptions,
+    (options, names_policy): (&DeleteOptions, bool),
     old: Arc<Object>,
     given_old: bool,
     now: WallTime,
@@ -22,7 +22,9 @@ pub(super) fn delete<'i>(
     preconditions(options, &old)?;
     let grace = grace_seconds(info, options, &old);
     let mut next = Object::clone(&old);
-    finalizers(&mut next, options.propagation);
+    if names_policy || options.propagation != Propagation::Background {
+        finalizers(&mut next, options.propagation);
+    }
     let shorter = next.metadata.deletion_grace_period_seconds.is_none_or(|before| grace < before);
     if !next.metadata.is_deleting() {
         // Controllers that watch only the generation have to learn of the deletion.
@@ -60,14 +62,15 @@ fn grace_seconds(info: &KindInfo, options: &DeleteOptions, old: &Object) -> i64 
 }
 
 fn finalizers(object: &mut Object, propagation: Propagation) {
-    let (wanted, other) = match propagation {
-        Propagation::Background => return,
-        Propagation::Foreground => (FOREGROUND, ORPHAN),
-        Propagation::Orphan => (ORPHAN, FOREGROUND),
+    let wanted = match propagation {
+        Propagation::Background => None,
+        Propagation::Foreground => Some(FOREGROUND),
+        Propagation::Orphan => Some(ORPHAN),
     };
     let finalizers = &mut object.metadata.finalizers;
-    finalizers.retain(|name| name != other);
-    if !finalizers.iter().any(|name| name == wanted) {
+    finalizers
+        .retain(|name| ![ORPHAN, FOREGROUND].contains(&name.as_str()) || wanted == Some(name));
+    if let Some(wanted) = wanted.filter(|wanted| !finalizers.iter().any(|name| name == wanted)) {
         finalizers.push(wanted.to_owned());
     }
 }

@@ -9,16 +9,28 @@ use quorate_resources::{
     DeleteOptions, Deleted, Error, GroupKind, KindInfo, Object, ObjectKey, Objects, PageRequest,
     Propagation, Revision, Uid,
 };
-use quorate_seams::timeout;
-use quorate_store::RangeRequest;
 use serde_json::{Value, json};
-use std::time::Duration;
+use std::sync::Arc;
 
-/// How long the deletion of a CustomResourceDefinition waits until controllers have removed the finalizers of its
-/// objects.
-const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
-/// How often it checks whether there are objects left.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Whether the deletion of an object of this kind answers with the object instead of a `Status`. Generated clients
+/// decode only what Kubernetes sends.
+fn returns_object(info: &KindInfo) -> bool {
+    match info.group.as_str() {
+        "" => matches!(
+            info.kind.as_str(),
+            "Namespace"
+                | "PersistentVolume"
+                | "PersistentVolumeClaim"
+                | "Pod"
+                | "PodTemplate"
+                | "ResourceQuota"
+                | "Service"
+                | "ServiceAccount"
+        ),
+        "storage.k8s.io" => info.kind != "CSIStorageCapacity",
+        group => matches!(group, "apiextensions.k8s.io" | "resource.k8s.io"),
+    }
+}
 
 pub(super) async fn delete(
     api: &Served,
@@ -29,72 +41,77 @@ pub(super) async fn delete(
     namespace::may_go(target.info, key)?;
     let options = options(call)?;
     let kind = target.info.group_kind();
-    let dry_run = is_dry(call)?;
-    match remove(api, call, &kind, key, options, dry_run).await? {
-        Deleted::Removed(object) => {
-            Ok(reply::value(200, &success(target.info, &object), call.accepted.encoding))
-        }
-        Deleted::Terminating(object) => render::answer(api, call, target.info, object, 200).await,
-    }
+    let (object, code) =
+        match remove(api, &deleting(api, call, &kind)?, &kind, key, options).await? {
+            Deleted::Removed(object) if !returns_object(target.info) => {
+                return Ok(reply::value(
+                    200,
+                    &success(call, target.info, &object),
+                    call.accepted.encoding,
+                ));
+            }
+            Deleted::Terminating(object) if orphans(&sent(call)?, call)? == Some(false) => {
+                (object, 202)
+            }
+            Deleted::Removed(object) | Deleted::Terminating(object) => (object, 200),
+        };
+    render::answer(api, call, target.info, object, code).await
 }
 
-/// Deletes an object. If it is a CustomResourceDefinition, the objects of its kind go first.
+/// As in Kubernetes, events have no dependents, whatever a deletion says.
+fn is_event(kind: &GroupKind) -> bool {
+    kind.group.is_empty() && kind.kind == "Event"
+}
+
+/// The handle by which a call deletes objects.
+fn deleting(api: &Served, call: &Call, kind: &GroupKind) -> Result<Objects, Failure> {
+    let objects = call.writing(api, "", is_dry(call)?);
+    let mut request = objects.request().cloned().unwrap_or_default();
+    // A node only confirms the deletions of others, and those of release 0.2 always name `Background`.
+    let is_node =
+        request.user["username"].as_str().is_some_and(|it| it.starts_with("system:node:"));
+    request.names_propagation =
+        is_event(kind) || (!is_node && propagation(&sent(call)?, call)?.is_some());
+    Ok(objects.requested(Arc::new(request)))
+}
+
+/// Deletes an object. A CustomResourceDefinition is marked, and the objects of its kind are deleted. If their
+/// finalizers keep some, the controller of definitions does the rest.
 async fn remove(
     api: &Served,
-    call: &Call,
+    objects: &Objects,
     kind: &GroupKind,
     key: &ObjectKey,
-    options: DeleteOptions,
-    dry_run: bool,
+    mut options: DeleteOptions,
 ) -> Result<Deleted, Failure> {
-    if *kind == definition_kind() && !dry_run {
-        // If the definition may not be deleted, its objects must not be lost either.
-        call.writing(api, "", true).delete(kind, key, options.clone()).await?;
-        empty(api, call, key).await?;
+    if is_event(kind) {
+        options.propagation = Propagation::Background;
     }
-    Ok(call.writing(api, "", dry_run).delete(kind, key, options).await?)
+    let deleted = objects.delete(kind, key, options).await?;
+    if let Deleted::Terminating(definition) = &deleted
+        && *kind == definition_kind()
+        && objects.request().is_some_and(|request| !request.dry_run)
+    {
+        empty(api, definition).await?;
+    }
+    Ok(deleted)
 }
 
-/// Deletes all objects of the kind that a CustomResourceDefinition defines, and waits until they are gone. Without the
-/// definition they would no longer be accessible, so nobody could remove their finalizers.
-async fn empty(api: &Served, call: &Call, definition: &ObjectKey) -> Result<(), Failure> {
+/// Deletes all objects of the kind that a marked CustomResourceDefinition defines, and the definition if none is left.
+async fn empty(api: &Served, definition: &Object) -> Result<(), Error> {
+    let Some(info) = served_kind(api.registry(), definition) else { return Ok(()) };
     let objects = api.objects(false);
-    let object = objects.get(&definition_kind(), definition).await?;
-    let Some(info) = served_kind(api.registry(), &object) else { return Ok(()) };
-    let kind = info.group_kind();
-    let found = objects.page(PageRequest::new(kind.clone(), None)).await?;
-    for object in &found.items {
-        match objects.delete(&kind, &object.key(), DeleteOptions::default()).await {
-            Ok(_) | Err(Error::NotFound { .. }) => {}
-            Err(error) => return Err(error.into()),
+    let found = objects.page(PageRequest::new(info.group_kind(), None)).await?;
+    for object in found.items.iter().chain([definition]) {
+        let options =
+            DeleteOptions { uid: object.metadata.uid.clone(), ..DeleteOptions::default() };
+        match objects.delete(&object.group_kind(), &object.key(), options).await {
+            // The controller may have been first.
+            Err(error) if !error.is_not_found() && !error.is_conflict() => return Err(error),
+            _ => {}
         }
     }
-    // Other requests can be handled meanwhile, among them those that remove the finalizers.
-    call.flow.release();
-    match timeout(&*objects.seams().clock, CLEANUP_TIMEOUT, none_left(objects, &info)).await {
-        Some(ended) => Ok(ended?),
-        None => Err(unfinished(&kind, definition)),
-    }
-}
-
-/// Waits until there are no objects of a kind.
-async fn none_left(objects: &Objects, info: &KindInfo) -> Result<(), Error> {
-    let all = RangeRequest::prefix(info.storage_prefix()).count_only();
-    while objects.store().range(all.clone()).await?.count > 0 {
-        objects.seams().clock.sleep(POLL_INTERVAL).await;
-    }
     Ok(())
-}
-
-/// The error for a definition whose objects still exist.
-fn unfinished(kind: &GroupKind, definition: &ObjectKey) -> Failure {
-    let message = format!(
-        "customresourcedefinitions {:?} is not deleted yet, because objects of {kind} still have finalizers: delete \
-         it again once these are removed",
-        definition.name
-    );
-    let (kind, key) = (definition_kind(), definition.clone());
-    Failure::Objects(Error::Rejected { kind, key, code: 409, message })
 }
 
 /// Deletes all selected objects; returns their last state.
@@ -106,11 +123,11 @@ pub(super) async fn collection(
     let options = options(call)?;
     let selection = Selection::of(&call.query, target)?;
     let kind = target.info.group_kind();
-    let dry_run = is_dry(call)?;
+    let objects = deleting(api, call, &kind)?;
     let (revision, found) = list::all(api, target, &selection).await?;
     let found = conversion::selected(api, call, target.info, &selection, found).await?;
     for object in &found {
-        match remove(api, call, &kind, &object.key(), options.clone(), dry_run).await {
+        match remove(api, &objects, &kind, &object.key(), options.clone()).await {
             Ok(_) | Err(Failure::Objects(Error::NotFound { .. })) => {}
             Err(failure) => return Err(failure),
         }
@@ -119,12 +136,12 @@ pub(super) async fn collection(
     render::list(api, call, target.info, &found, &metadata)
 }
 
-fn success(info: &KindInfo, object: &Object) -> Value {
+fn success(call: &Call, info: &KindInfo, object: &Object) -> Value {
     let mut details = json!({
         "name": object.metadata.name, "kind": info.plural, "uid": object.metadata.uid,
     });
-    if !info.group.is_empty() {
-        details["group"] = json!(info.group);
+    if let Some((group, _)) = call.api_version(info).split_once('/') {
+        details["group"] = json!(group);
     }
     json!({
         "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success",
@@ -155,6 +172,31 @@ pub(super) fn options(call: &Call) -> Result<DeleteOptions, Failure> {
     from_value(&sent(call)?, call)
 }
 
+/// The older form of the propagation policy, if it is given.
+fn orphans(value: &Value, call: &Call) -> Result<Option<bool>, Failure> {
+    const NAME: &str = "orphanDependents";
+    match value.get(NAME).and_then(Value::as_bool) {
+        None => call.query.text(NAME).map(|_| call.query.flag(NAME)).transpose(),
+        given => Ok(given),
+    }
+}
+
+fn propagation(value: &Value, call: &Call) -> Result<Option<Propagation>, Failure> {
+    let policy = value.get("propagationPolicy").and_then(Value::as_str);
+    Ok(Some(
+        match (policy.or_else(|| call.query.text("propagationPolicy")), orphans(value, call)?) {
+            (None, None) => return Ok(None),
+            (Some("Background"), _) | (None, Some(false)) => Propagation::Background,
+            (Some("Orphan"), _) | (None, Some(true)) => Propagation::Orphan,
+            (Some("Foreground"), _) => Propagation::Foreground,
+            (Some(text), _) => {
+                let supported = ["Foreground", "Background", "Orphan"];
+                return Err(call.unsupported("propagationPolicy", text, &supported));
+            }
+        },
+    ))
+}
+
 /// The deletion options from a value and the parameters.
 pub(super) fn from_value(value: &Value, call: &Call) -> Result<DeleteOptions, Failure> {
     let integer = |name: &str| value.get(name).and_then(Value::as_i64);
@@ -162,21 +204,7 @@ pub(super) fn from_value(value: &Value, call: &Call) -> Result<DeleteOptions, Fa
         Some(seconds) => Some(seconds),
         None => call.query.number("gracePeriodSeconds")?,
     };
-    let orphan = match value.get("orphanDependents").and_then(Value::as_bool) {
-        Some(orphan) => orphan,
-        None => call.query.flag("orphanDependents")?,
-    };
-    let policy = value.get("propagationPolicy").and_then(Value::as_str);
-    let propagation = match policy.or_else(|| call.query.text("propagationPolicy")) {
-        None if orphan => Propagation::Orphan,
-        None | Some("Background") => Propagation::Background,
-        Some("Foreground") => Propagation::Foreground,
-        Some("Orphan") => Propagation::Orphan,
-        Some(text) => {
-            let supported = ["Foreground", "Background", "Orphan"];
-            return Err(call.unsupported("propagationPolicy", text, &supported));
-        }
-    };
+    let propagation = propagation(value, call)?.unwrap_or_default();
     let condition =
         |name: &str| value.pointer(&format!("/preconditions/{name}")).and_then(Value::as_str);
     let version = match condition("resourceVersion") {

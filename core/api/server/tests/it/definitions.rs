@@ -24,23 +24,18 @@ async fn define(client: &mut Client) {
 
 #[tokio::test]
 async fn a_definition_outlives_the_finalizers_of_its_objects() {
-    let world = World::start().await;
-    let (mut client, mut controller) = (Client::new(&world).await, Client::new(&world).await);
+    let (_world, mut client) = Client::with_world().await;
     define(&mut client).await;
-    let finalize = async {
-        loop {
-            let (code, site) = controller.get(SITE).await;
-            assert_eq!(code, 200, "{site}");
-            if !site["metadata"]["deletionTimestamp"].is_null() {
-                break;
-            }
-        }
-        let done = json!({ "metadata": { "finalizers": null } });
-        assert_eq!(controller.json("PATCH", SITE, done).await.0, 200);
-    };
-    let ((code, answer), ()) =
-        tokio::join!(client.json("DELETE", DEFINITION, Value::Null), finalize);
-    assert_eq!(code, 200, "{answer}");
+    let (code, marked) = client.json("DELETE", DEFINITION, Value::Null).await;
+    assert_eq!(
+        (code, &marked["metadata"]["finalizers"]),
+        (200, &json!([quorate_resources::custom::CLEANUP]))
+    );
+    assert!(client.get(SITE).await.1["metadata"]["deletionTimestamp"].is_string());
+    let done = json!({ "metadata": { "finalizers": null } });
+    assert_eq!(client.json("PATCH", SITE, done).await.0, 200);
+    // As the controller of definitions does.
+    assert_eq!(client.json("DELETE", DEFINITION, Value::Null).await.0, 200);
     assert_eq!(client.get(DEFINITION).await.0, 404);
 }
 
