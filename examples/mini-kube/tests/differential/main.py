@@ -8,15 +8,17 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
+import deletions
 import deliberate
 import expressions
 import machinery
 import objects
+import sequences
 import servers
 from compare import Comparison
 from support.processes import Launcher
 
-SUITES = ("machinery", "expressions", "samples", "manifests")
+SUITES = ("machinery", "sequences", "expressions", "samples", "manifests", "deletions")
 
 
 def parse() -> argparse.Namespace:
@@ -24,7 +26,8 @@ def parse() -> argparse.Namespace:
     add = parser.add_argument
     add("--only", default=",".join(SUITES), metavar="SUITES", help="default: %(default)s")
     add("--kinds", metavar="KINDS", help="mutate only the samples of these kinds, such as Pod,Job")
-    add("--every", type=int, default=1, metavar="N", help="send one in N mutations")
+    add("--every", type=int, default=1, metavar="N", help="send one in N mutations and sequences")
+    add("--seeds", type=int, default=100, metavar="N", help="sequences of each kind; default: 100")
     add("--manifests", type=Path, metavar="DIR", help="further *.yaml, applied in order of name")
     add("--out", type=Path, metavar="DIR", help="for differences and logs; default: a new one")
     options = parser.parse_args()
@@ -43,6 +46,8 @@ def run(comparison: Comparison, options: argparse.Namespace) -> None:
     kinds = options.kinds.split(",") if options.kinds else None
     suites: dict[str, Callable[[], None]] = {
         "machinery": lambda: machinery.run(comparison),
+        "sequences": lambda: sequences.run(comparison, -(-options.seeds // options.every)),
+        "deletions": lambda: deletions.run(comparison),
         "expressions": lambda: expressions.run(comparison),
         "samples": lambda: objects.samples(comparison, kinds, options.every),
         "manifests": lambda: objects.manifests(comparison, options.manifests, options.every),
