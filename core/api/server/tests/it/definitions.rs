@@ -1,7 +1,6 @@
 //! CustomResourceDefinitions that are changed or deleted while there are objects of their kind.
 
 use crate::client::{Client, read};
-use crate::world::World;
 use serde_json::{Value, json};
 
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
