@@ -39,7 +39,7 @@ fn seeds_with_disasters_are_clean() {
 
 #[test]
 fn waking_adds_no_second_writer() {
-    let report = CLUSTER.run(105);
+    let report = CLUSTER.run(110);
     assert_eq!(report.violations, Vec::<String>::new());
     assert!(report.counts.wakings > 3, "the plan of this seed has changed: {:?}", report.counts);
 }

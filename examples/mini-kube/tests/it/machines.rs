@@ -138,6 +138,15 @@ fn a_service_gets_a_port_of_the_machine_only_once_it_is_released() {
             "create",
             &network.kubectl(&format!("create service loadbalancer s{port} --tcp {port}")),
         );
+        // Without an endpoint, the Service would refuse connections anyway.
+        let manifest = network.dir.path().join("slice.yaml");
+        let slice = format!(
+            "apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\naddressType: IPv4\n\
+             metadata: {{name: s{port}, labels: {{kubernetes.io/service-name: s{port}}}}}\n\
+             endpoints: [{{addresses: [192.168.7.1]}}]\nports: [{{name: '{port}', port: 8080}}]"
+        );
+        fs::write(&manifest, slice).unwrap();
+        succeeded("create", &network.kubectl(&format!("create -f {}", manifest.display())));
         network.shows("get events", &format!("delete {}", file.display()));
         let is_served = || TcpStream::connect(("192.168.7.1", port)).is_ok();
         assert!(!is_served());

@@ -7,6 +7,14 @@ from api import kubectl, until
 from machine import MiniKube
 
 ADDRESS = "192.0.2.7"
+ENDPOINTS = """
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: new, labels: {kubernetes.io/service-name: new}}
+addressType: IPv4
+endpoints: [{addresses: [127.0.0.1]}]
+ports: [{name: "82", port: 8080}]
+"""
 
 
 def addresses(service: str) -> str:
@@ -27,6 +35,7 @@ with MiniKube("dev", "--port 0 --tls --shared-network") as cluster:
     until("its address is withdrawn", lambda: not addresses("old"))
 
     kubectl("create service loadbalancer new --tcp 82")
+    kubectl("create -f -", ENDPOINTS)
     patch = '{"status":{"loadBalancer":{"ingress":[{"ip":"' + ADDRESS + '"}]}}}'
     kubectl(f"patch service new --subresource status -p {patch}")
     until("the node has acted on that status", is_served)
