@@ -62,7 +62,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(cluster.shutdown().await?)
 }
 
-/// The last line of the response. A Service without endpoints closes the connection without one.
+/// The last line of the response.
 fn get(address: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect((address, 8080))?;
     stream.write_all(b"GET / HTTP/1.0\r\nhost: hello\r\n\r\n")?;

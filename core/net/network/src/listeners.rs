@@ -18,7 +18,7 @@ use std::future::Future;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::Once;
-use tokio::net::{TcpListener, UdpSocket};
+use tokio::net::{TcpListener, TcpSocket, UdpSocket};
 use tokio::sync::watch;
 
 /// The port on which the proxy listens for a frontend.
@@ -57,7 +57,15 @@ pub(crate) trait Socket: Sized + Send {
 impl Socket for TcpListener {
     const PROTOCOL: Protocol = Protocol::Tcp;
 
-    async fn open(address: SocketAddr) -> io::Result<(Self, u16)> {
+    async fn open(mut address: SocketAddr) -> io::Result<(Self, u16)> {
+        // A socket that stops listening keeps its port only if it has asked for it by number.
+        let chooser;
+        if address.port() == 0 {
+            chooser = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+            chooser.bind(address)?;
+            chooser.set_reuseaddr(true)?;
+            address = chooser.local_addr()?;
+        }
         let socket = Self::bind(address).await?;
         socket.local_addr().map(|bound| (socket, bound.port()))
     }

@@ -39,15 +39,14 @@ pub(crate) async fn accept(
     let (share, mut policies) = (AddressShare::default(), shared.dialer.policies.subscribe());
     let mut rules = shared.listeners.services.subscribe();
     loop {
-        let (mut listener, _notice) = listen::<TcpListener>(address, port, &shared).await;
+        let (mut listener, notice) = listen::<TcpListener>(address, port, &shared).await;
         // Accepted connections inherit these options.
         prepare(&listener);
         let mut filter = SocketFilter::new(address);
         let flow = shared.traffic.at(address);
         let error = loop {
             let (replaced, backing) = (backends.replaced.notified(), backends.backing());
-            // The kernel refuses connections before it redirects them.
-            if backing.rejects() && port != Port::Redirected {
+            if backing.rejects() {
                 match refuse_until_served(listener, &backends).await {
                     Ok(resumed) => listener = resumed,
                     Err(error) => break error,
@@ -63,6 +62,7 @@ pub(crate) async fn accept(
                 () = accept_all(&listener, (address, &share, &flow), &backends, &shared, &connections) => {}
             }
         };
+        drop(notice);
         tracing::warn!(%address, %error, "lost the socket of a Service, opening another");
         shared.seams.clock.sleep(shared.options.bind_retry).await;
     }

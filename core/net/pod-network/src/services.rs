@@ -90,7 +90,7 @@ pub struct Endpoints {
     /// Whether connections are forwarded only if they come from a pod and keep its address. Others are left to the
     /// proxy. This is for endpoints that are not pods.
     pub only_for_pods: bool,
-    /// Whether connections are refused while there are no pods, instead of being left to the proxy.
+    /// Whether, while there are no pods, datagrams are rejected, and connections count as [refused](ServiceRules::rejections).
     pub rejects: bool,
     /// The clients that may connect, besides this machine itself, as in [`Exception::peers`](crate::Exception::peers).
     pub source_ranges: Option<Vec<(Ipv4Addr, Ipv4Addr)>>,

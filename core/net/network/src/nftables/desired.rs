@@ -128,7 +128,7 @@ impl DesiredRules {
         let mut endpoints = Endpoints::new(pods, affinity);
         // The machine's firewalls forward only packets from or to pods.
         endpoints.only_for_pods = endpoints.pods.iter().any(|pod| !cidrs.is_pod(*pod.ip()));
-        // At the machine's addresses, the proxy's socket refuses by itself.
+        // A port at one of the machine's addresses may be another program's.
         endpoints.rejects =
             backing.is_cluster_ip && !port.address.is_loopback() && backing.rejects();
         let sources = backing.sources.as_ref().filter(|_| !endpoints.pods.is_empty());

@@ -55,9 +55,6 @@ impl SocketFilter {
 /// The clients that would reach no endpoint of the Service at an address.
 fn denied(own: Ipv4Addr, backing: &Backing, shared: &Shared) -> Ranges {
     let all = Ranges::of([(0, u32::MAX)]);
-    if backing.rejects() {
-        return all;
-    }
     let machine = [LOOPBACK, (own.to_bits(), own.to_bits())];
     let outside =
         backing.sources.as_ref().map(|it| all.without(&Ranges::of(it.bits().chain(machine))));

@@ -99,15 +99,17 @@ pub(super) fn create(batch: Batch, layout: &Layout, claim: &Claim) -> Batch {
 
     for (chain, hook) in [("reject-others", PREROUTING), ("reject-machine", OUTPUT)] {
         batch = base(batch, table, chain, ("filter", hook, BEFORE_NAT));
-        for is_tcp in [true, false] {
-            batch = rule(batch, table, chain, |of| {
-                tracked(of, STATE, IS_NEW);
-                reject(of, is_tcp, |of| {
-                    load_service(of, SERVICE);
-                    look_up(of, NO_ENDPOINTS, SERVICE, None);
-                });
-            });
-        }
+        // TCP is only counted. The proxy's socket refuses it, and can serve a first pod before these rules know it.
+        batch = rule(batch, table, chain, |of| {
+            tracked(of, STATE, IS_NEW);
+            // The machine's own packets pass both hooks.
+            if hook == PREROUTING {
+                is_named(of, INPUT_NAME, Is::Other, "lo");
+            }
+            load_service(of, SERVICE);
+            look_up(of, NO_ENDPOINTS, SERVICE, None);
+            reject(of, false);
+        });
     }
 
     // Drops responses of pods that are not translated back, because they do not fit the state of their connection.
@@ -237,7 +239,7 @@ pub(super) fn pass_over(batch: Batch, table: &str, pod: Ipv4Addr, there: bool) -
     element(batch, table, there, (PASSED_OVER, &pod.octets()), |_| {})
 }
 
-/// Refuses new connections to a port, or no longer does.
+/// Adds a port to those without endpoints, or removes it.
 pub(super) fn refuse(batch: Batch, table: &str, port: ServicePort, there: bool) -> Batch {
     element(batch, table, there, (NO_ENDPOINTS, &key(port)), |_| {})
 }

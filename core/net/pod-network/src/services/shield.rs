@@ -34,21 +34,19 @@ pub(crate) fn shield(bridge: &str, ranges: &[Subnet]) -> io::Result<()> {
     table.chain("received", "filter", INPUT, 0);
     for range in ranges {
         for is_tcp in [true, false] {
-            table.rule(|of| reject(of, is_tcp, |of| match_wildcard_socket(of, *range)));
+            table.rule(|of| {
+                match_wildcard_socket(of, *range);
+                reject(of, is_tcp);
+            });
         }
     }
     table.set()
 }
 
-/// Ends a rule for TCP, or for all other protocols: answers what `matches` as a closed port does.
-pub(super) fn reject(
-    of: &mut Attributes<'_>,
-    is_tcp: bool,
-    matches: impl FnOnce(&mut Attributes<'_>),
-) {
+/// Ends a rule for TCP, or for all other protocols: answers as a closed port does.
+pub(super) fn reject(of: &mut Attributes<'_>, is_tcp: bool) {
     load_meta(of, 1, PROTOCOL_OF_TRANSPORT);
     compare(of, if is_tcp { Is::Equal } else { Is::Other }, &[TCP]);
-    matches(of);
     expression(of, "reject", |of| {
         big(of, 1, if is_tcp { BY_RESET } else { BY_ICMP });
         of.put(2, &[PORT_UNREACHABLE]);

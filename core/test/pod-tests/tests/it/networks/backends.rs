@@ -66,7 +66,7 @@ fn packets_follow_their_next_hop_or_are_unreachable() {
                 break length;
             }
         };
-        assert_eq!(packet[12..20], [10, 77, 1, 1, 10, 77, 3, 9], "from this node to the pod");
+        assert_eq!(packet[12..20], [10, 77, 1, 0, 10, 77, 3, 9], "from this machine to the pod");
         assert!(packet[..length].ends_with(b"hello"));
 
         run("ip link add lan type bridge");

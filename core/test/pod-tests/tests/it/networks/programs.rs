@@ -316,10 +316,11 @@ pub(crate) fn share_a_node(
     let mut names = BTreeSet::new();
     let ask = || {
         let mut answer = String::new();
-        let mut stream = TcpStream::connect((address.as_str(), 80)).unwrap();
-        let asked = stream.write_all(b"GET / HTTP/1.0\r\n\r\n");
-        // The proxy sees new pods a moment later, and has no endpoints until then.
-        let answered = asked.and_then(|()| stream.read_to_string(&mut answer));
+        // The proxy sees new pods a moment later, and refuses connections until then.
+        let answered = TcpStream::connect((address.as_str(), 80)).and_then(|mut stream| {
+            stream.write_all(b"GET / HTTP/1.0\r\n\r\n")?;
+            stream.read_to_string(&mut answer)
+        });
         if answered.is_ok_and(|length| length > 0) {
             names.insert(answer.rsplit("\r\n").next().unwrap().to_owned());
         }
