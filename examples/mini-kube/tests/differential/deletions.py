@@ -1,5 +1,6 @@
 """Deletes an object of every kind with every propagation policy."""
 
+import zlib
 from functools import partial
 from pathlib import Path
 
@@ -60,11 +61,12 @@ def delete(collection: str, thing: Object, way: str, server: Server) -> Object |
     return seen(answer, outcome)
 
 
-def run(comparison: Comparison) -> None:
+def run(comparison: Comparison, every: int) -> None:
     files = sorted(Path(__file__).with_name("samples").glob("*.yaml"))
     samples = [thing for file in files for thing in read(file)]
     for server in comparison.servers:
         server.make_namespace(NAMESPACE)
+        server.call("DELETE", "/api/v1/namespaces/samples/services")  # These hold the node ports.
     kinds: dict[tuple[str, str], Object] = {}
     for thing in samples + [it | {"metadata": {"name": "deleted"}} for it in WITHOUT_SAMPLE]:
         kinds.setdefault((thing["apiVersion"], thing["kind"]), thing)
@@ -75,9 +77,12 @@ def run(comparison: Comparison) -> None:
     for thing in sorted(kinds.values(), key=lambda it: it["kind"] == DEFINITION):
         thing.pop("webhooks", None)  # They would intercept the requests that follow.
         thing["metadata"]["namespace"] = NAMESPACE
+        if thing["kind"] == "Pod":  # Once it is bound, it has a grace period.
+            thing["spec"]["schedulerName"] = "nobody"
         for field in ("involvedObject", "regarding"):
             thing.get(field, {})["namespace"] = NAMESPACE
         collection = str(comparison.servers[0].collection(thing))
         for way in WAYS:
             name = f"{thing['kind']}/{thing['metadata']['name']}: deleted, {way}"
-            comparison.check("deletions", name, partial(delete, collection, thing, way))
+            if zlib.crc32(name.encode()) % every == 0:
+                comparison.check("deletions", name, partial(delete, collection, thing, way))

@@ -26,7 +26,7 @@ def parse() -> argparse.Namespace:
     add = parser.add_argument
     add("--only", default=",".join(SUITES), metavar="SUITES", help="default: %(default)s")
     add("--kinds", metavar="KINDS", help="mutate only the samples of these kinds, such as Pod,Job")
-    add("--every", type=int, default=1, metavar="N", help="send one in N mutations and sequences")
+    add("--every", type=int, default=1, metavar="N", help="send one in N of the generated cases")
     add("--seeds", type=int, default=100, metavar="N", help="sequences of each kind; default: 100")
     add("--manifests", type=Path, metavar="DIR", help="further *.yaml, applied in order of name")
     add("--out", type=Path, metavar="DIR", help="for differences and logs; default: a new one")
@@ -47,7 +47,7 @@ def run(comparison: Comparison, options: argparse.Namespace) -> None:
     suites: dict[str, Callable[[], None]] = {
         "machinery": lambda: machinery.run(comparison),
         "sequences": lambda: sequences.run(comparison, -(-options.seeds // options.every)),
-        "deletions": lambda: deletions.run(comparison),
+        "deletions": lambda: deletions.run(comparison, options.every),
         "expressions": lambda: expressions.run(comparison),
         "samples": lambda: objects.samples(comparison, kinds, options.every),
         "manifests": lambda: objects.manifests(comparison, options.manifests, options.every),
