@@ -55,6 +55,9 @@ pub(crate) struct Serde {
     pub(crate) is_omitted: bool,
     pub(crate) is_flattened: bool,
     pub(crate) is_transparent: bool,
+    /// The field that names the variant.
+    pub(crate) tag: Option<String>,
+    pub(crate) is_untagged: bool,
     /// Whether its JSON does not follow from its type.
     pub(crate) is_custom: bool,
 }
@@ -80,7 +83,9 @@ impl Serde {
                 "flatten" => serde.is_flattened = true,
                 "transparent" => serde.is_transparent = true,
                 "with" | "serialize_with" | "deserialize_with" | "from" | "try_from" | "into"
-                | "tag" | "untagged" | "other" => serde.is_custom = true,
+                | "other" => serde.is_custom = true,
+                "tag" => (serde.tag, serde.is_custom) = (Some(text(meta)?.value()), true),
+                "untagged" => (serde.is_untagged, serde.is_custom) = (true, true),
                 _ => {}
             }
             while !meta.input.is_empty() && !meta.input.peek(Token![,]) {

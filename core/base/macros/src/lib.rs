@@ -91,7 +91,7 @@ pub fn derive_kind(input: TokenStream) -> TokenStream {
 /// | `crate = "quorate_resources"` | the path of that crate, if it is not `quorate::resources` |
 ///
 /// The schema of an enum with data allows any value, which the Rust type then checks. Attributes of the types
-/// within such an enum have no effect.
+/// within such an enum have no effect. An apply of another variant replaces the stored one.
 #[proc_macro_derive(Schema, attributes(schema))]
 pub fn derive_schema(input: TokenStream) -> TokenStream {
     let input = syn::parse_macro_input!(input);

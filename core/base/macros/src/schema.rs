@@ -24,7 +24,8 @@ pub(crate) fn implement(
     let (resources, serde) = (&options.resources, Serde::read(&input.attrs)?);
     let schema = match &input.data {
         Data::Struct(data) if !serde.is_custom => of_struct(&data.fields, &serde, options, common)?,
-        Data::Enum(data) if !serde.is_custom => of_enum(data, &serde, resources)?,
+        Data::Enum(data) if !serde.is_custom => Some(of_enum(data, &serde, resources)?),
+        Data::Enum(_) if serde.tag.is_some() || serde.is_untagged => Some(union(&serde, resources)),
         _ => None,
     };
     let schema = schema.unwrap_or_else(|| quote!(#resources::derive::any()));
@@ -46,8 +47,14 @@ pub(crate) fn implement(
     })
 }
 
-/// `None` if a variant has data.
-fn of_enum(data: &DataEnum, of_type: &Serde, resources: &Path) -> Result<Option<TokenStream>> {
+fn union(of_type: &Serde, resources: &Path) -> TokenStream {
+    match &of_type.tag {
+        Some(tag) => quote!(#resources::derive::union(::core::option::Option::Some(#tag))),
+        None => quote!(#resources::derive::union(::core::option::Option::None)),
+    }
+}
+
+fn of_enum(data: &DataEnum, of_type: &Serde, resources: &Path) -> Result<TokenStream> {
     let mut names = Vec::new();
     for variant in &data.variants {
         let serde = Serde::read(&variant.attrs)?;
@@ -55,14 +62,14 @@ fn of_enum(data: &DataEnum, of_type: &Serde, resources: &Path) -> Result<Option<
             continue;
         }
         if serde.is_custom || !matches!(variant.fields, Fields::Unit) {
-            return Ok(None);
+            return Ok(union(of_type, resources));
         }
         let own =
             || case::variant(&variant.ident.unraw().to_string(), of_type.rename_all.as_deref());
         names.push(serde.rename.unwrap_or_else(own));
         names.extend(serde.aliases.iter().map(syn::LitStr::value));
     }
-    Ok(Some(quote!(#resources::derive::names(&[#(#names),*]))))
+    Ok(quote!(#resources::derive::names(&[#(#names),*])))
 }
 
 /// `None` for tuples and unit structs.

@@ -4,5 +4,5 @@ mod kind;
 mod schema;
 
 pub use kind::{KindBuilder, validate};
-pub use schema::{Field, Struct, any, described, names, unless_recursive};
+pub use schema::{Field, Struct, any, described, names, union, unless_recursive};
 pub use serde_json::Value;

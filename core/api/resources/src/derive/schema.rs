@@ -2,6 +2,7 @@
 
 use crate::HasSchema;
 use crate::evolution::{REMOVED, RENAMED_FROM};
+use crate::schema::UNION;
 use crate::schema::drop_nulls;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -13,6 +14,14 @@ const OPEN: &str = "x-kubernetes-preserve-unknown-fields";
 #[must_use]
 pub fn any() -> Value {
     json!({ OPEN: true, "nullable": true })
+}
+
+/// The schema of an enum with data. `tag` is that of `#[serde(tag)]`.
+#[must_use]
+pub fn union(tag: Option<&str>) -> Value {
+    let mut schema = any();
+    schema[UNION] = tag.map_or(json!(true), Value::from);
+    schema
 }
 
 /// The schema of an enum without data.

@@ -4,7 +4,7 @@ use super::compare::compare;
 use super::entry::{self, ManagedFields, Manager};
 use super::extract::{child, element, extract, granular, list_type};
 use super::write::{ownable, owned_part};
-use super::{FieldSet, IN_PROCESS, kubectl};
+use super::{FieldSet, IN_PROCESS, kubectl, union};
 use crate::field::excerpt;
 use crate::schema::{ListType, Schema};
 use serde_json::{Map, Value};
@@ -65,7 +65,8 @@ pub(crate) fn apply_over(
     let wanted = ownable(extract(&owned_part(config.clone(), manager), schema));
     let is_own = |entry: &ManagedFields| entry.is_of(manager, APPLY);
     let others = || entries.iter().filter(|entry| !is_own(entry));
-    let mut merged = merge(live, config, schema);
+    let remaining = schema.and_then(|schema| union::without_replaced(live, config, schema));
+    let mut merged = merge(remaining.as_ref().unwrap_or(live), config, schema);
     // Most applies change values only, and give up no field.
     let own = entries.iter().find(|entry| is_own(entry));
     if let Some(last) = own.filter(|last| !wanted.covers(&last.fields)) {
@@ -78,7 +79,11 @@ pub(crate) fn apply_over(
     set_nulls(&mut merged, config);
     let [before, after] = [differing(live, &merged), differing(&merged, live)];
     let is_changed = before != after;
-    let changes = compare(&owned_part(before, manager), &owned_part(after, manager), schema);
+    let mut changes = compare(&owned_part(before, manager), &owned_part(after, manager), schema);
+    if let Some(remaining) = remaining {
+        // The owners of a variant are asked before it is replaced.
+        changes.set.include(compare(live, &remaining, schema).removed);
+    }
     let mut budget = MAX_CONFLICT_BYTES;
     let contested =
         kubectl::last_applied(live, schema, manager).map(|own| changes.set.difference(&own));

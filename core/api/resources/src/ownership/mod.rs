@@ -15,6 +15,7 @@ mod entry;
 mod extract;
 mod kubectl;
 mod set;
+mod union;
 mod write;
 
 pub use apply::{Conflict, apply};

@@ -110,6 +110,18 @@ pub enum ListType {
     Map(Vec<String>),
 }
 
+/// Marks an enum with data. Its value is the name of the field that holds the variant's name, or `true`.
+pub(crate) const UNION: &str = "x-quorate-union";
+
+/// How the variants of an enum with data are told apart.
+#[derive(Debug)]
+pub(crate) enum Union {
+    /// By the value of this field.
+    Discriminated(String),
+    /// By the names of their fields.
+    ByFields,
+}
+
 /// A part of a schema, with references resolved.
 #[derive(Clone, Copy, Debug)]
 pub struct Schema<'s> {
@@ -196,6 +208,10 @@ impl<'s> Schema<'s> {
     #[must_use]
     pub fn is_atomic_map(self) -> bool {
         self.extension(|it| it.is_atomic_map) == Some(true)
+    }
+
+    pub(crate) fn union(self) -> Option<&'s Union> {
+        self.extension(|it| it.union.as_deref())
     }
 
     /// The default value, for list keys that can be left out.

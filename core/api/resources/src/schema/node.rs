@@ -1,6 +1,6 @@
 //! Schemas in the form in which objects are walked beside them: keywords are fields, and references are positions.
 
-use super::{ListType, REFERENCE};
+use super::{ListType, REFERENCE, UNION, Union};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -27,6 +27,7 @@ pub(super) struct Node {
     pub(super) preserves_unknown_fields: Option<bool>,
     pub(super) is_atomic_map: Option<bool>,
     pub(super) list_type: Option<ListType>,
+    pub(super) union: Option<Box<Union>>,
     pub(super) default: Option<Box<Value>>,
     pub(super) patch_strategy: Option<Box<str>>,
     pub(super) merge_key: Option<Box<str>>,
@@ -80,6 +81,10 @@ impl Compiled {
                     ListType::Map(keys.filter_map(Value::as_str).map(str::to_owned).collect())
                 }
                 _ => ListType::Atomic,
+            }),
+            union: schema.get(UNION).map(|it| match it.as_str() {
+                Some(tag) => Box::new(Union::Discriminated(tag.to_owned())),
+                None => Box::new(Union::ByFields),
             }),
             default: schema.get("default").cloned().map(Box::new),
             patch_strategy: text("x-kubernetes-patch-strategy"),

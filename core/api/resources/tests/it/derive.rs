@@ -127,7 +127,7 @@ fn the_schema_follows_the_serialized_form() {
         "by_name": { "type": "object", "additionalProperties": { "type": "boolean" } },
         "share": { "type": "number", "default": 0.0 },
         "pause": any,
-        "source": any,
+        "source": { "x-kubernetes-preserve-unknown-fields": true, "nullable": true, "x-quorate-union": true },
     } });
     assert_eq!(Tree::<Limits>::schema(), expected);
 }

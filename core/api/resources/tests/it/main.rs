@@ -19,6 +19,7 @@ mod manifests;
 mod pages;
 mod races;
 mod releases;
+mod unions;
 mod upgrades;
 mod values;
 mod versions;
