@@ -1,5 +1,6 @@
 //! The writes of one round, and their results.
 
+use super::commit::commit;
 use super::{span, status};
 use crate::entry::PodEntry;
 use crate::framework::CycleState;
@@ -7,11 +8,11 @@ use crate::signature::Signature;
 use crate::{Nomination, PodInfo};
 use quorate_kinds::Pod;
 use quorate_reconcile::{EventRecorder, EventType, Snapshot};
-use quorate_resources::{Change, Committed, DeleteOptions, Error, Kind, Object, Objects};
+use quorate_resources::{Change, DeleteOptions, Error, Kind, Object, Objects};
 use quorate_seams::Monotonic;
 use quorate_types::ObjectKey;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tracing::{Instrument, Span};
 
@@ -106,10 +107,23 @@ impl Batch {
     /// Commits everything in as few transactions as possible.
     pub(super) async fn write(mut self, objects: Objects) -> Written {
         let span = span::bind(&self);
-        let results = objects.write_each(self.groups()).instrument(span.clone()).await;
+        let gangs = self.gangs();
+        let results = commit(&objects, self.groups(), gangs).instrument(span.clone()).await;
         let written = self.written(results);
         span::record_written(&span, &written);
         written
+    }
+
+    /// For each gang, the positions of its bindings.
+    fn gangs(&self) -> Vec<Vec<usize>> {
+        let (mut gangs, mut known) = (Vec::<Vec<usize>>::new(), HashMap::new());
+        for (at, binding) in self.bindings.iter().enumerate() {
+            let Some(gang) = binding.gang() else { continue };
+            let place = *known.entry(gang).or_insert(gangs.len());
+            gangs.resize_with(known.len(), Vec::new);
+            gangs[place].push(at);
+        }
+        gangs
     }
 
     /// Groups of changes; each group is committed completely or not at all.
@@ -126,10 +140,7 @@ impl Batch {
     }
 
     /// Assigns the results of the commit.
-    pub(super) fn written(
-        mut self,
-        results: Result<Vec<Result<Committed, Error>>, Error>,
-    ) -> Written {
+    pub(super) fn written(mut self, results: Result<Vec<Result<(), Error>>, Error>) -> Written {
         let (results, failed) = match results {
             Ok(results) => (results, false),
             Err(error) => {
@@ -137,7 +148,7 @@ impl Batch {
                 (vec![Err(error); self.len()], true)
             }
         };
-        let mut results = results.into_iter().map(|result: Result<Committed, _>| result.map(drop));
+        let mut results = results.into_iter();
         self.others.extend(self.evictions.into_values());
         Written {
             bindings: self.bindings.into_iter().zip(results.by_ref()).collect(),

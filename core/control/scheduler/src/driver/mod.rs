@@ -10,6 +10,7 @@
 
 mod attempt;
 mod binding;
+mod commit;
 mod dry_run;
 mod follow;
 mod gang;

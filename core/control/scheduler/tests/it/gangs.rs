@@ -4,9 +4,13 @@ use crate::manifest::{node, on, requesting, with};
 use crate::world::{World, is_terminating, key, node_of, reason};
 use quorate_kinds::Pod;
 use quorate_reconcile::Snapshot;
-use quorate_resources::Kind;
-use quorate_scheduler::{Gang, Permit, Plugin, PodView, SchedulerProfile, explain};
+use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
+use quorate_scheduler::{
+    Gang, Permit, Plugin, PodView, SchedulerOptions, SchedulerProfile, explain,
+};
 use serde_json::{Value, json};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The label `gang` names a pod's gang, the annotation `size` says how many of its pods have to run.
@@ -167,4 +171,59 @@ async fn a_gang_that_loses_a_pod_while_another_waits_gives_its_nodes_back() {
     world.end("late").await;
     world.bound("large").await;
     assert_eq!(running(&world.cache.snapshot(), "red"), 0);
+}
+
+/// While it is set, refuses to bind the pod `late`.
+#[derive(Debug)]
+struct Veto(AtomicBool);
+
+#[quorate_macros::async_impl]
+impl Admission for Veto {
+    fn name(&self) -> &'static str {
+        "veto"
+    }
+
+    async fn admit(
+        &self,
+        _: &Objects,
+        _: Operation,
+        pod: &mut Object,
+        _: Option<&Object>,
+    ) -> Result<Claims, Error> {
+        let is_binding = pod.metadata.name == "late" && pod.pointer("/spec/nodeName").is_some();
+        if is_binding && self.0.load(Ordering::SeqCst) {
+            return Err(Error::denied(pod, "vetoed"));
+        }
+        Ok(Claims::default())
+    }
+}
+
+#[tokio::test]
+async fn if_admission_refuses_one_binding_no_pod_of_the_gang_is_bound() {
+    let world = World::new(&[node("a", json!({}))]).await;
+    for name in ["early", "late", "other"] {
+        world.create(member(name, "red", 3)).await;
+    }
+    world.create(requesting("alone", "1")).await;
+    let veto = Arc::new(Veto(AtomicBool::new(true)));
+    let objects = world.objects.clone().with_admission(veto.clone());
+    let _scheduler = world.schedule_through(&objects, SchedulerOptions::default(), profile());
+    world.bound("alone").await;
+    world.until(|all| reason(all, "early").filter(|why| why.contains("vetoed"))).await;
+    assert_eq!(running(&world.cache.snapshot(), "red"), 0);
+    veto.0.store(false, Ordering::SeqCst);
+    world.until(|snapshot| (running(snapshot, "red") == 3).then_some(())).await;
+}
+
+#[tokio::test]
+async fn a_gang_that_is_too_large_for_one_transaction_is_bound() {
+    let world = World::new(&[node("a", json!({}))]).await;
+    let command = json!({ "name": "main", "image": "any", "args": ["x".repeat(600_000)] });
+    for name in ["one", "two", "three"] {
+        let mut pod = member(name, "red", 3);
+        pod["spec"]["containers"] = json!([command]);
+        world.create(pod).await;
+    }
+    let _scheduler = world.schedule(profile());
+    world.until(|snapshot| (running(snapshot, "red") == 3).then_some(())).await;
 }
