@@ -55,6 +55,12 @@ pub trait Reconciler: Send + Sync + 'static {
         None
     }
 
+    /// Whether `reconcile` may block its thread. Its calls are then polled on the runtime's blocking threads, where one that
+    /// blocks holds up no other. A `Cluster` treats every reconciler of the application so, whatever this returns.
+    fn may_block(&self) -> bool {
+        false
+    }
+
     /// Further keys to reconcile, from a channel, a state machine or any other source. It is called whenever the
     /// reconciler is started, and the stream is dropped when leadership is lost.
     ///

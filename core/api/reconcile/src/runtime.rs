@@ -221,7 +221,7 @@ impl Runtime {
             workers: self.workers_of(&**reconciler),
             is_limit_strict: reconciler.max_concurrent_reconciles().or(self.workers).is_some(),
             counters: self.metrics.counters(reconciler.name()),
-            _alive: alive,
+            alive,
         }
     }
 }

@@ -7,7 +7,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The same reconciler, whose contexts have this extension.
+/// The same reconciler, whose contexts have this extension, and whose calls may block.
 pub fn with_extension(
     reconciler: Arc<dyn Reconciler>,
     extension: Arc<dyn Any + Send + Sync>,
@@ -53,6 +53,10 @@ impl Reconciler for Extended {
 
     fn reconcile_timeout(&self) -> Option<Duration> {
         self.reconciler.reconcile_timeout()
+    }
+
+    fn may_block(&self) -> bool {
+        true
     }
 
     fn reconcile_on(&self, cx: &Context) -> Result<Triggers, Error> {

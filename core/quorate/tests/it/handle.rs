@@ -39,6 +39,43 @@ async fn a_reconciler_has_the_handle() {
     assert_eq!(ended.unwrap_err().to_string(), "the application has failed");
 }
 
+/// Reports the name of each ConfigMap. At those named `stuck-…`, it then blocks until the gate's sender is dropped.
+struct Blocks(mpsc::UnboundedSender<String>, tokio::sync::watch::Receiver<()>);
+
+#[async_trait]
+impl Reconciler for Blocks {
+    fn name(&self) -> &'static str {
+        "blocks"
+    }
+
+    fn watches(&self) -> Vec<Watch> {
+        vec![Watch::own(ConfigMap::group_kind())]
+    }
+
+    async fn reconcile(&self, _: &Context, key: &ObjectKey) -> Result<Next, Error> {
+        self.0.send(key.name.clone()).map_err(Error::failed)?;
+        while key.name.starts_with("stuck-") && self.1.has_changed().is_ok() {
+            quorate::seams::park_for(Duration::from_millis(10));
+        }
+        Ok(Next::Done)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_that_block_more_threads_than_the_runtime_has_hold_up_no_other_key() {
+    let ((sender, mut seen), (gate, closed)) =
+        (mpsc::unbounded_channel(), tokio::sync::watch::channel(()));
+    let cluster = Cluster::builder().bare().reconciler(Blocks(sender, closed));
+    let cluster = cluster.start().await.unwrap();
+    for name in ["stuck-1", "stuck-2", "stuck-3", "free"] {
+        let manifest = format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: {name}}}}}");
+        cluster.apply(name, &manifest).await.unwrap();
+        while seen.recv().await.unwrap() != name {}
+    }
+    drop(gate);
+    cluster.shutdown().await.unwrap();
+}
+
 #[tokio::test]
 async fn a_reconciler_may_watch_a_kind_that_is_defined_later() {
     let (sender, mut noted) = mpsc::channel(1);

@@ -1,10 +1,10 @@
 //! The loop of one reconciler: adds changed keys to the queue and processes them.
 //!
-//! All calls run within one task. Stopping it stops them at their next await point, and the queue needs no
-//! lock.
+//! One task drives all calls. Stopping it stops them at their next await point, and the queue needs no lock.
 
 mod calls;
 mod mapper;
+mod offload;
 mod runs;
 mod span;
 mod triggers;
@@ -18,6 +18,7 @@ use calls::{Calls, Known};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use mapper::Mapper;
+use offload::offloaded;
 use quorate_guard::Call;
 use quorate_resources::Objects;
 use quorate_seams::{Monotonic, bug, timeout};
@@ -48,10 +49,10 @@ pub(super) struct Driver {
     /// Whether the application has set their number, which then holds for calls that hang as well.
     pub(super) is_limit_strict: bool,
     pub(super) counters: Arc<Counters>,
-    pub(super) _alive: Alive,
+    pub(super) alive: Alive,
 }
 
-/// Dropped with a driver, which signals that it has ended.
+/// Dropped with a driver and its calls, which signals that they have ended.
 #[derive(Clone)]
 pub(super) struct Alive {
     pub(super) _running: mpsc::Sender<Infallible>,
@@ -131,7 +132,8 @@ impl Driver {
             && let Some(key) = queue.pop(now)
         {
             calls.begin(&key, now);
-            runs.push(self.pass(key, Arc::clone(kinds)));
+            let pass = self.pass(key, Arc::clone(kinds));
+            runs.push(if self.reconciler.may_block() { offloaded(pass) } else { pass });
         }
         self.counters.depth.store(queue.depth(), Ordering::Relaxed);
     }
@@ -163,8 +165,9 @@ impl Driver {
         let (counters, clock) = (Arc::clone(&self.counters), self.objects.seams().clock.clone());
         let span = span::reconcile(reconciler.name(), &key);
         let (own_span, guard, namesakes) = (span.clone(), self.call("reconcile"), self.namesakes);
+        let alive = self.alive.clone();
         async move {
-            let _working = counters.begin();
+            let (_alive, _working) = (alive, counters.begin());
             let begun = clock.now();
             let (mut spent, mut seen, object) = (Duration::ZERO, Revision::NONE, key.to_string());
             let (ended, written) = {

@@ -117,6 +117,7 @@ async fn all_reconcilers_see_existing_and_new_objects() {
 struct Busy {
     gate: Mutex<std::sync::mpsc::Receiver<()>>,
     steps: Mutex<Vec<&'static str>>,
+    may_block: bool,
 }
 
 impl Busy {
@@ -146,6 +147,10 @@ impl Reconciler for Busy {
         vec![Watch::own(parent_kind())]
     }
 
+    fn may_block(&self) -> bool {
+        self.may_block
+    }
+
     async fn reconcile(&self, _: &Context, _: &ObjectKey) -> Result<Next, Error> {
         self.note("computes");
         // An error means that the test has dropped the other end.
@@ -157,10 +162,16 @@ impl Reconciler for Busy {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn reconcilers_start_anew_only_when_their_former_calls_have_ended() {
+    for may_block in [false, true] {
+        starts_anew_after_its_call(may_block).await;
+    }
+}
+
+async fn starts_anew_after_its_call(may_block: bool) {
     let world = World::new().await;
     world.create(parent("p", 0)).await;
     let (open, gate) = std::sync::mpsc::channel();
-    let busy = Arc::new(Busy { gate: Mutex::new(gate), steps: Mutex::default() });
+    let busy = Arc::new(Busy { gate: Mutex::new(gate), steps: Mutex::default(), may_block });
     let _running = world.runtime().reconciler(busy.clone()).start();
     busy.reach(&world, 2).await;
     let other = Arc::new(Probe::default());
