@@ -113,13 +113,10 @@ impl HostPath {
             (Kind::Directory { create: true }, _) => return create_dirs(&root, path, Some(0o755)),
             (Kind::File { create: true }, Some((parent, name))) => {
                 let dir = root.beneath(parent)?;
-                let opened = match create_file(&dir, name, OFlags::EXCL, 0o600) {
-                    Err(Errno::EXIST) => create_file(&dir, name, OFlags::APPEND, 0o644).map(drop),
-                    new => new.and_then(|file| fchmod(file, Mode::from_raw_mode(0o644))),
-                };
-                match opened {
-                    Ok(()) | Err(Errno::LOOP) => {}
-                    Err(errno) => return Err(errno.into()),
+                // What exists is not opened: a FIFO would wait for its other end.
+                match create_file(&dir, name, OFlags::EXCL, 0o600) {
+                    Err(Errno::EXIST) => {}
+                    new => fchmod(new?, Mode::from_raw_mode(0o644))?,
                 }
             }
             _ => {}
@@ -192,6 +189,15 @@ mod tests {
         assert!(
             HostPath::of_volume("/etc", Some("Disk")).unwrap_err().message().contains("\"Disk\"")
         );
+    }
+
+    #[test]
+    fn a_fifo_in_place_of_a_file_is_refused_without_waiting() {
+        let dir = tempfile::tempdir().unwrap();
+        let fifo = dir.path().join("fifo");
+        rustix::fs::mkfifoat(rustix::fs::CWD, &fifo, Mode::RWXU).unwrap();
+        let host = HostPath::of_volume(fifo.to_str().unwrap(), Some("FileOrCreate")).unwrap();
+        assert!(host.open().unwrap_err().to_string().contains("is not a file"));
     }
 
     #[test]
