@@ -8,8 +8,8 @@
 use futures::stream::BoxStream;
 use quorate::agent::LogOptions;
 use quorate::executor::{
-    Capabilities, Error, Event, Executor, Found, Health, Ledger, LogFile, Observed, Started, Stop,
-    TaskConfig, TaskId, rfc3339,
+    Capabilities, Error, Event, Executor, Found, Health, Ledger, LogFile, Observed, Pull, Started,
+    Stop, TaskConfig, TaskId, rfc3339,
 };
 use quorate::kinds::Pod;
 use quorate::prelude::*;
@@ -66,7 +66,7 @@ impl Executor for Functions {
         Health::Healthy
     }
 
-    async fn prepare(&self, image: &str) -> Result<(), Error> {
+    async fn pull(&self, image: &str, _: &Pull) -> Result<(), Error> {
         if image == "greet" {
             return Ok(());
         }

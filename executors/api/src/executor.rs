@@ -1,8 +1,8 @@
 //! The trait [`Executor`].
 
 use crate::{
-    Error, Event, ExecSession, ExecSpec, Found, Observed, PodResources, Pull, Resources, Started,
-    Stop, TaskConfig, TaskId, TaskResources, Usage, legacy,
+    Error, Event, ExecConfig, ExecSession, ExecSpec, Found, Observed, PodResources, Pull,
+    Resources, Started, Stop, TaskConfig, TaskId, TaskResources, Usage, legacy,
 };
 use async_trait::async_trait;
 use futures::stream::BoxStream;
@@ -38,7 +38,7 @@ pub struct Capabilities {
     /// whoever sent the signal. Without this, the executor reports what its backend says, and a
     /// signal only if it knows of one.
     pub exit_signals: bool,
-    /// [`Executor::exec`] works.
+    /// [`Executor::exec_task`] works.
     pub exec: bool,
     /// [`Executor::attach`] works, and tasks get the [`crate::Console`] that they specify. Without
     /// this they have neither a terminal nor input.
@@ -72,7 +72,7 @@ pub struct Capabilities {
     pub user_namespaces: bool,
     /// Tasks get their [`TaskConfig::devices`]. Without this, the agent passes them as mounts.
     pub devices: bool,
-    /// [`Executor::exec_with_timeout`] kills a command at its timeout, if it runs on this machine.
+    /// A command is killed at its [`ExecConfig::timeout`], if it runs on this machine.
     pub exec_timeouts: bool,
 }
 
@@ -88,11 +88,11 @@ pub enum Health {
 /// Runs tasks of one kind. The [crate's documentation](crate) lists the invariants.
 ///
 /// ```
-/// use quorate_executor::{Error, Executor, Observed, TaskConfig};
+/// use quorate_executor::{Error, Executor, Observed, Pull, TaskConfig};
 ///
 /// /// Starts a task as the agent does. Each of these calls may be repeated.
 /// async fn run(executor: &dyn Executor, spec: &TaskConfig) -> Result<Observed, Error> {
-///     executor.prepare(&spec.image).await?;
+///     executor.pull(&spec.image, &Pull::default()).await?;
 ///     executor.create_task(spec).await?;
 ///     executor.start(&spec.id).await?;
 ///     Ok(executor.observe(&spec.id).await)
@@ -110,20 +110,13 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// Whether its backend can be used now.
     async fn health(&self) -> Health;
 
-    /// Fetches an image to this node. Dropping the future cancels it.
-    ///
-    /// # Errors
-    /// [`Error::Artifact`] if there is no such image.
-    async fn prepare(&self, image: &str) -> Result<(), Error>;
-
-    /// Fetches an image with the pod's pull policy and credentials. Dropping the future cancels it.
-    /// By default, this calls [`Executor::prepare`], which is enough for executors that fetch
-    /// nothing.
+    /// Makes an image available on this node, with the pod's pull policy and credentials. Dropping the future cancels it.
+    /// Every executor implements this; the default is only for those that were written for an earlier release.
     ///
     /// # Errors
     /// [`Error::Artifact`] if there is no such image, or if this pod may not use it.
     async fn pull(&self, image: &str, _how: &Pull) -> Result<(), Error> {
-        self.prepare(image).await
+        legacy::prepare(self, image).await
     }
 
     /// The digest of an image, for the `imageID` of containers; `None` if it is not on this node. Optional.
@@ -289,23 +282,8 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// # Errors
     /// [`Error::Unsupported`] without that capability; otherwise the task is not running, the
     /// command cannot be started, or the backend cannot be used.
-    async fn exec(&self, task: &TaskId, _exec: &ExecSpec) -> Result<ExecSession, Error> {
-        Err(unsupported(self.kind(), "running a command in", task))
-    }
-
-    /// Like [`Executor::exec`], for probes and hooks: a command that still runs after `timeout` is killed
-    /// with its children, even if its session has been dropped. What a command that ends in time has
-    /// started goes on. Optional: [`Capabilities::exec_timeouts`]. By default, the timeout is ignored.
-    ///
-    /// # Errors
-    /// As for [`Executor::exec`].
-    async fn exec_with_timeout(
-        &self,
-        task: &TaskId,
-        exec: &ExecSpec,
-        _timeout: Duration,
-    ) -> Result<ExecSession, Error> {
-        self.exec(task, exec).await
+    async fn exec_task(&self, task: &TaskId, exec: &ExecConfig) -> Result<ExecSession, Error> {
+        legacy::exec(self, task, exec).await
     }
 
     /// Attaches to the main process of a running task: to its output from now on and, with `stdin`,
@@ -375,6 +353,19 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
         _extras: &legacy::TaskExtras,
     ) -> Result<(), Error> {
         self.create(spec).await
+    }
+
+    #[deprecated(note = "use `pull`")]
+    #[doc(hidden)]
+    async fn prepare(&self, _image: &str) -> Result<(), Error> {
+        let what = "`prepare`; implement and call `Executor::pull`".to_owned();
+        Err(Error::Unsupported { executor: self.kind(), what })
+    }
+
+    #[deprecated(note = "use `exec_task`")]
+    #[doc(hidden)]
+    async fn exec(&self, task: &TaskId, _exec: &ExecSpec) -> Result<ExecSession, Error> {
+        Err(unsupported(self.kind(), "running a command in", task))
     }
 
     #[deprecated(note = "use `resize_task`")]

@@ -6,9 +6,9 @@
 #![allow(deprecated, missing_docs, reason = "the present forms have the documentation")]
 
 use crate::{
-    Console, DeviceNode, Error, Executor, Ledger, Mount, MountPropagation, NamespaceMode, OciHook,
-    Resources, Security, Started, Sysctl, SysctlNamespace, TaskConfig, TaskId, TaskMount,
-    TaskResources,
+    Console, DeviceNode, Error, ExecConfig, ExecSession, ExecSpec, Executor, Ledger, Mount,
+    MountPropagation, NamespaceMode, OciHook, Resources, Security, Started, Sysctl,
+    SysctlNamespace, TaskConfig, TaskId, TaskMount, TaskResources,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -232,6 +232,19 @@ pub(crate) async fn create<E: Executor + ?Sized>(
     executor.create_with(&spec, &extras).await
 }
 
+pub(crate) async fn prepare<E: Executor + ?Sized>(executor: &E, image: &str) -> Result<(), Error> {
+    executor.prepare(image).await
+}
+
+pub(crate) async fn exec<E: Executor + ?Sized>(
+    executor: &E,
+    task: &TaskId,
+    exec: &ExecConfig,
+) -> Result<ExecSession, Error> {
+    let ExecConfig { command, tty, stdin, size, .. } = exec.clone();
+    executor.exec(task, &ExecSpec { command, tty, stdin, size }).await
+}
+
 pub(crate) async fn resize<E: Executor + ?Sized>(
     executor: &E,
     task: &TaskId,
@@ -241,31 +254,39 @@ pub(crate) async fn resize<E: Executor + ?Sized>(
     executor.resize(task, to.limits, &extras).await
 }
 
-/// Within an `impl Executor` that has `create_task`: answers `create` and `create_with` by it, for callers of earlier
-/// releases. With the argument `resize`, it also answers `resize` by `resize_task`.
+/// Within an `impl Executor`: answers the former methods by the present ones, for callers of earlier releases. Those of
+/// optional capabilities are named after the semicolon. `prepare` gets a call of its own, because it has no pod whose
+/// rights and pull policy it could use.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! legacy_methods {
-    () => {
+    (prepare($this:ident, $image:ident) => $call:expr $(; $($optional:ident),+)?) => {
+        $crate::legacy_methods! { fn prepare<'b>($this, $image: &'b str) -> () => $call }
         $crate::legacy_methods! {
-            fn create<'b>(self, spec: &'b $crate::TaskSpec) => self.create_task(&spec.config())
+            fn create<'b>(self, spec: &'b $crate::TaskSpec) -> () => self.create_task(&spec.config())
         }
         $crate::legacy_methods! {
-            fn create_with<'b, 'c>(self, spec: &'b $crate::TaskSpec, extras: &'c $crate::TaskExtras)
+            fn create_with<'b, 'c>(self, spec: &'b $crate::TaskSpec, extras: &'c $crate::TaskExtras) -> ()
                 => self.create_task(&spec.config_with(extras))
+        }
+        $($($crate::legacy_methods!($optional);)+)?
+    };
+    (exec) => {
+        $crate::legacy_methods! {
+            fn exec<'b, 'c>(self, task: &'b $crate::TaskId, exec: &'c $crate::ExecSpec) -> $crate::ExecSession
+                => self.exec_task(task, &exec.config())
         }
     };
     (resize) => {
-        $crate::legacy_methods!();
         $crate::legacy_methods! {
-            fn resize<'b, 'c>(self, task: &'b $crate::TaskId, limits: $crate::Resources, extras: &'c $crate::TaskExtras)
+            fn resize<'b, 'c>(self, task: &'b $crate::TaskId, limits: $crate::Resources, extras: &'c $crate::TaskExtras) -> ()
                 => self.resize_task(task, $crate::TaskResources::new(limits, extras.cpu_request_milli))
         }
     };
-    (fn $name:ident<$($life:lifetime),*>($this:ident, $($argument:ident: $type:ty),*) => $call:expr) => {
+    (fn $name:ident<$($life:lifetime),*>($this:ident, $($argument:ident: $type:ty),*) -> $output:ty => $call:expr) => {
         #[allow(deprecated, reason = "released programs call it")]
         fn $name<'a, $($life,)* 'future>(&'a $this, $($argument: $type),*)
-            -> ::std::pin::Pin<Box<dyn Future<Output = Result<(), $crate::Error>> + Send + 'future>>
+            -> ::std::pin::Pin<Box<dyn Future<Output = Result<$output, $crate::Error>> + Send + 'future>>
         where
             'a: 'future, $($life: 'future,)* Self: 'future
         {

@@ -53,7 +53,7 @@ pub use descriptor::Descriptor;
 pub use device::{DeviceNode, OciHook};
 pub use disk::{disk_usage, inode_usage, remove_tree, share_tree, tree_usage};
 pub use error::Error;
-pub use exec::{ExecEvent, ExecInput, ExecResize, ExecSession, ExecSpec, TerminalSize};
+pub use exec::{ExecConfig, ExecEvent, ExecInput, ExecResize, ExecSession, ExecSpec, TerminalSize};
 pub use executor::{Capabilities, Executor, Health, SharedExecutor};
 pub use exit::{ExitCause, ExitRecord};
 pub use hints::Hints;

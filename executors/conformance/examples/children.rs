@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use quorate_conformance::{Probe, Subject, cases, run};
 use quorate_executor::{
-    Capabilities, Error, Event, Executor, Found, Health, Ledger, LogFile, Observed, Security,
+    Capabilities, Error, Event, Executor, Found, Health, Ledger, LogFile, Observed, Pull, Security,
     SharedExecutor, Started, Stop, TaskConfig, TaskId, rfc3339,
 };
 use quorate_seams::{SharedClock, SystemClock, spawn_detached};
@@ -103,7 +103,7 @@ impl Executor for Children {
         Health::Healthy
     }
 
-    async fn prepare(&self, image: &str) -> Result<(), Error> {
+    async fn pull(&self, image: &str, _: &Pull) -> Result<(), Error> {
         program(image).map(drop)
     }
 

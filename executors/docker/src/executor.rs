@@ -16,7 +16,7 @@ use crate::{blueprint, exec_timeout, image, names, session, state};
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, iter};
 use quorate_executor::{
-    Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, NamespaceMode,
+    Capabilities, Error, Event, ExecConfig, ExecSession, Executor, Found, Health, NamespaceMode,
     Observed, PodResources, Pull, Started, Stop, TaskConfig, TaskId, TaskResources, Usage,
 };
 use quorate_macros::async_impl;
@@ -127,7 +127,7 @@ impl DockerExecutor {
     async fn start_exec(
         &self,
         task: &TaskId,
-        exec: &ExecSpec,
+        exec: &ExecConfig,
     ) -> Result<(String, ExecSession), Error> {
         let (calls, name) = (&self.shared.calls, names::container(task));
         let opened = calls.engine.exec(&name, &exec.command, exec.tty, exec.stdin);
@@ -313,10 +313,6 @@ impl Executor for DockerExecutor {
         }
     }
 
-    async fn prepare(&self, image: &str) -> Result<(), Error> {
-        self.shared.prepare(image).await
-    }
-
     async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
         self.shared.pull(image, how).await
     }
@@ -330,7 +326,7 @@ impl Executor for DockerExecutor {
         self.shared.pod_groups.limit(&self.shared.options.socket, driver, pod, resources).await
     }
 
-    quorate_executor::legacy_methods!(resize);
+    quorate_executor::legacy_methods!(prepare(self, image) => self.shared.prepare(image); exec, resize);
 
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         let mut blueprint = blueprint::of(spec, &self.shared.options)?;
@@ -447,17 +443,9 @@ impl Executor for DockerExecutor {
         self.feed.events()
     }
 
-    async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
-        Ok(self.start_exec(task, exec).await?.1)
-    }
-
-    async fn exec_with_timeout(
-        &self,
-        task: &TaskId,
-        exec: &ExecSpec,
-        timeout: Duration,
-    ) -> Result<ExecSession, Error> {
+    async fn exec_task(&self, task: &TaskId, exec: &ExecConfig) -> Result<ExecSession, Error> {
         let (id, session) = self.start_exec(task, exec).await?;
+        let Some(timeout) = exec.timeout else { return Ok(session) };
         Ok(exec_timeout::enforce(session, self.shared.calls.clone(), id, timeout))
     }
 

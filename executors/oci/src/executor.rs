@@ -3,7 +3,7 @@
 use crate::{OciOptions, config, requirements, root_copy};
 use futures::stream::BoxStream;
 use quorate_executor::{
-    Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, NamespaceMode,
+    Capabilities, Error, Event, ExecConfig, ExecSession, Executor, Found, Health, NamespaceMode,
     Observed, PodResources, Pull, PullPolicy, Started, Stop, TaskConfig, TaskId, TaskResources,
     Usage, disk_usage, in_user_namespace, is_plain_name, remove_tree, signal_number,
 };
@@ -132,10 +132,6 @@ impl Executor for OciExecutor {
         self.shims.health().await
     }
 
-    async fn prepare(&self, image: &str) -> Result<(), Error> {
-        self.pull(image, &Pull::default()).await
-    }
-
     async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
         self.images.pull(image, how).await.map(drop).map_err(|failure| failure.of_image(image))
     }
@@ -144,7 +140,7 @@ impl Executor for OciExecutor {
         Ok(self.images.get(image).map(|it| it.id))
     }
 
-    quorate_executor::legacy_methods!(resize);
+    quorate_executor::legacy_methods!(prepare(self, image) => self.pull(image, &Pull::default()); exec, resize);
 
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         spec.check()?;
@@ -277,17 +273,8 @@ impl Executor for OciExecutor {
         self.shims.adopt().await
     }
 
-    async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
-        self.shims.exec(task, exec).await
-    }
-
-    async fn exec_with_timeout(
-        &self,
-        task: &TaskId,
-        exec: &ExecSpec,
-        timeout: Duration,
-    ) -> Result<ExecSession, Error> {
-        self.shims.exec_with_timeout(task, exec, timeout).await
+    async fn exec_task(&self, task: &TaskId, exec: &ExecConfig) -> Result<ExecSession, Error> {
+        self.shims.exec_task(task, exec).await
     }
 
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {

@@ -13,7 +13,7 @@ use crate::shim::{can_mount, can_sandbox, has_landlock};
 use crate::{image, nsswitch, session, usage, work_dir};
 use futures::stream::BoxStream;
 use quorate_executor::{
-    Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, Observed,
+    Capabilities, Error, Event, ExecConfig, ExecSession, Executor, Found, Health, Observed,
     PodResources, Pull, Started, Stop, TaskConfig, TaskId, TaskMount, TaskResources, Usage,
     is_plain_name,
 };
@@ -256,10 +256,6 @@ impl Executor for ProcessExecutor {
         self.health_problem().map_or(Health::Healthy, Health::Unhealthy)
     }
 
-    async fn prepare(&self, image: &str) -> Result<(), Error> {
-        image::resolve(image, &Pull::default(), &self.shared).await.map(drop)
-    }
-
     async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
         // There is nothing to fetch, and only a task says with whose rights to look for the file.
         if image::named_path(image).is_some() {
@@ -281,7 +277,10 @@ impl Executor for ProcessExecutor {
         spawn_blocking(limit).await.unwrap_or(Ok(()))
     }
 
-    quorate_executor::legacy_methods!(resize);
+    quorate_executor::legacy_methods! {
+        prepare(self, image) => async { image::resolve(image, &Pull::default(), &self.shared).await.map(drop) };
+        exec, resize
+    }
 
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         let mut launch = self.launch(spec).await?;
@@ -390,19 +389,9 @@ impl Executor for ProcessExecutor {
         self.feed.events()
     }
 
-    async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
+    async fn exec_task(&self, task: &TaskId, exec: &ExecConfig) -> Result<ExecSession, Error> {
         let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
-        session::exec(&pod, task, exec, None).await
-    }
-
-    async fn exec_with_timeout(
-        &self,
-        task: &TaskId,
-        exec: &ExecSpec,
-        timeout: Duration,
-    ) -> Result<ExecSession, Error> {
-        let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
-        session::exec(&pod, task, exec, Some(timeout)).await
+        session::exec(&pod, task, exec).await
     }
 
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {

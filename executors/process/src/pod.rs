@@ -14,7 +14,7 @@ use crate::records::Records;
 use crate::scm_rights;
 use crate::session::Attached;
 use crate::wire::{Inbox, Op, Refusal, Reply, Request, State, announced, decode, encode};
-use quorate_executor::{Error, ExecSpec, Found, Observed, Started, Stop, TaskId};
+use quorate_executor::{Error, ExecConfig, Found, Observed, Started, Stop, TaskId};
 use quorate_seams::{Monotonic, SystemClock, spawn_blocking, timeout};
 use quorate_types::Uid;
 use std::io;
@@ -181,15 +181,14 @@ impl Pod {
     pub(crate) async fn exec(
         &self,
         task: &TaskId,
-        spec: &ExecSpec,
-        timeout: Option<Duration>,
+        spec: &ExecConfig,
         streams: &[OwnedFd],
     ) -> Result<(), Error> {
         let op = Op::Exec {
             task: task.clone(),
             argv: spec.command.clone(),
             tty: spec.tty,
-            timeout,
+            timeout: spec.timeout,
             drain: !spec.tty,
         };
         match self.ask_with(op, streams).await {

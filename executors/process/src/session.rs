@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use futures::sink::{SinkExt, drain, unfold as sink};
 use futures::stream::{StreamExt, try_unfold, unfold};
 use quorate_executor::{
-    Error, ExecEvent, ExecInput, ExecResize, ExecSession, ExecSpec, TaskId, TerminalSize,
+    Error, ExecConfig, ExecEvent, ExecInput, ExecResize, ExecSession, TaskId, TerminalSize,
 };
 use quorate_seams::{Task, spawn};
 use rustix::fs::{OFlags, fcntl_setfl};
@@ -27,7 +27,6 @@ use std::future::pending;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncReadExt, Interest};
 use tokio::net::UnixStream;
@@ -92,12 +91,11 @@ fn read(descriptor: &OwnedFd) -> io::Result<Bytes> {
 pub(crate) async fn exec(
     pod: &Pod,
     task: &TaskId,
-    spec: &ExecSpec,
-    timeout: Option<Duration>,
+    spec: &ExecConfig,
 ) -> Result<ExecSession, Error> {
     let failed = |error| Error::io(format!("making streams for a command in {task}"), error);
     let (ours, theirs) = streams(spec).map_err(failed)?;
-    pod.exec(task, spec, timeout, &theirs).await?;
+    pod.exec(task, spec, &theirs).await?;
     drop(theirs);
     let (input, writing) = input(ours.input);
     let listening = Listening {
@@ -123,7 +121,7 @@ struct AgentEnds {
 
 /// Creates the streams of a command. The command's ends are standard input, output and error, and
 /// the pipe for the report about its exit.
-fn streams(spec: &ExecSpec) -> io::Result<(AgentEnds, [OwnedFd; 4])> {
+fn streams(spec: &ExecConfig) -> io::Result<(AgentEnds, [OwnedFd; 4])> {
     let (status, reported) = pipe_with(PipeFlags::CLOEXEC)?;
     let status = End::new(status)?;
     if spec.tty {

@@ -155,6 +155,16 @@ impl WasmExecutor {
         let handle = handle.map_err(|error| Error::io("starting the threads for guests", error))?;
         Ok(Launcher { shared: Arc::clone(&self.shared), runs: Arc::clone(&self.runs), handle })
     }
+
+    /// Fetches and compiles a module before any pod needs it. A file is read with the rights of this program.
+    ///
+    /// # Errors
+    /// [`Error::Artifact`] if there is no such module, or it cannot run here.
+    #[quorate_macros::boxed]
+    pub async fn precompile(&self, image: &str) -> Result<(), Error> {
+        let program = self.shared.program(image, &Pull::default(), &Security::default()).await;
+        program.map(drop).map_err(|failure| failure.of_image(image))
+    }
 }
 
 /// Where to find modules.
@@ -243,11 +253,6 @@ impl Executor for WasmExecutor {
         )
     }
 
-    async fn prepare(&self, image: &str) -> Result<(), Error> {
-        let program = self.shared.program(image, &Pull::default(), &Security::default()).await;
-        program.map(drop).map_err(|failure| failure.of_image(image))
-    }
-
     async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
         // Whose file it is becomes known only with the task, whose creation reports what is wrong.
         let anybody = Security { non_root: true, ..Security::default() };
@@ -261,7 +266,7 @@ impl Executor for WasmExecutor {
         self.shared.programs.compilations.wait_for(image).await;
     }
 
-    quorate_executor::legacy_methods!();
+    quorate_executor::legacy_methods!(prepare(self, image) => self.precompile(image));
 
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         let spec = Self::resolve(spec).await?;

@@ -258,7 +258,7 @@ impl Agent {
         exec: &ExecSpec,
     ) -> Result<ExecSession, Error> {
         let (executor, task) = streams::find_task(&self.node, &self.managers.pods, pod, container)?;
-        Ok(executor.exec(&task, exec).await?)
+        Ok(executor.exec_task(&task, &exec.config()).await?)
     }
 
     /// Attaches to the main process of a container of a pod on this node: to its output and, with

@@ -8,8 +8,8 @@ use crate::plan::Choices;
 use crate::workload::Kind;
 use futures::stream::BoxStream;
 use quorate_executor::{
-    Capabilities, Error, Event, Executor, ExitCause, ExitRecord, Found, Health, Observed, Started,
-    Stop, TaskConfig, TaskId,
+    Capabilities, Error, Event, Executor, ExitCause, ExitRecord, Found, Health, Observed, Pull,
+    Started, Stop, TaskConfig, TaskId,
 };
 use quorate_macros::async_impl;
 use quorate_seams::{Host, Monotonic};
@@ -183,7 +183,7 @@ impl Executor for FakeExecutor {
         Health::Healthy
     }
 
-    async fn prepare(&self, image: &str) -> Result<(), Error> {
+    async fn pull(&self, image: &str, _: &Pull) -> Result<(), Error> {
         if image == SLOW_IMAGE {
             self.cluster.clock.sleep(self.cluster.random.up_to(PULL)).await;
         }

@@ -3,8 +3,9 @@
 use futures::sink::{SinkExt, drain};
 use futures::stream::{BoxStream, StreamExt};
 use quorate_executor::{
-    Capabilities, Error, Event, ExecEvent, ExecSession, ExecSpec, Executor, ExitCause, ExitRecord,
-    Found, Health, Observed, PodResources, Started, Stop, TaskConfig, TaskId, TaskResources, Usage,
+    Capabilities, Error, Event, ExecConfig, ExecEvent, ExecSession, Executor, ExitCause,
+    ExitRecord, Found, Health, Observed, PodResources, Pull, Started, Stop, TaskConfig, TaskId,
+    TaskResources, Usage,
 };
 use quorate_macros::async_impl;
 use quorate_seams::SystemClock;
@@ -164,7 +165,7 @@ impl Executor for FakeExecutor {
         self.reach().map_or_else(|error| Health::Unhealthy(error.to_string()), |_| Health::Healthy)
     }
 
-    async fn prepare(&self, image: &str) -> Result<(), Error> {
+    async fn pull(&self, image: &str, _: &Pull) -> Result<(), Error> {
         drop(self.reach()?);
         if image == "missing" {
             let reason = "there is none; put it there".to_owned();
@@ -241,7 +242,7 @@ impl Executor for FakeExecutor {
         Ok(())
     }
 
-    async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
+    async fn exec_task(&self, task: &TaskId, exec: &ExecConfig) -> Result<ExecSession, Error> {
         let mut state = self.reach()?;
         assert!(matches!(state.tasks.get(task), Some(Observed::Running(_))), "{task} does not run");
         let command = exec.command.join(" ");

@@ -2,7 +2,7 @@
 
 use crate::failure::{holds, same};
 use crate::{Bench, Case, Failure, Verdict};
-use quorate_executor::{Error, ExitCause, Observed, Stop, TaskConfig};
+use quorate_executor::{Error, ExitCause, Observed, Pull, PullPolicy, Stop, TaskConfig};
 
 pub(super) const CASES: &[Case] = &[
     case!("errors.a_missing_image_is_an_answer", image),
@@ -23,18 +23,28 @@ pub(super) const CASES: &[Case] = &[
 
 async fn image(b: &Bench<'_>) -> Verdict {
     let image = &b.subject().missing_image;
-    let answer = b.executor().prepare(image).await;
-    let Err(error) = answer else { return Err(Failure::differs("preparing it", "Err", answer)) };
+    let mut answer =
+        b.executor().pull(image, &Pull { policy: PullPolicy::Never, ..Pull::default() }).await;
+    // A file is not fetched, and only a task says with whose rights to look for it.
+    if answer.is_ok() && image.starts_with("file://") {
+        answer = create_missing(b).await.1;
+    }
+    let Err(error) = answer else { return Err(Failure::differs("pulling it", "Err", answer)) };
     holds("it is an artefact's error", matches!(error, Error::Artifact { .. }), &error)?;
     holds("trying again is no use", !error.is_transient(), &error)?;
     holds("it names the image", error.to_string().contains(image), &error)
 }
 
-async fn image_task(b: &Bench<'_>) -> Verdict {
+async fn create_missing(b: &Bench<'_>) -> (TaskConfig, Result<(), Error>) {
     let mut spec = b.new_task("main", &["exit=0"]);
     spec.image.clone_from(&b.subject().missing_image);
     let answer = b.executor().create_task(&spec).await;
     b.keep(&spec.id);
+    (spec, answer)
+}
+
+async fn image_task(b: &Bench<'_>) -> Verdict {
+    let (spec, answer) = create_missing(b).await;
     holds("it is refused", matches!(answer, Err(Error::Artifact { .. })), &answer)?;
     same("the task", Observed::Absent, b.observe(&spec.id).await)
 }

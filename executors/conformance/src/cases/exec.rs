@@ -45,7 +45,10 @@ fn command(b: &Bench<'_>, spec: &TaskConfig, steps: &[&str]) -> ExecSpec {
 }
 
 async fn open(b: &Bench<'_>, spec: &TaskConfig, exec: &ExecSpec) -> Result<ExecSession, Failure> {
-    b.executor().exec(&spec.id, exec).await.map_err(Failure::call("running a command"))
+    b.executor()
+        .exec_task(&spec.id, &exec.config())
+        .await
+        .map_err(Failure::call("running a command"))
 }
 
 /// Reads a session until its end.
@@ -159,8 +162,9 @@ async fn timeout(b: &Bench<'_>) -> Verdict {
         command(b, &spec, &["ignore=15", "spawn=setsid hang", "spawn=spawn=hang out=all", "hang"]);
     // The first one is killed while it starts. On a busy machine, further ones are, too.
     for millis in [0, 500, 2000, 8000, 16_000] {
-        let timeout = Duration::from_millis(millis);
-        let session = b.executor().exec_with_timeout(&spec.id, &exec, timeout).await;
+        let mut exec = exec.config();
+        exec.timeout = Some(Duration::from_millis(millis));
+        let session = b.executor().exec_task(&spec.id, &exec).await;
         let said = listen(b, &mut session.map_err(Failure::call("running a command"))?).await?;
         same("its exit code", Some(137), said.code)?;
         b.until("only the task and the command whose client has left run", async || {
@@ -177,17 +181,17 @@ async fn timeout(b: &Bench<'_>) -> Verdict {
 
 async fn ended(b: &Bench<'_>) -> Verdict {
     let spec = b.new_task("main", &["exit=0"]);
-    let answer = b.executor().exec(&spec.id, &command(b, &spec, &["exit=0"])).await;
+    let answer = b.executor().exec_task(&spec.id, &command(b, &spec, &["exit=0"]).config()).await;
     holds("an absent task has none", matches!(answer, Err(Error::Absent(_))), &answer)?;
     b.run_out(&spec).await?;
-    let answer = b.executor().exec(&spec.id, &command(b, &spec, &["exit=0"])).await;
+    let answer = b.executor().exec_task(&spec.id, &command(b, &spec, &["exit=0"]).config()).await;
     holds("an ended task has none", answer.is_err(), &answer)
 }
 
 async fn missing(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["out=up", "hang"]).await?;
     let exec = ExecSpec { command: vec!["/nonexistent/program".into()], ..ExecSpec::default() };
-    let told = match b.executor().exec(&spec.id, &exec).await {
+    let told = match b.executor().exec_task(&spec.id, &exec.config()).await {
         Err(_) => true,
         Ok(mut session) => {
             !matches!(listen(b, &mut session).await, Ok(ExecOutput { code: Some(0), .. }))
@@ -199,6 +203,6 @@ async fn missing(b: &Bench<'_>) -> Verdict {
 
 async fn not_offered(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["out=up", "hang"]).await?;
-    let answer = b.executor().exec(&spec.id, &command(b, &spec, &["exit=0"])).await;
+    let answer = b.executor().exec_task(&spec.id, &command(b, &spec, &["exit=0"]).config()).await;
     holds("it is unsupported", matches!(answer, Err(Error::Unsupported { .. })), &answer)
 }

@@ -2,7 +2,7 @@
 
 use crate::failure::{holds, same};
 use crate::{Bench, Case, Failure, Verdict};
-use quorate_executor::{Health, Observed};
+use quorate_executor::{Health, Observed, Pull};
 
 pub(super) const CASES: &[Case] = &[
     case!("lifecycle.an_executor_is_healthy", healthy),
@@ -25,10 +25,10 @@ pub(super) const CASES: &[Case] = &[
 
 async fn healthy(b: &Bench<'_>) -> Verdict {
     same("health", Health::Healthy, b.executor().health().await)?;
-    let prepared = b.executor().prepare(&b.subject().image).await;
-    prepared.map_err(Failure::call("preparing the probe's image"))?;
-    let again = b.executor().prepare(&b.subject().image).await;
-    again.map_err(Failure::call("preparing the probe's image again"))
+    let pulled = b.executor().pull(&b.subject().image, &Pull::default()).await;
+    pulled.map_err(Failure::call("pulling the probe's image"))?;
+    let again = b.executor().pull(&b.subject().image, &Pull::default()).await;
+    again.map_err(Failure::call("pulling the probe's image again"))
 }
 
 async fn absent(b: &Bench<'_>) -> Verdict {

@@ -4,8 +4,8 @@ use super::{Fault, alter, output};
 use crate::Cut;
 use futures::stream::{BoxStream, StreamExt, iter, pending};
 use quorate_executor::{
-    Capabilities, Error, Event, ExecSession, ExecSpec, Executor, ExitCause, ExitRecord, Found,
-    Health, Observed, SharedExecutor, Started, Stop, TaskConfig, TaskId,
+    Capabilities, Error, Event, ExecConfig, ExecSession, Executor, ExitCause, ExitRecord, Found,
+    Health, Observed, Pull, SharedExecutor, Started, Stop, TaskConfig, TaskId,
 };
 use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
@@ -16,7 +16,6 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Duration;
 
 /// Disconnects the executors that were created with it from their backend.
 #[derive(Clone, Debug, Default)]
@@ -129,16 +128,17 @@ impl Executor for Faulty {
         self.inner.health().await
     }
 
-    async fn prepare(&self, image: &str) -> Result<(), Error> {
-        match self.inner.prepare(image).await {
-            Err(Error::Artifact { reason, .. }) if self.has(Fault::MissingImageIsTransient) => {
-                Err(Error::Unreachable { executor: self.kind(), reason })
-            }
-            other => other,
+    async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
+        if self.has(Fault::MissingImageIsTransient) {
+            return Err(Error::Unreachable {
+                executor: self.kind(),
+                reason: format!("no {image}"),
+            });
         }
+        self.inner.pull(image, how).await
     }
 
-    quorate_executor::legacy_methods!();
+    quorate_executor::legacy_methods!(prepare(self, image) => self.inner.prepare(image); exec);
 
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         let spec = &alter::spec(self.fault, spec);
@@ -277,20 +277,11 @@ impl Executor for Faulty {
         }
     }
 
-    async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
+    async fn exec_task(&self, task: &TaskId, exec: &ExecConfig) -> Result<ExecSession, Error> {
         if self.has(Fault::AnswersOddly) {
             return Err(Error::Absent(task.clone()));
         }
-        self.inner.exec(task, exec).await
-    }
-
-    async fn exec_with_timeout(
-        &self,
-        task: &TaskId,
-        exec: &ExecSpec,
-        timeout: Duration,
-    ) -> Result<ExecSession, Error> {
-        self.inner.exec_with_timeout(task, exec, timeout).await
+        self.inner.exec_task(task, exec).await
     }
 
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {

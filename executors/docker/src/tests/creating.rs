@@ -68,7 +68,7 @@ async fn a_name_that_is_taken_by_another_container_is_an_error_that_names_it() {
 #[tokio::test]
 async fn an_image_that_has_gone_since_it_was_prepared_is_prepared_again_once() {
     let node = Node::new().await;
-    node.executor.prepare("probe:1").await.unwrap();
+    node.executor.pull("probe:1", &Pull::default()).await.unwrap();
     node.engine.world().images.clear();
     node.engine.world().registry.insert("probe:1".to_owned());
     node.executor.create_task(&node.spec).await.unwrap();
@@ -85,10 +85,10 @@ async fn a_registry_that_is_not_reached_is_no_missing_image() {
     let node = Node::new().await;
     node.engine
         .inject("pull", Injection::Answers(EngineError::Failed("dial tcp: timeout".to_owned())));
-    let error = node.executor.prepare("other:1").await.unwrap_err();
+    let error = node.executor.pull("other:1", &Pull::default()).await.unwrap_err();
     assert!(error.is_transient(), "{error}");
     assert_eq!(error.to_string(), "image \"other:1\" cannot be pulled: dial tcp: timeout");
-    let error = node.executor.prepare("other:1").await.unwrap_err();
+    let error = node.executor.pull("other:1", &Pull::default()).await.unwrap_err();
     assert!(matches!(error, Error::Artifact { .. }), "{error}");
 }
 
@@ -106,6 +106,7 @@ async fn policies_say_when_an_image_is_pulled() {
         if had {
             node.engine.world().images.insert("other:1".to_owned());
         }
+        #[expect(deprecated, reason = "it uses the executor's own policy")]
         let prepared = node.executor.prepare("other:1").await;
         assert_eq!(prepared.is_ok(), had || policy != PullPolicy::Never, "{policy:?} {had}");
         assert_eq!(node.engine.count("pull"), pulls, "{policy:?} {had}");
@@ -148,7 +149,8 @@ async fn of_several_logins_for_a_registry_each_is_tried() {
 async fn concurrent_pulls_of_an_image_are_deduplicated() {
     let node = Node::new().await;
     node.engine.world().registry.insert("other:1".to_owned());
-    let both = tokio::join!(node.executor.prepare("other:1"), node.executor.prepare("other:1"));
+    let pull = async || node.executor.pull("other:1", &Pull::default()).await;
+    let both = tokio::join!(pull(), pull());
     assert!(both.0.is_ok() && both.1.is_ok(), "{both:?}");
     assert_eq!(node.engine.count("pull"), 1);
 }
@@ -178,14 +180,14 @@ async fn image_gc_removes_only_images_that_this_node_pulled() {
     let images = ["a:1", "b:1", "c:1"];
     node.engine.world().registry.extend(images.map(str::to_owned));
     for image in images {
-        node.executor.prepare(image).await.unwrap();
+        node.executor.pull(image, &Pull::default()).await.unwrap();
     }
     let left: Vec<String> = node.engine.world().images.iter().cloned().collect();
     assert_eq!(left, ["b:1", "c:1", "probe:1"]);
     // The engine refuses to remove an image that a container uses: another one has to go.
     node.engine
         .inject("remove_image", Injection::Answers(EngineError::Conflict("in use".to_owned())));
-    node.executor.prepare("a:1").await.unwrap();
+    node.executor.pull("a:1", &Pull::default()).await.unwrap();
     let left: Vec<String> = node.engine.world().images.iter().cloned().collect();
     assert_eq!(left, ["a:1", "b:1", "probe:1"]);
 }

@@ -91,7 +91,7 @@ impl Node {
         let exec =
             ExecSpec { command: vec![self.probe.clone(), step.to_owned()], ..ExecSpec::default() };
         let (mut session, mut said) =
-            (self.executor.exec(task, &exec).await.unwrap(), String::new());
+            (self.executor.exec_task(task, &exec.config()).await.unwrap(), String::new());
         while let Some(Ok(ExecEvent::Stdout(bytes) | ExecEvent::Stderr(bytes))) =
             session.events.next().await
         {

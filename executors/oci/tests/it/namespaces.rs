@@ -234,7 +234,7 @@ async fn a_command_may_open_its_streams_and_leave_them_to_a_background_process()
             ];
             let command = command.map(str::to_owned).into();
             let exec = ExecSpec { command, stdin: true, ..ExecSpec::default() };
-            let session = node.executor.exec(&spec.id, &exec).await.unwrap();
+            let session = node.executor.exec_task(&spec.id, &exec.config()).await.unwrap();
             let events: Vec<_> = session.events.map(Result::unwrap).collect().await;
             assert_eq!(
                 events.last(),
@@ -243,7 +243,10 @@ async fn a_command_may_open_its_streams_and_leave_them_to_a_background_process()
                 spec.id
             );
             let go = [Probe::IN_IMAGE, "write=/dev/shm/go:x"].map(str::to_owned).into();
-            node.executor.exec(&spec.id, &ExecSpec { command: go, ..exec }).await.unwrap();
+            node.executor
+                .exec_task(&spec.id, &ExecSpec { command: go, ..exec }.config())
+                .await
+                .unwrap();
             until("the background process has printed", || shm.join("done").exists());
         }
         node.clear().await;

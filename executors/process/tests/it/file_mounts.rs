@@ -16,7 +16,7 @@ fn can_mount(node: &Node) -> Option<()> {
 
 pub(crate) async fn read(node: &Node, spec: &TaskConfig, path: &Path) -> String {
     let command = shell(&format!("cat {}", path.display()));
-    rest(&mut node.executor.exec(&spec.id, &command).await.unwrap()).await.0
+    rest(&mut node.executor.exec_task(&spec.id, &command.config()).await.unwrap()).await.0
 }
 
 /// Replaces a file as editors and DHCP clients do.

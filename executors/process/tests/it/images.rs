@@ -31,7 +31,7 @@ async fn a_program_that_the_cluster_keeps_is_fetched_once_and_runs() {
     node.executor.remove_unused_images().await.unwrap();
     assert!(node.executor.images().await.unwrap().is_empty());
     let missing = format!("blob://{}", Digest::of(b"none"));
-    let refused = node.executor.prepare(&missing).await.unwrap_err();
+    let refused = node.executor.pull(&missing, &Pull::default()).await.unwrap_err();
     assert!(matches!(refused, Error::Artifact { .. }), "{refused}");
 }
 

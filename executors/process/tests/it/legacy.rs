@@ -2,11 +2,12 @@
 
 #![allow(deprecated, reason = "it knows no other names")]
 
+use crate::sessions::{rest, shell};
 use crate::support::{Node, lines, pod, said};
 use futures::stream::BoxStream;
 use quorate_executor::{
-    Capabilities, Error, Event, Executor, Found, Health, Observed, Resources, SharedExecutor,
-    Started, Stop, TaskExtras, TaskId, TaskSpec,
+    Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, Observed, Pull,
+    Resources, SharedExecutor, Started, Stop, TaskExtras, TaskId, TaskSpec,
 };
 use quorate_types::Uid;
 
@@ -33,6 +34,7 @@ forward! {
     create(spec: &TaskSpec) -> Result<(), Error>;
     create_with(spec: &TaskSpec, extras: &TaskExtras) -> Result<(), Error>;
     start(task: &TaskId) -> Result<Started, Error>;
+    exec(task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error>;
     resize(task: &TaskId, limits: [Resources], extras: &TaskExtras) -> Result<(), Error>;
     observe(task: &TaskId) -> Observed;
     stop(task: &TaskId, how: [Stop]) -> Result<(), Error>;
@@ -47,10 +49,15 @@ async fn the_former_methods_are_called_and_answered() {
     let former = Former(node.executor.clone());
     let mut task = node.shell(&pod(), "main", "echo up $HOSTNAME; sleep 60");
     task.host_name = Some("web-0".to_owned());
+    former.pull(&task.image, &Pull::default()).await.unwrap();
+    let missing = former.pull("file:///nonexistent", &Pull::default()).await;
+    assert!(matches!(missing, Err(Error::Artifact { .. })), "{missing:?}");
     former.create_task(&task).await.unwrap();
     former.start(&task.id).await.unwrap();
     said(&task, "up web-0").await;
     assert_eq!(lines(&task), ["stdout F up web-0"]);
+    let mut session = former.exec_task(&task.id, &shell("echo in").config()).await.unwrap();
+    assert_eq!(rest(&mut session).await.0, "in\n");
     former.resize_task(&task.id, task.task_resources()).await.unwrap();
     former.stop(&task.id, Stop::Kill).await.unwrap();
     let (spec, _) = TaskSpec::split(node.shell(&task.id.pod, "other", "true"));

@@ -65,7 +65,7 @@ async fn sleeping() -> (Node, TaskConfig) {
 async fn a_terminal_controls_its_command_and_has_a_size() {
     let (node, spec) = sleeping().await;
     let exec = ExecSpec { tty: true, stdin: true, ..shell("exec sh") };
-    let mut session = node.executor.exec(&spec.id, &exec).await.unwrap();
+    let mut session = node.executor.exec_task(&spec.id, &exec.config()).await.unwrap();
     session.resize.send(TerminalSize { columns: 91, rows: 17 }).await.unwrap();
     say(&mut session, "stty size; echo $TERM; tty\n").await;
     let heard = hear(&mut session, "/dev/pts/").await;
@@ -82,8 +82,11 @@ async fn a_terminal_controls_its_command_and_has_a_size() {
 #[tokio::test]
 async fn a_signal_is_reported_as_128_plus_its_number() {
     let (node, spec) = sleeping().await;
-    let mut session =
-        node.executor.exec(&spec.id, &shell("echo last; kill -TERM $$")).await.unwrap();
+    let mut session = node
+        .executor
+        .exec_task(&spec.id, &shell("echo last; kill -TERM $$").config())
+        .await
+        .unwrap();
     let (heard, end) = rest(&mut session).await;
     assert!(heard == "last\n" && matches!(end, Some(Ok(143))), "{heard:?} {end:?}");
 }
@@ -93,7 +96,7 @@ async fn background_processes_of_an_exec_end_with_the_task() {
     let (node, spec) = sleeping().await;
     let token = token();
     let script = format!("sh -c 'while :; do sleep 1; done' {token} & echo begun");
-    let mut session = node.executor.exec(&spec.id, &shell(&script)).await.unwrap();
+    let mut session = node.executor.exec_task(&spec.id, &shell(&script).config()).await.unwrap();
     let (heard, end) = rest(&mut session).await;
     assert!(heard == "begun\n" && matches!(end, Some(Ok(0))), "{heard:?} {end:?}");
     assert!(!processes(&token).is_empty(), "it goes on although its command has ended");
@@ -107,7 +110,7 @@ async fn a_command_prints_on_after_its_client_has_left() {
     let done = dir.path().join("done");
     // More than a pipe holds.
     let script = format!("seq 50000 && seq 50000 >&2 && touch {}", done.display());
-    drop(node.executor.exec(&spec.id, &shell(&script)).await.unwrap());
+    drop(node.executor.exec_task(&spec.id, &shell(&script).config()).await.unwrap());
     until("it has printed everything", || done.exists()).await;
 }
 
@@ -116,7 +119,7 @@ async fn dropping_a_tty_session_hangs_up_its_command() {
     let (node, spec) = sleeping().await;
     let token = token();
     let exec = ExecSpec { tty: true, stdin: true, ..shell(&format!("echo up; cat; : {token}")) };
-    let mut session = node.executor.exec(&spec.id, &exec).await.unwrap();
+    let mut session = node.executor.exec_task(&spec.id, &exec.config()).await.unwrap();
     hear(&mut session, "up").await;
     drop(session);
     until("the command is gone", || processes(&token).is_empty()).await;
@@ -127,12 +130,13 @@ async fn a_program_that_is_not_there_is_named() {
     let (node, spec) = sleeping().await;
     for program in ["no-such-program", "/no/such/program"] {
         let exec = ExecSpec { command: vec![program.to_owned()], ..ExecSpec::default() };
-        match node.executor.exec(&spec.id, &exec).await {
+        match node.executor.exec_task(&spec.id, &exec.config()).await {
             Err(Error::Start { command, .. }) => assert_eq!(command, program),
             other => panic!("{program}: {other:?}"),
         }
     }
-    let text = node.executor.exec(&spec.id, &shell(&"x".repeat(200_000))).await.unwrap_err();
+    let text =
+        node.executor.exec_task(&spec.id, &shell(&"x".repeat(200_000)).config()).await.unwrap_err();
     assert!(text.to_string().contains("put it into a file"), "{text}");
 }
 

@@ -39,7 +39,7 @@ async fn a_killed_shim_loses_running_tasks_keeps_records_and_leaves_no_process()
     assert_eq!(node.executor.adopt().await.unwrap().len(), 3);
 
     let command = ExecSpec { command: vec!["true".to_owned()], ..ExecSpec::default() };
-    let refused = node.executor.exec(&running.id, &command).await.unwrap_err();
+    let refused = node.executor.exec_task(&running.id, &command.config()).await.unwrap_err();
     assert!(refused.to_string().ends_with("does not run"), "{refused}");
     let refused = node.executor.attach(&running.id, false).await.unwrap_err();
     assert!(refused.to_string().ends_with("does not run"), "{refused}");

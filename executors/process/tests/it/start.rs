@@ -1,7 +1,7 @@
 //! The environment in which a task starts, and starts that fail.
 
 use crate::support::{Node, lines, open, open_with, pod, processes, until};
-use quorate_executor::{Error, Executor, ExitCause, Observed, Seccomp, TaskMount};
+use quorate_executor::{Error, Executor, ExitCause, Observed, Pull, Seccomp, TaskMount};
 use quorate_process::{ShimCommand, testing};
 use quorate_test_support::{Need, require};
 use std::os::unix::fs::PermissionsExt;
@@ -92,14 +92,17 @@ async fn images_come_from_the_artefact_directory_or_are_reported_missing() {
     spec.image = "hello:1".into();
     spec.args = vec!["world".into()];
     let path = node.dir.path().join("images/hello/1");
-    for result in [node.executor.prepare("hello:1").await, node.executor.create_task(&spec).await] {
+    for result in [
+        node.executor.pull("hello:1", &Pull::default()).await,
+        node.executor.create_task(&spec).await,
+    ] {
         let error = result.unwrap_err();
         assert!(matches!(error, Error::Artifact { .. }), "{error}");
         assert!(error.to_string().contains(path.to_str().unwrap()), "{error}");
     }
     std::fs::create_dir_all(path.parent().unwrap()).unwrap();
     write_script(&path, "#!/bin/sh\necho hello $1\n");
-    node.executor.prepare("hello:1").await.unwrap();
+    node.executor.pull("hello:1", &Pull::default()).await.unwrap();
     assert_eq!(node.output(&spec).await, ["stdout F hello world"]);
 
     // If there is an image, the command replaces it and is looked up in the task's own `PATH`.

@@ -72,7 +72,7 @@ async fn a_task_with_a_volume(shim: &Path) {
     assert_eq!(lines(&spec), expected.map(|line| format!("stdout F {line}")));
 
     // Additional commands have the same view and the same restrictions.
-    let mut session = node.executor.exec(&spec.id, &shell(script)).await.unwrap();
+    let mut session = node.executor.exec_task(&spec.id, &shell(script).config()).await.unwrap();
     let (heard, end) = rest(&mut session).await;
     assert_eq!(heard.lines().collect::<Vec<_>>(), expected);
     assert!(matches!(end, Some(Ok(0))), "{end:?}");
@@ -82,5 +82,8 @@ async fn a_task_with_a_volume(shim: &Path) {
     assert_eq!(read(&node, &spec, &file).await, "hello\n");
     // The reaper has the capability for that, and is out of the task's reach.
     let traces = shell("cat /proc/$PPID/environ >/dev/null 2>&1 || echo denied");
-    assert_eq!(rest(&mut node.executor.exec(&spec.id, &traces).await.unwrap()).await.0, "denied\n");
+    assert_eq!(
+        rest(&mut node.executor.exec_task(&spec.id, &traces.config()).await.unwrap()).await.0,
+        "denied\n"
+    );
 }

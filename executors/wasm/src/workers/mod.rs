@@ -165,10 +165,6 @@ impl Executor for WasmWorkers {
         }
     }
 
-    async fn prepare(&self, image: &str) -> Result<(), Error> {
-        self.compiler.prepare(image).await
-    }
-
     async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
         self.compiler.pull(image, how).await
     }
@@ -177,7 +173,7 @@ impl Executor for WasmWorkers {
         self.compiler.compiling(image).await;
     }
 
-    quorate_executor::legacy_methods!();
+    quorate_executor::legacy_methods!(prepare(self, image) => self.compiler.precompile(image));
 
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         let spec = &WasmExecutor::resolve(spec).await?;

@@ -34,7 +34,7 @@ fn entry(bench: &Bench) -> PathBuf {
 async fn a_changed_entry_is_never_run() {
     let mut bench = Bench::new();
     let image = bench.wat("ok.wasm", &start(""));
-    bench.executor.prepare(&image).await.unwrap();
+    bench.executor.precompile(&image).await.unwrap();
     let path = entry(&bench);
     let genuine = std::fs::read(&path).unwrap();
     // Whichever byte changes, the module is compiled again, and the entry is restored.
@@ -57,9 +57,9 @@ async fn another_nodes_entry_is_never_run() {
     let (one, two) = (Bench::new(), Bench::new());
     let text = start("");
     let image = one.wat("ok.wasm", &text);
-    one.executor.prepare(&image).await.unwrap();
+    one.executor.precompile(&image).await.unwrap();
     let image = two.wat("ok.wasm", &text);
-    two.executor.prepare(&image).await.unwrap();
+    two.executor.precompile(&image).await.unwrap();
     let (theirs, mine) = (entry(&one), entry(&two));
     assert_eq!(theirs.file_name(), mine.file_name());
     let genuine = std::fs::read(&mine).unwrap();
@@ -73,7 +73,7 @@ async fn another_nodes_entry_is_never_run() {
 async fn a_restarted_executor_reuses_compiled_programs() {
     let bench = Bench::new();
     let image = bench.wat("ok.wasm", &start(""));
-    bench.executor.prepare(&image).await.unwrap();
+    bench.executor.precompile(&image).await.unwrap();
     let written = std::fs::metadata(entry(&bench)).unwrap();
     let bench = reopened(bench).await;
     assert!(bench.run_out(&bench.task(&image)).await.succeeded());
@@ -102,11 +102,11 @@ async fn a_blob_is_verified_against_its_digest() {
     assert_eq!(bench.path("wasm/programs").read_dir().unwrap().count(), 1, "only the key is left");
     for (digest, reason) in [(other, "digest mismatch"), (hex(b"none"), "does not exist")] {
         let image = format!("blob://sha256:{digest}");
-        let refused = bench.executor.prepare(&image).await.unwrap_err();
+        let refused = bench.executor.precompile(&image).await.unwrap_err();
         assert!(matches!(refused, Error::Artifact { .. }), "{refused}");
         assert!(refused.to_string().contains(reason), "{refused}");
     }
-    let none = Bench::new().executor.prepare(&spec.image).await.unwrap_err();
+    let none = Bench::new().executor.precompile(&spec.image).await.unwrap_err();
     assert!(none.to_string().contains("this node has no blobs"), "{none}");
 }
 
@@ -114,7 +114,7 @@ async fn a_blob_is_verified_against_its_digest() {
 async fn a_module_that_is_too_large_is_refused_unread() {
     let bench = Bench::with(|options| options.max_module_bytes = 1000);
     let image = bench.module("large.wasm", &[0; 1001]);
-    let refused = bench.executor.prepare(&image).await.unwrap_err();
+    let refused = bench.executor.precompile(&image).await.unwrap_err();
     assert!(matches!(refused, Error::Artifact { .. }), "{refused}");
     assert!(refused.to_string().contains("limit of 1000 bytes"), "{refused}");
 }
@@ -133,7 +133,7 @@ async fn a_known_file_is_read_again_only_if_it_changes() {
     let image = bench.wat("m.wasm", &text("nop"));
     until(async || {
         let before = bytes_read();
-        bench.executor.prepare(&image).await.unwrap();
+        bench.executor.precompile(&image).await.unwrap();
         (bytes_read() - before < padding.len()).then_some(())
     })
     .await;

@@ -173,7 +173,7 @@ async fn invalid_modules_are_rejected_with_the_cause() {
     for Bad(name, bytes, why) in all.into_iter().flatten() {
         let spec = bench.task(&bench.module("bad.wasm", &bytes));
         for answer in
-            [bench.executor.prepare(&spec.image).await, bench.executor.create_task(&spec).await]
+            [bench.executor.precompile(&spec.image).await, bench.executor.create_task(&spec).await]
         {
             let error = answer.expect_err(name);
             assert!(matches!(error, Error::Artifact { .. }), "{name}: {error}");
@@ -194,7 +194,7 @@ async fn truncated_and_corrupted_modules_do_no_harm() {
     let whole = wat::parse_str(SLEEPER).unwrap();
     for length in 0..whole.len() {
         let image = bench.module("cut.wasm", &whole[..length]);
-        let error = bench.executor.prepare(&image).await.expect_err("a part is no program");
+        let error = bench.executor.precompile(&image).await.expect_err("a part is no program");
         assert!(matches!(error, Error::Artifact { .. }), "{length} bytes: {error}");
     }
     for at in 0..whole.len() {
@@ -225,7 +225,7 @@ async fn invalid_image_references_are_rejected() {
         ("blob://sha256:12", "64 lower-case hex digits"),
         ("", "must be file:///path"),
     ] {
-        let error = bench.executor.prepare(image).await.expect_err(image);
+        let error = bench.executor.precompile(image).await.expect_err(image);
         assert!(matches!(error, Error::Artifact { .. }), "{image}: {error}");
         assert!(error.to_string().contains(why), "{image}: {error}");
     }

@@ -5,7 +5,7 @@ use crate::counters::Counters;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, Stream, StreamExt, empty, poll_fn};
 use quorate_executor::{
-    Capabilities, Error, Event, ExecSession, ExecSpec, Executor, Found, Health, Observed,
+    Capabilities, Error, Event, ExecConfig, ExecSession, Executor, Found, Health, Observed,
     PodResources, Pull, SharedExecutor, Started, Stop, TaskConfig, TaskId, TaskResources, Usage,
 };
 use quorate_guard::Call;
@@ -29,7 +29,7 @@ fn limits(method: &str) -> [Duration; 2] {
     let seconds = Duration::from_secs;
     match method {
         "compiling" => [Duration::MAX; 2],
-        "prepare" | "pull" => [seconds(600), Duration::MAX],
+        "pull" => [seconds(600), Duration::MAX],
         // These may copy, compile or delete a whole image.
         "create" | "remove" | "remove_pod" => [seconds(10), seconds(600)],
         "usage" | "shared_memory" | "close" => [seconds(10); 2],
@@ -178,10 +178,6 @@ impl Executor for Guarded {
         health.unwrap_or_else(|why| Health::Unhealthy(why.to_string()))
     }
 
-    async fn prepare(&self, image: &str) -> Result<(), Error> {
-        self.ask("prepare", image, self.executor.prepare(image)).await
-    }
-
     async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
         self.ask("pull", image, self.executor.pull(image, how)).await
     }
@@ -273,21 +269,9 @@ impl Executor for Guarded {
         self.stream("events", events).filter_map(|event| ready(event.ok())).boxed()
     }
 
-    async fn exec(&self, task: &TaskId, exec: &ExecSpec) -> Result<ExecSession, Error> {
-        let session = self.ask("exec", &task.to_string(), self.executor.exec(task, exec)).await?;
-        Ok(self.session("exec", session))
-    }
-
-    async fn exec_with_timeout(
-        &self,
-        task: &TaskId,
-        exec: &ExecSpec,
-        timeout: Duration,
-    ) -> Result<ExecSession, Error> {
-        let session = self
-            .ask("exec", &task.to_string(), self.executor.exec_with_timeout(task, exec, timeout))
-            .await?;
-        Ok(self.session("exec", session))
+    async fn exec_task(&self, task: &TaskId, exec: &ExecConfig) -> Result<ExecSession, Error> {
+        let session = self.executor.exec_task(task, exec);
+        Ok(self.session("exec", self.ask("exec", &task.to_string(), session).await?))
     }
 
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {

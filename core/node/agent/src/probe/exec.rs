@@ -3,7 +3,7 @@
 use super::Subject;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use quorate_executor::{Error, ExecEvent, ExecSpec};
+use quorate_executor::{Error, ExecConfig, ExecEvent};
 use quorate_types::{ContextError, ErrorContext};
 use std::time::Duration;
 
@@ -18,11 +18,9 @@ pub(super) async fn succeed(
 ) -> Result<(), ContextError> {
     let context = || format!("command {command:?}");
     let executor = subject.executor.as_ref().ok_or("there is no executor").with_context(context)?;
-    let spec = ExecSpec { command: command.to_vec(), ..ExecSpec::default() };
-    let session = match timeout {
-        Some(timeout) => executor.exec_with_timeout(&subject.task, &spec, timeout).await,
-        None => executor.exec(&subject.task, &spec).await,
-    };
+    let mut exec = ExecConfig::new(command.to_vec());
+    exec.timeout = timeout;
+    let session = executor.exec_task(&subject.task, &exec).await;
     outcome(session.with_context(context)?.events).await.with_context(context)
 }
 
