@@ -1,6 +1,7 @@
 """Service accounts: their tokens, reviews of their access, and the cluster's CA."""
 
-from harness.case import Case, agnhost, pod
+from harness import images
+from harness.case import Case, agnhost, pod, shell
 from support.api import Object
 from support.waiting import check, equal, eventually, expect
 
@@ -40,9 +41,17 @@ def access_reviews(case: Case) -> None:
 
 
 def root_ca(case: Case) -> None:
+    """A pod verifies the API server with it."""
     maps, name = case.resource("configmaps"), "kube-root-ca.crt"
     data = maps.wait(name, {})["data"]
-    check("BEGIN CERTIFICATE" in data["ca.crt"], f"a certificate in {data}")
+    script = "curl -sS --cacert /ca/ca.crt https://kubernetes.default.svc/version"
+    container = shell(script) | {"image": images.AGNHOST}
+    container["volumeMounts"] = [{"name": "ca", "mountPath": "/ca"}]
+    volume = {"name": "ca", "configMap": {"name": name}}
+    log = "".join(case.output(pod(container, volumes=[volume])))
+    check("gitVersion" in log, f"a version, found {log}")
+    for namespace in ("default", "kube-node-lease", "kube-public", "kube-system"):
+        case.resource("configmaps", namespace=namespace).wait(name, {"data": data})
     maps.delete(name)
     maps.wait(name, {"data": data})
     maps.update(name, {"data": {"ca.crt": ""}})

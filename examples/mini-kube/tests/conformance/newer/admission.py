@@ -65,6 +65,7 @@ def policy_with_variables(case: Case) -> None:
     ]
     validations = [
         {"expression": "variables.replicas > 1"} | MESSAGE,
-        {"expression": "variables.odd"},
+        {"expression": "variables.odd", "message": "not odd"},
     ]
     enforce(case, {"variables": variables, "validations": validations})
+    case.resource("deployments").expect_refusal("two", workload(pod(), replicas=2), 422, "not odd")

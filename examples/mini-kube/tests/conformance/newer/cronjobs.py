@@ -1,8 +1,9 @@
 """CronJobs that are due each minute, and whose Jobs do not end."""
 
-from harness.case import Case, pod
+from harness.case import READY, Case, pod
+from harness.resource import labelled
 from support.api import Object
-from support.waiting import check, equal, eventually
+from support.waiting import check, equal, eventually, expect
 
 # Fields of the spec, and how many Jobs are left when the CronJob has been due twice.
 POLICIES: dict[str, tuple[Object, range]] = {
@@ -15,7 +16,7 @@ POLICIES: dict[str, tuple[Object, range]] = {
 
 def policy(case: Case, name: str) -> None:
     """A second CronJob, whose Jobs have no pods, shows how often the first has been due."""
-    cronjobs, jobs = case.resource("cronjobs"), case.resource("jobs")
+    cronjobs, jobs, pods = map(case.resource, ("cronjobs", "jobs", "pods"))
     spec, counts = POLICIES[name]
 
     def create(name: str, spec: Object, parallelism: int) -> None:
@@ -39,5 +40,8 @@ def policy(case: Case, name: str) -> None:
         equal(sorted(job["name"] for job in active), names)
         if names:
             equal(names[0] > first, name == "replace")
+        running = pods.items()
+        equal(len(running), len(names))
+        expect(running, [READY | labelled(**{"job-name": job}) for job in names])
 
-    eventually(settled, 30)
+    eventually(settled, 50)

@@ -1,27 +1,31 @@
 """CustomResourceDefinitions, and what discovery says of them and of built-in resources."""
 
+from itertools import takewhile
 from urllib.parse import quote
 
 from harness.case import VERSIONS, Case, condition
 from harness.resource import Resource
 from support.api import Object, root_of
-from support.waiting import equal, eventually, expect
+from support.waiting import check, equal, eventually, expect
 
 TEXT = {"type": "string"}
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 # A program's own request, and that of client-go.
 ACCEPT = (AGGREGATED, f"{AGGREGATED},{AGGREGATED.replace('v2', 'v2beta1')},application/json")
-BUILT_IN = VERSIONS | {
-    "apiservices": "apiregistration.k8s.io/v1",
-    "certificatesigningrequests": "certificates.k8s.io/v1",
-    "events": "events.k8s.io/v1",
-    "horizontalpodautoscalers": "autoscaling/v2",
-    "ingresses": "networking.k8s.io/v1",
-    "leases": "coordination.k8s.io/v1",
-    "namespaces": "v1",
-    "selfsubjectaccessreviews": "authorization.k8s.io/v1",
-    "tokenreviews": "authentication.k8s.io/v1",
+BUILT_IN = {
+    *VERSIONS.items(),
+    ("apiservices", "apiregistration.k8s.io/v1"),
+    ("certificatesigningrequests", "certificates.k8s.io/v1"),
+    ("events", "events.k8s.io/v1"),
+    ("horizontalpodautoscalers", "autoscaling/v1"),
+    ("horizontalpodautoscalers", "autoscaling/v2"),
+    ("ingresses", "networking.k8s.io/v1"),
+    ("leases", "coordination.k8s.io/v1"),
+    ("namespaces", "v1"),
+    ("selfsubjectaccessreviews", "authorization.k8s.io/v1"),
+    ("tokenreviews", "authentication.k8s.io/v1"),
 }
+STREAMING = "sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true"
 
 
 def fields(**properties: object) -> Object:
@@ -53,19 +57,23 @@ def define(case: Case, *versions: Object, conversion: Object | None = None) -> l
     return eventually(lambda: [case.resource("widgets", f"{group}/{v['name']}") for v in versions])
 
 
-def expect_in_aggregated_discovery(case: Case, resources: dict[str, str]) -> None:
+def expect_in_aggregated_discovery(case: Case, resources: set[tuple[str, str]]) -> None:
+    """client-go goes by the content type, and skips stale versions and resources without a kind."""
     for accept in ACCEPT:
         served = set()
         for root in ("/api", "/apis"):
-            document = case.client.request("GET", root, headers={"Accept": accept}).body
-            equal(document["kind"], "APIGroupDiscoveryList")
+            response = case.client.request("GET", root, headers={"Accept": accept})
+            expect(response.headers["Content-Type"].split(";"), AGGREGATED.split(";"))
+            equal(response.body["kind"], "APIGroupDiscoveryList")
             served |= {
-                (one["resource"], f"{group['metadata'].get('name', '')}/{version['version']}")
-                for group in document["items"]
-                for version in group["versions"]
-                for one in version.get("resources", [])
+                (one["resource"], f"{root}/{group['metadata'].get('name', '')}/{v['version']}")
+                for group in response.body["items"]
+                for v in group["versions"]
+                for one in v.get("resources", [])
+                if v.get("freshness") != "Stale" and one.get("responseKind", {}).get("kind")
             }
-        equal(resources.items() - {(name, text.lstrip("/")) for name, text in served}, set())
+        wanted = {(name, root_of(text)) for name, text in resources}
+        equal(wanted - {(name, path.replace("//", "/")) for name, path in served}, set())
 
 
 def aggregated_discovery(case: Case) -> None:
@@ -74,14 +82,21 @@ def aggregated_discovery(case: Case) -> None:
 
 def aggregated_discovery_of_definitions(case: Case) -> None:
     [widgets] = define(case, version("v1", fields()))
-    eventually(lambda: expect_in_aggregated_discovery(case, {"widgets": widgets.version}))
+    eventually(lambda: expect_in_aggregated_discovery(case, {("widgets", widgets.version)}))
 
 
 def discovery(case: Case) -> None:
-    for name, text in [*BUILT_IN.items(), ("horizontalpodautoscalers", "autoscaling/v1")]:
-        expect(
-            case.client.get(root_of(text)), {"groupVersion": text, "resources": [{"name": name}]}
-        )
+    """The groups of other tests come and go, so only those of Kubernetes count."""
+    groups = case.client.get("/apis")["groups"]
+    own = [one for one in groups if "." not in one["name"] or one["name"].endswith(".k8s.io")]
+    listed = [version["groupVersion"] for group in own for version in group["versions"]]
+    served = set()
+    for text in [*case.client.get("/api")["versions"], *listed]:
+        document = case.client.get(root_of(text))
+        expect(document, {"kind": "APIResourceList", "groupVersion": text})
+        check(document["resources"], f"a resource in {text}")
+        served |= {(one["name"], text) for one in document["resources"]}
+    equal(BUILT_IN - served, set())
 
 
 def field_selectors(case: Case) -> None:
@@ -97,17 +112,27 @@ def field_selectors(case: Case) -> None:
     selections = [(new, "host=one"), (new, "host=one,port=80"), (old, "address=one:80")]
     queries = [(resource, f"fieldSelector={quote(text)}") for resource, text in selections]
 
-    def selected() -> list[str]:
-        found = (case.client.get(f"{resource.path()}?{query}") for resource, query in queries)
-        return ["".join(item["metadata"]["name"] for item in one["items"]) for one in found]
+    def selected(resource: Resource, query: str) -> list[str]:
+        """By a list, and by the two requests with which an informer may begin."""
+        path = resource.path()
+        lists = [f"{path}?{query}", f"{path}?{query}&resourceVersion=0&limit=500"]
+        found = [case.client.get(one)["items"] for one in lists]
+        events = case.client.watch(path, f"{query}&{STREAMING}")
+        found.append([one["object"] for one in takewhile(lambda e: e["type"] == "ADDED", events)])
+        return ["".join(sorted(item["metadata"]["name"] for item in items)) for items in found]
+
+    def expect_selected(*names: str) -> None:
+        wanted = [[one] * 3 for one in names]
+        eventually(lambda: equal([selected(*query) for query in queries], wanted), 20)
 
     watches = [resource.watch(query) for resource, query in queries]
     for name, host, port in (("a", "one", "80"), ("b", "one", "81"), ("c", "two", "80")):
         new.create(name, {"host": host, "port": port})
-    equal(selected(), ["ab", "a", "a"])
-    new.delete("a")
+    expect_selected("ab", "a", "a")
+    case.client.call("DELETE", f"{new.path()}?{queries[1][1]}")
+    equal(new.names(), ["b", "c"])
     new.update("b", {"host": "two"})
-    equal(selected(), ["", "", ""])
+    expect_selected("", "", "")
     new.create("d", {"host": "one", "port": "80"})
     expected = ["ADDED a,ADDED b,DELETED a,DELETED b,ADDED d", *["ADDED a,DELETED a,ADDED d"] * 2]
     for watch, events in zip(watches, expected, strict=True):

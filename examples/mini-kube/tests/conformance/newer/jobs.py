@@ -53,8 +53,8 @@ OUTCOMES: dict[str, tuple[str, Object, Object]] = {
     ),
     "max-failed-indexes": (
         "exit 1",
-        {"parallelism": 1, "backoffLimitPerIndex": 0, "maxFailedIndexes": 0},
-        ended(FAILED, "MaxFailedIndexesExceeded", failedIndexes="0", failed=1),
+        {"parallelism": 1, "backoffLimitPerIndex": 0, "maxFailedIndexes": 1},
+        ended(FAILED, "MaxFailedIndexesExceeded", failedIndexes="0,1", failed=2),
     ),
     "all-succeed": (
         "true",

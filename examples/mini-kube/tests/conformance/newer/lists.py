@@ -7,10 +7,10 @@ from harness.case import Case, pod
 from harness.resource import Resource
 from support.api import Object
 from support.processes import mini_kube
-from support.waiting import check, equal, eventually
+from support.waiting import check, equal, eventually, expect
 
-NAMES = [f"template-{number:02}" for number in range(40)]
-LIMIT = 7
+NAMES = [f"template-{number:03}" for number in range(400)]
+LIMIT = 70
 
 
 def fill(case: Case) -> Resource:
@@ -25,8 +25,11 @@ def page_path(templates: Resource, token: str) -> str:
 
 
 def read_pages(templates: Resource, token: str, rest: list[str]) -> str:
-    """They must hold `rest`, and have one resourceVersion, which is returned."""
-    versions = set()
+    """They must hold `rest`, and have one resourceVersion, which is returned.
+
+    An object that is created after the first page must change neither.
+    """
+    versions: set[str] = set()
     while rest:
         page = templates.client.get(page_path(templates, token))
         names = [item["metadata"]["name"] for item in page["items"]]
@@ -35,21 +38,27 @@ def read_pages(templates: Resource, token: str, rest: list[str]) -> str:
         rest, token = rest[len(names) :], page["metadata"].get("continue", "")
         equal(page["metadata"].get("remainingItemCount"), len(rest) or None)
         equal(bool(token), bool(rest))
+        if not versions:
+            templates.create("template-late", {"template": pod()})
         versions.add(page["metadata"]["resourceVersion"])
     equal(len(versions), 1)
-    return str(versions.pop())
+    return versions.pop()
 
 
 def pages(case: Case) -> None:
     templates = fill(case)
     read_pages(templates, "", NAMES)
-    equal(templates.names(), NAMES)
+    whole = case.client.get(templates.path())
+    equal([item["metadata"]["name"] for item in whole["items"]], [*NAMES, "template-late"])
+    expect(whole["metadata"], {"continue": {None, ""}, "remainingItemCount": None})
 
 
 def after_compaction(case: Case) -> None:
     """The refusal of an expired token has another, which continues at a later revision."""
     templates = fill(case)
-    first = case.client.get(page_path(templates, ""))["metadata"]
+    page = case.client.get(page_path(templates, ""))
+    first = page["metadata"]
+    equal((len(page["items"]), first["remainingItemCount"]), (LIMIT, len(NAMES) - LIMIT))
     for name in "ab":
         case.resource("configmaps").create(name, {})
     command = [str(mini_kube()), "store", "compact", f"--kubeconfig={case.cluster.kubeconfig}"]

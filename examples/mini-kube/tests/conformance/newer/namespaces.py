@@ -9,7 +9,9 @@ FINALIZER = "conformance.test/keep"
 
 
 def update(case: Case) -> None:
-    case.resource("namespaces").update(case.name, labelled(updated="true"))
+    namespaces, change = case.resource("namespaces"), labelled(updated="true")
+    namespaces.update(case.name, change)
+    expect(namespaces.get(case.name), change)
 
 
 def status(case: Case) -> None:

@@ -1,12 +1,16 @@
 """The same operations on each resource: discovery, all verbs, selectors, and the status."""
 
 import json
+from collections.abc import Callable
+from functools import partial
+from ipaddress import ip_address, ip_network
 from typing import NamedTuple
+from urllib.parse import quote
 
 from harness.case import Case, condition, pod
 from harness.resource import Resource, labelled, merged
 from support.api import STRATEGIC, Object
-from support.waiting import check, equal, expect
+from support.waiting import check, equal, eventually, expect
 
 TIME, LATER = "2024-01-01T00:00:00Z", "2024-01-02T00:00:00Z"
 
@@ -159,19 +163,24 @@ def annotated(key: str) -> Object:
 
 
 def change_status(resource: Resource, name: str, changes: tuple[Object, Object]) -> None:
-    """A watch shows each change: a controller may undo it before it can be read."""
-    patch, update = changes
+    """A write is repeated if a controller undoes it before it is read."""
+    (patch, update), path = changes, f"{name}/status"
     if resource.plural in STATUS_TAKES_ANNOTATIONS:
         patch = merged(patch, annotated("status"))
     watch = resource.watch(f"fieldSelector=metadata.name%3D{name}")
-    equal(resource.get(f"{name}/status")["metadata"]["uid"], resource.get(name)["metadata"]["uid"])
-    resource.patch(f"{name}/status", patch)
-    watch.expect("MODIFIED", patch)
-    resource.update(f"{name}/status", update)
-    watch.expect("MODIFIED", update)
+    equal(resource.get(path)["metadata"]["uid"], resource.get(name)["metadata"]["uid"])
+
+    def write_and_read(write: Callable[[str, Object], Object], change: Object) -> None:
+        write(path, change)
+        expect(resource.get(path), change)
+        expect(resource.get(name), change)
+
+    for write, change in ((resource.patch, patch), (resource.update, update)):
+        eventually(partial(write_and_read, write, change), 20)
+        watch.expect("MODIFIED", change)
 
 
-def check_discovery(case: Case, resource: Resource, has_status: bool) -> None:
+def check_discovery(case: Case, resource: Resource, has_status: bool = False) -> None:
     group, _, version = resource.version.rpartition("/")
     versions = {"name": group, "versions": [{"version": version}]}
     if group:
@@ -191,21 +200,27 @@ def of(case: Case, plural: str) -> None:
 
     def create(where: Resource, name: str, label: str = case.name) -> Object:
         body = json.loads(json.dumps(sample.body).replace("NAMESPACE", str(where.namespace)))
-        created = where.create(name, merged(body, labelled(test=label)))
+        body = merged(body, labelled(test=label))
+        created = where.create(name, body)
         expect(created, merged(body, sample.initial))
-        return created
+        identity = {"metadata": {"name": name, "uid": created["metadata"]["uid"]}}
+        expect(where.get(name), merged(body, identity))
+        if sample.status:
+            expect(where.get(f"{name}/status"), identity | sample.initial)
+        return identity
 
-    watch = resource.watch(f"labelSelector=test%3D{case.name}")
-    identity = {"metadata": {"name": first, "uid": create(resource, first)["metadata"]["uid"]}}
+    everywhere, query = resource.everywhere(), f"labelSelector={quote(selector)}"
+    watch, wide_watch = resource.watch(query), everywhere.watch(query)
+    identity = create(resource, first)
     watch.expect("ADDED", identity)
-    expect(resource.get(first), identity)
     create(resource, second)
     create(resource, third)
     create(resource, other, "other")
     equal(resource.names(selector), [first, second, third])
-    everywhere = resource.everywhere()
     if resource.namespace:
-        create(case.resource(plural, namespace=case.new_namespace()), first)
+        elsewhere = create(case.resource(plural, namespace=case.new_namespace()), first)
+        wide_watch.expect("ADDED", identity)
+        wide_watch.expect("ADDED", elsewhere)
         equal(everywhere.names(selector), [first, first, second, third])
 
     for write, change in (
@@ -216,13 +231,19 @@ def of(case: Case, plural: str) -> None:
         write(first, change)
         watch.expect("MODIFIED", change)
         expect(resource.get(first), change)
-    resource.update(second, sample.change)
+    change = merged(sample.change, annotated("updated"))
+    resource.update(second, change)
+    expect(resource.get(second), change)
     if sample.status:
         change_status(resource, first, sample.status)
 
     resource.delete(first)
     resource.wait_until_gone(first)
     watch.expect("DELETED", identity)
+    equal(resource.names(selector), [second, third])
+    check(create(resource, first) != identity, "a replacement with another uid")
+    resource.update(first, labelled(replaced="true"))
+    equal(resource.names(f"{selector},replaced=true"), [first])
     resource.delete_collection(selector)
     resource.wait_for_count(0, selector)
     survivors = [resource.get(other), *everywhere.items(selector)]
@@ -232,7 +253,9 @@ def of(case: Case, plural: str) -> None:
 
 
 def default_service_cidr(case: Case) -> None:
-    check(case.resource("servicecidrs").get("kubernetes")["spec"]["cidrs"], "a default range")
+    [cidr, *_] = case.resource("servicecidrs").get("kubernetes")["spec"]["cidrs"]
+    address = case.resource("services", namespace="default").get("kubernetes")["spec"]["clusterIP"]
+    check(ip_address(address) in ip_network(cidr), f"{address} in {cidr}")
     of(case, "servicecidrs")
 
 
@@ -255,12 +278,15 @@ def immutable(case: Case, plural: str) -> None:
 
 def quota_status(case: Case) -> None:
     """A write to the status leaves the spec alone, and the controller restores the status."""
-    quotas, hard = case.resource("resourcequotas"), {"hard": {"cpu": "500m", "memory": "500Mi"}}
-    quotas.create("quota", {"spec": hard})
-    quotas.update("quota/status", {"status": hard})
-    hard = {"hard": {"cpu": "1", "memory": "1Gi"}}
-    quotas.patch("quota", {"spec": hard})
-    quotas.patch("quota/status", {"status": hard})
-    quotas.wait("quota/status", {"spec": hard, "status": hard})
-    expect(quotas.patch("quota/status", {"status": {"hard": {"cpu": "2"}}}), {"spec": hard})
-    quotas.wait("quota", {"spec": hard, "status": hard})
+    quotas = case.resource("resourcequotas")
+    small, large, wrong = ({"hard": {"cpu": n, "memory": f"{n}Gi"}} for n in "123")
+    quotas.create("quota", {"spec": small})
+    quotas.wait("quota/status", {"status": small})
+    quotas.update("quota/status", {"status": wrong})
+    quotas.wait("quota/status", {"spec": small, "status": small})
+    quotas.patch("quota", {"spec": large})
+    quotas.wait("quota/status", {"spec": large, "status": large})
+    both = {"spec": wrong, "status": wrong}
+    answer = case.client.call("PATCH", quotas.path("quota/status"), both)
+    expect(answer, {"spec": large, "status": wrong})
+    quotas.wait("quota", {"spec": large, "status": large})

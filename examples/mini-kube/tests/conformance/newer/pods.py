@@ -10,6 +10,7 @@ from support.api import STRATEGIC, Object
 from support.waiting import check, equal, eventually, expect
 
 ENVIRONMENT = {"image": images.BUSYBOX, "command": ["env"]}
+PRINTABLE = "".join(map(chr, range(ord(" "), ord("~") + 1)))
 
 
 def untainted_nodes(case: Case) -> None:
@@ -21,19 +22,25 @@ def untainted_nodes(case: Case) -> None:
 
 def prefixes(case: Case, plural: str) -> None:
     """A prefix of `envFrom` may have any printable character but `=`."""
-    is_secret, starts = plural == "secrets", ["", "p_", "1-", "$_-.", "A B"]
+    is_secret, starts = plural == "secrets", ["", "p_", "1-", "$_-.", PRINTABLE.replace("=", "")]
     value = base64.b64encode(b"value").decode() if is_secret else "value"
     case.resource(plural).create("source", {"data": {"key-1": value}})
     source = {"secretRef" if is_secret else "configMapRef": {"name": "source"}}
     container = ENVIRONMENT | {"envFrom": [source | {"prefix": start} for start in starts]}
     expect(case.output(pod(container)), [f"{start}key-1=value" for start in starts])
+    container = ENVIRONMENT | {"envFrom": [source | {"prefix": "a="}]}
+    case.resource("pods").expect_refusal("invalid", pod(container), 422, "envFrom[0].prefix")
 
 
 def host_ips(case: Case) -> None:
     variable = {"name": "HOST_IPS", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIPs"}}}
     lines = case.output(pod(ENVIRONMENT | {"env": [variable]}))
     [item] = case.resource("pods").items()
-    expect(lines, ["HOST_IPS=" + ",".join(one["ip"] for one in item["status"]["hostIPs"])])
+    addresses = [one["ip"] for one in item["status"]["hostIPs"]]
+    expect(lines, ["HOST_IPS=" + ",".join(addresses)])
+    equal(addresses[:1], [item["status"]["hostIP"]])
+    node = case.resource("nodes").get(item["spec"]["nodeName"])
+    expect(node["status"]["addresses"], [{"address": address} for address in addresses])
 
 
 def user_and_group(case: Case, level: str) -> None:
@@ -64,7 +71,9 @@ def invalid_sysctls(case: Case) -> None:
 def status(case: Case) -> None:
     case.start("web", pod())
     change = annotated("patched") | {"status": {"message": "patched", "reason": "Test"}}
+    watch = case.resource("pods").watch()
     case.resource("pods").patch("web/status", change, STRATEGIC)
+    watch.expect("MODIFIED", change)
 
 
 def ephemeral_containers(case: Case) -> None:
@@ -113,12 +122,13 @@ def grpc_liveness(case: Case) -> None:
 
 def absent_runtime_class(case: Case) -> None:
     pods, classes = case.resource("pods"), case.resource("runtimeclasses")
-    body = pod(runtimeClassName=case.name)
-    pods.expect_refusal("before", body, 403)
+    body, message = pod(runtimeClassName=case.name), f'RuntimeClass "{case.name}" not found'
+    pods.expect_refusal("before", body, 403, message)
     classes.create(case.name, {"handler": "conformance"})
+    eventually(lambda: case.client.call("POST", f"{pods.path()}?dryRun=All", pods.named("a", body)))
     classes.delete(case.name)
     classes.wait_until_gone(case.name)
-    eventually(lambda: pods.expect_refusal("after", body, 403))
+    eventually(lambda: pods.expect_refusal("after", body, 403, message))
 
 
 def runtime_class(case: Case, overhead: str) -> None:

@@ -1,12 +1,17 @@
 """Services: their endpoints, their traffic, and the API server's proxy."""
 
+import json
+
 from harness.case import Case, agnhost, pod, shell
 from harness.resource import labelled
+from newer.operations import check_discovery
 from support.api import Object
 from support.waiting import check, equal, eventually, expect
 
 OF_SERVICE = "kubernetes.io/service-name"
 MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
+CA = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt"
+VERSION = f"curl --silent --max-time 30 --cacert {CA} https://kubernetes.default.svc/version"
 # Answers each request with its method and its target.
 ECHO = r"""
 read -r method target _
@@ -40,18 +45,23 @@ def of_api_server(case: Case) -> None:
         case.resource(plural, namespace="default")
         for plural in ("services", "endpoints", "endpointslices")
     )
-    services.get("kubernetes")
-    subsets = endpoints.get("kubernetes")["subsets"]
-    addresses = {address["ip"] for subset in subsets for address in subset["addresses"]}
-    equal(len(addresses), 1)
-    found = slices.items(f"{OF_SERVICE}=kubernetes")
-    equal({ip for one in found for end in one["endpoints"] for ip in end["addresses"]}, addresses)
+    check_discovery(case, slices)
+    expect(services.get("kubernetes"), {"spec": {"ports": [{"name": "https", "port": 443}]}})
+    [subset] = endpoints.get("kubernetes")["subsets"]
+    [address], [port] = subset["addresses"], subset["ports"]
+    [found] = slices.items(f"{OF_SERVICE}=kubernetes")
+    equal([one["addresses"] for one in found["endpoints"]], [[address["ip"]]])
+    expect(found, {"ports": [port], "endpoints": [{"conditions": {"ready": True}}]})
+    start_client(case)
+    answer = case.execute("client", f"{VERSION} --connect-to ::{address['ip']}:{port['port']}")
+    equal(json.loads(answer or "null"), case.client.get("/version"))
 
 
 def endpoints_come_and_go(case: Case) -> None:
     services, endpoints, slices = map(case.resource, ("services", "endpoints", "endpointslices"))
+    check_discovery(case, slices)
     services.create("web", service({"port": 80}, app="absent"))
-    endpoints.wait("web", {})
+    check(not endpoints.wait("web", {}).get("subsets"), "Endpoints without subsets")
     managed = labelled(**{MANAGED_BY: "endpointslice-controller.k8s.io"})
     [empty] = slices.wait_for_count(1, f"{OF_SERVICE}=web", managed)
     check(not empty.get("endpoints"), f"no endpoints in {empty}")
@@ -62,15 +72,17 @@ def endpoints_come_and_go(case: Case) -> None:
 
 
 def endpoints_of_pods(case: Case) -> None:
-    """A named port can have another number in each pod. What is deleted comes back."""
+    """A named port can have another number in each pod. A deleted slice comes back."""
     services, endpoints, slices = map(case.resource, ("services", "endpoints", "endpointslices"))
+    check_discovery(case, slices)
     pods = {port: case.start(f"web-{port}", pod(server(port))) for port in (3000, 3001)}
     services.create("named", service({"port": 80, "targetPort": "web"}, app="main"))
     services.create("numbered", service({"port": 80, "targetPort": 3000}, app="main"))
 
     def are_listed(name: str) -> None:
         found, subsets = slices.items(f"{OF_SERVICE}={name}"), endpoints.get(name).get("subsets")
-        equal(sum(len(one.get("endpoints") or []) for one in found), 2)
+        equal(sum(len(one.get("endpoints") or []) for one in found), len(pods))
+        equal(sum(len(one.get("addresses", [])) for one in subsets or []), len(pods))
         for port, item in pods.items():
             ip, target = item["status"]["podIP"], {"kind": "Pod", "name": f"web-{port}"}
             ports = {"ports": [{"port": port if name == "named" else 3000, "protocol": "TCP"}]}
@@ -82,14 +94,23 @@ def endpoints_of_pods(case: Case) -> None:
     eventually(lambda: are_listed("numbered"))
     slices.delete_collection(f"{OF_SERVICE}=named")
     eventually(lambda: are_listed("named"))
+    case.resource("pods").patch("web-3000", labelled(app="other"))
+    del pods[3000]
+    eventually(lambda: are_listed("named"))
+    case.resource("pods").delete("web-3001")
+    del pods[3001]
+    eventually(lambda: are_listed("named"))
+    eventually(lambda: are_listed("numbered"))
 
 
 def mirroring(case: Case) -> None:
     endpoints, slices = case.resource("endpoints"), case.resource("endpointslices")
+    check_discovery(case, slices)
+    managed = labelled(**{MANAGED_BY: "endpointslicemirroring-controller.k8s.io"})
     case.resource("services").create("manual", service({"port": 80}))
     for write, ip in ((endpoints.create, "192.0.2.1"), (endpoints.update, "192.0.2.2")):
         write("manual", {"subsets": [{"addresses": [{"ip": ip}], "ports": [{"port": 80}]}]})
-        part = {"endpoints": [{"addresses": [ip]}], "ports": [{"port": 80}]}
+        part = managed | {"endpoints": [{"addresses": [ip]}], "ports": [{"port": 80}]}
         [mirror] = slices.wait_for_count(1, f"{OF_SERVICE}=manual", part)
         equal(len(mirror["endpoints"]), 1)
     endpoints.delete("manual")
@@ -98,12 +119,14 @@ def mirroring(case: Case) -> None:
 
 def manual_slices(case: Case, layout: str) -> None:
     """Each port of a Service is in a slice of its own, which names the same pod or another."""
-    second = server(8091) | {"name": "second", "ports": []}
-    if layout == "one-pod":
-        both = case.start("one", pod(containers=[server(8090) | {"name": "main"}, second]))
-        backends = [both, both]
-    else:
-        backends = [case.start("one", pod(server(8090))), case.start("two", pod(second))]
+
+    def start(name: str) -> Object:
+        """The pod answers on both ports, with its name and the port."""
+        answers = [{"name": f"SERVE_PORT_{n}", "value": f"{name}:{n}"} for n in (8090, 8091)]
+        return case.start(name, pod(agnhost("porter") | {"env": answers}))
+
+    first = start("one")
+    backends = [first, first if layout == "one-pod" else start("two")]
     ports = [{"name": f"port-{number}", "port": 80 + number} for number in range(2)]
     address = case.resource("services").create("web", service(*ports))["spec"]["clusterIP"]
     for number, backend in enumerate(backends):
@@ -116,8 +139,9 @@ def manual_slices(case: Case, layout: str) -> None:
         }
         case.resource("endpointslices").create(f"web-{number}", body)
     start_client(case)
-    names = [backend["metadata"]["name"] for backend in backends]
+    names = [f"{one['metadata']['name']}:{8090 + number}" for number, one in enumerate(backends)]
     eventually(lambda: equal([by_http(case, address, port) for port in (80, 81)], names))
+    equal(case.resource("endpoints").names(), [])
 
 
 def protocols(case: Case) -> None:

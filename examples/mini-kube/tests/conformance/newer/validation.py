@@ -3,7 +3,7 @@
 import json
 
 from harness.case import Case, pod, workload
-from harness.resource import merged
+from harness.resource import Resource, merged
 from newer.definitions import TEXT, define, fields, version
 from support.api import APPLY, Object, Response
 from support.waiting import expect
@@ -14,12 +14,15 @@ EMBEDDED = ANYTHING | {"x-kubernetes-embedded-resource": True}
 UNDECLARED = "field not declared in schema"
 
 
-def apply(case: Case, schema: Object, *lines: str) -> Response:
+def with_schema(case: Case, schema: Object) -> Resource:
+    return define(case, version("v1", schema))[0]
+
+
+def apply(widgets: Resource, *lines: str) -> Response:
     """The lines follow `metadata.name` of a new custom object."""
-    [widgets] = define(case, version("v1", schema))
     head = (f"apiVersion: {widgets.version}", "kind: Widget", "metadata:", "  name: one")
     text = "\n".join(head + lines)
-    return case.client.request("PATCH", f"{widgets.path('one')}?{STRICT}", text, APPLY)
+    return widgets.client.request("PATCH", f"{widgets.path('one')}?{STRICT}", text, APPLY)
 
 
 def expect_failure(response: Response, text: str) -> None:
@@ -28,28 +31,31 @@ def expect_failure(response: Response, text: str) -> None:
 
 
 def without_schema(case: Case) -> None:
-    expect(apply(case, ANYTHING, "spec: {unknown: a}").body, {"spec": {"unknown": "a"}})
+    widgets = with_schema(case, ANYTHING)
+    expect(apply(widgets, "spec: {unknown: a}").body, {"spec": {"unknown": "a"}})
 
 
 def valid_object(case: Case) -> None:
-    response = apply(case, fields(spec=fields(known=TEXT)), "spec: {known: a}")
-    expect(response.body, {"spec": {"known": "a"}})
+    widgets = with_schema(case, fields(spec=fields(known=TEXT)))
+    expect(apply(widgets, "spec: {known: a}").body, {"spec": {"known": "a"}})
 
 
 def unknown_field(case: Case) -> None:
-    response = apply(case, fields(spec=ANYTHING), "unknown: a", "spec: {kept: a}")
+    response = apply(with_schema(case, fields(spec=ANYTHING)), "unknown: a", "spec: {kept: a}")
     expect_failure(response, f".unknown: {UNDECLARED}")
 
 
 def repeated_field(case: Case) -> None:
-    response = apply(case, fields(spec=ANYTHING), "spec:", "  twice: a", "  twice: b")
+    response = apply(with_schema(case, fields(spec=ANYTHING)), "spec:", "  twice: a", "  twice: b")
     expect_failure(response, 'line 7: key "twice" already set in map')
 
 
 def unknown_metadata(case: Case) -> None:
+    """One at a time, because either would be enough for a refusal."""
+    widgets = with_schema(case, fields(spec=fields(inner=EMBEDDED)))
+    expect_failure(apply(widgets, "  unknown: a"), f".metadata.unknown: {UNDECLARED}")
     inner = "spec: {inner: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, unknown: a}}}"
-    response = apply(case, fields(spec=fields(inner=EMBEDDED)), "  unknown: a", inner)
-    expect_failure(response, f".metadata.unknown: {UNDECLARED}")
+    expect_failure(apply(widgets, inner), f".spec.inner.metadata.unknown: {UNDECLARED}")
 
 
 def post_deployment(case: Case, change: Object) -> Response:

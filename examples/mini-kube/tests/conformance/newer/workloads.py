@@ -15,19 +15,32 @@ SERVER = f"{images.REGISTRY}httpd:2.4.38-alpine"
 
 def scale(case: Case, resource: Resource) -> None:
     expect(resource.get("web/scale"), {"spec": {"replicas": 1}, "status": {"replicas": 1}})
-    for write, replicas in ((resource.update, 3), (resource.patch, 2)):
-        write("web/scale", {"spec": {"replicas": replicas}})
-        expect(resource.get("web"), {"spec": {"replicas": replicas}})
+    for write, name, replicas in (
+        (resource.update, "web/scale", 3),
+        (resource.patch, "web/scale", 1),
+        (resource.update, "web", 2),
+    ):
+        change = {"spec": {"replicas": replicas}}
+        write(name, change)
+        expect(resource.get("web"), change)
+        expect(resource.get("web/scale"), change)
     case.resource("pods").wait_for_count(2, "app=main", READY)
+    resource.wait("web/scale", {"status": {"replicas": 2}})
 
 
 def lifecycle(case: Case, plural: str) -> None:
     """Scale, status, a new template, a list of all namespaces, and deletion as a collection."""
     resource, pods = case.resource(plural), case.resource("pods")
-    body, selector = workload(pod()) | labelled(test=case.name), f"test={case.name}"
-    if plural == "replicationcontrollers":
-        body["spec"]["selector"] = {"app": "main"}
-    resource.create("web", body)
+    selector = f"test={case.name}"
+
+    def create(name: str, template: Object, label: str) -> None:
+        labels = template["metadata"]["labels"]
+        chosen = labels if plural == "replicationcontrollers" else {"matchLabels": labels}
+        spec = {"selector": chosen, "template": template}
+        resource.create(name, labelled(test=label) | {"spec": spec})
+
+    create("web", pod(), case.name)
+    create("other", pod(nodeSelector={"absent": "true"}) | labelled(app="other"), "other")
     if plural == "daemonsets":
         resource.wait("web", {"status": {"numberReady": NODES}})
     else:
@@ -45,21 +58,24 @@ def lifecycle(case: Case, plural: str) -> None:
     resource.delete_collection(selector)
     resource.wait_until_gone("web")
     pods.wait_for_count(0, "app=main")
+    expect(resource.get("other"), {"metadata": {"deletionTimestamp": None}})
 
 
 def controller_revisions(case: Case) -> None:
     """A DaemonSet numbers its next revision after the highest that it owns."""
     sets, revisions = case.resource("daemonsets"), case.resource("controllerrevisions")
-    sets.create("web", workload(pod()))
+    template = merged(pod(), labelled(test=case.name))
+    owner = {"kind": "DaemonSet", "uid": sets.create("web", workload(template))["metadata"]["uid"]}
     sets.wait("web", {"status": {"numberReady": NODES}})
-    [first] = revisions.wait_for_count(1, "app=main", {"revision": 1})
+    owned = {"revision": 1, "metadata": {"ownerReferences": [owner]}}
+    [first] = revisions.everywhere().wait_for_count(1, f"test={case.name}", owned)
     name = first["metadata"]["name"]
     revisions.patch(name, labelled(patched="true"), STRATEGIC)
     metadata: Object = {key: first["metadata"][key] for key in ("labels", "ownerReferences")}
     metadata = merged(metadata, {"labels": {"controller-revision-hash": "second"}})
     revisions.create("second", {"metadata": metadata, "data": first["data"], "revision": 2})
-    # The controller may already have deleted one of two revisions with the same data.
-    case.client.request("DELETE", revisions.path(name))
+    equal(revisions.names("app=main"), sorted([name, "second"]))
+    revisions.delete(name)
     revisions.wait_for_count(1, "app=main", {"metadata": {"name": "second"}})
     revisions.update("second", labelled(updated="true"))
     sets.patch("web", {"spec": {"template": {"spec": {"terminationGracePeriodSeconds": 2}}}})
@@ -91,6 +107,7 @@ def budget_status(case: Case) -> None:
 def budget_blocks_eviction(case: Case) -> None:
     budgets = budget(case, 3, minAvailable=3)
     equal(case.evict("web-0"), 429)
+    expect(case.resource("pods").get("web-0"), {"metadata": {"deletionTimestamp": None}})
     budgets.update("web", {"spec": {"minAvailable": 2}})
     eventually(lambda: equal(case.evict("web-0"), 201))
     budgets.patch("web", {"spec": {"minAvailable": None, "maxUnavailable": 0}})
