@@ -171,6 +171,12 @@ impl RaftLog {
         self.handle.shared.lock().view.beyond(bytes)
     }
 
+    /// Frees the cached entries that were appended before the last call; they are read from disk
+    /// from then on. Call it about once a minute.
+    pub fn release_memory(&self) {
+        self.handle.shared.lock().view.evict_old();
+    }
+
     /// Saves the vote: opaque bytes, at most [`crate::MAX_CALL_BYTES`].
     ///
     /// # Errors

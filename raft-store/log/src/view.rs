@@ -43,6 +43,8 @@ pub(crate) struct LogView {
     cached_bytes: usize,
     cache_limit: usize,
     next_ticket: u64,
+    /// The same at the last call of [`LogView::evict_old`].
+    old_ticket: u64,
 }
 
 impl LogView {
@@ -54,7 +56,16 @@ impl LogView {
         cache_limit: usize,
     ) -> Self {
         let cache = VecDeque::new();
-        Self { purged, first, slots, cache, cached_bytes: 0, cache_limit, next_ticket: 0 }
+        Self {
+            purged,
+            first,
+            slots,
+            cache,
+            cached_bytes: 0,
+            cache_limit,
+            next_ticket: 0,
+            old_ticket: 0,
+        }
     }
 
     pub(crate) fn state(&self) -> LogState {
@@ -144,7 +155,19 @@ impl LogView {
 
     /// Evicts entries from the cache until it is within its limit.
     pub(crate) fn evict(&mut self) {
-        while self.cached_bytes > self.cache_limit {
+        self.evict_while(|view| view.cached_bytes > view.cache_limit);
+    }
+
+    /// Evicts the entries that were appended before the last call.
+    pub(crate) fn evict_old(&mut self) {
+        let new = self.next_ticket - std::mem::replace(&mut self.old_ticket, self.next_ticket);
+        self.evict_while(|view| view.cache.len() as u64 > new);
+        self.cache.shrink_to(2 * self.cache.len());
+        self.slots.shrink_to(2 * self.slots.len());
+    }
+
+    fn evict_while(&mut self, is_too_large: impl Fn(&Self) -> bool) {
+        while is_too_large(self) {
             let oldest = self.slots.len() - self.cache.len();
             match self.slots.get(oldest) {
                 Some(Slot { at: SlotState::Stored(_), .. }) => self.drop_oldest_cached(),
@@ -242,6 +265,24 @@ mod tests {
         let index = |index| Some(LogIndex(index));
         let expected = [index(8), index(7), index(7), index(6), index(6), index(5), None, None];
         assert_eq!(beyond, expected);
+    }
+
+    #[test]
+    fn old_entries_leave_the_cache_once_they_are_stored() {
+        let mut view = LogView::new(None, 0, VecDeque::new(), usize::MAX);
+        let is_cached_after_eviction = |view: &mut LogView| {
+            view.evict_old();
+            matches!(view.plan(1..2, usize::MAX).unwrap()[..], [Planned::Cached(_)])
+        };
+        let place = FrameLocation { segment: 1, offset: 128, length: 3, previous: 0 };
+        let ticket = view.append([entry(1, "one")].iter()).unwrap();
+        view.stored(LogIndex(1), ticket, place);
+        assert!(is_cached_after_eviction(&mut view), "it is new");
+        assert!(!is_cached_after_eviction(&mut view));
+
+        view.truncate_after(None);
+        view.append([entry(2, "two")].iter()).unwrap();
+        assert!((0..3).all(|_| is_cached_after_eviction(&mut view)), "it is nowhere else");
     }
 
     #[test]

@@ -53,6 +53,8 @@ mod measured;
 mod member;
 mod member_store;
 mod membership;
+#[cfg(feature = "node")]
+mod memory;
 mod metrics;
 #[cfg(feature = "node")]
 mod options;

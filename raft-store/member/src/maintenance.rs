@@ -45,6 +45,13 @@ impl StateMaintenance {
         read.await.unwrap_or_else(|| Err(panicked("verify its files")))
     }
 
+    /// As [`Mvcc::release_memory`], on a blocking thread.
+    #[cfg(feature = "node")]
+    pub(crate) async fn release_memory(&self, state: Arc<Mvcc>) -> Result<(), Error> {
+        let released = blocking(&self.defragmenting, state, Mvcc::release_memory).await;
+        released.unwrap_or_else(|| Err(panicked("release memory")))
+    }
+
     /// Waits for the work in progress, which ends soon after [`Mvcc::stop_defragmenting`].
     pub(crate) async fn end(&self) {
         drop(self.defragmenting.lock().await);

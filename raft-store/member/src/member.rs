@@ -8,7 +8,7 @@ use crate::options::MemberOptions;
 use crate::peer_network::{Bound, Serving};
 use crate::platform::Platform;
 use crate::rebuild::{self, Replacement};
-use crate::watchdog;
+use crate::{memory, watchdog};
 use quorate_log::RaftLog;
 use quorate_mvcc::{HashKv, History, Inspection, Mvcc, RocksDb, RocksOptions};
 use quorate_raft::{Parts, StartingInbound, Transport};
@@ -49,6 +49,7 @@ pub(crate) struct Inner {
 #[derive(Debug)]
 struct Running {
     watchdog: Task<()>,
+    releasing_memory: Task<()>,
     state: Arc<Mvcc>,
     server: Serving,
     dir: DataDir,
@@ -106,7 +107,8 @@ impl Member {
         };
         inbound.started(core.service());
         let watchdog = spawn(watchdog::run(core.clone()));
-        let running = Mutex::new(Some(Running { watchdog, state, server, dir }));
+        let releasing_memory = spawn(memory::release_periodically(core.clone()));
+        let running = Mutex::new(Some(Running { watchdog, releasing_memory, state, server, dir }));
         let inner = Inner { core, options, addr, state_dir, times, running };
         Ok(Self { inner: Arc::new(inner) })
     }
@@ -315,7 +317,8 @@ impl Member {
 
     /// Stops everything that runs; the directory stays locked until the result is dropped.
     async fn stop(&self, running: Running) -> DataDir {
-        let Running { watchdog, state, server, dir } = running;
+        let Running { watchdog, releasing_memory, state, server, dir } = running;
+        releasing_memory.stop().await;
         watchdog.stop().await;
         server.stop().await;
         self.inner.core.stop().await;

@@ -81,6 +81,11 @@ impl CachedView {
         Self { fills: false, ..self.clone() }
     }
 
+    /// Evicts the values that nobody has read or written since the last call.
+    pub(crate) fn evict_unused(&self) {
+        self.values.iter().for_each(|shard| shard.lock().evict_unused());
+    }
+
     fn shard(&self, change: Change) -> MutexGuard<'_, Shard> {
         // Fibonacci hashing, so that regular patterns of revisions spread evenly.
         let position = change.main.0.cast_unsigned() ^ change.sub.rotate_left(32);
@@ -90,7 +95,7 @@ impl CachedView {
 
     fn cached(&self, key: &[u8]) -> Option<Bytes> {
         let (change, _) = parse_rev_key(key).ok()?;
-        self.shard(change).values.get(&change).cloned()
+        self.shard(change).get(change)
     }
 
     fn fill(&self, key: &[u8], value: Option<&Bytes>) {
@@ -150,13 +155,25 @@ impl View for CachedView {
 
 #[derive(Default)]
 struct Shard {
-    values: HashMap<Change, Bytes>,
+    values: HashMap<Change, Cached>,
     bytes: usize,
     /// Counts the entries that were considered for eviction.
     hand: usize,
 }
 
+struct Cached {
+    value: Bytes,
+    /// Whether it was inserted or read since the last [`Shard::evict_unused`].
+    is_used: bool,
+}
+
 impl Shard {
+    fn get(&mut self, change: Change) -> Option<Bytes> {
+        let cached = self.values.get_mut(&change)?;
+        cached.is_used = true;
+        Some(cached.value.clone())
+    }
+
     fn insert(&mut self, change: Change, value: &Bytes) {
         if value.len() > MAX_VALUE_BYTES {
             return;
@@ -164,7 +181,7 @@ impl Shard {
         // Evicts an eighth at random. Evicting the oldest would leave nothing for a repeated list
         // that is slightly too large.
         while self.bytes + weight(value) > SHARD_BYTES {
-            self.values.retain(|_, value| {
+            self.values.retain(|_, Cached { value, .. }| {
                 self.hand = self.hand.wrapping_add(1);
                 let goes = self.hand.is_multiple_of(8);
                 self.bytes -= if goes { weight(value) } else { 0 };
@@ -172,11 +189,20 @@ impl Shard {
             });
         }
         self.bytes += weight(value);
-        self.bytes -= self.values.insert(change, value.clone()).as_ref().map_or(0, weight);
+        let before = self.values.insert(change, Cached { value: value.clone(), is_used: true });
+        self.bytes -= before.map_or(0, |cached| weight(&cached.value));
     }
 
     fn remove(&mut self, change: Change) -> bool {
-        self.values.remove(&change).inspect(|value| self.bytes -= weight(value)).is_some()
+        self.values.remove(&change).inspect(|cached| self.bytes -= weight(&cached.value)).is_some()
+    }
+
+    fn evict_unused(&mut self) {
+        self.values.retain(|_, Cached { value, is_used }| {
+            self.bytes -= if *is_used { 0 } else { weight(value) };
+            std::mem::take(is_used)
+        });
+        self.values.shrink_to(2 * self.values.len());
     }
 }
 
@@ -197,7 +223,11 @@ mod tests {
         for _ in 0..2000 {
             shard.remove(change());
             shard.insert(change(), &large.slice(..large.len() >> random.below(5)));
-            assert_eq!(shard.values.values().map(weight).sum::<usize>(), shard.bytes);
+            if random.below(100) == 0 {
+                shard.evict_unused();
+            }
+            let weights = shard.values.values().map(|cached| weight(&cached.value));
+            assert_eq!(weights.sum::<usize>(), shard.bytes);
             assert!(shard.bytes <= SHARD_BYTES);
         }
         assert!(shard.hand > 0 && !shard.values.is_empty());

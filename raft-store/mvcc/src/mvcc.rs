@@ -355,6 +355,17 @@ impl Mvcc {
         Ok(())
     }
 
+    /// Frees what the caches and write buffers hold and nobody has used since the last call. Call it
+    /// about once a minute, from a thread that may block.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub fn release_memory(&self) -> Result<(), Error> {
+        self.now().view.evict_unused();
+        self.ring.evict_old();
+        self.db.release_memory()
+    }
+
     /// Makes a running [`Mvcc::defragment`] stop soon with part of its work done, and later ones at
     /// once; call this before closing the state.
     pub fn stop_defragmenting(&self) {

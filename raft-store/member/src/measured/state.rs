@@ -67,6 +67,10 @@ impl<D: StateDb> StateDb for MeasuredState<D> {
         self.db.garbage()
     }
 
+    fn release_memory(&self) -> Result<(), Error> {
+        self.db.release_memory()
+    }
+
     fn check(&self) -> Result<(), Error> {
         self.db.check()
     }

@@ -332,6 +332,15 @@ pub trait StateDb: Send + Sync + std::fmt::Debug + 'static {
         Ok(0)
     }
 
+    /// Frees memory that has seen little use since the last call, which may mean a flush. The default
+    /// implementation frees nothing.
+    ///
+    /// # Errors
+    /// As for [`StateDb::flush`].
+    fn release_memory(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Fails if a read has met damage, or background work has failed for good. Cheap. The default
     /// implementation never fails.
     ///

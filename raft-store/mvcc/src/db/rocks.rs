@@ -24,7 +24,7 @@ use rocksdb::{
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Memory and thread limits of the engine.
 #[derive(Clone, Debug)]
@@ -66,6 +66,8 @@ pub struct RocksDb {
     active: RwLock<Arc<Opened>>,
     /// Held during a replacement, so that there is only one at a time.
     replacing: Mutex<()>,
+    /// Bytes of write buffers at the last call of [`StateDb::release_memory`].
+    buffered: AtomicU64,
 }
 
 /// An open database. Views hold it, so it is closed when the last of them is dropped.
@@ -98,7 +100,8 @@ impl RocksDb {
         // The engine's lock is held now, so no other process can be using what is removed.
         state_dir.sweep()?;
         let active = RwLock::new(Arc::new(opened));
-        Ok(Self { state_dir, options, cache, damage, active, replacing: Mutex::new(()) })
+        let (replacing, buffered) = Default::default();
+        Ok(Self { state_dir, options, cache, damage, active, replacing, buffered })
     }
 
     fn opened(&self) -> Arc<Opened> {
@@ -201,6 +204,20 @@ impl StateDb for RocksDb {
 
     fn garbage(&self) -> Result<u64, Error> {
         free::garbage(&self.opened())
+    }
+
+    fn release_memory(&self) -> Result<(), Error> {
+        // The cache does not say what is in use, but evicts the least recently used blocks first.
+        let mut cache = self.cache.0.clone();
+        cache.set_capacity(cache.get_usage() / 2);
+        cache.set_capacity(self.options.block_cache_bytes);
+        let opened = self.opened();
+        let buffered = opened.buffered()?;
+        let growth = buffered.checked_sub(self.buffered.swap(buffered, Ordering::Relaxed));
+        if buffered >= IDLE_FLUSH_BYTES && growth.is_some_and(|growth| growth < buffered / 8) {
+            opened.flush()?;
+        }
+        Ok(())
     }
 
     fn check(&self) -> Result<(), Error> {
@@ -393,6 +410,9 @@ fn family_options(family: Family, cache: &Cache) -> Result<Options, Error> {
     ];
     options.get_options_from_string(others.join(";")).map_err(failed("apply its options"))
 }
+
+/// Least bytes of write buffers that are flushed because they hardly grow any more.
+const IDLE_FLUSH_BYTES: u64 = 4 * 1024 * 1024;
 
 /// Number of bytes of a file after which they are synced to disk. Syncing a whole file at once
 /// would delay the raft log, which is synced for every write.

@@ -36,6 +36,8 @@ struct Recent {
     pages: Pages,
     /// The published revision: the last one in the ring, unless the ring is empty.
     last: Revision,
+    /// The same at the last call of [`Ring::evict_old`].
+    old: Revision,
     watchers: Watchers,
     /// The member is stopping; nothing more is published.
     closed: bool,
@@ -72,7 +74,7 @@ impl Ring {
         for (revision, events) in revisions {
             self.push(&mut recent.pages, Changes::new(revision, events));
         }
-        let evicted = self.shrink(&mut recent.pages);
+        let evicted = self.shrink(&mut recent.pages, Revision::NONE);
         drop(recent);
         if !(last.0 % 16 == 0 && bug("watch-loses-a-wakeup")) {
             wake(wakers);
@@ -95,9 +97,23 @@ impl Ring {
         }
     }
 
-    fn shrink(&self, pages: &mut Pages) -> Vec<Arc<Page>> {
+    /// Evicts the pages that were full at the last call already. A watcher that still needs them
+    /// reads the history.
+    pub(crate) fn evict_old(&self) {
+        let mut recent = self.recent.lock();
+        let last = recent.last;
+        let old = std::mem::replace(&mut recent.old, last);
+        let evicted = self.shrink(&mut recent.pages, old);
+        drop(recent);
+        drop(evicted);
+    }
+
+    /// Takes out the pages that end at `old` or before, and those beyond the limits.
+    fn shrink(&self, pages: &mut Pages, old: Revision) -> Vec<Arc<Page>> {
         let mut evicted = Vec::new();
-        while (pages.events > self.most_events || pages.bytes > self.most_bytes)
+        while (pages.events > self.most_events
+            || pages.bytes > self.most_bytes
+            || pages.full.front().is_some_and(|page| page.last() <= old))
             && let Some(page) = pages.full.pop_front()
         {
             pages.events -= page.events;

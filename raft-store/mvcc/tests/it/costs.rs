@@ -208,3 +208,39 @@ fn a_watcher_does_not_make_a_large_deletion_read_its_values() {
         assert!(events(&mut watch)[0].prev_kv.as_ref().unwrap().value == value);
     });
 }
+
+#[test]
+fn only_values_that_are_in_use_stay_cached() {
+    let db = filled(100, 1);
+    let mvcc = open(&db);
+    let rows_of = |request: &RangeRequest| {
+        db.read.store(0, Relaxed);
+        mvcc.range(request).unwrap();
+        db.read.load(Relaxed)
+    };
+    assert_eq!(rows_of(&all()), 100);
+    for _ in 0..3 {
+        mvcc.release_memory().unwrap();
+        assert_eq!(rows_of(&all().limit(10)), 0);
+    }
+    assert_eq!(rows_of(&all()), 90);
+}
+
+#[test]
+fn old_changes_leave_the_ring_and_are_watched_from_the_history() {
+    let db = filled(0, 0);
+    let mvcc = open(&db);
+    let request = WatchRequest::new(KeyRange::prefix("k/")).from(mvcc.revision().next());
+    let _open = mvcc.watch(request.clone());
+    apply(&mvcc, &(0..1000).map(|at| put(&key(at), "v")).collect::<Vec<_>>());
+    let watch_after_release = || {
+        mvcc.release_memory().unwrap();
+        db.read.store(0, Relaxed);
+        (events(&mut mvcc.watch(request.clone())), db.read.load(Relaxed))
+    };
+    let (from_ring, rows) = watch_after_release();
+    assert_eq!((from_ring.len(), rows), (1000, 0));
+    let (from_history, rows) = watch_after_release();
+    assert_eq!(from_history, from_ring);
+    assert_ne!(rows, 0);
+}

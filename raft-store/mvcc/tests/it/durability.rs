@@ -31,6 +31,19 @@ fn closing_does_not_flush_so_an_end_is_a_crash() {
 }
 
 #[test]
+fn large_write_buffers_are_flushed_once_they_stop_growing() {
+    let large = "v".repeat(1024 * 1024);
+    for (value, releases, flushed) in [(&large[..], 1, 0), (&large[..], 2, 5), ("small", 2, 0)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mvcc = open(dir.path());
+        apply(&mvcc, &["a", "b", "c", "d", "e"].map(|key| put(key, value)));
+        (0..releases).for_each(|_| mvcc.release_memory().unwrap());
+        drop(mvcc);
+        assert_eq!(open(dir.path()).key_count(), flushed, "after {releases} calls");
+    }
+}
+
+#[test]
 fn a_copy_of_the_files_of_a_running_state_opens_at_its_last_flush() {
     let dir = tempfile::tempdir().unwrap();
     let mvcc = open(dir.path());
