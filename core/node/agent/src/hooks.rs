@@ -77,7 +77,7 @@ impl Hook {
         clock: &SharedClock,
     ) -> Result<(), ContextError> {
         match self {
-            Self::Act(action) => execute(gate, action, subject, None).await,
+            Self::Act(action) => execute(gate, action, subject, None).await.map(drop),
             Self::Sleep(time) => {
                 clock.sleep(*time).await;
                 Ok(())
@@ -116,7 +116,9 @@ impl GracefulStop {
         let Self { hook, gate, target, grace, clock, .. } = self.clone();
         let run = async move {
             match hook {
-                Some(Hook::Act(action)) => execute(&gate, &action, &target, Some(grace)).await,
+                Some(Hook::Act(action)) => {
+                    execute(&gate, &action, &target, Some(grace)).await.map(drop)
+                }
                 Some(hook) => hook.run(&gate, &target, &clock).await,
                 None => Ok(()),
             }

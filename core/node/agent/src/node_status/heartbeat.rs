@@ -202,6 +202,14 @@ impl Heartbeat {
 
     fn fill(&self, lease: &mut Object) {
         lease.metadata.annotations.insert(failover::SUPPORTED.to_owned(), "true".to_owned());
+        // The garbage collector then deletes the lease together with the Node.
+        let (kind, key) = self.node.identity();
+        let node = self.node.cache.snapshot().and_then(|snapshot| snapshot.object(&kind, &key));
+        lease.metadata.owner_references = Vec::from_iter(node.map(|node| {
+            let mut owner = node.owner_reference();
+            (owner.controller, owner.block_owner_deletion) = (false, false);
+            owner
+        }));
         lease.body.insert("spec".to_owned(), self.spec(lease));
     }
 

@@ -9,7 +9,7 @@ use super::{PodUpdate, PodWorker};
 use crate::error::BoxError;
 use crate::hooks::{GracefulStop, StopOutcome};
 use crate::machine::{Action, StopRequest};
-use crate::probe::{ProbeReport, Subject};
+use crate::probe::{ProbeReport, Subject, Verdict};
 use crate::status::ContainerEvent;
 use crate::volumes::remains::{self, Logs};
 use quorate_executor::{Capabilities, Observed, Stop, TaskId};
@@ -112,13 +112,17 @@ impl PodWorker {
         }
     }
 
-    /// Records the response of a failed probe as an event, unless the pod is terminating.
+    /// Records the failure or warning of a probe as an event, unless the pod is terminating.
     pub(super) fn record_probe(&self, report: &ProbeReport) {
         if self.ends() {
             return;
         }
-        let message = format!("{:?} probe failed: {}", report.kind, report.message);
-        self.warn(&report.task.name, "Unhealthy", message);
+        let (reason, what) = match report.verdict {
+            Verdict::Success => ("ProbeWarning", "warning"),
+            Verdict::Failure => ("Unhealthy", "failed"),
+        };
+        let message = format!("{:?} probe {what}: {}", report.kind, report.message);
+        self.warn(&report.task.name, reason, message);
     }
 
     async fn stop(&mut self, task: TaskId, how: Stop) -> Result<(), BoxError> {

@@ -32,7 +32,8 @@ impl ProbeManager {
         let (sender, reports) = mpsc::channel(REPORTS);
         let (failure_sender, failures) = mpsc::channel(REPORTS);
         let mut probes = ProbeSet::new(node.seams.clock.clone(), executor, sender)
-            .report_failures(failure_sender);
+            .report_failures(failure_sender.clone());
+        probes.warnings = Some(failure_sender);
         probes.counters = Some(node.counters.clone());
         Self { probes, reports, failures, previous: BTreeMap::new() }
     }

@@ -3,11 +3,10 @@
 //! Executors kill a command at its timeout. Where that is impossible, a probe has at most
 //! [`MAX_COMMANDS`], so that they do not pile up.
 
-use super::check::check_through;
+use super::check::{Answer, check_through};
 use super::{Probe, ProbeAction, Subject, exec};
 use crate::gate::Gate;
 use quorate_seams::{SharedClock, Task, spawn, timeout};
-use quorate_types::ContextError;
 
 const MAX_COMMANDS: usize = 8;
 
@@ -26,7 +25,7 @@ impl Attempts {
         probe: &Probe,
         subject: &Subject,
         clock: &SharedClock,
-    ) -> Result<(), ContextError> {
+    ) -> Answer {
         let ProbeAction::Exec { command } = &probe.action else {
             return check_through(gate, probe, subject, clock).await;
         };
@@ -41,7 +40,7 @@ impl Attempts {
         let mut running =
             Box::pin(async move { exec::succeed(&subject, &command, Some(limit)).await });
         if let Some(answer) = timeout(&**clock, limit, &mut running).await {
-            return answer;
+            return answer.map(|()| None);
         }
         self.overdue.push(spawn(async move { drop(running.await) }));
         Err(format!("no answer within {limit:?}").into())

@@ -19,6 +19,9 @@ const MAX_REDIRECTS: usize = 10;
 /// How much of a body has to arrive, as with a kubelet.
 const MAX_BODY_BYTES: usize = 10 << 10;
 
+/// The answer to an attempt. A success may come with a warning.
+pub(crate) type Answer = Result<Option<String>, ContextError>;
+
 /// The container that a probe checks.
 #[derive(Clone, Debug)]
 pub struct Subject {
@@ -36,7 +39,8 @@ pub struct Subject {
 /// Why the probe failed: the connection was refused, the HTTP status was outside 200 to 399, the command
 /// exited with a code other than 0, the gRPC service is not serving, or time ran out.
 pub async fn check(probe: &Probe, subject: &Subject, clock: &SharedClock) -> Result<(), String> {
-    check_through(&Gate::ENTITLED, probe, subject, clock).await.map_err(|error| error.to_string())
+    let answer = check_through(&Gate::ENTITLED, probe, subject, clock).await;
+    answer.map(drop).map_err(|error| error.to_string())
 }
 
 /// Like [`check`], through the gate of a pod.
@@ -45,7 +49,7 @@ pub(super) async fn check_through(
     probe: &Probe,
     subject: &Subject,
     clock: &SharedClock,
-) -> Result<(), ContextError> {
+) -> Answer {
     timeout(&**clock, probe.timeout, execute(gate, &probe.action, subject, Some(probe.timeout)))
         .await
         .unwrap_or_else(|| Err(format!("no answer within {:?}", probe.timeout).into()))
@@ -57,19 +61,20 @@ pub(crate) async fn execute(
     action: &ProbeAction,
     subject: &Subject,
     kill_after: Option<Duration>,
-) -> Result<(), ContextError> {
+) -> Answer {
     let ip = subject.ip;
     match action {
         ProbeAction::TcpSocket { host, port } => {
-            connect(gate, host.as_deref(), ip, *port).await.map(drop)
+            connect(gate, host.as_deref(), ip, *port).await.map(|_| None)
         }
         ProbeAction::HttpGet { host, port, path, headers, tls } => {
             let host = host.as_deref();
             let mut page = Page { port: *port, path: path.clone(), tls: *tls };
             for _ in 0..MAX_REDIRECTS {
-                let sent_on = page.get(gate, host, ip, headers).await?;
-                let next = sent_on.and_then(|to| page.redirected(&to, &authority_host(host, ip)));
-                let Some(next) = next else { return Ok(()) };
+                let Some(to) = page.get(gate, host, ip, headers).await? else { return Ok(None) };
+                let Some(next) = page.redirected(&to, &authority_host(host, ip)) else {
+                    return Ok(Some(format!("the redirect to {to:?} is not followed")));
+                };
                 page = next;
             }
             Err(format!(
@@ -83,11 +88,13 @@ pub(crate) async fn execute(
             let authority = format!("{}:{port}", authority_host(None, ip));
             if *tls {
                 let stream = tls::wrap(stream, None, ip, HTTP2).await?;
-                return grpc::serving(stream, &authority, service).await;
+                return grpc::serving(stream, &authority, service).await.map(|()| None);
             }
-            grpc::serving(stream, &authority, service).await
+            grpc::serving(stream, &authority, service).await.map(|()| None)
         }
-        ProbeAction::Exec { command } => exec::succeed(subject, command, kill_after).await,
+        ProbeAction::Exec { command } => {
+            exec::succeed(subject, command, kill_after).await.map(|()| None)
+        }
     }
 }
 

@@ -52,6 +52,8 @@ pub struct ProbeSet {
     executor: Option<SharedExecutor>,
     reports: mpsc::Sender<ProbeReport>,
     failures: Option<mpsc::Sender<ProbeReport>>,
+    /// Gets the first of a series of successes that come with a warning, unless it is full.
+    pub(crate) warnings: Option<mpsc::Sender<ProbeReport>>,
     runs: BTreeMap<String, Run>,
     pub(crate) counters: Option<Arc<Counters>>,
     gate: Gate,
@@ -70,6 +72,7 @@ impl ProbeSet {
             executor,
             reports,
             failures: None,
+            warnings: None,
             counters: None,
             runs: BTreeMap::new(),
             gate: Gate::ENTITLED,
@@ -195,10 +198,10 @@ impl ProbeSet {
         let subject = Subject { ip, task: task.clone(), executor: self.executor.clone() };
         let (clock, reports) = (self.clock.clone(), self.reports.clone());
         let (failures, gate) = (self.failures.clone(), self.gate.clone());
-        let counters = self.counters.clone();
+        let (counters, warnings) = (self.counters.clone(), self.warnings.clone());
         let running = spawn(async move {
             let mut state = resumed.map_or_else(ProbeState::default, ProbeState::resumed);
-            let mut attempts = Attempts::default();
+            let (mut attempts, mut has_warned) = (Attempts::default(), false);
             clock.sleep(probe.initial_delay).await;
             loop {
                 let answer = attempts.next(&gate, &probe, &subject, &clock).await;
@@ -208,13 +211,22 @@ impl ProbeSet {
                 let before = state.verdict();
                 let wait = state.answer(kind, &probe, answer.is_ok());
                 let changed = state.verdict().filter(|now| Some(*now) != before);
-                let message = answer.err().map(|error| error.to_string());
+                let (warning, message) = match answer {
+                    Ok(warning) => (warning, None),
+                    Err(error) => (None, Some(error.to_string())),
+                };
                 let report = |verdict, message: Option<String>| ProbeReport {
                     task: task.clone(),
                     kind,
                     verdict,
                     message: message.unwrap_or_default(),
                 };
+                if !std::mem::replace(&mut has_warned, warning.is_some())
+                    && has_warned
+                    && let Some(warnings) = &warnings
+                {
+                    let _ = warnings.try_send(report(Verdict::Success, warning));
+                }
                 if let Some(failures) = &failures
                     && message.is_some()
                     && (changed.is_some() || state.fails_anew())

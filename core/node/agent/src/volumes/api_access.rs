@@ -128,7 +128,7 @@ pub(super) async fn read(
     let Some(certificate) = certificate else { return Ok(None) };
     let tokens = token::renew(node, pod_dir, pod, vec![token_request()]).await?;
     let namespace = pod.metadata.namespace.clone().unwrap_or_default();
-    let file = |name: &str, bytes| (PathBuf::from(name), File { bytes, mode: 0o644 });
+    let file = |name: &str, bytes| (PathBuf::from(name), File { bytes, mode: 0o644, owner: None });
     let mut files =
         BTreeMap::from([file(AUTHORITY, certificate), file(NAMESPACE, namespace.into_bytes())]);
     files.extend(tokens.into_values().map(|token| file(TOKEN, token)));

@@ -37,8 +37,10 @@ pub(crate) struct ClaimedVolume {
 /// Where the data of a volume is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum VolumeSource {
-    /// A path that an administrator has chosen.
+    /// A `hostPath` that an administrator has chosen.
     Host(HostPath),
+    /// The same for a `local` volume, whose files follow a pod's `fsGroup`.
+    Disk(HostPath),
     /// A directory that the agent has created for the volume below its own.
     Local(LocalPath),
     /// A path that the volume's driver provides.
@@ -167,7 +169,7 @@ fn volume_source(volume: &Object, claim: &Object) -> Result<VolumeSource, Contex
     if is_local(path) {
         return LocalPath::of(volume).map(VolumeSource::Local);
     }
-    HostPath::of_volume(path, Some("Directory")).map(VolumeSource::Host)
+    HostPath::of_volume(path, Some("Directory")).map(VolumeSource::Disk)
 }
 
 fn text<'a>(object: &'a Object, pointer: &str) -> Option<&'a str> {
@@ -188,9 +190,10 @@ mod tests {
     #[test]
     fn a_volume_of_this_node_has_a_path() {
         let source = |spec: Value| volume_source(&volume(spec), &volume(json!({})));
-        let host = |path, kind| HostPath::of_volume(path, kind).map(VolumeSource::Host);
-        assert_eq!(source(json!({"local": {"path": "/srv/a"}})), host("/srv/a", Some("Directory")));
-        assert_eq!(source(json!({"hostPath": {"path": "/srv/b"}})), host("/srv/b", None));
+        let disk = HostPath::of_volume("/srv/a", Some("Directory")).map(VolumeSource::Disk);
+        assert_eq!(source(json!({"local": {"path": "/srv/a"}})), disk);
+        let host = HostPath::of_volume("/srv/b", None).map(VolumeSource::Host);
+        assert_eq!(source(json!({"hostPath": {"path": "/srv/b"}})), host);
         let own = LocalPath::new("volumes/pvc-1", Uid::from_stored("1")).map(VolumeSource::Local);
         assert_eq!(source(json!({"local": {"path": "volumes/pvc-1"}})), own);
         let far = source(json!({"cinder": {"volumeID": "a"}})).unwrap_err();

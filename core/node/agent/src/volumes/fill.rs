@@ -5,8 +5,7 @@
 //! link through `..data`. An update creates a new directory and replaces that one link.
 //!
 //! `emptyDir` volumes are writable for all users. Files from ConfigMaps, Secrets and the downward
-//! API belong to the pod's `fsGroup`, which may read them. Host paths, and persistent volumes other
-//! than the agent's own, keep their owners.
+//! API belong to the pod's `fsGroup`, which may read them. Host paths keep their owners.
 
 use super::claim::{ClaimedVolume, VolumeSource};
 use super::directory::{create_dirs, create_file, names, target};
@@ -15,8 +14,8 @@ use super::{Content, File, Volumes, budget, memory, path_of};
 use quorate_executor::{Descriptor, remove_tree};
 use quorate_seams::{Disk, OsDisk};
 use rustix::fs::{
-    AtFlags, Gid, Mode, OFlags, chmod, chownat, fchmod, fstatvfs, mkdirat, renameat, symlinkat,
-    unlinkat,
+    AtFlags, Gid, Mode, OFlags, Uid, chmod, chownat, fchmod, fchown, fstatvfs, mkdirat, renameat,
+    symlinkat, unlinkat,
 };
 use rustix::io::Errno;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +37,10 @@ const NEXT: &str = "..next";
 pub(super) fn open_paths(volumes: &mut Volumes) -> io::Result<()> {
     for (name, content) in volumes {
         let (Content::Host(host)
-        | Content::Claim(ClaimedVolume { source: VolumeSource::Host(host), .. })) = content
+        | Content::Claim(ClaimedVolume {
+            source: VolumeSource::Host(host) | VolumeSource::Disk(host),
+            ..
+        })) = content
         else {
             continue;
         };
@@ -134,6 +136,15 @@ fn set_group(file: impl AsFd, group: Option<u32>) -> io::Result<bool> {
     }
 }
 
+/// Like [`set_group`]. That takes root and, in a user namespace, a user that is mapped.
+fn set_owner(file: impl AsFd, owner: Option<u32>) -> io::Result<bool> {
+    let Some(owner) = owner.filter(|owner| *owner != u32::MAX) else { return Ok(false) };
+    match fchown(file, Some(Uid::from_raw(owner)), None) {
+        Err(Errno::PERM | Errno::INVAL) => Ok(false),
+        set => Ok(set.map(|()| true)?),
+    }
+}
+
 /// Replaces the files of a volume, unless they are unchanged and complete. Rationed files must
 /// leave a part of their file system free.
 fn write(volume: &Descriptor, files: &Files, group: Option<u32>, rationed: bool) -> io::Result<()> {
@@ -157,7 +168,8 @@ fn write(volume: &Descriptor, files: &Files, group: Option<u32>, rationed: bool)
             let mut new = create_file(&dir, last, OFlags::EXCL, 0o600)?;
             new.write_all(&file.bytes)?;
             let for_group = if set_group(&new, group)? { 0o440 } else { 0 };
-            fchmod(&new, Mode::from_raw_mode(file.mode | for_group))?;
+            let mode = if set_owner(&new, file.owner)? { 0o600 } else { file.mode };
+            fchmod(&new, Mode::from_raw_mode(mode | for_group))?;
         }
         link(&name, volume, DATA)?;
     }
@@ -229,12 +241,12 @@ pub(crate) fn remove(directory: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
     use crate::volumes::host::HostPath;
-    use rustix::thread::{Uid, set_thread_uid};
+    use rustix::thread::set_thread_uid;
     use std::fs;
     use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 
     fn volumes(files: &[(&str, &str)]) -> Volumes {
-        let file = |text: &str| File { bytes: text.as_bytes().to_vec(), mode: 0o640 };
+        let file = |text: &str| File { bytes: text.as_bytes().to_vec(), mode: 0o640, owner: None };
         let files = files.iter().map(|(path, text)| (PathBuf::from(path), file(text))).collect();
         Volumes::from([("v".to_owned(), Content::Files(files))])
     }
@@ -288,7 +300,7 @@ mod tests {
     #[test]
     fn a_group_has_access_unless_the_agent_may_not_set_it() {
         let (dir, group) = (tempfile::tempdir().unwrap(), 54_321);
-        let secret = File { bytes: b"1".to_vec(), mode: 0o400 };
+        let secret = File { bytes: b"1".to_vec(), mode: 0o400, owner: None };
         let volumes = Volumes::from([
             ("scratch".to_owned(), Content::Empty),
             ("v".to_owned(), Content::Files(BTreeMap::from([("a".into(), secret)]))),
@@ -303,6 +315,18 @@ mod tests {
             Err(_) => [(false, 0o777), (false, 0o400)],
         };
         assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn a_file_with_an_owner_is_private_unless_the_agent_may_not_give_it_away() {
+        let (dir, user) = (tempfile::tempdir().unwrap(), 54_321);
+        let token = File { bytes: b"1".to_vec(), mode: 0o644, owner: Some(user) };
+        let files = Content::Files(BTreeMap::from([("token".into(), token)]));
+        fill(dir.path(), &Volumes::from([("v".to_owned(), files)]), None).unwrap();
+        let found = fs::metadata(dir.path().join("volumes/v/token")).unwrap();
+        let expected =
+            chown(dir.path(), Some(user), None).map_or((false, 0o644), |()| (true, 0o600));
+        assert_eq!((found.uid() == user, found.mode() & 0o7777), expected);
     }
 
     #[test]
@@ -383,7 +407,7 @@ mod tests {
     fn secrets_are_in_memory_unless_an_earlier_release_has_put_them_on_disk() {
         let dir = tempfile::tempdir().unwrap();
         let secret = |name: &str, text: &str| {
-            let file = File { bytes: text.into(), mode: 0o644 };
+            let file = File { bytes: text.into(), mode: 0o644, owner: None };
             Volumes::from([(name.to_owned(), Content::Secret([("a".into(), file)].into()))])
         };
         let path = |name: &str| dir.path().join("volumes").join(name);
@@ -417,8 +441,9 @@ mod tests {
         let Some(()) = quorate_test_support::require(need, is_mounted) else { return };
         let volume = Descriptor::open(&place).unwrap();
         memory::unmount_all(dir.path()).unwrap();
-        let of =
-            |kib: usize| [("a".into(), File { bytes: vec![1; kib << 10], mode: 0o644 })].into();
+        let of = |kib: usize| {
+            [("a".into(), File { bytes: vec![1; kib << 10], mode: 0o644, owner: None })].into()
+        };
         let refused = write(&volume, &of(800), None, true).unwrap_err();
         assert!(refused.to_string().contains("a quarter"), "{refused}");
         write(&volume, &of(700), None, true).unwrap();

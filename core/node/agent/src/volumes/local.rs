@@ -145,7 +145,7 @@ impl ClaimedVolume {
         let pods = pod_dir.parent().unwrap_or(pod_dir);
         self.check_free(pods)?;
         match &self.source {
-            VolumeSource::Host(host) => host.open(),
+            VolumeSource::Host(host) | VolumeSource::Disk(host) => host.open(),
             VolumeSource::Local(local) => local.open(pods.parent().unwrap_or(pods), group),
             VolumeSource::Driver(_) => DriverVolume::path(pod_dir, name)
                 .ok_or_else(|| io::Error::other("the pod has no directory of its own")),
@@ -156,11 +156,13 @@ impl ClaimedVolume {
     /// long if they are many.
     pub(super) fn share(&self, pod_dir: &Path, name: &str, group: u32) {
         let pods = pod_dir.parent().unwrap_or(pod_dir);
-        let VolumeSource::Local(local) = &self.source else { return };
-        if is_set_up(pod_dir, name) || self.check_free(pods).is_err() {
-            return;
-        }
-        let path = pods.parent().unwrap_or(pods).join(&local.path);
+        let path = match &self.source {
+            VolumeSource::Local(local) => Some(pods.parent().unwrap_or(pods).join(&local.path)),
+            VolumeSource::Disk(disk) => disk.open().ok(),
+            VolumeSource::Host(_) | VolumeSource::Driver(_) => None,
+        };
+        let is_due = |_: &PathBuf| !is_set_up(pod_dir, name) && self.check_free(pods).is_ok();
+        let Some(path) = path.filter(is_due) else { return };
         // As with a kubelet, the pod starts anyway.
         if let Err(error) = ignore_not_found(share_tree(&path, group)) {
             tracing::warn!(volume = %path.display(), group, %error, "cannot set the group of a volume");
@@ -205,8 +207,9 @@ fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::volumes::host::HostPath;
     use crate::volumes::{Content, Volumes, fill};
-    use std::os::unix::fs::PermissionsExt;
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
     fn local(uid: &str) -> LocalPath {
         LocalPath::new("volumes/pvc-1", Uid::from_stored(uid)).unwrap()
@@ -285,6 +288,21 @@ mod tests {
         fill(&pod("a"), &volumes(&["b"]), None).unwrap();
         fs::remove_dir_all(pod("a")).unwrap();
         fill(&pod("b"), &volumes(&["a"]), None).unwrap();
+    }
+
+    #[test]
+    fn an_administrators_local_volume_follows_the_group_and_a_host_path_does_not() {
+        let (node, disk) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let path = HostPath::of_volume(disk.path().to_str().unwrap(), None).unwrap();
+        let mode_after = |source| {
+            fs::set_permissions(disk.path(), PermissionsExt::from_mode(0o700)).unwrap();
+            let group = fs::metadata(disk.path()).unwrap().gid();
+            let volume = ClaimedVolume { source, rivals: Vec::new() };
+            volume.share(&node.path().join("pods/a"), "data", group);
+            fs::metadata(disk.path()).unwrap().mode() & 0o7777
+        };
+        assert_eq!(mode_after(VolumeSource::Disk(path.clone())), 0o2770);
+        assert_eq!(mode_after(VolumeSource::Host(path)), 0o700);
     }
 
     #[test]

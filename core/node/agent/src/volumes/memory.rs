@@ -40,8 +40,8 @@ pub(super) fn mount_at(volume: &Path, bytes: u64) -> io::Result<()> {
         return Ok(());
     }
     let like = fs::metadata(volume)?;
-    // A size of zero would mean no limit.
-    let (size, mode) = (bytes.max(1), like.mode() & 0o7777);
+    // A size of zero would mean no limit. The sticky bit is that of any tmpfs: some programs demand it of `/tmp`.
+    let (size, mode) = (bytes.max(1), like.mode() & 0o7777 | 0o1000);
     let options = format!("size={size},mode={mode:o},uid={},gid={}", like.uid(), like.gid());
     let options = CString::new(options).map_err(io::Error::other)?;
     match mount("quorate", volume, "tmpfs", FLAGS, options.as_c_str()) {

@@ -50,6 +50,7 @@ use host::HostPath;
 use quorate_executor::Descriptor;
 use read::{VolumeContext, read};
 use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
 
 /// The contents of a volume.
@@ -70,10 +71,19 @@ pub(crate) enum Content {
 }
 
 /// One file.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct File {
     pub(crate) bytes: Vec<u8>,
     pub(crate) mode: u32,
+    /// If the agent may give the file to this user, only that user and the pod's group can read it.
+    pub(crate) owner: Option<u32>,
+}
+
+/// Without the owner, which never changes: the volumes of an earlier release's pods stay as they are.
+impl Hash for File {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.bytes, self.mode).hash(state);
+    }
 }
 
 /// The volumes of a pod, by name.

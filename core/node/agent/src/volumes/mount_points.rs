@@ -126,7 +126,7 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     fn write(dir: &Path, paths: &[&str], text: &str) {
-        let file = File { bytes: text.into(), mode: 0o440 };
+        let file = File { bytes: text.into(), mode: 0o440, owner: None };
         let files = Content::Files(paths.iter().map(|it| (it.into(), file.clone())).collect());
         let volumes = Volumes::from([("c".into(), files), ("e".into(), Content::Empty)]);
         fill(dir, &volumes, None).unwrap();

@@ -91,6 +91,17 @@ pub(crate) fn read(at: &VolumeContext<'_>) -> Result<Volumes, ContextError> {
         .collect()
 }
 
+/// The `runAsUser` that all containers and init containers have.
+fn sole_user(pod: &Pod) -> Option<u32> {
+    let spec = pod.spec.as_ref()?;
+    let default = spec.security_context.as_ref().and_then(|context| context.run_as_user);
+    let containers = spec.init_containers.iter().flatten().chain(&spec.containers);
+    let mut users =
+        containers.map(|it| it.security_context.as_ref().and_then(|it| it.run_as_user).or(default));
+    let first = users.next()?;
+    u32::try_from(first.filter(|_| users.all(|user| user == first))?).ok()
+}
+
 type Files = BTreeMap<PathBuf, File>;
 
 /// The keys of a ConfigMap or Secret that become files.
@@ -148,7 +159,7 @@ impl VolumeContext<'_> {
 
     /// A file of a volume, if the budget allows it.
     fn file(&self, path: &str, bytes: Vec<u8>, mode: u32) -> Result<(PathBuf, File), ContextError> {
-        let (path, file) = (relative(path)?, File { bytes, mode });
+        let (path, file) = (relative(path)?, File { bytes, mode, owner: None });
         self.budget.charge_file(&path, &file)?;
         Ok((path, file))
     }
@@ -193,7 +204,7 @@ impl VolumeContext<'_> {
         self.fields(downward.and_then(|downward| downward.items.as_deref()), mode)
     }
 
-    /// The file with a token. If the pod has an `fsGroup`, nobody else can read it.
+    /// The file with a token. If the pod has an `fsGroup`, or one user for all containers, nobody else can read it.
     fn token(&self, volume: &str, path: &str, mode: u32) -> Result<Files, ContextError> {
         let source = (volume.to_owned(), relative(path)?);
         let token =
@@ -201,7 +212,8 @@ impl VolumeContext<'_> {
         let context = self.pod.spec.as_ref().and_then(|spec| spec.security_context.as_ref());
         let grouped = context.is_some_and(|context| context.fs_group.is_some());
         let mode = if grouped { 0o600 } else { mode };
-        Ok(Files::from([self.file(path, token.clone(), mode)?]))
+        let (path, file) = self.file(path, token.clone(), mode)?;
+        Ok(Files::from([(path, File { owner: sole_user(self.pod), ..file })]))
     }
 
     /// The files of a ConfigMap or Secret.
@@ -403,6 +415,24 @@ mod tests {
         assert_eq!(files[Path::new("token")].mode, 0o600);
         assert!(content(volume("other")).unwrap_err().message().contains("not issued yet"));
         assert!(content(volume("../token")).unwrap_err().message().contains("leaves the volume"));
+    }
+
+    #[test]
+    fn a_token_belongs_to_the_user_that_all_containers_share() {
+        let user = |id: Option<u32>| json!({"runAsUser": id});
+        let containers = |id| json!([{"name": "a", "securityContext": user(id)}]);
+        for (of_pod, of_init, of_main, expected) in [
+            (Some(7), None, None, Some(7)),
+            (Some(7), Some(8), Some(8), Some(8)),
+            (Some(7), Some(0), None, None),
+            (None, None, Some(7), None),
+            (None, None, None, None),
+        ] {
+            let spec = json!({"securityContext": user(of_pod), "initContainers": containers(of_init),
+                "containers": containers(of_main)});
+            let pod = serde_json::from_value(json!({"spec": spec})).unwrap();
+            assert_eq!(sole_user(&pod), expected, "{spec}");
+        }
     }
 
     #[test]

@@ -51,6 +51,9 @@ async fn a_node_registers_itself_and_renews_its_lease_without_touching_its_objec
     assert_eq!(lease.holder_identity.as_deref(), Some(NODE));
     let (_, after) = renewed(lease.renew_time).await;
     assert_eq!(before, after);
+    let lease = world.cache.snapshot().get::<Lease>(&lease_key()).unwrap();
+    let [owner] = &lease.metadata().owner_references[..] else { panic!("{lease:?}") };
+    assert_eq!((Some(&owner.uid), owner.controller), (node.metadata().uid.as_ref(), false));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

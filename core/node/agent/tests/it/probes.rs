@@ -31,7 +31,11 @@ impl Server {
                 let known = request.starts_with("GET /healthz?full=1 HTTP/1.1\r\n");
                 let status = if known { answer.load(Ordering::SeqCst) } else { 404 };
                 // With status 307, the server redirects to itself endlessly.
-                let to = if status == 307 { "/healthz?full=1" } else { "/none" };
+                let to = match status {
+                    307 => "/healthz?full=1",
+                    308 => "http://login.example.test/",
+                    _ => "/none",
+                };
                 let head = format!("HTTP/1.1 {status} X\r\nlocation: {to}\r\n");
                 let response = format!("{head}content-length: 0\r\n\r\n");
                 // A probe that has timed out needs no response.
@@ -137,6 +141,19 @@ async fn a_probes_grace_period_overrides_the_pods() {
         assert_eq!(stop, Stop::Graceful { grace: Duration::from_secs(seconds) });
         server.status.store(200, Ordering::SeqCst);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_redirect_to_another_host_is_a_success_with_a_warning() {
+    let (world, _agent) = World::with_agent().await;
+    let server = Server::start(308).await;
+    world.pod("web", server.container(json!({"readinessProbe": server.probe()}))).await;
+    pass_until(&world, "web", ready).await;
+    let told = world.event("ProbeWarning").await;
+    assert!(
+        told.starts_with("Readiness probe warning") && told.contains("login.example"),
+        "{told}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
