@@ -34,6 +34,10 @@ pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 /// Label of simulated nodes, which exist only as objects.
 pub(crate) const SIMULATED_LABEL: &str = "quorate.dev/simulated";
 
+/// Labels of a Service that kube-proxy leaves to another proxy, or to nobody.
+const NOT_PROXIED: [&str; 2] =
+    ["service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless"];
+
 /// Default timeout of client affinity in seconds: three hours, as in Kubernetes.
 const AFFINITY: i32 = 10_800;
 /// The older form of `loadBalancerSourceRanges`, which counts if that field is empty.
@@ -220,7 +224,8 @@ fn of_service(
     here: Here<'_>,
 ) -> (Vec<Wanted>, Option<Omission>) {
     let (key, mut all) = (service.object.key(), Vec::new());
-    let Some(spec) = &service.spec else { return (all, None) };
+    let is_ours = !NOT_PROXIED.iter().any(|label| service.metadata().labels.contains_key(*label));
+    let Some(spec) = service.spec.as_ref().filter(|_| is_ours) else { return (all, None) };
     let (addresses, mut refused) = Addresses::of(service, spec, gate, here);
     let mut endpoints = slices.endpoints(service, gate, here);
     let is_confined = gate.is_confined(key.namespace.as_deref().unwrap_or_default());

@@ -32,6 +32,7 @@
 //! ```
 
 mod cidrs;
+mod conntrack;
 mod error;
 mod features;
 mod filter;

@@ -70,6 +70,15 @@ fn ports_are_distinguished_by_name_and_protocol() {
 }
 
 #[test]
+fn a_service_of_another_proxy_is_not_served() {
+    for (label, frontends) in [("service-proxy-name", 0), ("headless", 0), ("topology-mode", 1)] {
+        let mut service = service(json!({ "ports": [{ "port": 80 }] }));
+        service["metadata"]["labels"] = json!({ (format!("service.kubernetes.io/{label}")): "a" });
+        assert_eq!(served(&[service, slice(json!([{ "port": 80 }]))]).len(), frontends, "{label}");
+    }
+}
+
+#[test]
 fn node_ports_and_load_balancers_are_served_at_local_nodes() {
     let at = |kind: &str, policy: &str| {
         let ports = json!([{ "port": 80, "nodePort": 30_080 }]);

@@ -5,8 +5,8 @@ use super::{BRIDGE, PodNetwork};
 use crate::link::{self, Link};
 use crate::socket::{Socket, unless};
 use crate::{
-    ClusterCidrs, Error, Subnet, firewall, forwarding, own_table, route, services, source_guard,
-    wireguard,
+    ClusterCidrs, Error, Subnet, conntrack, firewall, forwarding, own_table, route, services,
+    source_guard, wireguard,
 };
 use rustix::io::Errno;
 use std::io;
@@ -108,7 +108,11 @@ impl PodNetwork {
                 unless(Errno::NODEV, socket.execute(&link::remove(&link.name)))?;
             }
         }
-        let forwarding = if others.is_empty() { forwarding::restore(&links) } else { Ok(()) };
+        let mut forwarding = Ok(());
+        if others.is_empty() {
+            conntrack::restore();
+            forwarding = forwarding::restore(&links);
+        }
         let own = [self.bridge.clone(), self.guard_table()];
         let guards = source_guard::prefix(&self.bridge);
         let tables = own_table::remove(|table| {

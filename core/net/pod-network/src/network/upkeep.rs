@@ -5,8 +5,8 @@ use crate::link::{self, Link};
 use crate::message::Batch;
 use crate::socket::{Socket, unless};
 use crate::{
-    ClusterCidrs, Error, Subnet, filter, firewall, forwarding, route, services, source_guard,
-    sysctl, uplink,
+    ClusterCidrs, Error, Subnet, conntrack, filter, firewall, forwarding, route, services,
+    source_guard, sysctl, uplink,
 };
 use rustix::io::Errno;
 use std::io;
@@ -110,7 +110,8 @@ impl PodNetwork {
         // So does one without nftables for bridges: see `guards_sources`.
         let guarded = source_guard::set(&self.bridge, self.pods);
         self.guards_sources.store(guarded.is_ok(), Ordering::Relaxed);
-        filter::translate(&self.bridge, &cidrs)
+        // That loads the module which has the setting.
+        filter::translate(&self.bridge, &cidrs).inspect(|()| conntrack::tune())
     }
 
     /// Adapts forwarding, the MTU and the firewalls to the machine as it is now.

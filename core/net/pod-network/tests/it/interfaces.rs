@@ -1,6 +1,6 @@
 //! The MTU, forwarding and routes follow the machine's interfaces and the cluster's ranges.
 
-use crate::world::{Place, World, nothing_is_left, range, rules, sh};
+use crate::world::{Place, World, close_wait_timeout, nothing_is_left, range, rules, sh};
 use quorate_pod_network::{ClusterCidrs, Error, Monitor, NextHop, PodNetwork};
 use quorate_test_support::netns::on_machine;
 use std::collections::BTreeMap;
@@ -154,6 +154,7 @@ fn a_removed_cluster_takes_nothing_of_another_one_with_it() {
         assert_eq!(rules(), both);
         PodNetwork::remove(other.bridge(), other.pods()).unwrap();
         assert!(!rules().contains("10.78."), "{}", rules());
+        assert_eq!(close_wait_timeout(), "3601\n");
         world.pods[0].reaches("192.168.7.2:80");
         world.pods[0].reaches("10.77.1.1:80");
         PodNetwork::remove(world.network.bridge(), world.network.pods()).unwrap();

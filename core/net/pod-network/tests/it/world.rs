@@ -141,4 +141,9 @@ pub(crate) fn nothing_is_left() {
     let left = rules() + &sh("ip address; ip route show table all");
     assert!(!["quorate", "10.77.", "qr0a"].iter().any(|it| left.contains(it)), "{left}");
     assert_eq!(sh("sort -u /proc/sys/net/ipv4/conf/*/forwarding"), "0\n");
+    assert_eq!(close_wait_timeout(), "60\n");
+}
+
+pub(crate) fn close_wait_timeout() -> String {
+    sh("cat /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait")
 }
