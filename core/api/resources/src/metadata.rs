@@ -240,8 +240,21 @@ fn strings(
 
 fn version(fields: &mut Map<String, Value>) -> Result<Option<Revision>, FieldError> {
     let Some(text) = text(fields, "resourceVersion")? else { return Ok(None) };
-    text.parse().map(|number| Some(Revision(number))).map_err(|_| {
+    // As in Kubernetes, 0 is the same as none.
+    text.parse().map(|number| (number != 0).then_some(Revision(number))).map_err(|_| {
         let message = format!("must be a decimal number in a string, is {text:?}");
         FieldError::invalid("metadata.resourceVersion", message)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_resource_version_zero_is_none() {
+        let read =
+            |text: &str| version(&mut Map::from_iter([("resourceVersion".into(), text.into())]));
+        assert_eq!([read("0"), read("7")], [Ok(None), Ok(Some(Revision(7)))]);
+    }
 }

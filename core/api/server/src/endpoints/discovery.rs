@@ -5,8 +5,11 @@ use crate::endpoints::{components, usage};
 use crate::openapi::Document;
 use crate::response::{Reply, reply};
 use crate::served::served_version;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use hyper::header::{CONTENT_TYPE, HeaderValue, VARY};
 use quorate_resources::{KindInfo, Registry};
+use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -30,6 +33,8 @@ struct Resource {
     short_names: Vec<String>,
     categories: Vec<String>,
     parts: Vec<Part>,
+    /// The `group/version/kind` in which its objects are stored, if they are.
+    stored: Option<String>,
 }
 
 /// A subresource. Group, version and kind are those of its objects.
@@ -86,6 +91,7 @@ fn resource(info: &KindInfo, group: &str, version: &str) -> Resource {
         short_names: info.short_names.clone(),
         categories: info.categories.clone(),
         parts: parts(info, group, version),
+        stored: Some(format!("{}/{}/{}", info.group, info.version, info.kind)),
     }
 }
 
@@ -99,6 +105,7 @@ fn of_review(review: &crate::verbs::Review) -> Resource {
         short_names: Vec::new(),
         categories: Vec::new(),
         parts: Vec::new(),
+        stored: None,
     }
 }
 
@@ -112,6 +119,7 @@ fn of_usage(plural: &str, kind: &str) -> Resource {
         short_names: Vec::new(),
         categories: Vec::new(),
         parts: Vec::new(),
+        stored: None,
     }
 }
 
@@ -134,6 +142,7 @@ fn of_components() -> Resource {
         short_names: vec!["cs".to_owned()],
         categories: Vec::new(),
         parts: Vec::new(),
+        stored: None,
     }
 }
 
@@ -286,6 +295,11 @@ fn plain(resource: &Resource) -> Vec<Value> {
     if !resource.categories.is_empty() {
         own["categories"] = json!(resource.categories);
     }
+    // By its change, programs that migrate stored objects learn that they have work to do.
+    if let Some(stored) = &resource.stored {
+        let hash = digest(&SHA256, stored.as_bytes());
+        own["storageVersionHash"] = json!(STANDARD.encode(&hash.as_ref()[..8]));
+    }
     let parts = resource.parts.iter().map(|part| {
         json!({
             "name": format!("{}/{}", resource.name, part.name), "singularName": "",
@@ -397,6 +411,19 @@ mod tests {
         let place = |name: &str| groups.iter().position(|group| group["name"] == name).unwrap();
         assert!(place("batch") < place("acme.example"));
         assert!(place("storage.k8s.io") < place("acme.example"));
+    }
+
+    #[test]
+    fn stored_resources_have_the_hash_that_kubernetes_gives_them() {
+        let core = resources(&quorate_kinds::registry(), "", "v1").unwrap();
+        let hash = |name: &str| {
+            let mut all = core["resources"].as_array().unwrap().iter();
+            all.find(|it| it["name"] == name).unwrap()["storageVersionHash"].as_str()
+        };
+        assert_eq!(
+            ["pods", "pods/status", "bindings"].map(hash),
+            [Some("xPOwRZ+Yhw8="), None, None]
+        );
     }
 
     #[test]

@@ -18,11 +18,15 @@ pub(crate) const REVISION: &str = "deployment.kubernetes.io/revision";
 /// The annotation of replica sets with the number of replicas that the deployment had when it last
 /// resized them. It is current on all that have pods.
 const DESIRED: &str = "deployment.kubernetes.io/desired-replicas";
+/// The annotation of a replica set with the revisions that it had before rollbacks, and its most bytes.
+const HISTORY: &str = "deployment.kubernetes.io/revision-history";
+const HISTORY_BYTES: usize = 2000;
 /// Annotations that are not copied from the deployment to replica sets.
-const UNCOPIED_ANNOTATIONS: [&str; 5] = [
+const UNCOPIED_ANNOTATIONS: [&str; 6] = [
     "kubectl.kubernetes.io/last-applied-configuration",
     "deprecated.deployment.rollback.to",
     REVISION,
+    HISTORY,
     DESIRED,
     quorate_kinds::idling::PREVIOUS_REPLICAS,
 ];
@@ -134,8 +138,24 @@ pub(super) fn annotate(set: &mut Object, deployment: &Object, revision: i64) {
         .filter(|(name, _)| !UNCOPIED_ANNOTATIONS.contains(&name.as_str()));
     let copied = copied.map(|(name, text)| (name.clone(), text.clone()));
     set.metadata.annotations.extend(copied);
+    if let Some(former) = noted(set, REVISION).filter(|former| *former < revision) {
+        let history = set.metadata.annotations.entry(HISTORY.to_owned()).or_default();
+        *history = extended(history, former);
+    }
     set.metadata.annotations.insert(REVISION.to_owned(), revision.to_string());
     annotate_replicas(set, deployment);
+}
+
+/// A history with one more revision, and without the oldest ones if it gets too long.
+fn extended(history: &str, revision: i64) -> String {
+    let all = format!("{history},{revision}");
+    let mut kept = all.trim_start_matches(',');
+    while kept.len() > HISTORY_BYTES
+        && let Some((_, newer)) = kept.split_once(',')
+    {
+        kept = newer;
+    }
+    kept.to_owned()
 }
 
 /// Sets the annotation of a replica set with the deployment's number of replicas.
@@ -163,4 +183,25 @@ pub(super) fn former_replicas(set: &Object) -> Option<i64> {
 
 fn noted(object: &Object, annotation: &str) -> Option<i64> {
     object.metadata.annotations.get(annotation)?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_set_remembers_its_latest_former_revisions() {
+        let deployment = crate::testing::object(
+            json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "web" } }),
+        );
+        let mut set = replica_set(&deployment, "hash", 1, 1);
+        let mut history_at = |revision| {
+            annotate(&mut set, &deployment, revision);
+            set.metadata.annotations.get(HISTORY).cloned().unwrap_or_default()
+        };
+        assert_eq!([1, 3, 3, 5].map(&mut history_at), ["", "1", "1", "1,3"]);
+        (6..1000).for_each(|revision| drop(history_at(revision)));
+        let history = history_at(1000);
+        assert!(history.starts_with("500,501,") && history.ends_with(",999"), "{history}");
+    }
 }
