@@ -278,7 +278,16 @@ impl KindInfo {
     #[must_use]
     #[doc(hidden)]
     pub fn singular(&self) -> String {
-        self.kind.to_lowercase()
+        let chosen = self.custom.as_ref().and_then(|custom| custom.singular.clone());
+        chosen.unwrap_or_else(|| self.kind.to_lowercase())
+    }
+
+    /// The kind of its lists: `PodList`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn list_kind(&self) -> String {
+        let chosen = self.custom.as_ref().and_then(|custom| custom.list_kind.clone());
+        chosen.unwrap_or_else(|| format!("{}List", self.kind))
     }
 
     /// Plural name and group: `deployments.apps`.

@@ -40,6 +40,8 @@ pub fn define(definition: &Object) -> Result<KindInfo, FieldError> {
         is_multiversion,
         deprecations,
         is_defined: true,
+        singular: text("/spec/names/singular").ok(),
+        list_kind: text("/spec/names/listKind").ok(),
         limits: limits(version),
         ..custom
     };

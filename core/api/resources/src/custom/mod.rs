@@ -54,6 +54,9 @@ pub struct CustomKind {
     pub deprecations: BTreeMap<String, String>,
     /// Whether the schema is that of a CustomResourceDefinition, and not of a Rust type.
     pub(crate) is_defined: bool,
+    /// The names that a definition has chosen instead of those that follow from the kind.
+    pub(crate) singular: Option<String>,
+    pub(crate) list_kind: Option<String>,
     /// Whether the schema was derived from a Rust type.
     pub(crate) is_derived: bool,
     /// Whether a derived schema leaves the fields of some parts open, such as those of enums.
@@ -144,6 +147,8 @@ impl CustomKind {
             has_defaults,
             deprecations,
             is_defined: false,
+            singular: None,
+            list_kind: None,
             is_derived: false,
             has_untyped_parts: false,
             conversions: Vec::new(),

@@ -427,6 +427,20 @@ mod tests {
     }
 
     #[test]
+    fn a_definition_chooses_its_singular_and_the_kind_of_its_lists() {
+        let names =
+            json!({ "plural": "mice", "singular": "rodent", "kind": "Mouse", "listKind": "Mice" });
+        let definition = json!({ "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+            "metadata": { "name": "mice.example.com" },
+            "spec": { "group": "example.com", "scope": "Cluster", "names": names,
+                "versions": [{ "name": "v1", "served": true, "storage": true }] } });
+        let definition = quorate_resources::Object::from_value(definition).unwrap();
+        let info = quorate_resources::custom::define(&definition).unwrap();
+        assert_eq!(plain(&resource(&info, "example.com", "v1"))[0]["singularName"], "rodent");
+        assert_eq!(info.list_kind(), "Mice");
+    }
+
+    #[test]
     fn a_group_prefers_the_version_that_objects_are_stored_in() {
         let groups = groups(&quorate_kinds::registry());
         let mut groups = groups["groups"].as_array().unwrap().iter();

@@ -78,7 +78,7 @@ pub(super) fn head(call: &Call, info: &KindInfo, revision: Revision) -> String {
             (kind, format!("meta.k8s.io/{version}"), r#""items""#.to_owned())
         }
         Form::Object | Form::Groups(_) | Form::Document => {
-            (format!("{}List", info.kind), call.api_version(info), r#""items""#.to_owned())
+            (info.list_kind(), call.api_version(info), r#""items""#.to_owned())
         }
     };
     format!(r#"{{"kind":"{kind}","apiVersion":"{version}","metadata":{metadata},{items}:["#)
@@ -147,7 +147,7 @@ pub(super) fn list(
             })
         }
         Form::Object | Form::Groups(_) | Form::Document => {
-            let (kind, api_version) = (format!("{}List", info.kind), call.api_version(info));
+            let (kind, api_version) = (info.list_kind(), call.api_version(info));
             if call.served_version.is_none() {
                 let list = List { kind, api_version, metadata, items: objects };
                 return reply::direct(200, &list, call.accepted.encoding);
