@@ -9,6 +9,7 @@
 //! `mini-kube --help` lists the commands.
 
 mod agent;
+mod allocator;
 mod arguments;
 mod certificate;
 mod dev;
@@ -27,9 +28,6 @@ use std::path::Path;
 use std::process::ExitCode;
 use tracing_subscriber::EnvFilter;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// What is logged unless `RUST_LOG` says otherwise: errors, quorate's own warnings, and that values
 /// are re-encrypted, which whoever replaces keys has to wait for.
 const DEFAULT_LOG_FILTER: &str = "error,quorate=warn,quorate::encryption=info";
@@ -46,7 +44,10 @@ async fn main() -> Result<ExitCode> {
         .with_env_filter(EnvFilter::new(format!("{asked},{quiet}")))
         .with_writer(std::io::stderr)
         .init();
-    run(command).await
+    tokio::select! {
+        code = run(command) => code,
+        never = allocator::return_free_pages() => match never {},
+    }
 }
 
 /// Runs a command, and prints its result.
