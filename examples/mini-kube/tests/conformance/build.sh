@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds Kubernetes' conformance suite (1.20), and stand-ins for its images, from the packages of Debian 12. Needs root.
+# Builds Kubernetes' end-to-end suite (1.20), and stand-ins for its images, from the packages of Debian 12. Needs root.
 #
 # Usage: build.sh CACHE      (run.py calls it)
 #
@@ -34,14 +34,13 @@ unpack() {
 }
 get update
 get source --download-only kubernetes
-unpack client kubernetes-client
 unpack busybox busybox-static
-unpack tools busybox-static bash curl netcat-openbsd bind9-dnsutils iproute2 libc-bin
+unpack tools busybox-static bash curl netcat-openbsd bind9-dnsutils iproute2 libc-bin mount util-linux conntrack
 unpack etcd libc6
 root="$cache/root"
 (cd apt && get download etcd-server && dpkg -x etcd-server_*.deb "$root/etcd" && rm etcd-server_*.deb)
-(cd apt && get download docker-registry && dpkg -x docker-registry_*.deb "$root/client" && rm docker-registry_*.deb)
-install "$root"/client/usr/bin/{docker-registry,kubectl} bin/
+(cd apt && get download docker-registry && dpkg -x docker-registry_*.deb "$root/registry" && rm docker-registry_*.deb)
+install "$root"/registry/usr/bin/docker-registry bin/
 
 mkdir -p go/src/k8s.io/kubernetes
 cd go/src/k8s.io/kubernetes
@@ -55,6 +54,20 @@ sed -i -E "s#(Registry|Gluster):( +)\"[^\"]+\",#\1:\2\"$registry\",#" test/utils
 sed -i -E "s#\"(foo:non-existent|webserver:404)\"#\"$registry/\1\"#; s#[a-z.]+/google_samples#$registry#" test/e2e/apps/*.go
 # Since Kubernetes 1.24 service accounts get no Secret, so the framework must not wait for one.
 sed -i 's/return len(t.Secrets) > 0, nil/return t != nil, nil/' test/e2e/framework/util.go
+sed -i '/ExpectNotEqual(len(sa.Secrets)/c _ = sa
+  /sa.Secrets\[0\]/d' test/e2e/auth/node_auth?.go
+# The tests of networking first check that there is an Internet.
+sed -i '/^\tginkgo.BeforeEach(/,/^\t})/d' test/e2e/network/networking.go
+# CronJobs, disruption budgets and EndpointSlices have become v1 with the same fields, and their beta APIs are gone.
+sed -i 's/Version: "v1beta1"/Version: "v1"/' {vendor/k8s.io/api,pkg/apis}/{batch,policy,discovery}/v1beta1/register.go
+sed -i 's#batch/v1beta1#batch/v1#' test/cmd/*.sh test/e2e/testing-manifests/kubectl/*
+sed -i 's/"batch", "v1beta1"/"batch", "v1"/; s/"extensions", "v1beta1"/"networking.k8s.io", "v1"/' \
+  vendor/k8s.io/kubectl/pkg/cmd/apply/prune.go
+# So have definitions and signing requests, which now need a schema and a signer.
+open='"served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}}'
+sed -i -E "s#(apiextensions.k8s.io/v1)beta1#\1#; s#^( +)\"?version\"?: \"?(v1[a-z0-9]*)\"?(,?)\$#\1\"versions\": [{\"name\": \"\2\", $open}]\3#" \
+  test/cmd/{apply,crd}.sh hack/testdata/multi-resource-4.yaml
+sed -i 's#/v1beta1#/v1#; /^spec:/a\  signerName: example.com/tests\n  usages: [client auth]' hack/testdata/csr.yml
 # Tokens may be signed with either algorithm, as later versions of agnhost know.
 sed -i 's/{ClientID: audience}/{ClientID: audience, SupportedSigningAlgs: []string{oidc.RS256, oidc.ES256}}/' \
   test/images/agnhost/openidmetadata/*.go
@@ -62,8 +75,13 @@ sed -i 's/{ClientID: audience}/{ClientID: audience, SupportedSigningAlgs: []stri
 sed -i -E '/_ ".*(providers\/|plugin\/pkg\/client|e2e\/(autoscaling|cloud|lifecycle|storage\/external|ui|windows))/d
   /e2e\/generated"/d; /BindataFileSource\{/,/\}\)/d' test/e2e/e2e{,_test}.go
 rm test/e2e/{examples,gke_*}.go test/e2e/instrumentation/imports.go
-# The tests of Services that are not part of conformance need clouds.
-sed -i '/^\tginkgo.It(/,/^\t})/d' test/e2e/network/service.go
+# These need clouds, SSH, or the images of storage servers and drivers.
+rm test/e2e/{network/ingress_scale,node/recreate_node,scheduling/{nvidia-gpus,ubernetes_lite*}}.go
+rm test/e2e/storage/{csi_*,flexvolume*,detach_mounted,pd,regional_pd,persistent_volumes-gce,mounted_volume_resize,*-disruptive}.go
+sed -i -E '/^\tdrivers\.Init/{/HostPath|Emptydir|LocalVolumeDirectory\)/!d}' test/e2e/storage/in_tree_volumes.go
+sed -i '/storage\/vsphere"/d' test/e2e/storage/*.go
+# Tests that run commands on a node write only to its /tmp.
+sed -i 's#/var/lib/kubelet/#/tmp/#' test/e2e/node/mount_propagation.go
 
 # The programs mostly wait, so nothing is optimized.
 export GO111MODULE=off CGO_ENABLED=0 GOPATH="$cache/go" GOCACHE="$cache/go-cache"
@@ -71,12 +89,16 @@ export GO111MODULE=off CGO_ENABLED=0 GOPATH="$cache/go" GOCACHE="$cache/go-cache
 export GOGC=800 GOMEMLIMIT=2GiB
 quick=(-tags providerless -gcflags='k8s.io/...=-N -l -dwarf=false' -ldflags='-s -w')
 mkdir -p "$root"/{pause,sample-apiserver,etcd/usr/local/bin,tools/usr/local/bin}
-# This one needs code that the next step deletes.
+# These need code that the next step deletes. Debian's own kubectl has the reflect2 that crashes.
+stamp="-s -w -X k8s.io/kubernetes/vendor/k8s.io/component-base/version.gitVersion=v1.20.2"
+go build "${quick[@]}" -ldflags="$stamp ${stamp/component-base/client-go/pkg}" -o "$cache/bin/kubectl" ./cmd/kubectl
 go build "${quick[@]}" -o "$root/sample-apiserver/sample-apiserver" ./vendor/k8s.io/sample-apiserver
 python3 -B "$here/prune.py"
 go test -c -vet=off "${quick[@]}" -o "$cache/bin/e2e.test" ./test/e2e
+"$cache/bin/e2e.test" --ginkgo.dryRun --kubeconfig=none --report-dir="$cache" >/dev/null
 go build "${quick[@]}" -o "$root/tools/agnhost" ./test/images/agnhost
 go build -o "$root/tools/usr/local/bin/nnp" ./test/images/nonewprivs
+go build -o "$root/tools/usr/local/bin/reset-server" ./test/images/regression-issue-74839
 gcc -Os -static -o "$root/pause/pause" build/pause/linux/pause.c
 
 # The rest of the images' root directories.
@@ -89,10 +111,16 @@ for dir in "$root"/{busybox,tools}; do
     [ -e "$dir/bin/$applet" ] || [ -e "$dir/usr/bin/$applet" ] || ln -s busybox "$dir/bin/$applet"
   done
 done
+# shellcheck disable=SC2016  # for the script
+printf '#!/bin/sh\neval echo "\$$1"\n' | install /dev/stdin "$root/busybox/bin/printenv"
 mkdir -p "$root/busybox/usr/local/apache2/htdocs"
 echo 'It works!' >"$root/busybox/usr/local/apache2/htdocs/index.html"
 chmod +s "$root/tools/usr/local/bin/nnp"
 ln -sf bash "$root/tools/bin/sh"
+# Debian's static wget crashes if it is given a timeout.
+# shellcheck disable=SC2016  # for the script
+printf '#!/bin/sh\n[ "$2" != -T ] || exec timeout "$3" busybox wget "$1" "${@:4}"\nexec busybox wget "$@"\n' |
+  install /dev/stdin "$root/tools/usr/local/bin/wget"
 ln -sf nc.openbsd "$root/tools/bin/nc"
 ln -s agnhost "$root/tools/agnhost-2"
 ln -s /usr/bin/etcd "$root/etcd/usr/local/bin/etcd"

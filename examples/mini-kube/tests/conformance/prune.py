@@ -1,4 +1,4 @@
-"""Deletes the Go declarations that no conformance test reaches: clouds, kubelet, API server.
+"""Deletes the Go tests that call a cloud, and the declarations that no other test reaches.
 
 That saves most of the time that the suite takes to compile. `build.sh` runs this in the root of
 Kubernetes' source. Names are matched as text, which keeps too much rather than too little; what it
@@ -20,6 +20,12 @@ PRUNED = (
     "k8s.io/apiserver/pkg/endpoints/discovery",
     "k8s.io/apiserver/pkg/registry/",
 )
+# Of the tests that are not on the conformance list, those of these packages stay.
+GROUPS = "apimachinery apps auth common kubectl network node scheduling storage"
+WIDER = {f"{SUITE}/{group}" for group in GROUPS.split()}
+CLOUD = re.compile(r"\b(gce|gcecloud|compute|aws|ec2|googleapi|scale)\.[A-Z]")
+# A test directly below its `Describe`.
+TEST = re.compile(r"^\tginkgo\.It\(.*?^\t}\)\n", re.M | re.S)
 COMMENT_OR_LITERAL = re.compile(
     r'//.*|/\*[\s\S]*?\*/|`[^`]*`|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\\n])+\''
 )
@@ -43,6 +49,10 @@ class Declaration:
         if re.match(r"\s*\w+ \(", self.code):
             return re.findall(r"^\t(\w+)", self.code, re.M)
         return self.code.replace("(", " ").split()[1:2]
+
+    def is_test(self) -> bool:
+        is_wider = self.package in WIDER and self.names == ["_"] and not CLOUD.search(self.code)
+        return is_wider or ".ConformanceIt(" in self.text
 
     def references(self) -> set[tuple[str, str]]:
         """Pairs of package and name."""
@@ -91,6 +101,8 @@ def blank(match: re.Match[str]) -> str:
 
 def parse(package: str, path: Path) -> File:
     file, text, start = File(path), path.read_text(), 0
+    if path == Path("test/e2e/network/service.go"):
+        text = TEST.sub(lambda test: "" if CLOUD.search(test[0]) else test[0], text)
     code = COMMENT_OR_LITERAL.sub(blank, text)
     for end in re.finditer(r"^(?=(func|type|var|const|import) )|\Z", code, re.M):
         part, bare, start = text[start : end.start()], code[start : end.start()], end.start()
@@ -120,7 +132,7 @@ def load(package: str, packages: dict[str, list[File]]) -> list[Declaration]:
             if alias[0] == "_":
                 roots += load(other, packages)
         for one in file.declarations:
-            if one.names == ["init"] or ".ConformanceIt(" in one.text or package == SUITE:
+            if one.names == ["init"] or one.is_test() or package == SUITE:
                 roots.append(one)
     return roots
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env -S python3 -B
-"""Runs Kubernetes' conformance suite, and our tests of what joined it later. Needs root.
+"""Runs Kubernetes' own tests, and ours of what joined its conformance suite later. Needs root.
 
 Usage: BIN=DIRECTORY run.py [--resume] [REGEX]    runs the tests whose names match
-       run.py --list                              names all tests
+       run.py --list                              names all tests, and why some are not run
        run.py --check CONFORMANCE.YAML            compares newer/upstream.tsv with upstream's list
 
   --resume         keep the results of the last run, and run only what has not passed in it
@@ -11,7 +11,8 @@ Usage: BIN=DIRECTORY run.py [--resume] [REGEX]    runs the tests whose names mat
   JOBS             how many tests run at once at most; fewer do while the CPUs are busy [24]
   SERIAL_CLUSTERS  how many further clusters run the tests that need one to themselves [3]
   OUT              the directory of results and logs [`run` in the cache]
-  TIME_LIMIT       seconds after which a test of the suite is stopped [600]
+  REAL             the directory of Kubernetes' servers, to run the tests `cmd/` against those
+  TIME_LIMIT       seconds after which a test is stopped; four times as many if `[Slow]` [600]
 """
 
 import os
@@ -21,7 +22,7 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from harness import catalogue, results, suite
+from harness import catalogue, exceptions, kubectl, results, suite
 from harness.cluster import EXECUTOR, Cluster, isolated
 from harness.paths import OUT
 from harness.scheduling import Queue
@@ -48,8 +49,7 @@ def run(pattern: str, resume: bool) -> bool:
         sys.exit(f"the name of no test matches {pattern}")
     results.prepare(keep=resume)
     passed = results.passed()
-    excluded = catalogue.not_applicable()
-    due = [test for test in chosen if test.name not in passed and test.name not in excluded]
+    due = [test for test in chosen if test.name not in passed and not exceptions.reason(test.name)]
     Queue.fill(due)
     serial = sum(test.serial for test in due)
     clusters = min(serial, int(os.environ.get("SERIAL_CLUSTERS", "3")))
@@ -70,9 +70,13 @@ def main(arguments: list[str]) -> int | str:
         case ["--cluster", name]:
             serve(name)
             return 0
+        case ["--kubectl", function]:
+            kubectl.serve(function)
+            return 0
         case ["--list"]:
             suite.build()
-            print("\n".join(test.name for test in catalogue.matching("")))
+            for test in catalogue.matching(""):
+                print(*filter(None, [test.name, exceptions.reason(test.name)]), sep="\t")
             return 0
         case ["--check", file]:
             suite.build()

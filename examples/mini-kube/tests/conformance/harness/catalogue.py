@@ -9,15 +9,17 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import NamedTuple, TextIO
 
-from harness import suite
+from harness import kubectl, suite
 from harness.case import Case
 from harness.cluster import Cluster
 from harness.paths import HERE
 
 OURS = "newer/"
+WIDER = "wider/"
 # Tests that need a cluster to themselves. Those of the garbage collector fill the nodes.
 SERIAL = re.compile(
     r"\[Serial\]|Garbage collector should (keep|orphan pods|not delete)"
+    r"|NodeAuthorizer|has been compacted|Mount propagation|Clean up pods on node"
     r"|^newer/(operations.of:nodes|lists.after_compaction|pods.preemption)"
 )
 
@@ -47,10 +49,6 @@ def requirements() -> list[Requirement]:
     return [Requirement(*line.split("\t")) for line in lines("newer/upstream.tsv")]
 
 
-def not_applicable() -> list[str]:
-    return [line for line in lines("not-applicable.txt") if line[0] != " "]
-
-
 def ours(name: str) -> Test:
     """The name is `newer/MODULE.FUNCTION`, and may end with `:ARGUMENT`."""
     path, *arguments = name.split(":")
@@ -71,6 +69,8 @@ def ours(name: str) -> Test:
 
 def matching(pattern: str) -> list[Test]:
     theirs = [Test(name, functools.partial(suite.run, name)) for name in suite.names()]
+    theirs += [Test(WIDER + name, functools.partial(suite.run, name)) for name in suite.wider()]
+    theirs += [Test(name, functools.partial(kubectl.run, name)) for name in kubectl.names()]
     names = sorted({row.test for row in requirements() if row.test.startswith(OURS)})
     return [test for test in [*theirs, *map(ours, names)] if re.search(pattern, test.name)]
 

@@ -9,6 +9,7 @@ import uuid
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+from typing import TextIO
 
 from harness import images, webhooks
 from support.api import MERGE, Client
@@ -22,7 +23,7 @@ CLASS_ANNOTATION = "quorate.node.kubernetes.io/runtime-class"
 
 
 @contextmanager
-def isolated(command: list[str]) -> Iterator[subprocess.Popen[bytes]]:
+def isolated(command: list[str], log: TextIO | None = None) -> Iterator[subprocess.Popen[bytes]]:
     """Starts a command that may create a `Cluster`. All that it starts ends with it."""
     cgroup = f"conformance-{uuid.uuid4().hex[:8]}"
     environment = {
@@ -32,7 +33,8 @@ def isolated(command: list[str]) -> Iterator[subprocess.Popen[bytes]]:
     }
     unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
     init = ["bash", "-c", '"$@"; exit', "init"]  # reaps the processes that lose their parent
-    child = subprocess.Popen([*unshare, *init, *command], env=environment | {"CGROUP": cgroup})
+    environment["CGROUP"] = cgroup
+    child = subprocess.Popen([*unshare, *init, *command], env=environment, stdout=log, stderr=log)
     try:
         yield child
     finally:
@@ -90,7 +92,7 @@ class Cluster:
         eventually(answers, 120)
 
     def start_mini_kube(self) -> None:
-        options = "dev --data-dir data --tls --agents 2 --pod-networks --host-path /etc/hosts"
+        options = "dev --data-dir data --tls --agents 2 --pod-networks --host-path /"
         if EXECUTOR == "docker":
             options += " --docker /var/run/docker.sock"
         log = self.launcher.start(mini_kube(), *options.split())

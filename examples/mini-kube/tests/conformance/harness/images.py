@@ -15,16 +15,20 @@ BUSYBOX = f"{REGISTRY}busybox:1.29"
 AGNHOST = f"{REGISTRY}agnhost:2.21"
 ETCD = f"{REGISTRY}etcd:3.4.13-0"
 
+Config = dict[str, str | list[str]]
 HTTPD = 'trap "exit 0" TERM; httpd -f -h /usr/local/apache2/htdocs & wait'
-WEB_SERVER = {"Cmd": ["/bin/sh", "-c", HTTPD]}
+WEB_SERVER: Config = {"Cmd": ["/bin/sh", "-c", HTTPD]}
+# The image of the suite is older than its source, and finds its address by itself.
+RESET_SERVER = "POD_IP=$(hostname -i) exec reset-server"
 # The image of the suite has version 1.17, which does not watch the beta API of this feature yet.
 SAMPLE_SERVER = ["/sample-apiserver", "--feature-gates=APIPriorityAndFairness=false"]
 
 # For each root directory, its images with their configurations.
-IMAGES = {
+IMAGES: dict[str, dict[str, Config]] = {
     "pause": {"pause:3.2": {"Entrypoint": ["/pause"]}},
     "busybox": {
         "busybox:1.29": {"Cmd": ["sh"]},
+        "nonroot:1.0": {"Cmd": ["sh", "-c", "echo -n $(id -u)"], "User": "1234"},
         "httpd:2.4.38-alpine": WEB_SERVER,
         "httpd:2.4.39-alpine": WEB_SERVER,
         "nginx:1.14-alpine": WEB_SERVER,
@@ -34,6 +38,8 @@ IMAGES = {
         "jessie-dnsutils:1.0": {"Cmd": ["bash"]},
         "agnhost:2.21": {"Entrypoint": ["/agnhost"], "Cmd": ["pause"]},
         "nautilus:1.0": {"Entrypoint": ["/agnhost"], "Cmd": ["test-webserver"]},
+        "regression-issue-74839-amd64:1.0": {"Entrypoint": ["/bin/sh", "-c", RESET_SERVER]},
+        "debian-iptables:buster-v1.3.0": {"Cmd": ["sh"]},
         "nonewprivs:1.0": {"Cmd": ["/usr/local/bin/nnp"]},
     },
     "etcd": {"etcd:3.4.13-0": {"Cmd": ["/usr/local/bin/etcd"]}},

@@ -2,12 +2,18 @@
 
 import shutil
 
-from harness import catalogue
-from harness.catalogue import OURS, Test
+from harness import catalogue, exceptions, kubectl
+from harness.catalogue import OURS, WIDER, Test
 from harness.paths import OUT
 
 FILE = OUT / "results.tsv"
 LOGS = OUT / "logs"
+# Upstream's tests, by the beginning of their names.
+SUITES = {
+    "Kubernetes' conformance tests of 1.20": "[",
+    "its other end-to-end tests": WIDER,
+    "its tests of kubectl": kubectl.PREFIX,
+}
 
 
 def prepare(keep: bool) -> None:
@@ -36,16 +42,18 @@ def passed() -> set[str]:
 def summarize(chosen: list[Test]) -> bool:
     """Returns whether all have passed that apply."""
     names = {test.name for test in chosen}
-    excluded = names.intersection(catalogue.not_applicable())
+    excluded = set(filter(exceptions.reason, names))
     names -= excluded
     good = passed() & names
     logs = {name: log for verdict, _, log, name in rows() if verdict != "passed"}
     for name in sorted(names - good):
         print(f"FAILED, see {OUT / logs[name]}: {name}" if name in logs else f"NOT RUN: {name}")
-    if theirs := {name for name in names if not name.startswith(OURS)}:
-        count = f"{len(good & theirs)} of {len(theirs)} passed"
-        print(f"Kubernetes' suite of 1.20: {count}, {len(excluded)} more do not apply")
-    if ours := names - theirs:
+    for title, prefix in SUITES.items():
+        theirs = {name for name in names if name.startswith(prefix)}
+        more = sum(name.startswith(prefix) for name in excluded)
+        if theirs or more:
+            print(f"{title}: {len(good & theirs)} of {len(theirs)} passed, {more} more are listed")
+    if ours := {name for name in names if name.startswith(OURS)}:
         later = [row.test for row in catalogue.requirements() if row.test in ours]
         print(
             f"our tests of later releases: {len(good & ours)} of {len(ours)} passed;"

@@ -15,6 +15,7 @@ from harness.paths import OUT
 QUEUE = OUT / "queue"
 # Tests that wait for minutes start first, in this order, so that they wait while others work.
 LONGEST = (
+    r"cap back-off|back-off timer|token rotation|has been compacted|fail non-optional|CronJob",
     r"exists conflict between pods|should \*not\* be restarted",
     r"monotonically|failing subpath|NoExecuteTaintManager|newer/cronjobs",
     r"SchedulerPreemption|readiness probe|StatefulSet|session affinity|Aggregator|\[Slow\]",
@@ -39,7 +40,7 @@ def position(test: Test) -> tuple[int, str]:
 
 
 def idle_share() -> float:
-    """Of the CPUs' time, during the next moment."""
+    """Of the CPUs' time, during the next moment. Processes of low priority count as idle."""
 
     def ticks() -> list[int]:
         return [int(count) for count in Path("/proc/stat").read_text().split()[1:9]]
@@ -47,7 +48,7 @@ def idle_share() -> float:
     before = ticks()
     time.sleep(SAMPLE_SECONDS)
     spent = [after - earlier for after, earlier in zip(ticks(), before, strict=True)]
-    return spent[3] / max(sum(spent), 1)
+    return (spent[1] + spent[3]) / max(sum(spent), 1)
 
 
 class Queue:

@@ -5,9 +5,13 @@ import re
 import subprocess
 from pathlib import Path
 from typing import TextIO
+from xml.etree import ElementTree
 
 from harness.cluster import Cluster
 from harness.paths import CACHE, HERE, KUBECTL, SOURCE
+
+# A few names stand for more than one test.
+PASSED = re.compile(r"SUCCESS! -- [1-9]\d* Passed")
 
 
 def build() -> None:
@@ -20,16 +24,28 @@ def names(file: Path = SOURCE / "test/conformance/testdata/conformance.yaml") ->
     return [" ".join(name.replace("''", "'").split()) for name in quoted]
 
 
+def wider() -> list[str]:
+    """The names of the tests that are not on the conformance list, from a dry run."""
+    cases = ElementTree.parse(CACHE / "junit_01.xml").iter("testcase")
+    found = {" ".join(case.attrib["name"].split()) for case in cases}
+    return sorted(name for name in found if "[Conformance]" not in name)
+
+
 def run(name: str, cluster: Cluster, log: TextIO) -> bool:
     """In a process of its own, so that a hang costs only this test. A skipped test fails."""
-    focus = " +".join(map(re.escape, name.split()))
+    focus = " +".join(map(re.escape, name.split())) + " *$"
+    limit = int(os.environ.get("TIME_LIMIT", "600")) * (4 if "[Slow]" in name else 1)
     command = [
-        *("timeout", "--signal=INT", "--kill-after=20", os.environ.get("TIME_LIMIT", "600")),
+        *("timeout", "--signal=INT", "--kill-after=20", str(limit)),
         *(f"{CACHE}/bin/e2e.test", "--provider=skeleton", f"--repo-root={SOURCE}"),
         *(f"--kubeconfig={cluster.kubeconfig}", f"--kubectl-path={KUBECTL}"),
         *("--ginkgo.noColor", "--ginkgo.v", f"--ginkgo.focus={focus}"),
     ]
-    # kubectl caches discovery in the home directory, by the server's address.
-    environment = os.environ | {"HOME": str(cluster.directory), "GOGC": "400"}
+    # kubectl caches discovery in the home directory, by the server's address. It does not refresh
+    # that for an unknown short name, which one test uses.
+    home = cluster.directory / ("explain" if "kubectl explain" in name else "")
+    environment = os.environ | {"HOME": str(home), "GOGC": "400"}
     status = subprocess.run(command, stdout=log, stderr=log, env=environment, check=False)
-    return status.returncode == 0 and "SUCCESS! -- 1 Passed" in Path(log.name).read_text()
+    return status.returncode == 0 and bool(
+        PASSED.search(Path(log.name).read_text(errors="replace"))
+    )
