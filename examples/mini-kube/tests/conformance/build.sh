@@ -90,8 +90,8 @@ export GOGC=800 GOMEMLIMIT=2GiB
 quick=(-tags providerless -gcflags='k8s.io/...=-N -l -dwarf=false' -ldflags='-s -w')
 mkdir -p "$root"/{pause,sample-apiserver,etcd/usr/local/bin,tools/usr/local/bin}
 # These need code that the next step deletes. Debian's own kubectl has the reflect2 that crashes.
-stamp="-s -w -X k8s.io/kubernetes/vendor/k8s.io/component-base/version.gitVersion=v1.20.2"
-go build "${quick[@]}" -ldflags="$stamp ${stamp/component-base/client-go/pkg}" -o "$cache/bin/kubectl" ./cmd/kubectl
+stamp=(-X=k8s.io/kubernetes/vendor/k8s.io/{component-base,client-go/pkg}/version.git{Version=v1.20.2,Major=1,Minor=20,TreeState=clean})
+go build "${quick[@]}" -ldflags="-s -w ${stamp[*]}" -o "$cache/bin/kubectl" ./cmd/kubectl
 go build "${quick[@]}" -o "$root/sample-apiserver/sample-apiserver" ./vendor/k8s.io/sample-apiserver
 python3 -B "$here/prune.py"
 go test -c -vet=off "${quick[@]}" -o "$cache/bin/e2e.test" ./test/e2e
