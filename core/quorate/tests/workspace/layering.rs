@@ -36,6 +36,7 @@ const CONFINED: &[(&str, &[&str])] = &[
             "quorate-etcd",
             "quorate-images",
             "quorate-machine",
+            "quorate-server",
             "quorate-tls",
             "quorate-wasm",
         ],
