@@ -38,8 +38,8 @@ checks=1
 trap report ERR
 set() {
   case "$*" in
-    "-o errexit" | -e) checks=1 ;;
-    "+o errexit" | +e) checks= ;;
+    "-o errexit" | -e*) checks=1 ;;
+    "+o errexit" | +e*) checks= ;;
     *) builtin set "$@" ;;
   esac
 }
