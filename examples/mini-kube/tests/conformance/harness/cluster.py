@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TextIO
 
 from harness import images, webhooks
+from harness.paths import CACHE, HERE, OUT
 from support.api import MERGE, Client
 from support.processes import Launcher, mini_kube, run
 from support.tls import admin_tls
@@ -46,6 +47,19 @@ def isolated(command: list[str], log: TextIO | None = None) -> Iterator[subproce
                     Path(directory).rmdir()
 
 
+def cover_tmp() -> None:
+    """Tests use all of /tmp as a volume, and one gives it to its `fsGroup`, which spares mounts."""
+    own = Path("/run/tmp")
+    own.mkdir()
+    run("mount", "--types", "tmpfs", "tmpfs", own)
+    for needed in sorted([HERE.parent, CACHE, OUT, mini_kube().parent]):
+        if needed.is_relative_to("/tmp"):
+            place = own / needed.relative_to("/tmp")
+            place.mkdir(parents=True, exist_ok=True)
+            run("mount", "--bind", needed, place)
+    run("mount", "--rbind", own, "/tmp")
+
+
 class Cluster:
     def __init__(self, directory: Path) -> None:
         check(os.getppid() == 1, "namespaces of its own for a cluster")
@@ -69,6 +83,7 @@ class Cluster:
         run("ip", "link", "set", "lo", "up")
         run("mount", "--bind", resolver, "/etc/resolv.conf")
         run("mount", "--types", "tmpfs", "tmpfs", "/run")
+        cover_tmp()
         run("mount", "--make-rshared", "/")
 
     def start_registry(self) -> None:
