@@ -149,9 +149,9 @@ impl AddressPool {
         self.range
     }
 
-    /// Whether no pod has an address.
+    /// Whether only pods that have terminated have addresses.
     pub(crate) fn is_unused(&self) -> bool {
-        self.used.is_empty()
+        self.used.values().all(|pod| self.ended.contains(pod))
     }
 
     /// Switches to another range. Pods keep their offsets in it.

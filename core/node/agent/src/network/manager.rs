@@ -65,6 +65,8 @@ pub(crate) struct NetworkManager {
     /// Networks to be closed. Their ranges may belong to other nodes now, which need routes.
     former: Mutex<Vec<Arc<PodNetwork>>>,
     range_changed: watch::Sender<()>,
+    /// Locked during a repair, whose thread outlives its task and would create the network again.
+    is_closed: Arc<Mutex<bool>>,
 }
 
 impl NetworkManager {
@@ -83,6 +85,7 @@ impl NetworkManager {
             cidrs: Mutex::new(cidrs),
             former: Mutex::default(),
             range_changed: watch::Sender::default(),
+            is_closed: Arc::default(),
             node,
             pods,
             mode,
@@ -251,8 +254,12 @@ impl NetworkManager {
             Some(nodes) => self.backends.routes(pods, &cidrs, nodes).await,
             None => (self.backends.default_routes(pods, &cidrs), Ok(())),
         };
-        let dir = self.node.options.dir.clone();
+        let (dir, is_closed) = (self.node.options.dir.clone(), Arc::clone(&self.is_closed));
         let kept = spawn_blocking(move || {
+            let is_closed = is_closed.lock();
+            if *is_closed {
+                return Ok(());
+            }
             super::record::save(&dir, &network);
             let closed = former.iter().try_for_each(|former| former.close());
             let kept = network.keep();
@@ -291,14 +298,19 @@ impl NetworkManager {
     }
 
     /// Removes the node's network unless pods still need it. Pods of an earlier agent have an
-    /// address, but no worker until the cache has synced.
+    /// address, but no worker until the cache has synced. Pods that have ended do not need it.
     pub(crate) async fn close(&self) {
         self.backends.close();
         let NetworkMode::Own(network) = self.mode() else { return };
-        if self.pods.count() > 0 || !self.addresses.lock().is_unused() {
+        if !self.pods.active().is_empty() || !self.addresses.lock().is_unused() {
             return;
         }
-        if let Some(Err(error)) = spawn_blocking(move || network.close()).await {
+        let is_closed = Arc::clone(&self.is_closed);
+        let closed = spawn_blocking(move || {
+            *is_closed.lock() = true;
+            network.close()
+        });
+        if let Some(Err(error)) = closed.await {
             tracing::warn!(%error, "cannot remove the interface of the pod network");
         }
     }

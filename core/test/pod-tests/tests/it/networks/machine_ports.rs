@@ -49,6 +49,21 @@ fn pods_find_the_api_beside_servers_on_its_ports_whichever_starts_first() {
 }
 
 #[test]
+fn a_pod_that_has_ended_does_not_keep_the_network_after_a_shutdown() {
+    with_shim(&[PYTHON], |shim| {
+        let (dir, runtime) = (tempfile::tempdir().unwrap(), runtime());
+        let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
+        let cluster = runtime.block_on(cluster.pod_networks(true).start()).unwrap();
+        let manifest = pod("job", "node-1", "job", "pass", &["once"]);
+        runtime.block_on(cluster.apply("pod.yaml", &manifest)).unwrap();
+        ends_well(&runtime, &cluster, "job");
+        runtime.block_on(cluster.shutdown()).unwrap();
+        assert!(!run("nft list ruleset").contains("-dns-"));
+        assert!(!run("ip link").contains("quorate-"));
+    });
+}
+
+#[test]
 fn with_a_shared_network_a_taken_dns_port_is_an_event_of_the_node() {
     with_shim(&[], |shim| {
         let (dir, runtime, _servers) = (tempfile::tempdir().unwrap(), runtime(), servers());
