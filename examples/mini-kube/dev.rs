@@ -17,8 +17,14 @@ pub(crate) async fn run(dev: &Dev) -> Result<()> {
         true => "",
         false => "without --tls, every user of this machine has full access to the cluster\n",
     };
+    let hint = match cluster.shared_network() {
+        Some(_) if !rustix::process::geteuid().is_root() => {
+            "with --rootless, each pod has a network and ports of its own\n"
+        }
+        _ => "",
+    };
     let text = format!(
-        "mini-kube serves {url} after {} ms\n{}\ndashboard: {url}/dashboard/\n{}{open}",
+        "mini-kube serves {url} after {} ms\n{}\ndashboard: {url}/dashboard/\n{}{hint}{open}",
         begun.elapsed().as_millis(),
         dev.common.export(),
         network(&cluster)

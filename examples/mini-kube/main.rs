@@ -15,6 +15,7 @@ mod certificate;
 mod dev;
 mod doctor;
 mod maintenance;
+mod rootless;
 mod server;
 mod test_cluster;
 mod token;
@@ -32,10 +33,10 @@ use tracing_subscriber::EnvFilter;
 /// are re-encrypted, which whoever replaces keys has to wait for.
 const DEFAULT_LOG_FILTER: &str = "error,quorate=warn,quorate::encryption=info";
 
-#[quorate::main]
-async fn main() -> Result<ExitCode> {
+fn main() -> ExitCode {
+    quorate::maybe_shim();
     let words: Vec<_> = std::env::args_os().skip(1).collect();
-    let command = Command::from_words(&words).unwrap_or_else(|error| error.exit());
+    let mut command = Command::from_words(&words).unwrap_or_else(|error| error.exit());
     let asked = std::env::var("RUST_LOG").ok().filter(|asked| !asked.is_empty());
     let asked = asked.unwrap_or_else(|| DEFAULT_LOG_FILTER.to_owned());
     // Whoever names openraft wants to see what it says.
@@ -44,10 +45,15 @@ async fn main() -> Result<ExitCode> {
         .with_env_filter(EnvFilter::new(format!("{asked},{quiet}")))
         .with_writer(std::io::stderr)
         .init();
-    tokio::select! {
-        code = run(command) => code,
-        never = allocator::return_free_pages() => match never {},
-    }
+    let entered = rootless::enter(&mut command);
+    quorate::run(async {
+        let mut entered = entered?;
+        tokio::select! {
+            code = run(command) => code,
+            Err(error) = rootless::serve(entered.as_mut()) => Err(error),
+            never = allocator::return_free_pages() => match never {},
+        }
+    })
 }
 
 /// Runs a command, and prints its result.

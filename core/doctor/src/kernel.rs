@@ -38,7 +38,7 @@ fn networks(backend: &Backend) -> Vec<Finding> {
     if !PodNetwork::is_permitted() {
         return vec![Check::Kernel.warning(
             "pods would share the machine's network, and not reach those of other machines",
-            "run as root, or with CAP_NET_ADMIN and CAP_SYS_ADMIN",
+            "run as root, or with CAP_NET_ADMIN and CAP_SYS_ADMIN, or use 'mini-kube dev --rootless'",
         )];
     }
     let of_backend = match backend {

@@ -4,6 +4,7 @@ use super::agent::Node;
 use super::common::values;
 use super::{Common, precedence};
 use clap::{ArgMatches, Args};
+use quorate::network::Rootless;
 use quorate::types::ContextError;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -22,6 +23,9 @@ pub(crate) struct Dev {
     /// keeps it.
     #[arg(long)]
     pub(crate) tls: bool,
+    /// Give pods networks of their own without root, in a user namespace. A data directory keeps it.
+    #[arg(long)]
+    pub(crate) rootless: bool,
     /// Number of store members: 1, 3 or 5.
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) members: u64,
@@ -67,6 +71,20 @@ impl Dev {
             )
             .into());
         }
+        self.rootless |= Rootless::was_used(&self.common.data_dir);
+        if let Some(option) = self.needs_machine_network().filter(|_| self.rootless) {
+            let reason = "a cluster with --rootless is not in the machine's network";
+            return Err(format!("{option} cannot be used: {reason}").into());
+        }
         self.common.check()
+    }
+
+    fn needs_machine_network(&self) -> Option<&'static str> {
+        let options = [
+            (!self.listen.ip().is_loopback(), "--listen with another address than loopback"),
+            (self.node_address.is_some(), "--node-address"),
+            (self.node.docker.is_some(), "--docker"),
+        ];
+        options.into_iter().find_map(|(is_set, option)| is_set.then_some(option))
     }
 }

@@ -32,13 +32,16 @@ const NAMESPACE: &str = "namespace";
 pub fn roots() -> Vec<PathBuf> {
     let chosen = std::env::var_os("QUORATE_MEMORY_DIR").filter(|dir| !dir.is_empty());
     let bases = chosen.map_or_else(|| vec!["/run".into(), "/dev/shm".into()], |dir| vec![dir]);
-    let name = format!("quorate-memory-{}", geteuid().as_raw());
+    // Every user is the root of their own namespaces. Directories may exist under either ID.
+    let own = geteuid().as_raw();
+    let users = crate::rootless::outer_root().filter(|outer| own == 0 && *outer != 0);
+    let names = users.into_iter().chain([own]).map(|user| format!("quorate-memory-{user}"));
     let mut bases: Vec<PathBuf> = bases.iter().filter_map(|it| fs::canonicalize(it).ok()).collect();
     // Secrets may contain scripts, and some distributions mount `/run` with `noexec`.
     bases.sort_by_cached_key(|base| {
         statvfs(base).is_ok_and(|found| found.f_flag.contains(StatVfsMountFlags::NOEXEC))
     });
-    bases.iter().map(|base| base.join(&name)).collect()
+    names.flat_map(|name| bases.iter().map(move |base| base.join(&name))).collect()
 }
 
 /// Makes `path` a link to a directory in memory, unless it is one already. Its parent must exist.

@@ -12,3 +12,10 @@ pub fn in_user_namespace() -> bool {
     });
     *INSIDE
 }
+
+/// The ID that the root of this user namespace has outside of it.
+pub(crate) fn outer_root() -> Option<u32> {
+    let map = in_user_namespace().then(|| std::fs::read_to_string("/proc/self/uid_map"))?.ok()?;
+    let root = map.lines().find_map(|line| line.trim_start().strip_prefix("0 "))?;
+    root.split_whitespace().next()?.parse().ok()
+}

@@ -1,5 +1,6 @@
 //! A network namespace that belongs to this process, for checks of what pods can reach.
 
+use crate::message::Batch;
 use crate::network::on_own_thread;
 use crate::socket::{Socket, unless};
 use crate::{Error, link};
@@ -32,6 +33,15 @@ impl Namespace {
             Ok(Self { file: File::open("/proc/thread-self/ns/net")?, inside: Socket::route()? })
         };
         on_own_thread(create).map_err(Error::doing("creating a network namespace"))
+    }
+
+    /// Brings up the loopback interface of the caller's own namespace. In a new one it is down.
+    ///
+    /// # Errors
+    /// The kernel refuses.
+    pub fn raise_loopback() -> Result<(), Error> {
+        let up = link::up(Batch::default(), link::LOOPBACK);
+        Socket::route().and_then(|it| it.execute(&up)).map_err(Error::doing("bringing up loopback"))
     }
 
     /// Runs `work` in the namespace and waits for it. Sockets that it opens stay there, whichever thread uses them.

@@ -25,6 +25,7 @@ mod peer_tls;
 mod processes;
 mod python;
 mod revocation;
+mod rootless;
 mod runtimes;
 mod s3;
 mod secrets;

@@ -18,7 +18,8 @@ pub(super) fn warn_if_port_taken(node: &NodeContext, task: &TaskConfig) {
     let Some(address) = task.serves.iter().find(|address| is_taken(**address)) else { return };
     let message = format!(
         "Another program listens at {address}, probably at 0.0.0.0. Pods that share the network of their node \
-         have to listen at their own addresses (status.podIP), or at different ports"
+         have to listen at their own addresses (status.podIP), or at different ports. Pods get networks \
+         of their own with root, or with 'mini-kube dev --rootless'"
     );
     let event = ContainerEvent::warning(&task.id.name, "PortInUse", message);
     let pod = ObjectKey::namespaced(&task.namespace, &task.pod_name);
