@@ -6,9 +6,10 @@
 
 #![allow(clippy::missing_panics_doc, reason = "a panic is what a fuzz target reports")]
 
-use crate::protobuf;
-use crate::request::{Query, Selection};
-use crate::{Api, streams};
+use crate::Api;
+use crate::handlers::streams;
+use crate::protocol::protobuf;
+use crate::protocol::request::{Query, Selection};
 use bytes::Bytes;
 use futures::FutureExt;
 use http_body_util::{BodyExt, Full};

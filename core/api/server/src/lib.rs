@@ -25,50 +25,40 @@
 //! ```
 
 pub mod access;
-mod admission;
-mod aggregation;
 mod api;
 pub mod audit;
-mod browser;
 mod clients;
 #[cfg(feature = "dashboard")]
 mod dashboard;
-mod endpoints;
-mod flow_control;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
+mod handlers;
 mod metrics;
-mod openapi;
 mod outbound;
 pub mod pki;
-mod protobuf;
-mod request;
-mod response;
+mod protocol;
 mod served;
 mod server;
-mod storage;
-mod streams;
-mod verbs;
 
-pub use admission::Webhooks;
-pub use aggregation::{Aggregator, AggregatorError};
 pub use api::Api;
 pub use clients::kubeconfig::{Kubeconfig, KubeconfigUser};
-pub use endpoints::logs::{LogQuery, PodLogs};
-pub use endpoints::paths::{PathReply, PathRequest, Paths};
+pub use handlers::admission::Webhooks;
+pub use handlers::aggregation::{Aggregator, AggregatorError};
+pub use handlers::endpoints::logs::{LogQuery, PodLogs};
+pub use handlers::endpoints::paths::{PathReply, PathRequest, Paths};
+pub use handlers::streams::tunnel::{NodeTunnels, TunnelRequest, TunnelSession};
 /// The version of kube-rs whose client [`Api::client`] returns.
 #[cfg(feature = "kube")]
 pub use kube;
 pub use outbound::PodReach;
-pub use response::body_error::abort_on_error;
-pub use response::reply::ResponseBody;
-pub use server::tls::{ServerTls, TlsError};
-pub use server::{Server, ServerOptions};
-pub use streams::tunnel::{NodeTunnels, TunnelRequest, TunnelSession};
-pub use streams::{
+pub use outbound::{
     Duplex, PodCommand, PodConnection, PodInput, PodOutput, PodResize, PodSession, PodStreamError,
     PodStreams, TerminalSize,
 };
+pub use protocol::response::body_error::abort_on_error;
+pub use protocol::response::reply::ResponseBody;
+pub use server::tls::{ServerTls, TlsError};
+pub use server::{Server, ServerOptions};
 
 /// An error whose cause is kept for its text alone.
 type BoxError = Box<dyn std::error::Error + Send + Sync>;

@@ -1,19 +1,26 @@
 //! The agent's handle: stops an agent, and gives access to its pods.
 
 mod builder;
+pub mod init;
+pub(crate) mod stop_pods;
+pub(crate) mod streams;
+pub(crate) mod uninstall;
+pub(crate) mod workloads;
 
 pub use builder::AgentBuilder;
 
-use crate::backend::Relay;
+use crate::agent::streams;
+use crate::agent::workloads::{self, StopTasks};
 use crate::context::NodeContext;
-use crate::eviction::shutdown;
-use crate::node_status::{NodeStatusManager, Readiness};
+use crate::lifecycle::status::ContainerEvent;
+use crate::network::backend::Relay;
+use crate::node::eviction::shutdown;
+use crate::node::logs;
+use crate::node::node_status::{NodeStatusManager, Readiness};
+use crate::node::stats::{NodePage, Stats};
 use crate::pod::Managers;
-use crate::stats::{NodePage, Stats};
-use crate::status::ContainerEvent;
 use crate::supervise::{DETACH_TIMEOUT, Message};
-use crate::workloads::{self, StopTasks};
-use crate::{AgentStatus, Error, LogOptions, PodAddresses, logs, streams};
+use crate::{AgentStatus, Error, LogOptions, PodAddresses};
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::BoxStream;
@@ -66,7 +73,7 @@ pub enum StopMode {
         critical_grace: Duration,
     },
     /// They keep running, but the node becomes `NotReady`, so that Services stop sending to its pods.
-    /// For a caller that goes on to [`stop_pods`](crate::stop_pods).
+    /// For a caller that goes on to [`stop_pods`](crate::agent::stop_pods).
     NotReady,
 }
 

@@ -1,11 +1,17 @@
 //! What every part of the agent needs: the options, the API, the clock, and where to report.
 
-use crate::capacity::{Amounts, disk_bytes};
-use crate::counters::Counters;
-use crate::env::Facts;
-use crate::events::EventQueue;
-use crate::guard::{Guard, Guarded};
-use crate::{AgentOptions, AgentStatus, ControlPlane, NodeResources, pod_logs};
+pub(crate) mod events;
+pub(crate) mod lease;
+pub(crate) mod options;
+pub(crate) mod pod_manager;
+
+use crate::base::capacity::{Amounts, disk_bytes};
+use crate::base::counters::Counters;
+use crate::base::guard::{Guard, Guarded};
+use crate::base::pod_logs;
+use crate::context::events::EventQueue;
+use crate::lifecycle::env::Facts;
+use crate::{AgentOptions, AgentStatus, ControlPlane, NodeResources};
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_reconcile::SyncingCache;
 use quorate_seams::Seams;

@@ -1,7 +1,7 @@
 //! The forms of earlier releases.
 
 use crate::NodeResources;
-use crate::capacity::{FALLBACK_MEMORY, memory};
+use crate::base::capacity::{FALLBACK_MEMORY, memory};
 use quorate_types::Quantity;
 
 /// The capacity of a node, unless [`NodeResources::offer`] says otherwise. That takes any resource, so prefer it.

@@ -44,80 +44,46 @@
 //! assert_eq!(seconds, [1, 2, 4, 8]);
 //! ```
 
-mod address;
-mod admission;
 mod agent;
-pub mod backend;
-mod capacity;
+mod base;
 mod context;
-mod control_plane;
-mod counters;
-mod crash_guard;
 pub mod csi;
 pub mod devices;
-pub mod env;
-mod error;
-mod events;
-mod eviction;
-#[cfg(test)]
-mod fuzz;
-mod gate;
-mod grpc;
-mod guard;
-pub mod hooks;
-mod images;
-#[doc(hidden)]
-pub mod init;
-mod journal;
 mod legacy;
-mod logins;
-mod logs;
-pub mod machine;
-mod message;
-mod mount_table;
+mod lifecycle;
 mod network;
-mod node_status;
-mod options;
+mod node;
 #[cfg(feature = "plugins")]
 mod plugins;
 mod pod;
-mod pod_logs;
-mod pod_manager;
-#[doc(hidden)]
-pub mod pod_range;
-mod pod_resources;
-mod pod_spec;
-mod ports;
-pub mod probe;
-mod state;
-mod stats;
-pub mod status;
-mod status_manager;
-mod stop_pods;
-mod streams;
 mod supervise;
-mod time;
-mod uninstall;
-mod usage;
 mod volumes;
-mod with_tokens;
-mod workloads;
 
-pub use address::PodAddresses;
+#[doc(hidden)]
+#[doc(hidden)]
+pub use agent::init;
+pub use agent::stop_pods::stop_pods;
+pub use agent::uninstall::{check_unmounted, uninstall};
 pub use agent::{Agent, AgentBuilder, StopMode};
-pub use capacity::NodeResources;
-pub use control_plane::{ControlPlane, StatusChange};
-pub use error::Error;
+pub use base::address::PodAddresses;
+pub use base::capacity::NodeResources;
+pub use base::control_plane::{ControlPlane, StatusChange};
+pub use base::error::Error;
+pub use base::state::{AgentStatus, LeaseState};
+pub use base::with_tokens::{CreateToken, WithTokens};
+pub use context::options::{AgentOptions, MemoryPressure};
 pub use legacy::Capacity;
-pub use logins::CredentialProviders;
-pub use logs::LogOptions;
-pub use machine::RestartBackOff;
-pub use options::{AgentOptions, MemoryPressure};
+pub use lifecycle::env;
+pub use lifecycle::hooks;
+pub use lifecycle::machine;
+pub use lifecycle::machine::RestartBackOff;
+pub use lifecycle::probe;
+pub use lifecycle::status;
+pub use network::backend;
+pub use network::pod_range;
+pub use network::ports::Ports;
+pub use node::logins::CredentialProviders;
+pub use node::logs::LogOptions;
+pub use node::stats::NodePage;
 #[cfg(any(test, feature = "fuzzing"))]
 pub use pod::fuzz::tasks as fuzz_tasks;
-pub use ports::Ports;
-pub use state::{AgentStatus, LeaseState};
-pub use stats::NodePage;
-pub use stop_pods::stop_pods;
-pub use uninstall::{check_unmounted, uninstall};
-pub use with_tokens::{CreateToken, WithTokens};

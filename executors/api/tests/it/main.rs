@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 /// The files and directories of that code.
 const GUARDED: [&str; 16] = [
-    "core/node/agent/src/logs",
+    "core/node/agent/src/node/logs",
     "core/node/agent/src/pod/managed_files",
     "core/node/agent/src/pod/managed_files.rs",
     "core/node/agent/src/pod/pod_volumes.rs",

@@ -4,7 +4,7 @@ use super::node::is_hidden;
 use super::notes::Notes;
 use super::{Access, Action, FieldSelector, User, Verdict};
 use crate::pki::Leaf;
-use crate::response::Failure;
+use crate::protocol::response::Failure;
 use quorate_resources::{Error, Objects};
 use std::sync::Arc;
 

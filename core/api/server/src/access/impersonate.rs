@@ -1,8 +1,8 @@
 //! User impersonation by request headers.
 
 use super::{Action, Caller, User};
-use crate::request::query::decode;
-use crate::response::Failure;
+use crate::protocol::request::query::decode;
+use crate::protocol::response::Failure;
 use hyper::HeaderMap;
 
 const USER: &str = "impersonate-user";

@@ -32,13 +32,11 @@
 //! ```
 
 mod accounts;
-mod action;
 mod authenticate;
 mod authorize;
 mod caller;
 mod certificates;
 mod credentials;
-mod field_selector;
 mod hosts;
 mod impersonate;
 mod local_read;
@@ -54,26 +52,25 @@ mod rule;
 mod rule_index;
 mod session;
 mod tokens;
-mod user;
 mod validity;
 mod write;
 
+pub use crate::protocol::action::{Action, ResourceAction, Target};
+pub use crate::protocol::field_selector::FieldSelector;
+pub use crate::protocol::user::User;
 pub use accounts::{AccountTokens, BoundObject, TokenError};
-pub use action::{Action, ResourceAction, Target};
 #[expect(deprecated, reason = "the former name stays usable")]
 pub use authenticate::Known;
 pub use authenticate::{AuthenticateError, Authenticated, Authenticator};
 pub use authorize::{Authorizer, Verdict};
 pub use certificates::{CertificateError, Certificates};
 pub use credentials::Credentials;
-pub use field_selector::FieldSelector;
 pub use node::{JoinTokenInfo, JoinTokens, NewJoinToken, NodeAuthorizer, NodeSigner, release_node};
 pub use oidc::{Oidc, OidcError, OidcOptions};
 pub use rbac::{Policy, Rbac};
 pub use revocation::{Revocation, RevokedCertificate};
 pub use rule::Rule;
 pub use tokens::{TokenFileError, Tokens};
-pub use user::User;
 
 pub(crate) use accounts::{is_oidc_path, oidc_document};
 pub(crate) use caller::Caller;
@@ -91,7 +88,7 @@ pub(crate) use session::{Proof, Session};
 pub(crate) use validity::Validity;
 pub(crate) use write::may_write;
 
-use crate::response::Failure;
+use crate::protocol::response::Failure;
 use authenticate::AlwaysAdmin;
 use authorize::{AlwaysAllow, Masters};
 use hosts::Hosts;

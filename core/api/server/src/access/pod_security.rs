@@ -2,7 +2,7 @@
 //! that violate an enforced standard are rejected when they are written, whoever creates them.
 
 use super::Caller;
-use crate::response::Failure;
+use crate::protocol::response::Failure;
 use quorate_resources::pod::security::{Level, PodView, Policy, Standard, invalid_labels};
 use quorate_resources::{Error, GroupKind, Object, PageRequest};
 use quorate_store::Consistency;

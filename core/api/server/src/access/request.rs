@@ -1,8 +1,8 @@
 //! Determines the action of a request from its route.
 
 use super::{Action, ResourceAction, Target};
-use crate::request::query::decode;
-use crate::request::{Head, Query, Route, route, select};
+use crate::protocol::request::query::decode;
+use crate::protocol::request::{Head, Query, Route, route, select};
 use hyper::{Method, Uri};
 
 /// The action of a request. It is derived from the route that then handles the request, so the two cannot
@@ -122,7 +122,7 @@ fn verb(method: &Method, query: &Query, target: &ResourceAction) -> (String, Str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request::route::route;
+    use crate::protocol::request::route::route;
     use hyper::Request;
 
     fn described(method: &str, uri: &str) -> String {

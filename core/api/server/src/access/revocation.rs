@@ -8,10 +8,10 @@
 //! Each is a key in the store that is not an object, so all servers see it, and no role for objects can change it.
 
 use super::node::node_with_certificate;
+use crate::handlers::Call;
 use crate::pki::{Authority, Leaf, Serial};
-use crate::request::Call;
-use crate::response::{Failure, Reply, reply};
-use crate::storage::{RangeVersion, RangeVersionCache};
+use crate::protocol::response::{Failure, Reply, reply};
+use crate::served::storage::{RangeVersion, RangeVersionCache};
 use hyper::Method;
 use quorate_auth::certificate::subject;
 use quorate_resources::{Error, Objects, timestamp};

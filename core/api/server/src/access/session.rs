@@ -8,7 +8,7 @@
 use super::node::node_name;
 use super::notifier::{Generation, Listener, Notifier, Topic};
 use super::{Action, Caller, Credentials, FieldSelector, Target, Validity};
-use crate::response::{BodyError, Failure, Reply};
+use crate::protocol::response::{BodyError, Failure, Reply};
 use futures::StreamExt;
 use futures::stream::unfold;
 use http_body_util::{BodyExt, StreamBody};

@@ -1,7 +1,7 @@
 //! Checks a write once its object is known. Whether the user may write objects of the kind at all was decided before.
 
 use super::{Action, Caller, node, pod_security, rbac};
-use crate::response::Failure;
+use crate::protocol::response::Failure;
 use quorate_resources::{KindInfo, Object};
 
 /// The annotations of the namespace `default` that declare the address ranges of the cluster.

@@ -1,15 +1,18 @@
 //! Passes a request to the handler of its route.
 
 use super::{Api, Inner};
-use crate::endpoints::health::health;
-use crate::endpoints::{components, discovery, logs, node_proxy, paths, usage};
-use crate::flow_control::offload;
-use crate::openapi::Document;
-use crate::request::route::route;
-use crate::request::{Call, Form, Route, media};
-use crate::response::{Failure, Reply, reply};
-use crate::served::Served;
-use crate::{access, admission, metrics, verbs};
+use crate::handlers::endpoints::health::health;
+use crate::handlers::endpoints::{components, logs, node_proxy, paths, usage};
+use crate::handlers::{Call, admission, verbs};
+use crate::protocol::flow_control::offload;
+use crate::protocol::media;
+use crate::protocol::media::Form;
+use crate::protocol::request::Route;
+use crate::protocol::request::route::route;
+use crate::protocol::response::{Failure, Reply, reply};
+use crate::served::openapi::Document;
+use crate::served::{Served, discovery};
+use crate::{access, metrics};
 use hyper::Method;
 use quorate_kinds::KUBERNETES_MINOR as MINOR;
 use serde_json::json;

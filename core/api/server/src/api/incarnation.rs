@@ -4,7 +4,7 @@
 //! Invariant: the header affects only the request that has it, so it needs no proof.
 
 use super::{Api, Providers};
-use crate::response::Failure;
+use crate::protocol::response::Failure;
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
 use quorate_resources::incarnation::serves;

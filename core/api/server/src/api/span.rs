@@ -4,7 +4,7 @@
 //! one that leads into a pod. Any of these may contain a secret.
 
 use crate::access::{Action, Target, User};
-use crate::request::Route;
+use crate::protocol::request::Route;
 use hyper::{Method, StatusCode};
 use std::net::IpAddr;
 use tracing::Span;

@@ -11,17 +11,21 @@
 
 use super::{Api, span};
 use crate::access::{self, Action, Caller, Credentials, Proof, Session, User, Validity};
-use crate::aggregation::Backend;
 use crate::audit::Trail;
-use crate::flow_control::{Client, CpuPool, Flow, LARGE_BYTES, LargeBodyPermit};
+use crate::handlers::aggregation::Backend;
+use crate::handlers::forward::Forwarded;
+use crate::handlers::proxy::ProxyTarget;
+use crate::handlers::streams::{is_websocket, send_log, tunnel};
+use crate::handlers::{Call, proxy};
 use crate::metrics::{self, InFlight, Labels};
-use crate::outbound::{self, Forwarded, ProxyTarget};
-use crate::request::min_rate::MinRate;
-use crate::request::route::route;
-use crate::request::{Call, DecodedBody, Encoding, Form, Head, RequestBody, Route, Target, body};
-use crate::response::{Failure, Reply, ResponseBody, gzip, reply};
+use crate::protocol::flow_control::{Client, CpuPool, Flow, LARGE_BYTES, LargeBodyPermit};
+use crate::protocol::gzip;
+use crate::protocol::media::{Encoding, Form};
+use crate::protocol::request::min_rate::MinRate;
+use crate::protocol::request::route::route;
+use crate::protocol::request::{DecodedBody, Head, RequestBody, Route, Target, body};
+use crate::protocol::response::{Failure, Reply, ResponseBody, reply};
 use crate::served::Served;
-use crate::streams::{is_websocket, send_log, tunnel};
 use bytes::Bytes;
 use hyper::body::Body;
 use hyper::header::{ACCEPT, IF_NONE_MATCH};
@@ -315,7 +319,7 @@ impl Api {
         let (served, forwarded) =
             (request.served, self.forwarded(&request.flow, parts, body).await?);
         let (call, _) = self.call(request, Bytes::new(), DecodedBody::default());
-        outbound::forward(served, &call, forwarded, &target).await
+        proxy::forward(served, &call, forwarded, &target).await
     }
 
     /// Forwards a request to an aggregated server, which has permits of its own.

@@ -3,8 +3,8 @@
 use super::Audit;
 use super::policy::{Decision, Level, Stage};
 use crate::access::{self, Action, Caller, Notes, ResourceAction, Target, User};
-use crate::request::{Head, body};
-use crate::response::{Reply, Streamed};
+use crate::protocol::request::{Head, body};
+use crate::protocol::response::{Reply, Streamed};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Collected, Full};
 use hyper::header::{HeaderName, HeaderValue, USER_AGENT};

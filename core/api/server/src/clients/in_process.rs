@@ -3,8 +3,7 @@
 //! Requests are passed to [`Api::handle`] directly. Only those that upgrade their connection (`exec`,
 //! `attach`, `port-forward`) get one: a pipe in memory with HTTP at both ends.
 
-use crate::BoxError;
-use crate::{Api, abort_on_error};
+use crate::{Api, BoxError, abort_on_error};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body_util::BodyExt;

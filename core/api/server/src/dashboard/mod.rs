@@ -7,7 +7,7 @@
 
 mod files;
 
-use crate::response::{Reply, reply};
+use crate::protocol::response::{Reply, reply};
 use bytes::Bytes;
 use files::{FILES, File};
 use hyper::header::{

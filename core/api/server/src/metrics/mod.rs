@@ -9,7 +9,7 @@ mod request;
 pub(crate) use page::page;
 pub(crate) use request::{Labels, labels};
 
-use crate::response::Reply;
+use crate::protocol::response::Reply;
 use http_body_util::BodyExt;
 use quorate_metrics::Histogram;
 use quorate_seams::sync::Mutex;

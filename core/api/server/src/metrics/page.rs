@@ -1,8 +1,8 @@
 //! The response to `/metrics`.
 
 use super::{Counts, Labels, Metrics, MoreMetrics};
-use crate::flow_control::{CpuPool, FlowControl, LARGE_BYTES};
-use crate::response::{Failure, Reply, reply};
+use crate::protocol::flow_control::{CpuPool, FlowControl, LARGE_BYTES};
+use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_metrics::{FORMAT, Page, Process, Type};
 use quorate_resources::Error;

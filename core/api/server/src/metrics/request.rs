@@ -1,7 +1,7 @@
 //! The labels of a request.
 
 use crate::access::{Action, Target};
-use crate::request::Head;
+use crate::protocol::request::Head;
 
 /// The labels of request metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -9,9 +9,9 @@
 //! Invariant: for a user, no address is dialled that stands in an object. Only the node knows where a pod is.
 
 use super::service::{self, Destination, ServiceError};
-use crate::flow_control::{StreamKey, StreamPermit, StreamShare};
-use crate::request::Call;
-use crate::response::Failure;
+use crate::handlers::Call;
+use crate::protocol::flow_control::{StreamKey, StreamPermit, StreamShare};
+use crate::protocol::response::Failure;
 use crate::{PodCommand, PodConnection, PodSession, PodStreamError, PodStreams};
 use bytes::Bytes;
 use quorate_http::Monitored;

@@ -5,17 +5,15 @@
 //! accessible from this process.
 
 mod client;
-mod cookie;
-mod forward;
 pub(crate) mod gate;
-mod links;
-mod proxy;
-mod redirect;
+pub(crate) mod pod_streams;
 pub(crate) mod service;
 pub(crate) mod trust;
 
 pub(crate) use client::WebhookClient;
-pub(crate) use forward::{Forwarded, Upstream};
 pub(crate) use gate::PodAccess;
 pub use gate::PodReach;
-pub(crate) use proxy::{ProxyTarget, forward};
+pub use pod_streams::{
+    Duplex, PodCommand, PodConnection, PodInput, PodOutput, PodResize, PodSession, PodStreamError,
+    PodStreams, TerminalSize,
+};

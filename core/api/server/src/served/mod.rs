@@ -3,14 +3,13 @@
 //! When a definition has changed since the last request, registry, schemas and documents are generated again.
 //! Requests in progress keep the former ones.
 
-pub(crate) mod conversion;
-pub(crate) mod served_version;
+pub(crate) mod discovery;
+pub(crate) mod openapi;
+pub(crate) mod storage;
 
-pub(crate) use served_version::ServedVersion;
-
-use crate::endpoints::discovery::Aggregated;
-use crate::openapi::Documents;
-use crate::storage::{DryRun, RangeVersion, RangeVersionCache, WatchCache, WatchIndex};
+use crate::served::discovery::Aggregated;
+use crate::served::openapi::Documents;
+use crate::served::storage::{DryRun, RangeVersion, RangeVersionCache, WatchCache, WatchIndex};
 use quorate_reconcile::Cache;
 use quorate_resources::custom::{definition_kind, extended};
 use quorate_resources::schema::Schemas;

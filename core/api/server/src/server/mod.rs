@@ -6,17 +6,18 @@
 //! which completes requests in progress first; a server without a leader ends its watches and connections, so that
 //! clients move to another one.
 
-pub(crate) mod leader;
+pub(crate) mod browser;
 pub(crate) mod tls;
 
 use crate::Api;
 use crate::access::PeerCertificates;
-use crate::browser::{self, Connection};
-use crate::flow_control::{Client, ConnectionTable};
+use crate::handlers::streams::UpgradeSpawner;
 use crate::metrics::LongRunning;
-use crate::response::body_error::abort_on_error;
-use crate::response::{Reply, SentBody, Streamed};
-use crate::streams::UpgradeSpawner;
+use crate::protocol::flow_control::{Client, ConnectionTable};
+use crate::protocol::leader::{Leader, LeaderMonitor, RequiresLeader};
+use crate::protocol::response::body_error::abort_on_error;
+use crate::protocol::response::{Reply, SentBody, Streamed};
+use crate::server::browser::{self, Connection};
 use futures::stream::{StreamExt, unfold};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::{Body, Incoming};
@@ -25,7 +26,6 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use leader::{Leader, LeaderMonitor, RequiresLeader};
 use quorate_http::{MAX_HEADER_BYTES, Monitored};
 use quorate_seams::{SharedClock, Task, TaskSet, spawn, timeout};
 use std::convert::Infallible;

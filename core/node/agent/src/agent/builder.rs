@@ -1,27 +1,28 @@
 //! Configures an agent, and starts its parts.
 
 use super::{Agent, Running};
-use crate::admission::{Admission, AllowedSysctls};
-use crate::backend::NetworkBackend;
+use crate::base::gate::Gates;
+use crate::base::pod_logs;
 use crate::context::NodeContext;
-use crate::crash_guard::CrashGuard;
+use crate::context::events::EventQueue;
+use crate::context::pod_manager::PodManager;
 use crate::csi::VolumeDriver;
 use crate::devices::{DeviceManager, DevicePlugin};
-use crate::events::EventQueue;
-use crate::eviction::{EvictionManager, LocalStorageLimits};
-use crate::gate::Gates;
-use crate::images::ImageManager;
-use crate::journal::Journal;
-use crate::logins::{CredentialProviders, docker_config};
+use crate::lifecycle::crash_guard::CrashGuard;
+use crate::lifecycle::journal::Journal;
+use crate::network::backend::NetworkBackend;
 use crate::network::{NetworkConfig, NetworkManager, NetworkMode, dns, dns_checkpoint};
-use crate::node_status::{Heartbeat, NodeStatusManager};
+use crate::node::admission::{Admission, AllowedSysctls};
+use crate::node::eviction::{EvictionManager, LocalStorageLimits};
+use crate::node::images::ImageManager;
+use crate::node::logins::{CredentialProviders, docker_config};
+use crate::node::node_status::{Heartbeat, NodeStatusManager};
+use crate::node::stats::Stats;
+use crate::node::usage::UsageReporter;
 use crate::pod::Managers;
-use crate::pod_manager::PodManager;
-use crate::stats::Stats;
 use crate::supervise::Supervisor;
-use crate::usage::UsageReporter;
 use crate::volumes::{Drivers, VolumeManager, renew_tokens};
-use crate::{AgentOptions, ControlPlane, Error, NodeResources, PodAddresses, pod_logs};
+use crate::{AgentOptions, ControlPlane, Error, NodeResources, PodAddresses};
 use quorate_network::DeclaredCidrs;
 use quorate_reconcile::{Cache, SyncingCache};
 use quorate_seams::sync::Mutex;
@@ -172,7 +173,7 @@ impl AgentBuilder {
 
     /// Adds a network backend, which connects pods that have networks of their own to pods on other
     /// machines. Backends that are added first are preferred. Without any, the agent uses plain
-    /// routes; see [`backend`](crate::backend).
+    /// routes; see [`backend`](crate::network::backend).
     #[must_use]
     pub fn network_backend(mut self, backend: Arc<dyn NetworkBackend>) -> Self {
         self.backends.push(backend);

@@ -6,8 +6,8 @@
 use super::assignments::{self, Assignment};
 use super::{Allocation, DevicePlugin, Result, cdi};
 use crate::context::NodeContext;
-use crate::node_status::NodeLease;
-use crate::pod_manager::PodManager;
+use crate::context::lease::NodeLease;
+use crate::context::pod_manager::PodManager;
 use quorate_executor::{Capabilities, Mount, TaskConfig, TaskId, record};
 use quorate_guard::Call;
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec};

@@ -4,9 +4,10 @@
 //! Invariants: two nodes choose the same backend for each other. If a node only has encrypted
 //! backends, no packet for a pod leaves it unencrypted, even while the pod's node is still unknown.
 
-use crate::backend::{HostGateway, NetworkBackend, PeerNode, Tls};
-use crate::guard::Guard;
-use crate::{PodAddresses, ports};
+use crate::PodAddresses;
+use crate::base::guard::Guard;
+use crate::network::backend::{HostGateway, NetworkBackend, PeerNode, Tls};
+use crate::network::ports;
 use quorate_guard::Call;
 use quorate_pod_network::firewall::Port;
 use quorate_pod_network::{ClusterCidrs, NextHop, PodNetwork, Subnet};

@@ -9,9 +9,9 @@
 //! together with a restarted agent get the same DNS settings.
 
 use super::{NetworkManager, NetworkMode, dns_checkpoint};
+use crate::base::error::ignore_not_found;
 use crate::context::NodeContext;
-use crate::error::ignore_not_found;
-use crate::status::ContainerEvent;
+use crate::lifecycle::status::ContainerEvent;
 use quorate_dns::{DnsOptions, DnsServer, LiveZone};
 use quorate_pod_network::{DnsRedirect, PodNetwork};
 use quorate_seams::{Monotonic, OsDisk, spawn_blocking};

@@ -3,6 +3,7 @@
 //! machines and the rules of NetworkPolicies. [`dns`] serves the names of Services, and [`check`] finds
 //! out whether all this works.
 
+pub mod backend;
 mod backends;
 pub(crate) mod check;
 pub(crate) mod dns;
@@ -10,7 +11,9 @@ pub(crate) mod dns_checkpoint;
 mod firewall;
 mod manager;
 mod mode;
+pub mod pod_range;
 mod policies;
+pub(crate) mod ports;
 pub(crate) mod record;
 
 pub(crate) use backends::backend_data_of;

@@ -6,11 +6,11 @@
 //! node says so.
 
 use super::NetworkMode;
+use crate::base::error::BoxError;
+use crate::base::pod_spec::host_name;
 use crate::context::NodeContext;
-use crate::error::BoxError;
-use crate::pod_manager::PodManager;
-use crate::pod_spec::host_name;
-use crate::status::ContainerEvent;
+use crate::context::pod_manager::PodManager;
+use crate::lifecycle::status::ContainerEvent;
 use quorate_kinds::NetworkPolicy;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_network::policy::{Allowed, PolicyTable, PolicyWatch, Ranges, is_complete};

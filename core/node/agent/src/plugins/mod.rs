@@ -13,11 +13,11 @@ mod device;
 mod register;
 mod registry;
 
+use crate::base::error::BoxError;
+use crate::base::grpc::Call;
 use crate::context::NodeContext;
+use crate::context::pod_manager::PodManager;
 use crate::devices::DeviceManager;
-use crate::error::BoxError;
-use crate::grpc::Call;
-use crate::pod_manager::PodManager;
 use crate::volumes::Drivers;
 use prost::Message;
 use quorate_seams::Task;

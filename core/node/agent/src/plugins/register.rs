@@ -4,8 +4,8 @@
 //! there is no need to read headers at all, and this is the little of HTTP/2 that remains.
 
 use super::{Plugins, TIMEOUT, device, messages};
-use crate::error::BoxError;
-use crate::grpc::take_message;
+use crate::base::error::BoxError;
+use crate::base::grpc::take_message;
 use bytes::{Buf, BytesMut};
 use prost::Message;
 use quorate_seams::{TaskSet, timeout};
@@ -42,7 +42,7 @@ pub(super) async fn serve(plugins: &Arc<Plugins>) -> io::Result<()> {
     for entry in
         dir.read_dir()?.flatten().filter(|it| it.file_type().is_ok_and(|it| it.is_socket()))
     {
-        crate::error::ignore_not_found(fs::remove_file(entry.path()))?;
+        crate::base::error::ignore_not_found(fs::remove_file(entry.path()))?;
     }
     let (listener, connections) = (UnixListener::bind(dir.join("kubelet.sock"))?, TaskSet::new());
     loop {

@@ -1,8 +1,8 @@
 //! Plugins that announce themselves by a socket in `plugins_registry`.
 
 use super::{Plugins, TIMEOUT, call, csi, device, messages};
+use crate::base::error::BoxError;
 use crate::csi::VolumeDriver;
-use crate::error::BoxError;
 use crate::volumes::Drivers;
 use quorate_reconcile::Backoff;
 use quorate_seams::{spawn, timeout};

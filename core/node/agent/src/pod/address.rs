@@ -1,9 +1,9 @@
 //! The pod's address, and its replacement when the node gets a new range.
 
 use super::PodWorker;
-use crate::gate::Gate;
+use crate::base::gate::Gate;
+use crate::base::pod_spec::on_host_network;
 use crate::network::NetworkMode;
-use crate::pod_spec::on_host_network;
 use std::net::IpAddr;
 
 impl PodWorker {

@@ -1,9 +1,9 @@
 //! Fails a new pod that the node does not admit.
 
 use super::{PodUpdate, PodWorker};
-use crate::admission::{Rejection, belongs_to_node};
-use crate::machine::Eviction;
-use crate::status::REJECTED;
+use crate::lifecycle::machine::Eviction;
+use crate::lifecycle::status::REJECTED;
+use crate::node::admission::{Rejection, belongs_to_node};
 use quorate_seams::timeout;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The observed state of a pod's containers.
 
 use super::redact::Redactor;
-use crate::machine::PodRecord;
+use crate::lifecycle::machine::PodRecord;
 use futures::future::join_all;
 use quorate_executor::{ExitCause, Observed, SharedExecutor, Started, TaskId};
 use quorate_seams::Monotonic;

@@ -1,8 +1,8 @@
 //! The deadline of a pod (`activeDeadlineSeconds`).
 
 use super::PodWorker;
-use crate::machine::{Eviction, is_over};
-use crate::status::{ContainerEvent, DEADLINE_EXCEEDED};
+use crate::lifecycle::machine::{Eviction, is_over};
+use crate::lifecycle::status::{ContainerEvent, DEADLINE_EXCEEDED};
 use quorate_reconcile::EventType;
 use quorate_seams::Monotonic;
 use std::time::Duration;

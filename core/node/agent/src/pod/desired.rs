@@ -1,10 +1,10 @@
 //! The desired state of a pod.
 
 use super::plan::{read_ephemeral, read_plan};
-use crate::hooks::Hooks;
-use crate::machine::{ContainerPlan, PodPlan};
-use crate::message::printable;
-use crate::pod_spec::grace_seconds;
+use crate::base::message::printable;
+use crate::base::pod_spec::grace_seconds;
+use crate::lifecycle::hooks::Hooks;
+use crate::lifecycle::machine::{ContainerPlan, PodPlan};
 use crate::volumes::without_api_access;
 use quorate_executor::Capabilities;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;

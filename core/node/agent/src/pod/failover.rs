@@ -11,10 +11,10 @@
 
 use super::Managers;
 use super::start::cancelled;
+use crate::base::time::time;
 use crate::context::NodeContext;
-use crate::machine::PodRecord;
-use crate::status::ContainerEvent;
-use crate::time::time;
+use crate::lifecycle::machine::PodRecord;
+use crate::lifecycle::status::ContainerEvent;
 use quorate_executor::{Error, SharedExecutor, Started, TaskId};
 use quorate_kinds::failover::CONDITION;
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodCondition, PodStatus};

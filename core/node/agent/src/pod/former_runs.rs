@@ -2,8 +2,8 @@
 //! Only the output of the latest two runs is available through the API.
 
 use super::managed_files::termination_log;
+use crate::base::error::ignore_not_found;
 use crate::context::NodeContext;
-use crate::error::ignore_not_found;
 use quorate_executor::{LogFile, TaskId};
 use quorate_seams::spawn_blocking;
 use std::fs;

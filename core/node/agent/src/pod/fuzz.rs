@@ -6,13 +6,15 @@ use super::plan::{read_ephemeral, read_plan, read_restarts};
 use super::pull::pull;
 use super::resources::{cpu_request, limits_in, oom_score};
 use super::security::security;
-use crate::env::{CONTAINER_BYTES, Data, Facts, Sources, resolve, secret_values};
-use crate::machine::{
+use crate::base::message::{MAX_BYTES, redact};
+use crate::base::pod_spec::{grace_seconds, host_name};
+use crate::lifecycle::env::{CONTAINER_BYTES, Data, Facts, Sources, resolve, secret_values};
+use crate::lifecycle::machine::{
     Action, History, Observation, PodRecord, RestartBackOff, StartFailure, decide_with,
 };
-use crate::message::{MAX_BYTES, redact};
-use crate::pod_spec::{grace_seconds, host_name};
-use crate::status::{View, add_details, apply_readiness_gates, pod_status, truncate_messages};
+use crate::lifecycle::status::{
+    View, add_details, apply_readiness_gates, pod_status, truncate_messages,
+};
 use crate::volumes::without_api_access;
 use quorate_executor::{Capabilities, Observed, Started};
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodStatus};

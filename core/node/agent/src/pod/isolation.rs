@@ -3,7 +3,7 @@
 //! Like `privileged`, these fields need no option of the node. Pod Security admission decides who
 //! may use them.
 
-use crate::mount_table::MountTable;
+use crate::base::mount_table::MountTable;
 use quorate_executor::{MountPropagation, NamespaceMode, TaskMount};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec, VolumeMount};
 use quorate_types::{ContextError, ErrorContext};

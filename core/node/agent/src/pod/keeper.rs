@@ -5,7 +5,7 @@
 //! nothing would restart or delete the pod.
 
 use super::{PodUpdate, PodWorker, WorkerConfig};
-use crate::status::ContainerEvent;
+use crate::lifecycle::status::ContainerEvent;
 use futures::FutureExt;
 use quorate_executor::TaskId;
 use quorate_reconcile::Backoff;

@@ -1,15 +1,15 @@
 //! The parts of the agent that pod workers use.
 
-use crate::admission::Admission;
-use crate::crash_guard::CrashGuard;
+use crate::base::gate::Gates;
+use crate::context::lease::NodeLease;
+use crate::context::pod_manager::PodManager;
 use crate::devices::DeviceManager;
-use crate::gate::Gates;
-use crate::journal::Journal;
-use crate::logins::CredentialProviders;
+use crate::lifecycle::crash_guard::CrashGuard;
+use crate::lifecycle::journal::Journal;
+use crate::lifecycle::status_manager::StatusManager;
 use crate::network::NetworkManager;
-use crate::node_status::NodeLease;
-use crate::pod_manager::PodManager;
-use crate::status_manager::StatusManager;
+use crate::node::admission::Admission;
+use crate::node::logins::CredentialProviders;
 use crate::volumes::VolumeManager;
 use quorate_types::Uid;
 use std::path::PathBuf;

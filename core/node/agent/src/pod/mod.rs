@@ -2,7 +2,7 @@
 //! and reports.
 //!
 //! The supervisor starts a [`PodWorker`] for each pod that is bound to this node and for each
-//! orphan. Only the worker calls the executor for its pod. [`crate::machine`] makes the decisions.
+//! orphan. Only the worker calls the executor for its pod. [`crate::lifecycle::machine`] makes the decisions.
 //!
 //! | part | what it does |
 //! |---|---|

@@ -1,9 +1,9 @@
 //! Starts and stops of containers that are in progress.
 
 use super::start::{ContainerStart, StartOutcome, cancelled};
-use crate::crash_guard::{PodGuard, SET_ASIDE, Work};
-use crate::hooks::{GracefulStop, PreStop, StopOutcome};
-use crate::machine::StartFailure;
+use crate::lifecycle::crash_guard::{PodGuard, SET_ASIDE, Work};
+use crate::lifecycle::hooks::{GracefulStop, PreStop, StopOutcome};
+use crate::lifecycle::machine::StartFailure;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;

@@ -2,14 +2,14 @@
 
 use super::containers::of_ephemeral;
 use super::security::security;
-use crate::hooks::read_hooks;
-use crate::machine::{
+use crate::base::message::printable;
+use crate::base::pod_spec::{MAX_CONTAINERS, grace_seconds};
+use crate::lifecycle::hooks::read_hooks;
+use crate::lifecycle::machine::{
     ContainerPlan, ContainerRestartPolicies, ContainerRestartPolicy, ExitCodes, PodPlan,
     RestartPolicy,
 };
-use crate::message::printable;
-use crate::pod_spec::{MAX_CONTAINERS, grace_seconds};
-use crate::probe::read_probes;
+use crate::lifecycle::probe::read_probes;
 use crate::volumes;
 use quorate_executor::{Capabilities, Security};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};

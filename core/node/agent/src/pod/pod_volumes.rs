@@ -6,8 +6,8 @@
 use super::Managers;
 use super::managed_files::{ManagedFiles, Run};
 use super::start::cancelled;
+use crate::base::error::BoxError;
 use crate::context::NodeContext;
-use crate::error::BoxError;
 use crate::network::{NetworkMode, dns};
 use crate::volumes;
 use quorate_executor::{SharedExecutor, TaskId, TaskMount};

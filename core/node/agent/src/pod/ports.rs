@@ -5,7 +5,7 @@
 //! this one answers their probes.
 
 use crate::context::NodeContext;
-use crate::status::ContainerEvent;
+use crate::lifecycle::status::ContainerEvent;
 use quorate_executor::TaskConfig;
 use quorate_types::ObjectKey;
 use std::io;

@@ -3,7 +3,7 @@
 
 use super::PodWorker;
 use super::containers::find;
-use crate::machine::PodPlan;
+use crate::lifecycle::machine::PodPlan;
 use quorate_executor::Stop;
 use std::borrow::Cow;
 use std::time::Duration;

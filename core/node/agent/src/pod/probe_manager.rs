@@ -3,10 +3,10 @@
 use super::container_statuses::ContainerStatuses;
 use super::desired::DesiredPod;
 use super::redact::Redactor;
+use crate::base::gate::Gate;
 use crate::context::NodeContext;
-use crate::gate::Gate;
-use crate::machine::PodRecord;
-use crate::probe::{Health, ProbeReport, ProbeSet};
+use crate::lifecycle::machine::PodRecord;
+use crate::lifecycle::probe::{Health, ProbeReport, ProbeSet};
 use quorate_executor::SharedExecutor;
 use quorate_kinds::k8s_openapi::api::core::v1::PodStatus;
 use std::collections::{BTreeMap, BTreeSet};

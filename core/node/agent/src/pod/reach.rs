@@ -1,4 +1,4 @@
-//! What the node would connect to in order to run a container, for the [gate](crate::gate). Pure.
+//! What the node would connect to in order to run a container, for the [gate](crate::base::gate). Pure.
 
 use quorate_executor::TaskConfig;
 use quorate_kinds::gate::{Gate, Tenant};

@@ -3,9 +3,9 @@
 
 use super::PodWorker;
 use super::containers::find;
+use crate::base::message;
 use crate::context::NodeContext;
-use crate::env::{CachedSources, secret_values};
-use crate::message;
+use crate::lifecycle::env::{CachedSources, secret_values};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_types::Quantity;
 use std::sync::Arc;

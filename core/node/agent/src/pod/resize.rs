@@ -10,11 +10,13 @@
 use super::PodWorker;
 use super::containers::find;
 use super::resources::{cpu_request, limits_in};
-use crate::error::BoxError;
-use crate::machine::{History, Requirements, is_over};
-use crate::pod_resources::{has_resources, pod_resources};
-use crate::status::{ContainerEvent, RESIZE_IN_PROGRESS, RESIZE_PENDING, View, keep_times};
-use crate::time::time;
+use crate::base::error::BoxError;
+use crate::base::pod_resources::{has_resources, pod_resources};
+use crate::base::time::time;
+use crate::lifecycle::machine::{History, Requirements, is_over};
+use crate::lifecycle::status::{
+    ContainerEvent, RESIZE_IN_PROGRESS, RESIZE_PENDING, View, keep_times,
+};
 use quorate_executor::{Error, Observed, PodResources, Resources, TaskId, TaskResources};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodCondition, PodStatus};
 use quorate_reconcile::EventType;

@@ -1,6 +1,6 @@
 //! Resource limits and requests of a container. Pure.
 
-use crate::pod_resources::pod_limit;
+use crate::base::pod_resources::pod_limit;
 use quorate_executor::{Capabilities, Resources};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use quorate_types::{ContextError, ErrorContext, Quantity};

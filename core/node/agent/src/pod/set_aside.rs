@@ -1,11 +1,11 @@
-//! Reports that a pod is [set aside](crate::crash_guard), and acquits a pod whose containers have
+//! Reports that a pod is [set aside](crate::lifecycle::crash_guard), and acquits a pod whose containers have
 //! started without harm.
 
 use super::PodWorker;
-use crate::crash_guard::SET_ASIDE;
-use crate::machine::is_over;
-use crate::status::{SET_ASIDE_CONDITION, keep_times};
-use crate::time::time;
+use crate::base::time::time;
+use crate::lifecycle::crash_guard::SET_ASIDE;
+use crate::lifecycle::machine::is_over;
+use crate::lifecycle::status::{SET_ASIDE_CONDITION, keep_times};
 use quorate_kinds::k8s_openapi::api::core::v1::{PodCondition, PodStatus};
 
 impl PodWorker {

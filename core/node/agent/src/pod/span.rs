@@ -5,7 +5,7 @@
 
 use super::PodWorker;
 use super::start::StartOutcome;
-use crate::machine::Action;
+use crate::lifecycle::machine::Action;
 use quorate_executor::{Stop, TaskId};
 use tracing::field::Empty;
 use tracing::{Span, debug_span};

@@ -20,19 +20,18 @@ use super::relabel::relabel;
 use super::resources::{cpu_request, limits_in, oom_score};
 use super::security::security;
 use super::span;
+use crate::base::error::BoxError;
+use crate::base::gate::Gate;
+use crate::base::pod_logs;
+use crate::base::pod_spec::{host_name, on_host_network};
 use crate::context::NodeContext;
-use crate::env::CachedSources;
-use crate::env::resolve;
-use crate::error::BoxError;
-use crate::gate::Gate;
-use crate::hooks::Hook;
-use crate::logins::docker_config;
-use crate::machine::{PULL_FAILED, StartFailure};
+use crate::lifecycle::env::{CachedSources, resolve};
+use crate::lifecycle::hooks::Hook;
+use crate::lifecycle::machine::{PULL_FAILED, StartFailure};
+use crate::lifecycle::probe::Subject;
+use crate::lifecycle::status::{ContainerEvent, is_terminal};
 use crate::network::dns;
-use crate::pod_logs;
-use crate::pod_spec::{host_name, on_host_network};
-use crate::probe::Subject;
-use crate::status::{ContainerEvent, is_terminal};
+use crate::node::logins::docker_config;
 use quorate_executor::{
     Console, Error, Login, Pull, PullPolicy, SharedExecutor, Started, Stop, TaskConfig, TaskId,
     signal_number,

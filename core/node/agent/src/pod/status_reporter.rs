@@ -1,8 +1,8 @@
 //! Decides whether the status of a pod has to be written.
 
 use crate::context::NodeContext;
-use crate::machine::ContainerPlan;
-use crate::status::{
+use crate::lifecycle::machine::ContainerPlan;
+use crate::lifecycle::status::{
     View, add_details, apply_readiness_gates, container_events, ephemeral_statuses,
     merge_conditions, pod_status, truncate_messages,
 };

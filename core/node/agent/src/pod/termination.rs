@@ -5,8 +5,8 @@
 use super::containers::find;
 use super::managed_files::termination_log;
 use crate::context::NodeContext;
-use crate::logs::{LogOptions, select};
-use crate::machine::PodRecord;
+use crate::lifecycle::machine::PodRecord;
+use crate::node::logs::{LogOptions, select};
 use crate::volumes::remains::MAX_MESSAGE_BYTES;
 use crate::volumes::{find_file, read_start};
 use quorate_executor::TaskId;

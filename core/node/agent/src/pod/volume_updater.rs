@@ -4,7 +4,7 @@
 //! its containers can be stopped and restarted.
 
 use super::pod_volumes::PodVolumes;
-use crate::error::BoxError;
+use crate::base::error::BoxError;
 use futures::future::{BoxFuture, pending};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_reconcile::Backoff;

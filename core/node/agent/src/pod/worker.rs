@@ -16,17 +16,17 @@ use super::start::{POST_START_FAILED, StartOutcome};
 use super::status_reporter::StatusReporter;
 use super::termination::TerminationMessages;
 use super::volume_updater::VolumeUpdater;
+use crate::base::message::printable;
+use crate::base::pod_spec::{MAX_CONTAINERS, on_host_network};
 use crate::context::NodeContext;
-use crate::crash_guard::{PodGuard, RETRY, Work};
-use crate::journal::Entry;
-use crate::machine::{
+use crate::context::pod_manager::{Changed, PodSignal};
+use crate::lifecycle::crash_guard::{PodGuard, RETRY, Work};
+use crate::lifecycle::journal::Entry;
+use crate::lifecycle::machine::{
     Action, Decision, History, Notes, Observation, PULL_FAILED, PodRecord, StartFailure,
     decide_with, is_over,
 };
-use crate::message::printable;
-use crate::pod_manager::{Changed, PodSignal};
-use crate::pod_spec::{MAX_CONTAINERS, on_host_network};
-use crate::status::{View, catch_up, is_terminal};
+use crate::lifecycle::status::{View, catch_up, is_terminal};
 use futures::FutureExt;
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodStatus};

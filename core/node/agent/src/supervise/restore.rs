@@ -4,8 +4,8 @@
 //! never confirm another.
 
 use super::Message;
+use crate::base::error::BoxError;
 use crate::context::NodeContext;
-use crate::error::BoxError;
 use quorate_kinds::restore::UNCONFIRMED;
 use quorate_seams::bug;
 use std::sync::Arc;

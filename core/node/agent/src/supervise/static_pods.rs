@@ -10,7 +10,7 @@
 
 use super::Message;
 use crate::context::NodeContext;
-use crate::status_manager::MIRROR;
+use crate::lifecycle::status_manager::MIRROR;
 use quorate_reconcile::{Snapshot, index};
 use quorate_resources::{DeleteOptions, Error, Object, manifest};
 use quorate_seams::spawn_blocking;

@@ -8,8 +8,8 @@
 use super::claim::has_started;
 use super::token::{self, TokenRequest};
 use super::{Content, File, is_set_up, path_of, written};
+use crate::base::error::BoxError;
 use crate::context::NodeContext;
-use crate::error::BoxError;
 use quorate_executor::{Descriptor, memory};
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, Volume, VolumeMount};
 use quorate_kinds::{ConfigMap, ServiceAccount};

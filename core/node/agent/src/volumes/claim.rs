@@ -3,7 +3,7 @@
 use super::drivers::DriverVolume;
 use super::host::HostPath;
 use super::local::{LocalPath, is_local};
-use crate::env::{CachedSources, check_synced};
+use crate::lifecycle::env::{CachedSources, check_synced};
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use quorate_kinds::{NodeSelector, selects_node};
 use quorate_resources::Object;

@@ -17,9 +17,9 @@ pub(super) use publish::Wanted;
 pub(crate) use records::unmount_of_plugins;
 pub(crate) use source::DriverVolume;
 
+use crate::base::error::BoxError;
 use crate::context::NodeContext;
 use crate::csi::{NodeGetInfoResponse, Result as Answer, VolumeDriver};
-use crate::error::BoxError;
 use quorate_seams::sync::Mutex;
 use quorate_types::{ContextError, ErrorContext};
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,7 +9,7 @@ use super::claim::{ClaimedVolume, VolumeSource};
 use super::drivers::DriverVolume;
 use super::fill::{make_empty, own_dir, remove};
 use super::{is_set_up, path_of, read};
-use crate::error::ignore_not_found;
+use crate::base::error::ignore_not_found;
 use quorate_executor::share_tree;
 use quorate_resources::Object;
 use quorate_seams::{Disk, OsDisk};

@@ -4,7 +4,7 @@
 //! the privilege to mount leaves an ordinary directory in its place. Volumes with secrets are links
 //! to a tmpfs of the machine, see [`quorate_executor::memory`].
 
-use crate::mount_table::MountTable;
+use crate::base::mount_table::MountTable;
 use quorate_executor::memory;
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_remount, unmount};

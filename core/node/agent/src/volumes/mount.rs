@@ -5,7 +5,7 @@ use super::directory::{create_dirs, target};
 use super::drivers::DriverVolume;
 use super::fill::DATA;
 use super::read::relative;
-use crate::env::expand;
+use crate::lifecycle::env::expand;
 use quorate_executor::{Descriptor, TaskMount};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec, Volume, VolumeMount};
 use quorate_types::{ContextError, ErrorContext};

@@ -6,8 +6,8 @@ use super::drivers::DriverVolume;
 use super::host::HostPath;
 use super::token::Tokens;
 use super::{Content, File, Volumes};
-use crate::env::{Data, Facts, Sources, field_value, optional, resource_value};
-use crate::pod_resources::pod_limit;
+use crate::base::pod_resources::pod_limit;
+use crate::lifecycle::env::{Data, Facts, Sources, field_value, optional, resource_value};
 use quorate_kinds::k8s_openapi::api::core::v1::{
     Container, DownwardAPIVolumeFile, KeyToPath, Pod, Volume, VolumeProjection,
 };

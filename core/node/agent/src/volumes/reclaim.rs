@@ -5,8 +5,8 @@
 //! finalizer that only this module removes.
 
 use super::local::LocalPath;
+use crate::base::error::BoxError;
 use crate::context::NodeContext;
-use crate::error::BoxError;
 use quorate_kinds::{NodeSelector, selects_node};
 use quorate_resources::Object;
 use quorate_seams::spawn_blocking;

@@ -5,8 +5,8 @@
 
 use super::directory::{create_file, names};
 use super::fill;
-use crate::error::ignore_not_found;
-use crate::pod_logs;
+use crate::base::error::ignore_not_found;
+use crate::base::pod_logs;
 use quorate_executor::Descriptor;
 use quorate_seams::spawn_blocking;
 use rustix::fs::OFlags;

@@ -7,8 +7,8 @@
 use super::budget::MAX_TOKENS;
 use super::read::relative;
 use super::{is_set_up, written};
+use crate::base::error::BoxError;
 use crate::context::NodeContext;
-use crate::error::BoxError;
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::authentication::v1::{BoundObjectReference, TokenRequestSpec};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;

@@ -3,7 +3,7 @@
 use super::api_access;
 use super::token::{self, TokenRequest};
 use crate::context::NodeContext;
-use crate::pod_manager::PodManager;
+use crate::context::pod_manager::PodManager;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_reconcile::index;
 use quorate_resources::Typed;

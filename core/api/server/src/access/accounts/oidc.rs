@@ -1,7 +1,7 @@
 //! OpenID Connect discovery for the issuer of service account tokens, by which others verify them without a TokenReview.
 
-use crate::request::Call;
-use crate::response::{Failure, Reply, reply};
+use crate::handlers::Call;
+use crate::protocol::response::{Failure, Reply, reply};
 use hyper::Method;
 use hyper::header::{CACHE_CONTROL, HeaderValue};
 use serde_json::json;

@@ -9,7 +9,7 @@ use crate::access::rule_index::RuleIndex;
 use crate::access::{
     Action, Authorizer, FieldSelector, ResourceAction, Rule, Target, User, Verdict,
 };
-use crate::streams::tunnel;
+use crate::handlers::streams::tunnel;
 use quorate_kinds::{NodeSelector, selects_node};
 use quorate_macros::async_impl;
 use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects};

@@ -2,8 +2,9 @@
 
 use super::{MIRROR, NodeAuthorizer, NodeUser, is_join_token};
 use crate::access::Caller;
-use crate::request::{Call, Target};
-use crate::response::Failure;
+use crate::handlers::Call;
+use crate::protocol::request::Target;
+use crate::protocol::response::Failure;
 use quorate_kinds::restore::UNCONFIRMED;
 use quorate_resources::pod::references;
 use quorate_resources::{Error, Metadata, Object, ObjectKey, OwnerReference};

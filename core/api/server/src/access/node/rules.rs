@@ -1,7 +1,7 @@
 //! The permissions that all nodes have.
 
 use crate::access::Rule;
-use crate::streams::tunnel;
+use crate::handlers::streams::tunnel;
 
 const READ: &[&str] = &["get", "list", "watch"];
 

@@ -7,7 +7,7 @@ use super::policy::{RoleRef, rules_of};
 use super::{GROUP, Rbac};
 use crate::access::rule::{missing, quoted};
 use crate::access::{Action, Caller, Rule};
-use crate::response::Failure;
+use crate::protocol::response::Failure;
 use quorate_resources::{Error, GroupKind, KindInfo, Object, ObjectKey};
 
 /// Rejects a role or binding that would grant more than the caller has. `old` is the object before the

@@ -17,7 +17,7 @@ pub use policy::Policy;
 pub(crate) use escalation::may_write;
 
 use super::{Action, Authorizer, Rule, User, Verdict};
-use crate::storage::RangeWatcher;
+use crate::served::storage::RangeWatcher;
 use quorate_macros::async_impl;
 use quorate_resources::{Error, Object, Objects, decode_stored};
 use quorate_seams::sync::RwLock;

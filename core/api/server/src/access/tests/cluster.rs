@@ -6,7 +6,7 @@ use crate::access::{
     PeerCertificates, Rbac, User,
 };
 use crate::pki::Authority;
-use crate::response::SentBody;
+use crate::protocol::response::SentBody;
 use crate::{Api, PathReply, PathRequest, Paths, abort_on_error};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -5,7 +5,7 @@ use super::revocations::{of, revoke};
 use crate::access::{
     Access, AccountTokens, AuthenticateError, Authenticated, Authenticator, Credentials, User,
 };
-use crate::response::SentBody;
+use crate::protocol::response::SentBody;
 use crate::{Api, PodCommand, PodConnection, PodSession, PodStreamError, PodStreams, Server};
 use futures::{SinkExt, StreamExt};
 use http_body_util::BodyExt;

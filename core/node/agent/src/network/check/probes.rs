@@ -5,7 +5,7 @@
 use super::peers::{Path, Peer};
 use super::pod::{CheckPod, PORT};
 use super::report::{Fault, Reason};
-use crate::probe::tls;
+use crate::lifecycle::probe::tls;
 use futures::future::join_all;
 use quorate_http::allowance;
 use quorate_kinds::{EndpointSlice, Service};

@@ -6,7 +6,7 @@
 use super::Drivers;
 use super::node_info::RETRY;
 use super::records::{Data, Paths};
-use crate::error::BoxError;
+use crate::base::error::BoxError;
 use quorate_kinds::VolumeAttachment;
 use quorate_kinds::csi::{attachments, volumes_in_use};
 use quorate_reconcile::Backoff;

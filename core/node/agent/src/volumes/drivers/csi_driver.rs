@@ -1,7 +1,7 @@
 //! Applies a driver's CSIDriver object to a volume that is about to be published.
 
 use super::{Drivers, Wanted, nfs};
-use crate::error::BoxError;
+use crate::base::error::BoxError;
 use crate::volumes::token::{self, TokenRequest};
 use quorate_kinds::csi::requires_attachment;
 use quorate_kinds::{CSIDriver, Pod};

@@ -1,7 +1,7 @@
 //! The driver of `nfs` volumes. As a kubelet does, it runs the machine's `mount.nfs`, which negotiates the version.
 
+use crate::base::mount_table::MountTable;
 use crate::csi::{NodePublishVolumeRequest, NodeUnpublishVolumeRequest, Result, VolumeDriver};
-use crate::mount_table::MountTable;
 use crate::volumes::unmount_below;
 use quorate_macros::async_impl;
 use quorate_seams::{SharedClock, spawn_blocking, timeout};

@@ -2,12 +2,12 @@
 
 use super::records::{Paths, blocking, entries, forget, is_used, of_pod, read, write};
 use super::{Driver, DriverVolume, Drivers};
+use crate::base::error::{BoxError, ignore_not_found};
 use crate::csi::{
     NodeExpandVolumeRequest, NodePublishVolumeRequest, NodeStageVolumeRequest,
     NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest,
 };
-use crate::error::{BoxError, ignore_not_found};
-use crate::status::ContainerEvent;
+use crate::lifecycle::status::ContainerEvent;
 use crate::volumes::claim::{ClaimedVolume, VolumeSource};
 use crate::volumes::{Content, Volumes};
 use quorate_executor::share_tree;

@@ -11,7 +11,7 @@
 //! Invariants: `vol_data.json` exists from before the first call of the driver until everything is unpublished and
 //! unstaged. A directory that a driver may have mounted is never removed recursively.
 
-use crate::error::{BoxError, ignore_not_found};
+use crate::base::error::{BoxError, ignore_not_found};
 use crate::volumes::unmount_below;
 use quorate_executor::record;
 use quorate_kinds::csi::unique_name;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::events::EventQueue;
+use crate::context::events::EventQueue;
 use crate::{AgentOptions, ControlPlane, NodeResources};
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;

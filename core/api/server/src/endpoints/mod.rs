@@ -1,9 +1,0 @@
-//! What the API serves besides stored objects, with one file per endpoint.
-
-pub(crate) mod components;
-pub(crate) mod discovery;
-pub(crate) mod health;
-pub(crate) mod logs;
-pub(crate) mod node_proxy;
-pub(crate) mod paths;
-pub(crate) mod usage;

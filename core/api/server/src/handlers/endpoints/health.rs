@@ -1,0 +1,63 @@
+//! Health checks: `/livez`, `/readyz` and the older `/healthz`.
+
+use crate::handlers::Call;
+use crate::protocol::response::{Failure, Reply, reply};
+use crate::served::Served;
+use quorate_store::RangeRequest;
+use std::time::Duration;
+
+/// How long a store in a local network may take to respond before the server counts as not ready.
+const STORE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The checks of a path. A server is alive as long as it responds, and ready as long as its store does.
+fn checks(path: &str) -> &'static [&'static str] {
+    if path == "livez" { &["ping"] } else { &["ping", "store"] }
+}
+
+/// Handles a request for all checks of a path, or for one.
+pub(crate) async fn health(
+    served: &Served,
+    call: &Call,
+    path: &str,
+    check: Option<&str>,
+) -> Result<Reply, Failure> {
+    let checks = checks(path);
+    if let Some(check) = check {
+        // Kubernetes' name for the check of its store.
+        let check = if check == "etcd" { "store" } else { check };
+        let known = checks.iter().find(|name| **name == check).ok_or(Failure::NoSuchPath)?;
+        let ok = holds(served, call, known).await;
+        return Ok(if ok { reply::text(200, "ok") } else { reply::text(500, "failed") });
+    }
+    let (mut lines, mut well) = (String::new(), true);
+    for check in checks {
+        let ok = holds(served, call, check).await;
+        well &= ok;
+        lines += &if ok { format!("[+]{check} ok\n") } else { format!("[-]{check} failed\n") };
+    }
+    let verbose = call.query.all("verbose").next().is_some();
+    Ok(match (well, verbose) {
+        (true, false) => reply::text(200, "ok"),
+        (true, true) => reply::text(200, format!("{lines}{path} check passed\n")),
+        (false, _) => reply::text(500, format!("{lines}{path} check failed\n")),
+    })
+}
+
+/// Whether the server is ready.
+pub(crate) async fn is_ready(served: &Served, call: &Call) -> bool {
+    holds(served, call, "store").await
+}
+
+/// The store is healthy if a linearizable read succeeds in time.
+async fn holds(served: &Served, call: &Call, check: &str) -> bool {
+    if check != "store" {
+        return true;
+    }
+    let objects = served.objects(false);
+    let read = objects.store().range(RangeRequest::key("/health").count_only());
+    let clock = &objects.seams().clock;
+    matches!(
+        quorate_seams::timeout(&**clock, call.read_time.limit(STORE_TIMEOUT), read).await,
+        Some(Ok(_))
+    )
+}

@@ -1,0 +1,111 @@
+//! The subresource `proxy` of nodes: the part of the kubelet's HTTP API that is supported here.
+//!
+//! Metrics come from the node. The other responses are derived from the store, and so is the summary of a node that
+//! serves none.
+
+use crate::handlers::Call;
+use crate::handlers::admission::admit_proxy;
+use crate::outbound::gate::node_page;
+use crate::protocol::response::{Failure, Reply, reply};
+use crate::served::Served;
+use hyper::Method;
+use quorate_kinds::{ContainerUsage, Node, NodeUsage, Pod};
+use quorate_resources::{Error, Kind, Object, ObjectKey, Objects, Selector, timestamp};
+use serde_json::{Map, Value, json};
+
+/// A node, and the path within its kubelet's API.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct NodeTarget {
+    pub(crate) name: String,
+    pub(crate) path: String,
+}
+
+pub(crate) async fn answer(
+    served: &Served,
+    call: &Call,
+    target: &NodeTarget,
+) -> Result<Reply, Failure> {
+    if call.method != Method::GET {
+        return Err(Failure::NoSuchVerb);
+    }
+    let objects = served.objects(false);
+    // Clients may add the kubelet's scheme and port.
+    let name = target.name.strip_prefix("https:").unwrap_or(&target.name);
+    let node = ObjectKey::cluster(name.split(':').next().unwrap_or(name));
+    objects.get(&Node::group_kind(), &node).await?;
+    admit_proxy(served, call, "Node", &node, &format!("/{}", target.path)).await?;
+    let found = match target.path.as_str() {
+        "healthz" => return Ok(reply::text(200, "ok")),
+        "pods" | "runningpods" => {
+            let pods = pods(objects, &node.name).await?;
+            json!({ "kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": pods })
+        }
+        path @ "stats/summary" => match node_page(call, &node, path).await? {
+            Some(page) => return Ok(reply::bytes("application/json", page)),
+            None => summary(objects, &node).await?,
+        },
+        path @ ("metrics" | "metrics/cadvisor" | "metrics/probes" | "metrics/resource") => {
+            let page = node_page(call, &node, path).await?.ok_or(Failure::NoSuchPath)?;
+            return Ok(reply::bytes(quorate_metrics::FORMAT, page));
+        }
+        _ => return Err(Failure::NoSuchPath),
+    };
+    Ok(reply::value(200, &found, call.accepted.encoding))
+}
+
+/// The pods on a node.
+async fn pods(objects: &Objects, node: &str) -> Result<Vec<Object>, Error> {
+    let all = objects.list(&Pod::group_kind(), None, &Selector::everything()).await?.items;
+    let is_here = |pod: &Object| pod.pointer("/spec/nodeName").is_some_and(|name| name == node);
+    Ok(all.into_iter().filter(is_here).collect())
+}
+
+/// The usage of a node and its pods, in the format of the kubelet's Summary API.
+async fn summary(objects: &Objects, node: &ObjectKey) -> Result<Value, Error> {
+    let measured = match objects.get(&NodeUsage::group_kind(), node).await {
+        Err(error) if error.is_not_found() => None,
+        found => Some(found?.decode::<NodeUsage>()?),
+    };
+    let here = pods(objects, &node.name).await?;
+    let uid = |namespace: &str, name: &str| {
+        let mut pods = here.iter().map(|pod| &pod.metadata);
+        let pod = pods.find(|pod| pod.name == name && pod.namespace.as_deref() == Some(namespace));
+        json!(pod.and_then(|pod| pod.uid.as_ref()))
+    };
+    let time = timestamp::from_unix(measured.as_ref().map_or(0, |usage| usage.measured_at));
+    let used = measured.iter().flat_map(|usage| &usage.pods);
+    let stats = used.clone().map(|pod| {
+        let containers = pod.containers.iter().map(|one| {
+            let mut container = figures(std::iter::once(one), &time);
+            container.insert("name".to_owned(), json!(one.name));
+            container
+        });
+        let containers: Vec<Map<String, Value>> = containers.collect();
+        let mut stats = figures(pod.containers.iter(), &time);
+        let (namespace, name) = (&pod.namespace, &pod.name);
+        stats.insert(
+            "podRef".to_owned(),
+            json!({ "namespace": namespace, "name": name, "uid": uid(namespace, name) }),
+        );
+        stats.insert("containers".to_owned(), json!(containers));
+        stats
+    });
+    let stats: Vec<Map<String, Value>> = stats.collect();
+    let mut whole = figures(used.flat_map(|pod| &pod.containers), &time);
+    whole.insert("nodeName".to_owned(), json!(node.name));
+    Ok(json!({ "node": whole, "pods": stats }))
+}
+
+fn figures<'u>(
+    containers: impl Iterator<Item = &'u ContainerUsage>,
+    time: &str,
+) -> Map<String, Value> {
+    let (mut micros, mut bytes) = (0u64, 0u64);
+    for container in containers {
+        micros = micros.saturating_add(container.cpu_micros);
+        bytes = bytes.saturating_add(container.memory_bytes);
+    }
+    let cpu = json!({ "time": time, "usageNanoCores": micros.saturating_mul(1000) });
+    let memory = json!({ "time": time, "usageBytes": bytes, "workingSetBytes": bytes });
+    Map::from_iter([("cpu".to_owned(), cpu), ("memory".to_owned(), memory)])
+}

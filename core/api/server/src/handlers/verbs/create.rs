@@ -1,0 +1,50 @@
+//! Creating objects.
+
+use super::change::object_warnings;
+use super::written::Written;
+use super::{approval, incoming, managed};
+use crate::access::may_write;
+use crate::handlers::{Call, conversion};
+use crate::protocol::request::Target;
+use crate::protocol::response::{Failure, Reply, reply};
+use crate::served::Served;
+use quorate_resources::{Change, Error, FieldReason, Object};
+
+pub(super) async fn create(
+    api: &Served,
+    call: &Call,
+    target: &Target<'_>,
+) -> Result<Reply, Failure> {
+    // An invalid option is reported before an invalid body.
+    call.dry_run()?;
+    let sent = call.sent()?;
+    let value = conversion::received(api, call, target.info, sent.value, None).await?;
+    let mut incoming = incoming::object(api, call, target, value, &sent.duplicates, None)?;
+    incoming.object.metadata.managed_fields.clear();
+    // Accepts the manifest of an existing object: `kubectl get -o yaml | kubectl create -f -`.
+    incoming.object.metadata.resource_version = None;
+    let signed = approval::signed_by(target.info, &mut incoming.object, &call.caller.user);
+    if let Err(failure) = signed {
+        return Err(with_other_errors(failure, api.objects(true).create(incoming.object).await));
+    }
+    incoming.warnings.extend(object_warnings(api, &incoming.object));
+    managed::record(api, call, target.info, "", None, &mut incoming.object);
+    may_write(&call.caller, target.info, &incoming.object, None).await?;
+    super::event::check(call, &incoming.object, None)?;
+    let created = Written::commit(api, call, "", Change::Create(incoming.object), None).await?;
+    let answer = created.answer(api, call, target.info, 201).await?;
+    Ok(reply::warn(answer, &incoming.warnings))
+}
+
+/// The refusal of a signing request, together with what a dry run has found in its other fields.
+fn with_other_errors(own: Failure, dry_run: Result<Object, Error>) -> Failure {
+    let Err(mut other) = dry_run else { return own };
+    if let (Failure::Objects(Error::Invalid { causes: own, .. }), Error::Invalid { causes, .. }) =
+        (own, &mut other)
+        // What cannot be decoded is not validated.
+        && causes.iter().all(|cause| cause.reason != FieldReason::Type)
+    {
+        causes.splice(..0, own);
+    }
+    other.into()
+}

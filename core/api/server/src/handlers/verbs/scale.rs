@@ -1,0 +1,156 @@
+//! The subresource `scale`: the number of replicas of any kind that can be scaled.
+
+use super::change;
+use crate::handlers::Call;
+use crate::protocol::request::Target;
+use crate::protocol::response::{Failure, Reply, reply};
+use crate::served::Served;
+use hyper::Method;
+use quorate_resources::schema::drop_nulls;
+use quorate_resources::{FieldError, GroupKind, Object, ObjectKey, ScalePaths, canonical};
+use serde_json::{Map, Value, json};
+
+pub(super) async fn scale(
+    api: &Served,
+    call: &Call,
+    target: &Target<'_>,
+    key: &ObjectKey,
+) -> Result<Reply, Failure> {
+    let Some(paths) = &target.info.scale else { return Err(Failure::NoSuchPath) };
+    let object = match call.method {
+        Method::GET => api.objects(false).get(&target.info.group_kind(), key).await?,
+        Method::PUT => {
+            let wanted = call.object()?;
+            let edit = |live: change::Present<'_>| scaled(live.unmanaged(), &wanted, paths);
+            change::edit(api, call, target, key, "scale", &[], edit)
+                .await?
+                .0
+                .into_object(target.info)?
+        }
+        Method::PATCH => {
+            let (patch, _) = super::patch::read(call)?;
+            let edit = |live: change::Present<'_>| {
+                let live = live.unmanaged();
+                let wanted = patch.apply(of_value(&live, paths)?, None)?;
+                scaled(live, &wanted, paths)
+            };
+            change::edit(api, call, target, key, "scale", &[], edit)
+                .await?
+                .0
+                .into_object(target.info)?
+        }
+        _ => return Err(Failure::NoSuchVerb),
+    };
+    Ok(reply::value(200, &view(&object, paths), call.accepted.encoding))
+}
+
+fn of_value(live: &Value, paths: &ScalePaths) -> Result<Value, Failure> {
+    let object = Object::from_value(live.clone()).map_err(|it| Failure::bad(it.to_string()))?;
+    let mut scale = view(&object, paths);
+    // A JSON patch may replace the number, even if it is zero.
+    scale["spec"]["replicas"] = object.pointer(&paths.spec_replicas).cloned().unwrap_or(json!(0));
+    Ok(scale)
+}
+
+/// The `Scale` object for an object.
+pub(crate) fn view(object: &Object, paths: &ScalePaths) -> Value {
+    let metadata = &object.metadata;
+    let number = |pointer: &str| object.pointer(pointer).and_then(Value::as_i64).unwrap_or(0);
+    let mut scale = json!({
+        "kind": "Scale", "apiVersion": "autoscaling/v1",
+        "metadata": {
+            "name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid,
+            "resourceVersion": metadata.resource_version.map(|version| version.to_string()),
+            "creationTimestamp": metadata.creation_timestamp,
+        },
+        "spec": { "replicas": number(&paths.spec_replicas) },
+        "status": {
+            "replicas": number(&paths.status_replicas),
+            "selector": selector(object.pointer(&paths.selector)),
+        },
+    });
+    canonical::canonicalize_value(&mut scale);
+    drop_nulls(&mut scale);
+    scale
+}
+
+/// A label selector as text: it may be a text already, a selector, or only labels.
+fn selector(selector: Option<&Value>) -> String {
+    let Some(selector) = selector else { return String::new() };
+    if let Some(text) = selector.as_str() {
+        return text.to_owned();
+    }
+    let expressions = selector.get("matchExpressions").and_then(Value::as_array);
+    let labels = match (selector.get("matchLabels"), expressions) {
+        (None, None) => Some(selector),
+        (labels, _) => labels,
+    };
+    let pair =
+        |(key, value): (&String, &Value)| format!("{key}={}", value.as_str().unwrap_or_default());
+    let labels = labels.and_then(Value::as_object).into_iter().flatten().map(pair);
+    labels.chain(expressions.into_iter().flatten().map(expression)).collect::<Vec<_>>().join(",")
+}
+
+fn expression(expression: &Value) -> String {
+    let key = expression["key"].as_str().unwrap_or_default();
+    let values = expression["values"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let values = values.collect::<Vec<_>>().join(",");
+    match expression["operator"].as_str() {
+        Some("In") => format!("{key} in ({values})"),
+        Some("NotIn") => format!("{key} notin ({values})"),
+        Some("DoesNotExist") => format!("!{key}"),
+        _ => key.to_owned(),
+    }
+}
+
+/// The object with another number of replicas.
+fn scaled(live: Value, wanted: &Value, paths: &ScalePaths) -> Result<Value, Failure> {
+    let replicas = match wanted.pointer("/spec/replicas") {
+        None | Some(Value::Null) => 0,
+        Some(value) => value.as_i64().ok_or_else(|| {
+            Failure::bad(format!(
+                "Scale cannot be handled: spec.replicas is {value}, not an integer"
+            ))
+        })?,
+    };
+    if replicas < 0 {
+        let message = format!("{replicas}: must be greater than or equal to 0");
+        let name = live["metadata"]["name"].as_str().unwrap_or_default();
+        let kind = GroupKind::new("autoscaling", "Scale");
+        return Err(Failure::invalid(kind, name, FieldError::invalid("spec.replicas", message)));
+    }
+    let mut next = live;
+    if let Some(version) = wanted.pointer("/metadata/resourceVersion").filter(|it| !it.is_null()) {
+        next["metadata"]["resourceVersion"] = version.clone();
+    }
+    set(&mut next, &paths.spec_replicas, json!(replicas));
+    Ok(next)
+}
+
+/// Sets a value at a JSON pointer, and creates missing objects on the way.
+fn set(value: &mut Value, pointer: &str, to: Value) {
+    let mut at = value;
+    for name in pointer.split('/').skip(1) {
+        if !at.is_object() {
+            *at = Value::Object(Map::new());
+        }
+        at = &mut at[name];
+    }
+    *at = to;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_form_of_selector_has_a_text() {
+        let full = json!({ "matchLabels": { "app": "web" }, "matchExpressions": [
+            { "key": "tier", "operator": "In", "values": ["a", "b"] },
+            { "key": "canary", "operator": "DoesNotExist" }] });
+        assert_eq!(selector(Some(&full)), "app=web,tier in (a,b),!canary");
+        assert_eq!(selector(Some(&json!({ "app": "web" }))), "app=web");
+        assert_eq!(selector(Some(&json!("app=web"))), "app=web");
+        assert_eq!(selector(None), "");
+    }
+}

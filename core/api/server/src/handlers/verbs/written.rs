@@ -1,0 +1,62 @@
+//! Commits the change of a request, and answers with the bytes that were stored, without encoding the object again.
+
+use super::render;
+use crate::handlers::Call;
+use crate::protocol::response::{Failure, Reply, reply};
+use crate::served::Served;
+use quorate_resources::{Change, Error, KindInfo, Object, decode_stored, write_stored};
+use quorate_store::KeyValue;
+
+/// An object after a change.
+pub(super) struct Written {
+    /// If it was stored, it may have only its metadata.
+    object: Object,
+    /// `None` unless it was stored.
+    stored: Option<KeyValue>,
+}
+
+impl Written {
+    /// Commits a change of the object `live`, or a creation.
+    pub(super) async fn commit(
+        api: &Served,
+        call: &Call,
+        part: &str,
+        change: Change,
+        live: Option<&Object>,
+    ) -> Result<Self, Failure> {
+        let dry_run = call.dry_run()?;
+        let (mut object, stored) = call.writing(api, part, dry_run).commit_stored(change).await?;
+        if dry_run {
+            object.metadata.resource_version = live.and_then(|it| it.metadata.resource_version);
+        } else if live.is_none() {
+            Box::pin(crate::access::registered(&call.caller, &object)).await;
+        }
+        Ok(Self { object, stored: stored.filter(|_| !dry_run) })
+    }
+
+    pub(super) fn generation(&self) -> Option<i64> {
+        self.object.metadata.generation
+    }
+
+    pub(super) fn into_object(self, info: &KindInfo) -> Result<Object, Error> {
+        self.stored.filter(|_| !info.evolves()).map_or(Ok(self.object), |kv| decode_stored(&kv))
+    }
+
+    pub(super) async fn answer(
+        self,
+        api: &Served,
+        call: &Call,
+        info: &KindInfo,
+        code: u16,
+    ) -> Result<Reply, Failure> {
+        let Some(kv) =
+            self.stored.as_ref().filter(|_| call.wants_as_stored(info) && !info.evolves())
+        else {
+            return render::answer(api, call, info, self.into_object(info)?, code).await;
+        };
+        let mut text = Vec::with_capacity(kv.value.len() + 64);
+        write_stored(kv, &mut text)?;
+        text.push(b'\n');
+        Ok(reply::written(code, text, call.accepted.encoding))
+    }
+}

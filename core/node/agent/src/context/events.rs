@@ -1,0 +1,114 @@
+//! Records events about the pods of this node and other objects.
+//!
+//! Recording never blocks: events are written in the background. They are dropped if the queue is
+//! full or writing fails. They are built and counted like those of controllers, but written through
+//! the [`ControlPlane`], because an agent may have no direct access to the store.
+
+use crate::ControlPlane;
+use crate::base::message::printable;
+use crate::lifecycle::machine::PodRecord;
+use crate::lifecycle::status::ContainerEvent;
+use quorate_reconcile::EventBuilder;
+use quorate_resources::{Error, Metadata, Object, timestamp};
+use quorate_types::{GroupKind, ObjectKey, Uid};
+use serde_json::Map;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+
+/// Number of events that can wait to be written.
+const CAPACITY: usize = 1024;
+/// The source component of the events, the same as in Kubernetes.
+const COMPONENT: &str = "kubelet";
+
+/// Queues events for the [`EventBroadcaster`].
+#[derive(Clone, Debug)]
+pub(crate) struct EventQueue(mpsc::Sender<(Object, ContainerEvent)>);
+
+/// Writes queued events to the API.
+#[derive(Debug)]
+pub(crate) struct EventBroadcaster(mpsc::Receiver<(Object, ContainerEvent)>);
+
+impl EventQueue {
+    pub(crate) fn new() -> (Self, EventBroadcaster) {
+        let (sender, receiver) = mpsc::channel(CAPACITY);
+        (Self(sender), EventBroadcaster(receiver))
+    }
+
+    /// Records an event about a container of a pod.
+    pub(crate) fn record(&self, pod: &PodRecord, event: ContainerEvent) {
+        let key = ObjectKey::namespaced(&pod.namespace, &pod.name);
+        self.record_of(&key, &pod.uid, event);
+    }
+
+    /// Like [`EventQueue::record`], for a pod that may have no record.
+    pub(crate) fn record_of(&self, pod: &ObjectKey, uid: &Uid, event: ContainerEvent) {
+        self.record_about(reference(pod, uid), event);
+    }
+
+    /// Like [`EventQueue::record`], for a node. Its name stands for its UID, as in the events of a
+    /// kubelet.
+    pub(crate) fn record_of_node(&self, name: &str, event: ContainerEvent) {
+        let node = reference(&ObjectKey::cluster(name), &Uid::from_stored(name));
+        self.record_about(Object { kind: "Node".to_owned(), ..node }, event);
+    }
+
+    /// Like [`EventQueue::record`], for any object.
+    pub(crate) fn record_about(&self, regarding: Object, mut event: ContainerEvent) {
+        event.message = printable(&event.message);
+        if self.0.try_send((regarding, event)).is_err() {
+            tracing::debug!("the event queue is full, dropping an event");
+        }
+    }
+}
+
+/// The fields of a pod that an event refers to.
+fn reference(pod: &ObjectKey, uid: &Uid) -> Object {
+    Object {
+        api_version: "v1".to_owned(),
+        kind: "Pod".to_owned(),
+        metadata: Metadata {
+            name: pod.name.clone(),
+            namespace: pod.namespace.clone(),
+            uid: Some(uid.clone()),
+            ..Metadata::default()
+        },
+        body: Map::new(),
+    }
+}
+
+impl EventBroadcaster {
+    /// Writes events until the future is dropped.
+    pub(crate) async fn run(mut self, objects: Arc<dyn ControlPlane>, node: String) {
+        while let Some((regarding, event)) = self.0.recv().await {
+            let part = match event.container.as_str() {
+                "" => String::new(),
+                container => format!("spec.containers{{{container}}}"),
+            };
+            let event = EventBuilder {
+                regarding: &regarding,
+                part: &part,
+                kind: event.kind,
+                reason: &event.reason,
+                message: event.message,
+                reporter: COMPONENT,
+                host: &node,
+                time: timestamp::format(objects.seams().clock.wall()),
+            };
+            if let Err(error) = write(&*objects, &event).await {
+                tracing::debug!(%error, "cannot record an event");
+            }
+        }
+    }
+}
+
+/// Creates the event, or increments the count if it exists. Most events are new, so creation is
+/// tried first.
+async fn write(objects: &dyn ControlPlane, event: &EventBuilder<'_>) -> Result<(), Error> {
+    match objects.create(event.first()).await {
+        Err(error) if error.is_already_exists() => {
+            let known = objects.get(&GroupKind::new("", "Event"), &event.key()).await?;
+            objects.update(event.again(&known)).await.map(drop)
+        }
+        created => created.map(drop),
+    }
+}

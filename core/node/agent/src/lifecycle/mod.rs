@@ -1,0 +1,12 @@
+//! The life of one pod: what to do next, its probes and hooks, and what is recorded and reported of it.
+
+pub(crate) mod crash_guard;
+pub mod env;
+#[cfg(test)]
+pub(crate) mod fuzz;
+pub mod hooks;
+pub(crate) mod journal;
+pub mod machine;
+pub mod probe;
+pub mod status;
+pub(crate) mod status_manager;
