@@ -5,6 +5,19 @@
 //! with their bindings. [`Api::new`] alone allows every request; [`access`] adds authentication and authorization,
 //! [`pki`] creates certificates. With the feature `dashboard`, [`Server`] also answers browsers at `/dashboard/`.
 //!
+//! A part uses only those above it in this table:
+//!
+//! | part | job |
+//! |---|---|
+//! | `protocol` | reads requests, writes responses, and shares the server among clients |
+//! | `outbound` | connects to pods, webhooks and other servers |
+//! | `served` | knows the kinds that are served, with their discovery, OpenAPI and watch caches |
+//! | `pki`, `access`, `audit` | decide who asks and whether they may, and record that |
+//! | `metrics` | counts requests |
+//! | `handlers` | answers authorized requests: verbs, admission webhooks, streams, proxies |
+//! | `api` | leads a request through its stages |
+//! | `dashboard`, `server`, `clients`, `fuzz` | bring requests in, from sockets and from the same process |
+//!
 //! Invariants: every error is reported as a `Status` that names the object and the field; a failed request
 //! has written nothing; all pages of a list are read at one revision; a watch reports every change exactly
 //! once.

@@ -20,7 +20,7 @@ use crate::node::node_status::{NodeStatusManager, Readiness};
 use crate::node::stats::{NodePage, Stats};
 use crate::pod::Managers;
 use crate::supervise::{DETACH_TIMEOUT, Message};
-use crate::{AgentStatus, Error, LogOptions, PodAddresses};
+use crate::{AgentStatus, Error, LogOptions, PodAddresses, StopMode};
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::BoxStream;
@@ -39,43 +39,6 @@ use tokio::sync::{mpsc, watch};
 
 /// How long a stopping agent waits for its last statuses to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// What happens to the tasks when an agent stops.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum StopMode {
-    /// They keep running; the next agent of this node adopts them.
-    #[default]
-    LeaveTasks,
-    /// They are stopped within the grace period, and the node becomes `NotReady`. A container that
-    /// exits with code 0 then has not succeeded, so the next agent restarts it unless its restart
-    /// policy is `Never`.
-    StopTasks {
-        /// Time between SIGTERM and SIGKILL.
-        grace: Duration,
-    },
-    /// For a machine that shuts down. All pods are terminated, so that the control plane replaces
-    /// them on other nodes. Critical pods (priority of 2,000,000,000 and above) are terminated
-    /// last. Static pods start again with the machine.
-    ShutDown {
-        /// Grace period of ordinary pods.
-        grace: Duration,
-        /// Grace period of critical pods, which starts after that of the others.
-        critical_grace: Duration,
-    },
-    /// Like [`StopMode::ShutDown`], for a machine that is expected back. Pods that no controller
-    /// would replace on another node stop in the same order, but are not terminated: the next agent
-    /// restarts their containers unless their restart policy is `Never`.
-    Reboot {
-        /// Grace period of ordinary pods.
-        grace: Duration,
-        /// Grace period of critical pods, which starts after that of the others.
-        critical_grace: Duration,
-    },
-    /// They keep running, but the node becomes `NotReady`, so that Services stop sending to its pods.
-    /// For a caller that goes on to [`stop_pods`](crate::agent::stop_pods).
-    NotReady,
-}
 
 #[derive(Debug)]
 struct Running {

@@ -12,16 +12,18 @@
 //! heartbeat ── Node object and lease
 //! ```
 //!
-//! Each part owns its state. A module uses only those that stand before it in this order:
+//! Each part owns its state, and uses only those above it in this table:
 //!
-//! | layer | modules |
+//! | part | job |
 //! |---|---|
-//! | values and traits | `error`, `message`, `time`, `state`, `address`, `capacity`, `legacy`, `pod_spec`, `mount_table`, `pod_logs`, `grpc`, `counters`, `control_plane`, `csi`, `backend`, `guard`, `logins` |
-//! | one pod | `crash_guard`, `gate`, `env`, `probe`, `hooks`, `machine`, `journal`, `status`, `status_manager` |
-//! | shared by all parts | `options`, `events`, `context`, `pod_manager` |
-//! | parts of the node | `admission`, `logs`, `usage`, `images`, `volumes`, `devices`, `plugins`, `stats`, `network`, `node_status`, `eviction` |
-//! | running pods | `pod`, `supervise`, `streams`, `workloads` |
-//! | entry points | `stop_pods`, `uninstall`, `agent`, `init` |
+//! | `base` | values, traits and small tools |
+//! | `lifecycle` | decides what one pod does next, probes it, and records and reports its state |
+//! | `context` | holds what all further parts share: options, events, the lease and the list of pods |
+//! | `csi`, `volumes`, `devices`, `plugins` | give pods volumes and devices |
+//! | `network` | connects pods with each other and with other machines |
+//! | `node` | admits, measures and evicts pods, serves their logs, and maintains the Node object |
+//! | `pod`, `supervise` | carry out the decisions, with a worker for each pod |
+//! | `agent` | starts and stops all this |
 //!
 //! Invariants:
 //! - The journal records a decision before its first action. After a crash, an action has either
@@ -64,12 +66,12 @@ mod volumes;
 pub use agent::init;
 pub use agent::stop_pods::stop_pods;
 pub use agent::uninstall::{check_unmounted, uninstall};
-pub use agent::{Agent, AgentBuilder, StopMode};
+pub use agent::{Agent, AgentBuilder};
 pub use base::address::PodAddresses;
 pub use base::capacity::NodeResources;
 pub use base::control_plane::{ControlPlane, StatusChange};
 pub use base::error::Error;
-pub use base::state::{AgentStatus, LeaseState};
+pub use base::state::{AgentStatus, LeaseState, StopMode};
 pub use base::with_tokens::{CreateToken, WithTokens};
 pub use context::options::{AgentOptions, MemoryPressure};
 pub use legacy::Capacity;

@@ -2,6 +2,7 @@
 
 mod builds;
 mod layering;
+mod modules;
 mod packages;
 mod security;
 

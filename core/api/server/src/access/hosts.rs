@@ -5,8 +5,8 @@
 //! request from another site has that site as its `Origin`. Like `kubectl proxy`, this module checks these names.
 
 use super::Action;
+use crate::protocol::headers::is_same_origin;
 use crate::protocol::response::Failure;
-use crate::server::browser::is_same_origin;
 use hyper::HeaderMap;
 use hyper::header::{HOST, HeaderName, ORIGIN};
 use hyper::http::request::Parts;

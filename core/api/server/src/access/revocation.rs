@@ -8,8 +8,9 @@
 //! Each is a key in the store that is not an object, so all servers see it, and no role for objects can change it.
 
 use super::node::node_with_certificate;
-use crate::handlers::Call;
+use crate::access::Caller;
 use crate::pki::{Authority, Leaf, Serial};
+use crate::protocol::request::Head;
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::storage::{RangeVersion, RangeVersionCache};
 use hyper::Method;
@@ -18,6 +19,7 @@ use quorate_resources::{Error, Objects, timestamp};
 use quorate_store::{Consistency, KeyRange, RangeRequest, Txn};
 use quorate_tls::certificates_in_pem;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// The prefix of the keys, before the serial number.
 pub(super) const PREFIX: &str = "/quorate/revoked-certificates/";
@@ -170,15 +172,19 @@ fn malformed(error: serde_json::Error) -> Error {
 }
 
 /// Handles a request at [`Revocation::PATH`].
-pub(crate) async fn revocations(call: &Call) -> Result<Reply, Failure> {
-    let signer = call.caller.access.signer().ok_or(Failure::NoSuchPath)?;
-    let (revocations, encoding) = (signer.revocations(), call.accepted.encoding);
-    match call.method {
+pub(crate) async fn revocations(
+    head: &Head,
+    caller: &Caller,
+    body: impl FnOnce() -> Result<Value, Failure>,
+) -> Result<Reply, Failure> {
+    let signer = caller.access.signer().ok_or(Failure::NoSuchPath)?;
+    let (revocations, encoding) = (signer.revocations(), head.accepted.encoding);
+    match head.method {
         Method::GET => reply::direct(200, &revocations.list().await?, encoding),
         Method::POST => {
-            let revocation = serde_json::from_value(call.object()?);
+            let revocation = serde_json::from_value(body()?);
             let revocation = revocation.map_err(|error| Failure::bad(error.to_string()))?;
-            let own = call.caller.certificate.as_deref();
+            let own = caller.certificate.as_deref();
             let revoked = revocations.revoke(revocation, signer.authority(), own).await?;
             reply::direct(201, &revoked, encoding)
         }

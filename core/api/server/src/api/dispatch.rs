@@ -31,8 +31,8 @@ impl Api {
         call: &Call,
         route: Route<'_>,
     ) -> Result<Reply, Failure> {
-        if access::is_signing_request(call) {
-            return access::sign(call).await;
+        if access::is_signing_request(call, || call.peek()) {
+            return access::sign(call, &call.caller, || call.object()).await;
         }
         match route {
             Route::Nothing if self.is_root(call) => {
@@ -43,7 +43,7 @@ impl Api {
                 logs::log(self.inner.providers.logs.clone(), served, call, &target).await
             }
             Route::Objects(target) => {
-                access::may_request_token(call, &target).await?;
+                access::may_request_token(&call.caller, &target, || call.peek()).await?;
                 admission::admit_token(served, call, &target).await?;
                 verbs::objects(served, call, &target).await
             }
@@ -51,9 +51,11 @@ impl Api {
             Route::Usage(target) => usage::usage(served, call, &target).await,
             Route::Components(name) => components::answer(served, call, name.as_deref()).await,
             Route::Node(target) => node_proxy::answer(served, call, &target).await,
-            Route::Nothing if access::is_oidc_path(&call.path) => access::oidc_document(call),
+            Route::Nothing if access::is_oidc_path(&call.path) => {
+                access::oidc_document(call, &call.caller)
+            }
             Route::Nothing if call.path == access::Revocation::PATH => {
-                Box::pin(access::revocations(call)).await
+                Box::pin(access::revocations(call, &call.caller, || call.object())).await
             }
             Route::Nothing => paths::answer(&self.inner.providers.paths, call).await,
             _ if call.method != Method::GET => Err(Failure::NoSuchVerb),

@@ -14,15 +14,16 @@ use crate::access::{self, Action, Caller, Credentials, Proof, Session, User, Val
 use crate::audit::Trail;
 use crate::handlers::aggregation::Backend;
 use crate::handlers::forward::Forwarded;
-use crate::handlers::proxy::ProxyTarget;
-use crate::handlers::streams::{is_websocket, send_log, tunnel};
+use crate::handlers::streams::{send_log, tunnel};
 use crate::handlers::{Call, proxy};
 use crate::metrics::{self, InFlight, Labels};
 use crate::protocol::flow_control::{Client, CpuPool, Flow, LARGE_BYTES, LargeBodyPermit};
 use crate::protocol::gzip;
+use crate::protocol::headers::is_websocket;
 use crate::protocol::media::{Encoding, Form};
 use crate::protocol::request::min_rate::MinRate;
 use crate::protocol::request::route::route;
+use crate::protocol::request::targets::ProxyTarget;
 use crate::protocol::request::{DecodedBody, Head, RequestBody, Route, Target, body};
 use crate::protocol::response::{Failure, Reply, ResponseBody, reply};
 use crate::served::Served;
@@ -274,7 +275,10 @@ impl Api {
         trail.iter_mut().for_each(|trail| trail.sent(head, &body));
 
         large_body.acquire(body.len()).await?;
-        self.flow_control().admit(flow, labels).await?;
+        // Watches and health checks need no permit.
+        if labels.is_about_objects() && !labels.is_long_running() {
+            self.flow_control().admit(flow, labels.is_reading()).await?;
+        }
 
         let is_long =
             body.len() >= LARGE_BYTES && flow.client.is_some() && head.method != Method::GET;

@@ -1,7 +1,7 @@
 //! A request as its handler gets it.
 
 use crate::access::Caller;
-use crate::outbound::PodReach;
+use crate::outbound::{PodAccess, PodReach, gate};
 use crate::protocol::flow_control::Flow;
 use crate::protocol::media::Form;
 use crate::protocol::request::body;
@@ -11,7 +11,7 @@ use crate::protocol::response::Failure;
 use crate::protocol::served_version::ServedVersion;
 use crate::served::Served;
 use bytes::Bytes;
-use quorate_resources::{KindInfo, Objects, Request};
+use quorate_resources::{KindInfo, Object, Objects, Request};
 use serde_json::Value;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -43,6 +43,11 @@ impl Call {
             request.api_version = served.api_version();
         }
         api.objects(dry_run).requested(Arc::new(request))
+    }
+
+    /// Gives the user [access](gate::to_pod) to a pod.
+    pub(crate) fn to_pod(&self, pod: &Object) -> Result<PodAccess, Failure> {
+        gate::to_pod(&self.reach, &self.flow, &self.caller.user.name, pod)
     }
 
     /// Warnings for the client.

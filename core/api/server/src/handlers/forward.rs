@@ -5,9 +5,10 @@
 //! because browsers treat it as a page without an origin; a response changes nothing that a client remembers about this
 //! server.
 
-use crate::handlers::streams::{Streams, Upgrade, listed};
+use crate::handlers::streams::{Streams, Upgrade};
 use crate::outbound::gate::Outbound;
 use crate::protocol::flow_control::StreamPermit;
+use crate::protocol::headers::listed;
 use crate::protocol::response::{BodyError, Failure, Reply};
 use crate::protocol::subprotocol_token::read_token;
 use bytes::Bytes;

@@ -7,6 +7,7 @@ pub(crate) mod conversion;
 pub(crate) mod endpoints;
 pub(crate) mod forward;
 pub(crate) mod proxy;
+pub(crate) mod scale;
 pub(crate) mod streams;
 pub(crate) mod verbs;
 

@@ -9,12 +9,12 @@ use super::forward::{Forwarded, Upstream};
 use crate::handlers::Call;
 use crate::handlers::admission::admit_proxy;
 use crate::outbound::{PodAccess, gate};
+use crate::protocol::request::targets::ProxyTarget;
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, COOKIE, HeaderValue, LOCATION, SET_COOKIE};
 use links::{Links, Page};
-use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use quorate_kinds::Pod;
 use quorate_resources::{Error, GroupKind, Kind, Object, ObjectKey, Objects};
 use quorate_seams::timeout;
@@ -25,52 +25,8 @@ use std::time::Duration;
 
 /// How long it may take until the response begins.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Characters of a path that would end an attribute of HTML or of a cookie.
-const MARKUP: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'\'').add(b'<').add(b'>').add(b';');
-
-/// A port of a pod or a Service, with the requested path.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ProxyTarget {
-    is_service: bool,
-    key: ObjectKey,
-    port: String,
-    secure: bool,
-    /// The path up to `proxy`.
-    prefix: String,
-    path: String,
-}
 
 impl ProxyTarget {
-    /// Reads the parts of a path: plural, name with scheme and port such as `https:web:443`, and the rest.
-    pub(crate) fn parse(namespace: &str, plural: &str, name: &str, whole: &str) -> Option<Self> {
-        let is_service = match plural {
-            "services" => true,
-            "pods" => false,
-            _ => return None,
-        };
-        let parts: Vec<&str> = name.split(':').collect();
-        let (scheme, name, port) = match parts[..] {
-            [name] => ("", name, ""),
-            [name, port] => ("", name, port),
-            [scheme, name, port] => (scheme, name, port),
-            _ => return None,
-        };
-        // The rest of the path, after the seven parts up to `proxy`, is forwarded unchanged.
-        let path = (0..7).fold(whole, |rest, _| {
-            let rest = rest.trim_start_matches('/');
-            &rest[rest.find('/').unwrap_or(rest.len())..]
-        });
-        let prefix = whole[..whole.len() - path.len()].trim_start_matches('/');
-        Some(Self {
-            is_service,
-            key: ObjectKey::namespaced(namespace, name),
-            port: port.to_owned(),
-            secure: scheme == "https",
-            prefix: format!("/{}", utf8_percent_encode(prefix, MARKUP)),
-            path: path.to_owned(),
-        })
-    }
-
     /// The pod that answers, and its port.
     async fn resolve(&self, objects: &Objects) -> io::Result<(Object, u16)> {
         if self.is_service {
@@ -126,7 +82,7 @@ pub(crate) async fn forward(
     }
     let objects = api.objects(false);
     let (pod, port) = target.resolve(objects).await.map_err(|error| target.failed(503, error))?;
-    let pod = gate::to_pod(call, &pod)?;
+    let pod = call.to_pod(&pod)?;
     let answered = timeout(&*objects.seams().clock, LIMIT, target.ask(pod, port, request)).await;
     let mut upstream = answered
         .unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into()))

@@ -9,8 +9,7 @@
 //! Invariant: for a user, no address is dialled that stands in an object. Only the node knows where a pod is.
 
 use super::service::{self, Destination, ServiceError};
-use crate::handlers::Call;
-use crate::protocol::flow_control::{StreamKey, StreamPermit, StreamShare};
+use crate::protocol::flow_control::{Flow, StreamKey, StreamPermit, StreamShare};
 use crate::protocol::response::Failure;
 use crate::{PodCommand, PodConnection, PodSession, PodStreamError, PodStreams};
 use bytes::Bytes;
@@ -97,11 +96,16 @@ impl Outbound {
 ///
 /// # Errors
 /// With status 429: the user, or the pod's namespace, has its share of streams.
-pub(crate) fn to_pod(call: &Call, pod: &Object) -> Result<PodAccess, Failure> {
+pub(crate) fn to_pod(
+    reach: &PodReach,
+    flow: &Flow,
+    user: &str,
+    pod: &Object,
+) -> Result<PodAccess, Failure> {
     let text = |path: &str| pod.pointer(path).and_then(Value::as_str).unwrap_or_default();
     let key = pod.key();
-    let permit = call.flow.streams.acquire(StreamKey {
-        user: call.caller.user.name.clone(),
+    let permit = flow.streams.acquire(StreamKey {
+        user: user.to_owned(),
         namespace: key.namespace.clone(),
         target: format!("node {:?}", text("/spec/nodeName")),
     });
@@ -110,16 +114,16 @@ pub(crate) fn to_pod(call: &Call, pod: &Object) -> Result<PodAccess, Failure> {
         Error::Rejected { kind, key: key.clone(), code: 429, message }
     })?;
     let has_ended = matches!(text("/status/phase"), "Succeeded" | "Failed");
-    Ok(PodAccess { key, has_ended, reach: call.reach.clone(), permit })
+    Ok(PodAccess { key, has_ended, reach: reach.clone(), permit })
 }
 
 /// Reads a page of a node for the user of an authorized request; `None` if the node has no such page.
 pub(crate) async fn node_page(
-    call: &Call,
+    reach: &PodReach,
     node: &ObjectKey,
     path: &str,
 ) -> Result<Option<Bytes>, Error> {
-    let Ok(nodes) = call.reach.get() else { return Ok(None) };
+    let Ok(nodes) = reach.get() else { return Ok(None) };
     nodes.node_page(&node.name, path).await.map_err(|PodStreamError(message)| Error::Rejected {
         kind: Node::group_kind(),
         key: node.clone(),

@@ -1,11 +1,12 @@
 //! Certificate authorities.
 
 use super::{PkiError, Serial};
-use crate::access::{User, verifier};
+use crate::protocol::user::User;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_auth::certificate::{SigningRequest, subject};
 use quorate_seams::WallTime;
+use quorate_tls::Verifier;
 use quorate_tls::x509::{SEQUENCE, Tbs, encode};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -13,6 +14,7 @@ use rcgen::{
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::{CertificateError, Error};
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -116,7 +118,7 @@ impl Authority {
 
     /// Whether one of its certificates is valid at both times.
     fn is_valid_at(&self, times: [Duration; 2]) -> Result<bool, PkiError> {
-        let verifier = verifier(self.certificate.as_bytes()).map_err(unreadable)?;
+        let verifier = Verifier::of_pem(self.certificate.as_bytes()).map_err(unreadable)?;
         // The verifier checks the dates first. It cannot decode those before 1970.
         let is_valid = |certificate: &CertificateDer<'_>, time| {
             !matches!(

@@ -57,7 +57,7 @@ pub use files::write_private;
 pub(crate) use leaf::{Leaf, Serial};
 pub(crate) use request::CertificateRequest;
 
-use crate::access::User;
+use crate::protocol::user::User;
 use quorate_seams::WallTime;
 use std::io;
 use std::path::{Path, PathBuf};

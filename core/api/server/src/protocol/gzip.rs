@@ -1,7 +1,7 @@
 //! Compresses large responses for clients that accept gzip.
 
 use crate::protocol::flow_control::{Client, CpuPool, Reservation};
-use crate::protocol::response::{BodyError, Reply, ResponseBody};
+use crate::protocol::response::{BodyError, Reply, ResponseBody, Streamed};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -28,10 +28,6 @@ pub(crate) fn wanted(method: &Method, headers: &HeaderMap) -> bool {
     };
     *method == Method::GET && encodings.is_some_and(|text| text.split(',').any(takes))
 }
-
-/// Marks a response that is produced in pieces and will end.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Streamed;
 
 /// A piece that keeps its memory reserved until it is compressed: very many may wait for their turn with one each.
 pub(crate) fn to_pack(piece: Vec<u8>, reservation: Option<Reservation>) -> Bytes {

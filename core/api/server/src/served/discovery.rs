@@ -1,14 +1,15 @@
 //! Discovery: the served groups and resources, as separate lists and aggregated. Both are derived from one
 //! table.
 
-use crate::handlers::endpoints::{components, usage};
+use crate::protocol::request::targets;
 use crate::protocol::response::{Reply, reply};
 use crate::protocol::served_version;
 use crate::served::openapi::Document;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::{CONTENT_TYPE, HeaderValue, VARY};
-use quorate_resources::{KindInfo, Registry};
+use quorate_kinds::NodeUsage;
+use quorate_resources::{Kind, KindInfo, Registry};
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,12 +63,12 @@ fn table(registry: &Registry) -> Table {
         let key = (served.group.to_string(), served.version.to_string());
         table.entry(key).or_default().push(resource(info, &served.group, &served.version));
     }
-    for review in crate::handlers::verbs::REVIEWS {
+    for review in crate::protocol::request::targets::REVIEWS {
         let key = (review.group.to_owned(), "v1".to_owned());
         table.entry(key).or_default().push(of_review(review));
     }
-    if usage::is_served(registry) {
-        let key = (usage::GROUP.to_owned(), usage::VERSION.to_owned());
+    if serves_usage(registry) {
+        let key = (targets::USAGE_GROUP.to_owned(), targets::USAGE_VERSION.to_owned());
         table.insert(key, vec![of_usage("nodes", "NodeMetrics"), of_usage("pods", "PodMetrics")]);
     }
     if let Some(core) = table.get_mut(&(String::new(), "v1".to_owned())) {
@@ -95,7 +96,7 @@ fn resource(info: &KindInfo, group: &str, version: &str) -> Resource {
     }
 }
 
-fn of_review(review: &crate::handlers::verbs::Review) -> Resource {
+fn of_review(review: &crate::protocol::request::targets::Review) -> Resource {
     Resource {
         name: review.plural.to_owned(),
         singular: review.kind.to_lowercase(),
@@ -124,7 +125,7 @@ fn of_usage(plural: &str, kind: &str) -> Resource {
 }
 
 fn of_bindings() -> Resource {
-    of_review(&crate::handlers::verbs::Review {
+    of_review(&crate::protocol::request::targets::Review {
         group: "",
         plural: "bindings",
         kind: "Binding",
@@ -134,9 +135,9 @@ fn of_bindings() -> Resource {
 
 fn of_components() -> Resource {
     Resource {
-        name: components::PLURAL.to_owned(),
-        singular: components::KIND.to_lowercase(),
-        kind: components::KIND.to_owned(),
+        name: targets::COMPONENT_PLURAL.to_owned(),
+        singular: targets::COMPONENT_KIND.to_lowercase(),
+        kind: targets::COMPONENT_KIND.to_owned(),
         namespaced: false,
         verbs: &["get", "list"],
         short_names: vec!["cs".to_owned()],
@@ -387,6 +388,11 @@ fn aggregated_resource(group: &str, version: &str, resource: &Resource) -> Value
         value["subresources"] = json!(parts);
     }
     value
+}
+
+/// Whether the group of resource usage is available.
+pub(crate) fn serves_usage(registry: &Registry) -> bool {
+    registry.kind(&NodeUsage::group_kind()).is_some()
 }
 
 #[cfg(test)]

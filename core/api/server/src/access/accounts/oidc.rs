@@ -1,6 +1,7 @@
 //! OpenID Connect discovery for the issuer of service account tokens, by which others verify them without a TokenReview.
 
-use crate::handlers::Call;
+use crate::access::Caller;
+use crate::protocol::request::Head;
 use crate::protocol::response::{Failure, Reply, reply};
 use hyper::Method;
 use hyper::header::{CACHE_CONTROL, HeaderValue};
@@ -15,14 +16,14 @@ pub(crate) fn is_oidc_path(path: &str) -> bool {
 }
 
 /// Answers a request for such a path. A server that issues no tokens has neither document.
-pub(crate) fn oidc_document(call: &Call) -> Result<Reply, Failure> {
-    let accounts = call.caller.access.accounts().ok_or(Failure::NoSuchPath)?;
+pub(crate) fn oidc_document(head: &Head, caller: &Caller) -> Result<Reply, Failure> {
+    let accounts = caller.access.accounts().ok_or(Failure::NoSuchPath)?;
     let key = accounts.jwt.public_jwk().ok_or(Failure::NoSuchPath)?;
-    if call.method != Method::GET {
+    if head.method != Method::GET {
         return Err(Failure::NoSuchVerb);
     }
     let issuer = &accounts.issuer;
-    let (media_type, document) = match call.path.starts_with(KEYS) {
+    let (media_type, document) = match head.path.starts_with(KEYS) {
         true => ("application/jwk-set+json", json!({ "keys": [key] })),
         false => (
             "application/json",

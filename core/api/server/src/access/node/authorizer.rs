@@ -9,7 +9,7 @@ use crate::access::rule_index::RuleIndex;
 use crate::access::{
     Action, Authorizer, FieldSelector, ResourceAction, Rule, Target, User, Verdict,
 };
-use crate::handlers::streams::tunnel;
+use crate::protocol::request::targets::TUNNEL_RELAY;
 use quorate_kinds::{NodeSelector, selects_node};
 use quorate_macros::async_impl;
 use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects};
@@ -70,7 +70,7 @@ impl NodeAuthorizer {
                 self.needs(node, &object).await? || self.is_driver_secret(node, action).await?
             );
         }
-        if matches!(&action.target, Target::Path(path) if path == "/quorate/network/nodes" || path == tunnel::RELAY)
+        if matches!(&action.target, Target::Path(path) if path == "/quorate/network/nodes" || path == TUNNEL_RELAY)
         {
             return Ok(action.verb == "get" && self.reaches_others(node).await?);
         }

@@ -2,7 +2,6 @@
 
 use super::{MIRROR, NodeAuthorizer, NodeUser, is_join_token};
 use crate::access::Caller;
-use crate::handlers::Call;
 use crate::protocol::request::Target;
 use crate::protocol::response::Failure;
 use quorate_kinds::restore::UNCONFIRMED;
@@ -220,15 +219,18 @@ fn only_releases(new: &Object, old: &Object) -> bool {
 }
 
 /// A node may request service account tokens only for its pods: each token must be bound to one.
-pub(crate) async fn may_request_token(call: &Call, target: &Target<'_>) -> Result<(), Failure> {
+pub(crate) async fn may_request_token(
+    caller: &Caller,
+    target: &Target<'_>,
+    body: impl FnOnce() -> Result<Value, Failure>,
+) -> Result<(), Failure> {
     if target.subresource.as_deref() != Some("token") {
         return Ok(());
     }
-    let caller = &call.caller;
     let Some((node, nodes)) = NodeUser::of(&caller.user).zip(caller.access.nodes()) else {
         return Ok(());
     };
-    let request = call.peek()?;
+    let request = body()?;
     let text = |field: &str| {
         let pointer = format!("/spec/boundObjectRef/{field}");
         request.pointer(&pointer).and_then(Value::as_str).unwrap_or_default().to_owned()

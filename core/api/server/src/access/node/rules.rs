@@ -1,7 +1,7 @@
 //! The permissions that all nodes have.
 
 use crate::access::Rule;
-use crate::handlers::streams::tunnel;
+use crate::protocol::request::targets::TUNNEL_OPEN;
 
 const READ: &[&str] = &["get", "list", "watch"];
 
@@ -33,6 +33,6 @@ pub(super) fn common() -> Vec<Rule> {
         Rule::new(&["create"], "certificates.k8s.io", &["certificatesigningrequests"]),
         // What a node needs to apply NetworkPolicies and serve Ingresses.
         Rule::paths(&["/quorate/network"]),
-        Rule::paths(&[tunnel::OPEN]),
+        Rule::paths(&[TUNNEL_OPEN]),
     ]
 }

@@ -7,9 +7,9 @@
 use super::joined::{self, NodeName};
 use super::{BOOTSTRAPPERS, JoinTokens, NODE, NODES, node_name};
 use crate::access::revocation::{self, Revocations};
-use crate::access::{AuthenticateError, User, Validity};
-use crate::handlers::Call;
+use crate::access::{AuthenticateError, Caller, User, Validity};
 use crate::pki::{Authority, Leaf, Serial};
+use crate::protocol::request::Head;
 use crate::protocol::response::{Failure, Reply, reply};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -157,15 +157,22 @@ pub(crate) fn is_signing_path(method: &Method, path: &str) -> bool {
 }
 
 /// Whether the request is for the certificate of a node. All others are stored and wait for an approval.
-pub(crate) fn is_signing_request(call: &Call) -> bool {
-    is_signing_path(&call.method, &call.path)
-        && call.peek().is_ok_and(|object| object["spec"]["signerName"] == SIGNER)
+pub(crate) fn is_signing_request(
+    head: &Head,
+    body: impl FnOnce() -> Result<Value, Failure>,
+) -> bool {
+    is_signing_path(&head.method, &head.path)
+        && body().is_ok_and(|object| object["spec"]["signerName"] == SIGNER)
 }
 
 /// Handles such a request.
-pub(crate) async fn sign(call: &Call) -> Result<Reply, Failure> {
-    let signer = call.caller.access.signer().ok_or(Failure::NoSuchPath)?;
-    let mut object = call.object()?;
+pub(crate) async fn sign(
+    head: &Head,
+    caller: &Caller,
+    body: impl FnOnce() -> Result<Value, Failure>,
+) -> Result<Reply, Failure> {
+    let signer = caller.access.signer().ok_or(Failure::NoSuchPath)?;
+    let mut object = body()?;
     let spec = object.get("spec").cloned().unwrap_or(Value::Null);
     if spec["signerName"] != SIGNER {
         return Err(invalid(
@@ -180,7 +187,7 @@ pub(crate) async fn sign(call: &Call) -> Result<Reply, Failure> {
         return Err(invalid("spec.request", rule));
     };
     let life = spec["expirationSeconds"].as_u64().map_or(MAX_LIFETIME, Duration::from_secs);
-    let (user, shown) = (&call.caller.user, call.caller.certificate.as_deref());
+    let (user, shown) = (&caller.user, caller.certificate.as_deref());
     let certificate =
         signer.sign(user, shown, &request, life.clamp(MIN_LIFETIME, MAX_LIFETIME)).await?;
     let now = timestamp::format(signer.objects.seams().clock.wall());
@@ -193,7 +200,7 @@ pub(crate) async fn sign(call: &Call) -> Result<Reply, Failure> {
             "message": "auto-approved: the certificate is for the requesting node",
         }],
     });
-    Ok(reply::value(201, &object, call.accepted.encoding))
+    Ok(reply::value(201, &object, head.accepted.encoding))
 }
 
 #[cfg(test)]

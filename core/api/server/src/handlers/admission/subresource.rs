@@ -3,7 +3,7 @@
 use super::Change;
 use super::configured::Hooks;
 use crate::handlers::Call;
-use crate::handlers::verbs::scale_of;
+use crate::handlers::scale::scale_of;
 use crate::protocol::request::Target;
 use crate::protocol::response::Failure;
 use crate::served::Served;

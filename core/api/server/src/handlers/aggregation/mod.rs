@@ -19,12 +19,12 @@ mod registration;
 pub(crate) use backend::Backend;
 
 use crate::handlers::endpoints::usage;
-use crate::handlers::verbs::REVIEWS;
 use crate::pki::KeyPair;
 use crate::protocol::flow_control::CpuPool;
 use crate::protocol::media::Form;
-use crate::protocol::request::Route;
 use crate::protocol::request::query::decode;
+use crate::protocol::request::targets::REVIEWS;
+use crate::protocol::request::{Route, targets};
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::protocol::{media, served_version};
 use bytes::Bytes;
@@ -104,7 +104,7 @@ impl Aggregator {
         let mut all = self.0.backends.read().clone();
         // The measurements of the nodes stand in for a metrics-server that does not work.
         all.retain(|one| {
-            (&*one.group, &*one.version) != (usage::GROUP, usage::VERSION)
+            (&*one.group, &*one.version) != (targets::USAGE_GROUP, targets::USAGE_VERSION)
                 || one.documents().is_ok()
         });
         all

@@ -4,14 +4,12 @@
 use crate::handlers::Call;
 use crate::handlers::endpoints::health::is_ready;
 use crate::protocol::media::Form;
+use crate::protocol::request::targets::COMPONENT_KIND;
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
 use quorate_resources::{Error, GroupKind, ObjectKey};
 use serde_json::{Value, json};
-
-pub(crate) const KIND: &str = "ComponentStatus";
-pub(crate) const PLURAL: &str = "componentstatuses";
 
 const NAMES: [&str; 3] = ["scheduler", "controller-manager", "etcd-0"];
 const COLUMNS: [&str; 4] = ["Name", "Status", "Message", "Error"];
@@ -28,7 +26,7 @@ pub(crate) async fn answer(
     let chosen = NAMES.iter().filter(|own| name.is_none_or(|name| name == **own));
     let chosen: Vec<&str> = chosen.copied().collect();
     if let (Some(name), []) = (name, &chosen[..]) {
-        let (kind, key) = (GroupKind::new("", KIND), ObjectKey::cluster(name));
+        let (kind, key) = (GroupKind::new("", COMPONENT_KIND), ObjectKey::cluster(name));
         return Err(Error::NotFound { kind, key }.into());
     }
     let is_well = is_ready(served, call).await;
@@ -37,11 +35,11 @@ pub(crate) async fn answer(
         _ if name.is_some() => object(chosen[0], is_well),
         _ => {
             let items: Vec<Value> = chosen.iter().map(|name| object(name, is_well)).collect();
-            json!({ "kind": format!("{KIND}List"), "apiVersion": "v1", "metadata": {}, "items": items })
+            json!({ "kind": format!("{COMPONENT_KIND}List"), "apiVersion": "v1", "metadata": {}, "items": items })
         }
     };
     let reply = reply::value(200, &answer, call.accepted.encoding);
-    Ok(reply::warn(reply, &[format!("v1 {KIND} is deprecated in v1.19+")]))
+    Ok(reply::warn(reply, &[format!("v1 {COMPONENT_KIND} is deprecated in v1.19+")]))
 }
 
 /// Status, message and error.
@@ -51,7 +49,7 @@ fn words(is_well: bool) -> [&'static str; 3] {
 
 fn object(name: &str, is_well: bool) -> Value {
     let [_, message, error] = words(is_well);
-    json!({ "kind": KIND, "apiVersion": "v1", "metadata": { "name": name }, "conditions": [{
+    json!({ "kind": COMPONENT_KIND, "apiVersion": "v1", "metadata": { "name": name }, "conditions": [{
         "type": "Healthy", "status": if is_well { "True" } else { "False" },
         "message": message, "error": error }] })
 }

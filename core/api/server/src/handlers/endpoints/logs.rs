@@ -107,7 +107,7 @@ pub(crate) async fn log(
         return Ok(reply::text(204, ""));
     }
     let follows = call.query.flag("follow")?;
-    let access = gate::to_pod(call, &object)?;
+    let access = call.to_pod(&object)?;
     let output = source.output(&key, &container, &query, follows).await;
     if let Some(output) = output.map_err(Failure::BadRequest)? {
         return Ok(counted(output, access));

@@ -6,19 +6,13 @@
 use crate::handlers::Call;
 use crate::handlers::admission::admit_proxy;
 use crate::outbound::gate::node_page;
+use crate::protocol::request::targets::NodeTarget;
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
 use quorate_kinds::{ContainerUsage, Node, NodeUsage, Pod};
 use quorate_resources::{Error, Kind, Object, ObjectKey, Objects, Selector, timestamp};
 use serde_json::{Map, Value, json};
-
-/// A node, and the path within its kubelet's API.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct NodeTarget {
-    pub(crate) name: String,
-    pub(crate) path: String,
-}
 
 pub(crate) async fn answer(
     served: &Served,
@@ -40,12 +34,12 @@ pub(crate) async fn answer(
             let pods = pods(objects, &node.name).await?;
             json!({ "kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": pods })
         }
-        path @ "stats/summary" => match node_page(call, &node, path).await? {
+        path @ "stats/summary" => match node_page(&call.reach, &node, path).await? {
             Some(page) => return Ok(reply::bytes("application/json", page)),
             None => summary(objects, &node).await?,
         },
         path @ ("metrics" | "metrics/cadvisor" | "metrics/probes" | "metrics/resource") => {
-            let page = node_page(call, &node, path).await?.ok_or(Failure::NoSuchPath)?;
+            let page = node_page(&call.reach, &node, path).await?.ok_or(Failure::NoSuchPath)?;
             return Ok(reply::bytes(quorate_metrics::FORMAT, page));
         }
         _ => return Err(Failure::NoSuchPath),

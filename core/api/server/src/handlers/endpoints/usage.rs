@@ -5,8 +5,10 @@
 
 use crate::handlers::Call;
 use crate::protocol::request::Selection;
+use crate::protocol::request::targets::{USAGE_GROUP, USAGE_VERSION, UsageTarget};
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
+use crate::served::discovery::serves_usage;
 use hyper::Method;
 use quorate_kinds::{ContainerUsage, NodeUsage};
 use quorate_resources::{Error, GroupKind, Kind, Object, ObjectKey, Selector, timestamp};
@@ -14,58 +16,20 @@ use quorate_types::Quantity;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The API group.
-pub(crate) const GROUP: &str = "metrics.k8s.io";
-pub(crate) const VERSION: &str = "v1beta1";
-
-/// What a path in the group refers to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct UsageTarget {
-    /// Pods; otherwise nodes.
-    pub(crate) pods: bool,
-    pub(crate) namespace: Option<String>,
-    pub(crate) name: Option<String>,
-}
-
-impl UsageTarget {
-    /// Parses the rest of a path in the group.
-    pub(crate) fn parse(rest: &[&str]) -> Option<Self> {
-        let (pods, namespace, name) = match rest {
-            ["nodes", name @ ..] if name.len() < 2 => (false, None, name.first()),
-            ["pods"] => (true, None, None),
-            ["namespaces", namespace, "pods", name @ ..] if name.len() < 2 => {
-                (true, Some(*namespace), name.first())
-            }
-            _ => return None,
-        };
-        let owned = |text: &str| text.to_owned();
-        Some(Self { pods, namespace: namespace.map(owned), name: name.map(|it| owned(it)) })
-    }
-
-    fn kind(&self) -> &'static str {
-        if self.pods { "PodMetrics" } else { "NodeMetrics" }
-    }
-}
-
-/// Whether the group is available.
-pub(crate) fn is_served(registry: &quorate_resources::Registry) -> bool {
-    registry.kind(&NodeUsage::group_kind()).is_some()
-}
-
 /// Handles a request for resource usage.
 pub(crate) async fn usage(
     served: &Served,
     call: &Call,
     target: &UsageTarget,
 ) -> Result<Reply, Failure> {
-    if !is_served(served.registry()) {
+    if !serves_usage(served.registry()) {
         return Err(Failure::NoSuchPath);
     }
     if call.method != Method::GET || call.query.flag("watch")? {
         return Err(Failure::NoSuchVerb);
     }
     let mut items = items(served, call, target).await?;
-    let api_version = format!("{GROUP}/{VERSION}");
+    let api_version = format!("{USAGE_GROUP}/{USAGE_VERSION}");
     let answer = match &target.name {
         None => json!({
             "kind": format!("{}List", target.kind()), "apiVersion": api_version,
@@ -73,7 +37,7 @@ pub(crate) async fn usage(
         }),
         Some(name) => {
             let key = ObjectKey { namespace: target.namespace.clone(), name: name.clone() };
-            let missing = Error::NotFound { kind: GroupKind::new(GROUP, target.kind()), key };
+            let missing = Error::NotFound { kind: GroupKind::new(USAGE_GROUP, target.kind()), key };
             let mut item = items.pop().ok_or(missing)?;
             (item["kind"], item["apiVersion"]) = (json!(target.kind()), json!(api_version));
             item

@@ -1,8 +1,9 @@
 //! The log of a container through a WebSocket: each message is a piece of it.
 
-use super::upgrade::{CLOSE_TIMEOUT, Upgrade, listed};
+use super::upgrade::{CLOSE_TIMEOUT, Upgrade};
 use super::websocket::{self, Outbox, PING, pieces};
 use crate::abort_on_error;
+use crate::protocol::headers::listed;
 use crate::protocol::response::{Failure, Reply, SentBody};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,11 +19,6 @@ use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Message};
 
 const BINARY: &str = "binary.k8s.io";
 const BASE64: &str = "base64.binary.k8s.io";
-
-/// Whether a request asks for a WebSocket.
-pub(crate) fn is_websocket(headers: &HeaderMap) -> bool {
-    listed(headers, &UPGRADE).iter().any(|name| name.eq_ignore_ascii_case("websocket"))
-}
 
 /// Upgrades the connection, and sends the body of the response that has the log.
 pub(crate) fn send_log(upgrade: Upgrade, log: Reply, clock: SharedClock) -> Result<Reply, Failure> {

@@ -24,13 +24,14 @@ pub(crate) mod tunnel;
 mod upgrade;
 mod websocket;
 
-pub(crate) use log::{is_websocket, send_log};
-pub(crate) use upgrade::{Upgrade, UpgradeSpawner, listed};
+pub(crate) use log::send_log;
+pub(crate) use upgrade::{Upgrade, UpgradeSpawner};
 pub(crate) use websocket::handshake;
 
 use crate::handlers::Call;
 use crate::handlers::endpoints::logs::container;
 use crate::outbound::gate;
+use crate::protocol::headers::listed;
 use crate::protocol::request::Target;
 use crate::protocol::response::{Failure, Reply};
 use crate::served::Served;
@@ -88,7 +89,7 @@ impl Streams {
         if object.pointer("/spec/nodeName").and_then(Value::as_str).is_none_or(str::is_empty) {
             return Err(Failure::bad(format!("pod {} does not have a host assigned", key.name)));
         }
-        let pod = gate::to_pod(call, &pod)?;
+        let pod = call.to_pod(&pod)?;
         let clock = api.objects(false).seams().clock.clone();
         if target.subresource.as_deref() == Some("portforward") {
             let upgrade = Upgrade::of(head, &self.tasks)?;

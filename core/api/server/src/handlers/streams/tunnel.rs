@@ -16,6 +16,7 @@ use crate::access::{Caller, PeerCertificates, node_name};
 use crate::outbound::PodConnection;
 use crate::pki::SERVER_NAME;
 use crate::protocol::request::Head;
+use crate::protocol::request::targets::{TUNNEL_FORWARD, TUNNEL_OPEN, TUNNEL_RELAY};
 use crate::protocol::response::{Failure, Reply};
 use async_trait::async_trait;
 use futures::future::BoxFuture;
@@ -24,10 +25,6 @@ use hyper::http::request::Parts;
 use quorate_tls::is_valid_for_host;
 use std::fmt;
 use std::net::IpAddr;
-
-pub(crate) const OPEN: &str = "/quorate/tunnel";
-pub(crate) const RELAY: &str = "/quorate/tunnel/relay";
-pub(crate) const FORWARD: &str = "/quorate/tunnel/forward";
 
 /// Keeps the tunnels that nodes open to a server. It has to limit their number, and that of relayed connections.
 #[async_trait]
@@ -72,7 +69,7 @@ pub enum TunnelRequest<'r> {
 }
 
 pub(crate) fn is_path(path: &str) -> bool {
-    matches!(path, OPEN | RELAY | FORWARD)
+    matches!(path, TUNNEL_OPEN | TUNNEL_RELAY | TUNNEL_FORWARD)
 }
 
 impl Streams {
@@ -93,11 +90,11 @@ impl Streams {
         let [connected, to, port] =
             ["connected", "node", "port"].map(|name| head.query.text(name).unwrap_or_default());
         let request = match (head.path.as_str(), node_name(&caller.user).filter(|_| is_certified)) {
-            (OPEN, Some(node)) => TunnelRequest::Open { node, from, connected },
-            (RELAY, Some(from)) => TunnelRequest::Relay { from, to },
-            (FORWARD, None) if is_server => TunnelRequest::Forward { to, port },
+            (TUNNEL_OPEN, Some(node)) => TunnelRequest::Open { node, from, connected },
+            (TUNNEL_RELAY, Some(from)) => TunnelRequest::Relay { from, to },
+            (TUNNEL_FORWARD, None) if is_server => TunnelRequest::Forward { to, port },
             (path, _) => {
-                let whose = if path == FORWARD { "server" } else { "node" };
+                let whose = if path == TUNNEL_FORWARD { "server" } else { "node" };
                 return Ok(PathReply::refused(
                     403,
                     format!("{path} needs the certificate of a {whose}"),

@@ -2,6 +2,7 @@
 
 use crate::access::Session;
 use crate::protocol::flow_control::ConnectionPermit;
+use crate::protocol::headers::listed;
 use crate::protocol::response::{Failure, Reply};
 use futures::future::{BoxFuture, select};
 use http_body_util::{BodyExt, Empty};
@@ -147,13 +148,6 @@ pub(super) fn switched(protocol: &'static str) -> Reply {
     reply.headers_mut().insert(CONNECTION, HeaderValue::from_static("Upgrade"));
     reply.headers_mut().insert(UPGRADE, HeaderValue::from_static(protocol));
     reply
-}
-
-/// The values of a header that contains a list, also across several lines.
-pub(crate) fn listed(headers: &HeaderMap, name: &HeaderName) -> Vec<String> {
-    let lines = headers.get_all(name).iter().filter_map(|line| line.to_str().ok());
-    let names = lines.flat_map(|line| line.split(',')).map(str::trim);
-    names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
 /// The client's first protocol that the server supports, or the server's first if the client offers none.

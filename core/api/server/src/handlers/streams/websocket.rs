@@ -5,11 +5,11 @@
 
 use super::command::{Client, ClientMessage, size};
 use super::meter::Meter;
-use super::upgrade::{Io, choose, listed, switched};
+use super::upgrade::{Io, choose, switched};
 use crate::outbound::TerminalSize;
 use crate::protocol::flow_control::StreamShare;
+use crate::protocol::headers::{is_same_origin, listed};
 use crate::protocol::response::{Failure, Reply};
-use crate::server::browser::is_same_origin;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;

@@ -31,8 +31,7 @@ mod watch;
 mod written;
 
 pub(crate) use pods::bindings;
-pub(crate) use review::{REVIEWS, Review, review};
-pub(crate) use scale::view as scale_of;
+pub(crate) use review::review;
 
 use crate::handlers::Call;
 use crate::protocol::media::Encoding;

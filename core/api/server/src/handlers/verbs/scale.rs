@@ -2,6 +2,7 @@
 
 use super::change;
 use crate::handlers::Call;
+use crate::handlers::scale::scale_of;
 use crate::protocol::request::Target;
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
@@ -41,66 +42,15 @@ pub(super) async fn scale(
         }
         _ => return Err(Failure::NoSuchVerb),
     };
-    Ok(reply::value(200, &view(&object, paths), call.accepted.encoding))
+    Ok(reply::value(200, &scale_of(&object, paths), call.accepted.encoding))
 }
 
 fn of_value(live: &Value, paths: &ScalePaths) -> Result<Value, Failure> {
     let object = Object::from_value(live.clone()).map_err(|it| Failure::bad(it.to_string()))?;
-    let mut scale = view(&object, paths);
+    let mut scale = scale_of(&object, paths);
     // A JSON patch may replace the number, even if it is zero.
     scale["spec"]["replicas"] = object.pointer(&paths.spec_replicas).cloned().unwrap_or(json!(0));
     Ok(scale)
-}
-
-/// The `Scale` object for an object.
-pub(crate) fn view(object: &Object, paths: &ScalePaths) -> Value {
-    let metadata = &object.metadata;
-    let number = |pointer: &str| object.pointer(pointer).and_then(Value::as_i64).unwrap_or(0);
-    let mut scale = json!({
-        "kind": "Scale", "apiVersion": "autoscaling/v1",
-        "metadata": {
-            "name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid,
-            "resourceVersion": metadata.resource_version.map(|version| version.to_string()),
-            "creationTimestamp": metadata.creation_timestamp,
-        },
-        "spec": { "replicas": number(&paths.spec_replicas) },
-        "status": {
-            "replicas": number(&paths.status_replicas),
-            "selector": selector(object.pointer(&paths.selector)),
-        },
-    });
-    canonical::canonicalize_value(&mut scale);
-    drop_nulls(&mut scale);
-    scale
-}
-
-/// A label selector as text: it may be a text already, a selector, or only labels.
-fn selector(selector: Option<&Value>) -> String {
-    let Some(selector) = selector else { return String::new() };
-    if let Some(text) = selector.as_str() {
-        return text.to_owned();
-    }
-    let expressions = selector.get("matchExpressions").and_then(Value::as_array);
-    let labels = match (selector.get("matchLabels"), expressions) {
-        (None, None) => Some(selector),
-        (labels, _) => labels,
-    };
-    let pair =
-        |(key, value): (&String, &Value)| format!("{key}={}", value.as_str().unwrap_or_default());
-    let labels = labels.and_then(Value::as_object).into_iter().flatten().map(pair);
-    labels.chain(expressions.into_iter().flatten().map(expression)).collect::<Vec<_>>().join(",")
-}
-
-fn expression(expression: &Value) -> String {
-    let key = expression["key"].as_str().unwrap_or_default();
-    let values = expression["values"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    let values = values.collect::<Vec<_>>().join(",");
-    match expression["operator"].as_str() {
-        Some("In") => format!("{key} in ({values})"),
-        Some("NotIn") => format!("{key} notin ({values})"),
-        Some("DoesNotExist") => format!("!{key}"),
-        _ => key.to_owned(),
-    }
 }
 
 /// The object with another number of replicas.

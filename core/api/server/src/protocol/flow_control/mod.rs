@@ -62,7 +62,6 @@ pub(crate) use large_body::{LARGE_BYTES, LargeBodyPermit};
 pub(crate) use offload::offload;
 pub(crate) use stream_table::{StreamKey, StreamPermit, StreamShare, StreamTable};
 
-use crate::metrics::Labels;
 use crate::protocol::response::Failure;
 use quorate_seams::SharedClock;
 use std::num::NonZero;
@@ -138,12 +137,10 @@ impl FlowControl {
         LargeBodyPermit::new(&self.large_bodies, client.user(), Arc::clone(&self.clock))
     }
 
-    /// Waits until the request may be handled, and gives its flow the permit. Long-running requests need none, and
-    /// neither do those that are not about objects, such as health checks.
-    pub(crate) async fn admit(&self, flow: &Flow, labels: &Labels) -> Result<(), Failure> {
-        let is_limited = labels.is_about_objects() && !labels.is_long_running();
-        let Some(client) = flow.client.as_ref().filter(|_| is_limited) else { return Ok(()) };
-        let semaphore = if labels.is_reading() { &self.reads } else { &self.writes };
+    /// Waits until the request may be handled, and gives its flow the permit.
+    pub(crate) async fn admit(&self, flow: &Flow, is_reading: bool) -> Result<(), Failure> {
+        let Some(client) = &flow.client else { return Ok(()) };
+        let semaphore = if is_reading { &self.reads } else { &self.writes };
         flow.hold(
             semaphore.acquire_in_time(&*self.clock, client.user()).await.ok_or(Failure::Busy)?,
         );

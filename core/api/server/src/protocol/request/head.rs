@@ -1,7 +1,7 @@
 //! The request line and the headers, parsed.
 
 use super::query::Query;
-use crate::access::FieldSelector;
+use crate::protocol::field_selector::FieldSelector;
 use crate::protocol::gzip;
 use crate::protocol::leader::{NoLeader, ReadTime};
 use crate::protocol::media::{self, Accepted};

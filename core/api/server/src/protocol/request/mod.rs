@@ -8,6 +8,7 @@ pub(crate) mod min_rate;
 pub(crate) mod query;
 pub(crate) mod route;
 pub(crate) mod select;
+pub(crate) mod targets;
 
 pub(crate) use body::RequestBody;
 pub(crate) use decoded_body::DecodedBody;

@@ -1,11 +1,8 @@
 //! Maps paths to what they refer to.
 
-use crate::handlers::endpoints::node_proxy::NodeTarget;
-use crate::handlers::endpoints::usage::UsageTarget;
-use crate::handlers::endpoints::{components, usage};
-use crate::handlers::proxy::ProxyTarget;
-use crate::handlers::verbs::REVIEWS;
 use crate::protocol::request::query::decode;
+use crate::protocol::request::targets;
+use crate::protocol::request::targets::{NodeTarget, ProxyTarget, REVIEWS, UsageTarget};
 use crate::protocol::served_version;
 use crate::protocol::served_version::ServedVersion;
 use quorate_resources::{KindInfo, Registry};
@@ -132,7 +129,7 @@ pub(crate) fn route<'r>(path: &str, registry: &'r Registry) -> Route<'r> {
         ["metrics"] => Route::Metrics,
         ["openapi", "v3", "api", version] => Route::OpenApi(String::new(), owned(version)),
         ["openapi", "v3", "apis", group, version] => Route::OpenApi(owned(group), owned(version)),
-        ["apis", usage::GROUP, usage::VERSION, rest @ ..] => {
+        ["apis", targets::USAGE_GROUP, targets::USAGE_VERSION, rest @ ..] => {
             UsageTarget::parse(rest).map_or(Route::Nothing, Route::Usage)
         }
         ["api", "v1", "namespaces", namespace, plural, name, "proxy", ..] => {
@@ -140,7 +137,7 @@ pub(crate) fn route<'r>(path: &str, registry: &'r Registry) -> Route<'r> {
             target.map_or(Route::Nothing, Route::Proxy)
         }
         ["api", "v1", "namespaces", namespace, "bindings"] => Route::Bindings(owned(namespace)),
-        ["api", "v1", components::PLURAL, name @ ..] if name.len() < 2 => {
+        ["api", "v1", targets::COMPONENT_PLURAL, name @ ..] if name.len() < 2 => {
             Route::Components(name.first().map(owned))
         }
         ["api", "v1", "nodes", name, "proxy", rest @ ..] => {

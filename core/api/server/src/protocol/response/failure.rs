@@ -2,7 +2,7 @@
 //!
 //! Codes, reasons and the texts that clients depend on are those of the Kubernetes API.
 
-use crate::access::{Action, Target};
+use crate::protocol::action::{Action, Target};
 use quorate_resources::ownership::Conflict;
 use quorate_resources::patch::PatchError;
 use quorate_resources::{Error, FieldError, FieldReason, GroupKind, ObjectKey, Registry};

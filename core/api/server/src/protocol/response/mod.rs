@@ -4,7 +4,6 @@ pub(crate) mod body_error;
 mod failure;
 pub(crate) mod reply;
 
-pub(crate) use crate::protocol::gzip::Streamed;
 pub(crate) use body_error::{BodyError, SentBody};
 pub(crate) use failure::Failure;
-pub(crate) use reply::{Reply, ResponseBody};
+pub(crate) use reply::{Reply, ResponseBody, Streamed};

@@ -1,7 +1,7 @@
 //! Responses: status, headers and body.
 
 use crate::protocol::media::Encoding;
-use crate::protocol::response::{BodyError, Failure, Streamed};
+use crate::protocol::response::{BodyError, Failure};
 use bytes::Bytes;
 use futures::Stream;
 use futures::StreamExt;
@@ -167,3 +167,7 @@ pub(crate) fn warn(mut reply: Reply, warnings: &[String]) -> Reply {
     }
     reply
 }
+
+/// Marks a response that is produced in pieces and will end.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Streamed;

@@ -5,7 +5,7 @@ pub(crate) mod gnostic;
 mod paths;
 mod v2;
 
-use crate::handlers::verbs::{REVIEWS, Review};
+use crate::protocol::request::targets::{REVIEWS, Review};
 use crate::protocol::served_version;
 use crate::protocol::served_version::ServedVersion;
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! The operations on a kind's objects, as far as clients use them: verbs, patch types and parameters.
 
-use crate::handlers::verbs::REVIEWS;
+use crate::protocol::request::targets::REVIEWS;
 use quorate_resources::KindInfo;
 use quorate_resources::schema::REFERENCE;
 use serde_json::{Map, Value, json};

@@ -9,7 +9,7 @@
 mod origin;
 mod watch;
 
-pub(crate) use origin::{drop_origin_of_program, is_same_origin, refusal};
+pub(crate) use origin::{drop_origin_of_program, refusal};
 pub(crate) use watch::{Connection, is_watch, watch};
 
 use crate::protocol::media::Encoding;

@@ -6,7 +6,7 @@
 
 use super::refused;
 use crate::access::PeerCertificates;
-use crate::handlers::streams::is_websocket;
+use crate::protocol::headers::{is_same_origin, is_websocket};
 use crate::protocol::response::Reply;
 use hyper::header::{AUTHORIZATION, HOST, ORIGIN, UPGRADE, USER_AGENT};
 use hyper::http::uri::Authority;
@@ -44,16 +44,6 @@ pub(crate) fn refusal<B>(request: &Request<B>) -> Option<Reply> {
     let message = "cross-origin request: Origin does not match Host, which a reverse proxy has to \
                    forward";
     Some(refused(403, "Forbidden", message))
-}
-
-/// Whether a request comes from a page of this server, or from no page at all. With HTTP/2, its host is the authority of
-/// its URI.
-pub(crate) fn is_same_origin(headers: &HeaderMap, authority: Option<&Authority>) -> bool {
-    let Some(origin) = headers.get(ORIGIN) else { return true };
-    let named = headers.get(HOST).and_then(|host| host.to_str().ok());
-    let host = named.or_else(|| authority.map(Authority::as_str));
-    let page = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
-    page.zip(host).is_some_and(|((_, page), host)| page.eq_ignore_ascii_case(host))
 }
 
 #[cfg(test)]

@@ -5,9 +5,10 @@
 
 use super::refused;
 use crate::Api;
-use crate::handlers::streams::{handshake, listed};
+use crate::handlers::streams::handshake;
 use crate::metrics::LongRunning;
 use crate::protocol::flow_control::{Client, ConnectionPermit};
+use crate::protocol::headers::listed;
 use crate::protocol::request::Query;
 use crate::protocol::response::{Failure, Reply, ResponseBody};
 use bytes::Bytes;

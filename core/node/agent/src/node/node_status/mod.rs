@@ -1,4 +1,4 @@
-//! What the control plane learns about the node: its Node object, and its lease.
+//! What the control plane learns about the node: its Node object, and its heartbeats.
 
 mod events;
 mod heartbeat;
@@ -6,6 +6,5 @@ mod object;
 mod resources;
 mod throttle;
 
-pub(crate) use crate::context::lease::NodeLease;
 pub(crate) use heartbeat::Heartbeat;
 pub(crate) use object::{NodeStatusManager, Pressure, Readiness};

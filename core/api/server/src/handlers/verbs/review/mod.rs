@@ -5,42 +5,12 @@ mod identity;
 
 use crate::handlers::Call;
 use crate::protocol::request::ReviewTarget;
+use crate::protocol::request::targets::{REVIEWS, Review};
 use crate::protocol::response::{Failure, Reply, reply};
 use hyper::Method;
 use quorate_resources::canonical::canonicalize_value;
 use quorate_resources::{Error, FieldError, GroupKind, ObjectKey};
 use serde_json::{Value, json};
-
-const AUTHENTICATION: &str = "authentication.k8s.io";
-const AUTHORIZATION: &str = "authorization.k8s.io";
-
-/// A kind of review. All have the version `v1`.
-#[derive(Debug)]
-pub(crate) struct Review {
-    pub(crate) group: &'static str,
-    pub(crate) plural: &'static str,
-    pub(crate) kind: &'static str,
-    pub(crate) namespaced: bool,
-}
-
-const fn cluster(group: &'static str, plural: &'static str, kind: &'static str) -> Review {
-    Review { group, plural, kind, namespaced: false }
-}
-
-/// All kinds of reviews.
-pub(crate) const REVIEWS: &[Review] = &[
-    cluster(AUTHENTICATION, "selfsubjectreviews", "SelfSubjectReview"),
-    cluster(AUTHENTICATION, "tokenreviews", "TokenReview"),
-    cluster(AUTHORIZATION, "selfsubjectaccessreviews", "SelfSubjectAccessReview"),
-    cluster(AUTHORIZATION, "selfsubjectrulesreviews", "SelfSubjectRulesReview"),
-    cluster(AUTHORIZATION, "subjectaccessreviews", "SubjectAccessReview"),
-    Review {
-        group: AUTHORIZATION,
-        plural: "localsubjectaccessreviews",
-        kind: "LocalSubjectAccessReview",
-        namespaced: true,
-    },
-];
 
 /// Handles a review.
 pub(crate) async fn review(call: &Call, target: &ReviewTarget) -> Result<Reply, Failure> {
