@@ -40,6 +40,16 @@ impl Credentials {
         Self { token: Some(token.into()), ..Self::default() }
     }
 
+    /// Behind a proxy several users share a connection, so the time does not tell where two tokens differ.
+    pub(super) fn are_same(&self, other: &Self) -> bool {
+        let [own, others] = [self, other].map(|it| it.token.as_deref().unwrap_or_default());
+        let difference = own.bytes().zip(others.bytes()).fold(0, |all, (a, b)| all | (a ^ b));
+        own.len() == others.len()
+            && std::hint::black_box(difference) == 0
+            && self.certificates == other.certificates
+            && self.audiences == other.audiences
+    }
+
     /// The credentials of a request and its connection.
     pub(crate) fn of(head: &Parts) -> Self {
         let header = head.headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());

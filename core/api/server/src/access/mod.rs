@@ -38,6 +38,7 @@ mod caller;
 mod certificates;
 mod credentials;
 mod hosts;
+mod identity_cache;
 mod impersonate;
 mod local_read;
 mod node;
@@ -76,6 +77,7 @@ pub(crate) use accounts::{is_oidc_path, oidc_document};
 pub(crate) use caller::Caller;
 pub(crate) use certificates::verifier;
 pub(crate) use credentials::PeerCertificates;
+pub(crate) use identity_cache::IdentityCache;
 pub(crate) use impersonate::impersonated;
 pub(crate) use node::{
     is_signing_path, is_signing_request, may_request_token, node_name, registered, sign,
@@ -227,15 +229,20 @@ impl Access {
         &self,
         credentials: &Credentials,
     ) -> Result<Option<(Authenticated, Validity)>, AuthenticateError> {
-        let mut refused = None;
+        let (mut refused, mut is_provisional) = (None, false);
         for authenticator in &self.authenticators {
-            match self.ask(&**authenticator, credentials).await {
-                Ok(None) => {}
+            let mut validity = Validity::default();
+            match self.ask(&**authenticator, credentials, &mut validity).await {
+                Ok(None) => is_provisional |= validity.reusable_until().is_none(),
                 // The agent has to learn of it, and not become the user of its join token.
                 Err(error @ AuthenticateError::NodeDeleted { .. }) => return Err(error),
                 Err(error) if !error.is_refusal() => return Err(error),
                 Err(error) => refused = refused.or(Some(error)),
-                Ok(known) => return Ok(known),
+                Ok(Some(known)) => {
+                    // An earlier authenticator may accept the next request, as another user.
+                    validity.is_provisional |= is_provisional || refused.is_some();
+                    return Ok(Some((known, validity)));
+                }
             }
         }
         match refused {
@@ -249,19 +256,18 @@ impl Access {
         &self,
         authenticator: &dyn Authenticator,
         credentials: &Credentials,
-    ) -> Result<Option<(Authenticated, Validity)>, AuthenticateError> {
-        let mut validity = Validity::default();
-        let call =
-            async { authenticator.authenticate_with_validity(credentials, &mut validity).await };
+        validity: &mut Validity,
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
+        let call = async { authenticator.authenticate_with_validity(credentials, validity).await };
         let guard = Call::new("authenticator", authenticator.extension_name(), "authenticate");
         let known = guard.run_async(call).await.map_err(internal)??;
         let Some(mut known) = known else { return Ok(None) };
         if let Some(signer) = self.signer() {
             // Boxed, so that the futures of all requests stay small.
-            Box::pin(signer.verify(&known.user, &mut validity)).await?;
+            Box::pin(signer.verify(&known.user, validity)).await?;
         }
         known.user.authenticated();
-        Ok(Some((known, validity)))
+        Ok(Some(known))
     }
 
     /// The user of a request, and what its credentials depend on.
@@ -271,7 +277,7 @@ impl Access {
     ) -> Result<(User, Validity), Failure> {
         match self.known(credentials).await {
             Ok(Some((known, validity))) => Ok((known.user, validity)),
-            Ok(None) if self.anonymous => Ok((User::anonymous(), Validity::default())),
+            Ok(None) if self.anonymous => Ok((User::anonymous(), Validity::provisional())),
             Ok(None) => Err(Failure::Unauthorized),
             Err(AuthenticateError::Objects(error)) => Err(Failure::Objects(error)),
             Err(error) => {

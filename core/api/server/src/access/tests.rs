@@ -1,4 +1,5 @@
 mod cluster;
+mod connections;
 mod nodes;
 mod revocations;
 mod sessions;

@@ -15,11 +15,22 @@ pub struct Validity {
     /// The first second in which they may be invalid, since the Unix epoch.
     until: Option<i64>,
     is_polled: bool,
+    /// The next request may get another answer, although none of this has changed.
+    pub(super) is_provisional: bool,
     /// The client's certificate, if that is what was accepted.
     pub(crate) certificate: Option<Arc<Leaf>>,
 }
 
 impl Validity {
+    pub(super) fn provisional() -> Self {
+        Self { is_provisional: true, ..Self::default() }
+    }
+
+    /// The second before which further requests need no verification while the keys stay the same; `None` if each does.
+    pub(super) fn reusable_until(&self) -> Option<i64> {
+        (!self.is_polled && !self.is_provisional).then(|| self.until.unwrap_or(i64::MAX))
+    }
+
     /// They depend on an object of the core group.
     pub(super) fn needs(&mut self, objects: &Objects, kind: &str, key: &ObjectKey) {
         let info = objects.registry().kind(&GroupKind::new("", kind));

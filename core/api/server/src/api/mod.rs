@@ -6,7 +6,7 @@ mod incarnation;
 mod span;
 mod stages;
 
-use crate::access::{Access, Notifier, User};
+use crate::access::{Access, IdentityCache, Notifier, User};
 use crate::audit::Audit;
 use crate::handlers::streams::Streams;
 use crate::metrics::{Metrics, MoreMetrics};
@@ -31,6 +31,8 @@ pub struct Api {
     user: Option<Arc<User>>,
     /// The client's address, if this instance serves a single connection.
     from: Option<IpAddr>,
+    /// Who has sent the latest request of that connection.
+    identity: Option<Arc<IdentityCache>>,
 }
 
 #[derive(Debug)]
@@ -73,7 +75,7 @@ impl Api {
             flow_control: FlowControl::new(Arc::clone(&objects.seams().clock)),
             objects,
         };
-        Self { inner: Arc::new(inner), user: None, from: None }
+        Self { inner: Arc::new(inner), user: None, from: None, identity: None }
     }
 
     /// The same API with other parts. All instances that are derived from each other share their limits.
@@ -87,7 +89,7 @@ impl Api {
             metrics: Metrics::default(),
             flow_control: self.inner.flow_control.clone(),
         };
-        Self { inner: Arc::new(inner), user: self.user, from: None }
+        Self { inner: Arc::new(inner), user: self.user, from: None, identity: None }
     }
 
     /// The same API with authentication and authorization.
@@ -195,7 +197,7 @@ impl Api {
 
     /// The same API for the requests of one connection.
     pub(crate) fn called_from(&self, address: Option<IpAddr>) -> Self {
-        Self { from: address, ..self.clone() }
+        Self { from: address, identity: Some(Arc::default()), ..self.clone() }
     }
 
     fn with_providers(self, providers: Providers) -> Self {

@@ -177,7 +177,10 @@ impl Api {
             Some(user) => (User::clone(user), Validity::default()),
             None => {
                 credentials = Credentials::of(parts);
-                let mut found = access.identify(&credentials).await;
+                let mut found = match &self.identity {
+                    Some(cache) => cache.identify(&access, self.objects(), &credentials).await,
+                    None => access.identify(&credentials).await,
+                };
                 // A deleted node can ask for a new certificate, with its join token.
                 if found.as_ref().is_err_and(|failure| failure.code() == 401)
                     && credentials.token.is_some()

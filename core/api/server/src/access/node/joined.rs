@@ -129,6 +129,7 @@ pub(in crate::access) async fn is_deleted(
     validity.needs(objects, "Node", &ObjectKey::cluster(name));
     for consistency in [Consistency::Serializable, Consistency::Linearizable] {
         let place = NodeName::read(objects, name, consistency).await?;
+        validity.is_provisional |= place.node.is_none();
         if place.node.is_some() || place.registration() != Some(Registration::Ended) {
             return Ok(false);
         }
@@ -149,6 +150,7 @@ pub(super) async fn verify(
     if local.accepts(leaf) && local.registration() == Some(Registration::Registered) {
         return Ok(true);
     }
+    validity.is_provisional = true;
     let place = NodeName::read(objects, name, Consistency::Linearizable).await?;
     if !place.accepts(leaf) {
         return Ok(false);

@@ -113,7 +113,7 @@ impl Cluster {
         Self { clock, objects, authority, api, admin: Client::certificate(admin) }
     }
 
-    /// Another server of the cluster.
+    /// A connection to another server of the cluster.
     pub(super) fn server(objects: &Objects, authority: &Authority) -> Api {
         let (trusted, key) = (authority.certificate(), authority.key());
         let certificates = Certificates::new(trusted.as_bytes(), objects.seams().clock.clone());
@@ -127,7 +127,10 @@ impl Cluster {
             .with_nodes(Arc::new(NodeAuthorizer::new(objects.clone())))
             .with_node_signer(signer)
             .with_rbac(Arc::new(Rbac::new(objects.clone()).without_node_roles()));
-        Api::new(objects.clone()).with_paths(Arc::new(Network)).with_access(access)
+        Api::new(objects.clone())
+            .with_paths(Arc::new(Network))
+            .with_access(access)
+            .called_from(None)
     }
 
     pub(super) fn advance(&self, seconds: u64) {
