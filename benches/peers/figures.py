@@ -16,6 +16,7 @@ class Options:
     keys: int = 0
     minutes: float = 0
     nodes: int = 0
+    pods: int = 0
     rate: int = 0
     loads: Sequence[str] = ()
 

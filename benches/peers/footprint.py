@@ -9,7 +9,7 @@ from pathlib import Path
 
 import objects
 from figures import Options, report
-from servers import OURS, kubernetes, memory, quorate
+from servers import OURS, ControlPlane, kubernetes, memory, quorate
 
 PODS = 100
 
@@ -71,3 +71,38 @@ async def pods(options: Options) -> None:
     report("a process pod until it runs: ms of the machine's CPU", cpu)
     report("its shim and reaper: MiB", of_shims)
     report("growth of mini-kube for each: MiB", of_node)
+
+
+async def short_pods(plane: ControlPlane, numbers: range) -> None:
+    """Runs pods to their end, and deletes them."""
+    main = {"name": "main", "image": "file:///bin/true"}
+    spec = {"restartPolicy": "Never", "containers": [main]}
+    batch = (objects.pod(f"short-{number}", "short", **spec) for number in numbers)
+    await objects.create_all(plane.api, objects.PODS, batch)
+
+    async def have_ended() -> bool:
+        await asyncio.sleep(0.2)
+        others = f"{objects.PODS}?fieldSelector=status.phase!%3DSucceeded"
+        return not (await plane.api.get(others))["items"]
+
+    await plane.until("the pods succeed", have_ended)
+    await plane.api.call("DELETE", objects.PODS)
+
+
+async def churn(options: Options) -> None:
+    """The memory that stays after many short pods."""
+    async with quorate(options.folder(), agents=1) as plane:
+
+        def measure(when: str) -> float:
+            report(f"{when}: resident MiB", [resident := plane.memory()])
+            report(f"{when}: anonymous MiB", [plane.memory("Anonymous")])
+            return resident
+
+        await short_pods(plane, range(1))
+        await asyncio.sleep(20)
+        at_rest = measure("at rest")
+        for first in range(1, options.pods, 50):
+            await short_pods(plane, range(first, first + 50))
+        measure(f"after {options.pods:,} pods")
+        await asyncio.sleep(600)
+        report("times the memory at rest", [measure("ten minutes later") / at_rest])

@@ -14,6 +14,7 @@ import container_pods
 import distance
 import etcd_load
 import footprint
+import ladder
 import nodes
 import scrape
 import store_loads
@@ -26,6 +27,9 @@ PEERS = {
     "size": footprint.size,
     "rest": footprint.rest,
     "pods": footprint.pods,
+    "churn": footprint.churn,
+    "ladder": ladder.ladder,
+    "instructions": ladder.instructions,
     "requests": api_requests.requests,
     "deployment": api_requests.deployment,
     "loads": store_loads.loads,
@@ -55,6 +59,7 @@ def main(script: str, *arguments: str) -> None:
         add("--keys", type=int, default=1_000_000, help="of `sustained`")
         add("--minutes", type=float, default=5, help="of the steady writes of `distance`")
         add("--nodes", type=int, default=2000, help="of `nodes`, with 30 pods each")
+        add("--pods", type=int, default=10_000, help="of `churn`")
         add("--rate", type=int, default=200, help="of `nodes`: new pods a second")
     else:
         scenarios, peers = EXECUTORS, ["dockerd", "crun", "wasmtime"]
