@@ -3,6 +3,10 @@
 //! A pod asks for failover with the annotation [`AFTER_SECONDS`]. Its executor then kills it that
 //! long after the node last renewed its lease, and the node controller deletes it by force once that
 //! time and a [`margin`] have passed, so that a successor can start.
+//!
+//! The node counts the time *T* from before it sent a renewal, the controller from after it saw that renewal stored, so
+//! delays only make the successor later. A time daemon may slew each clock by up to a twelfth, chrony's default limit:
+//! the node's *T* then lasts at most 13/11 *T* by the controller's clock, which the margin covers.
 
 use crate::json::At;
 use quorate_resources::{FieldError, Metadata, Object};

@@ -14,6 +14,9 @@
 //! Invariants: an address is assigned in the transaction that stores the Service, so no two
 //! Services share one. No other object gets traffic for an address of the cluster, and proxies connect
 //! only where the [`ProxyGate`] lets them. An open connection stays open when its pod stops being ready.
+//!
+//! Of several programs of a cluster on one machine, one serves the addresses of Services, and another takes over when
+//! it ends.
 
 mod activator;
 mod admission;

@@ -108,7 +108,7 @@ class Cluster:
         return server
 
     def replace(self, server: Daemon) -> None:
-        """As in docs/operations/maintenance.md, "A server has lost its disk"."""
+        """As in docs/operations/fixed-peers.md, "A server has lost its disk"."""
         server.stop()
         if error := self.peers(server)[0].admin("member", "replace", server.name).error():
             raise CheckError(f"member replace {server.name}: {error}")
