@@ -9,8 +9,6 @@ pub(crate) mod workloads;
 
 pub use builder::AgentBuilder;
 
-use crate::agent::streams;
-use crate::agent::workloads::{self, StopTasks};
 use crate::context::NodeContext;
 use crate::lifecycle::status::ContainerEvent;
 use crate::network::backend::Relay;
@@ -36,6 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
+use workloads::StopTasks;
 
 /// How long a stopping agent waits for its last statuses to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);

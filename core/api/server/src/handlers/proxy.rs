@@ -16,7 +16,7 @@ use hyper::Method;
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, COOKIE, HeaderValue, LOCATION, SET_COOKIE};
 use links::{Links, Page};
 use quorate_kinds::Pod;
-use quorate_resources::{Error, GroupKind, Kind, Object, ObjectKey, Objects};
+use quorate_resources::{Error, GroupKind, Kind, Object, Objects};
 use quorate_seams::timeout;
 use quorate_tls::{AnyServer, client_config};
 use std::io;

@@ -188,7 +188,7 @@ impl PodAccess {
 ///
 /// # Errors
 /// There is no such Service, port or pod.
-pub(super) async fn pod_of_service(
+pub(crate) async fn pod_of_service(
     objects: &Objects,
     key: &ObjectKey,
     port: &str,

@@ -63,7 +63,7 @@ fn table(registry: &Registry) -> Table {
         let key = (served.group.to_string(), served.version.to_string());
         table.entry(key).or_default().push(resource(info, &served.group, &served.version));
     }
-    for review in crate::protocol::request::targets::REVIEWS {
+    for review in targets::REVIEWS {
         let key = (review.group.to_owned(), "v1".to_owned());
         table.entry(key).or_default().push(of_review(review));
     }
@@ -96,7 +96,7 @@ fn resource(info: &KindInfo, group: &str, version: &str) -> Resource {
     }
 }
 
-fn of_review(review: &crate::protocol::request::targets::Review) -> Resource {
+fn of_review(review: &targets::Review) -> Resource {
     Resource {
         name: review.plural.to_owned(),
         singular: review.kind.to_lowercase(),
@@ -125,12 +125,7 @@ fn of_usage(plural: &str, kind: &str) -> Resource {
 }
 
 fn of_bindings() -> Resource {
-    of_review(&crate::protocol::request::targets::Review {
-        group: "",
-        plural: "bindings",
-        kind: "Binding",
-        namespaced: true,
-    })
+    of_review(&targets::Review { group: "", plural: "bindings", kind: "Binding", namespaced: true })
 }
 
 fn of_components() -> Resource {

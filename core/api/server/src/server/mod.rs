@@ -6,7 +6,7 @@
 //! which completes requests in progress first; a server without a leader ends its watches and connections, so that
 //! clients move to another one.
 
-pub(crate) mod browser;
+mod browser;
 pub(crate) mod tls;
 
 use crate::Api;
@@ -17,7 +17,8 @@ use crate::protocol::flow_control::{Client, ConnectionTable};
 use crate::protocol::leader::{Leader, LeaderMonitor, RequiresLeader};
 use crate::protocol::response::body_error::abort_on_error;
 use crate::protocol::response::{Reply, SentBody, Streamed};
-use crate::server::browser::{self, Connection};
+use crate::protocol::subprotocol_token::read_token;
+use browser::Connection;
 use futures::stream::{StreamExt, unfold};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::{Body, Incoming};
@@ -431,7 +432,7 @@ async fn reply(api: &Api, mut request: Request<Incoming>, mut signals: Signals) 
     if let Some(reply) = browser::refusal(&request) {
         return reply;
     }
-    browser::read_token(request.headers_mut());
+    read_token(request.headers_mut());
     // An aggregated server has WebSockets of its own.
     match browser::is_watch(&request) && api.aggregator().backend(request.uri().path()).is_none() {
         // Boxed, so that the futures of other requests stay small.

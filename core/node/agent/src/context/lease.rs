@@ -29,7 +29,7 @@ pub(crate) struct NodeLease {
 }
 
 impl NodeLease {
-    pub(super) fn renewed(&self, renewal: Renewal) {
+    pub(crate) fn renewed(&self, renewal: Renewal) {
         self.renewal.send_replace(Some(renewal));
     }
 
@@ -46,7 +46,7 @@ impl NodeLease {
     }
 
     /// The state of a lease of this duration at a boot time.
-    pub(super) fn state(&self, duration: Duration, now: Monotonic) -> LeaseState {
+    pub(crate) fn state(&self, duration: Duration, now: Monotonic) -> LeaseState {
         match *self.renewal.borrow() {
             None => LeaseState::Never,
             Some(renewal) if renewal.sent + duration <= now => LeaseState::Lost,
@@ -75,7 +75,7 @@ impl NodeLease {
     }
 
     /// The requested intervals. They count as changed with each new request.
-    pub(super) fn intervals(&self) -> watch::Receiver<BTreeMap<Uid, Duration>> {
+    pub(crate) fn intervals(&self) -> watch::Receiver<BTreeMap<Uid, Duration>> {
         self.intervals.subscribe()
     }
 }

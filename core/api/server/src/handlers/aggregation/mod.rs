@@ -18,7 +18,6 @@ mod registration;
 
 pub(crate) use backend::Backend;
 
-use crate::handlers::endpoints::usage;
 use crate::pki::KeyPair;
 use crate::protocol::flow_control::CpuPool;
 use crate::protocol::media::Form;

@@ -3,7 +3,7 @@
 //! The API does not know nodes: the application provides access to the output of pods ([`PodLogs`]).
 
 use crate::handlers::Call;
-use crate::outbound::{PodAccess, gate};
+use crate::outbound::PodAccess;
 use crate::protocol::request::Target;
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;

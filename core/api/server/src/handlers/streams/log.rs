@@ -3,15 +3,12 @@
 use super::upgrade::{CLOSE_TIMEOUT, Upgrade};
 use super::websocket::{self, Outbox, PING, pieces};
 use crate::abort_on_error;
-use crate::protocol::headers::listed;
 use crate::protocol::response::{Failure, Reply, SentBody};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::{FutureExt, SinkExt, StreamExt};
 use http_body_util::BodyExt;
-use hyper::HeaderMap;
-use hyper::header::UPGRADE;
 use quorate_seams::{SharedClock, timeout};
 use std::pin::pin;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;

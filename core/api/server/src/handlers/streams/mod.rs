@@ -30,7 +30,6 @@ pub(crate) use websocket::handshake;
 
 use crate::handlers::Call;
 use crate::handlers::endpoints::logs::container;
-use crate::outbound::gate;
 use crate::protocol::headers::listed;
 use crate::protocol::request::Target;
 use crate::protocol::response::{Failure, Reply};

@@ -6,7 +6,7 @@ use crate::protocol::headers::listed;
 use crate::protocol::response::{Failure, Reply};
 use futures::future::{BoxFuture, select};
 use http_body_util::{BodyExt, Empty};
-use hyper::header::{CONNECTION, HeaderName, HeaderValue, UPGRADE};
+use hyper::header::{CONNECTION, HeaderValue, UPGRADE};
 use hyper::http::request::Parts;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper::{HeaderMap, Response, StatusCode};

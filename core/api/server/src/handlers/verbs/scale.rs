@@ -7,8 +7,7 @@ use crate::protocol::request::Target;
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
 use hyper::Method;
-use quorate_resources::schema::drop_nulls;
-use quorate_resources::{FieldError, GroupKind, Object, ObjectKey, ScalePaths, canonical};
+use quorate_resources::{FieldError, GroupKind, Object, ObjectKey, ScalePaths};
 use serde_json::{Map, Value, json};
 
 pub(super) async fn scale(

@@ -8,9 +8,8 @@ use super::refused;
 use crate::access::PeerCertificates;
 use crate::protocol::headers::{is_same_origin, is_websocket};
 use crate::protocol::response::Reply;
-use hyper::header::{AUTHORIZATION, HOST, ORIGIN, UPGRADE, USER_AGENT};
-use hyper::http::uri::Authority;
-use hyper::{HeaderMap, Method, Request};
+use hyper::header::{AUTHORIZATION, ORIGIN, UPGRADE, USER_AGENT};
+use hyper::{Method, Request};
 
 /// Headers that browsers add to the handshake of a WebSocket. A page cannot remove them.
 const OF_BROWSERS: [&str; 4] = ["accept-language", "cache-control", "pragma", "sec-fetch-mode"];
