@@ -11,10 +11,12 @@
 mod changes;
 mod feed;
 mod feeder;
+mod subscription;
 mod syncing;
 
 pub use changes::{Changes, Update};
 pub use feeder::Feeder;
+pub(crate) use subscription::Subscription;
 pub use syncing::SyncingCache;
 
 use crate::snapshot::{Definition, Values};
@@ -22,11 +24,13 @@ use crate::{CacheChange, Error, Snapshot, index};
 use feed::Feed;
 use futures::future::BoxFuture;
 use quorate_resources::{Object, Objects, Registry, WriteThrough};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, Task, spawn};
 use quorate_types::{GroupKind, Revision};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
+use subscription::Inbox;
 use tokio::sync::{broadcast, watch};
 
 /// How many batches a subscriber may lag behind. Beyond that it receives one difference instead.
@@ -44,6 +48,7 @@ pub struct Cache {
 struct Publisher {
     latest: watch::Sender<Snapshot>,
     updates: broadcast::Sender<Update>,
+    inboxes: Mutex<Vec<Weak<Inbox>>>,
 }
 
 impl Publisher {
@@ -51,6 +56,7 @@ impl Publisher {
         Arc::new(Self {
             latest: watch::Sender::new(snapshot.clone()),
             updates: broadcast::Sender::new(CHANGES_CAPACITY),
+            inboxes: Mutex::default(),
         })
     }
 
@@ -60,6 +66,7 @@ impl Publisher {
         self.latest.send_replace(snapshot.clone());
         if !changes.is_empty() {
             let update = Update { snapshot: snapshot.clone(), changes: changes.into() };
+            self.inboxes.lock().retain(|it| it.upgrade().inspect(|it| it.offer(&update)).is_some());
             // An error only means that there are no subscribers.
             let _ = self.updates.send(update);
         }
@@ -194,6 +201,13 @@ impl Cache {
         let snapshot = self.snapshot();
         let latest = self.publisher.latest.subscribe();
         (snapshot.clone(), Changes::new(updates, latest, snapshot))
+    }
+
+    /// Every change from now on, until the subscriber selects some kinds.
+    pub(crate) fn subscription(&self) -> Subscription {
+        let subscription = Subscription::new(self.publisher.latest.subscribe());
+        self.publisher.inboxes.lock().push(Arc::downgrade(&subscription.inbox));
+        subscription
     }
 
     /// Waits until the function returns a value for a snapshot; `None` after the time limit. The function is

@@ -169,7 +169,7 @@ impl Runtime {
         let drive = |one| {
             let (listener, existing) = mpsc::channel(opening::QUEUE_CAPACITY);
             listeners.push(listener);
-            spawn(self.driver(one, term, alive.clone()).run(self.cache.changes(), existing))
+            spawn(self.driver(one, term, alive.clone()).run(self.cache.subscription(), existing))
         };
         let drivers: Vec<Task<()>> = self.reconcilers.iter().map(drive).collect();
         let _opening = spawn(opening::show(Arc::clone(&self.cache), revision, listeners));

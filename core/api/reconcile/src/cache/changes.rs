@@ -49,13 +49,6 @@ impl Changes {
         }
     }
 
-    /// Goes on after this snapshot, which the subscriber has seen by other means.
-    pub(crate) fn skip_to(&mut self, snapshot: &Snapshot) {
-        if snapshot.revision() > self.seen.revision() {
-            self.seen = snapshot.clone();
-        }
-    }
-
     /// The snapshot after the last update.
     #[must_use]
     pub fn seen(&self) -> &Snapshot {

@@ -11,9 +11,10 @@ mod triggers;
 
 use super::metrics::Counters;
 use super::pace::Pace;
+use crate::cache::Subscription;
 use crate::own_writes::{OwnWrites, recording};
 use crate::queue::{Outcome, WorkQueue};
-use crate::{Cache, Changes, Context, Error, Next, Reconciler, Update};
+use crate::{Cache, Context, Error, Next, Reconciler, Update};
 use calls::{Calls, Known};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
@@ -73,10 +74,11 @@ struct Finished {
 }
 
 impl Driver {
-    /// Runs until it is dropped, the cache is gone, or a write was fenced. When a reconciler starts, every existing object
+    /// Runs until it is dropped, or a write was fenced. When a reconciler starts, every existing object
     /// counts as created.
-    pub(super) async fn run(self, mut changes: Changes, mut existing: mpsc::Receiver<Update>) {
+    pub(super) async fn run(self, mut changes: Subscription, mut existing: mpsc::Receiver<Update>) {
         let watches = self.call("watches").run(|| self.reconciler.watches()).unwrap_or_default();
+        changes.select(watches.iter().map(|watch| watch.kind().cloned()).collect());
         let kinds: Arc<[GroupKind]> = crate::watch::reconciled_kinds(&watches).into();
         let (mut queue, mut calls) = (WorkQueue::default(), Calls::default());
         let mut mapper = Mapper::new(&self, &watches);
@@ -103,14 +105,11 @@ impl Driver {
                         return;
                     }
                     // Otherwise a long queue of quick calls would hold up the changes.
-                    if let Some(update) = changes.next().now_or_never().flatten() {
+                    if let Some(update) = changes.next().now_or_never() {
                         mapper.enqueue(&mut queue, &mut calls, &update);
                     }
                 }
-                update = changes.next() => match update {
-                    Some(update) => mapper.enqueue(&mut queue, &mut calls, &update),
-                    None => return,
-                },
+                update = changes.next() => mapper.enqueue(&mut queue, &mut calls, &update),
                 () = retry => mapper.retry(&mut queue),
                 () = due => if stalled_at.take().is_some() && queue.depth() > 0 {
                     self.warn_of_stall(queue.depth());
