@@ -43,7 +43,11 @@ impl Credentials {
     /// Behind a proxy several users share a connection, so the time does not tell where two tokens differ.
     pub(super) fn are_same(&self, other: &Self) -> bool {
         let [own, others] = [self, other].map(|it| it.token.as_deref().unwrap_or_default());
-        let difference = own.bytes().zip(others.bytes()).fold(0, |all, (a, b)| all | (a ^ b));
+        let ((a, a_rest), (b, b_rest)) =
+            (own.as_bytes().as_chunks(), others.as_bytes().as_chunks());
+        let words = a.iter().zip(b).map(|(a, b)| u128::from_ne_bytes(*a) ^ u128::from_ne_bytes(*b));
+        let rest = a_rest.iter().zip(b_rest).map(|(a, b)| u128::from(a ^ b));
+        let difference = words.chain(rest).fold(0, |all, one| all | one);
         own.len() == others.len()
             && std::hint::black_box(difference) == 0
             && self.certificates == other.certificates
