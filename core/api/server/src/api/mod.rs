@@ -42,7 +42,7 @@ struct Inner {
     providers: Providers,
     access: Arc<Access>,
     notifier: Arc<Notifier>,
-    metrics: Metrics,
+    metrics: Arc<Metrics>,
     flow_control: FlowControl,
 }
 
@@ -71,7 +71,7 @@ impl Api {
             providers: Providers::default(),
             access: Arc::new(Access::open()),
             notifier: Arc::new(Notifier::new(objects.clone())),
-            metrics: Metrics::default(),
+            metrics: Arc::default(),
             flow_control: FlowControl::new(Arc::clone(&objects.seams().clock)),
             objects,
         };
@@ -86,7 +86,7 @@ impl Api {
             providers,
             access,
             notifier: Arc::clone(&self.inner.notifier),
-            metrics: Metrics::default(),
+            metrics: Arc::default(),
             flow_control: self.inner.flow_control.clone(),
         };
         Self { inner: Arc::new(inner), user: self.user, from: None, identity: None }

@@ -7,31 +7,34 @@ use crate::served::Served;
 use quorate_metrics::{FORMAT, Page, Process, Type};
 use quorate_resources::Error;
 use quorate_store::RangeRequest;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 /// The metrics of requests, of stored objects, of the process, and of its other parts.
 pub(crate) async fn page(
-    metrics: &Metrics,
+    metrics: &Arc<Metrics>,
     more: &MoreMetrics,
     flow_control: &FlowControl,
     served: &Served,
     cpu_pool: &CpuPool,
 ) -> Result<Reply, Failure> {
+    let (metrics, more, flow_control) = (Arc::clone(metrics), more.clone(), flow_control.clone());
     // Writing the text takes milliseconds, so it counts as large.
-    let mut page = cpu_pool.run_in_place(LARGE_BYTES, || {
+    let page = cpu_pool.process(LARGE_BYTES, move || {
         let mut page = Page::default();
-        requests(&mut page, metrics);
-        in_flight(&mut page, metrics);
+        requests(&mut page, &metrics);
+        in_flight(&mut page, &metrics);
         flow_control.write_metrics(&mut page);
-        page
+        Ok(page)
     });
+    let mut page = page.await?;
     objects(&mut page, served).await?;
-    let text = cpu_pool.run_in_place(LARGE_BYTES, || {
+    let text = cpu_pool.process(LARGE_BYTES, move || {
         Process::read().write(&mut page);
         let more = more.0.as_ref().map(ToString::to_string).unwrap_or_default();
-        page.into_text() + &more
+        Ok(page.into_text() + &more)
     });
-    Ok(reply::bytes(FORMAT, text.into()))
+    Ok(reply::bytes(FORMAT, text.await?.into()))
 }
 
 fn read(gauge: &AtomicI64) -> i64 {

@@ -4,11 +4,13 @@ use super::indexed::Indexed;
 use super::list::one_key;
 use crate::protocol::flow_control::{CpuPool, LARGE_BYTES};
 use crate::protocol::request::{Selection, Target};
+use crate::protocol::response::Failure;
 use crate::served::Served;
 use bytes::Bytes;
 use quorate_resources::{Error, KindInfo, Object, Objects, PageRequest, Revision, StoredPage};
 use quorate_store::{Consistency, Error as StoreError, KeyValue, RangeRequest};
 use quorate_types::limits::PAGE_BYTES;
+use std::sync::Arc;
 
 /// The most bytes of a piece, unless it is a single object. The store's pages have the same limit.
 pub(super) const CHUNK_BYTES: usize = PAGE_BYTES;
@@ -158,19 +160,19 @@ pub(super) fn cost(stored: &[KeyValue]) -> usize {
 }
 
 /// Decodes the selected objects; returns each with its size. To answer a client, hold a permit.
-pub(super) fn selected(
-    info: &KindInfo,
-    selection: &Selection,
-    stored: &[KeyValue],
+pub(super) async fn selected(
+    info: &Arc<KindInfo>,
+    selection: &Arc<Selection>,
+    stored: Vec<KeyValue>,
     cpu_pool: &CpuPool,
-) -> Result<Vec<(Object, usize)>, Error> {
-    let read = |kv: &KeyValue| {
+) -> Result<Vec<(Object, usize)>, Failure> {
+    let (info, selection, bytes) = (Arc::clone(info), Arc::clone(selection), length(&stored));
+    let read = move |kv: &KeyValue| {
         let object = info.decode_listed(kv)?.filter(|object| selection.matches(object));
         Ok(object.map(|object| (object, kv.value.len())))
     };
-    cpu_pool.run_in_place(length(stored), || {
-        stored.iter().filter_map(|kv| read(kv).transpose()).collect()
-    })
+    let read_all = move || stored.iter().filter_map(|kv| read(kv).transpose()).collect();
+    cpu_pool.process(bytes, read_all).await
 }
 
 /// The store's revision.

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use quorate_resources::{Error, Object, ObjectKey, PageRequest, Revision, write_stored};
 use quorate_store::{Consistency, KeyRange, RangeRequest};
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 /// A page ends with the object that exceeds this number of bytes, whatever the client's limit. Clients continue
 /// with the token in the response.
@@ -150,7 +151,7 @@ async fn options(
 
 /// Lists objects.
 pub(super) async fn list(api: &Served, call: &Call, target: &Target<'_>) -> Result<Reply, Failure> {
-    let selection = Selection::of(&call.query, target)?;
+    let selection = Arc::new(Selection::of(&call.query, target)?);
     let limit = call.query.number("limit")?.unwrap_or(0);
     // As in Kubernetes, a negative limit is none.
     let limit = usize::try_from(limit).unwrap_or(0);
@@ -175,8 +176,10 @@ pub(super) async fn list(api: &Served, call: &Call, target: &Target<'_>) -> Resu
     let items = conversion::selected(api, call, target.info, &selection, page.items).await?;
     let items = conversion::shown(api, call, target.info, items).await?;
     let _permit = call.flow.cpu_pool.acquire().await;
-    let render = || render::list(api, call, target.info, &items, &metadata);
-    Ok(reply::warn(call.flow.cpu_pool.run_in_place(page.bytes, render)?, &warnings))
+    let info = api.registry().shared(&target.info.group_kind())?;
+    let (api, own) = (api.clone(), call.clone());
+    let render = move || render::list(&api, &own, &info, &items, &metadata);
+    Ok(reply::warn(call.flow.cpu_pool.process(page.bytes, render).await?, &warnings))
 }
 
 fn prefix(target: &Target<'_>) -> String {
@@ -234,12 +237,13 @@ async fn page(
     api: &Served,
     call: &Call,
     target: &Target<'_>,
-    selection: &Selection,
+    selection: &Arc<Selection>,
     options: &ListOptions,
     limit: usize,
 ) -> Result<Page, Failure> {
     // A request that selects one object by name has no limit and needs none.
     let limit = if limit == 0 { usize::MAX } else { limit };
+    let info = api.registry().shared(&target.info.group_kind())?;
     let whole = selection.is_everything();
     let mut chunks = ChunkReader::new(api, target, selection, options.request(target)).await?;
     let (mut items, mut bytes): (Vec<Object>, usize) = (Vec::new(), 0);
@@ -249,8 +253,8 @@ async fn page(
         let stored = chunks.next(most, &call.flow.cpu_pool).await?;
         call.flow.throttle(cost(&stored)).await;
         let permit = call.flow.cpu_pool.acquire().await;
-        let found = selected(target.info, selection, &stored, &call.flow.cpu_pool)?;
-        drop((stored, permit));
+        let found = selected(&info, selection, stored, &call.flow.cpu_pool).await?;
+        drop(permit);
         for (object, length) in found {
             if items.len() == limit || bytes > PAGE_BYTES {
                 break 'page items.last().map(|last| after(target, last));
@@ -310,11 +314,13 @@ pub(super) async fn all(
     selection: &Selection,
 ) -> Result<(Revision, Vec<Object>), Failure> {
     let mut chunks = ChunkReader::new(api, target, selection, everything(target)).await?;
+    let info = api.registry().shared(&target.info.group_kind())?;
+    let selection = Arc::new(selection.clone());
     let mut items = Vec::new();
     while !chunks.is_over() {
         let cpu_pool = CpuPool::default();
         let stored = chunks.next(usize::MAX, &cpu_pool).await?;
-        let found = selected(target.info, selection, &stored, &cpu_pool)?;
+        let found = selected(&info, &selection, stored, &cpu_pool).await?;
         items.extend(found.into_iter().map(|(object, _)| object));
     }
     Ok((chunks.revision(), items))

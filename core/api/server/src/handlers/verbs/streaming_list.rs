@@ -21,9 +21,9 @@ use std::sync::Arc;
 /// Encodes the selected objects from a position on.
 struct Reader {
     api: Served,
-    call: Call,
+    call: Arc<Call>,
     info: Arc<KindInfo>,
-    selection: Selection,
+    selection: Arc<Selection>,
     chunks: ChunkReader,
     /// Whether an item was written, so that the next one needs a comma.
     begun: bool,
@@ -38,13 +38,10 @@ impl Reader {
         let stored = self.chunks.next(usize::MAX, &self.call.flow.cpu_pool).await?;
         self.call.flow.throttle(cost(&stored)).await;
         let mut text = match self.copies() {
-            true => {
-                let cpu_pool = self.call.flow.cpu_pool.clone();
-                let _permit = cpu_pool.acquire().await;
-                cpu_pool.run_in_place(length(&stored), || self.copied(&stored))?
-            }
-            false => self.rendered(&stored).await?,
+            true => self.copied(stored).await?,
+            false => self.rendered(stored).await?,
         };
+        self.begun |= !text.is_empty();
         if self.chunks.is_over() {
             text.extend_from_slice(b"]}\n");
         }
@@ -57,25 +54,31 @@ impl Reader {
         self.call.wants_as_stored(&self.info) && !is_read
     }
 
-    fn copied(&mut self, stored: &[KeyValue]) -> Result<Vec<u8>, Failure> {
-        let mut text = Vec::with_capacity(stored.iter().map(|kv| kv.value.len() + 40).sum());
-        let are_selected = self.selection.is_everything() || self.chunks.is_exact();
-        for kv in stored {
-            if !are_selected && !self.selection.matches(&selectable(&self.info, kv)?) {
-                continue;
+    async fn copied(&self, stored: Vec<KeyValue>) -> Result<Vec<u8>, Failure> {
+        let (info, selection) = (Arc::clone(&self.info), Arc::clone(&self.selection));
+        let are_selected = selection.is_everything() || self.chunks.is_exact();
+        let (cpu_pool, bytes, begun) = (&self.call.flow.cpu_pool, length(&stored), self.begun);
+        let copy = move || {
+            let mut text = Vec::with_capacity(bytes + 40 * stored.len());
+            for kv in &stored {
+                if !are_selected && !selection.matches(&selectable(&info, kv)?) {
+                    continue;
+                }
+                if begun || !text.is_empty() {
+                    text.push(b',');
+                }
+                write_stored(kv, &mut text)?;
             }
-            if std::mem::replace(&mut self.begun, true) {
-                text.push(b',');
-            }
-            write_stored(kv, &mut text)?;
-        }
-        Ok(text)
+            Ok(text)
+        };
+        let _permit = cpu_pool.acquire().await;
+        cpu_pool.process(bytes, copy).await
     }
 
-    async fn rendered(&mut self, stored: &[KeyValue]) -> Result<Vec<u8>, Failure> {
-        let cpu_pool = &self.call.flow.cpu_pool;
+    async fn rendered(&mut self, stored: Vec<KeyValue>) -> Result<Vec<u8>, Failure> {
+        let (cpu_pool, bytes) = (&self.call.flow.cpu_pool, length(&stored));
         let permit = cpu_pool.acquire().await;
-        let found = selected(&self.info, &self.selection, stored, cpu_pool)?;
+        let found = selected(&self.info, &self.selection, stored, cpu_pool).await?;
         drop(permit);
         let objects: Vec<_> = found.into_iter().map(|(object, _)| object).collect();
         if let Some(warnings) = &mut self.warnings {
@@ -85,10 +88,11 @@ impl Reader {
         let objects = conversion::selected(api, call, info, &self.selection, objects).await?;
         let objects = conversion::shown(api, call, info, objects).await?;
         let _permit = cpu_pool.acquire().await;
-        let render = || render::items(&self.api, &self.call, &self.info, &objects);
+        let (api, call, info) = (api.clone(), Arc::clone(call), Arc::clone(&self.info));
+        let render = move || render::items(&api, &call, &info, &objects);
         let mut text = Vec::new();
-        for item in cpu_pool.run_in_place(length(stored), render)? {
-            if std::mem::replace(&mut self.begun, true) {
+        for item in cpu_pool.process(bytes, render).await? {
+            if self.begun || !text.is_empty() {
                 text.push(b',');
             }
             text.extend_from_slice(&item);
@@ -116,12 +120,12 @@ pub(super) async fn list(
     api: &Served,
     call: &Call,
     target: &Target<'_>,
-    selection: Selection,
+    selection: Arc<Selection>,
     request: PageRequest,
 ) -> Result<Reply, Failure> {
     let chunks = ChunkReader::new(api, target, &selection, request).await?;
     let info = api.registry().shared(&target.info.group_kind())?;
-    let call = Call { body: Bytes::new(), ..call.clone() };
+    let call = Arc::new(Call { body: Bytes::new(), ..call.clone() });
     let (api, warnings) = (api.clone(), Some(Vec::new()));
     let mut reader = Reader { api, call, info, selection, chunks, begun: false, warnings };
     let (first, memory) = reader.read().await?;

@@ -141,7 +141,7 @@ struct Lines {
     api: Served,
     call: Call,
     info: Arc<KindInfo>,
-    selection: Selection,
+    selection: Arc<Selection>,
     /// Whether the client accepts objects as they would be stored now.
     as_stored: bool,
     bookmarks: bool,
@@ -179,7 +179,7 @@ impl Lines {
             api: Served::clone(api),
             call,
             info: api.registry().shared(&info.group_kind())?,
-            selection,
+            selection: Arc::new(selection),
             as_stored,
             bookmarks: options.bookmarks,
             headed: false,
@@ -212,17 +212,20 @@ impl Lines {
         let (permit, _room) = self.call.flow.reserve_with_permit(existing.expected()).await;
         let cpu_pool = self.call.flow.cpu_pool.with_permit();
         let stored = existing.next(usize::MAX, &cpu_pool).await?;
+        let bytes = length(&stored);
         if (self.copies() || self.as_stored && existing.is_exact()) && !self.info.evolves() {
-            let (added, info, pending) = (EventType::Added.text(), &self.info, &mut self.pending);
-            let write = || {
-                stored.iter().try_for_each(|kv| {
-                    write_line(added, info.renewed(kv).as_ref().unwrap_or(kv), pending)
-                })
+            let (added, info) = (EventType::Added.text(), Arc::clone(&self.info));
+            let mut lines = std::mem::take(&mut self.pending);
+            let write = move || {
+                for kv in &stored {
+                    write_line(added, info.renewed(kv).as_ref().unwrap_or(kv), &mut lines)?;
+                }
+                Ok(lines)
             };
-            cpu_pool.run_in_place(length(&stored), write)?;
+            self.pending = cpu_pool.process(bytes, write).await?;
             drop(permit);
         } else {
-            let found = selected(&self.info, &self.selection, &stored, &cpu_pool)?;
+            let found = selected(&self.info, &self.selection, stored, &cpu_pool).await?;
             drop(permit);
             let objects = found.into_iter().map(|(object, _)| object).collect();
             let objects = self.converted_match(objects).await?;
@@ -230,8 +233,6 @@ impl Lines {
                 self.push("ADDED", &object);
             }
         }
-        let bytes = length(&stored);
-        drop(stored);
         self.call.flow.throttle(bytes).await;
         if !existing.is_over() {
             self.existing = Some(Box::new(existing));
@@ -244,7 +245,7 @@ impl Lines {
     /// The keys to watch: those of a single object if only that is selected, to avoid unnecessary events.
     fn range(&mut self, target: &Target<'_>) -> Result<KeyRange, Failure> {
         if let Some(key) = list::one_key(target, &self.selection) {
-            self.selection.without_name();
+            Arc::make_mut(&mut self.selection).without_name();
             return Ok(KeyRange::Key(key));
         }
         let (kind, namespace) = (target.info.group_kind(), target.namespace.as_deref());

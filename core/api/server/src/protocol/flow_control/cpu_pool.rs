@@ -7,7 +7,8 @@
 
 use super::fair_semaphore::{FairSemaphore, Permit};
 use super::large_body::LARGE_BYTES;
-use super::workers::{Workers, run_in_place};
+use super::workers::Workers;
+use crate::protocol::response::Failure;
 use quorate_seams::spawn_blocking;
 use std::sync::Arc;
 
@@ -37,13 +38,20 @@ impl CpuPool {
         semaphore.acquire_limited(user, usize::MAX).await
     }
 
-    /// Processes this many bytes on the current thread. If they are many, another thread takes over its other tasks.
-    pub(crate) fn run_in_place<T>(&self, bytes: usize, work: impl FnOnce() -> T) -> T {
-        // Clients in the same process may run on a thread whose tasks cannot be moved.
-        match &self.with {
-            Some(_) if bytes >= LARGE_BYTES => run_in_place(work),
-            _ => work(),
+    /// Processes this many bytes, on a blocking thread if they are many. The caller holds the permit.
+    ///
+    /// `block_in_place` would move the runtime's worker to another thread each time. Allocators have a heap for each
+    /// thread, so what stays in memory would be scattered over dozens of them, and keep them all.
+    pub(crate) async fn process<T: Send + 'static>(
+        &self,
+        bytes: usize,
+        work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
+        if self.with.is_none() || bytes < LARGE_BYTES {
+            return work();
         }
+        let panicked = || Failure::Internal("panic while writing the response".to_owned());
+        spawn_blocking(work).await.ok_or_else(panicked)?
     }
 
     /// Runs a function on a worker thread as soon as the user gets a permit; `None` if it panicked.
@@ -56,5 +64,26 @@ impl CpuPool {
             Some((_, _, workers)) => workers.run(work).await,
             None => spawn_blocking(work).await,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_seams::spawn;
+    use std::sync::mpsc::channel;
+    use std::thread;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn long_work_neither_blocks_other_tasks_nor_moves_them_to_another_thread() {
+        let pool = CpuPool::new(&FairSemaphore::new(1), &"a".into(), &Arc::new(Workers::new(1)));
+        let (tell, heard) = channel();
+        let long = spawn(async move {
+            let before = thread::current().id();
+            let _other = spawn(async move { tell.send(thread::current().id()) });
+            (before, pool.process(LARGE_BYTES, move || Ok(heard.recv())).await.unwrap())
+        });
+        let (before, meanwhile) = long.join().await.unwrap();
+        assert_eq!(meanwhile, Ok(before));
     }
 }

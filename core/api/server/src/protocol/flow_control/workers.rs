@@ -11,11 +11,9 @@ use quorate_seams::Thread;
 use quorate_seams::sync::Mutex;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc::error::SendError;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
-use tokio::task::block_in_place;
 
 const NAME: &str = "long-work";
 /// Leaves these threads a tenth of a processor if short work keeps all of them busy.
@@ -86,16 +84,6 @@ fn start(most: usize, is_first: bool) -> UnboundedSender<Job> {
     jobs
 }
 
-/// Runs long work on this thread while another one takes over its other tasks. Otherwise nobody might poll for new
-/// requests, even with idle threads.
-pub(crate) fn run_in_place<T>(work: impl FnOnce() -> T) -> T {
-    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => block_in_place(work),
-        // Other runtimes have no thread that could take over.
-        _ => work(),
-    }
-}
-
 fn do_safely(job: Job) {
     // After a panic, the caller's channel closes without a result.
     drop(catch_unwind(AssertUnwindSafe(job)));
@@ -127,20 +115,9 @@ fn give_way() {}
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_seams::spawn;
     use std::collections::BTreeSet;
-    use std::sync::mpsc::channel;
     use std::thread;
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn long_work_does_not_block_other_tasks() {
-        let (tell, heard) = channel();
-        let long = spawn(async move {
-            let _other = spawn(async move { tell.send(7) });
-            run_in_place(|| heard.recv())
-        });
-        assert_eq!(long.join().await, Some(Ok(7)));
-    }
+    use tokio::runtime::Handle;
 
     #[tokio::test]
     async fn long_work_stays_on_the_fixed_worker_threads() {
