@@ -307,7 +307,14 @@ impl Snapshot {
         kv: &KeyValue,
         working_set: &WorkingSet,
     ) -> CacheChange {
-        self.enter(working_set.cached(self.tables.shared(kind, key), object, kv))
+        let id = self.tables.shared(kind, key);
+        if !working_set::is_event(kind) {
+            return self.enter(working_set.cached(id, object, kv));
+        }
+        let entry = working_set.stored(id, object, kv);
+        let change = self.enter(Arc::clone(&entry));
+        entry.pack_now();
+        change
     }
 
     /// The fields that [`Snapshot::put_packed`] needs besides metadata.
@@ -326,7 +333,7 @@ impl Snapshot {
     ) {
         let entry = working_set.stored(self.tables.shared(kind, key), object, kv);
         Arc::make_mut(&mut self.tables).put(Arc::clone(&entry));
-        entry.pack();
+        entry.pack_now();
     }
 
     fn enter(&mut self, entry: Arc<CachedObject>) -> CacheChange {

@@ -4,6 +4,7 @@
 //! Invariant: a packed object is decoded again from the same text, so readers see no difference.
 
 use super::working_set::Woken;
+use bytes::Bytes;
 use quorate_resources::{Excerpt, Kind, Object, Typed, decode_excerpt};
 use quorate_seams::sync::Mutex;
 use quorate_store::KeyValue;
@@ -34,7 +35,7 @@ pub(super) struct CachedObject {
 
 /// The stored form, which is all that is kept of a packed object.
 struct Stored {
-    json: Box<[u8]>,
+    json: Bytes,
     /// Is notified when the object is decoded again.
     woken: Arc<Woken>,
 }
@@ -74,8 +75,8 @@ impl CachedObject {
     }
 
     /// An object that can be packed, with the text from which it was decoded.
-    pub(super) fn of_store(self, json: &[u8], woken: Arc<Woken>) -> Self {
-        Self { stored: Some(Stored { json: json.into(), woken }), ..self }
+    pub(super) fn of_store(self, json: Bytes, woken: Arc<Woken>) -> Self {
+        Self { stored: Some(Stored { json, woken }), ..self }
     }
 
     /// A value that is less than all objects of a kind, for range searches.
@@ -153,6 +154,11 @@ impl CachedObject {
         drop(whole);
         drop(unused);
         Packing::Done
+    }
+
+    /// The same whoever uses it.
+    pub(super) fn pack_now(&self) {
+        *self.whole.lock() = None;
     }
 
     /// Passes the whole object to a function; decodes it first if it is packed.

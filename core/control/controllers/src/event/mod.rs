@@ -38,7 +38,8 @@ impl Reconciler for Events {
         *self.ages.lock() = Ages::default();
         let ages = Arc::clone(&self.ages);
         vec![Watch::map(Event::group_kind(), move |_, change| {
-            let is_oldest = ages.lock().note(&change.key, change.new.as_deref().map(seen));
+            let [before, now] = [&change.old, &change.new].map(|it| it.as_deref().map(seen));
+            let is_oldest = ages.lock().note(&change.key, before, now);
             is_oldest.then(|| ObjectKey::cluster("events")).into_iter().collect()
         })]
     }
@@ -47,11 +48,11 @@ impl Reconciler for Events {
         let (now, kind) = (cx.now().as_secs(), Event::group_kind());
         let due = self.ages.lock().until(now - EVENT_TTL_SECS, DELETE_BATCH_SIZE);
         let mut changes = Vec::new();
-        for key in &due {
+        for (before, key) in &due {
             // The event may have been seen again or deleted, which is not reported yet.
             let event = cx.snapshot().object(&kind, key);
             let seen = event.as_deref().map(seen);
-            self.ages.lock().note(key, seen);
+            self.ages.lock().note(key, Some(*before), seen);
             let ended = event.filter(|_| seen.is_some_and(|seen| seen <= now - EVENT_TTL_SECS));
             changes.extend(ended.map(|event| edit::deletion(&event)));
         }
