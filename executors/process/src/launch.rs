@@ -324,6 +324,9 @@ fn security(spec: &TaskConfig, features: &HostFeatures) -> Result<Security, Erro
         return Err(spec.invalid("security", reason));
     }
     if features.privileged {
+        if has_no_subordinate_ids() {
+            keep_root(&mut security)?;
+        }
         if security.seccomp == Seccomp::RuntimeDefault && !security.privileged {
             drop_dangerous_capabilities(&mut security);
         }
@@ -361,6 +364,24 @@ fn drop_dangerous_capabilities(security: &mut Security) {
 
 fn unsupported(what: String) -> Error {
     Error::Unsupported { executor: crate::executor::KIND, what }
+}
+
+/// Whether this is a user namespace that its user has mapped without help, and so with a single ID.
+fn has_no_subordinate_ids() -> bool {
+    quorate_executor::in_user_namespace()
+        && rustix::process::geteuid().is_root()
+        && std::fs::read("/proc/self/setgroups").is_ok_and(|text| text.starts_with(b"deny"))
+}
+
+/// There, the kernel refuses to set groups even for root.
+fn keep_root(security: &mut Security) -> Result<(), Error> {
+    let ids = security.user.take().into_iter().chain(security.group.take());
+    match ids.chain(security.groups.drain(..)).find(|id| *id != 0) {
+        Some(id) => Err(unsupported(format!(
+            "the user or group {id} without subordinate IDs; see /etc/subuid, and install uidmap"
+        ))),
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]

@@ -70,12 +70,12 @@ spec:
           read pid _ </proc/self/stat; echo $pid >/tmp/first; kill -STOP $pid; fi
 ";
 
-/// Runs its arguments as the manual does without root, for a user who has subordinate IDs.
+/// Runs its arguments as a user who has subordinate IDs.
 const WITHOUT_ROOT: &str = r#"
 echo nobody:200000:65536 >subids
 mount --bind subids /etc/subuid; mount --bind subids /etc/subgid
 chown nobody:nogroup . "$QUORATE_MEMORY_DIR"
-exec setpriv --reuid nobody --regid nogroup --clear-groups unshare --map-auto --map-root-user --mount --ipc "$@"
+exec setpriv --reuid nobody --regid nogroup --clear-groups "$@"
 "#;
 
 const SQL: &str = "exec -i db -- psql -At postgres";
@@ -86,6 +86,8 @@ struct Machine {
     memory: tempfile::TempDir,
     kubectl: PathBuf,
     is_root: bool,
+    /// What starts the program without root, as in the manual.
+    unshare: &'static str,
 }
 
 impl Machine {
@@ -97,7 +99,8 @@ impl Machine {
             (tempfile::tempdir().unwrap(), tempfile::tempdir_in("/dev/shm").unwrap());
         let built = Command::new("sh").args(["-ec", BUILD]).current_dir(&dir).output().unwrap();
         succeeded("packing nginx and PostgreSQL", &built);
-        let machine = Self { dir, memory, kubectl, is_root };
+        let unshare = "unshare --map-auto --map-root-user --mount --ipc";
+        let machine = Self { dir, memory, kubectl, is_root, unshare };
         machine.install(std::env::var_os("QUORATE_OCI_FROM").as_ref().map(Path::new));
         Some(machine)
     }
@@ -114,6 +117,7 @@ impl Machine {
         let mut command = Command::new("env");
         if !self.is_root {
             command.args(["unshare", "--mount", "sh", "-ec", WITHOUT_ROOT, "sh"]);
+            command.args(self.unshare.split_whitespace());
         }
         command.arg("./mini-kube").args(line.split_whitespace());
         command.arg("--data-dir").arg(self.dir.path().join("data"));
@@ -198,6 +202,24 @@ fn both_run_without_root() {
     assert_ne!(cluster.ok("exec -i web -- sh -e", script).trim(), "0");
     drop(cluster);
     machine.restart("").stop();
+    assert!(machine.uninstall().contains("stopped 2 pods"));
+}
+
+#[test]
+fn rootless_containers_listen_on_the_same_port() {
+    let Some(machine) = installed("newuidmap").and_then(|_| Machine::new(false)) else { return };
+    let machine = Machine { unshare: "", ..machine };
+    let cluster = machine.start("--rootless --oci --image-archives archives");
+    let serve = |cluster: &MiniKube, name: &str| {
+        cluster.ok(&format!("run {name} --image localhost/debian:1"), "");
+        cluster.ok(&format!("wait --for condition=Ready --timeout 120s pod/{name}"), "");
+        let get = format!("get --raw /api/v1/namespaces/default/pods/{name}:8080/proxy/");
+        until("nginx answers", || cluster.run(&get, "").stdout == b"served");
+        until("this one logs", || cluster.ok(&format!("logs {name}"), "").contains("GET /"));
+    };
+    serve(&cluster, "a");
+    drop(cluster);
+    serve(&machine.start("--oci --image-archives archives"), "b");
     assert!(machine.uninstall().contains("stopped 2 pods"));
 }
 

@@ -150,6 +150,19 @@ fn pods_reach_the_outside_but_not_the_machines_loopback() {
 }
 
 #[test]
+fn without_subordinate_ids_a_pod_runs_as_root_or_is_told_why_not() {
+    let Some(machine) = Machine::new("600") else { return };
+    let cluster = machine.start("--rootless");
+    for (name, user) in [("root", 0), ("other", 1000)] {
+        let pod = SERVER.replace("NAME", name);
+        cluster.ok("create -f -", &format!("{pod}  securityContext: {{runAsUser: {user}}}"));
+    }
+    cluster.ok("wait --for condition=Ready --timeout 90s pod/root", "");
+    let status = || cluster.ok("get pod other -o yaml", "");
+    until("the status names the cause", || status().contains("/etc/subuid"));
+}
+
+#[test]
 fn a_cluster_becomes_rootless_once_its_pods_have_stopped() {
     let Some(machine) = Machine::new("600") else { return };
     serve(&machine.start(""), "a");
