@@ -3,6 +3,9 @@
 //! Invariant: each entry is created by one name in a directory that the kernel has found without
 //! following any link. Links and `..` are resolved here, with the layer as their root. Nobody else can
 //! enter the layer meanwhile.
+//!
+//! As with containerd, a directory covers a lower layer's symbolic link, and hard links reach lower layers. Sparse
+//! files keep their holes. Device files are left out if the node may not create them.
 
 use super::attributes::{Attributes, keeping_time};
 use super::documents::{unfit, verify};

@@ -1,4 +1,4 @@
-//! Outgoing requests of the API server: to webhooks, and to pods, Services and aggregated API servers on behalf of
+//! Outgoing connections of the API server: to webhooks, and to pods, Services and aggregated API servers on behalf of
 //! clients.
 //!
 //! All connections pass the `gate`. Pods are reached through their nodes, so the pod network need not be

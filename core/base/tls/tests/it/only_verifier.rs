@@ -21,7 +21,10 @@ const FORBIDDEN: [&str; 10] = [
 const EXCEPTIONS: [(&str, &str); 4] = [
     ("core/api/api-client/src/trust.rs", "compares a fingerprint, or asks the `Verifier`"),
     ("core/api/server/src/server/tls.rs", "leaves it to the `Verifier` of each request"),
-    ("core/node/agent/src/network/backend/tls/verifier.rs", "compares with what nodes have published"),
+    (
+        "core/node/agent/src/network/backend/tls/verifier.rs",
+        "compares with what nodes have published",
+    ),
     ("raft-store/transport/src/tls/verify.rs", "asks the `Verifier`, then compares names"),
 ];
 
