@@ -54,3 +54,19 @@ fn expression(expression: &Value) -> String {
         _ => key.to_owned(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_form_of_selector_has_a_text() {
+        let full = json!({ "matchLabels": { "app": "web" }, "matchExpressions": [
+            { "key": "tier", "operator": "In", "values": ["a", "b"] },
+            { "key": "canary", "operator": "DoesNotExist" }] });
+        assert_eq!(selector(Some(&full)), "app=web,tier in (a,b),!canary");
+        assert_eq!(selector(Some(&json!({ "app": "web" }))), "app=web");
+        assert_eq!(selector(Some(&json!("app=web"))), "app=web");
+        assert_eq!(selector(None), "");
+    }
+}

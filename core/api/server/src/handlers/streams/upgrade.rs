@@ -190,6 +190,7 @@ pub(super) async fn together(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hyper::header::HeaderName;
 
     #[test]
     fn the_first_supported_protocol_of_the_client_wins() {

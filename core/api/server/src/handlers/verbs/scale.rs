@@ -87,19 +87,3 @@ fn set(value: &mut Value, pointer: &str, to: Value) {
     }
     *at = to;
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_form_of_selector_has_a_text() {
-        let full = json!({ "matchLabels": { "app": "web" }, "matchExpressions": [
-            { "key": "tier", "operator": "In", "values": ["a", "b"] },
-            { "key": "canary", "operator": "DoesNotExist" }] });
-        assert_eq!(selector(Some(&full)), "app=web,tier in (a,b),!canary");
-        assert_eq!(selector(Some(&json!({ "app": "web" }))), "app=web");
-        assert_eq!(selector(Some(&json!("app=web"))), "app=web");
-        assert_eq!(selector(None), "");
-    }
-}

@@ -48,6 +48,7 @@ pub(crate) fn refusal<B>(request: &Request<B>) -> Option<Reply> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hyper::header::HOST;
 
     #[test]
     fn only_programs_with_credentials_open_sockets_with_any_origin() {
