@@ -478,8 +478,14 @@ impl Running {
                 return self.lines.error.take().map(Err);
             }
             if let Some(existing) = self.lines.existing.take() {
+                let client = self.lines.call.flow.client.clone();
                 // Boxed: its memory is free again while the watch waits for changes.
-                if let Err(failure) = Box::pin(self.lines.emit_existing(*existing)).await {
+                let emit = Box::pin(self.lines.emit_existing(*existing));
+                let emitted = match client {
+                    Some(client) => client.produce(emit).await,
+                    None => emit.await,
+                };
+                if let Err(failure) = emitted {
                     self.lines.refused(&failure);
                 }
                 continue;

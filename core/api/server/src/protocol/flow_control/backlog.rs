@@ -24,6 +24,7 @@ use quorate_seams::{Monotonic, SharedClock};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -120,7 +121,8 @@ impl Backlog {
     pub(crate) fn client(&self) -> Client {
         let signal = CloseSignal(Arc::new(Semaphore::new(0)));
         let user: Arc<str> = Arc::default();
-        Client { shared: Arc::clone(&self.0), signal, share: self.0.shares.of(&user), user }
+        let (share, is_producing) = (self.0.shares.of(&user), Arc::default());
+        Client { shared: Arc::clone(&self.0), signal, share, user, is_producing }
     }
 }
 
@@ -218,6 +220,8 @@ pub(crate) struct Client {
     signal: CloseSignal,
     user: Arc<str>,
     share: CpuShare,
+    /// Whether the response to its request is within [`Client::produce`].
+    is_producing: Arc<AtomicBool>,
 }
 
 impl Client {
@@ -226,7 +230,17 @@ impl Client {
         let user: Arc<str> = user.into();
         let now = self.shared.clock.now();
         self.shared.rate_limit.lock().note_request(&user, now);
-        Self { share: self.shared.shares.of(&user), user, ..self.clone() }
+        let (share, is_producing) = (self.shared.shares.of(&user), Arc::default());
+        Self { share, user, is_producing, ..self.clone() }
+    }
+
+    /// Produces a piece of the response by work that reserves its own memory. Meanwhile the response does not wait for
+    /// room: it would wait for what it holds itself.
+    pub(crate) async fn produce<T>(&self, work: impl Future<Output = T>) -> T {
+        self.is_producing.store(true, Ordering::Relaxed);
+        let produced = work.await;
+        self.is_producing.store(false, Ordering::Relaxed);
+        produced
     }
 
     /// The user's share of the processors, common to all of its clients.
@@ -415,8 +429,9 @@ struct TrackedBody {
 impl TrackedBody {
     /// Waits while there is no room. The first piece exists already and does not wait.
     fn poll_room(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let reserves = self.reserves || self.client.is_producing.load(Ordering::Relaxed);
         // When it gets its permit it must take it: others wait behind.
-        if self.reserves || self.permit_wait.is_some() {
+        if reserves || self.permit_wait.is_some() {
             return Poll::Ready(());
         }
         let is_full = || !self.client.shared.held.lock().has_room(&self.client.user, 0);
