@@ -13,7 +13,7 @@ use std::path::Path;
 /// pod network: with the cluster's last node on the machine, all interfaces, routes and rules. Deletes no data but the
 /// logs outside the directory, and leaves other clusters alone. Blocks.
 ///
-/// No agent may be using the directory, and its pods must be [stopped](crate::agent::stop_pods). Volumes of CSI drivers are
+/// No agent may be using the directory, and its pods must be [stopped](crate::stop_pods). Volumes of CSI drivers are
 /// unmounted without their driver. The next agent sets everything up again.
 ///
 /// # Errors

@@ -62,6 +62,6 @@ pub enum StopMode {
         critical_grace: Duration,
     },
     /// They keep running, but the node becomes `NotReady`, so that Services stop sending to its pods.
-    /// For a caller that goes on to [`stop_pods`](crate::agent::stop_pods).
+    /// For a caller that goes on to [`stop_pods`](crate::stop_pods).
     NotReady,
 }
