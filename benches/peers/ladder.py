@@ -9,7 +9,6 @@ from pathlib import Path
 
 from api_requests import NUMBERS, Request, waiting
 from figures import Options, report
-from http2 import Connection
 from objects import PODS
 from servers import OURS, ControlPlane
 
@@ -38,20 +37,14 @@ STEPS: dict[str, Request] = {
 
 
 @contextlib.asynccontextmanager
-async def server(folder: Path, tls: bool, wrapper: str = "") -> AsyncIterator[ControlPlane]:
-    """With TLS, its client has the token of a service account."""
+async def server(folder: Path, wrapper: str = "") -> AsyncIterator[ControlPlane]:
+    """Its client has the token of a service account."""
     with ControlPlane(folder, 8001, folder / "data/pki") as plane:
-        command = [*wrapper.split(), f"{OURS}/mini-kube", "dev", "--agents=0", "--data-dir=data"]
-        plane.start(*command, *["--tls"] * tls)
-
-        async def is_ready() -> bool:
-            plane.api = await Connection.open(plane.port, None)
-            return await plane.api.call("GET", "/readyz") == b"ok"
-
-        await (plane.connect() if tls else plane.until("the API server is ready", is_ready))
+        command = [*wrapper.split(), f"{OURS}/mini-kube", "dev", "--tls", "--agents=0"]
+        plane.start(*command, "--data-dir=data")
+        await plane.connect()
         await plane.takes_pods()
-        if tls:
-            await plane.use_token()
+        await plane.use_token()
         await plane.api.call("POST", PODS, waiting("known", "known"))
         yield plane
 
@@ -65,17 +58,15 @@ async def send(plane: ControlPlane, request: Request, count: int) -> None:
 
 async def ladder(options: Options) -> None:
     count = 300
-    for tls in (False, True):
-        print(f" {'TLS and a token' if tls else 'plain HTTP/2'}")
-        async with server(options.folder(), tls) as plane:
-            for what, request in STEPS.items():
-                await send(plane, request, 20)
-                costs = []
-                for _ in range(options.rounds):
-                    before = plane.cpu()
-                    await send(plane, request, count)
-                    costs.append(1e6 * (plane.cpu() - before) / count)
-                report(f"{what}: µs of CPU", costs)
+    async with server(options.folder()) as plane:
+        for what, request in STEPS.items():
+            await send(plane, request, 20)
+            costs = []
+            for _ in range(options.rounds):
+                before = plane.cpu()
+                await send(plane, request, count)
+                costs.append(1e6 * (plane.cpu() - before) / count)
+            report(f"{what}: µs of CPU", costs)
 
 
 def counts(profile: str) -> tuple[int, int]:
@@ -88,9 +79,9 @@ def counts(profile: str) -> tuple[int, int]:
 
 
 async def instructions(options: Options) -> None:
-    """The same steps with TLS and a token, under valgrind. All threads count, but no kernel."""
+    """The same steps under valgrind. All threads count, but no kernel."""
     count = 50
-    async with server(options.folder(), True, CALLGRIND) as plane:
+    async with server(options.folder(), CALLGRIND) as plane:
 
         def control(option: str) -> None:
             command = ["callgrind_control", option, str(plane.children[0].pid)]
