@@ -52,6 +52,8 @@ mod usage;
 mod validate;
 #[cfg(feature = "schemas")]
 mod warn;
+#[cfg(feature = "schemas")]
+mod warning_list;
 
 pub use default::count_template_generation;
 pub use defined::defined;

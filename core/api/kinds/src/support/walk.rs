@@ -1,7 +1,7 @@
 //! Finds the fields of an object that do not do what their documentation says.
 
 use super::table::{Effect, TYPES, short};
-use crate::warn::Warnings;
+use crate::warning_list::Warnings;
 use quorate_resources::Object;
 use quorate_resources::field::Path;
 use quorate_resources::schema::{REFERENCE, Schemas};

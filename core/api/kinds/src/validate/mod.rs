@@ -216,7 +216,7 @@ fn fixed(at: &At<'_>) -> FieldError {
 }
 
 #[cfg(test)]
-mod answers;
+mod answer_tests;
 #[cfg(test)]
 mod further_tests;
 #[cfg(test)]

@@ -7,17 +7,15 @@
 mod addresses;
 mod containers;
 mod labels;
-mod list;
 mod pod;
 mod service;
 mod small;
 mod volume;
 mod workload;
 
-pub(crate) use list::Warnings;
-
 use crate::idling::AFTER_SECONDS;
 use crate::json::At;
+use crate::warning_list::Warnings;
 use quorate_resources::Object;
 use quorate_resources::schema::Schemas;
 
