@@ -2,6 +2,21 @@
 //!
 //! [`registry`] lists the kinds. The types are those of `k8s-openapi`. All other crates import them from here.
 //!
+//! A part uses only those above it in this table:
+//!
+//! | part | job |
+//! |---|---|
+//! | `types`, `usage`, `defined` | name the Rust types of the kinds |
+//! | `json`, `address`, `amounts`, `app_armor`, `cron`, `image` | read the values of fields |
+//! | `selection`, `node_selector`, `toleration` | match objects with selectors, claims and taints |
+//! | `csi`, `failover`, `gate`, `idling`, `restore`, `runtime_class` | state what servers, controllers and nodes agree on |
+//! | `default` | sets defaults |
+//! | `equivalent`, `given`, `template_generation` | compare an object with the one that it replaces |
+//! | `validate` | refuses invalid objects |
+//! | `column`, `merge` | give the columns of `kubectl get`, and the merge keys of lists |
+//! | `info`, `schema` | assemble the registry and the OpenAPI schemas |
+//! | `warning_list`, `support`, `warn` | warn of fields without effect, and of probable mistakes |
+//!
 //! Invariants: defaults are idempotent and never replace what was set; validation errors name the field and
 //! say what to do; there is no I/O.
 //!
@@ -46,6 +61,7 @@ mod schema;
 mod selection;
 #[cfg(feature = "schemas")]
 mod support;
+mod template_generation;
 mod toleration;
 mod types;
 mod usage;
@@ -55,7 +71,6 @@ mod warn;
 #[cfg(feature = "schemas")]
 mod warning_list;
 
-pub use default::count_template_generation;
 pub use defined::defined;
 pub use equivalent::{same_resources, same_template};
 pub use given::keep_given;
@@ -68,6 +83,7 @@ pub use selection::{
     claimed_storage, is_volume_free_for, is_volume_reserved, label_selector, storage_class,
     volume_capacity, volume_fits, volume_mismatch, volume_preference,
 };
+pub use template_generation::count_template_generation;
 pub use toleration::tolerates;
 pub use types::*;
 pub use usage::{ContainerUsage, NodeUsage, PodUsage};

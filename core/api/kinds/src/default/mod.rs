@@ -32,9 +32,9 @@ pub(crate) use policy::{autoscaler, disruption_budget, limit_range, priority_cla
 pub(crate) use service::{endpoint_slice, endpoints, service};
 pub(crate) use storage::{claim, storage_class, volume};
 pub(crate) use stored::{csi_driver, flow_schema, priority_level, volume_attachment};
-pub use workload::count_template_generation;
 pub(crate) use workload::{
-    daemon_set, deployment, pod_template, replica_set, replication_controller, stateful_set,
+    TEMPLATE_GENERATION, daemon_set, deployment, pod_template, replica_set, replication_controller,
+    stateful_set, template_generation,
 };
 
 use crate::json::{child_or_new, fill, fill_empty};

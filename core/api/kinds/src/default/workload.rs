@@ -2,13 +2,12 @@
 
 use super::pod::pod_spec;
 use super::{gated, unreported, unreported_as};
-use crate::equivalent::same_template;
 use crate::json::{Fields, child_or_new, fill, fill_empty, is_empty, items_mut};
 use quorate_resources::Object;
 use serde_json::Value;
 
 /// The annotation that counts the templates of a daemon set.
-const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
+pub(crate) const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
 
 pub(crate) fn deployment(object: &mut Object) {
     unreported(object);
@@ -68,21 +67,7 @@ pub(crate) fn daemon_set(object: &mut Object) {
     template(spec);
 }
 
-/// Sets the annotation with which Kubernetes counts the changes of a DaemonSet's template, in an
-/// object that replaces `present`. Objects of other kinds stay as they are.
-pub fn count_template_generation(object: &mut Object, present: &Object) {
-    if present.api_version != "apps/v1" || present.kind != "DaemonSet" {
-        return;
-    }
-    let [new, old] = [&*object, present].map(|it| it.pointer("/spec/template"));
-    let is_changed = new.zip(old).is_some_and(|(new, old)| !same_template(new, old));
-    let count = template_generation(present).saturating_add(is_changed.into());
-    if count > 0 {
-        object.metadata.annotations.insert(TEMPLATE_GENERATION.to_owned(), count.to_string());
-    }
-}
-
-fn template_generation(set: &Object) -> i64 {
+pub(crate) fn template_generation(set: &Object) -> i64 {
     let count = set.metadata.annotations.get(TEMPLATE_GENERATION);
     count.and_then(|count| count.parse().ok()).unwrap_or(0)
 }
