@@ -6,19 +6,12 @@ use crate::integrity::Integrity;
 use crate::member::Member;
 use crate::member_store::MemberStore;
 use crate::metrics::Metrics;
-use crate::space::Writer;
 use bytes::Bytes;
 use quorate_auth::Caller;
-use quorate_macros::async_impl;
 use quorate_mvcc::{Alarm, Operations};
 use quorate_raft::{ClusterMember, MembershipError};
-use quorate_store::{
-    Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, Status, Store, Txn,
-    TxnResponse, WatchRequest, WatchStream,
-};
-use quorate_types::{LeaseId, MemberId, Revision};
-use std::time::Duration;
-use tokio::sync::watch;
+use quorate_store::{Error, Store};
+use quorate_types::MemberId;
 
 impl Member {
     /// The store without sockets and data directory: membership, integrity checks and consensus.
@@ -176,53 +169,8 @@ impl Member {
     }
 }
 
-#[async_impl]
-impl Store for Member {
-    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        self.inner.core.inner.read(request).await
-    }
-
-    async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        self.inner.core.inner.page(request).await
-    }
-
-    async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
-        self.inner.core.inner.txn(txn, Writer::Anybody).await
-    }
-
-    async fn compact(&self, revision: Revision) -> Result<(), Error> {
-        self.inner.core.compact(revision).await
-    }
-
-    async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
-        self.inner.core.watch(request).await
-    }
-
-    async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
-        self.inner.core.lease_grant(id, ttl).await
-    }
-
-    async fn lease_revoke(&self, id: LeaseId) -> Result<(), Error> {
-        self.inner.core.lease_revoke(id).await
-    }
-
-    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, Error> {
-        self.inner.core.lease_keep_alive(id).await
-    }
-
-    async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
-        self.inner.core.lease_time_to_live(id).await
-    }
-
-    async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        self.inner.core.leases().await
-    }
-
-    fn status(&self) -> Status {
-        self.inner.core.status()
-    }
-
-    fn status_watch(&self) -> watch::Receiver<Status> {
-        self.inner.core.status_watch()
+impl quorate_store::wrapper::StoreWrapper for Member {
+    fn inner(&self) -> &dyn Store {
+        &self.inner.core
     }
 }

@@ -2,15 +2,10 @@
 //! writes.
 
 use quorate_macros::async_impl;
-use quorate_store::{
-    Certainty, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore,
-    Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
-};
-use quorate_types::{LeaseId, Revision};
+use quorate_store::{Certainty, Error, RangeRequest, SharedStore, Store, Txn, TxnResponse};
+use quorate_types::Revision;
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::time::Duration;
-use tokio::sync::watch;
 
 tokio::task_local! {
     static WRITTEN: RefCell<Vec<Revision>>;
@@ -102,13 +97,9 @@ pub(crate) async fn current_revision(store: &SharedStore) -> Result<Revision, Er
 }
 
 #[async_impl]
-impl Store for OwnWrites {
-    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        self.inner.range(request).await
-    }
-
-    async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        self.inner.page(request).await
+impl quorate_store::wrapper::StoreWrapper for OwnWrites {
+    fn inner(&self) -> &dyn Store {
+        &*self.inner
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
@@ -119,42 +110,6 @@ impl Store for OwnWrites {
             let _ = WRITTEN.try_with(|written| written.borrow_mut().push(response.revision));
         }
         Ok(response)
-    }
-
-    async fn compact(&self, revision: Revision) -> Result<(), Error> {
-        self.inner.compact(revision).await
-    }
-
-    async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
-        self.inner.watch(request).await
-    }
-
-    async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
-        self.inner.lease_grant(id, ttl).await
-    }
-
-    async fn lease_revoke(&self, id: LeaseId) -> Result<(), Error> {
-        self.inner.lease_revoke(id).await
-    }
-
-    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, Error> {
-        self.inner.lease_keep_alive(id).await
-    }
-
-    async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
-        self.inner.lease_time_to_live(id).await
-    }
-
-    async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        self.inner.leases().await
-    }
-
-    fn status(&self) -> Status {
-        self.inner.status()
-    }
-
-    fn status_watch(&self) -> watch::Receiver<Status> {
-        self.inner.status_watch()
     }
 }
 

@@ -148,13 +148,8 @@ mod tests {
     use super::*;
     use quorate_macros::async_impl;
     use quorate_seams::ManualClock;
-    use quorate_store::{
-        Error, LeaseGranted, LeaseTimeToLive, MemoryStore, RangeRequest, RangeResponse, Status,
-        Store, Txn, TxnResponse,
-    };
-    use quorate_types::LeaseId;
+    use quorate_store::{Error, MemoryStore, Status, Store, Txn};
     use std::sync::Arc;
-    use std::time::Duration;
     use tokio::task::yield_now;
 
     #[tokio::test]
@@ -188,17 +183,9 @@ mod tests {
     struct RemoteStore(Arc<MemoryStore>);
 
     #[async_impl]
-    impl Store for RemoteStore {
-        async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-            self.0.range(request).await
-        }
-
-        async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
-            self.0.txn(txn).await
-        }
-
-        async fn compact(&self, revision: Revision) -> Result<(), Error> {
-            self.0.compact(revision).await
+    impl quorate_store::wrapper::StoreWrapper for RemoteStore {
+        fn inner(&self) -> &dyn Store {
+            &*self.0
         }
 
         async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
@@ -206,32 +193,8 @@ mod tests {
             self.0.watch(request).await
         }
 
-        async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
-            self.0.lease_grant(id, ttl).await
-        }
-
-        async fn lease_revoke(&self, id: LeaseId) -> Result<(), Error> {
-            self.0.lease_revoke(id).await
-        }
-
-        async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, Error> {
-            self.0.lease_keep_alive(id).await
-        }
-
-        async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
-            self.0.lease_time_to_live(id).await
-        }
-
-        async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-            self.0.leases().await
-        }
-
         fn status(&self) -> Status {
             Status::default()
-        }
-
-        fn status_watch(&self) -> tokio::sync::watch::Receiver<Status> {
-            self.0.status_watch()
         }
     }
 

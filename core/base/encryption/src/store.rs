@@ -5,14 +5,11 @@ use quorate_auth::encryption::{Encryption, EncryptionError, SALT_BYTES, is_seale
 use quorate_macros::async_impl;
 use quorate_seams::SharedRandom;
 use quorate_store::{
-    CompareTarget, Error, Event, KeyValue, LeaseGranted, LeaseTimeToLive, Op, OpResponse,
-    RangeRequest, RangeResponse, SharedStore, Status, Store, Txn, TxnResponse, WatchBatch,
-    WatchRequest, WatchStream,
+    CompareTarget, Error, Event, KeyValue, Op, OpResponse, RangeRequest, RangeResponse,
+    SharedStore, Store, Txn, TxnResponse, WatchBatch, WatchRequest, WatchStream,
 };
-use quorate_types::{LeaseId, Revision};
+use quorate_types::Revision;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::watch;
 
 /// Encrypts what is written, and decrypts what is read. Encrypted values cannot be compared: equal values are encrypted
 /// differently.
@@ -109,7 +106,11 @@ impl EncryptedStore {
 }
 
 #[async_impl]
-impl Store for EncryptedStore {
+impl quorate_store::wrapper::StoreWrapper for EncryptedStore {
+    fn inner(&self) -> &dyn Store {
+        &*self.store
+    }
+
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let mut response = self.store.range(request).await?;
         open_range(&self.with, &mut response)?;
@@ -129,42 +130,10 @@ impl Store for EncryptedStore {
         Ok(response)
     }
 
-    async fn compact(&self, revision: Revision) -> Result<(), Error> {
-        self.store.compact(revision).await
-    }
-
     async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
         let with = Arc::clone(&self.with);
         let batches = self.store.watch(request).await?;
         Ok(batches.map(move |batch| open_batch(&with, batch?)).boxed())
-    }
-
-    async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
-        self.store.lease_grant(id, ttl).await
-    }
-
-    async fn lease_revoke(&self, id: LeaseId) -> Result<(), Error> {
-        self.store.lease_revoke(id).await
-    }
-
-    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, Error> {
-        self.store.lease_keep_alive(id).await
-    }
-
-    async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
-        self.store.lease_time_to_live(id).await
-    }
-
-    async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        self.store.leases().await
-    }
-
-    fn status(&self) -> Status {
-        self.store.status()
-    }
-
-    fn status_watch(&self) -> watch::Receiver<Status> {
-        self.store.status_watch()
     }
 }
 

@@ -31,6 +31,7 @@ mod shape;
 mod store;
 mod txn;
 mod watch;
+pub mod wrapper;
 
 pub use auth::AuthError;
 pub use auto_compaction::{AutoCompaction, auto_compact};

@@ -7,10 +7,10 @@ use quorate_resources::{Change, DeleteOptions, KindInfo};
 use quorate_seams::sync::Mutex;
 use quorate_seams::timeout;
 use quorate_store::{
-    Error as StoreError, LeaseGranted, LeaseTimeToLive, Op, RangeRequest, RangeResponse,
-    SharedStore, Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
+    Error as StoreError, Op, RangeRequest, RangeResponse, SharedStore, Store, Txn, WatchRequest,
+    WatchStream,
 };
-use quorate_types::{GroupKind, LeaseId, ObjectKey};
+use quorate_types::{GroupKind, ObjectKey};
 use serde_json::json;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::Notify;
@@ -340,7 +340,11 @@ struct Cut {
 }
 
 #[async_impl]
-impl Store for Cut {
+impl quorate_store::wrapper::StoreWrapper for Cut {
+    fn inner(&self) -> &dyn Store {
+        &*self.inner
+    }
+
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, StoreError> {
         self.cuts.limited.fetch_add(usize::from(request.limit > 0), Ordering::Relaxed);
         self.inner.range(request).await
@@ -353,15 +357,9 @@ impl Store for Cut {
         let page = self.inner.page(request).await?;
         if self.cuts.overtake.swap(0, Ordering::Relaxed) > 0 {
             let delete = Txn::delete(page.kvs[0].key.clone());
-            self.compact(self.txn(delete).await?.revision).await?;
+            self.inner.compact(self.inner.txn(delete).await?.revision).await?;
         }
         Ok(page)
-    }
-    async fn txn(&self, txn: Txn) -> Result<TxnResponse, StoreError> {
-        self.inner.txn(txn).await
-    }
-    async fn compact(&self, revision: Revision) -> Result<(), StoreError> {
-        self.inner.compact(revision).await
     }
     async fn watch(&self, request: WatchRequest) -> Result<WatchStream, StoreError> {
         let mut held = self.cuts.held.subscribe();
@@ -371,26 +369,5 @@ impl Store for Cut {
         let stream = self.inner.watch(request).await?;
         let end = Box::pin(async move { cut.notified().await });
         Ok(stream.take_until(end).boxed())
-    }
-    async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, StoreError> {
-        self.inner.lease_grant(id, ttl).await
-    }
-    async fn lease_revoke(&self, id: LeaseId) -> Result<(), StoreError> {
-        self.inner.lease_revoke(id).await
-    }
-    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, StoreError> {
-        self.inner.lease_keep_alive(id).await
-    }
-    async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, StoreError> {
-        self.inner.lease_time_to_live(id).await
-    }
-    async fn leases(&self) -> Result<Vec<LeaseId>, StoreError> {
-        self.inner.leases().await
-    }
-    fn status(&self) -> Status {
-        self.inner.status()
-    }
-    fn status_watch(&self) -> watch::Receiver<Status> {
-        self.inner.status_watch()
     }
 }

@@ -2,16 +2,9 @@
 //! with the next transaction. No transaction may be over the store's limits.
 
 use quorate_macros::async_impl;
-use quorate_resources::Revision;
-use quorate_store::{
-    Error, LeaseGranted, LeaseTimeToLive, MemoryStore, RangeRequest, RangeResponse, Status, Store,
-    Txn, TxnResponse, WatchRequest, WatchStream,
-};
-use quorate_types::LeaseId;
+use quorate_store::{Error, MemoryStore, RangeRequest, RangeResponse, Store, Txn, TxnResponse};
 use quorate_types::limits::MAX_TXN_OPS;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
-use tokio::sync::watch;
 use tokio::task::yield_now;
 
 #[derive(Debug)]
@@ -57,7 +50,11 @@ impl Yielding {
 }
 
 #[async_impl]
-impl Store for Yielding {
+impl quorate_store::wrapper::StoreWrapper for Yielding {
+    fn inner(&self) -> &dyn Store {
+        &*self.store
+    }
+
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         yield_now().await;
         let is_one_key = matches!(request.range, quorate_store::KeyRange::Key(_));
@@ -87,41 +84,5 @@ impl Store for Yielding {
         }
         let response = self.store.txn(txn).await?;
         if lose_answer { Err(Error::Timeout) } else { Ok(response) }
-    }
-
-    async fn compact(&self, revision: Revision) -> Result<(), Error> {
-        self.store.compact(revision).await
-    }
-
-    async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
-        self.store.watch(request).await
-    }
-
-    async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
-        self.store.lease_grant(id, ttl).await
-    }
-
-    async fn lease_revoke(&self, id: LeaseId) -> Result<(), Error> {
-        self.store.lease_revoke(id).await
-    }
-
-    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, Error> {
-        self.store.lease_keep_alive(id).await
-    }
-
-    async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
-        self.store.lease_time_to_live(id).await
-    }
-
-    async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        self.store.leases().await
-    }
-
-    fn status(&self) -> Status {
-        self.store.status()
-    }
-
-    fn status_watch(&self) -> watch::Receiver<Status> {
-        self.store.status_watch()
     }
 }

@@ -9,18 +9,13 @@ use quorate_macros::async_impl;
 use quorate_resources::Objects;
 use quorate_seams::{Clock, ManualClock, Seams};
 use quorate_server::{Api, PathReply, PathRequest, Paths, Server};
-use quorate_store::{
-    Consistency, Error, LeaseGranted, LeaseTimeToLive, MemoryStore, RangeRequest, RangeResponse,
-    Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
-};
-use quorate_types::{LeaseId, Revision};
+use quorate_store::{Consistency, Error, MemoryStore, RangeRequest, RangeResponse, Store};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
 use tokio::task::yield_now;
 
 /// A member that can be cut off. Like a leader that is, it does not know.
@@ -33,7 +28,11 @@ struct Member {
 }
 
 #[async_impl]
-impl Store for Member {
+impl quorate_store::wrapper::StoreWrapper for Member {
+    fn inner(&self) -> &dyn Store {
+        &*self.store
+    }
+
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let needs_leader = request.consistency == Consistency::Linearizable;
         if needs_leader && self.is_cut_off.load(Ordering::Relaxed) {
@@ -45,44 +44,8 @@ impl Store for Member {
         self.store.range(request).await
     }
 
-    async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
-        self.store.txn(txn).await
-    }
-
-    async fn compact(&self, revision: Revision) -> Result<(), Error> {
-        self.store.compact(revision).await
-    }
-
-    async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
-        self.store.watch(request).await
-    }
-
-    async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
-        self.store.lease_grant(id, ttl).await
-    }
-
-    async fn lease_revoke(&self, id: LeaseId) -> Result<(), Error> {
-        self.store.lease_revoke(id).await
-    }
-
-    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, Error> {
-        self.store.lease_keep_alive(id).await
-    }
-
-    async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
-        self.store.lease_time_to_live(id).await
-    }
-
-    async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        self.store.leases().await
-    }
-
-    fn status(&self) -> Status {
-        self.store.status()
-    }
-
-    fn status_watch(&self) -> watch::Receiver<Status> {
-        self.store.status_watch()
+    async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+        Store::range(self, request).await
     }
 }
 

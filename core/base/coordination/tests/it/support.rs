@@ -3,15 +3,12 @@
 use quorate_coordination::Session;
 use quorate_macros::async_impl;
 use quorate_seams::{ManualClock, SystemClock, timeout};
-use quorate_store::{
-    Error, LeaseGranted, LeaseTimeToLive, MemoryStore, RangeRequest, RangeResponse, SharedStore,
-    Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
-};
-use quorate_types::{LeaseId, Revision};
+use quorate_store::{Error, MemoryStore, RangeRequest, SharedStore, Store, Txn, TxnResponse};
+use quorate_types::LeaseId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::sync::{RwLock, watch};
+use tokio::sync::RwLock;
 
 pub(crate) const TTL: Duration = Duration::from_secs(9);
 
@@ -78,9 +75,9 @@ pub(crate) async fn settle() {
 }
 
 #[async_impl]
-impl Store for Faulty {
-    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        self.memory.range(request).await
+impl quorate_store::wrapper::StoreWrapper for Faulty {
+    fn inner(&self) -> &dyn Store {
+        &*self.memory
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
@@ -89,22 +86,6 @@ impl Store for Faulty {
         let done = self.memory.txn(txn).await;
         drop(self.responses.read().await);
         done
-    }
-
-    async fn compact(&self, revision: Revision) -> Result<(), Error> {
-        self.memory.compact(revision).await
-    }
-
-    async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
-        self.memory.watch(request).await
-    }
-
-    async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
-        self.memory.lease_grant(id, ttl).await
-    }
-
-    async fn lease_revoke(&self, id: LeaseId) -> Result<(), Error> {
-        self.memory.lease_revoke(id).await
     }
 
     async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, Error> {
@@ -116,21 +97,5 @@ impl Store for Faulty {
         }
         self.renewals.fetch_add(1, Ordering::Relaxed);
         self.memory.lease_keep_alive(id).await
-    }
-
-    async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
-        self.memory.lease_time_to_live(id).await
-    }
-
-    async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        self.memory.leases().await
-    }
-
-    fn status(&self) -> Status {
-        self.memory.status()
-    }
-
-    fn status_watch(&self) -> watch::Receiver<Status> {
-        self.memory.status_watch()
     }
 }

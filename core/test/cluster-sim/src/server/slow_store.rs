@@ -3,18 +3,15 @@
 
 use super::RETRY;
 use crate::cluster::Cluster;
-use crate::plan::Choices;
 use futures::StreamExt;
 use quorate_macros::async_impl;
 use quorate_seams::{Host, spawn_detached};
 use quorate_store::{
-    Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore, Status, Store,
-    Txn, TxnResponse, WatchRequest, WatchStream,
+    Error, RangeRequest, RangeResponse, SharedStore, Store, Txn, TxnResponse, WatchRequest,
+    WatchStream,
 };
-use quorate_types::{LeaseId, Revision};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 
 /// The longest time that a slow cache takes for one batch of changes.
 const LAG: Duration = Duration::from_millis(60);
@@ -27,7 +24,11 @@ pub(super) struct SlowStore {
 }
 
 #[async_impl]
-impl Store for SlowStore {
+impl quorate_store::wrapper::StoreWrapper for SlowStore {
+    fn inner(&self) -> &dyn Store {
+        &*self.store
+    }
+
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
         let (store, cluster, host) = (self.store.clone(), self.cluster.clone(), self.host);
         if !cluster.state().server(host).delays_writes {
@@ -58,39 +59,7 @@ impl Store for SlowStore {
         Ok(slow.boxed())
     }
 
-    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        self.store.range(request).await
-    }
-
-    async fn compact(&self, revision: Revision) -> Result<(), Error> {
-        self.store.compact(revision).await
-    }
-
-    async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
-        self.store.lease_grant(id, ttl).await
-    }
-
-    async fn lease_revoke(&self, id: LeaseId) -> Result<(), Error> {
-        self.store.lease_revoke(id).await
-    }
-
-    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, Error> {
-        self.store.lease_keep_alive(id).await
-    }
-
-    async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
-        self.store.lease_time_to_live(id).await
-    }
-
-    async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        self.store.leases().await
-    }
-
-    fn status(&self) -> Status {
-        self.store.status()
-    }
-
-    fn status_watch(&self) -> watch::Receiver<Status> {
-        self.store.status_watch()
+    async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+        Store::range(self, request).await
     }
 }
