@@ -1,4 +1,4 @@
-//! What the tests of many crates share: prerequisites, fixtures and seeded fuzzing.
+//! What the tests of many crates share: prerequisites, waiting, fixtures and seeded fuzzing.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 #![allow(clippy::print_stdout, reason = "this is the output of tests")]
 
@@ -12,6 +12,8 @@ pub mod netns;
 mod programs;
 mod require;
 pub mod store_suite;
+mod wait;
 
 pub use programs::{built, installed};
 pub use require::{Found, Need, require};
+pub use wait::{eventually, soon, until};

@@ -57,15 +57,3 @@ pub fn run(line: &str) -> String {
     assert!(output.status.success(), "{line}: {said}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
-
-/// Waits until a condition holds.
-#[allow(clippy::disallowed_methods, reason = "the kernel clears namespaces away in its own time")]
-pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    for _ in 0..1000 {
-        if is_so() {
-            return;
-        }
-        std::thread::sleep(std::time::Duration::from_millis(10));
-    }
-    panic!("never so: {what}");
-}

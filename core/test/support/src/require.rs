@@ -37,14 +37,14 @@ pub enum Need<'a> {
     Platform(&'a str),
 }
 
-/// The result of looking for a prerequisite.
+/// The result of looking for a prerequisite, or of polling a condition.
 pub trait Found {
     /// What was found.
     type Item;
     /// What was found, or why it was not.
     ///
     /// # Errors
-    /// The text to append to the need; it may be empty.
+    /// The text to append to the message; it may be empty.
     fn found(self) -> Result<Self::Item, String>;
 }
 

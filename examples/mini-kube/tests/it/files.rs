@@ -3,7 +3,7 @@
 
 use super::harness::{MiniKube, below, mini_kube, own_network, succeeded, text};
 use super::processes::kill_all;
-use quorate_test_support::netns::until;
+use quorate_test_support::until;
 use quorate_test_support::{Need, installed, require};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};

@@ -1,7 +1,7 @@
 //! The logins of a node reach a registry, whichever executor pulls.
 
 use super::harness::{MiniKube, own_network};
-use quorate_test_support::netns::until;
+use quorate_test_support::until;
 use quorate_test_support::{Need, installed, require};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

@@ -136,7 +136,7 @@ fn force_new_cluster_recovers_from_quorum_loss() {
         format!("member list --data-dir {}", a.display()),
         format!("{} does not answer", world.peer(2)),
     );
-    quorate_test_support::netns::until("the list warns of the lost server", || {
+    quorate_test_support::until("the list warns of the lost server", || {
         text(&mini_kube(&list).stderr).contains(&warning)
     });
     world.servers[..2].iter_mut().for_each(Program::kill);

@@ -1,7 +1,7 @@
 //! Containers without an engine: Debian's nginx and PostgreSQL, packed into an image.
 
 use super::harness::{MiniKube, finish, http_get, own_network, succeeded};
-use quorate_test_support::netns::until;
+use quorate_test_support::until;
 use quorate_test_support::{Need, installed, require};
 use std::path::{Path, PathBuf};
 use std::process::Command;

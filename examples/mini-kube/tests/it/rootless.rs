@@ -1,7 +1,8 @@
 //! `mini-kube dev --rootless`, as a user with nothing but user namespaces, and as one with `slirp4netns`.
 
 use super::harness::{MiniKube, own_network, succeeded, text};
-use quorate_test_support::netns::{run, until};
+use quorate_test_support::netns::run;
+use quorate_test_support::until;
 use quorate_test_support::{Need, installed, require};
 use std::net::TcpListener;
 use std::path::PathBuf;

@@ -12,7 +12,8 @@ use quorate_docker::{DockerExecutor, DockerOptions, diagnose, engine_name, unins
 use quorate_executor::{Executor, MountPropagation, Seccomp, Stop, TaskConfig, TaskId, TaskMount};
 use quorate_seams::Seams;
 use quorate_test_support::installed;
-use quorate_test_support::netns::{on_machine, until};
+use quorate_test_support::netns::on_machine;
+use quorate_test_support::until;
 use quorate_types::Uid;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;

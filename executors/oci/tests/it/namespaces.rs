@@ -10,7 +10,8 @@ use quorate_executor::{
 };
 use quorate_seams::{OsRandom, Random};
 use quorate_test_support::installed;
-use quorate_test_support::netns::{run, until};
+use quorate_test_support::netns::run;
+use quorate_test_support::until;
 use quorate_types::Uid;
 use serde_json::json;
 use std::fs;

@@ -3,7 +3,8 @@
 use crate::world::{World, nothing_is_left, rules, sh};
 use quorate_pod_network::firewall::{Firewall, Port, Protocol, inspect};
 use quorate_pod_network::{Monitor, PodNetwork};
-use quorate_test_support::netns::{on_machine, until};
+use quorate_test_support::netns::on_machine;
+use quorate_test_support::until;
 use quorate_test_support::{Need, require};
 use rustix::thread::UnshareFlags;
 use std::env;
