@@ -1,8 +1,8 @@
 //! The fuzz target from policies and Services to rules.
 
-use crate::gate::Tenants;
-use crate::nftables::DesiredRules;
 use crate::policy::{Allowed, MAX_RULES, PolicyTable};
+use crate::proxy::nftables::DesiredRules;
+use crate::table::gate::Tenants;
 use crate::table::{Frontend, LiveTable, ProxyTable, SERVICE_LABEL};
 use quorate_reconcile::Cache;
 use quorate_resources::{Object, Registry};

@@ -2,7 +2,7 @@
 //! nodes, whose proxies serve these Services. With `externalTrafficPolicy: Local` only nodes with a
 //! ready pod are listed, because the others would refuse connections.
 
-use crate::gate::{api, internal_ip};
+use crate::table::gate::{api, internal_ip};
 use crate::table::{SERVICE_LABEL, SIMULATED_LABEL};
 use quorate_kinds::gate::Gate;
 use quorate_kinds::{EndpointSlice, Node, Service};

@@ -1,6 +1,10 @@
 //! Finds out which addresses and paths processes on this machine use, from what the kernel shows
 //! to every user. What is not visible counts as unused.
 
+pub(crate) mod files;
+pub(crate) mod keep_alive;
+pub(crate) mod listen;
+
 use crate::table::{Frontend, Protocol};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;

@@ -38,8 +38,8 @@ pub use view::{is_complete, is_told, view};
 pub use watch::PolicyWatch;
 
 use crate::DeclaredCidrs;
-use crate::gate::{api, gateway};
 use crate::table::Protocol;
+use crate::table::gate::{api, gateway};
 use nodes::Nodes;
 use quorate_reconcile::{CacheChange, Snapshot};
 use quorate_resources::Object;

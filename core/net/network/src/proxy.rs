@@ -1,25 +1,37 @@
 //! The layer-4 proxy: listens on the addresses of Services, and forwards connections to ready pods.
 //! Connections that the kernel forwards (see `nftables`) do not reach it.
 
-use crate::activator::Activator;
-use crate::backend::{Backends, Connection};
-use crate::connection_limit::ConnectionLimit;
-use crate::dialer::Dialer;
-use crate::gate::Tenants;
-use crate::listeners::{Listeners, Port};
+pub(crate) mod activator;
+mod affinity;
+pub(crate) mod backend;
+mod connection_limit;
+pub(crate) mod dialer;
+mod listeners;
+pub(crate) mod machine_ports;
+pub(crate) mod nftables;
+mod refusals;
+mod relay;
+mod tcp;
+pub(crate) mod traffic;
+mod udp;
+
 use crate::machine::is_local;
-use crate::machine_ports::{self, MachinePorts};
-use crate::nftables::{self, TableUpdate};
 use crate::policy::PolicyWatch;
-use crate::refusals::{Cause, Refusals, report};
-use crate::relay::Pipes;
+use crate::table::gate::Tenants;
 use crate::table::{Changed, Frontend, LiveTable, Protocol, is_listed};
-use crate::traffic::ServiceTraffic;
-use crate::{tcp, udp};
+use activator::Activator;
+use backend::{Backends, Connection};
+use connection_limit::ConnectionLimit;
+use dialer::Dialer;
 use futures::FutureExt;
+use listeners::{Listeners, Port};
+use machine_ports::MachinePorts;
+use nftables::TableUpdate;
 use quorate_reconcile::{Cache, Changes, EventRecorder, EventType};
 use quorate_resources::{Object, Objects};
 use quorate_seams::{Seams, Task, TaskSet, spawn, timeout};
+use refusals::{Cause, Refusals, report};
+use relay::Pipes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -29,6 +41,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use traffic::ServiceTraffic;
 
 /// Pause after a socket error, which may repeat immediately.
 pub(crate) const ERROR_BACKOFF: Duration = Duration::from_millis(10);

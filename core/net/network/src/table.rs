@@ -4,18 +4,21 @@
 //! What the [`ProxyGate`] refuses is left out, and so are the ports of a Service beyond its budget.
 
 mod former;
+pub(crate) mod gate;
+mod host_ports;
 mod live;
 mod pods;
+mod reserved;
 
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use former::ServiceTable;
 pub(crate) use live::{Changed, LiveTable};
 pub use pods::ServicePods;
 
-use crate::gate::{Here, ProxyGate, api, gateway, is_localhost};
-use crate::host_ports::{HostPort, HostPorts};
 use crate::load_balancer::{is_balancer, published};
 use crate::policy::Ranges;
+use gate::{Here, ProxyGate, api, gateway, is_localhost};
+use host_ports::{HostPort, HostPorts};
 use quorate_kinds::gate::Refusal;
 use quorate_kinds::idling::Idling;
 use quorate_kinds::k8s_openapi::api::core::v1::{ServicePort, ServiceSpec};

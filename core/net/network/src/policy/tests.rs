@@ -361,7 +361,7 @@ fn an_endpoint_on_another_machine_is_avoided_until_its_pod_is_known() {
     let endpoint = SocketAddr::from((pod.ip, 80));
     let service = Frontend { protocol: Protocol::Tcp, address: "10.20.130.1:80".parse().unwrap() };
     let backing = Backing { pods: [endpoint].into(), is_cluster_ip: true, ..Backing::default() };
-    let mut kernel = crate::nftables::DesiredRules::default();
+    let mut kernel = crate::proxy::nftables::DesiredRules::default();
     kernel.change([(service, Some(backing))].into());
     let dialer = crate::Dialer::new(quorate_seams::ManualClock::new());
     for is_known in [false, true] {

@@ -3,7 +3,7 @@
 //!
 //! [`PolicyTable::read`]: super::PolicyTable::read
 
-use crate::gate::api;
+use crate::table::gate::api;
 use quorate_kinds::{Namespace, NetworkPolicy, Pod, Service};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Kind, Metadata, Object};

@@ -3,9 +3,9 @@
 //! Invariant: it always equals the result of [`ProxyTable::read`](super::ProxyTable::read).
 
 use super::{Backing, Frontend, Omission, Rank, ServicePods, of_port, of_service};
-use crate::gate::{LocalNode, LocalNodes, ProxyGate, Tenants, cidrs};
-use crate::host_ports::HostPorts;
 use crate::load_balancer::is_off;
+use crate::table::gate::{LocalNode, LocalNodes, ProxyGate, Tenants, cidrs};
+use crate::table::host_ports::HostPorts;
 use quorate_kinds::{Node, Service};
 use quorate_reconcile::{CacheChange, Snapshot};
 use quorate_resources::Kind;

@@ -1,7 +1,7 @@
 //! The pods behind the ports of Services, from their EndpointSlices.
 
 use super::{Backing, IdlingService, MAX_ENTRIES, Omission, Protocol, SERVICE_LABEL, affinity};
-use crate::gate::{Here, ProxyGate};
+use crate::table::gate::{Here, ProxyGate};
 use quorate_kinds::idling::Idling;
 use quorate_kinds::k8s_openapi::api::core::v1::ServicePort;
 use quorate_kinds::{EndpointSlice, Service};

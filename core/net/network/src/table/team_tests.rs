@@ -1,7 +1,7 @@
 //! What one namespace or node can do to the addresses of another, and to those of the machine.
 
 use super::*;
-use crate::gate::Tenants;
+use crate::table::gate::Tenants;
 use quorate_reconcile::{Cache, Feeder};
 use quorate_resources::Object;
 use quorate_types::ObjectKey;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::gate::Tenants;
+use crate::table::gate::Tenants;
 use futures::FutureExt;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;

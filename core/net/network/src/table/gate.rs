@@ -6,7 +6,7 @@
 //! such a node, no other counts.
 
 use crate::policy::PolicyTable;
-use crate::reserved::ReservedPorts;
+use crate::table::reserved::ReservedPorts;
 use crate::{DeclaredCidrs, load_balancer};
 use quorate_kinds::gate::{Gate, Refusal, Tenant};
 use quorate_kinds::{Namespace, Node, Service};

@@ -5,14 +5,14 @@
 
 mod socket_filter;
 
-use crate::backend::{Backends, Connection};
-use crate::connection_limit::{AddressShare, ConnectionPermit};
-use crate::keep_alive::keep_alive;
-use crate::listeners::{Port, listen};
+use crate::machine::keep_alive::keep_alive;
+use crate::proxy::backend::{Backends, Connection};
+use crate::proxy::connection_limit::{AddressShare, ConnectionPermit};
+use crate::proxy::listeners::{Port, listen};
+use crate::proxy::relay::relay;
+use crate::proxy::traffic::Flow;
 use crate::proxy::{ERROR_BACKOFF, Shared, origin};
-use crate::relay::relay;
 use crate::table::Protocol;
-use crate::traffic::Flow;
 use quorate_seams::TaskSet;
 use rustix::net::Shutdown;
 use rustix::net::sockopt::{set_socket_reuseaddr, set_tcp_nodelay};
@@ -196,7 +196,7 @@ async fn connect_to_any(
 mod tests {
     use super::*;
     use crate::ProxyOptions;
-    use crate::connection_limit::ConnectionLimit;
+    use crate::proxy::connection_limit::ConnectionLimit;
     use crate::table::Backing;
     use quorate_seams::{Seams, Task, spawn, unused_loopback};
     use std::net::Ipv4Addr;

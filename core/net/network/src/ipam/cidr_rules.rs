@@ -4,8 +4,9 @@
 //! Invariants: a new range overlaps no other range and no address of a node, and a range in which a
 //! node or a Service has addresses is never removed.
 
-use crate::cidrs::{self, FIRST_SERVICE_CIDR, FURTHER, MASK_SIZE, PODS, SERVICES};
-use crate::{AgreedRange, ClusterRange, DeclaredCidrs, admission};
+use crate::ipam::admission;
+use crate::ipam::cidrs::{self, FIRST_SERVICE_CIDR, FURTHER, MASK_SIZE, PODS, SERVICES};
+use crate::{AgreedRange, ClusterRange, DeclaredCidrs};
 use quorate_pod_network::{ClusterCidrs, Subnet};
 use quorate_resources::{Error, GroupKind, Object, Objects, Operation, Selector};
 use serde_json::Value;

@@ -7,8 +7,8 @@
 //! Invariant: once a cluster has the annotations it keeps them, and its addresses never move.
 
 use crate::ClusterRange;
-use crate::cidr_rules::check_usable;
-use crate::node_subnets::NodeSubnets;
+use crate::ipam::cidr_rules::check_usable;
+use crate::ipam::node_subnets::NodeSubnets;
 use futures::future::try_join;
 use quorate_pod_network::{ClusterCidrs, Subnet};
 use quorate_reconcile::{CacheChange, Snapshot};

@@ -4,7 +4,7 @@
 //! Invariant: one address never gets more connections than are still free. So a flood at one
 //! address leaves half of them to others.
 
-use crate::files::open_files;
+use crate::machine::files::open_files;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -1,7 +1,7 @@
 //! The address ranges that a server is started with, and how they become those of its cluster.
 
-use crate::cidr_rules::{NEEDS_POD_NETWORKS, check_apart, check_pod_range, check_usable};
-use crate::cidrs::{self, DEFAULT_MASK_SIZE, MASK_SIZE, PODS};
+use crate::ipam::cidr_rules::{NEEDS_POD_NETWORKS, check_apart, check_pod_range, check_usable};
+use crate::ipam::cidrs::{self, DEFAULT_MASK_SIZE, MASK_SIZE, PODS};
 use crate::{ClusterRange, DeclaredCidrs};
 use quorate_pod_network::{ClusterCidrs, Subnet};
 use quorate_resources::{Error, GroupKind, Object, Objects};

@@ -6,11 +6,11 @@
 //!
 //! Invariant: all addresses share these ports, so there are only about as many as one Service has.
 
-use crate::listen::bind_when_free;
 use crate::machine::is_taken_everywhere;
-use crate::machine_ports::wildcard;
+use crate::machine::listen::bind_when_free;
 use crate::proxy::Shared;
-use crate::refusals::Cause;
+use crate::proxy::machine_ports::wildcard;
+use crate::proxy::refusals::Cause;
 use crate::table::{Frontend, Protocol};
 use quorate_seams::sync::Mutex;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,8 +1,8 @@
 //! Load balancing: chooses the pod for each new connection.
 
-use crate::activator::Demand;
-use crate::affinity::Affinity;
 use crate::policy::Ranges;
+use crate::proxy::activator::Demand;
+use crate::proxy::affinity::Affinity;
 use crate::table::{Backing, IdlingService};
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;

@@ -7,12 +7,12 @@
 //!
 //! Invariant: a flood of clients uses a bounded number of sockets, and hardly any memory otherwise.
 
-use crate::backend::{Backends, Connection};
-use crate::connection_limit::{AddressShare, ConnectionPermit};
-use crate::listeners::{Port, listen};
+use crate::proxy::backend::{Backends, Connection};
+use crate::proxy::connection_limit::{AddressShare, ConnectionPermit};
+use crate::proxy::listeners::{Port, listen};
+use crate::proxy::traffic::{Flow, Forwarded};
 use crate::proxy::{ERROR_BACKOFF, Shared, origin};
 use crate::table::Protocol;
-use crate::traffic::{Flow, Forwarded};
 use quorate_seams::{Monotonic, TaskSet, timeout};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

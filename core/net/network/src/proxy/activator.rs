@@ -4,7 +4,7 @@
 //! Invariant: the number of reports does not grow with that of connections, and a connection to
 //! running pods never waits for one.
 
-use crate::backend::{Backends, Connection};
+use crate::proxy::backend::{Backends, Connection};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use quorate_kinds::idling::{Idling, need_pods};

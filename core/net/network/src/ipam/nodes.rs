@@ -1,10 +1,11 @@
 //! Assigns `spec.podCIDR` to nodes, in the transaction that stores the node.
 
-use crate::admission::{invalid, read_ranges};
-use crate::cidrs::{self, PODS};
-use crate::gate::{add_ranges, pod_subnet};
-use crate::node_subnets::{ADDRESSED, NUMBERED, NodeSubnets};
-use crate::{LoopbackRange, cidr_rules};
+use crate::LoopbackRange;
+use crate::ipam::admission::{invalid, read_ranges};
+use crate::ipam::cidr_rules;
+use crate::ipam::cidrs::{self, PODS};
+use crate::ipam::node_subnets::{ADDRESSED, NUMBERED, NodeSubnets};
+use crate::table::gate::{add_ranges, pod_subnet};
 use quorate_kinds::gate::Gate;
 use quorate_macros::async_impl;
 use quorate_pod_network::{ClusterCidrs, Subnet};

@@ -3,8 +3,8 @@
 //!
 //! Invariant: the filter grants nothing. The proxy checks every connection that it accepts.
 
-use crate::listeners::Port;
 use crate::policy::Ranges;
+use crate::proxy::listeners::Port;
 use crate::proxy::{Shared, origin};
 use crate::table::{Backing, Protocol};
 use socket2::{SockFilter, SockRef};

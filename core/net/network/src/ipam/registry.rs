@@ -9,11 +9,11 @@
 //! the same range, the later entry wins.
 //!
 //! Invariants: a process that claims a range first holds its mark (see [`RangeClaim`]) and its
-//! [lock](crate::range_lock), so no two processes claim it at the same time, whichever entries they
+//! [lock](crate::ipam::range_lock), so no two processes claim it at the same time, whichever entries they
 //! see. A range in which any process has a socket is never given to another cluster.
 
+use crate::ipam::range_lock::{self, RangeLock};
 use crate::machine::{arguments, octets_in_use};
-use crate::range_lock::{self, RangeLock};
 use crate::{ClusterRange, Error, RangeClaim};
 use quorate_seams::SharedClock;
 use quorate_types::Uid;

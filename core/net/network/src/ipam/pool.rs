@@ -12,7 +12,7 @@
 //!
 //! The [`RangeRegistry`] records which range belongs to a stopped cluster.
 
-use crate::range_lock::RangeLock;
+use crate::ipam::range_lock::RangeLock;
 use crate::{Error, RangeRegistry};
 use quorate_pod_network::ClusterCidrs;
 use std::fmt;

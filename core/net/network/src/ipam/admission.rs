@@ -9,7 +9,8 @@ mod node_ports;
 pub use node_ports::NODE_PORTS;
 mod service_ranges;
 
-use crate::{AgreedRange, ClusterRange, DeclaredCidrs, cidr_rules, cidrs};
+use crate::ipam::{cidr_rules, cidrs};
+use crate::{AgreedRange, ClusterRange, DeclaredCidrs};
 use futures::future::try_join;
 use quorate_macros::async_impl;
 use quorate_pod_network::ClusterCidrs;

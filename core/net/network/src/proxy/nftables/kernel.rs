@@ -1,9 +1,9 @@
 //! The rules in the kernel, and how they are updated.
 
 use super::desired::{DesiredRules, Ports, port_of};
-use crate::listeners::Port;
 use crate::machine::is_local;
 use crate::proxy::Shared;
+use crate::proxy::listeners::Port;
 use crate::table::Frontend;
 use quorate_pod_network::{ClusterCidrs, Error, ServicePort, ServiceRules};
 use quorate_reconcile::Backoff;

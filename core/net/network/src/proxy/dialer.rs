@@ -3,8 +3,8 @@
 //! A pod whose ingress is restricted admits no other machine, except from the gateway address of a node. Proxies
 //! connect from there, after they have checked the policies for their client.
 
-use crate::activator::Activator;
 use crate::policy::PolicyTable;
+use crate::proxy::activator::Activator;
 use crate::table::Protocol;
 use quorate_pod_network::PodNetwork;
 use quorate_seams::sync::Mutex;

@@ -3,7 +3,8 @@
 //! An address keeps its position: `127.16.130.7` becomes `127.20.130.7`. So no two objects can end
 //! up with the same address, and repeating an interrupted move completes it.
 
-use crate::{ClusterRange, DeclaredCidrs, admission};
+use crate::ipam::admission;
+use crate::{ClusterRange, DeclaredCidrs};
 use quorate_resources::{Error, GroupKind, Object, Objects, decode_stored};
 use quorate_store::{Compare, KeyValue, RangeRequest, SharedStore, Txn};
 use serde_json::Value;
