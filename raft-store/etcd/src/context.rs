@@ -1,14 +1,18 @@
 //! State shared by all services: the member, its clock, and the response headers.
 
-use crate::auth::{AuthOptions, Passwords, TokenKind};
-use crate::backlog::Backlog;
+pub(crate) mod auth_options;
+pub(crate) mod counts;
+
+use crate::calls::backlog::Backlog;
 use crate::calls::{CallMetrics, Rules};
 use crate::descriptors::Descriptors;
 use crate::http::CheckCounts;
-use crate::metrics::Counts;
 use crate::proto::etcdserverpb::ResponseHeader;
+use crate::services::auth::Passwords;
+use crate::services::watch::LargeRevisions;
 use crate::snapshot::Slots;
-use crate::watch::LargeRevisions;
+use auth_options::{AuthOptions, TokenKind};
+use counts::Counts;
 use quorate_member::Member;
 use quorate_seams::SharedClock;
 use quorate_store::Store;

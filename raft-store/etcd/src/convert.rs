@@ -1,5 +1,7 @@
 //! Converts between etcd's messages and the store's values. Pure.
 
+pub(crate) mod txn;
+
 use crate::errors::{EMPTY_KEY, INVALID_SORT, LEASE_PROVIDED, VALUE_PROVIDED};
 use crate::proto::etcdserverpb as pb;
 use crate::proto::mvccpb;

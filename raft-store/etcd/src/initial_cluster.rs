@@ -1,6 +1,9 @@
 //! The members that form a cluster, as in etcd's flags, and the ids computed from them.
 
-use crate::launch::addresses::are_same;
+pub(crate) mod addresses;
+pub(crate) mod identity;
+
+use addresses::are_same;
 use quorate_member::net::Url;
 use quorate_member::{ClusterMember, Role};
 use quorate_seams::SharedClock;

@@ -32,41 +32,28 @@
 //! # Ok(()) }
 //! ```
 
-mod auth;
-mod backlog;
 mod calls;
-mod cluster;
 mod codec;
-mod concurrency;
 pub mod config;
 mod context;
 mod convert;
 mod descriptors;
-mod direct;
 mod errors;
-mod gateway;
-mod health;
 mod http;
 mod initial_cluster;
-mod kv;
 mod launch;
-mod lease;
-mod maintenance;
-mod metrics;
 pub mod proto;
-mod range_stream;
-mod reflection;
 mod server;
+mod services;
 pub mod snapshot;
-mod txn;
 mod version;
-mod watch;
 
-pub use auth::{AuthOptions, AuthOptionsError, ClientName, TokenKind};
 pub use context::ServerOptions;
+pub use context::auth_options::{AuthOptions, AuthOptionsError, TokenKind};
 pub use initial_cluster::{InitialCluster, InitialClusterError, InitialMember};
 pub use launch::{Etcd, LaunchError};
 pub use server::{Listener, Server};
+pub use services::auth::ClientName;
 
 /// The etcd version whose behaviour clients can expect; many clients check it before they use a
 /// feature.

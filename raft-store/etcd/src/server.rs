@@ -1,17 +1,9 @@
 //! The server: all services on one port, and the HTTP endpoints on the same port or on another.
 
-use crate::auth::AuthService;
 use crate::calls::CallsLayer;
-use crate::cluster::ClusterService;
-use crate::concurrency::{ElectionService, LockService};
 use crate::context::{Context, ServerOptions, Shared};
-use crate::direct::Direct;
-use crate::gateway;
-use crate::health::HealthService;
 use crate::http;
-use crate::kv::KvService;
-use crate::lease::LeaseService;
-use crate::maintenance::MaintenanceService;
+use crate::http::gateway;
 use crate::proto::election_server::election_server::ElectionServer;
 use crate::proto::health_server::health_server::HealthServer;
 use crate::proto::lock_server::lock_server::LockServer;
@@ -20,8 +12,16 @@ use crate::proto::servers::cluster_server::ClusterServer;
 use crate::proto::servers::kv_server::KvServer;
 use crate::proto::servers::lease_server::LeaseServer;
 use crate::proto::servers::maintenance_server::MaintenanceServer;
-use crate::reflection;
-use crate::watch::WatchServer;
+use crate::services::auth::AuthService;
+use crate::services::cluster::ClusterService;
+use crate::services::concurrency::{ElectionService, LockService};
+use crate::services::direct::Direct;
+use crate::services::health::HealthService;
+use crate::services::kv::KvService;
+use crate::services::lease::LeaseService;
+use crate::services::maintenance::MaintenanceService;
+use crate::services::reflection;
+use crate::services::watch::WatchServer;
 use axum::Router;
 use axum::response::{IntoResponse, Response};
 use futures::Stream;

@@ -1,7 +1,7 @@
 //! Counters of calls, by method.
 
 use crate::descriptors::{Descriptors, Kind};
-use crate::metrics::durations;
+use crate::http::metrics::durations;
 use quorate_metrics::Histogram;
 use quorate_seams::sync::Mutex;
 use std::collections::{BTreeMap, HashMap};

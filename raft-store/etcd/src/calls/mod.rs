@@ -5,6 +5,7 @@
 //! starts and once when it ends, with the status code that its client received, or with `Canceled`
 //! if the client disconnected before.
 
+pub(crate) mod backlog;
 mod body;
 mod call_metrics;
 mod deadline;
@@ -16,7 +17,7 @@ pub(crate) use body::{ResponseBody, trailers};
 pub(crate) use call_metrics::{CODES, CallMetrics, MethodCounts};
 pub(crate) use rules::Rules;
 
-use crate::backlog::Large;
+use backlog::Large;
 use body::RequestBody;
 use entry::Entry;
 use futures::FutureExt;

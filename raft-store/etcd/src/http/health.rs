@@ -2,8 +2,8 @@
 
 use super::query::Query;
 use super::{json, only_get};
+use crate::context::counts::count;
 use crate::context::{Context, Shared};
-use crate::metrics::count;
 use crate::version::minor;
 use axum::Router;
 use axum::extract::RawQuery;

@@ -2,18 +2,20 @@
 
 mod checks;
 mod cors;
+pub(crate) mod gateway;
 mod health;
+pub(crate) mod metrics;
 mod query;
 
 pub(crate) use checks::{CheckCounts, counts as check_counts};
 pub(crate) use cors::check_pages;
 
 use crate::context::Context;
-use crate::metrics::metrics;
 use crate::version::version;
 use axum::Router;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
+use metrics::metrics;
 use std::sync::Arc;
 use tonic::codegen::http::{StatusCode, header};
 

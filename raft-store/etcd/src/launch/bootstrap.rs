@@ -1,9 +1,9 @@
 //! Determines as which member of which cluster a process starts.
 
 use super::LaunchError;
-use super::addresses::{are_same, unmatched};
-use super::identity::{cluster_id, member_id};
 use crate::config::Config;
+use crate::initial_cluster::addresses::{are_same, unmatched};
+use crate::initial_cluster::identity::{cluster_id, member_id};
 use quorate_member::ClusterMember;
 use quorate_member::net::{ClientTls, KeepAlive, Url, describe};
 use quorate_seams::SharedClock;

@@ -4,10 +4,8 @@
 //! the member; then, if configured, the comparison with other members; then metrics and health
 //! checks; clients last, once the cluster knows this member's name.
 
-pub(crate) mod addresses;
 mod bootstrap;
 mod error;
-pub(crate) mod identity;
 mod integrity;
 mod publish;
 

@@ -1,6 +1,7 @@
 //! Hashing passwords, and exchanging passwords for tokens.
 
-use super::{TokenKind, refused};
+use super::refused;
+use crate::TokenKind;
 use crate::context::Shared;
 use crate::errors::status;
 use bytes::Bytes;

@@ -5,11 +5,11 @@
 //! with TLS, and send the latter to other sites only if these allow it, so no web page can call a
 //! service.
 
-use crate::kv::KvService;
-use crate::lease::LeaseService;
 use crate::proto::servers::kv_server::KvServer;
 use crate::proto::servers::lease_server::LeaseServer;
-use crate::watch::WatchServer;
+use crate::services::kv::KvService;
+use crate::services::lease::LeaseService;
+use crate::services::watch::WatchServer;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, ready};

@@ -8,12 +8,10 @@
 //! the member's threads. A caller without the right to change users is refused before any hashing.
 
 mod credentials;
-mod options;
 mod sign_in;
 
 pub use credentials::ClientName;
 pub(crate) use credentials::Credentials;
-pub use options::{AuthOptions, AuthOptionsError, TokenKind};
 pub(crate) use sign_in::Passwords;
 
 use crate::context::Context;

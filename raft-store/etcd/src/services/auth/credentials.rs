@@ -3,7 +3,7 @@
 //! Every service gets its store from [`Shared::store`], so no request reaches the state without its
 //! caller. While authentication is off, the credentials are not examined.
 
-use super::TokenKind;
+use crate::TokenKind;
 use crate::context::Shared;
 use crate::errors::status;
 use quorate_auth::Caller;

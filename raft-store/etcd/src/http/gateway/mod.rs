@@ -11,8 +11,8 @@ mod routes;
 
 pub(crate) use routes::ROUTES;
 
-use crate::backlog::encode;
 use crate::calls::Calls;
+use crate::calls::backlog::encode;
 use crate::context::ServerOptions;
 use crate::descriptors::Descriptors;
 use axum::Router;

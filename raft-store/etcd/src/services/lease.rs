@@ -1,11 +1,11 @@
 //! The Lease service.
 
-use crate::auth::Credentials;
+use crate::context::counts::count;
 use crate::context::{Context, Shared};
 use crate::errors::{TTL_TOO_LARGE, status};
-use crate::metrics::count;
 use crate::proto::etcdserverpb as pb;
 use crate::proto::servers::lease_server::Lease;
+use crate::services::auth::Credentials;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream, FuturesOrdered};
 use quorate_store::{Error, Store};

@@ -12,7 +12,7 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The URLs that match none of the others. Names are resolved only if the texts differ.
-pub(super) async fn unmatched(urls: &[Url], among: &[Url], clock: &SharedClock) -> Vec<Url> {
+pub(crate) async fn unmatched(urls: &[Url], among: &[Url], clock: &SharedClock) -> Vec<Url> {
     let mut missing = Vec::new();
     for url in urls.iter().filter(|url| !among.contains(url)) {
         let mut found = false;

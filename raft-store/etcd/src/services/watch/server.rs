@@ -2,11 +2,11 @@
 //! on each message separately; one change causes as many messages as there are watches.
 
 use super::session::Session;
-use crate::auth::Credentials;
 use crate::codec::Codec;
 use crate::context::Context;
 use crate::errors::status;
 use crate::proto::etcdserverpb as pb;
+use crate::services::auth::Credentials;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http_body_util::StreamBody;

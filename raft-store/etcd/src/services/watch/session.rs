@@ -2,12 +2,12 @@
 
 use super::answer::Answer;
 use super::output::{Output, SENT_BYTES, event_length};
-use crate::auth::Credentials;
 use crate::calls::trailers;
 use crate::context::Context;
 use crate::convert::key_range;
 use crate::errors::status;
 use crate::proto::etcdserverpb as pb;
+use crate::services::auth::Credentials;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;

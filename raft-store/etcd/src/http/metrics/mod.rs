@@ -3,11 +3,8 @@
 //! Invariants: a metric has the same meaning as in etcd, or is missing. Missing are those that
 //! concern only etcd's own database, snapshots or proxies, and those that are not measured here.
 
-mod counts;
 mod server;
 mod wire;
-
-pub(crate) use counts::{Counts, count};
 
 use crate::context::Context;
 use axum::response::{IntoResponse, Response};

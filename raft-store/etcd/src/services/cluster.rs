@@ -6,7 +6,7 @@
 
 use crate::context::{Context, Shared};
 use crate::errors::status as store_status;
-use crate::launch::identity::member_id;
+use crate::initial_cluster::identity::member_id;
 use crate::proto::etcdserverpb as pb;
 use crate::proto::servers::cluster_server::Cluster;
 use quorate_member::net::{Url, UrlError};

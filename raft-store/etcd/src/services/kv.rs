@@ -1,12 +1,12 @@
 //! The KV service.
 
 use crate::context::{Context, ServerOptions};
+use crate::convert::txn;
 use crate::convert::{key_range, key_value, put_op, range_request, range_response};
 use crate::errors::{EMPTY_KEY, KEY_NOT_FOUND, NOT_FOR_LEARNERS, status};
 use crate::proto::etcdserverpb as pb;
 use crate::proto::servers::kv_server::Kv;
-use crate::range_stream::{Chunks, range_stream};
-use crate::txn;
+use crate::services::range_stream::{Chunks, range_stream};
 use prost::Message;
 use quorate_member::Authorized;
 use quorate_store::{Consistency, Error, Op, OpResponse, Store, Txn, TxnResponse};
