@@ -10,9 +10,9 @@
 //! equals that of both once their compaction has finished.
 
 use crate::Error;
+use crate::db::meta::Meta;
 use crate::db::{Family, Step};
 use crate::layout::{decode_head, parse_rev_key, rev_start};
-use crate::meta::Meta;
 use crate::read::Keyspace;
 use quorate_store::{Error as Refusal, KeyRange};
 use quorate_types::Revision;

@@ -5,9 +5,9 @@
 //! get the state: as a snapshot, as a backup, or by a downgrade. The batch that raises the cluster
 //! version clears both, so after a crash there are either all of them or the new version.
 
+use crate::db::meta::Meta;
 use crate::db::{Batch, Family};
 use crate::layout::{Change, Head};
-use crate::meta::Meta;
 use bytes::{BufMut, Bytes};
 
 pub(crate) const FAMILIES: [Family; 2] = [Family::Cur, Family::Idx];

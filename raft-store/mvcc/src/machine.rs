@@ -1,7 +1,7 @@
 //! Commands defined by the application; see [`Machine`].
 
+use crate::db::meta::Meta;
 use crate::index::LATEST;
-use crate::meta::Meta;
 use crate::read::Keyspace;
 use crate::{Error, read};
 use bytes::Bytes;

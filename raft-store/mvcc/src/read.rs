@@ -4,10 +4,10 @@
 //! sorts; the database is asked only for the values that are returned or sorted by.
 
 use crate::Error;
+use crate::db::meta::Meta;
 use crate::db::{Family, View};
 use crate::index::{Index, Scan};
 use crate::layout::{Head, damaged, decode_kv, put_key};
-use crate::meta::Meta;
 use bytes::Bytes;
 use quorate_seams::bug;
 use quorate_store::{

@@ -3,7 +3,7 @@
 //! The responses equal those of `txn`, which runs transactions from the log.
 
 use super::txn::{Chosen, ChosenOp, choose};
-use crate::meta::Meta;
+use crate::db::meta::Meta;
 use crate::read::{self, Keyspace};
 use quorate_store::{Error as Refusal, OpResponse, Txn, TxnResponse};
 

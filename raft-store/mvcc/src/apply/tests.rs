@@ -1,8 +1,8 @@
 //! What the conformance suite cannot see: log positions, batches, bytes and the sweep of a
 //! compaction.
 
+use crate::db::meta::Meta;
 use crate::db::{Batch, Family, StateDb, Step};
-use crate::meta::Meta;
 use crate::{
     Alarm, AlarmKind, ApplyEntry, Command, EntryKind, Error, FIRST_RELEASE, LeaseChange,
     LeaseUpdate, MemoryDb, Mvcc, Options, Outcome, Reply, StoredLease, begin_version, encode_batch,

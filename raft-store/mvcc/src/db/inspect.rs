@@ -5,8 +5,8 @@
 
 use super::rocks::{RocksDb, RocksOptions, failed_to_read};
 use super::state_dir::StateDir;
+use crate::db::meta::{Meta, identify};
 use crate::db::{Batch, Family, MemoryDb, StateDb};
-use crate::meta::{Meta, identify};
 use crate::{Applied, Error};
 use rocksdb::{ColumnFamilyDescriptor, DB, Options, ReadOptions};
 use std::io::ErrorKind;

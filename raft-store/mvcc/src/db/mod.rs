@@ -14,6 +14,7 @@ mod free;
 #[cfg(feature = "rocks")]
 mod inspect;
 mod memory;
+pub(crate) mod meta;
 #[cfg(feature = "rocks")]
 mod rocks;
 #[cfg(feature = "rocks")]

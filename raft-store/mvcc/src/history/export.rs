@@ -1,9 +1,9 @@
 //! Exporting the whole state from one view of the database.
 
+use crate::db::meta::Meta;
 use crate::db::{Family, Step, View};
 use crate::index::Index;
 use crate::layout::{decode_head, decode_lease, parse_lease_key, parse_rev_key, prefix_bounds};
-use crate::meta::Meta;
 use crate::{Alarm, Applied, Error, Mvcc, StoredLease};
 use quorate_types::Revision;
 use std::ops::ControlFlow;

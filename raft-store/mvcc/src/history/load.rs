@@ -1,11 +1,11 @@
 //! Importing a whole state from another source.
 
+use crate::db::meta::Meta;
 use crate::db::{Batch, Family};
 use crate::index::Index;
 use crate::layout::{
     Change, attachment_key, decode_head, decode_kv, encode_lease, lease_key, parse_rev_key,
 };
-use crate::meta::Meta;
 use crate::{Error, Mvcc, StoredLease, legacy, supported_version};
 use bytes::Bytes;
 use quorate_types::{LeaseId, Revision};

@@ -3,9 +3,9 @@
 use super::Mvcc;
 use crate::Error;
 use crate::cache::CachedView;
+use crate::db::meta::Meta;
 use crate::index::Index;
 use crate::layout::Change;
-use crate::meta::Meta;
 use crate::read::Keyspace;
 use quorate_store::KeyValue;
 use quorate_types::Revision;

@@ -9,13 +9,14 @@
 
 use super::{Mvcc, Published};
 use crate::apply::Written;
+use crate::apply::invariants;
 use crate::auth::AuthEffects;
+use crate::db::meta::Meta;
 use crate::db::{Batch, View};
 use crate::index::Index;
-use crate::meta::Meta;
 use crate::overlay::Over;
 use crate::read::Keyspace;
-use crate::{ApplyEntry, Digest, Error, LeaseChange, Outcome, apply, invariants};
+use crate::{ApplyEntry, Digest, Error, LeaseChange, Outcome, apply};
 use quorate_auth::AuthState;
 use quorate_seams::bug;
 use quorate_store::Event;

@@ -2,7 +2,7 @@
 
 use super::Mvcc;
 use crate::ReadBudget;
-use crate::meta::Meta;
+use crate::db::meta::Meta;
 use crate::watch::{WatchSet, Watcher};
 use quorate_seams::SharedClock;
 use quorate_store::{Error as Refusal, WatchRequest, WatchStream};

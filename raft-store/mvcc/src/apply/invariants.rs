@@ -7,7 +7,7 @@
 
 use crate::Error;
 use crate::apply::Effects;
-use crate::meta::Meta;
+use crate::db::meta::Meta;
 use quorate_types::{LogIndex, Revision, Term};
 
 /// Checks an entry that is about to be applied.
