@@ -1,13 +1,13 @@
 //! Back-pressure on the log. Its backlog is the part that cannot be purged, because the state does
 //! not hold it durably yet.
 //!
-//! The log store reports what it appends, and [`crate::retention`] decides whether the backlog is
+//! The log store reports what it appends, and [`crate::consensus::retention`] decides whether the backlog is
 //! full. While it is, a leader holds writes in [`crate::proposals`], and a follower refuses entries
-//! in [`crate::inbound`], which makes it lag like a member that is down.
+//! in [`crate::consensus::inbound`], which makes it lag like a member that is down.
 //!
 //! Invariant: a full backlog waits for nothing but this member's own state. It is full only while
 //! it begins with a committed entry, and applying and flushing such entries takes no further one.
-//! The entries that a state from [`crate::comparison`] waits for are exempt.
+//! The entries that a state from [`crate::node::comparison`] waits for are exempt.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::Notify;

@@ -1,7 +1,7 @@
 //! etcd's `--force-new-cluster`: makes a member the only one of its cluster, after the majority was
 //! permanently lost.
 
-use crate::membership::ClusterMember;
+use crate::types::members::ClusterMember;
 use crate::types::{Membership, Payload};
 use crate::wire::encode_payload;
 use quorate_log::{Done, Entry, LogId, RaftLog};

@@ -3,7 +3,7 @@
 //!
 //! A member whose data directory was emptied has lost votes and entries that the others rely on.
 //! Under its old id, it could help to elect a leader that lacks acknowledged writes. So the
-//! membership records the incarnation of every voter's log (see [`crate::membership`]), and every
+//! membership records the incarnation of every voter's log (see [`crate::consensus::membership`]), and every
 //! message to a voter names it. A member whose log has another incarnation rejects such a message
 //! and stops: it has to rejoin as a new member, which begins as a learner. Forwarded client
 //! requests do not name an incarnation; instead, their answers name the log that they come from.

@@ -5,10 +5,10 @@
 //! certainly had none is retried until the deadline. Every wait is bounded. Only the log that the
 //! membership records for the leader may answer as the leader, see [`crate::incarnation`].
 
-use crate::attempt::Attempt;
-use crate::leadership::{Leadership, LeadershipWatch, is_shutdown};
-use crate::raft_node::RaftNode;
+use crate::node::RaftNode;
+use crate::node::leadership::{Leadership, LeadershipWatch, is_shutdown};
 use crate::transport::{CallError, Lane, Method, Peer};
+use crate::types::attempt::Attempt;
 use crate::wire;
 use bytes::Bytes;
 use futures::future::BoxFuture;

@@ -22,82 +22,55 @@
 // The future that starts consensus contains openraft's futures, which nest deeply.
 #![recursion_limit = "256"]
 
-mod announcement;
-mod applier;
-mod attempt;
 mod backlog;
 mod backup;
-mod bootstrap;
-mod callback;
-mod candidacy;
-mod comparison;
 mod consensus;
 mod error;
 mod force_new_cluster;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
-mod hello;
-mod inbound;
 mod incarnation;
-mod inquiry;
-mod invariants;
 mod leader_client;
-mod leadership;
 mod linearizer;
-mod log_store;
-mod lone_entries;
-mod membership;
 mod network;
+mod node;
 mod options;
-mod outages;
-mod pace;
 mod peers;
-mod proposal_queue;
 mod proposals;
-mod raft_node;
 mod rebuild;
-mod removal;
-mod replication;
-mod requests;
-mod retention;
-mod rollback;
 mod runtime;
 mod scratch;
-mod shared_request;
 mod snapshot;
-mod sole_leader;
 mod span;
 mod starting;
 mod state_handle;
-mod state_machine;
 mod task_bundle;
 mod transport;
 mod types;
-mod waiting;
 mod wire;
 
-pub use attempt::Attempt;
 #[allow(deprecated, reason = "the released name")]
 pub use backup::found;
 pub use backup::{Restored, bootstrap_state, restore};
+pub use consensus::inbound::decode_description;
+#[allow(deprecated, reason = "the former function stays")]
+pub use consensus::inbound::leader_reply;
+pub use consensus::retention::Retention;
 pub use consensus::{Consensus, Parts};
 pub use error::Error;
 pub use force_new_cluster::force_new_cluster;
 #[allow(deprecated, reason = "the former name stays")]
 pub use force_new_cluster::make_alone;
-pub use inbound::decode_description;
-#[allow(deprecated, reason = "the former function stays")]
-pub use inbound::leader_reply;
-pub use leadership::Leadership;
-pub use membership::{ClusterMember, Follower, MembershipChange, MembershipError, Role};
+pub use network::outages::LOG_DIRECTIVES;
+pub use node::leadership::Leadership;
 pub use options::{Options, Timing};
-pub use outages::LOG_DIRECTIVES;
 pub use peers::PeerHealth;
 pub use rebuild::{FetchedState, Rebuild};
-pub use retention::Retention;
 pub use snapshot::SnapshotTraffic;
 pub use starting::StartingInbound;
 pub use transport::{CallError, Inbound, Lane, Method, Peer, PeerTraffic, Transport};
+pub use types::attempt::Attempt;
+pub use types::members::{ClusterMember, Follower, MembershipChange, MembershipError, Role};
 
 #[cfg(test)]
 mod tests;

@@ -7,10 +7,10 @@
 //! Each confirmation has its own heartbeats. openraft's would first wait for those in flight, which
 //! takes up to another round trip.
 
-use crate::attempt::Attempt;
 use crate::network::Network;
-use crate::raft_node::RaftNode;
+use crate::node::RaftNode;
 use crate::transport::Lane;
+use crate::types::attempt::Attempt;
 use crate::types::{LogId, Vote};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;

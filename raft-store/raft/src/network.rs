@@ -1,20 +1,24 @@
 //! openraft's network over [`Transport`]. Time limits come from [`crate::peers`], not from openraft.
 //!
-//! Replies are recorded as evidence for the detection of rolled back disks ([`crate::rollback`]).
+//! Replies are recorded as evidence for the detection of rolled back disks ([`crate::network::rollback`]).
 
-use crate::candidacy::Candidacy;
-use crate::log_store::from_log;
-use crate::outages::Outages;
+pub(crate) mod candidacy;
+pub(crate) mod hello;
+pub(crate) mod inquiry;
+pub(crate) mod outages;
+pub(crate) mod replication;
+pub(crate) mod rollback;
+
+use crate::node::log_store::from_log;
+use crate::node::state_machine::SnapshotData;
 use crate::peers::Peers;
-use crate::replication::replicate;
-use crate::rollback::{LogProgress, RollbackDetector};
 use crate::snapshot::{FRAME, OutgoingSnapshot, Snapshots};
 use crate::span;
-use crate::state_machine::SnapshotData;
 use crate::transport::{CallError, Lane, Method, Peer, Transport};
 use crate::types::{Node, Snapshot, TypeConfig, Vote};
 use crate::wire::{self, Envelope};
 use bytes::Bytes;
+use candidacy::Candidacy;
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture};
 use openraft::OptionalSend;
@@ -24,10 +28,13 @@ use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use outages::Outages;
 use quorate_log::RaftLog;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Detached, Moment, bug, sleep_until, spawn_detached};
 use quorate_types::MemberId;
+use replication::replicate;
+use rollback::{LogProgress, RollbackDetector};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
@@ -51,7 +58,7 @@ pub(crate) struct Network {
     pub(crate) candidacy: Candidacy,
     /// This member's log; only for reading.
     pub(crate) log: RaftLog,
-    /// The entries before this index must be purged now; set by [`crate::retention`].
+    /// The entries before this index must be purged now; set by [`crate::consensus::retention`].
     pub(crate) overdue: AtomicU64,
     pub(crate) open_heartbeats: Mutex<BTreeMap<u64, Arc<Semaphore>>>,
     /// Ends the calls in flight, which openraft would await even after its shutdown.

@@ -1,7 +1,7 @@
 //! The options of one member's consensus.
 
+use crate::consensus::retention::Retention;
 use crate::error::Error;
-use crate::retention::Retention;
 use openraft::{Config, SnapshotPolicy};
 use quorate_types::{ClusterId, MemberId};
 use std::collections::BTreeMap;

@@ -7,8 +7,8 @@
 //! Invariants: no limit is shorter than configured. Safety depends on none of them.
 
 use crate::consensus::Consensus;
+use crate::node::RaftNode;
 use crate::options::Timing;
-use crate::raft_node::RaftNode;
 use crate::transport::{Lane, Method, Peer, PeerTraffic};
 use crate::types::StoredMembership;
 use bytes::Bytes;

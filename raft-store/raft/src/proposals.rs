@@ -2,7 +2,7 @@
 //!
 //! While one entry is on its way to disk and to the followers, new commands gather for the next
 //! one: under load, an entry carries hundreds of commands, which share the cost of consensus.
-//! [`crate::pace`] decides when an entry is proposed and how many commands it takes. If nothing
+//! [`crate::proposals::pace`] decides when an entry is proposed and how many commands it takes. If nothing
 //! else is in flight, a command skips the queue and goes directly to openraft. While the
 //! [`crate::backlog`] is full, writes stay in the queue, and all other commands skip it.
 //!
@@ -13,22 +13,25 @@
 //! for the first proposal that is still waiting. (Behind a large command for distant members, a
 //! caller waits as long as that one may take.)
 
-use crate::attempt::Attempt;
+pub(crate) mod pace;
+pub(crate) mod queue;
+pub(crate) mod waiting;
+
 use crate::backlog::Backlog;
-use crate::callback::Callback;
-use crate::pace::{Next, Pace};
 use crate::peers::Peers;
-use crate::proposal_queue::{
-    Answer, Proposer, QueueCapacity, QueueReceiver, QueueSender, Queued, proposal_queue, wanted,
-};
+use crate::types::attempt::Attempt;
+use crate::types::callback::Callback;
 use crate::types::{Proposal, Raft, TypeConfig, log_id};
-use crate::waiting::Waiting;
 use bytes::Bytes;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
+use pace::{Next, Pace};
+use queue::{
+    Answer, Proposer, QueueCapacity, QueueReceiver, QueueSender, Queued, proposal_queue, wanted,
+};
 use quorate_mvcc::{Command, Machines, Outcome};
 use quorate_seams::{Clock, Monotonic, SharedClock};
 use quorate_types::{LogIndex, Term};
@@ -39,6 +42,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use tokio::sync::oneshot;
+use waiting::Waiting;
 
 /// Limit of commands in one entry.
 const BATCH_COMMANDS: usize = 1024;

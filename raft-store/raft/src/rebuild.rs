@@ -7,9 +7,9 @@
 //! is changed before the state is installed: after a crash in between, it demands a state that is
 //! at least as new.
 
+use crate::consensus::inbound::decode_description;
 use crate::error::{Error, start_error};
-use crate::inbound::decode_description;
-use crate::log_store::{completion, decode_entry, from_log, to_log};
+use crate::node::log_store::{completion, decode_entry, from_log, to_log};
 use crate::options::Options;
 use crate::scratch::{Scratch, ScratchDir};
 use crate::snapshot::{self, ReceivedSnapshot};
@@ -230,7 +230,7 @@ fn last_membership(log: &RaftLog) -> Result<Option<Membership>, io::Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log_store::encode_entry;
+    use crate::node::log_store::encode_entry;
     use crate::tests::member::options_of;
     use crate::types::{Entry, log_id};
     use openraft::entry::RaftEntry;

@@ -1,6 +1,6 @@
 //! The `tracing` spans of consensus. They name members and sizes, never keys or values.
 
-use crate::membership::MembershipChange;
+use crate::types::members::MembershipChange;
 use quorate_types::MemberId;
 use tracing::field::Empty;
 use tracing::{Span, debug_span};

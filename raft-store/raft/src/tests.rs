@@ -5,10 +5,10 @@ mod distance;
 pub(crate) mod member;
 
 use crate::backlog::Backlog;
-use crate::log_store::LogStore;
+use crate::node::log_store::LogStore;
+use crate::node::state_machine::StateMachine;
 use crate::scratch::Scratch;
 use crate::state_handle::StateHandle;
-use crate::state_machine::StateMachine;
 use crate::types::TypeConfig;
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};

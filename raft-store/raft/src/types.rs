@@ -3,8 +3,12 @@
 //! Invariants: `leader_id_std` is used, so that a log id is (term, index) as in etcd; no openraft
 //! type leaves this crate.
 
-use crate::callback::Callback;
+pub(crate) mod attempt;
+pub(crate) mod callback;
+pub(crate) mod members;
+
 use bytes::Bytes;
+use callback::Callback;
 use openraft::impls::leader_id_std;
 use openraft::{OptionalSend, RaftTypeConfig};
 use quorate_mvcc::Outcome;
@@ -39,7 +43,7 @@ impl RaftTypeConfig for TypeConfig {
     type ErrorSource = openraft::impls::BoxedErrorSource;
 }
 
-pub(crate) type Raft = openraft::Raft<TypeConfig, crate::state_machine::StateMachine>;
+pub(crate) type Raft = openraft::Raft<TypeConfig, crate::node::state_machine::StateMachine>;
 
 // Spelled out, not openraft's aliases of associated types: the compiler takes an `impl From<_>` for
 // such an alias to cover any type, and then rejects blanket impls in every program that links us.
@@ -53,7 +57,7 @@ pub(crate) type Membership = openraft::Membership<u64, Node>;
 pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
 pub(crate) type Snapshot =
-    openraft::Snapshot<CommittedLeaderId, Membership, crate::state_machine::SnapshotData>;
+    openraft::Snapshot<CommittedLeaderId, Membership, crate::node::state_machine::SnapshotData>;
 
 /// A log id from its two numbers.
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {

@@ -1,11 +1,11 @@
 //! Members in the simulated world whose flushes stall.
 
 use crate::consensus::Consensus;
-use crate::log_store::from_log;
-use crate::membership::MembershipChange;
-use crate::retention::Retention;
+use crate::consensus::retention::Retention;
+use crate::node::log_store::from_log;
 use crate::tests::member::{NoPeers, UnaryTransport, follow, options_of, start};
 use crate::transport::{CallError, Inbound, Method, Peer, Transport};
+use crate::types::members::MembershipChange;
 use crate::types::{Entry, Payload, Proposal, TypeConfig, Vote, log_id};
 use crate::wire::{self, Envelope, HelloResponse};
 use bytes::Bytes;

@@ -13,9 +13,9 @@ mod format;
 mod tests;
 
 use crate::consensus::Consensus;
-use crate::membership::{ClusterMember, Role};
 use crate::scratch::Scratch;
 use crate::snapshot::{OutgoingSnapshot, Traffic, receive_in_place};
+use crate::types::members::{ClusterMember, Role};
 use crate::types::{Membership, Node, StoredMembership, Vote, log_id};
 use crate::wire::{encode_membership, encode_vote};
 use bytes::Bytes;

@@ -1,8 +1,8 @@
 //! A member in the simulated world, with a database and a transport supplied by the test.
 
+use crate::consensus::retention::Retention;
 use crate::consensus::{Consensus, Parts};
 use crate::options::{Options, Timing};
-use crate::retention::Retention;
 use crate::transport::{CallError, Inbound, Method, Peer, Transport};
 use crate::types::{TypeConfig, Vote};
 use crate::wire::{self, Envelope};

@@ -1,4 +1,4 @@
-//! The message of [`crate::announcement`].
+//! The message of [`crate::consensus::announcement`].
 
 use super::{WireError, decode};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The message of [`crate::comparison`].
+//! The message of [`crate::node::comparison`].
 
 use super::{WireError, decode};
 use bytes::Bytes;

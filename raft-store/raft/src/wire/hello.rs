@@ -1,8 +1,8 @@
-//! The messages of [`crate::hello`].
+//! The messages of [`crate::network::hello`].
 
 use super::entry::LogIdMsg;
 use super::{WireError, decode, encode_message};
-use crate::rollback::LogProgress;
+use crate::network::rollback::LogProgress;
 use crate::types::LogId;
 use bytes::Bytes;
 use quorate_mvcc::{FIRST_RELEASE, supported_version};

@@ -1,7 +1,7 @@
 //! Changes of the membership, and their results.
 
 use super::{WireError, decode, encode_message, required};
-use crate::membership::{ClusterMember, MembershipChange, MembershipError, Role};
+use crate::types::members::{ClusterMember, MembershipChange, MembershipError, Role};
 use bytes::Bytes;
 use quorate_types::{ClusterId, MemberId};
 

@@ -19,10 +19,10 @@
 
 use crate::consensus::Consensus;
 use crate::error::{Error, REPLACE, start_error};
-use crate::inquiry::{self, NoAnswer};
-use crate::log_store::{LogStore, from_log};
+use crate::network::inquiry::{self, NoAnswer};
+use crate::node::log_store::{LogStore, from_log};
+use crate::node::state_machine::{StateMachine, applied_id};
 use crate::options::Options;
-use crate::state_machine::{StateMachine, applied_id};
 use crate::transport::{Lane, Peer, Transport};
 use crate::types::{LogId, StoredMembership, Vote};
 use crate::wire::{self, Envelope, HelloRequest, decode_vote};

@@ -9,10 +9,10 @@
 //! has been committed by the time it ends. A batch is written by a separate thread only if that
 //! takes long and more entries are already committed: then the call returns to openraft at once,
 //! and the next call reports a failure. An entry with a command of the application ends its batch,
-//! and waits between the stages for [`crate::comparison`].
+//! and waits between the stages for [`crate::node::comparison`].
 
-use crate::comparison::Comparison;
-use crate::invariants::check_apply;
+use crate::node::comparison::Comparison;
+use crate::node::invariants::check_apply;
 use crate::scratch::ScratchDir;
 use crate::state_handle::StateHandle;
 use crate::task_bundle::{move_to_blocking_thread, yield_soon};

@@ -6,8 +6,8 @@
 //! Invariants: the queue is bounded, so that a slow member does not run out of memory; a command
 //! that is rejected here, or whose caller has given up, is never proposed.
 
-use crate::attempt::Attempt;
 use crate::backlog::Backlog;
+use crate::types::attempt::Attempt;
 use bytes::Bytes;
 use futures::FutureExt;
 use quorate_mvcc::Outcome;

@@ -5,7 +5,7 @@
 //! starts, and to decide whether the cluster's version may rise.
 
 use crate::consensus::Consensus;
-use crate::raft_node::RaftNode;
+use crate::node::RaftNode;
 use crate::transport::{Lane, Method, Peer};
 use crate::wire::{self, HelloResponse};
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use quorate_mvcc::supported_version;
 use quorate_types::MemberId;
 
 /// Asks several members; returns the answers that arrive in time. The caller must take a missing
-/// answer for a no, and otherwise use [`crate::inquiry`].
+/// answer for a no, and otherwise use [`crate::network::inquiry`].
 pub(crate) async fn ask(
     node: &RaftNode,
     members: Vec<(MemberId, String)>,

@@ -1,16 +1,16 @@
 //! Serves the calls of other members: elections, replication, snapshots, and requests that they
 //! forward to the leader.
 
-use crate::attempt::Attempt;
 use crate::consensus::Consensus;
-use crate::membership::ClusterMember;
-use crate::proposal_queue::Answer;
+use crate::node::state_machine::SnapshotData;
+use crate::proposals::queue::Answer;
 use crate::runtime::with_distance;
 use crate::span;
-use crate::state_machine::SnapshotData;
 use crate::task_bundle::stream_with_tasks;
 use crate::transport::{Inbound, Method};
 use crate::types::Snapshot;
+use crate::types::attempt::Attempt;
+use crate::types::members::ClusterMember;
 use crate::wire::{self, HelloResponse};
 use bytes::Bytes;
 use futures::StreamExt;

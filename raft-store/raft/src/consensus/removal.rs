@@ -8,9 +8,9 @@
 //! added yet does not count as removed.
 
 use crate::consensus::Consensus;
-use crate::inbound::decode_description;
-use crate::membership::{ClusterMember, Role};
+use crate::consensus::inbound::decode_description;
 use crate::transport::{Lane, Method, Peer};
+use crate::types::members::{ClusterMember, Role};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;

@@ -54,7 +54,7 @@ impl LoneEntries {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log_store::encode_entry;
+    use crate::node::log_store::encode_entry;
     use crate::types::{Payload, Proposal, Vote, log_id};
     use openraft::entry::RaftEntry;
 

@@ -1,7 +1,8 @@
 //! Translates a change of the membership for openraft, and checks whether it may be made now.
 
-use super::{ClusterMember, Members, MembershipChange, MembershipError, Role};
+use super::Members;
 use crate::types::Node;
+use crate::types::members::{ClusterMember, MembershipChange, MembershipError, Role};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
 use quorate_seams::Moment;

@@ -4,8 +4,8 @@
 //! requesting member saw. A request can arrive late or twice, and could otherwise re-add a member
 //! that has since been removed, or restore an outdated address.
 
-use super::{ClusterMember, MembershipChange, MembershipError};
 use crate::types::LogId;
+use crate::types::members::{ClusterMember, MembershipChange, MembershipError};
 use crate::wire::{self, LogIdMsg, WireError};
 use bytes::Bytes;
 
@@ -63,9 +63,9 @@ fn decode_seen(body: &Bytes) -> Result<Option<LogId>, WireError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::attempt::Attempt;
     use crate::tests::member::{first_of, follow};
     use crate::transport::{CallError, Method, Peer, Transport};
+    use crate::types::attempt::Attempt;
     use crate::types::log_id;
     use futures::stream::BoxStream;
     use quorate_macros::async_impl;

@@ -6,9 +6,9 @@
 //! state has no log of its own.
 
 use crate::backlog::Backlog;
-use crate::invariants::{check_committed, check_truncation, check_vote};
-use crate::lone_entries::LoneEntries;
-use crate::sole_leader::SoleLeader;
+use crate::node::invariants::{check_committed, check_truncation, check_vote};
+use crate::node::lone_entries::LoneEntries;
+use crate::node::sole_leader::SoleLeader;
 use crate::state_handle::StateHandle;
 use crate::task_bundle::may_wait_for_disk;
 use crate::types::{Entry, LogId, Payload, TypeConfig, Vote, log_id};

@@ -4,13 +4,13 @@
 //! The futures are declared to be `Send`. Otherwise the compiler would prove it again at each
 //! `await`, through all of openraft, which would dominate the time to compile `quorate-member`.
 
-use crate::attempt::Attempt;
 use crate::consensus::{Consensus, Inner};
 use crate::leader_client::{LeaderClient, LeaderRequest};
 use crate::linearizer::Linearizer;
-use crate::proposal_queue::Answer;
+use crate::proposals::queue::Answer;
 use crate::span;
 use crate::transport::{CallError, Lane, Method, Peer};
+use crate::types::attempt::Attempt;
 use crate::wire::Reply;
 use bytes::Bytes;
 use futures::future::BoxFuture;

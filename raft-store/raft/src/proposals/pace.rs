@@ -4,7 +4,7 @@
 //! new commands. These three steps should overlap, each with a different entry. So while applying
 //! all commands would take longer than committing them, an entry takes half of the commands in
 //! flight; otherwise it takes all queued ones. Many commands are applied in two stages, see
-//! [`crate::applier`]: then an entry takes a third, so that each stage has one. An entry that is
+//! [`crate::node::applier`]: then an entry takes a third, so that each stage has one. An entry that is
 //! still on its way to disk delays the next one briefly: the commands that arrive meanwhile would
 //! have to wait for that disk anyway, and share its next write. Between distant members, the
 //! entries are spread over the round trip, so that no command waits for a commit before it starts.
@@ -109,7 +109,7 @@ impl Pace {
     }
 
     /// Records the round trip that the last entry has before it, if the members are distant. Entries
-    /// for [`crate::comparison`] are applied one in each round trip, so more would only pile up.
+    /// for [`crate::node::comparison`] are applied one in each round trip, so more would only pile up.
     pub(crate) fn travel(
         &mut self,
         distance: Option<Duration>,

@@ -11,20 +11,19 @@ mod forwarded;
 mod incarnations;
 mod joint;
 mod plan;
-mod types;
 
 pub(crate) use incarnations::keep_incarnations;
 pub(crate) use joint::finish_changes;
-pub use types::{ClusterMember, Follower, MembershipChange, MembershipError, Role};
 
-use crate::attempt::Attempt;
 use crate::consensus::{Consensus, Inner};
 use crate::incarnation::LogIncarnation;
 use crate::leader_client::LeaderRequest;
 use crate::linearizer::Linearizer;
-use crate::raft_node::RaftNode;
+use crate::node::RaftNode;
 use crate::span;
 use crate::transport::Method;
+use crate::types::attempt::Attempt;
+use crate::types::members::{ClusterMember, Follower, MembershipChange, MembershipError, Role};
 use crate::types::{LogId, TypeConfig};
 use bytes::Bytes;
 use forwarded::Answer;

@@ -6,10 +6,10 @@
 //! [`crate::incarnation`].
 
 use crate::error::{Error, start_error};
-use crate::hello;
 use crate::incarnation::LogIncarnation;
-use crate::leadership::LeadershipWatch;
-use crate::raft_node::RaftNode;
+use crate::network::hello;
+use crate::node::RaftNode;
+use crate::node::leadership::LeadershipWatch;
 use crate::types::Node;
 use quorate_seams::Backoff;
 use quorate_seams::{TaskSet, timeout};

@@ -5,8 +5,8 @@
 //!
 //! Invariant: every caller is answered exactly once, with the outcome of its own command.
 
-use crate::attempt::Attempt;
-use crate::proposal_queue::{Answer, Proposer};
+use crate::proposals::queue::{Answer, Proposer};
+use crate::types::attempt::Attempt;
 use quorate_mvcc::Reply;
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;

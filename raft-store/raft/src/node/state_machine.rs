@@ -1,12 +1,12 @@
-//! openraft's state machine over [`quorate_mvcc::Mvcc`]; [`crate::applier`] applies the entries.
+//! openraft's state machine over [`quorate_mvcc::Mvcc`]; [`crate::node::applier`] applies the entries.
 //!
 //! Invariants: a snapshot is the state itself. Building one makes the state durable, so that the
 //! log can be purged; a copy is made only when a snapshot is sent. Entries may be applied from
 //! openraft's point of view and not written yet: a new snapshot ends with the last written entry,
 //! and everything else that openraft requests from the state waits until all are written.
 
-use crate::applier::{Applier, Fault};
-use crate::comparison::Comparison;
+use crate::node::applier::{Applier, Fault};
+use crate::node::comparison::Comparison;
 use crate::scratch::{Scratch, ScratchDir};
 use crate::span;
 use crate::state_handle::StateHandle;

@@ -4,10 +4,10 @@
 //! with every entry, and publishes every change. Requests read the leader here, and the member's
 //! owner the reason why it ended.
 
-use crate::applier::Fault;
 use crate::error::Error;
 use crate::incarnation::LogIncarnation;
-use crate::lone_entries::LoneEntries;
+use crate::node::applier::Fault;
+use crate::node::lone_entries::LoneEntries;
 use crate::peers::Peers;
 use crate::types::{Raft, TypeConfig};
 use openraft::async_runtime::WatchReceiver;

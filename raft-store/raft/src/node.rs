@@ -1,6 +1,15 @@
 //! This member's openraft instance, with the options, the clock and the transport that it was
 //! started with: shared by all components of consensus.
 
+pub(crate) mod applier;
+pub(crate) mod comparison;
+pub(crate) mod invariants;
+pub(crate) mod leadership;
+pub(crate) mod log_store;
+pub(crate) mod lone_entries;
+pub(crate) mod sole_leader;
+pub(crate) mod state_machine;
+
 use crate::options::{Options, Timing};
 use crate::peers::Peers;
 use crate::transport::Transport;

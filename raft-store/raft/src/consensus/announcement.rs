@@ -9,7 +9,7 @@
 //! take its place.
 
 use crate::consensus::Consensus;
-use crate::inquiry;
+use crate::network::inquiry;
 use crate::transport::{CallError, Lane, Method, Peer};
 use crate::types::Node;
 use crate::wire::{self, Announcement};

@@ -2,7 +2,7 @@
 //! why.
 
 use super::Members;
-use crate::hello;
+use crate::network::hello;
 use crate::types::Node;
 use openraft::ChangeMembers;
 use quorate_seams::{SharedClock, timeout};

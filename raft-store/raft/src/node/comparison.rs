@@ -1,7 +1,7 @@
 //! Compares the results of the application's commands among members, because nothing but the
 //! application makes them deterministic.
 //!
-//! This happens between the two stages of [`crate::applier`]. A member computes an entry, and
+//! This happens between the two stages of [`crate::node::applier`]. A member computes an entry, and
 //! writes it only if its result counts, see [`tally`]. Otherwise it fetches the state of another
 //! member, and meanwhile goes on voting and appending like any member that lags.
 //!
@@ -11,9 +11,9 @@
 mod exchange;
 mod tally;
 
+use crate::node::RaftNode;
 use crate::options::Options;
 use crate::peers::Peers;
-use crate::raft_node::RaftNode;
 use crate::scratch::Scratch;
 use crate::snapshot::{self, ReceivedSnapshot};
 use crate::transport::{Lane, Peer, Transport};
