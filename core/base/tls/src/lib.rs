@@ -4,8 +4,8 @@
 mod certificate;
 mod config;
 mod constraints;
-mod deprecated;
 mod handshake;
+mod legacy;
 mod names;
 mod path;
 mod pem;
@@ -19,13 +19,13 @@ mod verifier;
 pub mod x509;
 
 pub use config::{HTTP1, HTTP2, client_builder, client_config, server_builder};
-#[allow(deprecated, reason = "released API")]
-pub use deprecated::{
-    ca_verifier, client_verifier, roots_in, roots_in_pem, server_verifier, system_roots,
-};
 pub use handshake::AnyServer;
 #[doc(hidden)]
 pub use handshake::{client_schemes, verify_handshake};
+#[allow(deprecated, reason = "released API")]
+pub use legacy::{
+    ca_verifier, client_verifier, roots_in, roots_in_pem, server_verifier, system_roots,
+};
 pub use names::is_valid_for_host;
 pub use pem::{certificates_in_pem, certified_key};
 pub use provider::provider;

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests panic")]
 
 mod chains;
-mod deprecated;
+mod legacy;
 mod only_verifier;
 mod provider;
 mod system;
