@@ -1,16 +1,18 @@
 //! The executor, which forwards each call to the pod concerned.
 
 use crate::cgroup::Subtree;
-use crate::container::Container;
-use crate::convert::idle;
-use crate::feed::Feed;
-use crate::isolation::Isolation;
-use crate::launch::{HostFeatures, Launch, shares};
+use crate::client::feed::Feed;
+use crate::client::pod::Pod;
+use crate::client::session;
 use crate::options::ProcessOptions;
-use crate::pod::Pod;
+use crate::os::usage;
+use crate::prepare::{image, nsswitch, work_dir};
 use crate::procfs::Process;
+use crate::protocol::container::Container;
+use crate::protocol::convert::idle;
+use crate::protocol::isolation::Isolation;
+use crate::protocol::launch::{HostFeatures, Launch, shares};
 use crate::shim::{can_mount, can_sandbox, has_landlock};
-use crate::{image, nsswitch, session, usage, work_dir};
 use futures::stream::BoxStream;
 use quorate_executor::{
     Capabilities, Error, Event, ExecConfig, ExecSession, Executor, Found, Health, Observed,

@@ -52,44 +52,24 @@
 //! ```
 
 mod cgroup;
-mod container;
-mod context;
-mod convert;
-mod ensure;
-mod environment;
-mod exec_request;
+mod client;
 mod executor;
-mod feed;
-mod image;
-mod isolation;
-mod launch;
 mod legacy;
-mod lock;
-mod nsswitch;
-mod offline;
 mod options;
-mod pod;
-mod probe;
-mod records;
-mod scm_rights;
+mod os;
+mod prepare;
+mod protocol;
 mod seccomp;
-mod self_exec;
-mod session;
 mod shim;
-mod systemd;
-mod terminal;
 pub mod testing;
-mod usage;
-mod wire;
-mod work_dir;
 
 use quorate_executor::procfs;
 
 pub use cgroup::{Unenforced, check_limits, remove_cgroups};
-#[doc(hidden)]
-pub use container::Container;
 pub use executor::ProcessExecutor;
 pub use options::{ProcessOptions, ShimCommand};
+#[doc(hidden)]
+pub use protocol::container::Container;
 #[doc(hidden)]
 pub use seccomp::SeccompProfile;
 pub use shim::maybe_shim;

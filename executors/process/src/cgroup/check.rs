@@ -3,8 +3,8 @@
 use super::groups::CONTROLLERS;
 use super::subtree::{Host, PARENT, writable};
 use crate::ProcessExecutor;
+use crate::os::systemd::Manager;
 use crate::shim::can_mount;
-use crate::systemd::Manager;
 use quorate_executor::Capabilities;
 use quorate_executor::cgroup::Cgroup;
 use std::fs;

@@ -153,7 +153,7 @@ impl Controllers {
     /// Removes the groups that an OCI runtime has added for a task that has ended, or for a whole pod.
     pub(crate) fn remove_runtime_groups(&self, pod: &Uid, task: Option<&TaskId>) {
         let Some(own) = self.pids.as_ref().filter(|own| !own.unified) else { return };
-        for parent in crate::container::in_all_hierarchies(&own.dir) {
+        for parent in crate::protocol::container::in_all_hierarchies(&own.dir) {
             match task {
                 Some(task) => of_task(&parent, task).remove(),
                 None => Self { pids: Some(parent), ..Self::default() }.remove_groups(pod),

@@ -7,8 +7,8 @@
 //! systemd removes a scope without processes. So the executor keeps one in it, a `cat` that ends
 //! with the agent. The scope goes when both the agent and its pods have gone.
 
-use crate::context::Context;
-use crate::systemd::Manager;
+use crate::os::context::Context;
+use crate::os::systemd::Manager;
 use quorate_seams::OsDisk;
 use quorate_types::fnv;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

@@ -13,8 +13,8 @@
 use super::check::Unenforced;
 use super::groups::{CONTROLLERS, Controllers};
 use super::scope::{self, Scope};
-use crate::context::Context;
-use crate::systemd::{self, Manager, Unit};
+use crate::os::context::Context;
+use crate::os::systemd::{self, Manager, Unit};
 use quorate_executor::cgroup::Cgroup;
 use quorate_seams::OsDisk;
 use quorate_seams::sync::Mutex;

@@ -1,8 +1,8 @@
 //! The shim's connections. Reading and writing frames never blocks.
 
 use super::setup::log_error;
-use crate::scm_rights;
-use crate::wire::{Inbox, Reply, Request, decode, encode};
+use crate::os::scm_rights;
+use crate::protocol::wire::{Inbox, Reply, Request, decode, encode};
 use quorate_seams::Monotonic;
 use rustix::io::Errno;
 use rustix::net::{SendFlags, SocketFlags, accept_with, send};

@@ -1,4 +1,4 @@
-//! The namespaces of an [isolated](crate::isolation) pod, which all its tasks share: for process
+//! The namespaces of an [isolated](crate::protocol::isolation) pod, which all its tasks share: for process
 //! IDs, and for the memory of `/dev/shm`.
 //!
 //! Reapers run inside the PID namespace, because only there they adopt the orphans of their tasks.
@@ -10,7 +10,7 @@
 use super::mount_points::{clone, place, tmpfs};
 use super::sandbox::Sandbox;
 use super::{landlock_rules, sys};
-use crate::context::Context;
+use crate::os::context::Context;
 use quorate_executor::Descriptor;
 use rustix::fs::{CWD, FsWord, Mode, OFlags, PROC_SUPER_MAGIC, openat, statfs};
 use rustix::io::Errno;

@@ -5,7 +5,7 @@
 //! the reaper copies between that terminal and the agent's.
 
 use super::receive_terminal;
-use crate::exec_request::ExecStatus;
+use crate::protocol::exec_request::ExecStatus;
 use crate::shim::sys;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{OFlags, fcntl_setfl};

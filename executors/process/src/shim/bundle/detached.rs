@@ -4,7 +4,7 @@
 //! also wait for whatever the command leaves in the background.
 
 use super::{console, read_pid};
-use crate::exec_request::ExecStatus;
+use crate::protocol::exec_request::ExecStatus;
 use crate::shim::exec::{Program, Streams};
 use crate::shim::sys;
 use rustix::fs::unlink;

@@ -1,7 +1,7 @@
 //! The mounts of a bundle: its own directory, the root file system and the volumes.
 
 use super::{Bundle, create, path_of};
-use crate::context::Context;
+use crate::os::context::Context;
 use crate::shim::mount_points::{clone, is_directory, place, tmpfs};
 use crate::shim::pod_namespaces::shared_memory_of;
 use crate::shim::sys;

@@ -5,8 +5,8 @@
 //! protocol, and a shim rejects newer versions. A newer agent keeps using old versions for as long
 //! as old shims may exist.
 
+use super::launch::Launch;
 use crate::cgroup::Group;
-use crate::launch::Launch;
 use quorate_executor::{ExitRecord, Started, Stop, TaskId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

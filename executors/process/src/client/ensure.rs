@@ -7,10 +7,10 @@
 //! Invariant: the command uses no `pre_exec`, working directory or other user. Therefore std starts
 //! the shim with `posix_spawn`, whose cost does not grow with the agent's memory.
 
-use crate::convert::unreachable;
-use crate::lock::PodLock;
-use crate::offline::settle;
-use crate::records::{Records, SOCKET};
+use super::lock::PodLock;
+use super::offline::settle;
+use crate::protocol::convert::unreachable;
+use crate::protocol::records::{Records, SOCKET};
 use crate::shim::{CGROUP_VARIABLE, MARKER};
 use quorate_executor::Error;
 use quorate_seams::Clock;

@@ -10,8 +10,8 @@
 //!
 //! Invariant: no arguments or variables are written, because they may hold the values of Secrets.
 
+use super::launch::Launch;
 use crate::cgroup::Group;
-use crate::launch::Launch;
 use quorate_executor::{ExitCause, ExitRecord, TaskId, record};
 use quorate_seams::disk::{OsDisk, replace};
 use quorate_types::Uid;

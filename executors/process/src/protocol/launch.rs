@@ -4,10 +4,10 @@
 //! The agent creates it from a `TaskConfig` and sends it to the shim, which keeps it in memory. The task's
 //! record gets it without the values that may come from Secrets.
 
+use super::container::Container;
+use super::environment::{DEFAULT_PATH, variables};
+use super::isolation::{DEFAULT_PIDS, Isolation};
 use crate::cgroup::{Controllers, Group};
-use crate::container::Container;
-use crate::environment::{DEFAULT_PATH, variables};
-use crate::isolation::{DEFAULT_PIDS, Isolation};
 use crate::shim::check_security;
 use quorate_executor::{
     Console, Error, Mount, MountPropagation, NamespaceMode, Seccomp, Security, Sysctl,
@@ -24,7 +24,7 @@ pub(crate) struct Launch {
     /// Program and arguments; empty only in a record.
     pub(crate) argv: Vec<String>,
     pub(crate) env: Vec<(String, String)>,
-    /// The one that the task asks for, or that of [`crate::work_dir`], or else `/`.
+    /// The one that the task asks for, or that of [`crate::prepare::work_dir`], or else `/`.
     pub(crate) cwd: PathBuf,
     pub(crate) log: PathBuf,
     /// Input and terminal. Records of earlier releases lack this field and all that follow.

@@ -1,12 +1,12 @@
 //! Checks whether a program can become a shim, before any pod depends on it.
 //!
 //! The program is executed with an invalid directory, and has to reject it as a shim does. The
-//! running program is executed only if [`crate::self_exec`] finds no obstacle.
+//! running program is executed only if [`crate::options::self_exec`] finds no obstacle.
 
-use crate::convert::unreachable;
-use crate::launch::is_executable;
+use super::self_exec;
 use crate::options::ShimCommand;
-use crate::self_exec;
+use crate::protocol::convert::unreachable;
+use crate::protocol::launch::is_executable;
 use crate::shim::{MARKER, REFUSAL, REFUSAL_PROBE, USERNS_PROBE, is_unprivileged};
 use quorate_executor::Error;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

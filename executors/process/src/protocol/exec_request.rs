@@ -4,7 +4,7 @@
 //! The shim forwards the order to the reaper. The reaper reports the exit directly to the agent,
 //! through a pipe for this command. The shim keeps no state.
 
-use crate::scm_rights;
+use crate::os::scm_rights;
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use std::io;

@@ -2,8 +2,8 @@
 //!
 //! A background task per pod reads the subscription to its shim.
 
-use crate::pod::{Pod, read_reply};
-use crate::wire::Reply;
+use super::pod::{Pod, read_reply};
+use crate::protocol::wire::Reply;
 use futures::stream::BoxStream;
 use quorate_executor::{Event, Hints};
 use quorate_seams::sync::Mutex;

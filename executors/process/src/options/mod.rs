@@ -1,6 +1,9 @@
 //! Settings of a process executor.
 
-use crate::launch::is_executable;
+mod probe;
+mod self_exec;
+
+use crate::protocol::launch::is_executable;
 use quorate_images::Blobs;
 use std::io;
 use std::path::PathBuf;
@@ -93,7 +96,7 @@ impl ShimCommand {
     /// The path to execute.
     pub(crate) fn program(&self) -> PathBuf {
         match self {
-            Self::SelfExec => PathBuf::from(crate::self_exec::PROGRAM),
+            Self::SelfExec => PathBuf::from(self_exec::PROGRAM),
             Self::Program(path) => path.clone(),
         }
     }

@@ -4,7 +4,7 @@
 //! The kernel lets a process read, trace and signal all others of its user, and a pod chooses its
 //! user freely. So a pod without rights on its node gets namespaces in which no other pod exists.
 
-use crate::image::Image;
+use crate::prepare::image::Image;
 use quorate_executor::{Error, Mount, TaskConfig};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirBuilder};

@@ -4,10 +4,10 @@
 //! was started counts as exited only after its process is proven to be gone. A full disk, on which
 //! exits cannot be recorded, does not prevent tasks from being observed and removed.
 
-use crate::convert;
-use crate::lock::PodLock;
+use super::lock::PodLock;
 use crate::procfs::Process;
-use crate::records::{Records, Stored, lost};
+use crate::protocol::convert;
+use crate::protocol::records::{Records, Stored, lost};
 use quorate_executor::{Error, Found, Observed, TaskId};
 use quorate_seams::Clock;
 use rustix::process::Signal;

@@ -5,11 +5,11 @@
 //! reaper discards the output. For the main process of a task, the shim forwards the output, because that
 //! also goes to the log, and hands over the descriptor of the input.
 
-use crate::convert::unreachable;
-use crate::exec_request::ExecStatus;
-use crate::pod::Pod;
-use crate::terminal;
-use crate::wire::{Inbox, Reply, decode};
+use super::pod::Pod;
+use crate::os::terminal;
+use crate::protocol::convert::unreachable;
+use crate::protocol::exec_request::ExecStatus;
+use crate::protocol::wire::{Inbox, Reply, decode};
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::future::BoxFuture;

@@ -5,9 +5,9 @@
 //! by default, which must match the digest if there is one; and the empty string for a task whose
 //! command is an absolute path.
 
+use super::work_dir::hides;
 use crate::executor::Shared;
-use crate::launch::{Launch, is_executable};
-use crate::work_dir::hides;
+use crate::protocol::launch::{Launch, is_executable};
 use quorate_executor::{Descriptor, Error, Mount, Pull, Security, is_plain_name};
 use quorate_images::{Digest, ImageOptions, Platform, Reference};
 use quorate_seams::spawn_blocking;

@@ -5,7 +5,7 @@
 //!
 //! The directory is empty at first, is shared by all runs of the task, and goes with the pod.
 
-use crate::launch::Launch;
+use crate::protocol::launch::Launch;
 use quorate_executor::{Error, Mount, TaskConfig};
 use std::fs::DirBuilder;
 use std::io;

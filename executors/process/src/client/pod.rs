@@ -4,16 +4,16 @@
 //! Each request uses its own connection. A request without a response therefore needs no clean-up,
 //! and all requests can be repeated.
 
+use super::ensure::{Ensured, ensure, in_dir};
+use super::offline::Offline;
+use super::session::Attached;
 use crate::cgroup::Group;
-use crate::convert::{idle, unexpected, unreachable};
-use crate::ensure::{Ensured, ensure, in_dir};
 use crate::executor::{KIND, Shared};
-use crate::launch::Launch;
-use crate::offline::Offline;
-use crate::records::Records;
-use crate::scm_rights;
-use crate::session::Attached;
-use crate::wire::{Inbox, Op, Refusal, Reply, Request, State, announced, decode, encode};
+use crate::os::scm_rights;
+use crate::protocol::convert::{idle, unexpected, unreachable};
+use crate::protocol::launch::Launch;
+use crate::protocol::records::Records;
+use crate::protocol::wire::{Inbox, Op, Refusal, Reply, Request, State, announced, decode, encode};
 use quorate_executor::{Error, ExecConfig, Found, Observed, Started, Stop, TaskId};
 use quorate_seams::{Monotonic, SystemClock, spawn_blocking, timeout};
 use quorate_types::Uid;

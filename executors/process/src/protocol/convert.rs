@@ -1,8 +1,8 @@
 //! Converts states and errors of the shim and the records to those of the executor API.
 
+use super::records::Stored;
+use super::wire::{Refusal, Reply, State};
 use crate::executor::KIND;
-use crate::records::Stored;
-use crate::wire::{Refusal, Reply, State};
 use quorate_executor::{Error, Observed, TaskId};
 
 impl From<State> for Observed {

@@ -1,0 +1,8 @@
+//! The agent's side of a shim: starts it, calls it, and acts in its place when it is gone.
+
+mod ensure;
+pub(crate) mod feed;
+mod lock;
+mod offline;
+pub(crate) mod pod;
+pub(crate) mod session;

@@ -1,0 +1,5 @@
+//! Turns a task's configuration into what the shim runs, and creates the files that it needs.
+
+pub(crate) mod image;
+pub(crate) mod nsswitch;
+pub(crate) mod work_dir;

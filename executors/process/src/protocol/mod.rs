@@ -1,0 +1,10 @@
+//! What agent, shim and reapers tell each other, over sockets and in files.
+
+pub(crate) mod container;
+pub(crate) mod convert;
+pub(crate) mod environment;
+pub(crate) mod exec_request;
+pub(crate) mod isolation;
+pub(crate) mod launch;
+pub(crate) mod records;
+pub(crate) mod wire;
