@@ -1,7 +1,7 @@
 //! Checks requests and limits against a limit range. The messages follow those of Kubernetes. Pure.
 
 use super::Limit;
-use super::amounts::{self, Amounts, containers, read};
+use crate::objects::amounts::{self, Amounts, containers, read};
 use quorate_resources::Object;
 
 /// The most violations that a refusal lists. Beyond them, no further limit is checked.

@@ -1,11 +1,10 @@
 //! Limit ranges: admission that sets default requests and limits, and rejects pods and claims
 //! outside of the bounds.
 
-pub(crate) mod amounts;
 mod check;
 
 use crate::admission::local_read;
-use amounts::{Amounts, read};
+use crate::objects::amounts::{Amounts, read};
 use quorate_kinds::LimitRange;
 use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};

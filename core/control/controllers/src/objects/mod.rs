@@ -1,5 +1,6 @@
 //! Reads, edits and commits API objects, for all controllers.
 
+pub(crate) mod amounts;
 pub(crate) mod canonical;
 pub(crate) mod condition;
 pub(crate) mod edit;

@@ -1,6 +1,6 @@
 //! Helpers for pods that several controllers use.
 
-use crate::limits::amounts::containers;
+use crate::objects::amounts::containers;
 use crate::objects::nodes;
 use quorate_kinds::Pod;
 use quorate_reconcile::{CacheChange, Snapshot};

@@ -3,7 +3,7 @@
 //! The names of resources are those of "Resource Quotas" in the Kubernetes documentation.
 
 use super::scope::Scope;
-use crate::limits::amounts::{self, Amounts, add, read};
+use crate::objects::amounts::{self, Amounts, add, read};
 use crate::objects::pods;
 use quorate_resources::pod::quantity;
 use quorate_resources::{KindInfo, Object};

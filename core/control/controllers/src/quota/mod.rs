@@ -11,7 +11,7 @@ mod scope;
 mod usage;
 
 use crate::admission::local_read;
-use crate::limits::amounts::{Amounts, add, read};
+use crate::objects::amounts::{Amounts, add, read};
 use crate::objects::{edit, namespaces, pods};
 use crate::workload::cache::WorkloadCache;
 use count::Bounds;

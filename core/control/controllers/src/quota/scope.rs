@@ -1,6 +1,6 @@
 //! Decides to which objects a quota with scopes applies. Pure.
 
-use crate::limits::amounts;
+use crate::objects::amounts;
 use quorate_resources::{KindInfo, Object};
 use quorate_types::Quantity;
 use serde_json::Value;

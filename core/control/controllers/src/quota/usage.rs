@@ -1,7 +1,7 @@
 //! The usage of a quota by the objects of a namespace, with totals.
 
 use super::count::Bounds;
-use crate::limits::amounts::Amounts;
+use crate::objects::amounts::Amounts;
 use crate::workload::cache::Version;
 use crate::workload::totals::Totals;
 use quorate_reconcile::Snapshot;

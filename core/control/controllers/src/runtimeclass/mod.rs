@@ -12,7 +12,7 @@ mod admission;
 
 pub(crate) use admission::PodRuntimeClass;
 
-use crate::limits::amounts::containers;
+use crate::objects::amounts::containers;
 use crate::objects::separate_commits::commit_separately;
 use crate::objects::{edit, pods};
 use quorate_kinds::runtime_class::{self, DOCKER, IS_DEFAULT, ImageSource, OCI, PROCESS};
