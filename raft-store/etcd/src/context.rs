@@ -1,24 +1,30 @@
 //! State shared by all services: the member, its clock, and the response headers.
 
 pub(crate) mod auth_options;
+pub(crate) mod checks;
 pub(crate) mod counts;
+pub(crate) mod large_revisions;
 
 use crate::calls::backlog::Backlog;
 use crate::calls::{CallMetrics, Rules};
 use crate::descriptors::Descriptors;
-use crate::http::CheckCounts;
 use crate::proto::etcdserverpb::ResponseHeader;
-use crate::services::auth::Passwords;
-use crate::services::watch::LargeRevisions;
-use crate::snapshot::Slots;
 use auth_options::{AuthOptions, TokenKind};
+use checks::CheckCounts;
 use counts::Counts;
+use large_revisions::LargeRevisions;
 use quorate_member::Member;
 use quorate_seams::SharedClock;
 use quorate_store::Store;
 use quorate_types::Revision;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
+
+/// Most passwords hashed or compared at a time; others wait.
+const MAX_CONCURRENT_HASHES: usize = 2;
+/// Most concurrent snapshots; others wait. Each uses a thread and keeps old files of the state.
+const MAX_CONCURRENT_SNAPSHOTS: usize = 4;
 
 /// Options for serving clients.
 #[derive(Clone, Debug)]
@@ -89,8 +95,8 @@ pub(crate) struct Shared {
     pub(crate) rules: Arc<Rules>,
     pub(crate) counts: Counts,
     pub(crate) checks: Vec<CheckCounts>,
-    pub(crate) passwords: Passwords,
-    pub(crate) snapshots: Slots,
+    pub(crate) hashes: Arc<Semaphore>,
+    pub(crate) snapshots: Arc<Semaphore>,
     status: tokio::sync::watch::Receiver<quorate_store::Status>,
 }
 
@@ -104,17 +110,15 @@ impl Shared {
             member.core().tokens().set_ttl(ttl);
         }
         member.core().set_max_request_bytes(options.max_request_bytes);
-        let passwords = Passwords::default();
         let descriptors = Descriptors::load();
         let call_metrics =
             CallMetrics::new(&descriptors, SharedClock::clone(&clock), options.extensive_metrics);
         let call_metrics = Arc::new(call_metrics);
         let election = member.timing().election_min;
         let rules = Arc::new(Rules::new(member, SharedClock::clone(&clock), election));
-        let (counts, checks) = (Counts::default(), crate::http::check_counts());
-        let (member, snapshots) = (member.clone(), Slots::default());
+        let (counts, checks) = (Counts::default(), checks::counts());
         Arc::new(Self {
-            member,
+            member: member.clone(),
             clock,
             options,
             backlog,
@@ -124,8 +128,8 @@ impl Shared {
             rules,
             counts,
             checks,
-            passwords,
-            snapshots,
+            hashes: Arc::new(Semaphore::new(MAX_CONCURRENT_HASHES)),
+            snapshots: Arc::new(Semaphore::new(MAX_CONCURRENT_SNAPSHOTS)),
             status,
         })
     }

@@ -7,6 +7,7 @@ use crate::proto::etcdserverpb as pb;
 use crate::proto::mvccpb;
 use bytes::Bytes;
 use pb::range_request::{SortOrder, SortTarget as PbTarget};
+use quorate_member::{Alarm, AlarmKind};
 use quorate_store::{
     Consistency, KeyRange, KeyValue, PutOp, RangeRequest, RangeResponse, RevisionFilter, Sort,
     SortTarget,
@@ -112,6 +113,14 @@ pub(crate) fn range_response(
         more: response.more,
         count: i64::try_from(response.count).unwrap_or(i64::MAX),
     }
+}
+
+pub(crate) fn wire_alarm(alarm: &Alarm) -> pb::AlarmMember {
+    let kind = match alarm.kind {
+        AlarmKind::NoSpace => pb::AlarmType::Nospace,
+        _ => pb::AlarmType::None,
+    };
+    pb::AlarmMember { member_id: alarm.member.0, alarm: kind.into() }
 }
 
 #[cfg(test)]

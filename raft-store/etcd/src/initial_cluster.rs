@@ -8,7 +8,6 @@ use quorate_member::net::Url;
 use quorate_member::{ClusterMember, Role};
 use quorate_seams::SharedClock;
 use quorate_types::{ClusterId, MemberId};
-use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY as SHA1, digest};
 use std::collections::BTreeMap;
 
 /// The members that form a cluster.
@@ -67,8 +66,7 @@ impl InitialCluster {
         let mut members: Vec<_> =
             by_name.into_iter().map(|(name, urls)| InitialMember::new(name, urls, token)).collect();
         members.sort_by_key(|member| member.id);
-        let ids = members.iter().flat_map(|member| member.id.0.to_be_bytes());
-        let cluster = ClusterId(first_number(&ids.collect::<Vec<u8>>()));
+        let cluster = identity::cluster_id(members.iter().map(|member| member.id));
         Ok(Self { cluster, members })
     }
 
@@ -88,7 +86,7 @@ impl InitialCluster {
 impl InitialMember {
     fn new(name: &str, mut peer_urls: Vec<String>, token: &str) -> Self {
         peer_urls.sort();
-        let id = MemberId(first_number((peer_urls.concat() + token).as_bytes()));
+        let id = identity::member_id(&peer_urls, token, None);
         Self { id, name: name.to_owned(), peer_urls }
     }
 
@@ -112,12 +110,6 @@ impl InitialMember {
 fn host(url: &str) -> &str {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     rest.split('/').next().unwrap_or_default()
-}
-
-/// The first eight bytes of the SHA-1 hash.
-pub(crate) fn first_number(bytes: &[u8]) -> u64 {
-    let hash = digest(&SHA1, bytes);
-    hash.as_ref().iter().take(8).fold(0, |number, byte| (number << 8) | u64::from(*byte))
 }
 
 #[cfg(test)]

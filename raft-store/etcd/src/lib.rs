@@ -6,8 +6,20 @@
 //! `/version` and `/metrics`. Use [`snapshot`] to move data from and to an etcd. `COMPATIBILITY.md`
 //! has the details.
 //!
-//! Every call passes the module `calls`, which checks and counts it; the gateway and the
-//! concurrency recipes (`concurrency`) use the services like any other client.
+//! The gateway and the concurrency recipes use the services like any other client.
+//!
+//! A part uses only those above it in this table:
+//!
+//! | part | job |
+//! |---|---|
+//! | `codec`, `proto`, `descriptors`, `errors`, `convert`, `version` | etcd's messages, and their conversion |
+//! | `config`, `initial_cluster` | etcd's flags, and the ids that follow from them |
+//! | `calls` | checks and counts every call |
+//! | `context` | what all services share |
+//! | `snapshot` | moves data from and to etcd |
+//! | `services` | the gRPC services |
+//! | `http` | the JSON gateway, health and metrics |
+//! | `server`, `launch`, `bin` | listen, and start a server from its configuration |
 //!
 //! Invariants: every request reaches the state with its caller's identity (`auth`). Messages,
 //! status codes and error texts are etcd's, because clients compare them. If a write may have taken

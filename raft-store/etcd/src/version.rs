@@ -1,9 +1,5 @@
 //! The etcd version that is reported to clients.
 
-use crate::context::Context;
-use axum::response::Response;
-use tonic::codegen::http::StatusCode;
-
 /// The cluster version if all members have this version: the same with the patch number set to 0.
 pub(crate) fn cluster_version(version: &str) -> String {
     let minor = version.rsplit_once('.').map_or(version, |(minor, _)| minor);
@@ -14,19 +10,6 @@ pub(crate) fn cluster_version(version: &str) -> String {
 pub(crate) fn minor(version: &str) -> (u32, u32) {
     let mut numbers = version.split('.').map(|number| number.parse().unwrap_or(0));
     (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0))
-}
-
-/// The response for `/version`; `Status` and the metrics report the same.
-pub(crate) async fn version(context: Context) -> Response {
-    let version = &context.options.version;
-    let cluster = cluster_version(version);
-    let body = match minor(version) >= (3, 6) {
-        true => format!(
-            r#"{{"etcdserver":"{version}","etcdcluster":"{cluster}","storage":"{cluster}"}}"#
-        ),
-        false => format!(r#"{{"etcdserver":"{version}","etcdcluster":"{cluster}"}}"#),
-    };
-    crate::http::json(StatusCode::OK, body)
 }
 
 #[cfg(test)]

@@ -1,12 +1,17 @@
 //! Counters of calls, by method.
 
 use crate::descriptors::{Descriptors, Kind};
-use crate::http::metrics::durations;
 use quorate_metrics::Histogram;
 use quorate_seams::sync::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+
+/// Upper bounds in microseconds: 1 ms and 13 doublings of it (etcd's buckets for its disks).
+const BOUNDS_MICROS: [u64; 14] = [
+    1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 64_000, 128_000, 256_000, 512_000, 1_024_000,
+    2_048_000, 4_096_000, 8_192_000,
+];
 
 /// Names of the gRPC status codes by number, as Go prints them.
 pub(crate) const CODES: [&str; 17] = [
@@ -83,7 +88,7 @@ impl CallMetrics {
         let methods: Vec<_> = descriptors
             .methods()
             .map(|(service, method, kind)| MethodCounts {
-                took: (extensive || is_timed(&method)).then(durations),
+                took: (extensive || is_timed(&method)).then(|| Histogram::new(&BOUNDS_MICROS)),
                 service,
                 method,
                 kind,

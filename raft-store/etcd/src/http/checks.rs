@@ -3,6 +3,7 @@
 use super::health::name;
 use super::only_get;
 use super::query::Query;
+use crate::context::checks::{Check, PATHS};
 use crate::context::{Context, Shared};
 use axum::Router;
 use axum::extract::RawQuery;
@@ -10,28 +11,10 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use quorate_types::ContextError;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use tonic::codegen::http::{StatusCode, header};
 
-/// The checks, with etcd's names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Check {
-    DataCorruption,
-    SerializableRead,
-    LinearizableRead,
-    NonLearner,
-}
-
 impl Check {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::DataCorruption => "data_corruption",
-            Self::SerializableRead => "serializable_read",
-            Self::LinearizableRead => "linearizable_read",
-            Self::NonLearner => "non_learner",
-        }
-    }
-
     async fn run(self, context: &Shared) -> Result<(), ContextError> {
         let read = match self {
             Self::DataCorruption => {
@@ -50,44 +33,6 @@ impl Check {
         };
         read.map_err(|status| ContextError::new(status.message()).with_source(status))
     }
-}
-
-/// Each path with its checks.
-pub(crate) const PATHS: [(&str, &[Check]); 2] = [
-    ("livez", &[Check::SerializableRead]),
-    (
-        "readyz",
-        &[
-            Check::DataCorruption,
-            Check::SerializableRead,
-            Check::LinearizableRead,
-            Check::NonLearner,
-        ],
-    ),
-];
-
-/// How often a check of a path has passed and failed, and its last result.
-#[derive(Debug)]
-pub(crate) struct CheckCounts {
-    pub(crate) path: &'static str,
-    pub(crate) check: Check,
-    pub(crate) passed: AtomicU64,
-    pub(crate) failed: AtomicU64,
-    pub(crate) last: AtomicU64,
-}
-
-/// Counters for all checks, at zero.
-pub(crate) fn counts() -> Vec<CheckCounts> {
-    let of = |(path, checks): (&'static str, &'static [Check])| {
-        checks.iter().map(move |check| CheckCounts {
-            path,
-            check: *check,
-            passed: AtomicU64::default(),
-            failed: AtomicU64::default(),
-            last: AtomicU64::default(),
-        })
-    };
-    PATHS.into_iter().flat_map(of).collect()
 }
 
 pub(super) fn routes(context: &Context, mut router: Router) -> Router {

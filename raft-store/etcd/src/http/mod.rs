@@ -7,11 +7,10 @@ mod health;
 pub(crate) mod metrics;
 mod query;
 
-pub(crate) use checks::{CheckCounts, counts as check_counts};
 pub(crate) use cors::check_pages;
 
 use crate::context::Context;
-use crate::version::version;
+use crate::version::{cluster_version, minor};
 use axum::Router;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
@@ -39,4 +38,17 @@ fn only_get(route: MethodRouter) -> MethodRouter {
 
 pub(crate) fn json(code: StatusCode, body: String) -> Response {
     (code, [(header::CONTENT_TYPE, "application/json")], body).into_response()
+}
+
+/// The response for `/version`; `Status` and the metrics report the same.
+async fn version(context: Context) -> Response {
+    let version = &context.options.version;
+    let cluster = cluster_version(version);
+    let body = match minor(version) >= (3, 6) {
+        true => format!(
+            r#"{{"etcdserver":"{version}","etcdcluster":"{cluster}","storage":"{cluster}"}}"#
+        ),
+        false => format!(r#"{{"etcdserver":"{version}","etcdcluster":"{cluster}"}}"#),
+    };
+    json(StatusCode::OK, body)
 }

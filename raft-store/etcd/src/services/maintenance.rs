@@ -1,6 +1,7 @@
 //! The Maintenance service.
 
 use crate::context::Context;
+use crate::convert::wire_alarm;
 use crate::errors::status;
 use crate::proto::etcdserverpb as pb;
 use crate::proto::servers::maintenance_server::Maintenance;
@@ -16,14 +17,6 @@ use tonic::{Request, Response, Status};
 
 #[derive(Debug)]
 pub(crate) struct MaintenanceService(pub(crate) Context);
-
-pub(crate) fn wire_alarm(alarm: &Alarm) -> pb::AlarmMember {
-    let kind = match alarm.kind {
-        AlarmKind::NoSpace => pb::AlarmType::Nospace,
-        _ => pb::AlarmType::None,
-    };
-    pb::AlarmMember { member_id: alarm.member.0, alarm: kind.into() }
-}
 
 /// An alarm in Go's text format, including the trailing space.
 fn alarm_text(alarm: &Alarm) -> String {

@@ -19,4 +19,4 @@ mod wal;
 pub use error::Error;
 pub use file::{SnapshotFile, SnapshotStatus};
 pub use import::{Imported, RevisionBump, import, import_above};
-pub(crate) use stream::{Slots, stream};
+pub(crate) use stream::stream;

@@ -61,7 +61,7 @@ pub(super) fn decode_lease(value: &[u8]) -> Option<StoredLease> {
 }
 
 pub(super) fn encode_alarm(alarm: &Alarm) -> Vec<u8> {
-    crate::services::maintenance::wire_alarm(alarm).encode_to_vec()
+    crate::convert::wire_alarm(alarm).encode_to_vec()
 }
 
 /// A compaction, encoded as the first change of its revision.

@@ -15,8 +15,7 @@ use quorate_member::History;
 use quorate_seams::spawn;
 use ring::digest::{Context as Digest, SHA256};
 use std::io::{self, Write};
-use std::sync::Arc;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -25,26 +24,13 @@ const PIECE_BYTES: usize = 64 * 1024;
 /// Number of parts that wait for the client.
 const PIECES: usize = 4;
 
-/// Most concurrent snapshots; others wait. Each uses a thread and keeps old files of the state.
-const SLOTS: usize = 4;
-
-/// Permits for concurrent snapshots.
-#[derive(Clone, Debug)]
-pub(crate) struct Slots(Arc<Semaphore>);
-
-impl Default for Slots {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(SLOTS)))
-    }
-}
-
 type Piece = Result<pb::SnapshotResponse, Status>;
 
 /// Streams a snapshot of the member's state.
 pub(crate) fn stream(context: &Context, members: Vec<pb::Member>) -> BoxStream<'static, Piece> {
     let (sender, receiver) = mpsc::channel(PIECES);
     let member = context.member.clone();
-    let (failed, Slots(slots)) = (sender.clone(), context.snapshots.clone());
+    let (failed, slots) = (sender.clone(), context.snapshots.clone());
     let sending = spawn(async move {
         // The semaphore is never closed.
         let Ok(slot) = slots.acquire_owned().await else { return };

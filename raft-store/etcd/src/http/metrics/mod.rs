@@ -8,19 +8,8 @@ mod wire;
 
 use crate::context::Context;
 use axum::response::{IntoResponse, Response};
-use quorate_metrics::{FORMAT, Histogram, Page, Process, Type};
+use quorate_metrics::{FORMAT, Page, Process, Type};
 use tonic::codegen::http::header;
-
-/// Upper bounds in microseconds: 1 ms and 13 doublings of it (etcd's buckets for its disks).
-const BOUNDS_MICROS: [u64; 14] = [
-    1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 64_000, 128_000, 256_000, 512_000, 1_024_000,
-    2_048_000, 4_096_000, 8_192_000,
-];
-
-/// A histogram of call durations.
-pub(crate) fn durations() -> Histogram {
-    Histogram::new(&BOUNDS_MICROS)
-}
 
 /// The response for `/metrics`.
 pub(crate) async fn metrics(context: Context) -> Response {

@@ -1,7 +1,7 @@
 //! Metrics of the member: consensus, state and leases.
 
 use crate::context::Context;
-use crate::http::CheckCounts;
+use crate::context::checks::CheckCounts;
 use crate::version::minor;
 use quorate_metrics::{Page, Type};
 use quorate_store::Store;

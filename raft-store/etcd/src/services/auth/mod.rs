@@ -12,7 +12,6 @@ mod sign_in;
 
 pub use credentials::ClientName;
 pub(crate) use credentials::Credentials;
-pub(crate) use sign_in::Passwords;
 
 use crate::context::Context;
 use crate::convert::key_range;
@@ -66,7 +65,7 @@ impl AuthService {
     /// The password hash to store for a request to change a password.
     async fn new_password(&self, request: &pb::AuthUserChangePasswordRequest) -> NewPassword {
         if !request.password.is_empty() {
-            return self.0.passwords.hash(&self.0, request.password.clone()).await.map(Some);
+            return self.0.hash_password(request.password.clone()).await.map(Some);
         }
         // The root user may pass the hash itself.
         Ok(STANDARD.decode(&request.hashed_password).ok().map(Bytes::from))
@@ -137,7 +136,7 @@ impl Auth for AuthService {
         request: Request<pb::AuthenticateRequest>,
     ) -> Result<Response<pb::AuthenticateResponse>, Status> {
         let pb::AuthenticateRequest { name, password } = request.into_inner();
-        let token = self.0.passwords.sign_in(&self.0, &name, &password).await?;
+        let token = self.0.sign_in(&name, &password).await?;
         let header = Some(self.0.header_now());
         Ok(Response::new(pb::AuthenticateResponse { header, token }))
     }
@@ -153,7 +152,7 @@ impl Auth for AuthService {
         let (name, password) = (asked.name.clone(), asked.password.clone());
         let password = match no_password {
             true => Bytes::new(),
-            false => self.0.passwords.hash(&self.0, password).await?,
+            false => self.0.hash_password(password).await?,
         };
         let change = AuthChange::UserAdd { name, password, no_password };
         let header = self.change(&request, change).await?;

@@ -9,53 +9,32 @@ use quorate_auth::{AuthChange, AuthState, password, token_prefix};
 use quorate_seams::spawn_blocking;
 use quorate_store::{AuthError, Error};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 use tonic::Status;
 
-/// Most passwords hashed or compared at a time; others wait.
-const MAX_CONCURRENT_HASHES: usize = 2;
-
-/// Hashes and compares passwords, a few at a time.
-#[derive(Debug)]
-pub(crate) struct Passwords {
-    turns: Arc<Semaphore>,
-}
-
-impl Default for Passwords {
-    fn default() -> Self {
-        Self { turns: Arc::new(Semaphore::new(MAX_CONCURRENT_HASHES)) }
-    }
-}
-
-impl Passwords {
+impl Shared {
     /// Hashes a new password.
-    pub(crate) async fn hash(&self, shared: &Shared, password: String) -> Result<Bytes, Status> {
-        let cost = shared.options.auth.bcrypt_cost;
-        let random = Arc::clone(shared.member.core().random());
-        let hashed = self.work(move || password::hash(&password, cost, &*random)).await?;
+    pub(crate) async fn hash_password(&self, password: String) -> Result<Bytes, Status> {
+        let cost = self.options.auth.bcrypt_cost;
+        let random = Arc::clone(self.member.core().random());
+        let hashed = self.run_bcrypt(move || password::hash(&password, cost, &*random)).await?;
         // etcd passes on the text of its bcrypt library.
         hashed.map(Bytes::from).map_err(|error| Status::unknown(error.to_string()))
     }
 
     /// Issues a token to a user who knows the password.
-    pub(crate) async fn sign_in(
-        &self,
-        shared: &Shared,
-        name: &str,
-        password: &str,
-    ) -> Result<String, Status> {
-        let core = shared.member.core();
+    pub(crate) async fn sign_in(&self, name: &str, password: &str) -> Result<String, Status> {
+        let core = self.member.core();
         loop {
             let auth = core.auth().await.map_err(status)?;
-            self.compare(&auth, name, password).await?;
+            self.check_password(&auth, name, password).await?;
             let (user, revision) = (name.to_owned(), auth.revision());
-            let token = match &shared.options.auth.tokens {
+            let token = match &self.options.auth.tokens {
                 TokenKind::Simple { .. } => {
                     let prefix = token_prefix(&**core.random());
                     core.change_auth(AuthChange::SignIn { user, revision, prefix }).await
                 }
                 TokenKind::Jwt(jwt) => {
-                    let token = jwt.sign(&user, revision, shared.clock.wall());
+                    let token = jwt.sign(&user, revision, self.clock.wall());
                     return token.map_err(|error| Status::unknown(format!("auth: {error}")));
                 }
             };
@@ -68,7 +47,12 @@ impl Passwords {
         }
     }
 
-    async fn compare(&self, auth: &AuthState, name: &str, given: &str) -> Result<(), Status> {
+    async fn check_password(
+        &self,
+        auth: &AuthState,
+        name: &str,
+        given: &str,
+    ) -> Result<(), Status> {
         if !auth.is_enabled() {
             return Err(refused(AuthError::NotEnabled));
         }
@@ -77,17 +61,17 @@ impl Passwords {
             return Err(refused(AuthError::NoPasswordUser));
         }
         let (hash, given) = (user.password.clone(), given.to_owned());
-        match self.work(move || password::matches(&given, &hash)).await? {
+        match self.run_bcrypt(move || password::matches(&given, &hash)).await? {
             true => Ok(()),
             false => Err(refused(AuthError::Failed)),
         }
     }
 
-    async fn work<T: Send + 'static>(
+    async fn run_bcrypt<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Status> {
-        let turn = Arc::clone(&self.turns).acquire_owned().await;
+        let turn = Arc::clone(&self.hashes).acquire_owned().await;
         // The work goes on if the call is cancelled.
         let work = move || {
             let _turn = turn;

@@ -4,15 +4,14 @@
 //! fragments for one watch follow each other, because etcd's client joins no others.
 
 use super::output::{Output, SENT_BYTES, event_length};
+use crate::context::large_revisions::LargeRevision;
 use crate::proto::etcdserverpb as pb;
 use bytes::{BufMut, Bytes};
 use prost::Message;
-use quorate_member::{Charge, ReadBudget};
-use quorate_seams::sync::Mutex;
 use quorate_store::Event;
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use tonic::Status;
 
 /// Typical bytes of a message besides its events.
@@ -119,44 +118,13 @@ fn begin(head: &pb::WatchResponse, event_bytes: usize, output: &mut Output) -> R
     Ok(())
 }
 
-/// Events that count against the budget of readers while any stream is sending them.
-#[derive(Debug)]
-pub(super) struct LargeRevision {
-    events: Arc<[Event]>,
-    _charge: Charge,
-}
-
-/// The large revisions that are being sent, by the address of their events.
-#[derive(Debug, Default)]
-pub(crate) struct LargeRevisions(Mutex<HashMap<usize, Weak<LargeRevision>>>);
-
-impl LargeRevisions {
-    /// Charges events once, however many streams share them.
-    pub(super) fn hold(
-        &self,
-        events: Arc<[Event]>,
-        bytes: usize,
-        budget: &ReadBudget,
-    ) -> Arc<LargeRevision> {
-        let (mut held, address) = (self.0.lock(), events.as_ptr().addr());
-        if let Some(known) = held.get(&address).and_then(Weak::upgrade) {
-            return known;
-        }
-        if held.len() == held.capacity() {
-            held.retain(|_, revision| revision.strong_count() > 0);
-        }
-        let charge = budget.charge(bytes + size_of_val(&*events));
-        let revision = Arc::new(LargeRevision { events, _charge: charge });
-        held.insert(address, Arc::downgrade(&revision));
-        revision
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::context::large_revisions::LargeRevisions;
     use crate::convert::key_value;
     use crate::proto::mvccpb;
+    use quorate_member::ReadBudget;
     use quorate_store::{EventKind, KeyValue};
     use quorate_types::{LeaseId, Revision};
 

@@ -10,5 +10,4 @@ mod output;
 mod server;
 mod session;
 
-pub(crate) use answer::LargeRevisions;
 pub(crate) use server::WatchServer;
