@@ -1,8 +1,9 @@
-//! Fatal errors of the state: a failing disk, damaged data, or a foreign directory.
+//! Errors of the state: a failing disk, damaged data, a foreign directory, or invalid input.
 //!
 //! A refused command is not such an error, but an [`crate::Outcome`].
 
-use quorate_types::{ClusterId, LogIndex};
+use crate::version::{FIRST, supported_version};
+use quorate_types::{ClusterId, LeaseId, LogIndex};
 use std::path::PathBuf;
 use thiserror::Error;
 
@@ -76,7 +77,7 @@ pub enum Error {
         /// The entry.
         index: LogIndex,
         /// The decoding error.
-        source: crate::CodecError,
+        source: CodecError,
     },
     /// A bug would break an invariant of the state. Nothing was written.
     #[error(
@@ -122,4 +123,63 @@ impl From<Error> for quorate_store::Error {
     fn from(error: Error) -> Self {
         Self::Fatal { reason: error.to_string() }
     }
+}
+
+/// Why bytes cannot be decoded, or a value cannot be encoded.
+#[derive(Clone, Debug, PartialEq, Error)]
+#[non_exhaustive]
+pub enum CodecError {
+    /// The version byte is missing, or newer than this process supports.
+    #[error("message has {}, this one reads {FIRST} to {}", named(.found), supported_version())]
+    Version {
+        /// The version byte.
+        found: Option<u8>,
+    },
+    /// The rest is not a valid protobuf message.
+    #[error("message is malformed: {0}")]
+    Malformed(#[from] prost::DecodeError),
+    /// A field is missing, or has a value that this version does not know.
+    #[error("field {0} is missing or unknown")]
+    Field(&'static str),
+    /// A value that the format cannot represent.
+    #[error("{0} cannot be encoded by this version")]
+    Unsupported(&'static str),
+}
+
+fn named(version: &Option<u8>) -> String {
+    version.map_or_else(|| "no version".to_owned(), |version| format!("version {version}"))
+}
+
+/// Why a state cannot be imported.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum LoadError {
+    /// There is a state already.
+    #[error("cannot import into a state that is not empty")]
+    NotEmpty,
+    /// A change is invalid.
+    #[error("cannot import the change with revision key {key:02x?}: {reason}")]
+    Change {
+        /// Its revision key.
+        key: Vec<u8>,
+        /// What is wrong with it.
+        reason: &'static str,
+    },
+    /// A lease is invalid.
+    #[error("cannot import lease {id}: {reason}")]
+    Lease {
+        /// Its id.
+        id: LeaseId,
+        /// What is wrong with it.
+        reason: &'static str,
+    },
+    /// Users or roles are invalid.
+    #[error("cannot import users and roles: {reason}")]
+    Auth {
+        /// Why.
+        reason: String,
+    },
+    /// The database failed.
+    #[error(transparent)]
+    State(#[from] Error),
 }

@@ -5,9 +5,12 @@
 //! get the state: as a snapshot, as a backup, or by a downgrade. The batch that raises the cluster
 //! version clears both, so after a crash there are either all of them or the new version.
 
+pub(crate) mod names;
+
 use crate::db::meta::Meta;
 use crate::db::{Batch, Family};
 use crate::layout::{Change, Head};
+use crate::{Error, Mvcc};
 use bytes::{BufMut, Bytes};
 
 pub(crate) const FAMILIES: [Family; 2] = [Family::Cur, Family::Idx];
@@ -57,4 +60,22 @@ fn idx_key(key: &[u8], change: Change) -> Vec<u8> {
     bytes.put_i64(i64::MAX - change.main.0);
     bytes.put_u64(u64::MAX - change.sub);
     bytes
+}
+
+/// Bytes that the files of a family without keys may take.
+const EMPTY_FAMILY_BYTES: u64 = 16 * 1024;
+
+impl Mvcc {
+    /// Whether files still hold the copies that only earlier releases needed. [`Mvcc::defragment`]
+    /// removes them.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub fn has_legacy_files(&self) -> Result<bool, Error> {
+        if is_kept(&self.now().meta) {
+            return Ok(false);
+        }
+        let [cur, idx] = FAMILIES.map(|family| self.db().family_size(family));
+        Ok(cur?.max(idx?) > EMPTY_FAMILY_BYTES)
+    }
 }

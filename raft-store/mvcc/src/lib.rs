@@ -6,6 +6,23 @@
 //! format, so [`Mvcc::hash_kv`] is comparable with a real etcd. That history is the only copy of
 //! a value; an index in memory finds it by key.
 //!
+//! A part uses only those above it in this table:
+//!
+//! | part | job |
+//! |---|---|
+//! | `version`, `error`, `command` | what goes in and comes out |
+//! | `lease`, `lease_changes` | track when leases expire |
+//! | `budget`, `operations`, `space` | count memory, operations and size |
+//! | `layout`, `codec` | encode what is stored, and what is sent |
+//! | `db`, `overlay`, `index` | store the history, and find keys in it |
+//! | `read`, `page`, `hash`, `auth` | read ranges, checksums, users and roles |
+//! | `machine`, `digest`, `options` | the application's commands, and options |
+//! | `apply` | turns entries into one batch of writes |
+//! | `cache`, `published` | what readers see |
+//! | `watch` | delivers events |
+//! | `mvcc` | the state as one value |
+//! | `history`, `fuzz` | export, import and fuzz a whole state |
+//!
 //! Invariants: [`Mvcc::apply`] is a pure function of state and entries, without clock or
 //! randomness. Every call writes one atomic batch that contains the applied index, and then
 //! notifies watchers once; with [`Mvcc::apply_quietly`] the caller can first answer the requests
@@ -66,39 +83,31 @@ mod operations;
 mod options;
 mod overlay;
 mod page;
+mod published;
 mod read;
 mod space;
 mod version;
 mod watch;
 
 pub use apply::Growth;
-pub use auth::AuthGate;
+pub use auth::{AuthGate, AuthTables};
 pub use budget::{Charge, ReadBudget};
-pub use codec::{CodecError, decode_outcome, encode_batch, encode_outcome};
+pub use codec::{begin_version, decode_outcome, encode_batch, encode_outcome};
 pub use command::{Alarm, AlarmKind, Applied, ApplyEntry, Command, EntryKind, Outcome, Reply};
 #[cfg(feature = "rocks")]
 pub use db::{Inspection, RocksDb, RocksOptions};
 pub use db::{MemoryDb, StateDb};
 pub use digest::Digest;
-pub use error::Error;
+pub use error::{CodecError, Error, LoadError};
 pub use hash::HashKv;
-pub use history::{AuthTables, History, LoadError, Loaded, Loader};
+pub use history::{History, Loaded, Loader};
 pub use lease::StoredLease;
 pub use lease_changes::{LeaseChange, LeaseChanges, LeaseUpdate};
+#[allow(deprecated, reason = "the released names stay")]
+pub use legacy::names::{Told, spoken_version};
 pub use machine::{Machine, MachineEffects, MachineError, MachineView, Machines};
 pub use mvcc::{Announcement, Mvcc, Prepared, ScrubPosition};
 pub use operations::Operations;
 pub use options::Options;
-pub use version::{FIRST_RELEASE, begin_version, supported_version};
+pub use version::{FIRST_RELEASE, supported_version};
 pub use watch::{WatchItem, WatchSet};
-
-/// The former name of [`WatchItem`].
-#[deprecated(note = "renamed to `WatchItem`")]
-pub type Told = WatchItem;
-
-/// The former name of [`supported_version`].
-#[deprecated(note = "renamed to `supported_version`")]
-#[must_use]
-pub fn spoken_version() -> u8 {
-    supported_version()
-}

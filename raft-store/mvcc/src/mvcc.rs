@@ -5,13 +5,11 @@
 //! never before. `stages` has the code that applies entries.
 
 mod health;
-mod published;
 mod stages;
 mod sweep;
 mod watching;
 
 pub use health::ScrubPosition;
-pub(crate) use published::Published;
 pub use stages::{Announcement, Prepared};
 
 use crate::apply::{self, Growth, attached};
@@ -24,6 +22,7 @@ use crate::index::Index;
 use crate::layout::{decode_lease, lease_key, parse_lease_key, prefix_bounds};
 use crate::lease_changes::{LeaseChanges, LeaseFeed};
 use crate::operations::{Counter, Operations};
+use crate::published::Published;
 use crate::read::Keyspace;
 use crate::space::Space;
 use crate::watch::Ring;
@@ -506,10 +505,24 @@ impl Mvcc {
         Ok(())
     }
 
-    /// The former name of [`Mvcc::bootstrap`].
-    #[deprecated(note = "renamed to `bootstrap`")]
-    pub fn found(&self, cluster: ClusterId, applied: Applied) -> Result<(), Error> {
-        self.bootstrap(cluster, applied)
+    pub(crate) fn now(&self) -> Arc<Published> {
+        Arc::clone(&self.now.read())
+    }
+
+    /// Shows readers what was written. The caller holds `writer`.
+    fn publish(&self, now: Published) {
+        self.full.store(now.meta.is_full(), Ordering::Relaxed);
+        let now = Arc::new(now);
+        let before = std::mem::replace(&mut *self.now.write(), now);
+        // This may be the last reference, and dropping a view can take time in the database, so it
+        // happens outside the lock.
+        drop(before);
+    }
+
+    /// The same for a change that no entry has made.
+    fn publish_epoch(&self, view: CachedView, index: Index, meta: Meta) {
+        let epoch = self.now().epoch + 1;
+        self.publish(Published { view: Arc::new(view), index, meta, epoch });
     }
 
     pub(crate) fn db(&self) -> &dyn StateDb {

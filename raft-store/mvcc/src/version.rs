@@ -2,7 +2,7 @@
 //! format is used only once every member can read it.
 //!
 //! Members report the version that they support. The leader commits the lowest of these versions
-//! ([`begin_version`]), and the state stores it ([`crate::Mvcc::version`]). From then on, members
+//! ([`crate::begin_version`]), and the state stores it ([`crate::Mvcc::version`]). From then on, members
 //! may use what is new in that version.
 //!
 //! | version | added |
@@ -14,9 +14,13 @@
 //! Invariants: the cluster version never decreases, and a program that does not support it does not
 //! open the state.
 
-use crate::codec::{NEWEST, empty_batch};
-use bytes::Bytes;
 use std::sync::OnceLock;
+
+/// The version that every release can read.
+pub(crate) const FIRST: u8 = 1;
+
+/// The newest version.
+pub(crate) const NEWEST: u8 = 5;
 
 /// The version of a cluster that has never raised it, and of members that report none.
 pub const FIRST_RELEASE: u8 = 3;
@@ -47,13 +51,6 @@ fn parse_version_limit(text: &str) -> u8 {
             u8::try_from(version).unwrap_or(NEWEST).clamp(FIRST_RELEASE, NEWEST)
         }
     }
-}
-
-/// The command that raises the cluster version: an empty batch in the format of that version.
-/// Propose it only when all members support the version, because others stop at it.
-#[must_use]
-pub fn begin_version(version: u8) -> Bytes {
-    empty_batch(version)
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ mod tables;
 pub(crate) use records::{load, rows};
 pub use shared::AuthGate;
 pub(crate) use shared::SharedAuth;
+pub use tables::AuthTables;
 pub(crate) use tables::{table_rows, tables};
 
 use quorate_auth::{AuthState, TokenChange};

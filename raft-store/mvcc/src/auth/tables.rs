@@ -2,12 +2,25 @@
 
 use super::records::{ROLE, RoleMessage, STATUS, StatusMessage, USER, UserMessage};
 use crate::Error;
+use crate::LoadError;
 use crate::db::{Batch, Family, Step, View};
-use crate::history::{AuthTables, LoadError};
 use crate::layout::{damaged, prefix_bounds};
 use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;
+
+/// Users and roles as etcd's messages (`authpb`), by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AuthTables {
+    /// Whether authentication is enabled.
+    pub enabled: bool,
+    /// The auth revision, which counts changes of users and roles; 0 if there was none.
+    pub revision: u64,
+    /// `authpb.User`, by name.
+    pub users: BTreeMap<Bytes, Bytes>,
+    /// `authpb.Role`, by name.
+    pub roles: BTreeMap<Bytes, Bytes>,
+}
 
 /// Reads all rows.
 pub(crate) fn tables(view: &dyn View) -> Result<AuthTables, Error> {

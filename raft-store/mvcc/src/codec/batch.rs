@@ -36,8 +36,10 @@ pub fn encode_batch(head: &[u8], commands: &[Bytes]) -> Result<Bytes, CodecError
     Ok(bytes.freeze())
 }
 
-/// An empty batch in the format of a version.
-pub(crate) fn empty_batch(version: u8) -> Bytes {
+/// The command that raises the cluster version: an empty batch in the format of that version.
+/// Propose it only when all members support the version, because others stop at it.
+#[must_use]
+pub fn begin_version(version: u8) -> Bytes {
     let mut bytes = BytesMut::with_capacity(3);
     bytes.put_u8(version);
     put_field(&mut bytes, wire::BATCH_TAG, 0);

@@ -28,43 +28,17 @@ mod tests;
 mod version;
 mod wire;
 
-pub(crate) use batch::empty_batch;
-pub use batch::encode_batch;
+pub use batch::{begin_version, encode_batch};
 pub(crate) use put::LonePut;
 pub(crate) use wire::AlarmMessage;
 
-use crate::{Command, Outcome, Reply, supported_version};
+use crate::version::{FIRST, NEWEST};
+use crate::{CodecError, Command, Outcome, Reply, supported_version};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
-use thiserror::Error;
 
-/// The version that every release can read.
-const FIRST: u8 = 1;
 const SECOND: u8 = 2;
 const THIRD: u8 = 3;
-/// The newest version.
-pub(crate) const NEWEST: u8 = 5;
-
-/// Why bytes cannot be decoded, or a value cannot be encoded.
-#[derive(Clone, Debug, PartialEq, Error)]
-#[non_exhaustive]
-pub enum CodecError {
-    /// The version byte is missing, or newer than this process supports.
-    #[error("message has {}, this one reads {FIRST} to {}", named(.found), supported_version())]
-    Version {
-        /// The version byte.
-        found: Option<u8>,
-    },
-    /// The rest is not a valid protobuf message.
-    #[error("message is malformed: {0}")]
-    Malformed(#[from] prost::DecodeError),
-    /// A field is missing, or has a value that this version does not know.
-    #[error("field {0} is missing or unknown")]
-    Field(&'static str),
-    /// A value that the format cannot represent.
-    #[error("{0} cannot be encoded by this version")]
-    Unsupported(&'static str),
-}
 
 impl Command {
     /// Encodes the command.
@@ -182,10 +156,6 @@ fn without_version(mut bytes: Bytes) -> Result<Bytes, CodecError> {
         Some(version) if is_supported(version) => Ok(bytes),
         found => Err(CodecError::Version { found }),
     }
-}
-
-fn named(version: &Option<u8>) -> String {
-    version.map_or_else(|| "no version".to_owned(), |version| format!("version {version}"))
 }
 
 fn is_supported(version: u8) -> bool {

@@ -1,23 +1,9 @@
 //! Export and import of users and roles.
 
-use super::{History, LoadError, Loader};
+use super::{History, Loader};
 use crate::Error;
 use crate::auth::{table_rows, tables};
-use bytes::Bytes;
-use std::collections::BTreeMap;
-
-/// Users and roles as etcd's messages (`authpb`), by name.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AuthTables {
-    /// Whether authentication is enabled.
-    pub enabled: bool,
-    /// The auth revision, which counts changes of users and roles; 0 if there was none.
-    pub revision: u64,
-    /// `authpb.User`, by name.
-    pub users: BTreeMap<Bytes, Bytes>,
-    /// `authpb.Role`, by name.
-    pub roles: BTreeMap<Bytes, Bytes>,
-}
+use crate::{AuthTables, LoadError};
 
 impl History<'_> {
     /// Exports users and roles.

@@ -1,5 +1,6 @@
 //! Importing a whole state from another source.
 
+use crate::LoadError;
 use crate::db::meta::Meta;
 use crate::db::{Batch, Family};
 use crate::index::Index;
@@ -13,40 +14,6 @@ use std::collections::BTreeSet;
 
 /// Bytes of changes that are written at once.
 const CHUNK_BYTES: u64 = 4 * 1024 * 1024;
-
-/// Why a state cannot be imported.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum LoadError {
-    /// There is a state already.
-    #[error("cannot import into a state that is not empty")]
-    NotEmpty,
-    /// A change is invalid.
-    #[error("cannot import the change with revision key {key:02x?}: {reason}")]
-    Change {
-        /// Its revision key.
-        key: Vec<u8>,
-        /// What is wrong with it.
-        reason: &'static str,
-    },
-    /// A lease is invalid.
-    #[error("cannot import lease {id}: {reason}")]
-    Lease {
-        /// Its id.
-        id: LeaseId,
-        /// What is wrong with it.
-        reason: &'static str,
-    },
-    /// Users or roles are invalid.
-    #[error("cannot import users and roles: {reason}")]
-    Auth {
-        /// Why.
-        reason: String,
-    },
-    /// The database failed.
-    #[error(transparent)]
-    State(#[from] Error),
-}
 
 /// Counts of what was imported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

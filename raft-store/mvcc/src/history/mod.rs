@@ -10,6 +10,5 @@ mod auth;
 mod export;
 mod load;
 
-pub use auth::AuthTables;
 pub use export::History;
-pub use load::{LoadError, Loaded, Loader};
+pub use load::{Loaded, Loader};

@@ -11,9 +11,6 @@ use crate::layout::rev_key;
 use crate::{Error, legacy};
 use quorate_seams::bug;
 
-/// Bytes that the files of a family without keys may take.
-const EMPTY_FAMILY_BYTES: u64 = 16 * 1024;
-
 impl Mvcc {
     /// Whether [`Mvcc::sweep`] has nothing to do. Cheap.
     #[must_use]
@@ -54,18 +51,5 @@ impl Mvcc {
         self.db.write(&batch)?;
         self.publish_epoch(now.view.after(&batch, self.db.view()), index, now.meta.clone());
         Ok(!self.is_swept())
-    }
-
-    /// Whether files still hold the copies that only earlier releases needed. [`Mvcc::defragment`]
-    /// removes them.
-    ///
-    /// # Errors
-    /// The database failed.
-    pub fn has_legacy_files(&self) -> Result<bool, Error> {
-        if legacy::is_kept(&self.now.read().meta) {
-            return Ok(false);
-        }
-        let [cur, idx] = legacy::FAMILIES.map(|family| self.db.family_size(family));
-        Ok(cur?.max(idx?) > EMPTY_FAMILY_BYTES)
     }
 }

@@ -3,6 +3,7 @@
 use super::Mvcc;
 use crate::ReadBudget;
 use crate::db::meta::Meta;
+use crate::published::{Published, Watched};
 use crate::watch::{WatchSet, Watcher};
 use quorate_seams::SharedClock;
 use quorate_store::{Error as Refusal, WatchRequest, WatchStream};
@@ -19,22 +20,7 @@ impl Mvcc {
     /// Creates a set for many watches of one client, which is cheaper than a stream for each.
     #[must_use]
     pub fn watch_set(self: &Arc<Self>) -> WatchSet {
-        WatchSet::new(self, &self.ring)
-    }
-
-    /// The first revision that a watch covers, unless it is refused.
-    pub(crate) fn first_watched(&self, request: &WatchRequest) -> Result<Revision, Refusal> {
-        request.range.check()?;
-        let Meta { revision, compacted, .. } = self.now.read().meta;
-        match request.from {
-            // The next revision after the one that writers have seen, even if watchers are notified
-            // of that later.
-            Revision::NONE => Ok(revision.next()),
-            from if from < compacted || from < Revision::NONE => {
-                Err(Refusal::Compacted { requested: from, compacted })
-            }
-            from => Ok(from),
-        }
+        WatchSet::new(Arc::<Self>::downgrade(self), &self.ring)
     }
 
     /// Number of open watches.
@@ -61,5 +47,29 @@ impl Mvcc {
     #[must_use]
     pub fn read_budget(&self) -> &ReadBudget {
         &self.ring.catch_up.budget
+    }
+}
+
+impl Watched for Mvcc {
+    fn published(&self) -> Arc<Published> {
+        self.now()
+    }
+
+    fn current_revision(&self) -> Revision {
+        self.revision()
+    }
+
+    fn first_watched(&self, request: &WatchRequest) -> Result<Revision, Refusal> {
+        request.range.check()?;
+        let Meta { revision, compacted, .. } = self.now.read().meta;
+        match request.from {
+            // The next revision after the one that writers have seen, even if watchers are notified
+            // of that later.
+            Revision::NONE => Ok(revision.next()),
+            from if from < compacted || from < Revision::NONE => {
+                Err(Refusal::Compacted { requested: from, compacted })
+            }
+            from => Ok(from),
+        }
     }
 }

@@ -6,7 +6,8 @@
 use super::history::{History, Turn};
 use super::part::Part;
 use super::watchers::Due;
-use crate::{Charge, Mvcc, ReadBudget};
+use crate::published::Watched;
+use crate::{Charge, ReadBudget};
 use futures::channel::{mpsc, oneshot};
 use futures::future::{Either, select};
 use futures::stream::FuturesUnordered;
@@ -38,7 +39,7 @@ pub(crate) struct CatchUp {
 /// One turn of a set of watchers. Each set has at most one.
 #[derive(Debug)]
 struct Job {
-    state: Weak<Mvcc>,
+    state: Weak<dyn Watched>,
     watchers: Vec<(WatchRequest, Due)>,
     answer: oneshot::Sender<Parts>,
     /// The room that it has waited for.
@@ -54,7 +55,7 @@ impl CatchUp {
     /// Has the history read for some watchers. There is no answer if the member stops.
     pub(super) fn submit(
         &self,
-        state: Weak<Mvcc>,
+        state: Weak<dyn Watched>,
         watchers: Vec<(WatchRequest, Due)>,
     ) -> oneshot::Receiver<Parts> {
         let (answer, answered) = oneshot::channel();
@@ -112,7 +113,7 @@ impl CatchUp {
         if self.is_stale.swap(false, Ordering::SeqCst) {
             *history = History::default();
         }
-        let (now, mut turn) = (state.now(), Turn::default());
+        let (now, mut turn) = (state.published(), Turn::default());
         let parts = job
             .watchers
             .iter()

@@ -9,7 +9,7 @@ use super::watchers::Due;
 use crate::Error;
 use crate::db::{Family, View};
 use crate::layout::{Change, damaged, decode_kv, rev_key};
-use crate::mvcc::Published;
+use crate::published::Published;
 use quorate_seams::bug;
 use quorate_store::{Error as Refusal, Event, KeyRange, KeyValue, WatchRequest};
 use std::collections::{HashMap, VecDeque};

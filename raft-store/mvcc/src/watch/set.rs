@@ -19,7 +19,7 @@ use super::progress::Asked;
 use super::ring::{Ring, SetCursor};
 use super::stopped;
 use super::watchers::{ById, Due, interest};
-use crate::Mvcc;
+use crate::published::Watched;
 use futures::FutureExt;
 use futures::channel::oneshot;
 use quorate_seams::bug;
@@ -48,11 +48,11 @@ fn alone(number: i64, delivery: Result<WatchBatch, Refusal>) -> SharedDelivery {
     ([number].into(), delivery.map(|batch| [batch].into()))
 }
 
-/// Many watches of one client, polled together; see [`Mvcc::watch_set`]. Does not keep the state
+/// Many watches of one client, polled together; see [`crate::Mvcc::watch_set`]. Does not keep the state
 /// open.
 #[derive(Debug)]
 pub struct WatchSet {
-    mvcc: Weak<Mvcc>,
+    mvcc: Weak<dyn Watched>,
     cursor: SetCursor,
     /// Keyed by their ids in the ring.
     groups: ById<Box<Group>>,
@@ -94,9 +94,9 @@ fn alike(one: &WatchRequest, other: &WatchRequest) -> bool {
 }
 
 impl WatchSet {
-    pub(crate) fn new(mvcc: &Arc<Mvcc>, ring: &Arc<Ring>) -> Self {
+    pub(crate) fn new(mvcc: Weak<dyn Watched>, ring: &Arc<Ring>) -> Self {
         Self {
-            mvcc: Arc::downgrade(mvcc),
+            mvcc,
             cursor: ring.join_set(),
             groups: ById::default(),
             numbers: BTreeMap::new(),
@@ -112,7 +112,7 @@ impl WatchSet {
         }
     }
 
-    /// Adds a watch under an id that no other watch of the set uses. A request that [`Mvcc::watch`]
+    /// Adds a watch under an id that no other watch of the set uses. A request that [`crate::Mvcc::watch`]
     /// would refuse ends with an error. A `ProgressRequester` in the request is ignored: use
     /// [`WatchSet::ask`].
     pub fn add(&mut self, number: i64, request: WatchRequest) {
@@ -179,7 +179,7 @@ impl WatchSet {
 
     /// The revision that writers have seen, which may not be published to watchers yet.
     fn revision(&self) -> Revision {
-        self.mvcc.upgrade().map_or(Revision::NONE, |state| state.revision())
+        self.mvcc.upgrade().map_or(Revision::NONE, |state| state.current_revision())
     }
 
     /// Waits for the next batch or error of any watch. Cancel safe.

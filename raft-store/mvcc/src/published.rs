@@ -1,16 +1,14 @@
 //! What readers see of the state.
 
-use super::Mvcc;
 use crate::Error;
 use crate::cache::CachedView;
 use crate::db::meta::Meta;
 use crate::index::Index;
 use crate::layout::Change;
 use crate::read::Keyspace;
-use quorate_store::KeyValue;
+use quorate_store::{Error as Refusal, KeyValue, WatchRequest};
 use quorate_types::Revision;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 /// A view with everything applied so far, its index and its metadata.
 pub(crate) struct Published {
@@ -18,7 +16,7 @@ pub(crate) struct Published {
     pub(crate) index: Index,
     pub(crate) meta: Meta,
     /// Rises whenever the state changes other than by entries.
-    pub(super) epoch: u64,
+    pub(crate) epoch: u64,
 }
 
 impl Published {
@@ -53,24 +51,12 @@ impl std::fmt::Debug for Published {
     }
 }
 
-impl Mvcc {
-    pub(crate) fn now(&self) -> Arc<Published> {
-        Arc::clone(&self.now.read())
-    }
+/// What watchers ask of the state.
+pub(crate) trait Watched: Send + Sync {
+    fn published(&self) -> Arc<Published>;
 
-    /// Shows readers what was written. The caller holds `writer`.
-    pub(super) fn publish(&self, now: Published) {
-        self.full.store(now.meta.is_full(), Ordering::Relaxed);
-        let now = Arc::new(now);
-        let before = std::mem::replace(&mut *self.now.write(), now);
-        // This may be the last reference, and dropping a view can take time in the database, so it
-        // happens outside the lock.
-        drop(before);
-    }
+    fn current_revision(&self) -> Revision;
 
-    /// The same for a change that no entry has made.
-    pub(super) fn publish_epoch(&self, view: CachedView, index: Index, meta: Meta) {
-        let epoch = self.now().epoch + 1;
-        self.publish(Published { view: Arc::new(view), index, meta, epoch });
-    }
+    /// The first revision that a watch covers, unless it is refused.
+    fn first_watched(&self, request: &WatchRequest) -> Result<Revision, Refusal>;
 }
