@@ -1,32 +1,16 @@
 //! One member's part in consensus: this module assembles, starts and stops its components.
-//!
-//! | part | what it does |
-//! |---|---|
-//! | `raft_node` | the openraft instance, options, clock, transport |
-//! | `network`, `replication` | openraft's calls to other members |
-//! | `peers` | round trips, and the time limits that follow from them |
-//! | `leadership` | the current leader, and whether this member still takes part |
-//! | `leader_client` | sends requests to the current leader |
-//! | `proposals` | batches commands into log entries |
-//! | `retention`, `backlog` | purge the log, and hold writes while it cannot be purged |
-//! | `lone_entries` | decides which entries are written and synced inline |
-//! | `linearizer`, `shared_request` | linearizable reads, on the leader and on the requesting member |
-//! | `sole_leader` | whether a read needs no confirmation by others |
-//! | `membership` | the members, and changes to them |
-//! | `snapshot` | sends and receives the state |
-//! | `incarnation`, `rollback` | reject a log that was emptied, replaced or rolled back |
-//! | `comparison` | compares the results of the application's commands among members |
-//! | `outages` | logs that another member does not answer |
-//! | `announcement` | follows members to new addresses |
+//! The modules below serve its requests, and run its tasks.
 
 pub(crate) mod announcement;
 pub(crate) mod bootstrap;
+mod fetches;
 pub(crate) mod inbound;
 pub(crate) mod membership;
 pub(crate) mod removal;
 pub(crate) mod requests;
 pub(crate) mod retention;
 pub(crate) mod shared_request;
+mod status;
 
 use crate::backlog::Backlog;
 use crate::error::{Error, start_error};
@@ -34,7 +18,9 @@ use crate::incarnation::LogIncarnation;
 use crate::leader_client::LeaderClient;
 use crate::linearizer::Linearizer;
 use crate::network::Network;
+use crate::network::hello::probe_all;
 use crate::network::rollback::{self, LeaderCheck, RollbackDetector};
+use crate::node::Raft;
 use crate::node::RaftNode;
 use crate::node::applier::Fault;
 use crate::node::comparison::{Comparison, ComparisonContext};
@@ -44,16 +30,16 @@ use crate::node::lone_entries::LoneEntries;
 use crate::node::sole_leader::SoleLeader;
 use crate::node::state_machine::StateMachine;
 use crate::options::Options;
-use crate::peers::{Peers, probe_all};
+use crate::peers::Peers;
 use crate::proposals::Proposals;
 use crate::runtime::with_distance;
 use crate::scratch::Scratch;
-use crate::snapshot::{Fetches, SnapshotTraffic, Snapshots};
+use crate::snapshot::{SnapshotTraffic, Snapshots};
 use crate::state_handle::{StateHandle, StateReleased};
 use crate::task_bundle::bundled;
 use crate::transport::Transport;
-use crate::types::Raft;
 use bootstrap::bootstrap;
+use fetches::Fetches;
 use membership::{Members, finish_changes, keep_incarnations};
 use quorate_log::RaftLog;
 use quorate_mvcc::Mvcc;

@@ -31,12 +31,3 @@ pub fn force_new_cluster(
     let payload = encode_payload(&Payload::Membership(membership));
     log.append(vec![Entry { id, payload }], done).map_err(io::Error::other)
 }
-
-/// The former name of [`force_new_cluster`].
-///
-/// # Errors
-/// As [`force_new_cluster`].
-#[deprecated(note = "renamed to `force_new_cluster`, etcd's name for it")]
-pub fn make_alone(log: &RaftLog, member: &ClusterMember, done: Done) -> Result<(), io::Error> {
-    force_new_cluster(log, member, done)
-}

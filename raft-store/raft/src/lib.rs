@@ -3,6 +3,24 @@
 //! This is the only crate that depends on openraft. Network crates implement [`Transport`] and
 //! serve [`Inbound`].
 //!
+//! A part uses only those above it in this table:
+//!
+//! | part | job |
+//! |---|---|
+//! | `error`, `options`, `transport` | what the caller provides and gets back |
+//! | `backlog`, `incarnation`, `scratch`, `state_handle` | what all parts share of log and state |
+//! | `peers` | knows round trips, and the time limits that follow from them |
+//! | `task_bundle`, `runtime` | run openraft's tasks |
+//! | `types`, `span`, `wire` | entries, votes and members, with their spans and byte formats |
+//! | `snapshot` | sends and receives the state |
+//! | `node` | the openraft instance: stores and applies entries, compares results, follows leadership |
+//! | `network` | calls other members, and detects a log that was rolled back |
+//! | `proposals`, `linearizer` | at the leader, batch commands into entries, and confirm reads |
+//! | `leader_client` | sends requests to the current leader |
+//! | `consensus` | assembles a member, serves its requests, changes the membership, purges the log |
+//! | `starting`, `backup`, `rebuild`, `force_new_cluster` | back a member up, and act before it runs |
+//! | `fuzz` | entry points of the fuzz targets |
+//!
 //! Invariants: no openraft type in the public interface, on disk or on the wire; nothing is
 //! acknowledged before it is durable on a quorum; nothing is purged from the log before the state
 //! that contains it is durable; every error says whether the request may have had an effect.
@@ -31,6 +49,7 @@ mod force_new_cluster;
 pub mod fuzz;
 mod incarnation;
 mod leader_client;
+mod legacy;
 mod linearizer;
 mod network;
 mod node;
@@ -49,21 +68,16 @@ mod transport;
 mod types;
 mod wire;
 
-#[allow(deprecated, reason = "the released name")]
-pub use backup::found;
 pub use backup::{Restored, bootstrap_state, restore};
 pub use consensus::inbound::decode_description;
-#[allow(deprecated, reason = "the former function stays")]
-pub use consensus::inbound::leader_reply;
-pub use consensus::retention::Retention;
 pub use consensus::{Consensus, Parts};
 pub use error::Error;
 pub use force_new_cluster::force_new_cluster;
-#[allow(deprecated, reason = "the former name stays")]
-pub use force_new_cluster::make_alone;
+#[allow(deprecated, reason = "the released names stay")]
+pub use legacy::{found, leader_reply, make_alone};
 pub use network::outages::LOG_DIRECTIVES;
 pub use node::leadership::Leadership;
-pub use options::{Options, Timing};
+pub use options::{Options, Retention, Timing};
 pub use peers::PeerHealth;
 pub use rebuild::{FetchedState, Rebuild};
 pub use snapshot::SnapshotTraffic;

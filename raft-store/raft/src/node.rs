@@ -1,5 +1,6 @@
 //! This member's openraft instance, with the options, the clock and the transport that it was
-//! started with: shared by all components of consensus.
+//! started with: shared by all components of consensus. The modules below are its log store and its
+//! state machine.
 
 pub(crate) mod applier;
 pub(crate) mod comparison;
@@ -13,7 +14,7 @@ pub(crate) mod state_machine;
 use crate::options::{Options, Timing};
 use crate::peers::Peers;
 use crate::transport::Transport;
-use crate::types::{Node, Raft, StoredMembership, TypeConfig};
+use crate::types::{CommittedLeaderId, Membership, Node, StoredMembership, TypeConfig};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -21,6 +22,11 @@ use quorate_seams::{Monotonic, SharedClock, timeout};
 use quorate_types::MemberId;
 use std::sync::Arc;
 use std::time::Duration;
+
+pub(crate) type Raft = openraft::Raft<TypeConfig, state_machine::StateMachine>;
+
+pub(crate) type Snapshot =
+    openraft::Snapshot<CommittedLeaderId, Membership, state_machine::SnapshotData>;
 
 /// What even a poor link carries in a round trip: less than TCP's initial window.
 const BYTES_PER_TRIP: usize = 8 * 1024;

@@ -1,6 +1,5 @@
 //! The options of one member's consensus.
 
-use crate::consensus::retention::Retention;
 use crate::error::Error;
 use openraft::{Config, SnapshotPolicy};
 use quorate_types::{ClusterId, MemberId};
@@ -123,5 +122,24 @@ impl Options {
             ..Config::default()
         };
         config.validate().map_err(|error| Error::Options { reason: error.to_string() })
+    }
+}
+
+/// Limits for the size of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Retention {
+    /// Bytes of log after which the state is made durable, so that the log before that point can be
+    /// purged. A leader whose state is four times as far behind holds writes until it has caught
+    /// up; a follower whose state is eight times as far behind takes no more entries.
+    pub snapshot_bytes: u64,
+    /// Bytes of entries that stay in the log for members that lag behind; a member that lags
+    /// further receives a snapshot. More stays until the state has been made durable.
+    pub keep_bytes: u64,
+}
+
+impl Default for Retention {
+    /// 64 MiB and 128 MiB: half a million small writes, a few seconds at full speed.
+    fn default() -> Self {
+        Self { snapshot_bytes: 64 << 20, keep_bytes: 128 << 20 }
     }
 }

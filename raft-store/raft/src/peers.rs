@@ -6,19 +6,12 @@
 //!
 //! Invariants: no limit is shorter than configured. Safety depends on none of them.
 
-use crate::consensus::Consensus;
-use crate::node::RaftNode;
 use crate::options::Timing;
-use crate::transport::{Lane, Method, Peer, PeerTraffic};
-use crate::types::StoredMembership;
-use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
+use crate::transport::{PeerTraffic, Transport};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Moment, bug};
 use quorate_types::MemberId;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -29,7 +22,7 @@ const ELECTION_TRIPS: u32 = 3;
 /// Round trips in the time limit of a call: three for TCP, TLS and the call, and as many for losses.
 const CALL_TRIPS: u32 = 6;
 /// Time limit of a probe, and so the longest round trip that can be measured.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stall counts without being found again: until the next stream can have found it.
 const STALL_KEPT: Duration = Duration::from_secs(8);
 /// A busy machine on the same network may take this long to answer.
@@ -83,7 +76,11 @@ impl Peers {
     }
 
     /// Adopts a membership.
-    pub(crate) fn set_members(&self, own: MemberId, members: &StoredMembership) {
+    pub(crate) fn set_members(
+        &self,
+        own: MemberId,
+        members: &openraft::Membership<u64, impl openraft::Node>,
+    ) {
         self.update(|known| {
             known.retain(|id, _| members.get_node(id).is_some());
             for (id, _) in members.nodes().filter(|(id, _)| **id != own.0) {
@@ -150,7 +147,7 @@ impl Peers {
         }
     }
 
-    /// See [`Consensus::timing`].
+    /// See [`crate::Consensus::timing`].
     pub(crate) fn timing(&self) -> Timing {
         Timing {
             election_min: self.stretch(self.configured.election_min),
@@ -159,11 +156,24 @@ impl Peers {
         }
     }
 
-    fn round_trip(&self, id: MemberId) -> Option<Duration> {
+    /// See [`crate::Consensus::peers`].
+    pub(crate) fn health(&self, transport: &dyn Transport) -> Vec<PeerHealth> {
+        let (known, now) = (self.known.lock(), Moment::now());
+        let health = |(id, peer): (&u64, &Measured)| PeerHealth {
+            id: MemberId(*id),
+            round_trip: peer.round_trip,
+            silent: peer.answered.map(|at| now - at),
+            healthy: peer.answers && peer.stalled(now).is_none(),
+            traffic: transport.traffic(MemberId(*id)),
+        };
+        known.iter().map(health).collect()
+    }
+
+    pub(crate) fn round_trip(&self, id: MemberId) -> Option<Duration> {
         self.known.lock().get(&id.0)?.round_trip
     }
 
-    /// See [`Consensus::time_limit`].
+    /// See [`crate::Consensus::time_limit`].
     pub(crate) fn time_limit(&self, id: MemberId) -> Duration {
         match self.round_trip(id) {
             Some(round_trip) => self.configured.election_min.max(CALL_TRIPS * round_trip),
@@ -172,78 +182,17 @@ impl Peers {
     }
 }
 
-/// Probes the other members as long as this one runs.
-pub(crate) async fn probe_all(node: Arc<RaftNode>) {
-    let (mut probes, mut open) = (FuturesUnordered::new(), BTreeSet::from([node.id()]));
-    loop {
-        for (id, member) in node.membership().nodes() {
-            let peer = Peer { id: MemberId(*id), addr: member.addr.clone(), lane: Lane::Control };
-            if open.insert(peer.id) {
-                probes.push(probe(&node, peer));
-            }
-        }
-        let mut next = node.clock.tick(node.options.timing.election_max);
-        loop {
-            tokio::select! {
-                biased;
-                Some(id) = probes.next() => open.remove(&id),
-                () = &mut next => break,
-            };
-        }
-    }
-}
-
-async fn probe(node: &RaftNode, peer: Peer) -> MemberId {
-    for _ in 0..2 {
-        let sent = Moment::now();
-        let reply = node.transport.call(&peer, Method::Hello, Bytes::new(), PROBE_TIMEOUT).await;
-        node.peers.record(peer.id, reply.is_ok().then(|| Moment::now() - sent));
-        if reply.is_err() || node.peers.round_trip(peer.id).is_some() {
-            break;
-        }
-    }
-    peer.id
-}
-
-impl Consensus {
-    /// Round trip and health of every other member, by id. Calls nobody.
-    #[must_use]
-    pub fn peers(&self) -> Vec<PeerHealth> {
-        let (known, now) = (self.inner.node.peers.known.lock(), Moment::now());
-        let health = |(id, peer): (&u64, &Measured)| PeerHealth {
-            id: MemberId(*id),
-            round_trip: peer.round_trip,
-            silent: peer.answered.map(|at| now - at),
-            healthy: peer.answers && peer.stalled(now).is_none(),
-            traffic: self.inner.node.transport.traffic(MemberId(*id)),
-        };
-        known.iter().map(health).collect()
-    }
-
-    /// The timing in force: as configured, unless the shortest election timeout would be less than
-    /// three round trips to the farthest voter that answers. Then both timeouts grow in proportion.
-    #[must_use]
-    pub fn timing(&self) -> Timing {
-        self.inner.node.timing()
-    }
-
-    /// The time limit of a small call to a member, which may have to connect first.
-    #[must_use]
-    pub fn time_limit(&self, member: MemberId) -> Duration {
-        self.inner.node.time_limit(member)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::types::Membership;
+    use std::collections::BTreeSet;
 
     #[test]
     fn only_the_lasting_distance_of_a_live_voter_lengthens_elections() {
         let (peers, ms) = (Peers::new(Timing::default()), Duration::from_millis);
         let members = Membership::new_with_defaults(vec![BTreeSet::from([1, 2])], [1, 2, 3]);
-        peers.set_members(MemberId(1), &StoredMembership::new(None, members));
+        peers.set_members(MemberId(1), &members);
         let after = |id, samples: &[u64]| {
             samples.iter().for_each(|took| peers.record(MemberId(id), Some(ms(*took))));
             (peers.timing().election_max, peers.time_limit(MemberId(id)))

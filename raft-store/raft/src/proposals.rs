@@ -18,10 +18,11 @@ pub(crate) mod queue;
 pub(crate) mod waiting;
 
 use crate::backlog::Backlog;
+use crate::node::Raft;
 use crate::peers::Peers;
 use crate::types::attempt::Attempt;
 use crate::types::callback::Callback;
-use crate::types::{Proposal, Raft, TypeConfig, log_id};
+use crate::types::{Proposal, TypeConfig, log_id};
 use bytes::Bytes;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use callback::Callback;
 use openraft::impls::leader_id_std;
 use openraft::{OptionalSend, RaftTypeConfig};
-use quorate_mvcc::Outcome;
+use quorate_mvcc::{Applied, Outcome};
 use std::fmt;
 
 /// The types that consensus runs with.
@@ -43,12 +43,10 @@ impl RaftTypeConfig for TypeConfig {
     type ErrorSource = openraft::impls::BoxedErrorSource;
 }
 
-pub(crate) type Raft = openraft::Raft<TypeConfig, crate::node::state_machine::StateMachine>;
-
 // Spelled out, not openraft's aliases of associated types: the compiler takes an `impl From<_>` for
 // such an alias to cover any type, and then rejects blanket impls in every program that links us.
 type LeaderId = leader_id_std::LeaderId<u64, u64>;
-type CommittedLeaderId = openraft::vote::leader_id_std::CommittedLeaderId<u64>;
+pub(crate) type CommittedLeaderId = openraft::vote::leader_id_std::CommittedLeaderId<u64>;
 pub(crate) type LogId = openraft::LogId<CommittedLeaderId>;
 pub(crate) type Vote = openraft::Vote<LeaderId>;
 pub(crate) type Entry = openraft::Entry<CommittedLeaderId, Payload>;
@@ -56,12 +54,35 @@ pub(crate) type Payload = openraft::EntryPayload<Proposal, Membership>;
 pub(crate) type Membership = openraft::Membership<u64, Node>;
 pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
-pub(crate) type Snapshot =
-    openraft::Snapshot<CommittedLeaderId, Membership, crate::node::state_machine::SnapshotData>;
 
 /// A log id from its two numbers.
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(term), index)
+}
+
+pub(crate) fn applied_id(applied: &Applied) -> Option<LogId> {
+    applied.index.map(|index| log_id(applied.term.0, index.0))
+}
+
+/// How much a log holds durably. For a given log, this never decreases.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LogProgress {
+    /// The term of the vote.
+    pub(crate) term: u64,
+    /// The last entry.
+    pub(crate) last: Option<LogId>,
+}
+
+impl fmt::Display for LogProgress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.last {
+            Some(last) => {
+                let entered = last.leader_id.term;
+                write!(f, "entries up to {} of term {entered} in term {}", last.index, self.term)
+            }
+            None => write!(f, "a vote in term {}", self.term),
+        }
+    }
 }
 
 /// An encoded command, stored as the payload of its future log entry, so that it is copied only

@@ -1,8 +1,8 @@
 //! Members in the simulated world whose flushes stall.
 
 use crate::consensus::Consensus;
-use crate::consensus::retention::Retention;
 use crate::node::log_store::from_log;
+use crate::options::Retention;
 use crate::tests::member::{NoPeers, UnaryTransport, follow, options_of, start};
 use crate::transport::{CallError, Inbound, Method, Peer, Transport};
 use crate::types::members::MembershipChange;

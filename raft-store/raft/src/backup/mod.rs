@@ -158,12 +158,6 @@ pub fn bootstrap_state(
     Ok(Restored { last, vote: encode_vote(&Vote::new(term, first)) })
 }
 
-/// The former name of [`bootstrap_state`].
-#[deprecated(note = "renamed to `bootstrap_state`")]
-pub fn found(state: &Mvcc, cluster: ClusterId, members: &[ClusterMember]) -> io::Result<Restored> {
-    bootstrap_state(state, cluster, members)
-}
-
 fn membership(members: &[ClusterMember]) -> Result<StoredMembership, io::Error> {
     let nodes: BTreeMap<u64, Node> =
         members.iter().map(|member| (member.id.0, member.node())).collect();

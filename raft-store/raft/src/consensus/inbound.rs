@@ -2,15 +2,17 @@
 //! forward to the leader.
 
 use crate::consensus::Consensus;
+use crate::error::{Error, REPLACE};
+use crate::node::Snapshot;
 use crate::node::state_machine::SnapshotData;
 use crate::proposals::queue::Answer;
 use crate::runtime::with_distance;
 use crate::span;
 use crate::task_bundle::stream_with_tasks;
 use crate::transport::{Inbound, Method};
-use crate::types::Snapshot;
 use crate::types::attempt::Attempt;
 use crate::types::members::ClusterMember;
+use crate::types::{LogProgress, Vote};
 use crate::wire::{self, HelloResponse};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -118,15 +120,7 @@ impl Inbound for Consensus {
     }
 }
 
-/// As [`Consensus::leader_reply`], but without the log incarnation: callers accept the answer from
-/// any log.
-#[must_use]
-#[deprecated(note = "use `Consensus::leader_reply`, whose answers name the log that they are from")]
-pub fn leader_reply(attempt: Attempt<Bytes>) -> Bytes {
-    reply_from(0, attempt)
-}
-
-fn reply_from(incarnation: u64, attempt: Attempt<Bytes>) -> Bytes {
+pub(crate) fn reply_from(incarnation: u64, attempt: Attempt<Bytes>) -> Bytes {
     let reply = attempt.map(|body| Attempt::Done(wire::Reply { body, index: None }));
     wire::encode_reply(reply, incarnation)
 }
@@ -184,6 +178,35 @@ impl Consensus {
             _ => raft.vote(request).await,
         };
         Ok(wire::encode_vote_reply(&reply.map_err(text)?))
+    }
+
+    /// Refuses an append request, and ends this member, unless it has the log that the leader knows.
+    /// Records what the leader reports about its own.
+    fn check_envelope(&self, envelope: &wire::Envelope, vote: &Vote) -> Result<(), String> {
+        let (inner, leader) = (&self.inner, vote.leader_id.voted_for);
+        inner.incarnation.check(envelope.incarnation)?;
+        if let Err(error) = inner.leader_check.check(inner.node.id(), leader, envelope.seen) {
+            let reason = match error {
+                Error::SetBack { reason, .. } => {
+                    format!(
+                        "its data directory was rolled back to an older copy: {reason}; {REPLACE}"
+                    )
+                }
+                other => other.to_string(),
+            };
+            self.fail(reason.clone());
+            return Err(reason);
+        }
+        let progress = LogProgress { term: vote.leader_id.term, last: envelope.durable };
+        inner.rollback.record(leader, envelope.sender, progress);
+        Ok(())
+    }
+
+    async fn serve_digests(&self, body: Bytes) -> Result<Bytes, String> {
+        let request = wire::decode_digests(body).map_err(|error| error.to_string())?;
+        // A member that lags may not know the caller yet, and has to say that it lags.
+        let is_known = self.caller(request.member, request.incarnation).is_ok();
+        self.inner.comparison.answer(&self.inner.node, request, is_known, self.applied()).await
     }
 }
 

@@ -7,7 +7,8 @@
 
 use crate::backlog::Backlog;
 use crate::network::Network;
-use crate::types::Raft;
+use crate::node::Raft;
+use crate::options::Retention;
 use openraft::async_runtime::WatchReceiver;
 use quorate_log::RaftLog;
 use quorate_seams::{Monotonic, SharedClock};
@@ -27,25 +28,6 @@ const LEADER_BACKLOG: u64 = 4;
 const FOLLOWER_BACKLOG: u64 = 8;
 /// How far a follower may lag and still hold up a purge, in multiples of the log's usual size.
 const FOLLOWER_LAG: u64 = 2;
-
-/// Limits for the size of the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Retention {
-    /// Bytes of log after which the state is made durable, so that the log before that point can be
-    /// purged. A leader whose state is four times as far behind holds writes until it has caught
-    /// up; a follower whose state is eight times as far behind takes no more entries.
-    pub snapshot_bytes: u64,
-    /// Bytes of entries that stay in the log for members that lag behind; a member that lags
-    /// further receives a snapshot. More stays until the state has been made durable.
-    pub keep_bytes: u64,
-}
-
-impl Default for Retention {
-    /// 64 MiB and 128 MiB: half a million small writes, a few seconds at full speed.
-    fn default() -> Self {
-        Self { snapshot_bytes: 64 << 20, keep_bytes: 128 << 20 }
-    }
-}
 
 impl Retention {
     /// An empty backlog that is measured four times between two flushes.

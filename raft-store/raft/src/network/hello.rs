@@ -2,17 +2,19 @@
 //! cluster, what it remembers of the caller's log, and which version of the formats it supports.
 //!
 //! [`Method::Hello`] is sent when a cluster forms, when incarnations are recorded, when a member
-//! starts, and to decide whether the cluster's version may rise.
+//! starts, to measure round trips, and to decide whether the cluster's version may rise.
 
-use crate::consensus::Consensus;
 use crate::node::RaftNode;
+use crate::peers::PROBE_TIMEOUT;
 use crate::transport::{Lane, Method, Peer};
 use crate::wire::{self, HelloResponse};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use quorate_mvcc::supported_version;
+use quorate_seams::Moment;
 use quorate_types::MemberId;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Asks several members; returns the answers that arrive in time. The caller must take a missing
 /// answer for a no, and otherwise use [`crate::network::inquiry`].
@@ -30,19 +32,35 @@ pub(crate) async fn ask(
     asked.filter_map(std::future::ready).collect().await
 }
 
-impl Consensus {
-    /// Asks every member, including learners, which version of the formats it supports, and returns
-    /// the lowest: the highest version that the cluster may use. `None` if a member does not
-    /// answer, since it may come back with any version.
-    pub async fn common_version(&self) -> Option<u8> {
-        let node = &self.inner.node;
-        let members = node.membership();
-        let others = members.nodes().filter(|(id, _)| **id != node.id().0);
-        let others: Vec<_> =
-            others.map(|(id, member)| (MemberId(*id), member.addr.clone())).collect();
-        let count = others.len();
-        let answers = ask(node, others).await;
-        let versions = answers.iter().map(|(_, hello)| hello.version());
-        (answers.len() == count).then(|| versions.fold(supported_version(), u8::min))
+/// Probes the other members as long as this one runs.
+pub(crate) async fn probe_all(node: Arc<RaftNode>) {
+    let (mut probes, mut open) = (FuturesUnordered::new(), BTreeSet::from([node.id()]));
+    loop {
+        for (id, member) in node.membership().nodes() {
+            let peer = Peer { id: MemberId(*id), addr: member.addr.clone(), lane: Lane::Control };
+            if open.insert(peer.id) {
+                probes.push(probe(&node, peer));
+            }
+        }
+        let mut next = node.clock.tick(node.options.timing.election_max);
+        loop {
+            tokio::select! {
+                biased;
+                Some(id) = probes.next() => open.remove(&id),
+                () = &mut next => break,
+            };
+        }
     }
+}
+
+async fn probe(node: &RaftNode, peer: Peer) -> MemberId {
+    for _ in 0..2 {
+        let sent = Moment::now();
+        let reply = node.transport.call(&peer, Method::Hello, Bytes::new(), PROBE_TIMEOUT).await;
+        node.peers.record(peer.id, reply.is_ok().then(|| Moment::now() - sent));
+        if reply.is_err() || node.peers.round_trip(peer.id).is_some() {
+            break;
+        }
+    }
+    peer.id
 }

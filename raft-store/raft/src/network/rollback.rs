@@ -17,13 +17,14 @@
 //! Limit: this memory is not persisted. A rollback goes unnoticed if no member that remembers the
 //! log answers at the start, or is the leader afterwards.
 
-use crate::consensus::Consensus;
-use crate::error::{Error, REPLACE, start_error};
+use crate::error::{Error, start_error};
 use crate::network::inquiry::{self, NoAnswer};
 use crate::node::log_store::{LogStore, from_log};
-use crate::node::state_machine::{StateMachine, applied_id};
+use crate::node::state_machine::StateMachine;
 use crate::options::Options;
 use crate::transport::{Lane, Peer, Transport};
+use crate::types::LogProgress;
+use crate::types::applied_id;
 use crate::types::{LogId, StoredMembership, Vote};
 use crate::wire::{self, Envelope, HelloRequest, decode_vote};
 use futures::StreamExt;
@@ -34,17 +35,7 @@ use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, bug};
 use quorate_types::MemberId;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
-
-/// How much a log holds durably. For a given log, this never decreases.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LogProgress {
-    /// The term of the vote.
-    pub(crate) term: u64,
-    /// The last entry.
-    pub(crate) last: Option<LogId>,
-}
 
 impl LogProgress {
     /// What is on a member's disk; after a snapshot, the state may be ahead of the log.
@@ -53,18 +44,6 @@ impl LogProgress {
         let last = log.state().last.map(from_log).max(applied);
         let vote = log.vote().map(decode_vote).transpose().map_err(start_error)?;
         Ok(Self { term: vote.map_or(0, |vote| vote.leader_id.term), last })
-    }
-}
-
-impl fmt::Display for LogProgress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.last {
-            Some(last) => {
-                let entered = last.leader_id.term;
-                write!(f, "entries up to {} of term {entered} in term {}", last.index, self.term)
-            }
-            None => write!(f, "a vote in term {}", self.term),
-        }
     }
 }
 
@@ -158,36 +137,17 @@ impl LeaderCheck {
         Self { log, applied: applied_id(&machine.applied()), passed: Mutex::default() }
     }
 
-    fn check(&self, own: MemberId, leader: u64, seen: Option<LogProgress>) -> Result<(), Error> {
+    pub(crate) fn check(
+        &self,
+        own: MemberId,
+        leader: u64,
+        seen: Option<LogProgress>,
+    ) -> Result<(), Error> {
         let mut passed = self.passed.lock();
         if !passed.contains(&leader) && !bug("raft-checks-its-disk-only-at-the-start") {
             compare(own, LogProgress::of(&self.log, self.applied)?, leader, seen)?;
             passed.insert(leader);
         }
-        Ok(())
-    }
-}
-
-impl Consensus {
-    /// Refuses an append request, and ends this member, unless it has the log that the leader knows.
-    /// Records what the leader reports about its own.
-    pub(crate) fn check_envelope(&self, envelope: &Envelope, vote: &Vote) -> Result<(), String> {
-        let (inner, leader) = (&self.inner, vote.leader_id.voted_for);
-        inner.incarnation.check(envelope.incarnation)?;
-        if let Err(error) = inner.leader_check.check(inner.node.id(), leader, envelope.seen) {
-            let reason = match error {
-                Error::SetBack { reason, .. } => {
-                    format!(
-                        "its data directory was rolled back to an older copy: {reason}; {REPLACE}"
-                    )
-                }
-                other => other.to_string(),
-            };
-            self.fail(reason.clone());
-            return Err(reason);
-        }
-        let progress = LogProgress { term: vote.leader_id.term, last: envelope.durable };
-        inner.rollback.record(leader, envelope.sender, progress);
         Ok(())
     }
 }

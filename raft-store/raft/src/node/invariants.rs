@@ -1,15 +1,12 @@
-//! What must hold between Raft, log and state, checked when openraft calls the adapters; and
-//! openraft's own invariants, checked on request.
+//! What must hold between Raft, log and state, checked when openraft calls the adapters.
 //!
 //! A failed check returns an error to openraft, which stops this member as a failed disk would:
-//! [`Consensus::ended`] returns the reason. The process and its other members continue.
+//! [`crate::Consensus::ended`] returns the reason. The process and its other members continue.
 
-use crate::consensus::Consensus;
 use crate::types::{LogId, Vote};
 use quorate_types::LogIndex;
 use std::cmp::Ordering;
 use std::io;
-use validit::Validate;
 
 /// Checks a vote that is about to replace the saved one.
 pub(crate) fn check_vote(saved: &Vote, new: &Vote) -> Result<(), io::Error> {
@@ -69,20 +66,6 @@ fn hold(holds: bool, broken: impl FnOnce() -> String) -> Result<(), io::Error> {
         return Ok(());
     }
     Err(io::Error::other(format!("invariant violated (please report this bug): {}", broken())))
-}
-
-impl Consensus {
-    /// Returns the invariant of openraft's own state that this member violates; `None` if there is
-    /// none, or if openraft has ended. It covers the order of the purged, durable, applied,
-    /// committed and last entries. With debug assertions enabled for the crate `validit`, openraft
-    /// also checks this at every access, which costs a third of a simulation's time.
-    #[quorate_macros::boxed]
-    pub async fn broken_invariant(&self) -> Option<String> {
-        let raft = &self.inner.node.raft;
-        let checked =
-            raft.with_raft_state(|state| state.validate().map_err(|error| error.to_string()));
-        checked.await.ok()?.err()
-    }
 }
 
 #[cfg(test)]

@@ -6,10 +6,11 @@
 
 use crate::error::Error;
 use crate::incarnation::LogIncarnation;
+use crate::node::Raft;
 use crate::node::applier::Fault;
 use crate::node::lone_entries::LoneEntries;
 use crate::peers::Peers;
-use crate::types::{Raft, TypeConfig};
+use crate::types::TypeConfig;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::metrics::RaftServerMetrics;
@@ -165,7 +166,7 @@ impl Observer {
             settled(&raft).await;
             let members = &seen.membership_config;
             if *members.log_id() != noted {
-                peers.set_members(own, members);
+                peers.set_members(own, members.membership());
                 noted.clone_from(members.log_id());
             }
             let mut now = leadership_of(&raft, &fault);

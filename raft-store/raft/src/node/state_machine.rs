@@ -5,12 +5,15 @@
 //! openraft's point of view and not written yet: a new snapshot ends with the last written entry,
 //! and everything else that openraft requests from the state waits until all are written.
 
+use crate::node::Snapshot;
 use crate::node::applier::{Applier, Fault};
 use crate::node::comparison::Comparison;
 use crate::scratch::{Scratch, ScratchDir};
+use crate::snapshot::snapshot_meta;
 use crate::span;
 use crate::state_handle::StateHandle;
-use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, log_id};
+use crate::types::applied_id;
+use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::wire::decode_membership;
 use futures::Stream;
 use openraft::OptionalSend;
@@ -98,17 +101,6 @@ impl StateMachine {
         self.applier.replaced(applied.index);
         Ok(())
     }
-}
-
-pub(crate) fn applied_id(applied: &Applied) -> Option<LogId> {
-    applied.index.map(|index| log_id(applied.term.0, index.0))
-}
-
-pub(crate) fn snapshot_meta(applied: &Applied) -> Result<SnapshotMeta, io::Error> {
-    Ok(SnapshotMeta {
-        last_log_id: applied_id(applied),
-        last_membership: decode_membership(&applied.membership)?,
-    })
 }
 
 /// Where the files of a snapshot are.

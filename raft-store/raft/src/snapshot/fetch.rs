@@ -1,10 +1,7 @@
 //! A snapshot that the receiver asks for, frame by frame, because it has lost its state or must not
 //! apply an entry. Any member can send it: a state holds only committed entries.
-//!
-//! Invariants: only members receive one; a copy that its receiver has abandoned is removed.
 
 use super::{Checksums, ReceivedSnapshot, SnapshotReceiver, Traffic};
-use crate::consensus::Consensus;
 use crate::incarnation::LogIncarnation;
 use crate::scratch::Scratch;
 use crate::transport::{Method, Peer, Transport};
@@ -12,18 +9,11 @@ use crate::wire::{self, FetchRequest};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use quorate_seams::sync::Mutex;
-use quorate_seams::{SharedClock, Task, spawn, timeout};
-use quorate_types::LogIndex;
-use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
-use tokio::sync::mpsc;
 
 /// Time limit for a frame. Before the first one, the sender reads its whole state.
 pub(crate) const FRAME: Duration = Duration::from_secs(600);
-/// How long the sender waits for the next request.
-const ABANDONED: Duration = Duration::from_secs(60);
 
 /// Receives the state of a member. `request` begins the transfer; `limit` is for each frame.
 pub(crate) async fn fetch(
@@ -42,76 +32,4 @@ pub(crate) async fn fetch(
     let receiver =
         SnapshotReceiver::new(scratch.clone(), None, Checksums::default(), Traffic::default());
     receiver.receive(frames, &LogIncarnation::new(request.incarnation)).await
-}
-
-/// The transfers that this member serves, by receiver.
-#[derive(Debug, Default)]
-pub(crate) struct Fetches(Mutex<BTreeMap<u64, Transfer>>);
-
-#[derive(Debug)]
-struct Transfer {
-    frames: mpsc::Receiver<Bytes>,
-    /// Owns the copy of the state, and reads it.
-    reader: Task<()>,
-}
-
-impl Fetches {
-    /// Ends all transfers.
-    pub(crate) async fn stop(&self) {
-        let transfers = std::mem::take(&mut *self.0.lock());
-        for transfer in transfers.into_values() {
-            transfer.reader.stop().await;
-        }
-    }
-}
-
-impl Transfer {
-    fn start(mut copy: BoxStream<'static, Bytes>, clock: SharedClock) -> Self {
-        let (sender, frames) = mpsc::channel(1);
-        let reader = spawn(async move {
-            while let Some(frame) = copy.next().await {
-                if !matches!(timeout(&*clock, ABANDONED, sender.send(frame)).await, Some(Ok(()))) {
-                    return;
-                }
-            }
-        });
-        Self { frames, reader }
-    }
-}
-
-impl Consensus {
-    pub(crate) async fn serve_fetch(&self, body: Bytes) -> Result<Bytes, io::Error> {
-        let FetchRequest { member, incarnation, begin } = wire::decode_fetch(body)?;
-        let caller = self.caller(member, incarnation).map_err(io::Error::other)?;
-        let ended = || io::Error::other("the transfer has ended");
-        let before = self.inner.fetches.0.lock().remove(&member);
-        let mut transfer = match begin {
-            Some(index) => {
-                drop(before);
-                let transfer = self.begin_transfer(LogIndex(index)).await?;
-                tracing::info!(
-                    "sending the state to member {}, which rebuilds its own",
-                    caller.label(member)
-                );
-                transfer
-            }
-            None => before.ok_or_else(ended)?,
-        };
-        let frame = transfer.frames.recv().await.ok_or_else(ended)?;
-        self.inner.fetches.0.lock().insert(member, transfer);
-        Ok(frame)
-    }
-
-    async fn begin_transfer(&self, at_least: LogIndex) -> Result<Transfer, io::Error> {
-        let applied = *self.applied().borrow();
-        if applied < Some(at_least) {
-            return Err(io::Error::other(format!("it has not applied entry {at_least} yet")));
-        }
-        let snapshots = &self.inner.snapshots;
-        let copy = snapshots.copy_own(self.vote()).await?;
-        // The receiver relies on a vote that is not older than the copy.
-        let vote = self.inner.node.raft.with_raft_state(|state| *state.vote_ref()).await;
-        let frames = copy.with_vote(vote.map_err(io::Error::other)?).frames(&snapshots.traffic);
-        Ok(Transfer::start(frames, self.inner.node.clock.clone()))
-    }
 }

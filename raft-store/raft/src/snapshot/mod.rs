@@ -20,7 +20,7 @@ mod traffic;
 mod writer;
 
 pub(crate) use checksums::Checksums;
-pub(crate) use fetch::{FRAME, Fetches, fetch};
+pub(crate) use fetch::{FRAME, fetch};
 pub(crate) use receiver::{ReceivedSnapshot, SnapshotReceiver, receive_in_place};
 pub(crate) use sender::OutgoingSnapshot;
 pub use traffic::SnapshotTraffic;
@@ -28,7 +28,9 @@ pub(crate) use traffic::Traffic;
 
 use crate::scratch::Scratch;
 use crate::state_handle::{StateHandle, WeakStateHandle};
-use crate::types::Vote;
+use crate::types::{SnapshotMeta, Vote, applied_id};
+use crate::wire::decode_membership;
+use quorate_mvcc::Applied;
 use quorate_seams::spawn_blocking;
 use std::io;
 
@@ -88,4 +90,11 @@ impl Snapshots {
     fn own(&self) -> Result<StateHandle, io::Error> {
         self.state.upgrade().ok_or_else(|| io::Error::other("the member has stopped"))
     }
+}
+
+pub(crate) fn snapshot_meta(applied: &Applied) -> Result<SnapshotMeta, io::Error> {
+    Ok(SnapshotMeta {
+        last_log_id: applied_id(applied),
+        last_membership: decode_membership(&applied.membership)?,
+    })
 }

@@ -6,10 +6,10 @@
 
 use super::checksums::Checksums;
 use super::sender::files_in;
+use super::snapshot_meta;
 use super::traffic::Traffic;
 use super::writer::Writer;
 use crate::incarnation::LogIncarnation;
-use crate::node::state_machine::snapshot_meta;
 use crate::scratch::{Scratch, ScratchDir};
 use crate::state_handle::WeakStateHandle;
 use crate::types::{SnapshotMeta, Vote};

@@ -66,7 +66,7 @@ impl OutgoingSnapshot {
     }
 
     /// Replaces the sender's vote in the header.
-    pub(super) fn with_vote(mut self, vote: Vote) -> Self {
+    pub(crate) fn with_vote(mut self, vote: Vote) -> Self {
         self.header.vote = vote;
         self
     }

@@ -1,7 +1,7 @@
 //! A member in the simulated world, with a database and a transport supplied by the test.
 
-use crate::consensus::retention::Retention;
 use crate::consensus::{Consensus, Parts};
+use crate::options::Retention;
 use crate::options::{Options, Timing};
 use crate::transport::{CallError, Inbound, Method, Peer, Transport};
 use crate::types::{TypeConfig, Vote};

@@ -4,7 +4,7 @@ use super::entry::{LogIdMsg, decode_payload, encode_payload};
 use super::hello::SeenMsg;
 use super::vote::VoteMsg;
 use super::{WireError, decode, encode_message, required};
-use crate::network::rollback::LogProgress;
+use crate::types::LogProgress;
 use crate::types::{Entry, LogId, TypeConfig, log_id};
 use bytes::Bytes;
 use openraft::entry::RaftEntry;

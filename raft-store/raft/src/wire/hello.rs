@@ -2,8 +2,8 @@
 
 use super::entry::LogIdMsg;
 use super::{WireError, decode, encode_message};
-use crate::network::rollback::LogProgress;
 use crate::types::LogId;
+use crate::types::LogProgress;
 use bytes::Bytes;
 use quorate_mvcc::{FIRST_RELEASE, supported_version};
 

@@ -1,6 +1,6 @@
 use super::*;
 use crate::Attempt;
-use crate::network::rollback::LogProgress;
+use crate::types::LogProgress;
 use crate::types::{Membership, Node, Payload, Proposal, StoredMembership, Vote, log_id};
 use openraft::raft::{AppendEntriesRequest, AppendError, ConflictHint, VoteRequest};
 use quorate_types::LogIndex;

@@ -3,8 +3,9 @@
 //! Invariant: of an entry that a member has written, it reports the digest of what it has written,
 //! or none.
 
+use super::Comparison;
 use super::tally::Report;
-use crate::consensus::Consensus;
+use crate::node::RaftNode;
 use crate::transport::{CallError, Method, Peer, Transport};
 use crate::wire::{self, Digests, EntryDigest};
 use bytes::Bytes;
@@ -132,14 +133,18 @@ impl Exchange {
     }
 }
 
-impl Consensus {
+impl Comparison {
     /// Answers as soon as this member has come to the entry, or else before the caller gives up.
-    pub(crate) async fn serve_digests(&self, body: Bytes) -> Result<Bytes, String> {
-        let request = wire::decode_digests(body).map_err(|error| error.to_string())?;
+    /// Records the caller's digest only if the caller `is_known` as a member.
+    pub(crate) async fn answer(
+        &self,
+        node: &RaftNode,
+        request: Digests,
+        is_known: bool,
+        mut applied: watch::Receiver<Option<LogIndex>>,
+    ) -> Result<Bytes, String> {
         let [asked] = request.entries[..] else { return Err("expected one digest".to_owned()) };
-        // A member that lags may not know the caller yet, and has to say that it lags.
-        let is_known = self.caller(request.member, request.incarnation).is_ok();
-        let (node, exchange) = (&self.inner.node, &self.inner.comparison.exchange);
+        let exchange = &self.exchange;
         exchange.others.send_modify(|others| {
             if !is_known {
                 return;
@@ -150,7 +155,7 @@ impl Consensus {
                 other.digests.insert(asked.index, asked.digest());
             }
         });
-        let (mut own, mut applied) = (exchange.own.subscribe(), self.applied());
+        let mut own = exchange.own.subscribe();
         let reached = async {
             tokio::select! {
                 biased;
@@ -167,7 +172,7 @@ impl Consensus {
         if let Some(left_out) = later.next() {
             written = written.min(left_out.index - 1);
         }
-        let (member, incarnation) = (node.id().0, self.inner.incarnation.own());
+        let (member, incarnation) = (node.id().0, self.surroundings.incarnation);
         Ok(wire::encode_message(&Digests { member, incarnation, written, entries }))
     }
 }
