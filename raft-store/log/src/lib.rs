@@ -40,6 +40,7 @@ mod error;
 pub mod format;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
+mod legacy;
 mod log;
 mod recovery;
 mod segments;

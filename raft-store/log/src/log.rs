@@ -75,13 +75,6 @@ impl RaftLog {
         self.handle.incarnation
     }
 
-    /// The former name of [`RaftLog::incarnation`].
-    #[must_use]
-    #[deprecated(note = "renamed to `incarnation`")]
-    pub fn birth(&self) -> u64 {
-        self.incarnation()
-    }
-
     /// The first and last log ids, including queued calls.
     #[must_use]
     pub fn state(&self) -> LogState {

@@ -46,6 +46,7 @@ mod identity;
 mod integrity;
 mod leader_contact;
 mod leases;
+mod legacy;
 mod maintenance;
 #[cfg(feature = "node")]
 mod measured;
@@ -95,6 +96,8 @@ pub use error::Error;
 #[cfg(feature = "node")]
 pub use force_new_cluster::force_new_cluster;
 pub use integrity::Integrity;
+#[allow(deprecated, reason = "the released names stay")]
+pub use legacy::Core;
 #[cfg(feature = "node")]
 pub use measured::Durations;
 #[cfg(feature = "node")]
@@ -115,10 +118,6 @@ pub use quorate_raft::{
 };
 pub use space::{Quota, WhenFull};
 pub use watch_set::WatchSet;
-
-/// The former name of [`MemberStore`].
-#[deprecated(note = "renamed to `MemberStore`")]
-pub type Core = MemberStore;
 
 /// Sockets and TLS of members and clients.
 #[cfg(feature = "node")]

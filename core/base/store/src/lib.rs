@@ -25,6 +25,7 @@ pub mod conformance;
 mod error;
 mod kv;
 mod lease;
+mod legacy;
 mod memory;
 mod range;
 mod shape;
@@ -38,6 +39,8 @@ pub use auto_compaction::{AutoCompaction, auto_compact};
 pub use error::{Certainty, Error};
 pub use kv::KeyValue;
 pub use lease::{LeaseGranted, LeaseTimeToLive};
+#[expect(deprecated, reason = "the former name stays usable")]
+pub use legacy::ProgressBell;
 pub use memory::MemoryStore;
 pub use range::{
     Consistency, KeyRange, RangeRequest, RangeResponse, RevisionFilter, Sort, SortTarget,
@@ -46,6 +49,4 @@ pub use store::{SharedStore, Status, Store};
 pub use txn::{
     Compare, CompareOp, CompareTarget, Op, OpResponse, PutOp, RequestId, Txn, TxnResponse,
 };
-#[expect(deprecated, reason = "the former name stays usable")]
-pub use watch::ProgressBell;
 pub use watch::{Event, EventKind, ProgressRequester, WatchBatch, WatchRequest, WatchStream};

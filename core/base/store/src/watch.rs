@@ -132,10 +132,6 @@ pub struct ProgressRequester {
     requests: watch::Sender<u64>,
 }
 
-/// The former name of [`ProgressRequester`].
-#[deprecated(note = "renamed to `ProgressRequester`")]
-pub type ProgressBell = ProgressRequester;
-
 impl ProgressRequester {
     /// A handle without watchers.
     #[must_use]
@@ -146,12 +142,6 @@ impl ProgressRequester {
     /// Requests a report from every watcher that was opened with this handle.
     pub fn request(&self) {
         self.requests.send_modify(|requests| *requests += 1);
-    }
-
-    /// The former name of [`Self::request`].
-    #[deprecated(note = "renamed to `request`")]
-    pub fn ring(&self) {
-        self.request();
     }
 
     /// For implementations of stores: the number of requests, from now on.
@@ -251,14 +241,6 @@ impl WatchRequest {
     pub fn with_progress_requester(mut self, requester: &ProgressRequester) -> Self {
         self.bell = Some(requester.clone());
         self
-    }
-
-    /// The former name of [`Self::with_progress_requester`].
-    #[deprecated(note = "renamed to `with_progress_requester`")]
-    #[must_use]
-    #[doc(hidden)]
-    pub fn with_bell(self, requester: &ProgressRequester) -> Self {
-        self.with_progress_requester(requester)
     }
 
     /// Whether an event is to be delivered.

@@ -82,13 +82,6 @@ impl Fixture {
         self
     }
 
-    /// The former name of [`Fixture::with_timeout`].
-    #[deprecated(note = "use `with_timeout`")]
-    #[must_use]
-    pub fn with_patience(self, timeout: Duration) -> Self {
-        self.with_timeout(timeout)
-    }
-
     /// Waits for something, up to the time limit.
     pub(super) async fn wait_for<T>(
         &self,

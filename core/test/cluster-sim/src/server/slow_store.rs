@@ -3,6 +3,7 @@
 
 use super::RETRY;
 use crate::cluster::Cluster;
+use crate::plan::Choices;
 use futures::StreamExt;
 use quorate_macros::async_impl;
 use quorate_seams::{Host, spawn_detached};
