@@ -11,6 +11,19 @@
 //! of Services, and forwards connections and datagrams to ready pods. Where pods have their own
 //! network namespaces, the kernel does most of this with nftables rules built from the same table.
 //!
+//! A part uses only those above it in this table:
+//!
+//! | part | job |
+//! |---|---|
+//! | `error`, `frontend`, `objects` | values, and the fields of Services and nodes |
+//! | `machine`, `own_address`, `rootless` | know the sockets and addresses of this machine, and give a user a network |
+//! | `ipam` | gives clusters their ranges, and nodes and Services their addresses |
+//! | `policy` | decides which connections NetworkPolicies allow |
+//! | `load_balancer` | publishes the addresses of load balancers |
+//! | `table` | computes where a machine listens, and the pods behind each address |
+//! | `proxy` | forwards connections and datagrams, in this process or by nftables |
+//! | `fuzz` | runs tables and rules on arbitrary objects |
+//!
 //! Invariants: an address is assigned in the transaction that stores the Service, so no two
 //! Services share one. No other object gets traffic for an address of the cluster, and proxies connect
 //! only where the [`ProxyGate`] lets them. An open connection stays open when its pod stops being ready.
@@ -19,10 +32,13 @@
 //! it ends.
 
 mod error;
+mod frontend;
 mod fuzz;
 mod ipam;
+mod legacy;
 mod load_balancer;
 mod machine;
+mod objects;
 #[doc(hidden)]
 pub mod own_address;
 pub mod policy;
@@ -39,9 +55,10 @@ pub use ipam::cidr_options::CidrOptions;
 pub use ipam::cidrs::DeclaredCidrs;
 pub use ipam::held_range::HeldRange;
 pub use ipam::nodes::NodeAddresses;
-pub use ipam::pool::{ClusterRange, LoopbackRange, RangeClaim};
+pub use ipam::pool::{ClusterRange, RangeClaim};
 pub use ipam::registry::{RangeEntry, RangeOwner, RangeRegistry};
 pub use ipam::renumber::renumber;
+pub use legacy::LoopbackRange;
 pub use load_balancer::{ExternalLoadBalancers, LoadBalancers};
 pub use machine::files::open_files;
 pub use machine::is_local;

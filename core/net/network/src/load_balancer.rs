@@ -2,8 +2,7 @@
 //! nodes, whose proxies serve these Services. With `externalTrafficPolicy: Local` only nodes with a
 //! ready pod are listed, because the others would refuse connections.
 
-use crate::table::gate::{api, internal_ip};
-use crate::table::{SERVICE_LABEL, SIMULATED_LABEL};
+use crate::objects::{SERVICE_LABEL, SIMULATED_LABEL, api, internal_ip};
 use quorate_kinds::gate::Gate;
 use quorate_kinds::{EndpointSlice, Node, Service};
 use quorate_macros::async_impl;

@@ -5,7 +5,7 @@ pub(crate) mod files;
 pub(crate) mod keep_alive;
 pub(crate) mod listen;
 
-use crate::table::{Frontend, Protocol};
+use crate::frontend::{Frontend, Protocol};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs;

@@ -29,17 +29,18 @@ mod scope;
 mod view;
 mod watch;
 
+#[expect(deprecated, reason = "the former name stays")]
+pub use crate::legacy::is_told;
 pub(crate) use budget::MAX_RULES;
 pub use ranges::Ranges;
 pub use report::{CONDITION, PolicyReporter};
 pub use scope::NodeScopes;
-#[expect(deprecated, reason = "the former name stays")]
-pub use view::{is_complete, is_told, view};
+pub use view::{is_complete, view};
 pub use watch::PolicyWatch;
 
 use crate::DeclaredCidrs;
-use crate::table::Protocol;
-use crate::table::gate::{api, gateway};
+use crate::frontend::Protocol;
+use crate::objects::{api, gateway};
 use nodes::Nodes;
 use quorate_reconcile::{CacheChange, Snapshot};
 use quorate_resources::Object;

@@ -141,18 +141,6 @@ impl Proxy {
         Self::start_in(ProxyMode::default(), cache, policies, seams, options)
     }
 
-    /// The former name of [`Self::start_with_policies`].
-    #[deprecated(note = "renamed to `start_with_policies`")]
-    #[must_use]
-    pub fn start_apart(
-        cache: Arc<Cache>,
-        policies: Arc<Cache>,
-        seams: Seams,
-        options: ProxyOptions,
-    ) -> Self {
-        Self::start_with_policies(cache, policies, seams, options)
-    }
-
     /// Like [`Proxy::start_with_policies`], with a choice between kernel and proxy.
     #[must_use]
     pub fn start_in(
@@ -239,17 +227,6 @@ impl Proxy {
         let refused = self.shared.refusals.take();
         let events = refused.map(|refused| spawn(report(refused, cache, sink)));
         Self { _events: events, ..self }
-    }
-
-    /// The former name of [`Self::with_event_sink`].
-    #[deprecated(note = "renamed to `with_event_sink`")]
-    #[must_use]
-    pub fn tell_refusals(
-        self,
-        cache: Arc<Cache>,
-        sink: impl Fn(Arc<Object>, &'static str, String) + Send + 'static,
-    ) -> Self {
-        self.with_event_sink(cache, sink)
     }
 
     /// Connections wake Deployments that are scaled to zero only while somebody runs this.

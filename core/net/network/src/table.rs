@@ -3,21 +3,23 @@
 //!
 //! What the [`ProxyGate`] refuses is left out, and so are the ports of a Service beyond its budget.
 
-mod former;
 pub(crate) mod gate;
 mod host_ports;
 mod live;
 mod pods;
 mod reserved;
 
-#[allow(deprecated, reason = "kept for compatibility")]
-pub use former::ServiceTable;
+pub use crate::frontend::{Frontend, Protocol};
+#[expect(deprecated, reason = "the former name stays")]
+pub use crate::legacy::ServiceTable;
+pub use crate::objects::SERVICE_LABEL;
 pub(crate) use live::{Changed, LiveTable};
 pub use pods::ServicePods;
 
 use crate::load_balancer::{is_balancer, published};
+use crate::objects::{api, gateway};
 use crate::policy::Ranges;
-use gate::{Here, ProxyGate, api, gateway, is_localhost};
+use gate::{Here, ProxyGate, is_localhost};
 use host_ports::{HostPort, HostPorts};
 use quorate_kinds::gate::Refusal;
 use quorate_kinds::idling::Idling;
@@ -30,12 +32,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Label of an EndpointSlice that names its Service.
-pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
-
-/// Label of simulated nodes, which exist only as objects.
-pub(crate) const SIMULATED_LABEL: &str = "quorate.dev/simulated";
 
 /// Labels of a Service that kube-proxy leaves to another proxy, or to nobody.
 const NOT_PROXIED: [&str; 2] =
@@ -101,46 +97,6 @@ enum Rank {
 
 /// How an object wants an address to be served.
 type Wanted = (Frontend, Rank, Backing);
-
-/// A transport protocol that a proxy forwards.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Protocol {
-    /// Connections.
-    Tcp,
-    /// Datagrams.
-    Udp,
-}
-
-impl Protocol {
-    /// The protocol of a port; TCP if none is given, `None` for any other protocol.
-    pub(crate) fn of(name: Option<&str>) -> Option<Self> {
-        match name.unwrap_or("TCP") {
-            "TCP" => Some(Self::Tcp),
-            "UDP" => Some(Self::Udp),
-            _ => None,
-        }
-    }
-
-    /// Its IP protocol number.
-    #[must_use]
-    pub fn number(self) -> u8 {
-        match self {
-            Self::Tcp => 6,
-            Self::Udp => 17,
-        }
-    }
-}
-
-/// An address on which a proxy listens.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub struct Frontend {
-    /// Transport protocol.
-    pub protocol: Protocol,
-    /// IP address and port.
-    pub address: SocketAddr,
-}
 
 /// The pods behind a frontend, and who may reach them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -10,6 +10,7 @@ use crate::ClusterRange;
 use crate::ipam::cidr_rules::check_usable;
 use crate::ipam::node_subnets::NodeSubnets;
 use futures::future::try_join;
+use quorate_kinds::gate::Gate;
 use quorate_pod_network::{ClusterCidrs, Subnet};
 use quorate_reconcile::{CacheChange, Snapshot};
 use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects, Selector};
@@ -212,6 +213,19 @@ impl DeclaredCidrs {
     #[must_use]
     pub fn first_service_range(&self, address: Ipv4Addr) -> Subnet {
         self.fixed.clone().unwrap_or_else(|| ClusterCidrs::around(address)).services()[0]
+    }
+}
+
+/// Adds the ranges of a cluster to a gate.
+pub(crate) fn add_ranges(gate: &mut Gate, cidrs: &ClusterCidrs) {
+    for range in cidrs.pods() {
+        // A node without privileges gives its pods the same addresses on loopback.
+        let [_, second, third, fourth] = range.first().octets();
+        gate.add_pod_range([127, second, third, fourth].into(), range.prefix());
+        gate.add_pod_range(range.first().into(), range.prefix());
+    }
+    for range in cidrs.services() {
+        gate.add_service_range(range.first().into(), range.prefix());
     }
 }
 

@@ -1,11 +1,11 @@
 //! Assigns `spec.podCIDR` to nodes, in the transaction that stores the node.
 
-use crate::LoopbackRange;
+use crate::ClusterRange;
 use crate::ipam::admission::{invalid, read_ranges};
 use crate::ipam::cidr_rules;
-use crate::ipam::cidrs::{self, PODS};
+use crate::ipam::cidrs::{self, PODS, add_ranges};
 use crate::ipam::node_subnets::{ADDRESSED, NUMBERED, NodeSubnets};
-use crate::table::gate::{add_ranges, pod_subnet};
+use crate::objects::pod_subnet;
 use quorate_kinds::gate::Gate;
 use quorate_macros::async_impl;
 use quorate_pod_network::{ClusterCidrs, Subnet};
@@ -30,7 +30,7 @@ const LOCAL_NODES: u32 = 100;
 /// status of a pod names no address of a Service or of another node's pods.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeAddresses {
-    range: LoopbackRange,
+    range: ClusterRange,
 }
 
 impl NodeAddresses {
@@ -39,7 +39,7 @@ impl NodeAddresses {
 
     /// Assigns from this range, or from the ranges that the cluster has agreed on or declared.
     #[must_use]
-    pub fn new(range: LoopbackRange) -> Self {
+    pub fn new(range: ClusterRange) -> Self {
         Self { range }
     }
 
@@ -312,7 +312,7 @@ mod tests {
         let seams = Seams::system();
         let store = MemoryStore::new(seams.clock.clone());
         let registry = Arc::new(quorate_kinds::registry());
-        let plugin = NodeAddresses::new(LoopbackRange::new(40));
+        let plugin = NodeAddresses::new(ClusterRange::new(40));
         Objects::new(store, registry, seams).with_admission(Arc::new(plugin))
     }
 
@@ -333,9 +333,9 @@ mod tests {
 
     #[test]
     fn a_free_range_is_found_as_long_as_there_is_one() {
-        let subnets = NodeSubnets::of(&LoopbackRange::new(40).cidrs(), 24)[0];
+        let subnets = NodeSubnets::of(&ClusterRange::new(40).cidrs(), 24)[0];
         let mut taken = BTreeSet::new();
-        for random in 0..u64::from(LoopbackRange::NODES) {
+        for random in 0..u64::from(ClusterRange::NODES) {
             let position = free(subnets, &taken, random * 7).unwrap();
             assert!(taken.insert(subnets.key(position)), "{position} was taken");
         }
@@ -355,7 +355,7 @@ mod tests {
             *ranges.entry(task.join().await.unwrap().unwrap()).or_default() += 1;
         }
         let without = ranges.remove("none").unwrap_or(0);
-        assert_eq!(without, 300 - usize::from(LoopbackRange::NODES), "all ranges are used");
+        assert_eq!(without, 300 - usize::from(ClusterRange::NODES), "all ranges are used");
         assert!(ranges.values().all(|nodes| *nodes == 1), "{ranges:?}");
     }
 }

@@ -38,9 +38,6 @@ pub struct ClusterRange {
     octet: u8,
 }
 
-/// The former name of [`ClusterRange`], from when there were only loopback addresses.
-pub type LoopbackRange = ClusterRange;
-
 impl ClusterRange {
     /// The most nodes that can have a subnet of the range.
     pub const NODES: u8 = 127;

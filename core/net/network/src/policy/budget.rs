@@ -3,7 +3,7 @@
 //! Invariant: nothing that is left out for lack of budget allows a connection, and no namespace spends that of another.
 
 use super::{Allowed, Ranges};
-use crate::table::Protocol;
+use crate::frontend::Protocol;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@
 
 use super::{CHECK_ADDRESS, Ranges};
 use crate::DeclaredCidrs;
-use crate::table::gate::{api_address, gateway, pod_subnet};
+use crate::objects::{api_address, gateway, pod_subnet};
 use quorate_kinds::Node;
 use quorate_pod_network::{ClusterCidrs, Subnet};
 use quorate_reconcile::Snapshot;

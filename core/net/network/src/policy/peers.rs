@@ -3,7 +3,7 @@
 use super::Ranges;
 use super::budget::Budget;
 use super::nodes::Nodes;
-use crate::table::Protocol;
+use crate::frontend::Protocol;
 use quorate_kinds::k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use quorate_kinds::{LabelSelector, Namespace, NetworkPolicy, Pod, label_selector};
 use quorate_reconcile::Snapshot;

@@ -4,7 +4,7 @@ use super::budget::Budget;
 use super::nodes::Nodes;
 use super::peers::{NamedPorts, Peer, Peers, selects_kube_dns};
 use super::{Allowed, PodPolicy, PolicyTable, Ranges, is_complete};
-use crate::table::Protocol;
+use crate::frontend::Protocol;
 use quorate_kinds::k8s_openapi::api::networking::v1::{
     NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPort,
 };

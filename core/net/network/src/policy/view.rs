@@ -3,7 +3,7 @@
 //!
 //! [`PolicyTable::read`]: super::PolicyTable::read
 
-use crate::table::gate::api;
+use crate::objects::api;
 use quorate_kinds::{Namespace, NetworkPolicy, Pod, Service};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Kind, Metadata, Object};
@@ -33,13 +33,6 @@ pub fn view(snapshot: &Snapshot) -> Vec<Object> {
 #[must_use]
 pub fn is_complete(snapshot: &Snapshot) -> bool {
     snapshot.objects(&Namespace::group_kind()).next().is_some()
-}
-
-/// The former name of [`is_complete`].
-#[deprecated(note = "renamed to `is_complete`")]
-#[must_use]
-pub fn is_told(snapshot: &Snapshot) -> bool {
-    is_complete(snapshot)
 }
 
 /// An object with this body, and with only its identity and labels as metadata.

@@ -5,6 +5,8 @@
 //! for certain if this machine also has the gateway of the subnet that servers have given to that node. While there is
 //! such a node, no other counts.
 
+use crate::ipam::cidrs::add_ranges;
+use crate::objects::{api, api_address, cluster_ip, gateway, internal_ip, pod_subnet};
 use crate::policy::PolicyTable;
 use crate::table::reserved::ReservedPorts;
 use crate::{DeclaredCidrs, load_balancer};
@@ -14,9 +16,8 @@ use quorate_pod_network::{ClusterCidrs, Subnet};
 use quorate_reconcile::{CacheChange, Snapshot};
 use quorate_resources::{Kind, Object};
 use quorate_types::ObjectKey;
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Returns whether this machine has an address.
@@ -189,19 +190,6 @@ impl ProxyGate {
     }
 }
 
-/// Adds the ranges of a cluster to a gate.
-pub(crate) fn add_ranges(gate: &mut Gate, cidrs: &ClusterCidrs) {
-    for range in cidrs.pods() {
-        // A node without privileges gives its pods the same addresses on loopback.
-        let [_, second, third, fourth] = range.first().octets();
-        gate.add_pod_range([127, second, third, fourth].into(), range.prefix());
-        gate.add_pod_range(range.first().into(), range.prefix());
-    }
-    for range in cidrs.services() {
-        gate.add_service_range(range.first().into(), range.prefix());
-    }
-}
-
 /// The ranges of the cluster. Default ones follow from the address of a Service, which no node can write, and only
 /// without any from the subnets of nodes.
 pub(crate) fn cidrs(
@@ -212,37 +200,6 @@ pub(crate) fn cidrs(
     let services = snapshot.objects(&Service::group_kind()).filter_map(|it| cluster_ip(&it));
     let subnets = nodes.values().filter_map(|node| Some(node.subnet?.first()));
     declared.resolve(api_address(snapshot).into_iter().chain(services).chain(subnets))
-}
-
-/// The Service of the API.
-pub(crate) fn api() -> ObjectKey {
-    ObjectKey::namespaced("default", "kubernetes")
-}
-
-pub(crate) fn api_address(snapshot: &Snapshot) -> Option<Ipv4Addr> {
-    cluster_ip(&*snapshot.object(&Service::group_kind(), &api())?)
-}
-
-fn cluster_ip(service: &Object) -> Option<Ipv4Addr> {
-    service.pointer("/spec/clusterIP")?.as_str()?.parse().ok()
-}
-
-/// The first `InternalIP` of a node.
-pub(crate) fn internal_ip(node: &Object) -> Option<IpAddr> {
-    let addresses = node.pointer("/status/addresses")?.as_array()?.iter();
-    let mut internal = addresses.filter(|address| address["type"] == "InternalIP");
-    internal.find_map(|address| address["address"].as_str()?.parse().ok())
-}
-
-/// The `podCIDR` of a node. Servers allocate it by the address that is written, which therefore has to be its first.
-pub(crate) fn pod_subnet(node: &Object) -> Option<Subnet> {
-    let text = node.pointer("/spec/podCIDR").and_then(Value::as_str)?;
-    text.parse::<Subnet>().ok().filter(|it| it.prefix() <= 30 && it.to_string() == text)
-}
-
-/// A node's own address in a subnet from [`pod_subnet`].
-pub(crate) fn gateway(subnet: Subnet) -> Ipv4Addr {
-    Ipv4Addr::from_bits(subnet.first().to_bits() + 1)
 }
 
 /// Whether it is a loopback address at which programs of the machine listen, and which no cluster has.

@@ -3,8 +3,8 @@
 
 use super::{invalid, read_ranges};
 use crate::ClusterRange;
-use crate::ipam::cidrs::namespace_kind;
-use crate::table::gate::{add_ranges, internal_ip};
+use crate::ipam::cidrs::{add_ranges, namespace_kind};
+use crate::objects::internal_ip;
 use quorate_kinds::gate::{Gate, Tenant};
 use quorate_kinds::{Node, Service};
 use quorate_resources::{Error, Kind, Object, ObjectKey, Objects, Selector};
