@@ -106,18 +106,6 @@ impl IngressProxy {
         Self::follow(cache, seams, options, Reports::Node(Box::new(report)))
     }
 
-    /// The former name of [`Self::start_for_node`].
-    #[deprecated(note = "renamed to `start_for_node`")]
-    #[must_use]
-    pub fn start_apart(
-        cache: &Arc<Cache>,
-        seams: Seams,
-        options: IngressOptions,
-        report: impl Fn(Option<String>) + Send + Sync + 'static,
-    ) -> Self {
-        Self::start_for_node(cache, seams, options, report)
-    }
-
     /// Requests wake Deployments that are scaled to zero only while somebody runs this, as [`Self::start`] does.
     #[must_use]
     pub fn activator(&self) -> &Arc<Activator> {

@@ -28,6 +28,7 @@ mod forward;
 mod headers;
 mod hosts;
 mod http1;
+mod legacy;
 mod nodes;
 mod pool;
 mod routes;

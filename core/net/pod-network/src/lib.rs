@@ -40,6 +40,7 @@ pub mod firewall;
 mod forwarding;
 mod guard;
 mod kernel;
+mod legacy;
 mod link;
 mod message;
 mod monitor;
@@ -62,11 +63,12 @@ mod wireguard;
 pub use cidrs::ClusterCidrs;
 pub use error::Error;
 pub use features::KernelFeature;
+#[expect(deprecated, reason = "the former name stays")]
+pub use legacy::Way;
 pub use monitor::Monitor;
 pub use namespace::Namespace;
 pub use network::PodNetwork;
-#[expect(deprecated, reason = "the former name stays")]
-pub use next_hop::{NextHop, Way};
+pub use next_hop::NextHop;
 pub use restrict::{Exception, Restrictions};
 pub use services::{DnsRedirect, Endpoints, Filter, PolicyFilters, ServicePort, ServiceRules};
 pub use subnet::Subnet;

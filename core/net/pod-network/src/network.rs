@@ -140,13 +140,6 @@ impl PodNetwork {
         self.guards_raw_sockets.load(Ordering::Relaxed)
     }
 
-    /// The former name of [`Self::egress_error`].
-    #[deprecated(note = "renamed to `egress_error`")]
-    #[must_use]
-    pub fn shortcoming(&self) -> Option<&str> {
-        self.egress_error()
-    }
-
     /// Connects a pod: creates an interface with this address in the network namespace, unless it is there already.
     ///
     /// # Errors

@@ -27,7 +27,3 @@ impl fmt::Display for NextHop {
         }
     }
 }
-
-/// The former name of [`NextHop`].
-#[deprecated(note = "renamed to `NextHop`")]
-pub type Way = NextHop;

@@ -62,7 +62,6 @@ mod supervise;
 mod volumes;
 
 #[doc(hidden)]
-#[doc(hidden)]
 pub use agent::init;
 pub use agent::stop_pods::stop_pods;
 pub use agent::uninstall::{check_unmounted, uninstall};

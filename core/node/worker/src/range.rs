@@ -6,7 +6,7 @@
 
 use quorate_api_client::Client;
 use quorate_kinds::{Namespace, Service};
-use quorate_network::{DeclaredCidrs, LoopbackRange, RangeOwner, RangeRegistry};
+use quorate_network::{ClusterRange, DeclaredCidrs, RangeOwner, RangeRegistry};
 use quorate_reconcile::{Snapshot, SyncingCache};
 use quorate_resources::{Error, Kind};
 use quorate_seams::SharedClock;
@@ -62,11 +62,11 @@ async fn cluster(client: &Client, clock: &SharedClock) -> Option<Uid> {
 }
 
 /// The default range, if the cluster's pods have it: that of the Services, or of the node as long as there are none.
-fn range(snapshot: &Snapshot, node: Ipv4Addr, declared: &DeclaredCidrs) -> Option<LoopbackRange> {
+fn range(snapshot: &Snapshot, node: Ipv4Addr, declared: &DeclaredCidrs) -> Option<ClusterRange> {
     // This one is never in a range that was added later.
     let api = snapshot.get::<Service>(&ObjectKey::namespaced("default", "kubernetes"));
     let services = api.into_iter().chain(snapshot.list::<Service>());
     let services = services.filter_map(|it| it.spec.as_ref()?.cluster_ip.as_ref()?.parse().ok());
     let pods = declared.resolve(services.chain([node]))?.pods()[0];
-    LoopbackRange::containing(pods.first()).filter(|range| range.cidrs().pods() == [pods])
+    ClusterRange::containing(pods.first()).filter(|range| range.cidrs().pods() == [pods])
 }

@@ -39,15 +39,6 @@ impl PodNetwork {
         routes.map_err(Error::doing("reading the routes"))
     }
 
-    /// The former name of [`Self::set_routes`].
-    ///
-    /// # Errors
-    /// The same.
-    #[deprecated(note = "renamed to `set_routes`")]
-    pub fn reach_by(&self, others: &BTreeMap<Subnet, NextHop>) -> Result<(), Error> {
-        self.set_routes(others)
-    }
-
     /// Routes packets to pods of other machines by these ways, and removes all other routes to pods. A route that
     /// changes is replaced without a gap. If the cluster's whole range leads to [`NextHop::Nowhere`], so that only known
     /// pods are reached, packets that claim to come from a pod are accepted only from the interfaces of the other ways.

@@ -6,7 +6,7 @@ use crate::world::{NODE, World};
 use quorate_agent::{Agent, Error, LeaseState, NodeResources};
 use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use quorate_kinds::{Lease, Node};
-use quorate_network::{LoopbackRange, NodeAddresses};
+use quorate_network::{ClusterRange, NodeAddresses};
 use quorate_resources::Object;
 use quorate_types::{GroupKind, ObjectKey, Quantity};
 use serde_json::json;
@@ -114,7 +114,7 @@ async fn a_node_that_was_declared_dead_declares_itself_ready_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_node_keeps_its_range_if_that_is_free_and_gets_another_if_not() {
     let world = World::new().await;
-    let admission = Arc::new(NodeAddresses::new(LoopbackRange::new(10)));
+    let admission = Arc::new(NodeAddresses::new(ClusterRange::new(10)));
     let objects = world.objects.clone().with_admission(admission);
     let start = async || {
         let mut options = world.options();

@@ -114,10 +114,6 @@ pub struct StartFailure {
     pub message: String,
 }
 
-/// The former name of [`StartFailure`].
-#[deprecated(note = "renamed to `StartFailure`")]
-pub type Trouble = StartFailure;
-
 /// State of a container that is not kept in the journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Memory {
@@ -263,31 +259,6 @@ impl History {
     #[must_use]
     pub fn start_failure(&self, container: &str) -> Option<&StartFailure> {
         self.memory.get(container)?.start_failure.as_ref()
-    }
-
-    /// The former name of [`Self::start_failure`].
-    #[deprecated(note = "renamed to `start_failure`")]
-    #[must_use]
-    pub fn trouble(&self, container: &str) -> Option<&StartFailure> {
-        self.start_failure(container)
-    }
-
-    /// The former name of [`Self::note_start_failure`].
-    #[deprecated(note = "renamed to `note_start_failure`")]
-    pub fn note_trouble(
-        &mut self,
-        container: &str,
-        failure: StartFailure,
-        back_off: &RestartBackOff,
-        now: Monotonic,
-    ) {
-        self.note_start_failure(container, failure, back_off, now);
-    }
-
-    /// The former name of [`Self::retry_failed_starts`].
-    #[deprecated(note = "renamed to `retry_failed_starts`")]
-    pub fn retry_troubles(&mut self, now: Monotonic) {
-        self.retry_failed_starts(now);
     }
 
     /// The wait between the end of a container's latest run and the next one.

@@ -28,13 +28,13 @@ mod tests;
 #[cfg(test)]
 mod world;
 
+#[expect(deprecated, reason = "the former name stays")]
+pub use crate::legacy::Trouble;
 pub use backoff::RestartBackOff;
 pub use decide::{Action, Decision, Observation, decide};
 pub(crate) use decide::{is_done, is_over, succeeded};
 pub(crate) use ephemeral::decide_with;
 pub(crate) use history::PULL_FAILED;
-#[expect(deprecated, reason = "the former name stays")]
-pub use history::Trouble;
 pub use history::{ContainerRecord, Eviction, History, PastRun, PodRecord, StartFailure};
 pub(crate) use notes::Notes;
 pub use plan::{ContainerPlan, PodPlan, RestartPolicy};
