@@ -1,5 +1,6 @@
 //! Whether the ports are free, and who has those that are not.
 
+use quorate_network::{listening, table};
 use crate::{Check, Finding};
 use quorate_agent::Ports;
 use quorate_agent::backend::Backend;
@@ -12,8 +13,6 @@ use std::path::{Path, PathBuf};
 
 /// The ports of the Ingress proxy, without which everything else works.
 const INGRESS: [u16; 2] = [80, 443];
-/// The states in `/proc/net` of a TCP socket that listens, and of an unconnected UDP socket.
-const LISTENING: [&str; 2] = ["0A", "07"];
 
 /// What has a port.
 enum Holder {
@@ -98,21 +97,21 @@ fn holder(protocol: &str, number: u16) -> Holder {
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     let ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     let name = |process: &Path| fs::read_to_string(process.join("comm")).unwrap_or_default();
-    match ids.map(|id| (id, PathBuf::from(format!("/proc/{id}")))).find(|(_, it)| has_socket(it)) {
+    let interfaces = || fs::read_to_string("/proc/thread-self/net/dev").unwrap_or_default();
+match ids.map(|id| (id, PathBuf::from(format!("/proc/{id}")))).find(|(_, it)| has_socket(it)) {
         Some((_, process)) if name(&process) == name(Path::new("/proc/self")) => Holder::Ours,
         Some((id, process)) => Holder::Other(format!("{} (process {id})", name(&process).trim())),
         // The socket of a WireGuard interface belongs to the kernel.
-        None if protocol == "udp" && table("dev").contains("qwg-") => Holder::Ours,
+        None if protocol == "udp" && interfaces().contains("qwg-") => Holder::Ours,
         None => Holder::Other("the kernel, or a process that this user cannot see".to_owned()),
     }
 }
 
 /// The sockets that listen on a port, as the links in `/proc/<pid>/fd` name them.
 fn sockets(protocol: &str, number: u16) -> Vec<PathBuf> {
-    let (lines, port) =
-        (table(protocol) + &table(&format!("{protocol}6")), format!(":{number:04X}"));
-    let socket = |line: &str| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
+    let protocol = if protocol == "udp" { table::Protocol::Udp } else { table::Protocol::Tcp };
+let on_port = listening(protocol).into_iter().filter(|(_, address)| address.port() == number);
+on_port.map(|(inode, _)| format!("socket:[{inode}]").into()).collect();
         let [_, local, _, state, _, _, _, _, _, inode, ..] = fields[..] else { return None };
         (local.ends_with(&port) && LISTENING.contains(&state))
             .then(|| PathBuf::from(format!("socket:[{inode}]")))
@@ -120,6 +119,3 @@ fn sockets(protocol: &str, number: u16) -> Vec<PathBuf> {
     lines.lines().filter_map(socket).collect()
 }
 
-fn table(name: &str) -> String {
-    fs::read_to_string(format!("/proc/thread-self/net/{name}")).unwrap_or_default()
-}

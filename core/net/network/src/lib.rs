@@ -64,6 +64,8 @@ pub use machine::files::open_files;
 pub use machine::is_local;
 pub use machine::keep_alive::keep_alive;
 pub use machine::listen::bind_when_free;
+#[doc(hidden)]
+pub use machine::sockets::listening;
 pub use proxy::activator::{Activator, Hold};
 pub use proxy::backend::{Backends, Connection};
 pub use proxy::dialer::Dialer;

@@ -13,7 +13,8 @@
 //! see. A range in which any process has a socket is never given to another cluster.
 
 use crate::ipam::range_lock::{self, RangeLock};
-use crate::machine::{arguments, octets_in_use};
+use crate::machine::arguments;
+use crate::machine::sockets::octets_in_use;
 use crate::{ClusterRange, Error, RangeClaim};
 use quorate_seams::SharedClock;
 use quorate_types::Uid;

@@ -3,13 +3,13 @@
 //!
 //! Each is an empty file such as `machine-ports/tcp-0.0.0.0:22`. Deleting it releases the port.
 
-use crate::machine::{is_taken_everywhere, listening, own_sockets};
+use crate::machine::{is_taken_everywhere, own_sockets, sockets};
 use crate::proxy::Shared;
 use crate::table::{Frontend, Protocol};
 use quorate_seams::disk::{self, Disk, OsDisk};
 use quorate_seams::spawn_blocking;
 use quorate_seams::sync::Mutex;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -125,4 +125,12 @@ fn scan(shared: &Shared, wanted: &BTreeSet<Frontend>, seen: &BTreeSet<u64>) -> B
         shared.machine_ports.record(if is_dual_stack { wildcard(at) } else { at });
     }
     all
+}
+
+fn listening() -> BTreeMap<u64, Frontend> {
+    let of = |protocol| {
+        let all = sockets::listening(protocol).into_iter();
+        all.map(move |(inode, address)| (inode, Frontend { protocol, address }))
+    };
+    of(Protocol::Tcp).chain(of(Protocol::Udp)).collect()
 }

@@ -1,44 +1,27 @@
 //! Finds out whether a socket that listens on all addresses of the machine belongs to a pod. Such a socket also
 //! answers at the address of every pod that has no network namespace. Blocks briefly.
 
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, ErrorKind};
-use std::net::Ipv4Addr;
+use quorate_network::listening;
+use quorate_network::table::Protocol;
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-/// The TCP state of a socket that listens.
-const LISTEN: &str = "0A";
 /// How many threads and open files are looked at.
 const MAX_ENTRIES: usize = 10_000;
 
 /// The inodes of the sockets that answer at an address and port, if they listen on all addresses.
 pub(super) fn on_all_addresses(address: Ipv4Addr, port: u16) -> Vec<u64> {
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(File::open);
-    // Listeners come first, and the rest may be very long.
-    let lines = tables.flat_map(|table| {
-        let lines = BufReader::new(table).lines().skip(1).map_while(Result::ok);
-        lines.take_while(|line| line.split_whitespace().nth(3) == Some(LISTEN))
-    });
-    wildcards(lines, address, port)
+    wildcards(listening(Protocol::Tcp), address, port)
 }
 
-/// Reads lines such as `0: 00000000:1F90 00000000:0000 0A …`, whose tenth field is the inode.
-fn wildcards(lines: impl Iterator<Item = String>, address: Ipv4Addr, port: u16) -> Vec<u64> {
-    // The kernel prints the address, which is in network byte order, as a number in native byte order.
-    let own = format!("{:08X}", u32::from_ne_bytes(address.octets()));
-    let (port, mut inodes) = (format!(":{port:04X}"), Vec::new());
-    for line in lines {
-        let mut fields = line.split_whitespace().skip(1);
-        match fields.next().and_then(|local| local.strip_suffix(&port)) {
-            // The kernel prefers this one.
-            Some(local) if local.ends_with(&own) => return Vec::new(),
-            Some(local) if local.bytes().all(|digit| digit == b'0') => {
-                inodes.extend(fields.nth(7).and_then(|inode| inode.parse::<u64>().ok()));
-            }
-            _ => {}
-        }
-    }
-    inodes
+fn wildcards(mut sockets: BTreeMap<u64, SocketAddr>, address: Ipv4Addr, port: u16) -> Vec<u64> {
+    // The kernel prefers such a one.
+    let has_own = sockets.values().any(|it| it.ip() == address && it.port() == port);
+    sockets.retain(|_, it| !has_own && it.ip().is_unspecified() && it.port() == port);
+    sockets.into_keys().collect()
 }
 
 /// Whether a task with one of these main processes has one of the sockets open.
@@ -99,20 +82,9 @@ mod tests {
     #[test]
     fn a_socket_on_all_addresses_counts_unless_one_listens_at_the_address_itself() {
         let pod = Ipv4Addr::new(127, 20, 1, 2);
-        let own = format!("{:08X}", u32::from_ne_bytes(pod.octets()));
-        let line = |local: &str, inode: u64| {
-            format!(
-                " 0: {local} 00000000:0000 0A 00000000:00000000 00:00000000 00000000  0  0 {inode} 1"
-            )
-        };
-        let lines = [
-            line("00000000:0050", 1),
-            line(&format!("{}:0050", "0".repeat(32)), 2),
-            line("0100007F:0051", 3),
-            line(&format!("{}:0052", "0".repeat(32)), 4),
-            line(&format!("{own}:0052"), 5),
-        ];
-        let at = |port| wildcards(lines.iter().cloned(), pod, port);
+        let sockets = ["0.0.0.0:80", "[::]:80", "127.0.0.1:81", "[::]:82", "127.20.1.2:82"];
+        let sockets = sockets.map(|it| it.parse::<SocketAddr>().unwrap());
+        let at = |port| wildcards((1..).zip(sockets).collect(), pod, port);
         assert_eq!([at(80), at(81), at(82)], [vec![1, 2], vec![], vec![]]);
     }
 
