@@ -4,6 +4,8 @@
 
 mod dial;
 mod monitored;
+#[doc(hidden)]
+pub mod proxy_headers;
 mod redirect;
 
 pub use dial::{dial, dial_any};

@@ -4,17 +4,12 @@ use hyper::header::{
     CONNECTION, CONTENT_LENGTH, COOKIE, EXPECT, FORWARDED, HOST, HeaderMap, HeaderName,
     HeaderValue, TE, TRAILER, TRANSFER_ENCODING, UPGRADE,
 };
+use quorate_http::proxy_headers::{HOP_BY_HOP, connection_options, joined_cookies};
 use std::net::{IpAddr, SocketAddr};
 
-/// Hop-by-hop headers. They are never forwarded, and neither are those that `Connection` names.
-static HOP_BY_HOP: [HeaderName; 6] = [
-    CONNECTION,
-    HeaderName::from_static("keep-alive"),
-    HeaderName::from_static("proxy-connection"),
-    TE,
-    TRANSFER_ENCODING,
-    UPGRADE,
-];
+/// The hop-by-hop headers of HTTP/1.0.
+static KEEP_ALIVE: [HeaderName; 2] =
+    [HeaderName::from_static("keep-alive"), HeaderName::from_static("proxy-connection")];
 
 /// The host that a client has requested.
 static FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
@@ -47,7 +42,7 @@ impl ClientInfo {
 /// The protocol to which a client wants to upgrade, such as `websocket`. Never HTTP/2: its requests would pass the
 /// tunnel without meeting any rule.
 pub(crate) fn upgrade(headers: &HeaderMap) -> Option<HeaderValue> {
-    let wants = tokens(headers).any(|token| token.eq_ignore_ascii_case("upgrade"));
+    let wants = connection_options(headers).any(|name| name == UPGRADE);
     let is_http2 = |all: &HeaderValue| {
         let mut all = all.as_bytes().split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
         all.any(|it| {
@@ -59,29 +54,23 @@ pub(crate) fn upgrade(headers: &HeaderMap) -> Option<HeaderValue> {
     headers.get(UPGRADE).filter(|protocols| wants && !is_http2(protocols)).cloned()
 }
 
-/// The tokens of `Connection`.
-fn tokens(headers: &HeaderMap) -> impl Iterator<Item = &str> {
-    let lines = headers.get_all(CONNECTION).iter().filter_map(|line| line.to_str().ok());
-    lines.flat_map(|line| line.split(',')).map(str::trim)
-}
-
 /// Removes hop-by-hop headers, except `TE: trailers`, which gRPC requires.
 pub(crate) fn strip(headers: &mut HeaderMap) {
     // Most requests and responses have none of them, and few headers.
-    if !headers.keys().any(|name| HOP_BY_HOP.contains(name)) {
+    if !headers.keys().any(|name| HOP_BY_HOP.contains(name) || KEEP_ALIVE.contains(name)) {
         return;
     }
     // The body was read by its chunks, so a length beside them says nothing about it (RFC 9112, section 6.3).
     if headers.contains_key(TRANSFER_ENCODING) {
         headers.remove(CONTENT_LENGTH);
     }
-    let named: Vec<HeaderName> = tokens(headers).filter_map(|token| token.parse().ok()).collect();
+    let named: Vec<HeaderName> = connection_options(headers).collect();
     let trailers = headers.get_all(TE).iter().any(|line| {
         line.to_str().is_ok_and(|line| line.split(',').any(|coding| coding.trim() == "trailers"))
     });
     // A client must not remove these by naming them in `Connection`.
     let kept = |name: &HeaderName| *name == HOST || *name == TRAILER;
-    for name in named.iter().filter(|name| !kept(name)).chain(&HOP_BY_HOP) {
+    for name in named.iter().filter(|name| !kept(name)).chain(&HOP_BY_HOP).chain(&KEEP_ALIVE) {
         headers.remove(name);
     }
     if trailers {
@@ -89,12 +78,10 @@ pub(crate) fn strip(headers: &mut HeaderMap) {
     }
 }
 
-/// Joins the cookies of a request. HTTP/2 clients may send each in a line of its own, but many HTTP/1.1 servers read
-/// only one line (RFC 9113, section 8.2.3).
+/// Joins the cookies of a request, if they are in several lines.
 pub(crate) fn join_cookies(headers: &mut HeaderMap) {
-    let lines: Vec<&[u8]> = headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
-    if lines.len() > 1
-        && let Ok(joined) = HeaderValue::from_bytes(&lines.join(&b"; "[..]))
+    if headers.get_all(COOKIE).iter().count() > 1
+        && let Some(joined) = joined_cookies(headers)
     {
         headers.insert(COOKIE, joined);
     }

@@ -8,7 +8,6 @@
 use crate::handlers::streams::{Streams, Upgrade};
 use crate::outbound::gate::Outbound;
 use crate::protocol::flow_control::StreamPermit;
-use crate::protocol::headers::listed;
 use crate::protocol::response::{BodyError, Failure, Reply};
 use crate::protocol::subprotocol_token::read_token;
 use bytes::Bytes;
@@ -18,21 +17,20 @@ use http_body_util::{BodyDataStream, BodyExt, Empty, Full, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::header::{
     ACCEPT_ENCODING, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, COOKIE,
-    EXPECT, HOST, HeaderMap, HeaderName, HeaderValue, PROXY_AUTHORIZATION, TE, TRAILER,
-    TRANSFER_ENCODING, UPGRADE,
+    EXPECT, HOST, HeaderMap, HeaderName, HeaderValue, PROXY_AUTHORIZATION, TRAILER, UPGRADE,
 };
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use quorate_http::Connection;
+use quorate_http::proxy_headers::{HOP_BY_HOP, connection_options, joined_cookies};
 use quorate_seams::Task;
 use rustls::ClientConfig;
 use std::io;
 use std::sync::Arc;
 
-/// Headers that concern one connection.
-const HOP_BY_HOP: [HeaderName; 6] =
-    [CONNECTION, CONTENT_LENGTH, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
+/// Headers about a body as it has arrived. It may be rewritten, and loses its trailers.
+const FRAMING: [HeaderName; 2] = [CONTENT_LENGTH, TRAILER];
 /// Headers of a request that are meant for this server.
 const OWN: [HeaderName; 6] =
     [ACCEPT_ENCODING, AUTHORIZATION, COOKIE, EXPECT, HOST, PROXY_AUTHORIZATION];
@@ -78,11 +76,7 @@ impl Forwarded {
         let (method, query) = (parts.method.clone(), parts.uri.query().map(str::to_owned));
         let mut headers = parts.headers.clone();
         let protocol = headers.get(UPGRADE).cloned();
-        // A client of HTTP/2 may send each in a line of its own.
-        let cookies: Vec<&[u8]> =
-            headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
-        let cookies =
-            HeaderValue::try_from(cookies.join(&b"; "[..])).ok().filter(|all| !all.is_empty());
+        let cookies = joined_cookies(&headers);
         // A token may be among the subprotocols of a WebSocket.
         read_token(&mut headers);
         let mut headers = end_to_end(&headers, |name| {
@@ -193,10 +187,9 @@ impl Upstream {
 
 /// The headers without those that concern one connection, and without some more.
 fn end_to_end(headers: &HeaderMap, is_left_out: impl Fn(&HeaderName) -> bool) -> HeaderMap {
-    let named = listed(headers, &CONNECTION);
-    let is_named = |name: &str| named.iter().any(|named| named.eq_ignore_ascii_case(name));
+    let named: Vec<HeaderName> = connection_options(headers).chain(FRAMING).collect();
     let kept = headers.iter().filter(|(name, _)| {
-        !(HOP_BY_HOP.contains(name) || is_named(name.as_str()) || is_left_out(name))
+        !(HOP_BY_HOP.contains(name) || named.contains(name) || is_left_out(name))
     });
     kept.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
