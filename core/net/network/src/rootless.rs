@@ -66,7 +66,8 @@ impl Rootless {
         if namespaces.are_new() {
             fs::write(&record, namespaces.id()?).and_then(|()| lock.sync_all())?;
         }
-        if egress.is_ok() {
+        if let Ok(egress) = &egress {
+            egress.watch().context("cannot watch slirp4netns")?;
             slirp::use_resolver(&dir).context("cannot replace /etc/resolv.conf")?;
         }
         Ok(Self { egress, _lock: lock })
@@ -81,7 +82,7 @@ impl Rootless {
     /// Why neither this program nor its pods reach anything outside the cluster, if that is so.
     #[must_use]
     pub fn egress_error(&self) -> Option<&str> {
-        self.egress.as_ref().err().map(ContextError::message)
+        self.egress.as_ref().map_or_else(|error| Some(error.message()), Slirp::error)
     }
 
     /// Forwards the connections of a listener from before [`Self::enter`] to an address inside, until the future is

@@ -3,6 +3,7 @@
 //! Only the program and the shims of its pods hold them, so they last exactly as long as something needs them.
 
 use quorate_types::{ContextError, ErrorContext};
+use rustix::process::Pid;
 use rustix::thread::move_into_link_name_space;
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -106,6 +107,10 @@ impl Helper {
         }
         let errors = child.wait_with_output()?.stderr;
         Err(String::from_utf8_lossy(&errors).lines().next().unwrap_or("it has exited").into())
+    }
+
+    pub(super) fn pid(&self) -> Pid {
+        Pid::from_child(&self.0)
     }
 }
 

@@ -2,10 +2,14 @@
 
 use super::namespaces::Helper;
 use quorate_types::{ContextError, ErrorContext};
+use rustix::io::retry_on_intr;
+use rustix::process::{WaitId, WaitIdOptions, waitid};
 use std::net::Ipv4Addr;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fs, io};
 
@@ -15,10 +19,13 @@ const COMMAND: &str = "exec slirp4netns --configure --disable-host-loopback --ex
 /// It passes queries for this address to the machine's first name server.
 const RESOLVER: &str = "nameserver 10.0.2.3";
 const RESOLV_CONF: &str = "/etc/resolv.conf";
+const EXITED: &str = "slirp4netns has exited";
 
 #[derive(Debug)]
 pub(super) struct Slirp {
-    _process: Helper,
+    /// Dropped first, so that a deliberate end is not reported.
+    has_exited: Arc<AtomicBool>,
+    process: Helper,
 }
 
 impl Slirp {
@@ -33,7 +40,30 @@ impl Slirp {
         let mut command = Command::new("sh");
         // Ctrl-C must not end it before pods have stopped.
         command.args(["-c", COMMAND, "sh", &process.to_string()]).process_group(0);
-        Ok(Self { _process: Helper::start(&mut command).context("slirp4netns does not start")? })
+        let process = Helper::start(&mut command).context("slirp4netns does not start")?;
+        Ok(Self { has_exited: Arc::default(), process })
+    }
+
+    /// Starts a thread that logs the end of the process. After that, this process cannot enter a user namespace.
+    pub(super) fn watch(&self) -> io::Result<()> {
+        let (pid, has_exited) = (self.process.pid(), Arc::downgrade(&self.has_exited));
+        let watch = move || {
+            // An error means that it has been reaped already.
+            let _ = retry_on_intr(|| {
+                waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT)
+            });
+            if let Some(has_exited) = has_exited.upgrade() {
+                has_exited.store(true, Ordering::Relaxed);
+                tracing::error!(
+                    "{EXITED}: pods and image pulls reach nothing outside the cluster until this program is restarted"
+                );
+            }
+        };
+        std::thread::Builder::new().name("slirp-watch".into()).spawn(watch).map(drop)
+    }
+
+    pub(super) fn error(&self) -> Option<&str> {
+        self.has_exited.load(Ordering::Relaxed).then_some(EXITED)
     }
 }
 
@@ -60,6 +90,18 @@ fn reachable(resolv_conf: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_test_support::until;
+    use rustix::process::{Signal, kill_process};
+
+    #[test]
+    fn a_process_that_dies_is_noticed() {
+        let process = Helper::start(Command::new("sh").args(["-c", "echo; read _"])).unwrap();
+        let slirp = Slirp { has_exited: Arc::default(), process };
+        slirp.watch().unwrap();
+        assert_eq!(slirp.error(), None);
+        kill_process(slirp.process.pid(), Signal::KILL).unwrap();
+        until("its end is noticed", || slirp.error() == Some(EXITED));
+    }
 
     #[test]
     fn only_name_servers_on_loopback_are_replaced() {
