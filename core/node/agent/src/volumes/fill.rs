@@ -11,7 +11,7 @@ use super::claim::{ClaimedVolume, VolumeSource};
 use super::directory::{create_dirs, create_file, names, target};
 use super::links::show;
 use super::{Content, File, Volumes, budget, memory, path_of};
-use quorate_executor::{Descriptor, remove_tree};
+use quorate_executor::{Descriptor, in_user_namespace, remove_tree};
 use quorate_seams::{Disk, OsDisk};
 use rustix::fs::{
     AtFlags, Gid, Mode, OFlags, Uid, chmod, chownat, fchmod, fchown, fstatvfs, mkdirat, renameat,
@@ -128,6 +128,10 @@ fn set_group(file: impl AsFd, group: Option<u32>) -> io::Result<bool> {
     // To the kernel, the largest id means "no change".
     let Some(group) = group.filter(|group| *group != u32::MAX) else { return Ok(false) };
     match chownat(file, "", None, Some(Gid::from_raw(group)), AtFlags::EMPTY_PATH) {
+        Err(Errno::INVAL) if in_user_namespace() => Err(io::Error::other(format!(
+            "fsGroup {group} is not mapped in the node's user namespace: it needs subordinate IDs; see \
+             /etc/subgid, and install uidmap"
+        ))),
         Err(Errno::PERM | Errno::ACCESS) => {
             tracing::info!(group, "no permission to set the group of a volume");
             Ok(false)
@@ -241,9 +245,11 @@ pub(crate) fn remove(directory: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
     use crate::volumes::host::HostPath;
+    use quorate_test_support::{Need, require};
     use rustix::thread::set_thread_uid;
     use std::fs;
     use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
+    use std::process::Command;
 
     fn volumes(files: &[(&str, &str)]) -> Volumes {
         let file = |text: &str| File { bytes: text.as_bytes().to_vec(), mode: 0o640, owner: None };
@@ -315,6 +321,25 @@ mod tests {
             Err(_) => [(false, 0o777), (false, 0o400)],
         };
         assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn an_unmapped_group_is_reported_with_a_remedy() {
+        // A process with threads cannot enter a user namespace, so the test runs itself in one.
+        if std::env::var_os("UNSHARED").is_some() {
+            let error = set_group(tempfile::tempfile().unwrap(), Some(54_321)).unwrap_err();
+            return assert!(error.to_string().contains("/etc/subgid"), "{error}");
+        }
+        let unshare = |program: PathBuf| {
+            let mut command = Command::new("unshare");
+            command.arg("--map-root-user").arg(program).arg("an_unmapped_group_is_reported");
+            command.env("UNSHARED", "1").output()
+        };
+        let is_allowed = unshare("true".into()).is_ok_and(|it| it.status.success());
+        if require(Need::Privilege("user namespaces"), is_allowed).is_some() {
+            let output = unshare(std::env::current_exe().unwrap()).unwrap();
+            assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "{output:?}");
+        }
     }
 
     #[test]
