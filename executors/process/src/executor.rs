@@ -1,18 +1,20 @@
 //! The executor, which forwards each call to the pod concerned.
 
-use crate::cgroup::Subtree;
+use crate::cgroup::can_limit_pids;
 use crate::client::feed::Feed;
 use crate::client::pod::Pod;
 use crate::client::session;
 use crate::options::ProcessOptions;
 use crate::os::usage;
+use crate::prepare::resolve::shares;
 use crate::prepare::{image, nsswitch, work_dir};
 use crate::procfs::Process;
 use crate::protocol::container::Container;
-use crate::protocol::convert::idle;
+use crate::protocol::convert::{KIND, idle};
 use crate::protocol::isolation::Isolation;
-use crate::protocol::launch::{HostFeatures, Launch, shares};
-use crate::shim::{can_mount, can_sandbox, has_landlock};
+use crate::protocol::launch::Launch;
+use crate::shared::{HostFeatures, Shared};
+use crate::shim::can_mount;
 use futures::stream::BoxStream;
 use quorate_executor::{
     Capabilities, Error, Event, ExecConfig, ExecSession, Executor, Found, Health, Observed,
@@ -25,21 +27,13 @@ use quorate_seams::sync::Mutex;
 use quorate_seams::{OsDisk, Seams, spawn_blocking};
 use quorate_types::Uid;
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::fd::OwnedFd;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The `runtimeClassName` of this executor.
-pub(crate) const KIND: &str = "process";
-
 /// The default `terminationMessagePath`.
 const TERMINATION_LOG: &str = "/dev/termination-log";
-
-/// Number of mutexes that serialise access to the pods' locks within this process. Pods share them
-/// by hash.
-const LOCK_STRIPES: usize = 64;
 
 /// Runs tasks as operating-system processes. See the [crate's documentation](crate).
 #[derive(Debug)]
@@ -51,35 +45,6 @@ pub struct ProcessExecutor {
     /// The tasks that are created but not started. Their records lack the values that a new shim
     /// needs if the first one dies.
     created: Mutex<BTreeMap<TaskId, Launch>>,
-}
-
-/// State that all pods share.
-#[derive(Debug)]
-pub(crate) struct Shared {
-    pub(crate) options: ProcessOptions,
-    pub(crate) seams: Seams,
-    pub(crate) images: Images,
-    features: HostFeatures,
-    cgroups: Subtree,
-    turns: Vec<Mutex<()>>,
-}
-
-impl Shared {
-    /// The mutex for this process's use of a pod's lock: to start its shim, or to act in place of
-    /// it.
-    pub(crate) fn turn(&self, pod: &Uid) -> &Mutex<()> {
-        let mut hasher = DefaultHasher::new();
-        pod.as_str().hash(&mut hasher);
-        let slot = hasher.finish() % LOCK_STRIPES as u64;
-        &self.turns[usize::try_from(slot).unwrap_or(0)]
-    }
-
-    /// Makes sure that the node's control groups exist. Returns the one that a new shim has to join,
-    /// if any. Blocks.
-    pub(crate) fn restore_cgroups(&self) -> Result<Option<PathBuf>, Error> {
-        let restored = self.cgroups.restore(&self.features.controllers);
-        restored.map_err(|error| Error::io("preparing control groups", error))
-    }
 }
 
 impl ProcessExecutor {
@@ -102,14 +67,18 @@ impl ProcessExecutor {
         let images = Images::open(image::sources(&options), seams.clock.clone());
         let images = images.map_err(|error| Error::io("opening the image directory", error))?;
         let feed = Feed::new(seams.clock.clone());
-        let turns = (0..LOCK_STRIPES).map(|_| Mutex::new(())).collect();
-        let (cgroups, controllers) = Subtree::open(&options.cgroup, &options.dir);
-        let (privileged, landlock, sandboxes) = (can_mount(), has_landlock(), can_sandbox());
-        let user_namespaces = !privileged && options.shim.can_mount_unprivileged();
-        let features =
-            HostFeatures { privileged, user_namespaces, landlock, sandboxes, controllers };
-        let shared = Arc::new(Shared { options, seams, images, features, cgroups, turns });
+        let shared = Arc::new(Shared::new(options, seams, images));
         Ok(Arc::new(Self { shared, feed, created: Mutex::default() }))
+    }
+
+    /// What containers need of the capabilities that an executor would have. Changes nothing, and blocks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expected_capabilities() -> Capabilities {
+        let mut capabilities = Capabilities::default();
+        capabilities.file_mounts = can_mount();
+        capabilities.limits_pids = can_limit_pids();
+        capabilities
     }
 
     /// Registers a task that an OCI runtime starts. Its image, variables and security context are

@@ -1,9 +1,12 @@
-//! The methods of earlier releases.
+//! The methods of earlier releases, and the migration of their records.
 
 #![allow(deprecated, missing_docs, reason = "the present forms have the documentation")]
 
+use crate::client::pod::Pod;
+use crate::protocol::records::{Records, TaskFile};
 use crate::{Container, ProcessExecutor};
-use quorate_executor::{Error, TaskExtras, TaskSpec};
+use quorate_executor::{Error, TaskExtras, TaskId, TaskSpec, record};
+use std::io;
 
 impl ProcessExecutor {
     #[deprecated(note = "use `create_oci_task`")]
@@ -15,5 +18,28 @@ impl ProcessExecutor {
         container: Container,
     ) -> Result<(), Error> {
         self.create_oci_task(&spec.config_with(extras), container).await
+    }
+}
+
+impl Pod {
+    /// Removes the values that a shim of an earlier release has written into a task's record.
+    pub(crate) fn forget_values(&self, task: &TaskId) {
+        if let Err(error) = self.records().forget_values(task) {
+            tracing::warn!(%task, %error, "cannot remove arguments and variables from a record");
+        }
+    }
+}
+
+impl Records {
+    /// Removes the values that a shim of an earlier release has recorded for a started task. That
+    /// shim has them in memory, too.
+    pub(crate) fn forget_values(&self, task: &TaskId) -> io::Result<()> {
+        match self.parse::<TaskFile>(task, "task")? {
+            Some(mut file) if file.launch.has_values() && self.path(task, "run").exists() => {
+                file.launch = file.launch.without_values();
+                record::write(&self.path(task, "task"), &file)
+            }
+            _ => Ok(()),
+        }
     }
 }

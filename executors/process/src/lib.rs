@@ -24,6 +24,19 @@
 //! terminals and temporary files, so that other pods of the same user cannot reach it. That requires
 //! root. The rest of the machine's files is shared with whatever rights the user has.
 //!
+//! A part uses only those above it in this table:
+//!
+//! | part | job |
+//! |---|---|
+//! | `os`, `cgroup`, `seccomp` | talk to the kernel and to systemd |
+//! | `protocol` | defines the messages and records that agent and shim exchange |
+//! | `shim` | holds a pod's tasks, in a process of its own |
+//! | `options`, `shared` | hold the settings, and what this machine allows |
+//! | `prepare` | turns a task's configuration into what the shim runs |
+//! | `client` | starts and calls shims, and acts in place of dead ones |
+//! | `executor` | forwards each call of the agent to its pod |
+//! | `bin`, `testing` | provide the shim as a program, and find that for tests of other crates |
+//!
 //! Invariants:
 //! - No record holds a task's arguments or variables. Only the shim has them, in memory.
 //! - The agent never forks: it starts a shim with `posix_spawn`, and the shim forks while it is
@@ -60,6 +73,7 @@ mod os;
 mod prepare;
 mod protocol;
 mod seccomp;
+mod shared;
 mod shim;
 pub mod testing;
 

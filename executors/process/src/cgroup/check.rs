@@ -2,10 +2,7 @@
 
 use super::groups::CONTROLLERS;
 use super::subtree::{Host, PARENT, writable};
-use crate::ProcessExecutor;
 use crate::os::systemd::Manager;
-use crate::shim::can_mount;
-use quorate_executor::Capabilities;
 use quorate_executor::cgroup::Cgroup;
 use std::fs;
 use std::path::Path;
@@ -36,16 +33,8 @@ pub fn check_limits() -> Result<String, Unenforced> {
     check(&Host::read(), &CONTROLLERS)
 }
 
-impl ProcessExecutor {
-    /// What containers need of the capabilities that an executor would have. Changes nothing, and blocks.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn expected_capabilities() -> Capabilities {
-        let mut capabilities = Capabilities::default();
-        capabilities.file_mounts = can_mount();
-        capabilities.limits_pids = check(&Host::read(), &["pids"]).is_ok();
-        capabilities
-    }
+pub(crate) fn can_limit_pids() -> bool {
+    check(&Host::read(), &["pids"]).is_ok()
 }
 
 fn check(host: &Host, controllers: &[&str]) -> Result<String, Unenforced> {

@@ -11,8 +11,9 @@
 //! is mounted. A task only gets groups for the limits that it has, because moving a process into a
 //! group can take milliseconds.
 
+use crate::os::context::Context;
 use crate::procfs::descendants;
-use quorate_executor::cgroup::{Cgroup, PERIOD_US, quota_us};
+use quorate_executor::cgroup::{Cgroup, PERIOD_US, hierarchies, quota_us};
 use quorate_executor::{PodResources, Resources, TaskId};
 use quorate_types::Uid;
 use serde::{Deserialize, Serialize};
@@ -153,7 +154,7 @@ impl Controllers {
     /// Removes the groups that an OCI runtime has added for a task that has ended, or for a whole pod.
     pub(crate) fn remove_runtime_groups(&self, pod: &Uid, task: Option<&TaskId>) {
         let Some(own) = self.pids.as_ref().filter(|own| !own.unified) else { return };
-        for parent in crate::protocol::container::in_all_hierarchies(&own.dir) {
+        for parent in in_all_hierarchies(&own.dir) {
             match task {
                 Some(task) => of_task(&parent, task).remove(),
                 None => Self { pids: Some(parent), ..Self::default() }.remove_groups(pod),
@@ -170,6 +171,23 @@ impl Controllers {
     pub(crate) fn working_set(&self, task: &TaskId) -> Option<u64> {
         of_task(self.memory.as_ref()?, task).working_set()
     }
+}
+
+/// The mount points of all cgroup hierarchies.
+fn roots() -> Vec<PathBuf> {
+    let mounts = fs::read("/proc/self/mounts").unwrap_or_default();
+    hierarchies(&String::from_utf8_lossy(&mounts)).map(|(root, _)| root.dir).collect()
+}
+
+/// The path of a group below the root of its hierarchy.
+pub(crate) fn cgroup_path(dir: &Path) -> Option<&Path> {
+    roots().iter().find_map(|root| dir.strip_prefix(root).ok())
+}
+
+/// The groups with the same path in all hierarchies. With version 1, a runtime creates each of them.
+fn in_all_hierarchies(dir: &Path) -> Vec<Cgroup> {
+    let Some(path) = cgroup_path(dir) else { return Vec::new() };
+    roots().iter().map(|root| Cgroup { dir: root.join(path), unified: false }).collect()
 }
 
 fn of_pod(parent: &Cgroup, pod: &Uid) -> Cgroup {
@@ -259,17 +277,13 @@ impl Group {
 
     /// Creates the group unless it exists, and writes its settings.
     pub(crate) fn make(&self) -> io::Result<()> {
-        let named = |what: &Path| {
-            let what = what.display().to_string();
-            move |error: io::Error| io::Error::new(error.kind(), format!("{what}: {error}"))
-        };
         // Programs of any user read their limits there, whatever the umask.
         let created = DirBuilder::new().mode(0o755).create(&self.dir);
         match created
             .and_then(|()| fs::set_permissions(&self.dir, PermissionsExt::from_mode(0o755)))
         {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                return Err(named(&self.dir)(error));
+                return Err(error).context(self.dir.display());
             }
             _ => {}
         }
@@ -280,7 +294,7 @@ impl Group {
             }
             match fs::write(&file, value) {
                 Err(error) if *lenient && error.kind() == io::ErrorKind::InvalidInput => {}
-                written => written.map_err(named(&file))?,
+                written => written.context(file.display())?,
             }
         }
         Ok(())

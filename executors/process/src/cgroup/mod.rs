@@ -8,7 +8,8 @@ mod groups;
 mod scope;
 mod subtree;
 
+pub(crate) use check::can_limit_pids;
 pub use check::{Unenforced, check_limits};
-pub(crate) use groups::{Controllers, Group};
+pub(crate) use groups::{Controllers, Group, cgroup_path};
 pub use subtree::remove_cgroups;
 pub(crate) use subtree::{PARENT, Subtree};

@@ -8,12 +8,12 @@ use super::ensure::{Ensured, ensure, in_dir};
 use super::offline::Offline;
 use super::session::Attached;
 use crate::cgroup::Group;
-use crate::executor::{KIND, Shared};
 use crate::os::scm_rights;
-use crate::protocol::convert::{idle, unexpected, unreachable};
+use crate::protocol::convert::{idle, unexpected, unreachable, unsupported};
 use crate::protocol::launch::Launch;
 use crate::protocol::records::Records;
 use crate::protocol::wire::{Inbox, Op, Refusal, Reply, Request, State, announced, decode, encode};
+use crate::shared::Shared;
 use quorate_executor::{Error, ExecConfig, Found, Observed, Started, Stop, TaskId};
 use quorate_seams::{Monotonic, SystemClock, spawn_blocking, timeout};
 use quorate_types::Uid;
@@ -62,20 +62,11 @@ impl Pod {
         }
     }
 
-    /// Removes the values that a shim of an earlier release has written into a task's record.
-    pub(crate) fn forget_values(&self, task: &TaskId) {
-        if let Err(error) = self.records.forget_values(task) {
-            tracing::warn!(%task, %error, "cannot remove arguments and variables from a record");
-        }
-    }
-
     /// The network of the pod's sandbox. Creates the sandbox and the shim if necessary.
     pub(crate) async fn open_sandbox(&self, host_name: Option<&str>) -> Result<OwnedFd, Error> {
-        let limit = self.shared.options.call_timeout;
         for _ in 0..MAX_EXIT_POLLS {
             let op = Op::Sandbox { host_name: host_name.map(str::to_owned) };
-            let answer = timeout(&*self.shared.seams.clock, limit, self.receive(op)).await;
-            match answer.unwrap_or_else(|| Err(self.silent(limit))) {
+            match self.in_time(self.receive(op)).await {
                 Ok((Reply::Done, Attached { input: Some(network), .. })) => return Ok(network),
                 // A shim of an earlier release is replaced by a new one, unless a task is running.
                 Ok((Reply::Refused(Refusal::Version { .. }), _)) => self.shutdown().await?,
@@ -110,10 +101,9 @@ impl Pod {
             // Without a shim, all tasks are dead or being killed.
             Ok(Reply::Done) | Err(CallError::NoShim) => Ok(()),
             // A shim of an earlier release does not know the operation.
-            Ok(Reply::Refused(Refusal::Version { .. } | Refusal::Malformed(_))) => {
-                let what = "a deadline for a pod that an earlier release has started".to_owned();
-                Err(Error::Unsupported { executor: KIND, what })
-            }
+            Ok(Reply::Refused(Refusal::Version { .. } | Refusal::Malformed(_))) => Err(
+                unsupported("a deadline for a pod that an earlier release has started".to_owned()),
+            ),
             Ok(other) => Err(unexpected(other, &self.about())),
             Err(CallError::Broken(reason)) => Err(unreachable(reason)),
         }
@@ -124,8 +114,7 @@ impl Pod {
             Ok(Reply::Done) => Ok(()),
             Ok(Reply::State(_)) => Err(Error::does_not_run(task)),
             Ok(Reply::Refused(Refusal::Version { .. } | Refusal::Malformed(_))) => {
-                let what = "resizing a pod that an earlier release has started".to_owned();
-                Err(Error::Unsupported { executor: KIND, what })
+                Err(unsupported("resizing a pod that an earlier release has started".to_owned()))
             }
             Ok(other) => Err(unexpected(other, task)),
             Err(CallError::Broken(reason)) => Err(unreachable(reason)),
@@ -191,7 +180,7 @@ impl Pod {
             timeout: spec.timeout,
             drain: !spec.tty,
         };
-        match self.ask_with(op, streams).await {
+        match self.in_time(self.round_trip(op, streams)).await {
             Ok(Reply::Done) => Ok(()),
             Ok(other) => Err(unexpected(other, task)),
             Err(CallError::Broken(reason)) => Err(unreachable(reason)),
@@ -201,10 +190,8 @@ impl Pod {
 
     /// Attaches to a task's main process.
     pub(crate) async fn attach(&self, task: &TaskId, stdin: bool) -> Result<Attached, Error> {
-        let limit = self.shared.options.call_timeout;
         let op = Op::Attach { task: task.clone(), stdin };
-        let attached = timeout(&*self.shared.seams.clock, limit, self.receive(op)).await;
-        match attached.unwrap_or_else(|| Err(self.silent(limit))) {
+        match self.in_time(self.receive(op)).await {
             Ok((Reply::Attached, attached)) => Ok(attached),
             Ok((other, _)) => Err(unexpected(other, task)),
             Err(CallError::Broken(reason)) => Err(unreachable(reason)),
@@ -214,9 +201,7 @@ impl Pod {
 
     /// Sends a request whose response may include a descriptor.
     async fn receive(&self, op: Op) -> Result<(Reply, Attached), CallError> {
-        let mut stream = self.connect().await?;
-        let frame = encode(&Request::new(op)).map_err(broken)?;
-        stream.write_all(&frame).await.map_err(broken)?;
+        let stream = self.send(op, &[]).await?;
         let (mut inbox, mut input, mut buffer) = (Inbox::default(), None, [0; 4096]);
         loop {
             let receive = || Ok(scm_rights::receive(&stream, &mut buffer)?);
@@ -256,10 +241,7 @@ impl Pod {
 
     /// A connection on which the shim reports changes.
     pub(crate) async fn subscribe(&self) -> Result<UnixStream, CallError> {
-        let mut stream = self.connect().await?;
-        let frame = encode(&Request::new(Op::Subscribe)).map_err(broken)?;
-        stream.write_all(&frame).await.map_err(broken)?;
-        Ok(stream)
+        self.send(Op::Subscribe, &[]).await
     }
 
     /// The records, with which callers can list the pod's tasks without the shim.
@@ -304,8 +286,7 @@ impl Pod {
     }
 
     async fn ensure(&self) -> Result<Ensured, Error> {
-        let (shared, records) = (self.shared.clone(), self.records.clone());
-        let uid = self.uid.clone();
+        let Self { shared, records, uid } = self.clone();
         blocking(move || {
             // Within this process, only one caller starts the shim of a pod. Later ones find it
             // running.
@@ -322,8 +303,7 @@ impl Pod {
         &self,
         act: impl FnOnce(Offline, &Records) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let (shared, records) = (self.shared.clone(), self.records.clone());
-        let uid = self.uid.clone();
+        let Self { shared, records, uid } = self.clone();
         blocking(move || {
             let _turn = shared.turn(&uid).lock();
             let offline = Offline::take(records.clone(), &*shared.seams.clock)?;
@@ -333,22 +313,32 @@ impl Pod {
     }
 
     async fn ask(&self, op: Op) -> Result<Reply, CallError> {
-        self.ask_with(op, &[]).await
+        self.in_time(self.round_trip(op, &[])).await
     }
 
-    /// Sends a request together with descriptors.
-    async fn ask_with(&self, op: Op, descriptors: &[OwnedFd]) -> Result<Reply, CallError> {
+    async fn in_time<T>(
+        &self,
+        call: impl Future<Output = Result<T, CallError>>,
+    ) -> Result<T, CallError> {
         let limit = self.shared.options.call_timeout;
-        let answer = timeout(&*self.shared.seams.clock, limit, self.round_trip(op, descriptors));
-        answer.await.unwrap_or_else(|| Err(self.silent(limit)))
-    }
-
-    fn silent(&self, limit: Duration) -> CallError {
-        CallError::Broken(format!("pod {}'s shim did not answer in {limit:?}", self.uid))
+        let silent = || format!("pod {}'s shim did not answer in {limit:?}", self.uid);
+        let answer = timeout(&*self.shared.seams.clock, limit, call).await;
+        answer.unwrap_or_else(|| Err(CallError::Broken(silent())))
     }
 
     async fn round_trip(&self, op: Op, descriptors: &[OwnedFd]) -> Result<Reply, CallError> {
         let shutdown = matches!(op, Op::Shutdown);
+        let mut stream = self.send(op, descriptors).await?;
+        let reply = read_reply(&mut stream).await.map_err(broken)?;
+        if shutdown && reply == Reply::Done {
+            // The shim closes the connection when it has ended.
+            stream.read_to_end(&mut Vec::new()).await.map_err(broken)?;
+        }
+        Ok(reply)
+    }
+
+    /// Sends a request together with descriptors, on a new connection.
+    async fn send(&self, op: Op, descriptors: &[OwnedFd]) -> Result<UnixStream, CallError> {
         let mut stream = self.connect().await?;
         let frame = encode(&Request::new(op)).map_err(broken)?;
         let mut sent = 0;
@@ -358,12 +348,7 @@ impl Pod {
             sent = stream.async_io(Interest::WRITABLE, send).await.map_err(broken)?;
         }
         stream.write_all(&frame[sent..]).await.map_err(broken)?;
-        let reply = read_reply(&mut stream).await.map_err(broken)?;
-        if shutdown && reply == Reply::Done {
-            // The shim closes the connection when it has ended.
-            stream.read_to_end(&mut Vec::new()).await.map_err(broken)?;
-        }
-        Ok(reply)
+        Ok(stream)
     }
 
     async fn connect(&self) -> Result<UnixStream, CallError> {

@@ -6,12 +6,12 @@
 //! command is an absolute path.
 
 use super::work_dir::hides;
-use crate::executor::Shared;
+use crate::protocol::isolation::Image;
 use crate::protocol::launch::{Launch, is_executable};
-use quorate_executor::{Descriptor, Error, Mount, Pull, Security, is_plain_name};
+use crate::shared::Shared;
+use quorate_executor::{Error, Mount, Pull, Security, is_plain_name};
 use quorate_images::{Digest, ImageOptions, Platform, Reference};
 use quorate_seams::spawn_blocking;
-use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -21,24 +21,6 @@ const FETCHED: &str = ".images";
 
 /// Where a task sees its program if one of its mounts covers the program's own path.
 const MOUNT_POINT: &str = "/.quorate/image";
-
-/// The file of an image.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Image {
-    pub(crate) path: PathBuf,
-    /// Whether the node provides it, in its image directory or cache. Otherwise the pod has named
-    /// the path.
-    is_provided: bool,
-}
-
-impl Image {
-    /// Finds the file for an isolated task. A path that its pod has named is followed with the
-    /// task's own rights.
-    pub(crate) fn open(&self, security: &Security) -> io::Result<Descriptor> {
-        let open = || Descriptor::open(&self.path);
-        if self.is_provided { open() } else { security.with_rights(open) }
-    }
-}
 
 /// The path in a `file://` reference.
 pub(crate) fn named_path(image: &str) -> Option<PathBuf> {

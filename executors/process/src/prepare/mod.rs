@@ -2,4 +2,5 @@
 
 pub(crate) mod image;
 pub(crate) mod nsswitch;
+pub(crate) mod resolve;
 pub(crate) mod work_dir;

@@ -1,11 +1,10 @@
 //! What a shim needs to hold a container of an OCI runtime. This is the interface for `quorate-oci`.
 
 use quorate_executor::TaskId;
-use quorate_executor::cgroup::Cgroup;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// The container of a task. It inherits the namespaces of its pod that its configuration leaves out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,26 +35,4 @@ pub struct Container {
     /// The paths in it of the mounts that propagate in both directions.
     #[serde(default)]
     pub bidirectional: BTreeSet<PathBuf>,
-}
-
-/// The mount points of all cgroup hierarchies.
-fn hierarchies() -> Vec<PathBuf> {
-    let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
-    let point = |line: &str| {
-        let mut words = line.split(' ').skip(1);
-        let (dir, kind) = (words.next()?, words.next()?);
-        kind.starts_with("cgroup").then(|| PathBuf::from(dir))
-    };
-    String::from_utf8_lossy(&mounts).lines().filter_map(point).collect()
-}
-
-/// The path of a group below the root of its hierarchy.
-pub(crate) fn cgroup_path(dir: &Path) -> Option<&Path> {
-    hierarchies().iter().find_map(|root| dir.strip_prefix(root).ok())
-}
-
-/// The groups with the same path in all hierarchies. With version 1, a runtime creates each of them.
-pub(crate) fn in_all_hierarchies(dir: &Path) -> Vec<Cgroup> {
-    let Some(path) = cgroup_path(dir) else { return Vec::new() };
-    hierarchies().iter().map(|root| Cgroup { dir: root.join(path), unified: false }).collect()
 }

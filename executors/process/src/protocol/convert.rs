@@ -2,8 +2,10 @@
 
 use super::records::Stored;
 use super::wire::{Refusal, Reply, State};
-use crate::executor::KIND;
 use quorate_executor::{Error, Observed, TaskId};
+
+/// The `runtimeClassName` of this executor.
+pub(crate) const KIND: &str = "process";
 
 impl From<State> for Observed {
     fn from(state: State) -> Self {
@@ -29,10 +31,9 @@ impl Refusal {
             Self::Version { speaks } => unreachable(format!(
                 "the shim speaks protocol version {speaks} only; drain this pod to replace its shim"
             )),
-            Self::NoDeadline(task) => Error::Unsupported {
-                executor: KIND,
-                what: format!("a deadline for task {task}, which was started without one"),
-            },
+            Self::NoDeadline(task) => {
+                unsupported(format!("a deadline for task {task}, which was started without one"))
+            }
             Self::Malformed(reason) => {
                 unreachable(format!("the shim rejected a request: {reason}"))
             }
@@ -76,4 +77,8 @@ pub(crate) fn idle(observed: Observed, task: &TaskId) -> Error {
 
 pub(crate) fn unreachable(reason: String) -> Error {
     Error::Unreachable { executor: KIND, reason }
+}
+
+pub(crate) fn unsupported(what: String) -> Error {
+    Error::Unsupported { executor: KIND, what }
 }

@@ -4,13 +4,12 @@
 //! The kernel lets a process read, trace and signal all others of its user, and a pod chooses its
 //! user freely. So a pod without rights on its node gets namespaces in which no other pod exists.
 
-use crate::prepare::image::Image;
-use quorate_executor::{Error, Mount, TaskConfig};
+use quorate_executor::{Descriptor, Error, Mount, Security, TaskConfig};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The limit on the processes and threads of a task that names none.
 pub(crate) const DEFAULT_PIDS: u64 = 4096;
@@ -37,6 +36,24 @@ impl Isolation {
         let made = temp_dirs.iter().try_for_each(|dir| make(&dir.host_path));
         made.map_err(|error| Error::io(format!("creating {}", parent.display()), error))?;
         Ok(Self { temp_dirs, image })
+    }
+}
+
+/// The file of an image.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Image {
+    pub(crate) path: PathBuf,
+    /// Whether the node provides it, in its image directory or cache. Otherwise the pod has named
+    /// the path.
+    pub(crate) is_provided: bool,
+}
+
+impl Image {
+    /// Finds the file for an isolated task. A path that its pod has named is followed with the
+    /// task's own rights.
+    pub(crate) fn open(&self, security: &Security) -> io::Result<Descriptor> {
+        let open = || Descriptor::open(&self.path);
+        if self.is_provided { open() } else { security.with_rights(open) }
     }
 }
 

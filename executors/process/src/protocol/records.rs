@@ -52,12 +52,12 @@ pub(crate) enum Stored {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct TaskFile {
+pub(crate) struct TaskFile {
     boot: String,
     /// The pod's runtime directory; missing in records of earlier releases.
     #[serde(default)]
     dir: Option<PathBuf>,
-    launch: Launch,
+    pub(crate) launch: Launch,
 }
 
 impl TaskFile {
@@ -95,18 +95,6 @@ impl Records {
         let dir = Some(self.dir.clone());
         let file = TaskFile { boot: boot()?, dir, launch: launch.without_values() };
         record::write(&self.path(&launch.id, "task"), &file)
-    }
-
-    /// Removes the values that a shim of an earlier release has recorded for a started task. That
-    /// shim has them in memory, too.
-    pub(crate) fn forget_values(&self, task: &TaskId) -> io::Result<()> {
-        match self.parse::<TaskFile>(task, "task")? {
-            Some(file) if file.launch.has_values() && self.path(task, "run").exists() => {
-                let launch = file.launch.without_values();
-                record::write(&self.path(task, "task"), &TaskFile { launch, ..file })
-            }
-            _ => Ok(()),
-        }
     }
 
     /// Records that a task is about to start, and again when it is running. This does not use a
@@ -183,7 +171,7 @@ impl Records {
         }
     }
 
-    fn path(&self, task: &TaskId, kind: &str) -> PathBuf {
+    pub(crate) fn path(&self, task: &TaskId, kind: &str) -> PathBuf {
         self.dir.join(format!("{}.{}.{kind}", task.name, task.attempt))
     }
 
@@ -197,7 +185,11 @@ impl Records {
     }
 
     /// Reads a record, if it exists and is intact.
-    fn parse<T: DeserializeOwned>(&self, task: &TaskId, kind: &str) -> io::Result<Option<T>> {
+    pub(crate) fn parse<T: DeserializeOwned>(
+        &self,
+        task: &TaskId,
+        kind: &str,
+    ) -> io::Result<Option<T>> {
         record::read(&self.path(task, kind))
     }
 }
