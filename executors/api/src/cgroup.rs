@@ -68,19 +68,37 @@ impl Cgroup {
         }
     }
 
+    /// The file with the memory usage in bytes.
+    #[must_use]
+    pub fn memory_usage_file(&self) -> &'static str {
+        if self.unified { "memory.current" } else { "memory.usage_in_bytes" }
+    }
+
+    /// The prefix of those counts in `memory.stat` that include the groups below.
+    #[must_use]
+    pub fn memory_stat_prefix(&self) -> &'static str {
+        if self.unified { "" } else { "total_" }
+    }
+
     /// A count of `memory.stat`, with the groups below.
     #[must_use]
     pub fn memory_stat(&self, name: &str) -> u64 {
-        let prefix = format!("{}{name} ", if self.unified { "" } else { "total_" });
-        let counts = self.read("memory.stat");
-        counts.lines().find_map(|line| line.strip_prefix(&prefix)?.parse().ok()).unwrap_or(0)
+        self.memory_stats(&[name]).unwrap_or(0)
     }
 
     /// The memory usage without inactive file cache, which the kubelet calls the working set.
     #[must_use]
     pub fn working_set(&self) -> Option<u64> {
-        let file = if self.unified { "memory.current" } else { "memory.usage_in_bytes" };
-        Some(self.number(file)?.saturating_sub(self.memory_stat("inactive_file")))
+        let usage = self.number(self.memory_usage_file())?;
+        Some(usage.saturating_sub(self.memory_stat("inactive_file")))
+    }
+
+    /// What is left below the memory limit, if there is one. As in `MemAvailable`, caches count as available.
+    #[must_use]
+    pub fn available_memory(&self) -> Option<u64> {
+        let (limit, usage) = (self.memory_max()?, self.number(self.memory_usage_file())?);
+        let cached = self.memory_stats(&["active_file", "inactive_file", "slab_reclaimable"])?;
+        Some(limit.saturating_sub(usage.saturating_sub(cached)))
     }
 
     /// Creates a pod's group unless it exists, and sets what one controller enforces.
@@ -98,9 +116,8 @@ impl Cgroup {
     pub fn memory_limit(&self, pod: &PodResources) -> io::Result<Option<u64>> {
         let Some(limit) = pod.limits.effective().memory_bytes else { return Ok(None) };
         let limit = limit.max(MIN_MEMORY_BYTES);
-        let file = if self.unified { "memory.max" } else { "memory.limit_in_bytes" };
         let used = self.working_set().unwrap_or(0).saturating_sub(self.memory_stat("active_file"));
-        if used >= limit && self.number(file).is_none_or(|before| before > limit) {
+        if used >= limit && self.memory_max().is_none_or(|before| before > limit) {
             return Err(io::Error::new(
                 io::ErrorKind::OutOfMemory,
                 format!(
@@ -128,6 +145,18 @@ impl Cgroup {
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let groups = entries.filter(|entry| entry.file_type().is_ok_and(|it| it.is_dir()));
         groups.map(|entry| self.child(entry.file_name()))
+    }
+
+    fn memory_max(&self) -> Option<u64> {
+        self.number(if self.unified { "memory.max" } else { "memory.limit_in_bytes" })
+    }
+
+    /// The sum of counts of `memory.stat` at one moment.
+    fn memory_stats(&self, names: &[&str]) -> Option<u64> {
+        let text = fs::read_to_string(self.dir.join("memory.stat")).ok()?;
+        let counts = text.lines().filter_map(|line| line.strip_prefix(self.memory_stat_prefix()));
+        let named = counts.filter_map(|it| it.split_once(' ')).filter(|it| names.contains(&it.0));
+        Some(named.filter_map(|(_, bytes)| bytes.parse::<u64>().ok()).sum())
     }
 
     fn limit_cpu(&self, pod: &PodResources) -> io::Result<()> {

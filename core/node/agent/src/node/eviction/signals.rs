@@ -5,6 +5,7 @@
 
 use crate::base::capacity::least_free;
 use crate::context::options::MemoryPressure;
+use quorate_executor::cgroup::Cgroup;
 use rustix::fs::statvfs;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -88,31 +89,10 @@ impl Kernel {
         available.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
     }
 
-    /// As in `MemAvailable`, caches count as available.
     fn container_memory(&self) -> Option<u64> {
-        let versions = [
-            (
-                "",
-                "memory.max",
-                "memory.current",
-                ["active_file", "inactive_file", "slab_reclaimable"].as_slice(),
-            ),
-            (
-                "memory",
-                "memory.limit_in_bytes",
-                "memory.usage_in_bytes",
-                ["total_active_file", "total_inactive_file"].as_slice(),
-            ),
-        ];
-        versions.into_iter().find_map(|(hierarchy, limit, usage, caches)| {
-            let group = self.cgroups.join(hierarchy);
-            let (limit, usage) = (number(&group.join(limit))?, number(&group.join(usage))?);
-            let counts = fs::read_to_string(group.join("memory.stat")).ok()?;
-            let counts = counts.lines().filter_map(|line| line.split_once(' '));
-            let cached = counts.filter(|(name, _)| caches.contains(name));
-            let cached: u64 = cached.filter_map(|(_, bytes)| bytes.parse::<u64>().ok()).sum();
-            Some(limit.saturating_sub(usage.saturating_sub(cached)))
-        })
+        let available = |dir, unified| Cgroup { dir, unified }.available_memory();
+        available(self.cgroups.clone(), true)
+            .or_else(|| available(self.cgroups.join("memory"), false))
     }
 
     /// The shortage of process IDs, of which each thread takes one.

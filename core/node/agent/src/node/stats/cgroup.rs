@@ -164,10 +164,8 @@ impl Reader {
     }
 
     fn read_memory(&mut self, group: &Group, figures: &mut Figures) {
-        let (file, prefix, rss, cache) = match group.cgroup.unified {
-            true => ("memory.current", "", "anon", "file"),
-            false => ("memory.usage_in_bytes", "total_", "rss", "cache"),
-        };
+        let (file, prefix) = (group.cgroup.memory_usage_file(), group.cgroup.memory_stat_prefix());
+        let (rss, cache) = if group.cgroup.unified { ("anon", "file") } else { ("rss", "cache") };
         let names = ["inactive_file", rss, cache, "swap", "pgfault", "pgmajfault"];
         let inactive;
         [
