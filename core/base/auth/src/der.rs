@@ -1,6 +1,7 @@
 //! The small part of DER that certificates and keys need. Pure; accepts untrusted input.
 //!
-//! Written here because x509-parser would add fourteen crates to the build of every store.
+//! Written here because x509-parser would add fourteen crates to the build of every store, and
+//! `quorate-tls` would add rustls.
 //!
 //! Invariant: no input causes a panic; unreadable input gives `None`.
 

@@ -1,9 +1,10 @@
 //! Signing methods and their keys.
 
-use super::pem::{certified, find, public_bits, wrap_private, wrapped};
+use super::pem::{certified, find, public_bits, wrap_private};
 use super::{Error, KeyFiles};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use quorate_tls::x509;
 use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::signature::{
@@ -175,11 +176,11 @@ impl Key {
             let bytes = number(name)?;
             let digits = &bytes[bytes.iter().position(|byte| *byte != 0)?..];
             let sign: &[u8] = if digits[0] < 0x80 { &[] } else { &[0] };
-            Some(wrapped(0x02, &[sign, digits].concat()))
+            Some(x509::encode(0x02, &[sign, digits]))
         };
         let family = algorithm.family();
         let bits = match (&family, jwk["kty"].as_str()?) {
-            (Family::Rsa(..), "RSA") => wrapped(0x30, &[integer("n")?, integer("e")?].concat()),
+            (Family::Rsa(..), "RSA") => x509::encode(0x30, &[&integer("n")?, &integer("e")?]),
             (Family::Ec(..), "EC") => [vec![4], number("x")?, number("y")?].concat(),
             (Family::Ed, "OKP") => number("x")?,
             _ => return None,

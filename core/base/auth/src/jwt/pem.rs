@@ -2,6 +2,7 @@
 
 use crate::der::{OBJECT_IDENTIFIER, SEQUENCE, content, element, subject_on};
 use pem::Pem;
+use quorate_tls::x509::encode;
 
 /// The first block with one of these labels.
 pub(super) fn find(file: &[u8], labels: &[&str]) -> Option<Pem> {
@@ -37,25 +38,7 @@ pub(super) fn certified(der: &[u8]) -> Option<&[u8]> {
 
 /// Converts a private key on an elliptic curve from the older format to PKCS #8.
 pub(super) fn wrap_private(key: &[u8], ids: &[&[u8]]) -> Vec<u8> {
-    let ids: Vec<u8> = ids.iter().flat_map(|id| wrapped(OBJECT_IDENTIFIER, id)).collect();
+    let ids: Vec<u8> = ids.iter().flat_map(|id| encode(OBJECT_IDENTIFIER, &[id])).collect();
     let version = [0x02, 0x01, 0x00];
-    let parts = [&version[..], &wrapped(SEQUENCE, &ids), &wrapped(OCTET_STRING, key)].concat();
-    wrapped(SEQUENCE, &parts)
-}
-
-pub(super) fn wrapped(tag: u8, contents: &[u8]) -> Vec<u8> {
-    let length = contents.len();
-    let mut der = vec![tag];
-    match u8::try_from(length) {
-        Ok(short @ ..0x80) => der.push(short),
-        _ => {
-            let bytes = length.to_be_bytes();
-            let from = bytes.iter().position(|byte| *byte != 0).unwrap_or(bytes.len());
-            let count = u8::try_from(bytes.len() - from).unwrap_or(u8::MAX);
-            der.push(0x80 | count);
-            der.extend_from_slice(&bytes[from..]);
-        }
-    }
-    der.extend_from_slice(contents);
-    der
+    encode(SEQUENCE, &[&version, &encode(SEQUENCE, &[&ids]), &encode(OCTET_STRING, &[key])])
 }
