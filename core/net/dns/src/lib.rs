@@ -27,6 +27,7 @@
 //! ```
 
 mod answers;
+mod legacy;
 mod live;
 mod resolv_conf;
 mod respond;

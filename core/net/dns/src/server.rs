@@ -50,13 +50,6 @@ impl DnsOptions {
         Self { upstreams, ..self }
     }
 
-    /// The former name of [`Self::upstream_timeout`].
-    #[deprecated(note = "renamed to `upstream_timeout`")]
-    #[must_use]
-    pub fn patience(self, timeout: Duration) -> Self {
-        self.upstream_timeout(timeout)
-    }
-
     /// The timeout for each upstream server; 2 s by default. The last one has twice as long.
     #[must_use]
     pub fn upstream_timeout(self, upstream_timeout: Duration) -> Self {

@@ -281,6 +281,7 @@ pub(crate) async fn write_message(stream: &mut TcpStream, message: &[u8]) -> io:
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_test_support::eventually;
 
     #[test]
     fn a_link_local_server_has_the_zone_of_its_interface() {
@@ -339,14 +340,11 @@ mod tests {
         let forwarder = Forwarder::new(servers, own, Duration::from_millis(100), Seams::system());
         // Asks until this server answers, and the next query would go there first.
         let until = async |server: SocketAddr, mark: u8| {
-            for _ in 0..3000 {
+            let is_first = async || {
                 let answer = forwarder.ask(&[0; 12], Transport::Udp).await.unwrap_or_default();
-                if answer.last() == Some(&mark) && forwarder.servers()[0] == server {
-                    return;
-                }
-                forwarder.seams.clock.sleep(Duration::from_millis(10)).await;
-            }
-            panic!("server {mark} is never asked first");
+                answer.last() == Some(&mark) && forwarder.servers()[0] == server
+            };
+            eventually(&format!("server {mark} is asked first"), is_first).await;
         };
         until(second, 2).await;
         is_up.store(true, Ordering::Relaxed);
