@@ -45,6 +45,8 @@ pub mod record;
 mod rootless;
 mod security;
 mod signal;
+#[doc(hidden)]
+pub mod tar;
 mod task;
 
 pub use check::is_plain_name;

@@ -38,7 +38,8 @@ mod probe;
 mod report;
 mod run;
 mod subject;
-mod tar;
+#[doc(hidden)]
+pub mod testing;
 
 pub use bench::Bench;
 pub use case::{Action, Case, Need};

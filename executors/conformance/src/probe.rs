@@ -4,7 +4,7 @@
 //! library. One static executable serves both. For WebAssembly executors, the probe is a module or
 //! a component. All of them need only `rustc`.
 
-use crate::tar;
+use quorate_executor::tar;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use thiserror::Error;

@@ -5,34 +5,10 @@ pub(crate) const IMAGE: &str = "quorate-pause:2";
 /// The path of the program in the image.
 pub(crate) const PROGRAM: &str = "/pause";
 
-/// Size of the header and of the blocks of a tar archive.
-const BLOCK: usize = 512;
-
 /// The root file system as a tar archive.
 pub(crate) fn rootfs() -> Vec<u8> {
     let program = quorate_executor::pause::program();
-    let mut archive = header(PROGRAM.trim_start_matches('/'), program.len()).to_vec();
-    archive.extend(program);
-    // The archive consists of whole blocks and ends with two empty ones.
-    archive.resize(archive.len().next_multiple_of(BLOCK) + 2 * BLOCK, 0);
-    archive
-}
-
-fn header(name: &str, length: usize) -> [u8; BLOCK] {
-    let mut header = [0; BLOCK];
-    let mut put =
-        |at: usize, text: &str| header[at..at + text.len()].copy_from_slice(text.as_bytes());
-    put(0, name);
-    put(100, "0000755\0");
-    put(124, &format!("{length:011o}\0"));
-    // In the checksum, this field counts as spaces.
-    put(148, "        ");
-    put(156, "0");
-    put(257, "ustar\x0000");
-    let sum: u32 = header.iter().map(|byte| u32::from(*byte)).sum();
-    let text = format!("{sum:06o}\0 ");
-    header[148..148 + text.len()].copy_from_slice(text.as_bytes());
-    header
+    quorate_executor::tar::of_program(PROGRAM.trim_start_matches('/'), &program)
 }
 
 #[cfg(test)]

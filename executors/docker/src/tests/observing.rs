@@ -1,10 +1,11 @@
 //! Engines that stop responding, restart and lose events: an unknown state is not an exit.
 
 use super::fake::Injection;
-use super::support::{Node, until};
+use super::support::Node;
 use crate::engine::EngineError;
 use futures::StreamExt;
 use quorate_executor::{Error, Event, Executor, Health, Observed};
+use quorate_test_support::eventually;
 use std::path::Path;
 
 #[tokio::test]
@@ -99,7 +100,7 @@ async fn hints_go_on_after_the_engines_stream_broke() {
     node.engine.break_events();
     // A change that happened while the event stream was down still leads to a hint.
     node.engine.exit(&node.name, 0);
-    until("a hint comes after the end", async || {
+    eventually("a hint comes after the end", async || {
         events.next().await == Some(hint.clone())
             && matches!(node.observe().await, Observed::Exited(_))
     })

@@ -1,9 +1,10 @@
 //! Log streams that break: every line is written once, and all of them before the exit is reported.
 
-use super::support::{Node, until};
+use super::support::Node;
 use crate::engine::Message;
 use quorate_executor::{Executor, Observed};
 use quorate_seams::RuntimeClock;
+use quorate_test_support::eventually;
 use std::time::Duration;
 
 fn messages(count: usize) -> Vec<Message> {
@@ -32,7 +33,7 @@ async fn a_follower_goes_on_where_its_stream_broke() {
     node.engine.world().messages.insert(node.name.clone(), messages(100));
     node.engine.world().break_logs_after = vec![90, 41, 41, 0, 7];
     node.run().await;
-    until("all is written", async || texts(&node).len() == 100).await;
+    eventually("all is written", async || texts(&node).len() == 100).await;
     assert_eq!(texts(&node), expected(100));
 }
 
@@ -41,7 +42,7 @@ async fn a_new_agent_goes_on_where_the_old_one_ended() {
     let mut node = Node::new().await;
     node.engine.world().messages.insert(node.name.clone(), messages(30));
     node.run().await;
-    until("all is written", async || texts(&node).len() == 30).await;
+    eventually("all is written", async || texts(&node).len() == 30).await;
     node.restart().await;
     node.engine.world().messages.insert(node.name.clone(), messages(60));
     node.executor.adopt().await.unwrap();
@@ -92,7 +93,7 @@ async fn a_follower_goes_on_once_its_file_can_be_written() {
     std::fs::create_dir(&node.spec.log_path).unwrap();
     node.run().await;
     std::fs::remove_dir(&node.spec.log_path).unwrap();
-    until("all is written", async || texts(&node).len() == 20).await;
+    eventually("all is written", async || texts(&node).len() == 20).await;
     assert_eq!(texts(&node), expected(20));
 }
 

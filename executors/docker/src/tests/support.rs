@@ -4,7 +4,8 @@ use super::fake::FakeEngine;
 use crate::options::DockerOptions;
 use crate::{DockerExecutor, names};
 use quorate_executor::{Executor, ExitRecord, Observed, PullPolicy, Started, TaskConfig, TaskId};
-use quorate_seams::{RuntimeClock, Seams, SystemClock};
+use quorate_seams::{RuntimeClock, Seams};
+use quorate_test_support::eventually;
 use quorate_types::Uid;
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,7 +67,8 @@ impl Node {
     }
 
     pub(crate) async fn until_exited(&self) {
-        until("it has exited", async || matches!(self.observe().await, Observed::Exited(_))).await;
+        eventually("it has exited", async || matches!(self.observe().await, Observed::Exited(_)))
+            .await;
     }
 
     /// The record of the task, which must have exited already.
@@ -97,16 +99,4 @@ async fn open(engine: &FakeEngine, options: DockerOptions) -> Arc<DockerExecutor
     let mut seams = Seams::system();
     seams.clock = RuntimeClock::shared();
     DockerExecutor::over(Arc::new(engine.clone()), options, seams).await.unwrap()
-}
-
-/// Polls until a condition holds.
-pub(crate) async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
-    let clock = SystemClock::shared();
-    for _ in 0..6000 {
-        if is_so().await {
-            return;
-        }
-        clock.sleep(Duration::from_millis(5)).await;
-    }
-    panic!("never so: {what}");
 }

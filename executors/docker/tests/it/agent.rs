@@ -9,6 +9,7 @@ use quorate_reconcile::Cache;
 use quorate_resources::{DeleteOptions, Objects};
 use quorate_seams::{Seams, SharedClock};
 use quorate_store::MemoryStore;
+use quorate_test_support::eventually;
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -131,12 +132,9 @@ async fn pods_run_as_containers_outlive_the_agent_and_leave_nothing() {
         Some(last.terminated?.exit_code)
     });
     assert_eq!(code.await, 7);
-    let mut text = String::new();
-    while !text.ends_with("up\n") {
-        text = agent.logs(&key("warm"), None, LogOptions::default()).await.unwrap();
-        machine.clock.sleep(Duration::from_millis(10)).await;
-    }
-    assert_eq!(text, "read hello from the store\nup\n");
+    let logs = async || agent.logs(&key("warm"), None, LogOptions::default()).await.unwrap();
+    eventually("it is up", async || logs().await.ends_with("up\n")).await;
+    assert_eq!(logs().await, "read hello from the store\nup\n");
     agent.kill();
     let agent = machine.agent().await;
     machine.pod("late", &["hang"]).await;

@@ -5,7 +5,7 @@ use quorate_conformance::{Cut, Probe};
 use quorate_docker::{DockerExecutor, DockerOptions, PullPolicy};
 use quorate_executor::{Executor, Health, Observed, Stop};
 use quorate_seams::{OsRandom, Random, Seams};
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, eventually, require};
 use std::error::Error;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -95,9 +95,8 @@ pub(crate) async fn clear(executor: &dyn Executor) {
     for found in executor.adopt().await.into_iter().flatten() {
         // If this fails, so does the removal of the image.
         let _ = executor.stop(&found.task, Stop::Kill).await;
-        while matches!(executor.observe(&found.task).await, Observed::Running(_)) {
-            Seams::system().clock.sleep(std::time::Duration::from_millis(10)).await;
-        }
+        let runs = async || matches!(executor.observe(&found.task).await, Observed::Running(_));
+        eventually("it has ended", async || !runs().await).await;
         let _ = executor.remove(&found.task).await;
     }
 }

@@ -1,12 +1,10 @@
 //! Mounts of what a pod can replace, and of what is in memory.
 
 use crate::bench::Bench;
-use crate::reach::exit;
 use quorate_conformance::read_log;
-use quorate_executor::{Executor, TaskConfig, TaskId, TaskMount, memory};
-use quorate_seams::{OsRandom, Random};
+use quorate_conformance::testing::{exit, pod, run_out, task_id};
+use quorate_executor::{Executor, TaskConfig, TaskMount, memory};
 use quorate_test_support::{Need, require};
-use quorate_types::Uid;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
@@ -21,9 +19,7 @@ async fn a_container_gets_the_paths_that_were_checked_even_if_they_become_links(
         fs::create_dir_all(place).unwrap();
         fs::write(place.join("file"), text).unwrap();
     }
-    let pod = Uid::from_random(OsRandom.next_u128());
-    let id = TaskId { pod, name: "main".to_owned(), attempt: 0 };
-    let mut spec = TaskConfig::new(id, bench.image.clone(), &dir);
+    let mut spec = TaskConfig::new(task_id(&pod(), "main"), &bench.image, &dir);
     spec.args = ["read=/dir/file", "read=/file", "read=/keys/file"].map(String::from).into();
     spec.mounts = vec![
         TaskMount::new(&sub, "/dir"),
@@ -38,7 +34,7 @@ async fn a_container_gets_the_paths_that_were_checked_even_if_they_become_links(
     std::os::unix::fs::symlink(&private, &sub).unwrap();
     bench.executor.start(&spec.id).await.unwrap();
     let left = pins();
-    exit(&bench, &spec.id).await;
+    exit(&*bench.executor, &spec.id).await;
     let lines = read_log(&spec.log_path).unwrap();
     bench.clean().await;
     memory::remove(&keys).unwrap();
@@ -56,14 +52,11 @@ async fn shared_memory_is_counted_after_its_container_has_gone() {
         return;
     };
     let Some(bench) = Bench::open(dir.path()).await else { return };
-    let (pod, executor) = (Uid::from_random(OsRandom.next_u128()), &bench.executor);
-    let id = TaskId { pod: pod.clone(), name: "main".to_owned(), attempt: 0 };
-    let mut spec = TaskConfig::new(id, bench.image.clone(), dir.path());
+    let (pod, executor) = (pod(), &*bench.executor);
+    let mut spec = TaskConfig::new(task_id(&pod, "main"), &bench.image, dir.path());
     spec.args = vec![format!("write=/dev/shm/file:{}", "x".repeat(100_000))];
     spec.ipc_namespace = quorate_executor::NamespaceMode::Pod;
-    executor.create_task(&spec).await.unwrap();
-    executor.start(&spec.id).await.unwrap();
-    exit(&bench, &spec.id).await;
+    run_out(executor, &spec).await;
     executor.remove(&spec.id).await.unwrap();
     let counted = executor.shared_memory(&pod).await;
     executor.remove_pod(&pod).await.unwrap();

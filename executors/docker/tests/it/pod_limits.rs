@@ -1,18 +1,15 @@
 //! The limits of a pod hold for its containers together.
 
 use crate::bench::{Bench, clear};
-use crate::reach::exit;
 use quorate_conformance::read_log;
+use quorate_conformance::testing::{exit, pod, run_task, task_id};
 use quorate_docker::DockerExecutor;
-use quorate_executor::{
-    Executor, ExitCause, NamespaceMode, Observed, PodResources, TaskConfig, TaskId,
-};
-use quorate_seams::{OsRandom, Random, Seams};
-use quorate_test_support::{Need, require};
+use quorate_executor::{Executor, ExitCause, NamespaceMode, Observed, PodResources, TaskConfig};
+use quorate_seams::Seams;
+use quorate_test_support::{Need, eventually, require};
 use quorate_types::Uid;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 fn subdirectories(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
@@ -37,27 +34,26 @@ fn whole(cpu_milli: u64, mebibytes: u64) -> PodResources {
 async fn containers_and_their_sandbox_share_the_limits_of_their_pod() {
     let dir = tempfile::tempdir().unwrap();
     let Some(bench) = Bench::open(dir.path()).await else { return };
-    let (pod, executor) = (Uid::from_random(OsRandom.next_u128()), &bench.executor);
+    let (pod, executor) = (pod(), &*bench.executor);
     let groups = || groups(Path::new("/sys/fs/cgroup"), &pod);
     executor.limit_pod(&pod, whole(900, 128)).await.unwrap();
     let need = Need::Privilege("root on the machine of the Docker Engine");
     let Some(()) = require(need, !groups().is_empty()) else { return bench.clean().await };
     let run = async |name: &str, last: &str, oom_score| {
-        let id = TaskId { pod: pod.clone(), name: name.to_owned(), attempt: 0 };
-        let mut spec = TaskConfig::new(id, bench.image.clone(), dir.path());
+        let mut spec = TaskConfig::new(task_id(&pod, name), &bench.image, dir.path());
         spec.args = vec!["alloc=72".to_owned(), last.to_owned()];
         spec.resources = whole(800, 128).limits;
         (spec.ipc_namespace, spec.oom_score) = (NamespaceMode::Pod, Some(oom_score));
-        executor.create_task(&spec).await.unwrap();
-        executor.start(&spec.id).await.unwrap();
+        run_task(executor, &spec).await;
         spec
     };
     let first = run("first", "hang", 1000).await;
     let first_runs = async || matches!(executor.observe(&first.id).await, Observed::Running(_));
-    while read_log(&first.log_path).unwrap_or_default().is_empty() {
+    let has_allocated = async || {
         assert!(first_runs().await);
-        Seams::system().clock.sleep(Duration::from_millis(20)).await;
-    }
+        read_log(&first.log_path).is_ok_and(|lines| !lines.is_empty())
+    };
+    eventually("it has allocated", has_allocated).await;
     let files = ["cpu.max", "cpu.cfs_quota_us"];
     let mut files = groups().into_iter().flat_map(|dir| files.map(|file| dir.join(file)));
     let quota = files.find(|file| file.exists()).unwrap();
@@ -66,13 +62,13 @@ async fn containers_and_their_sandbox_share_the_limits_of_their_pod() {
     assert!(error.contains("below current usage"), "{error}");
 
     executor.limit_pod(&pod, whole(800, 256)).await.unwrap();
-    exit(&bench, &run("second", "exit=0", 0).await.id).await;
+    exit(&*bench.executor, &run("second", "exit=0", 0).await.id).await;
     assert!(fs::read_to_string(&quota).unwrap().starts_with("80000"));
     assert!(first_runs().await);
 
     executor.limit_pod(&pod, whole(800, 128)).await.unwrap();
     run("third", "hang", 0).await;
-    let cause = exit(&bench, &first.id).await.cause;
+    let cause = exit(&*bench.executor, &first.id).await.cause;
     assert!(matches!(cause, ExitCause::OutOfMemory { .. }), "{cause:?}");
 
     let next = DockerExecutor::connect(bench.options.clone(), Seams::system()).await.unwrap();

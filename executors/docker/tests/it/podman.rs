@@ -4,12 +4,13 @@
 //! other value those whose names begin with one of its words.
 
 use crate::bench::Bench;
+use crate::conformance;
 use crate::registry::{Registry, client, former_images_are_removed};
-use crate::{conformance, reach};
 use bollard::query_parameters::{ListContainersOptions, ListImagesOptions};
+use quorate_conformance::testing::{kill_task, run_out, run_task};
 use quorate_conformance::{Case, Quirks, cases};
 use quorate_docker::{DockerExecutor, DockerOptions, diagnose, engine_name, uninstall};
-use quorate_executor::{Executor, MountPropagation, Seccomp, Stop, TaskConfig, TaskId, TaskMount};
+use quorate_executor::{Executor, MountPropagation, Seccomp, TaskConfig, TaskId, TaskMount};
 use quorate_seams::Seams;
 use quorate_test_support::installed;
 use quorate_test_support::netns::on_machine;
@@ -135,7 +136,7 @@ fn podman_pulls_with_a_login_and_former_images_are_removed() {
 
 fn task(bench: &Bench, dir: &Path, step: &str) -> TaskConfig {
     let id = TaskId { pod: Uid::from_random(1), name: "main".to_owned(), attempt: 0 };
-    let mut task = TaskConfig::new(id, bench.image.clone(), dir);
+    let mut task = TaskConfig::new(id, &bench.image, dir);
     task.args = vec![step.to_owned()];
     task
 }
@@ -147,7 +148,7 @@ fn a_comma_in_a_mount_path_is_part_of_the_path() {
         fs::create_dir(&volume).unwrap();
         let mut spec = task(bench, dir, &format!("write={target}/made:here"));
         spec.mounts = vec![TaskMount::new(&volume, target)];
-        assert_eq!(reach::run_out(bench, &spec).await.code, Some(0));
+        assert_eq!(run_out(&*bench.executor, &spec).await.code, Some(0));
         assert_eq!(fs::read_to_string(volume.join("made")).unwrap(), "here");
     });
 }
@@ -158,8 +159,7 @@ fn a_mount_with_propagation_includes_the_mounts_below_it() {
         let mut spec = task(bench, dir, "read=/proc/mounts");
         spec.mounts = vec![TaskMount::new("/dev", "/host")];
         spec.mounts[0].propagation = Some(MountPropagation::HostToTask);
-        bench.executor.create_task(&spec).await.unwrap();
-        reach::run_out(bench, &spec).await;
+        run_out(&*bench.executor, &spec).await;
         let mounts = fs::read_to_string(&spec.log_path).unwrap();
         assert!(mounts.contains(" /host/shm "), "{mounts}");
     });
@@ -178,7 +178,7 @@ fn a_seccomp_profile_of_the_node_applies() {
             fs::write(&profile, text).unwrap();
             spec.id.attempt += 1;
             spec.log_path = dir.join(denied);
-            assert_eq!(reach::run_out(bench, &spec).await.code, Some(0));
+            assert_eq!(run_out(&*bench.executor, &spec).await.code, Some(0));
             let log = fs::read_to_string(&spec.log_path).unwrap();
             assert_eq!(log.contains("F connected"), connects, "{denied}: {log}");
         }
@@ -188,18 +188,15 @@ fn a_seccomp_profile_of_the_node_applies() {
 #[test]
 fn a_container_can_be_replaced_after_it_has_been_debugged() {
     with_podman(async |bench, dir| {
-        let (executor, target) = (&bench.executor, task(bench, dir, "hang"));
-        executor.create_task(&target).await.unwrap();
-        executor.start(&target.id).await.unwrap();
+        let (executor, target) = (&*bench.executor, task(bench, dir, "hang"));
+        run_task(executor, &target).await;
         let id = TaskId { name: "debugger".to_owned(), ..target.id.clone() };
-        let mut debugger = TaskConfig::new(id, bench.image.clone(), dir);
+        let mut debugger = TaskConfig::new(id, &bench.image, dir);
         debugger.args = vec!["read=/proc/1/cmdline".to_owned()];
         debugger.target = Some(target.id.clone());
-        executor.create_task(&debugger).await.unwrap();
-        reach::run_out(bench, &debugger).await;
+        run_out(&*bench.executor, &debugger).await;
         assert!(fs::read_to_string(&debugger.log_path).unwrap().contains("hang"));
-        executor.stop(&target.id, Stop::Kill).await.unwrap();
-        reach::exit(bench, &target.id).await;
+        kill_task(executor, &target.id).await;
         executor.remove(&target.id).await.unwrap();
     });
 }
@@ -217,8 +214,7 @@ fn uninstalling_leaves_only_what_belongs_to_others() {
         registry.push(dir, "first");
         ours.pull(&registry.image, &registry.login()).await.unwrap();
         ours.open_sandbox(&spec.id.pod, None).await.unwrap();
-        ours.create_task(&spec).await.unwrap();
-        ours.start(&spec.id).await.unwrap();
+        run_task(&*ours, &spec).await;
         drop(ours);
         let mut theirs = spec.clone();
         theirs.id.pod = Uid::from_random(2);

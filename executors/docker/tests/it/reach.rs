@@ -3,30 +3,9 @@
 
 use crate::bench::Bench;
 use quorate_conformance::read_log;
-use quorate_executor::{Executor, ExitRecord, Observed, TaskConfig, TaskId, TaskMount};
-use quorate_seams::{OsRandom, Random, Seams};
-use quorate_types::Uid;
+use quorate_conformance::testing::{pod, run_out, task_id};
+use quorate_executor::{TaskConfig, TaskMount};
 use std::net::{Ipv4Addr, TcpListener};
-use std::time::Duration;
-
-/// How often to check a container before the test fails, every 20 ms.
-const MAX_POLLS: u32 = 3000;
-
-pub(crate) async fn run_out(bench: &Bench, spec: &TaskConfig) -> ExitRecord {
-    bench.executor.create_task(spec).await.unwrap();
-    bench.executor.start(&spec.id).await.unwrap();
-    exit(bench, &spec.id).await
-}
-
-pub(crate) async fn exit(bench: &Bench, task: &TaskId) -> ExitRecord {
-    for _ in 0..MAX_POLLS {
-        if let Observed::Exited(record) = bench.executor.observe(task).await {
-            return record;
-        }
-        Seams::system().clock.sleep(Duration::from_millis(20)).await;
-    }
-    panic!("{task} does not end");
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_container_reaches_its_image_its_volumes_and_the_machines_network() {
@@ -37,9 +16,7 @@ async fn a_container_reaches_its_image_its_volumes_and_the_machines_network() {
     std::fs::write(volume.join("given"), "from the machine").unwrap();
     std::fs::write(&secret, "secret").unwrap();
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let pod = Uid::from_random(OsRandom.next_u128());
-    let id = TaskId { pod, name: "main".to_owned(), attempt: 0 };
-    let mut spec = TaskConfig::new(id, bench.image.clone(), dir.path());
+    let mut spec = TaskConfig::new(task_id(&pod(), "main"), &bench.image, dir.path());
     spec.args = vec![
         "user".to_owned(),
         "read=/volume/given".to_owned(),
@@ -49,7 +26,7 @@ async fn a_container_reaches_its_image_its_volumes_and_the_machines_network() {
         format!("read=/proc/{}/comm", std::process::id()),
     ];
     spec.mounts = vec![TaskMount::new(volume, "/volume").with_read_only(true)];
-    let record = run_out(&bench, &spec).await;
+    let record = run_out(&*bench.executor, &spec).await;
     let lines = read_log(&spec.log_path).unwrap();
     bench.clean().await;
     let said = lines.iter().filter(|line| line.stream == "stdout").map(|line| line.text.as_str());

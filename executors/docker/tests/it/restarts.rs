@@ -9,7 +9,7 @@ use quorate_agent::StopMode;
 use quorate_executor::Executor;
 use quorate_kinds::PodStatus;
 use quorate_seams::Seams;
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, eventually, require};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::io;
@@ -19,7 +19,7 @@ use std::time::Duration;
 
 /// Containers that run during all restarts.
 const LASTING: [&str; 3] = ["lasting-0", "lasting-1", "lasting-2"];
-/// How often to check a condition before the test fails, every 20 ms.
+/// How often to check whether the engine listens, every 20 ms.
 const MAX_POLLS: u32 = 3000;
 
 /// An engine with its own containerd, images and containers, and without a network.
@@ -90,7 +90,7 @@ impl Engine {
             if self.process.try_wait().is_ok_and(|ended| ended.is_some()) {
                 break;
             }
-            pause().await;
+            Seams::system().clock.sleep(Duration::from_millis(20)).await;
         }
         let log = std::fs::read_to_string(self.dir.join("dockerd.log")).unwrap_or_default();
         let last = log.lines().last().unwrap_or("it says nothing");
@@ -121,10 +121,6 @@ fn end(process: &mut Child, signal: Signal) {
     // If the process has already exited, this fails, and the wait shows it.
     let _ = kill_process(Pid::from_child(process), signal);
     let _ = process.wait();
-}
-
-async fn pause() {
-    Seams::system().clock.sleep(Duration::from_millis(20)).await;
 }
 
 /// Whether a process has this argument.
@@ -194,17 +190,10 @@ async fn an_engine_that_restarts_takes_no_container_with_it() {
         let (word, exit) = (format!("token={name}"), format!("exit={code}"));
         machine.once(&name, &[&word, "wait=/scratch/go", &exit]).await;
         // The engine reports a container as running slightly before its program starts.
-        let mut looks = MAX_POLLS;
-        while !runs(&word) {
-            assert!(looks > 0, "{name} never runs");
-            looks -= 1;
-            pause().await;
-        }
+        eventually(&format!("{name} runs"), async || runs(&word)).await;
         end(&mut engine.process, if restart % 2 == 0 { Signal::TERM } else { Signal::KILL });
         machine.go();
-        while runs(&word) {
-            pause().await;
-        }
+        eventually(&format!("{name} ends"), async || !runs(&word)).await;
         engine.restart().await;
         assert_eq!(machine.code(&name).await, code, "{name} ended while the engine was away");
         machine.delete(&name).await;

@@ -1,19 +1,19 @@
 //! What confines a container, with both runtimes. Processes have the same system calls and capabilities.
 
-use crate::containers::{exit_code, open};
+use crate::containers::open;
 use crate::support::{IMAGE, archives, configuration, dir, save, store, tar};
 use futures::StreamExt;
 use libc::{ENOSYS, EPERM, c_long};
 use quorate_conformance::Probe;
+use quorate_conformance::testing::{kill_task, pod, run_out, run_task, task_id};
 use quorate_executor::{
-    ExecEvent, ExecSpec, Pull, PullPolicy, Seccomp, Security, SharedExecutor, Stop, TaskConfig,
-    TaskId, TaskMount,
+    ExecEvent, ExecSpec, Pull, PullPolicy, Seccomp, Security, SharedExecutor, TaskConfig, TaskId,
+    TaskMount,
 };
 use quorate_oci::OciOptions;
 use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand};
-use quorate_seams::{OsRandom, Random, Seams};
+use quorate_seams::Seams;
 use quorate_test_support::installed;
-use quorate_types::Uid;
 use rustix::fs::{CWD, FileType, Mode, XattrFlags, makedev, mknodat, setxattr};
 use serde_json::{Value, json};
 use std::fs;
@@ -67,20 +67,17 @@ impl Node {
     }
 
     fn task(&self, step: &str) -> TaskConfig {
-        let pod = Uid::from_random(OsRandom.next_u128());
+        let pod = pod();
         let dir = self.logs.path().join(pod.as_str());
         fs::create_dir(&dir).unwrap();
-        let mut spec =
-            TaskConfig::new(TaskId { pod, name: "main".into(), attempt: 0 }, &self.image, dir);
+        let mut spec = TaskConfig::new(task_id(&pod, "main"), &self.image, dir);
         (spec.command, spec.args) = (vec![self.probe.clone()], vec![step.to_owned()]);
         spec
     }
 
     /// Runs a task to its end, and returns its log.
     async fn run(&self, spec: &TaskConfig) -> String {
-        self.executor.create_task(spec).await.unwrap();
-        self.executor.start(&spec.id).await.unwrap();
-        let code = exit_code(&self.executor, &spec.id).await;
+        let code = run_out(&*self.executor, spec).await.code;
         let log = fs::read_to_string(&spec.log_path).unwrap();
         self.executor.remove_pod(&spec.id.pod).await.unwrap();
         assert_eq!(code, Some(0), "{}: {log}", self.name);
@@ -195,8 +192,7 @@ async fn a_container_and_its_commands_have_its_cgroup_filter_and_masks_and_no_de
     for (node, user_namespace) in nodes[..2].iter().flat_map(|it| [(it, false), (it, true)]) {
         let mut spec = node.task("hang");
         spec.user_namespace = user_namespace;
-        node.executor.create_task(&spec).await.unwrap();
-        let pid = node.executor.start(&spec.id).await.unwrap().pid.unwrap();
+        let pid = run_task(&*node.executor, &spec).await.pid.unwrap();
         let read = |name: &str| fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap();
         let (groups, mounts) = (read("cgroup"), read("mounts"));
         let mut steps = vec![
@@ -213,8 +209,7 @@ async fn a_container_and_its_commands_have_its_cgroup_filter_and_masks_and_no_de
         for (step, expected) in steps {
             said.push((node.exec(&spec.id, &step).await, expected));
         }
-        node.executor.stop(&spec.id, Stop::Kill).await.unwrap();
-        exit_code(&node.executor, &spec.id).await;
+        kill_task(&*node.executor, &spec.id).await;
         node.executor.remove_pod(&spec.id.pod).await.unwrap();
         assert!(
             said.iter().all(|(text, expected)| text.contains(expected)),

@@ -1,17 +1,17 @@
 //! The conformance suite for executors, and what a container takes from its image.
 
-use crate::support::{IMAGE, archives, configuration, dir, save, tar};
+use crate::support::{IMAGE, archives, configuration, dir, save, save_probe, tar};
+use quorate_conformance::testing::{exit, pod, run_out, task_id};
 use quorate_conformance::{Case, Probe, Subject, cases, run_side_by_side};
-use quorate_executor::{Error, Observed, Seccomp, SharedExecutor, TaskConfig, TaskId};
+use quorate_executor::{Error, Seccomp, SharedExecutor, TaskConfig, TaskId};
 use quorate_oci::{OciExecutor, OciOptions};
-use quorate_seams::{OsRandom, Random, Seams, SystemClock};
+use quorate_seams::Seams;
 use quorate_test_support::installed;
 use quorate_types::Uid;
 use serde_json::{Value, json};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::time::Duration;
 use tar::EntryType::{Regular, Symlink};
 
 /// The variable `RUNC` may name another runtime.
@@ -23,16 +23,6 @@ pub(crate) fn options(dir: &Path) -> Option<OciOptions> {
 
 pub(crate) fn open(dir: &Path, options: &OciOptions) -> Result<SharedExecutor, Error> {
     Ok(OciExecutor::new(dir.join("run"), options.clone(), Seams::system())?)
-}
-
-pub(crate) async fn exit_code(executor: &SharedExecutor, task: &TaskId) -> Option<i32> {
-    for _ in 0..3000 {
-        if let Observed::Exited(record) = executor.observe(task).await {
-            return record.code;
-        }
-        SystemClock::shared().sleep(Duration::from_millis(20)).await;
-    }
-    panic!("{task} does not end");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -60,12 +50,7 @@ async fn run_suite(runtime: &str, cases: &[Case]) {
     let Some((dir, runtime)) = dir().zip(installed(runtime)) else { return };
     let mut options = OciOptions::default();
     (options.images, options.runtime) = (archives(dir.path()), Some(runtime));
-    let layer = Probe::build(dir.path()).unwrap().rootfs().unwrap();
-    save(
-        dir.path(),
-        &configuration(&[&layer], &json!({ "Entrypoint": [Probe::IN_IMAGE] })),
-        &[&layer],
-    );
+    save_probe(dir.path());
     let subjects = ["a", "b", "c", "d"].map(|name| {
         let (dir, options) = (dir.path().join(name), options.clone());
         let kit = dir.join("kit");
@@ -116,14 +101,14 @@ pub(crate) async fn run_layered_image(dir: &Path) {
     let config = json!({ "Entrypoint": [Probe::IN_IMAGE], "Cmd": steps, "User": "web", "WorkingDir": "/srv" });
     let layers = [&probe[..], &lower, &probe, &upper];
     save(dir, &configuration(&layers, &config), &layers);
-    let (executor, pod) = (open(dir, &options).unwrap(), Uid::from_random(OsRandom.next_u128()));
+    let (executor, pod) = (open(dir, &options).unwrap(), pod());
     for attempt in 0..2 {
         let spec =
             TaskConfig::new(TaskId { pod: pod.clone(), name: "main".into(), attempt }, IMAGE, dir);
         executor.create_task(&spec).await.unwrap();
         executor.remove_unused_images().await.unwrap();
         executor.start(&spec.id).await.unwrap();
-        exit_code(&executor, &spec.id).await;
+        exit(&*executor, &spec.id).await;
         let log = std::fs::read_to_string(&spec.log_path).unwrap();
         assert_eq!(log.matches("F refused\n").count(), 2, "{log}");
         for text in [
@@ -152,11 +137,10 @@ async fn a_seccomp_profile_of_the_node_applies_or_is_refused() {
     let Some(dir) = dir() else { return };
     let dir = dir.path();
     let Some(options) = options(dir) else { return };
-    let layer = Probe::build(dir).unwrap().rootfs().unwrap();
-    save(dir, &configuration(&[&layer], &json!({ "Entrypoint": [Probe::IN_IMAGE] })), &[&layer]);
-    let (executor, pod) = (open(dir, &options).unwrap(), Uid::from_random(OsRandom.next_u128()));
+    save_probe(dir);
+    let (executor, pod) = (open(dir, &options).unwrap(), pod());
     let (file, listener) = (dir.join("profile.json"), TcpListener::bind("127.0.0.1:0").unwrap());
-    let mut spec = TaskConfig::new(TaskId { pod, name: "main".into(), attempt: 0 }, IMAGE, dir);
+    let mut spec = TaskConfig::new(task_id(&pod, "main"), IMAGE, dir);
     spec.args = vec![format!("connect={}", listener.local_addr().unwrap())];
     spec.security.seccomp = Seccomp::Localhost(file.clone());
     let profile = |rule: Value| json!({ "defaultAction": "SCMP_ACT_ALLOW", "syscalls": [rule] });
@@ -171,9 +155,7 @@ async fn a_seccomp_profile_of_the_node_applies_or_is_refused() {
         std::fs::write(&file, format!("\u{feff}{text}\r\n")).unwrap();
         spec.id.attempt += 1;
         spec.log_path = dir.join(denied);
-        executor.create_task(&spec).await.unwrap();
-        executor.start(&spec.id).await.unwrap();
-        assert_eq!(exit_code(&executor, &spec.id).await, Some(0));
+        assert_eq!(run_out(&*executor, &spec).await.code, Some(0));
         let log = std::fs::read_to_string(&spec.log_path).unwrap();
         assert_eq!(log.contains("F connected"), connects, "{denied}: {log}");
         executor.remove(&spec.id).await.unwrap();
@@ -204,17 +186,11 @@ async fn volumes_of_the_image_are_writable_and_the_host_name_is_the_pod_s() {
     save(dir, &configuration(&[&probe, &files], &config), &[&probe, &files]);
     let executor = open(dir, &options).unwrap();
     for user_namespace in [false, true] {
-        let pod = Uid::from_random(OsRandom.next_u64().into());
-        let mut spec = TaskConfig::new(
-            TaskId { pod, name: "main".into(), attempt: user_namespace.into() },
-            IMAGE,
-            dir,
-        );
+        let mut spec = TaskConfig::new(task_id(&pod(), "main"), IMAGE, dir);
+        spec.id.attempt = user_namespace.into();
         spec.security.read_only_root = true;
         (spec.host_name, spec.user_namespace) = (Some("web-0".to_owned()), user_namespace);
-        executor.create_task(&spec).await.unwrap();
-        executor.start(&spec.id).await.unwrap();
-        let code = exit_code(&executor, &spec.id).await;
+        let code = run_out(&*executor, &spec).await.code;
         let log = std::fs::read_to_string(&spec.log_path).unwrap();
         assert!(
             code == Some(0)
@@ -250,18 +226,14 @@ async fn a_wrapper_of_the_runtime_acts_on_create_and_may_fail_at_either_call() {
     std::fs::set_permissions(wrapper, PermissionsExt::from_mode(0o755)).unwrap();
     let layer = Probe::build(dir).unwrap().rootfs().unwrap();
     save(dir, &configuration(&[&layer], &json!({ "Cmd": [Probe::IN_IMAGE, "exit=1"] })), &[&layer]);
-    let (executor, pod) = (open(dir, &options).unwrap(), Uid::from_random(OsRandom.next_u128()));
+    let (executor, pod) = (open(dir, &options).unwrap(), pod());
     for (failing, code) in [("create", None), ("start", None), ("neither", Some(7))] {
         std::fs::write(dir.join("fail"), failing).unwrap();
-        let spec = TaskConfig::new(
-            TaskId { pod: pod.clone(), name: failing.into(), attempt: 0 },
-            IMAGE,
-            dir,
-        );
+        let spec = TaskConfig::new(task_id(&pod, failing), IMAGE, dir);
         executor.create_task(&spec).await.unwrap();
         let started = format!("{:?}", executor.start(&spec.id).await);
         assert_eq!(started.contains(&format!("no {failing}")), code.is_none(), "{started}");
-        assert_eq!(exit_code(&executor, &spec.id).await, code);
+        assert_eq!(exit(&*executor, &spec.id).await.code, code);
         executor.remove(&spec.id).await.unwrap();
     }
     executor.remove_pod(&pod).await.unwrap();

@@ -1,19 +1,18 @@
 //! What containers share with their pod and their node: processes, users and mounts.
 
-use crate::containers::{exit_code, open, options};
-use crate::support::{IMAGE, configuration, dir, save};
+use crate::containers::{open, options};
+use crate::support::{IMAGE, dir, save_probe};
 use futures::StreamExt;
 use quorate_conformance::Probe;
+use quorate_conformance::testing::{kill_task, pod, run_task, task_id};
 use quorate_executor::{
-    Error, ExecEvent, ExecSpec, MountPropagation, NamespaceMode, SharedExecutor, Stop, TaskConfig,
+    Error, ExecEvent, ExecSpec, MountPropagation, NamespaceMode, SharedExecutor, TaskConfig,
     TaskId, TaskMount,
 };
-use quorate_seams::{OsRandom, Random};
 use quorate_test_support::installed;
 use quorate_test_support::netns::run;
 use quorate_test_support::until;
 use quorate_types::Uid;
-use serde_json::json;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -31,16 +30,14 @@ impl Node {
 
     fn with_runtime(runtime: PathBuf) -> Option<Self> {
         let dir = dir()?;
-        let (path, config) = (dir.path(), json!({ "Entrypoint": [Probe::IN_IMAGE] }));
-        let (mut options, layer) = (options(path)?, Probe::build(path).unwrap().rootfs().unwrap());
+        let mut options = options(dir.path())?;
         options.runtime = Some(runtime);
-        save(path, &configuration(&[&layer], &config), &[&layer]);
-        Some(Self { executor: open(path, &options).unwrap(), dir })
+        save_probe(dir.path());
+        Some(Self { executor: open(dir.path(), &options).unwrap(), dir })
     }
 
     fn task(&self, pod: &Uid, name: &str, steps: &[&str]) -> TaskConfig {
-        let id = TaskId { pod: pod.clone(), name: name.to_owned(), attempt: 0 };
-        let mut spec = TaskConfig::new(id, IMAGE, self.dir.path());
+        let mut spec = TaskConfig::new(task_id(pod, name), IMAGE, self.dir.path());
         spec.log_path = self.dir.path().join(name);
         spec.args = steps.iter().chain(&["out=up", "hang"]).map(ToString::to_string).collect();
         spec
@@ -48,8 +45,7 @@ impl Node {
 
     /// Waits until the task has taken its steps. Returns its directory in the node's `/proc`.
     async fn start(&self, spec: &TaskConfig) -> PathBuf {
-        self.executor.create_task(spec).await.unwrap();
-        let pid = self.executor.start(&spec.id).await.unwrap().pid.unwrap();
+        let pid = run_task(&*self.executor, spec).await.pid.unwrap();
         let process = Path::new("/proc").join(pid.to_string());
         until("the task is up", || {
             let log = read(&spec.log_path);
@@ -60,8 +56,7 @@ impl Node {
     }
 
     async fn kill(&self, task: &TaskId) {
-        self.executor.stop(task, Stop::Kill).await.unwrap();
-        exit_code(&self.executor, task).await;
+        kill_task(&*self.executor, task).await;
         self.executor.remove(task).await.unwrap();
     }
 
@@ -74,10 +69,6 @@ impl Node {
             self.executor.remove_pod(&found.task.pod).await.unwrap();
         }
     }
-}
-
-fn pod() -> Uid {
-    Uid::from_random(OsRandom.next_u128())
 }
 
 fn read(path: impl AsRef<Path>) -> String {

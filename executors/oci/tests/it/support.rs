@@ -1,5 +1,6 @@
 //! Builds layers and images.
 
+use quorate_conformance::Probe;
 use quorate_images::layers::{ImageSources, LayerStore};
 use quorate_images::{Digest, Platform};
 use quorate_seams::SystemClock;
@@ -59,6 +60,12 @@ pub(crate) fn save(dir: &Path, configuration: &Value, blobs: &[&[u8]]) {
     let files = names.iter().map(String::as_str).zip(blobs.iter().copied()).chain(documents);
     let entries: Vec<_> = files.map(|(name, bytes)| (name, EntryType::Regular, bytes)).collect();
     std::fs::write(dir.join("image.tar"), tar(&entries)).unwrap();
+}
+
+/// Writes [`IMAGE`] with the probe as its only file and its entry point.
+pub(crate) fn save_probe(dir: &Path) {
+    let layer = Probe::build(dir).unwrap().rootfs().unwrap();
+    save(dir, &configuration(&[&layer], &json!({ "Entrypoint": [Probe::IN_IMAGE] })), &[&layer]);
 }
 
 pub(crate) fn archives(dir: &Path) -> ImageSources {

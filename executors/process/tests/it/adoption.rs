@@ -1,8 +1,9 @@
 //! Tasks keep running when their agent dies, and the next agent finds them.
 
-use crate::support::{Node, open, pod, processes, said, shims_below, token, until};
+use crate::support::{Node, open, pod, processes, said, shims_below, token};
 use futures::StreamExt;
 use quorate_executor::{Error, Executor, Observed, Stop};
+use quorate_test_support::eventually;
 use quorate_types::Uid;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -69,7 +70,8 @@ async fn tasks_survive_the_sigkill_of_their_agent_and_their_exit_codes_are_kept(
         .stdout(Stdio::null())
         .spawn()
         .unwrap();
-    until("the agent has started its tasks", || node.dir.path().join("ready").exists()).await;
+    eventually("the agent has started its tasks", async || node.dir.path().join("ready").exists())
+        .await;
     agent.kill().unwrap();
     agent.wait().unwrap();
     std::fs::write(&fifo, "go\n").unwrap();
@@ -87,7 +89,7 @@ async fn tasks_survive_the_sigkill_of_their_agent_and_their_exit_codes_are_kept(
         node.executor.remove(&task).await.unwrap();
     }
     node.executor.remove_pod(&pod).await.unwrap();
-    until("no shim is left", || shims_below(&node.runtime()).is_empty()).await;
+    eventually("no shim is left", async || shims_below(&node.runtime()).is_empty()).await;
 }
 
 #[tokio::test]

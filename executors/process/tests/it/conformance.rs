@@ -1,9 +1,8 @@
 //! Runs the conformance suite for executors.
 
+use crate::support::{open_with, shims_and_reapers_below};
 use quorate_conformance::{Cut, Probe, Subject, cases, run_side_by_side};
 use quorate_executor::SharedExecutor;
-use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand};
-use quorate_seams::Seams;
 use rustix::process::{Pid, Signal, kill_process};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,9 +21,9 @@ struct StoppedShims {
 
 impl StoppedShims {
     fn send(&self, signal: Signal) {
-        for shim in shims_below(&self.runtime) {
+        for shim in shims_and_reapers_below(&self.runtime) {
             // A shim that is gone needs no signal.
-            let _ = kill_process(shim, signal);
+            let _ = kill_process(Pid::from_raw(shim).unwrap(), signal);
         }
     }
 }
@@ -45,32 +44,12 @@ impl Drop for StoppedShims {
     }
 }
 
-/// The shims, and their reapers, whose runtime directory lies below the given one.
-fn shims_below(dir: &Path) -> Vec<Pid> {
-    let entries = std::fs::read_dir("/proc").into_iter().flatten();
-    let pids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
-    pids.filter(|pid| {
-        let line = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        let line = String::from_utf8_lossy(&line).into_owned();
-        line.starts_with("quorate-shim\0") && line.contains(&dir.display().to_string())
-    })
-    .filter_map(Pid::from_raw)
-    .collect()
-}
-
 fn subject(dir: &Path, probe: &Probe) -> Subject {
     let runtime = dir.join("run");
-    let options = ProcessOptions {
-        shim: ShimCommand::Program(env!("CARGO_BIN_EXE_quorate-shim").into()),
-        call_timeout: CALL_TIMEOUT,
-        ..ProcessOptions::new(&runtime)
-    };
+    let node = dir.to_owned();
     let open = Subject::opener(move || {
-        let options = options.clone();
-        async move {
-            let executor: SharedExecutor = ProcessExecutor::new(options, Seams::system())?;
-            Ok(executor)
-        }
+        let executor = open_with(&node, |it| (it.call_timeout, it.images) = (CALL_TIMEOUT, None));
+        std::future::ready(Ok(executor as SharedExecutor))
     });
     let image = format!("file://{}", probe.path().display());
     let mut subject = Subject::new(open, image, probe.path(), dir.join("kit"));

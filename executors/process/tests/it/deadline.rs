@@ -1,8 +1,9 @@
 //! A task with a deadline ends then, whichever of the processes above it is dead or stopped.
 
-use crate::support::{Node, parent_of, pod, processes, signal, token, until};
+use crate::support::{Node, parent_of, pod, processes, signal, token};
 use quorate_executor::{Executor, Started, TaskConfig};
 use quorate_seams::SystemClock;
+use quorate_test_support::eventually;
 use rustix::process::Signal;
 use std::time::Duration;
 
@@ -27,10 +28,10 @@ async fn a_task_and_its_daemons_are_killed_at_the_deadline_while_the_shim_is_sto
     let (pod, token) = (pod(), token());
     let spec = node.marked(&pod, "main", DAEMON, &token);
     let (_, deadline) = run_until(&node, &spec, SHORT_DEADLINE).await;
-    until("its daemon runs", || processes(&token).len() >= 2).await;
+    eventually("its daemon runs", async || processes(&token).len() >= 2).await;
     let shim = node.shim(&pod);
     signal(shim, Signal::STOP);
-    until("all its processes are gone", || processes(&token).is_empty()).await;
+    eventually("all its processes are gone", async || processes(&token).is_empty()).await;
     assert!(after(Duration::ZERO) >= deadline, "not before the deadline");
     signal(shim, Signal::CONT);
     node.restart_agent();
@@ -44,6 +45,6 @@ async fn a_task_is_killed_at_the_deadline_while_its_reaper_is_stopped() {
     let spec = node.marked(&pod, "main", DAEMON, &token);
     let (started, _) = run_until(&node, &spec, SHORT_DEADLINE).await;
     signal(parent_of(i32::try_from(started.pid.unwrap()).unwrap()).unwrap(), Signal::STOP);
-    until("all its processes are gone", || processes(&token).is_empty()).await;
+    eventually("all its processes are gone", async || processes(&token).is_empty()).await;
     assert_eq!(node.exit(&spec.id).await.signal, Some(9));
 }

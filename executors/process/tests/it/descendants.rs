@@ -1,7 +1,8 @@
 //! No descendant escapes, even if it forks twice, changes its session or ignores signals.
 
-use crate::support::{Node, kill, parent_of, pod, processes, said, token, until};
+use crate::support::{Node, kill, parent_of, pod, processes, said, token};
 use quorate_executor::{Executor, ExitCause, Observed, Stop};
+use quorate_test_support::eventually;
 use std::time::Duration;
 
 /// Starts a daemon in the usual way, another one in its own process group, and children that ignore
@@ -13,7 +14,7 @@ const SPAWN: &str = r#"
 "#;
 
 async fn spawned(token: &str) {
-    until("the daemons run", || processes(token).len() >= 4).await;
+    eventually("the daemons run", async || processes(token).len() >= 4).await;
 }
 
 #[tokio::test]
@@ -58,7 +59,7 @@ async fn a_task_that_never_stops_forking_is_stopped() {
     let script = r#"run() { setsid sh -c "$1" "$0" "$1" & }; run 'setsid sh -c "$1" "$0" "$1" & sleep 0.02; exit 0'; while :; do sleep 0.01; done"#;
     let spec = node.marked(&pod(), "main", script, &token);
     node.run(&spec).await;
-    until("it forks", || processes(&token).len() > 2).await;
+    eventually("it forks", async || processes(&token).len() > 2).await;
     node.kill(&spec.id).await;
     assert_eq!(processes(&token), [0; 0]);
 }

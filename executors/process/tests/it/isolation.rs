@@ -2,11 +2,11 @@
 //! pod can.
 
 use crate::sessions::{rest, shell};
-use crate::support::{Node, kill, parent_of, pod, processes, said, shims_below, token, until};
+use crate::support::{Node, kill, parent_of, pod, processes, said, shims_below, token};
 use quorate_executor::{
     Console, Error, Executor, ExitCause, Security, Started, TaskConfig, TaskMount,
 };
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, eventually, require};
 use quorate_types::Uid;
 use std::fs;
 use std::io::{Read, Write};
@@ -258,7 +258,7 @@ async fn no_process_of_an_isolated_pod_outlives_its_task_or_its_supervisors() {
         assert_eq!(exit.cause == ExitCause::ExecutorLost, victim != "task", "{victim}: {exit:?}");
         assert_eq!(processes(&token), [0; 0], "{victim}");
     }
-    until("the init process is gone", || shims_below(&node.runtime()).is_empty()).await;
+    eventually("the init process is gone", async || shims_below(&node.runtime()).is_empty()).await;
     node.executor.remove_pod(&pod).await.unwrap();
 }
 

@@ -1,8 +1,8 @@
 //! The life of a task from creation to removal, with each call made twice.
 
-use crate::support::{Node, pod, processes, said, shims_below, token, until};
+use crate::support::{Node, pod, processes, said, shims_below, token};
 use quorate_executor::{Error, Executor, ExitCause, Health, Observed, Stop, signal_number};
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, eventually, require};
 use std::time::Duration;
 
 #[tokio::test]
@@ -29,7 +29,7 @@ async fn a_task_goes_through_its_states_and_leaves_nothing_behind() {
 
     node.executor.remove_pod(&pod).await.unwrap();
     assert_eq!(node.pods_left(), 0, "no file is left");
-    until("no shim is left", || shims_below(&node.runtime()).is_empty()).await;
+    eventually("no shim is left", async || shims_below(&node.runtime()).is_empty()).await;
     assert_eq!(processes(&token), [0; 0]);
 }
 
@@ -65,7 +65,7 @@ async fn every_call_may_be_repeated() {
     executor.start(&spec.id).await.unwrap();
     executor.create_task(&spec).await.unwrap();
     // The shell forks for its commands, but only a second run would keep another process.
-    until("it runs once", || processes(&token).len() == 1).await;
+    eventually("it runs once", async || processes(&token).len() == 1).await;
     assert!(matches!(executor.remove(&spec.id).await, Err(Error::Invalid { .. })));
     assert!(matches!(executor.remove_pod(&pod).await, Err(Error::Invalid { .. })));
 
@@ -113,8 +113,7 @@ async fn a_task_may_name_the_signal_that_stops_it() {
         spec.id.attempt = attempt;
         spec.log_path.set_extension(attempt.to_string());
         spec.stop_signal = signal_number(signal);
-        node.executor.create_task(&spec).await.unwrap();
-        node.executor.start(&spec.id).await.unwrap();
+        node.run(&spec).await;
         said(&spec, "up").await;
         let grace = Duration::from_secs(600);
         node.executor.stop(&spec.id, Stop::Graceful { grace }).await.unwrap();

@@ -1,7 +1,7 @@
 //! The log file contains every byte of the output.
 
-use crate::support::{Node, lines, log, pod, until};
-use quorate_test_support::{Need, require};
+use crate::support::{Node, lines, log, pod};
+use quorate_test_support::{Need, eventually, require};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 use std::fs::{self, File};
 use std::io::Write;
@@ -87,7 +87,7 @@ async fn a_full_disk_costs_whole_lines() {
     node.run(&spec).await;
     let said = node.runtime().join(pod.as_str()).join("shim.log");
     let is_full = || fs::read_to_string(&said).is_ok_and(|said| said.contains("is being lost"));
-    until("the disk is full", is_full).await;
+    eventually("the disk is full", async || is_full()).await;
     let mut go = File::options().write(true).open(&go).unwrap();
     fs::remove_file(others).unwrap();
     go.write_all(b"go\n").unwrap();

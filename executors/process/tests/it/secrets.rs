@@ -1,8 +1,9 @@
 //! Arguments and variables may hold the values of Secrets, so they stay in memory.
 
 use crate::isolation::{IDLE, inside};
-use crate::support::{Node, kill, pod, shims_below, token, until};
+use crate::support::{Node, kill, pod, shims_below, token};
 use quorate_executor::{Executor, Observed, TaskMount, memory};
+use quorate_test_support::eventually;
 use rustix::mount::{MountFlags, mount};
 use std::process::Command;
 
@@ -34,7 +35,7 @@ async fn a_created_task_whose_shim_and_agent_have_died_starts_once_it_is_created
     spec.env.push(("CODE".into(), "7".into()));
     node.executor.create_task(&spec).await.unwrap();
     kill(node.shim(&pod));
-    until("the shim is gone", || shims_below(&node.runtime()).is_empty()).await;
+    eventually("the shim is gone", async || shims_below(&node.runtime()).is_empty()).await;
     node.restart_agent();
     node.executor.start(&spec.id).await.unwrap_err();
     assert_eq!(node.executor.observe(&spec.id).await, Observed::Created);

@@ -1,13 +1,14 @@
 //! Sessions: commands with a terminal, processes that they leave running, and attaching to a main
 //! process.
 
-use crate::support::{Node, lines, pod, processes, token, until};
+use crate::support::{Node, lines, pod, processes, token};
 use bytes::Bytes;
 use futures::sink::SinkExt;
 use futures::stream::StreamExt;
 use quorate_executor::{
     Console, Error, ExecEvent, ExecSession, ExecSpec, Executor, TaskConfig, TerminalSize,
 };
+use quorate_test_support::eventually;
 
 pub(crate) fn shell(script: &str) -> ExecSpec {
     let command = ["sh", "-c", script].map(str::to_owned).to_vec();
@@ -111,7 +112,7 @@ async fn a_command_prints_on_after_its_client_has_left() {
     // More than a pipe holds.
     let script = format!("seq 50000 && seq 50000 >&2 && touch {}", done.display());
     drop(node.executor.exec_task(&spec.id, &shell(&script).config()).await.unwrap());
-    until("it has printed everything", || done.exists()).await;
+    eventually("it has printed everything", async || done.exists()).await;
 }
 
 #[tokio::test]
@@ -122,7 +123,7 @@ async fn dropping_a_tty_session_hangs_up_its_command() {
     let mut session = node.executor.exec_task(&spec.id, &exec.config()).await.unwrap();
     hear(&mut session, "up").await;
     drop(session);
-    until("the command is gone", || processes(&token).is_empty()).await;
+    eventually("the command is gone", async || processes(&token).is_empty()).await;
 }
 
 #[tokio::test]

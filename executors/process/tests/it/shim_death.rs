@@ -1,11 +1,10 @@
 //! The shim is killed: none of its processes survives, and the executor does not report states that
 //! it cannot know.
 
-use crate::support::{
-    Node, kill, parent_of, pod, processes, said, shims_below, signal, token, until,
-};
+use crate::support::{Node, kill, parent_of, pod, processes, said, shims_below, signal, token};
 use futures::StreamExt;
 use quorate_executor::{ExecSpec, Executor, ExitCause, Observed};
+use quorate_test_support::eventually;
 use rustix::process::Signal;
 
 const DAEMON: &str =
@@ -21,7 +20,7 @@ async fn a_killed_shim_loses_running_tasks_keeps_records_and_leaves_no_process()
     let exit = node.run_out(&ended).await;
     node.executor.create_task(&created).await.unwrap();
     let started = node.run(&running).await;
-    until("its daemon runs", || processes(&token).len() >= 2).await;
+    eventually("its daemon runs", async || processes(&token).len() >= 2).await;
     kill(node.shim(&pod));
 
     let lost = loop {
@@ -67,7 +66,7 @@ async fn while_the_tasks_of_a_dead_shim_may_live_they_are_unreachable() {
     signal(reaper, Signal::STOP);
     let shim = node.shim(&pod);
     kill(shim);
-    until("the shim is gone", || parent_of(reaper) != Some(shim)).await;
+    eventually("the shim is gone", async || parent_of(reaper) != Some(shim)).await;
     let observed = node.executor.observe(&spec.id).await;
     assert!(matches!(observed, Observed::Unreachable(_)), "{observed:?}");
     let found = node.executor.adopt().await.unwrap();
@@ -137,9 +136,9 @@ async fn removing_the_runtime_directory_kills_its_tasks() {
     let node = Node::new();
     let token = token();
     node.run(&node.marked(&pod(), "main", DAEMON, &token)).await;
-    until("its daemon runs", || processes(&token).len() >= 2).await;
+    eventually("its daemon runs", async || processes(&token).len() >= 2).await;
     std::fs::remove_dir_all(node.runtime()).unwrap();
-    until("all of it is gone", || processes(&token).is_empty()).await;
+    eventually("all of it is gone", async || processes(&token).is_empty()).await;
 }
 
 #[tokio::test]
@@ -153,7 +152,7 @@ async fn after_sigterm_a_shim_ends_with_its_last_task() {
     for process in [node.shim(&pod), parent_of(task).unwrap(), task] {
         signal(process, Signal::TERM);
     }
-    until("the shim has ended", || shims_below(&node.runtime()).is_empty()).await;
+    eventually("the shim has ended", async || shims_below(&node.runtime()).is_empty()).await;
     assert_eq!(node.exit(&spec.id).await.code, Some(3));
     said(&spec, "last").await;
 }

@@ -1,9 +1,9 @@
 //! The environment in which a task starts, and starts that fail.
 
-use crate::support::{Node, lines, open, open_with, pod, processes, until};
+use crate::support::{Node, lines, open, open_with, pod, processes};
 use quorate_executor::{Error, Executor, ExitCause, Observed, Pull, Seccomp, TaskMount};
 use quorate_process::{ShimCommand, testing};
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, eventually, require};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
@@ -180,7 +180,7 @@ async fn a_process_that_the_machine_refuses_is_a_failed_start() {
     let spec = node.shell(&pod, "second", "true");
     let error = node.start_error(&spec).await;
     std::fs::write(root.join("cgroup.procs"), &shim).unwrap();
-    until("nobody is left in the group", || std::fs::remove_dir(&group).is_ok()).await;
+    eventually("nobody is left in the group", async || std::fs::remove_dir(&group).is_ok()).await;
     assert!(
         matches!(&error, Error::Start { reason, .. } if reason.contains("its process")),
         "{error}"
@@ -210,7 +210,7 @@ async fn a_start_retries_while_the_program_file_is_busy() {
     let runtime = node.runtime().join(pod.as_str()).display().to_string();
     let tried = async {
         let is_tried = || processes(&runtime).len() > 2 || !processes(path).is_empty();
-        until("it is tried", is_tried).await;
+        eventually("it is tried", async || is_tried()).await;
         drop(writing);
     };
     let (started, ()) = tokio::join!(node.executor.start(&spec.id), tried);

@@ -1,15 +1,19 @@
 //! A node's directory with an executor, and access to the processes of this machine.
 
-use quorate_executor::{Error, Executor, ExitRecord, Observed, Started, Stop, TaskConfig, TaskId};
+use quorate_conformance::testing::{exit, kill_task, run_out, run_task, task_id};
+use quorate_executor::procfs::Process;
+use quorate_executor::{Error, Executor, ExitRecord, Started, TaskConfig, TaskId};
 use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand};
-use quorate_seams::{OsRandom, Random, Seams, SystemClock};
+use quorate_seams::{OsRandom, Random, Seams};
+use quorate_test_support::eventually;
 use quorate_types::Uid;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
+
+pub(crate) use quorate_conformance::testing::pod;
 
 /// A node for one test. Its shims end with it even if the test fails.
 pub(crate) struct Node {
@@ -41,8 +45,7 @@ impl Node {
 
     pub(crate) fn task(&self, pod: &Uid, name: &str, command: &[&str]) -> TaskConfig {
         let pod_dir = self.dir.path().join("pods").join(pod.as_str());
-        let id = TaskId { pod: pod.clone(), name: name.into(), attempt: 0 };
-        let mut task = TaskConfig::new(id, "", &pod_dir);
+        let mut task = TaskConfig::new(task_id(pod, name), "", &pod_dir);
         task.command = command.iter().map(|text| (*text).to_owned()).collect();
         task.env = vec![("PATH".into(), "/usr/bin:/bin".into())];
         task.log_path = pod_dir.join(format!("{name}.log"));
@@ -50,14 +53,12 @@ impl Node {
     }
 
     pub(crate) async fn run(&self, spec: &TaskConfig) -> Started {
-        self.executor.create_task(spec).await.unwrap();
-        self.executor.start(&spec.id).await.unwrap()
+        run_task(&*self.executor, spec).await
     }
 
     /// Runs a task to its end.
     pub(crate) async fn run_out(&self, spec: &TaskConfig) -> ExitRecord {
-        self.run(spec).await;
-        self.exit(&spec.id).await
+        run_out(&*self.executor, spec).await
     }
 
     /// Runs a task that must succeed. Returns the lines of its log.
@@ -74,8 +75,7 @@ impl Node {
 
     /// Kills a task and waits for its exit.
     pub(crate) async fn kill(&self, task: &TaskId) -> ExitRecord {
-        self.executor.stop(task, Stop::Kill).await.unwrap();
-        self.exit(task).await
+        kill_task(&*self.executor, task).await
     }
 
     /// Creates the named pipe `go`, on which a task can wait.
@@ -87,13 +87,7 @@ impl Node {
 
     /// Waits for a task's exit.
     pub(crate) async fn exit(&self, task: &TaskId) -> ExitRecord {
-        for _ in 0..MAX_POLLS {
-            if let Observed::Exited(record) = self.executor.observe(task).await {
-                return record;
-            }
-            pause().await;
-        }
-        panic!("{task} did not exit: {:?}", self.executor.observe(task).await);
+        exit(&*self.executor, task).await
     }
 
     pub(crate) fn runtime(&self) -> PathBuf {
@@ -140,30 +134,9 @@ pub(crate) fn open_with(
     ProcessExecutor::new(options, Seams::system()).unwrap()
 }
 
-pub(crate) fn pod() -> Uid {
-    Uid::from_random(OsRandom.next_u128())
-}
-
 /// A word that no other process has on its command line.
 pub(crate) fn token() -> String {
     format!("token-{:032x}", OsRandom.next_u128())
-}
-
-const MAX_POLLS: usize = 3000;
-
-async fn pause() {
-    SystemClock::shared().sleep(Duration::from_millis(10)).await;
-}
-
-/// Waits until a condition holds.
-pub(crate) async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    for _ in 0..MAX_POLLS {
-        if is_so() {
-            return;
-        }
-        pause().await;
-    }
-    panic!("never so: {what}");
 }
 
 /// The living processes with a word on their command line.
@@ -171,30 +144,29 @@ pub(crate) fn processes(word: &str) -> Vec<i32> {
     let pids = fs::read_dir("/proc")
         .unwrap()
         .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
-    pids.filter(|pid| {
-        fs::read(format!("/proc/{pid}/cmdline"))
-            .is_ok_and(|line| String::from_utf8_lossy(&line).contains(word))
-    })
-    .collect()
+    pids.filter(|pid| command_line(*pid).contains(word)).collect()
 }
 
 pub(crate) fn parent_of(pid: i32) -> Option<i32> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
+    Some(Process::read(pid)?.parent)
 }
 
 /// The shims whose runtime directory is the given one or below it. Their reapers have the same
 /// command line, but are their children.
 pub(crate) fn shims_below(dir: &Path) -> Vec<i32> {
-    let alike: Vec<i32> = processes(dir.to_str().unwrap())
-        .into_iter()
-        .filter(|pid| {
-            fs::read(format!("/proc/{pid}/cmdline"))
-                .is_ok_and(|line| line.starts_with(b"quorate-shim\0"))
-        })
-        .collect();
+    let alike = shims_and_reapers_below(dir);
     let is_child = |pid: &i32| parent_of(*pid).is_some_and(|parent| alike.contains(&parent));
     alike.iter().copied().filter(|pid| !is_child(pid)).collect()
+}
+
+pub(crate) fn shims_and_reapers_below(dir: &Path) -> Vec<i32> {
+    let mut found = processes(dir.to_str().unwrap());
+    found.retain(|pid| command_line(*pid).starts_with("quorate-shim\0"));
+    found
+}
+
+fn command_line(pid: i32) -> String {
+    String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default()).into()
 }
 
 pub(crate) fn signal(pid: i32, signal: Signal) {
@@ -217,5 +189,5 @@ pub(crate) fn lines(spec: &TaskConfig) -> Vec<String> {
 
 /// Waits until a task has written a line.
 pub(crate) async fn said(spec: &TaskConfig, text: &str) {
-    until(text, || lines(spec).iter().any(|line| line.ends_with(text))).await;
+    eventually(text, async || lines(spec).iter().any(|line| line.ends_with(text))).await;
 }

@@ -64,8 +64,7 @@ async fn a_task_with_a_volume(shim: &Path) {
     spec.mounts =
         vec![TaskMount::new(&volume, "/volume"), TaskMount::new(volume.join("given"), &file)];
     spec.host_name = Some("web-0".to_owned());
-    node.executor.create_task(&spec).await.unwrap();
-    node.executor.start(&spec.id).await.unwrap();
+    node.run(&spec).await;
     let (user, none) = (geteuid().as_raw().to_string(), "CapPrm:\t0000000000000000");
     said(&spec, none).await;
     let expected = ["hello", "web-0", user.as_str(), "read-only", none];

@@ -1,8 +1,9 @@
 //! The caches of compiled programs and of modules.
 
-use crate::support::{Bench, options, start, until};
+use crate::support::{Bench, options, start};
 use quorate_executor::{Error, Executor};
 use quorate_seams::Seams;
+use quorate_test_support::eventually;
 use quorate_wasm::{BlobDir, WasmExecutor};
 use ring::digest::{SHA256, digest};
 use std::path::PathBuf;
@@ -131,10 +132,10 @@ async fn a_known_file_is_read_again_only_if_it_changes() {
     let text =
         |body| format!(r#"(module (@custom "pad" "{padding}") (func (export "_start") {body}))"#);
     let image = bench.wat("m.wasm", &text("nop"));
-    until(async || {
+    eventually("the file is not read again", async || {
         let before = bytes_read();
         bench.executor.precompile(&image).await.unwrap();
-        (bytes_read() - before < padding.len()).then_some(())
+        bytes_read() - before < padding.len()
     })
     .await;
     // The same inode, size and time of modification.

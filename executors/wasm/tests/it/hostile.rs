@@ -1,8 +1,9 @@
 //! Broken and malicious modules: each is rejected or ends with the correct cause, and the executor
 //! continues to work.
 
-use crate::support::{Bench, SLEEPER, start, until};
+use crate::support::{Bench, SLEEPER, start};
 use quorate_executor::{Error, Executor, ExitCause, ExitRecord, Health, Observed, Stop};
+use quorate_test_support::eventually;
 
 const MIB: u64 = 1 << 20;
 
@@ -404,10 +405,10 @@ async fn faulting_modules_exit_with_the_cause() {
         bench.run(&spec).await;
         if name == "a table without end" {
             // It may run forever after its allocation fails.
-            until(|| async {
+            eventually("it ends or computes", async || {
                 let ended = matches!(bench.executor.observe(&spec.id).await, Observed::Exited(_));
                 let used = bench.executor.usage(&spec.id).await.map_or(0, |usage| usage.cpu_us);
-                (ended || used > 100_000).then_some(())
+                ended || used > 100_000
             })
             .await;
             bench.executor.stop(&spec.id, Stop::Kill).await.unwrap();

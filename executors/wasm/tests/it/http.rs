@@ -1,8 +1,9 @@
 //! Components that answer HTTP requests.
 
-use crate::support::{Bench, lines, start, until};
+use crate::support::{Bench, lines, start};
 use quorate_executor::{Error, Executor, ExitCause, Observed, Stop, TaskConfig};
 use quorate_seams::spawn_blocking;
+use quorate_test_support::eventually;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
@@ -46,8 +47,7 @@ async fn get(address: SocketAddr, path: &'static str) -> (String, String) {
 
 /// Waits until a task has no guests.
 async fn nobody_is_there(bench: &Bench, spec: &TaskConfig) {
-    until(async || (bench.executor.usage(&spec.id).await.unwrap().memory_bytes == 0).then_some(()))
-        .await;
+    bench.until_usage(spec, |usage| usage.memory_bytes == 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -88,7 +88,7 @@ async fn a_guest_whose_client_has_left_is_ended() {
     let bench = Bench::new();
     let (spec, address) = serving(&bench, |_| {}).await;
     let client = spawn_blocking(move || request(address, "/spin")).await.unwrap();
-    until(async || bench.executor.usage(&spec.id).await.unwrap().cpu_us.checked_sub(10_000)).await;
+    bench.until_usage(&spec, |usage| usage.cpu_us >= 10_000).await;
     assert!(bench.executor.usage(&spec.id).await.unwrap().memory_bytes > 0);
     drop(client);
     nobody_is_there(&bench, &spec).await;
@@ -102,11 +102,11 @@ async fn all_guests_of_a_task_share_its_cpu_time() {
     let clock = quorate_seams::SystemClock::shared();
     let begin = clock.now();
     let used = async || bench.executor.usage(&spec.id).await.unwrap().cpu_us;
-    until(async || used().await.checked_sub(200_000)).await;
+    eventually("it computes", async || used().await.checked_sub(200_000)).await;
     // As in `limits`: a task that stays within its share falls below this bound again and again.
-    until(async || {
+    eventually("it keeps to its share", async || {
         let wall = u64::try_from((clock.now() - begin).as_micros()).unwrap();
-        (used().await <= (wall + 100_000) / 5).then_some(())
+        used().await <= (wall + 100_000) / 5
     })
     .await;
     drop(clients);
@@ -127,7 +127,7 @@ async fn a_service_stops_gracefully_and_releases_its_port() {
     drop(TcpListener::bind(address).unwrap());
     let (spec, address) = serving(&bench, |spec| spec.serves = vec![address]).await;
     let client = spawn_blocking(move || request(address, "/spin")).await.unwrap();
-    until(async || bench.executor.usage(&spec.id).await.unwrap().cpu_us.checked_sub(1)).await;
+    bench.until_usage(&spec, |usage| usage.cpu_us >= 1).await;
     assert_eq!(bench.kill(&spec.id).await.signal, Some(9));
     drop((client, TcpListener::bind(address).unwrap()));
 }
@@ -206,10 +206,10 @@ async fn an_instance_answers_as_many_requests_as_its_task_asks_for_and_expires()
     let bench = Bench::new();
     let Some((spec, address)) = serving_p3(&bench, "3").await else { return };
     for wanted in ["request 3", "request 1", "request 3", "request 1"] {
-        until(async || {
+        eventually(wanted, async || {
             let (_, body) = get(address, "/").await;
             assert!(!body.contains("request 4"));
-            body.contains(wanted).then_some(())
+            body.contains(wanted)
         })
         .await;
     }
@@ -229,5 +229,6 @@ async fn reused_instances_end_with_their_task() {
     assert_eq!(get(address, "/").await.0, "200");
     bench.kill(&spec.id).await;
     let image = bench.wat("ok.wasm", &start(""));
-    until(async || bench.run_out(&bench.task(&image)).await.succeeded().then_some(())).await;
+    eventually("a module runs", async || bench.run_out(&bench.task(&image)).await.succeeded())
+        .await;
 }

@@ -1,8 +1,9 @@
 //! Limits for the total memory and CPU time of a task.
 
-use crate::support::{Bench, SLEEPER, start, until};
+use crate::support::{Bench, SLEEPER, start};
 use quorate_executor::{Executor, ExitCause, TaskConfig};
 use quorate_seams::SystemClock;
+use quorate_test_support::eventually;
 use std::time::Duration;
 
 const MIB: u64 = 1 << 20;
@@ -73,19 +74,19 @@ async fn computing_guests_get_no_more_than_their_share() {
     }
     clock.sleep(Duration::from_secs(2)).await;
     for ((spec, milli), before) in specs.iter().zip(before) {
-        until(async || {
+        eventually("it keeps to its share", async || {
             let had = used(spec).await - before;
             let wall = u64::try_from((clock.now() - begin).as_micros()).unwrap();
             // It may have saved up its share of 100 ms.
             let most = (wall + 100_000) * milli / 1000;
             println!("{had} µs of {most}");
-            (had <= most).then_some(())
+            had <= most
         })
         .await;
     }
     for (spec, _) in &specs {
         let before = used(spec).await;
-        until(async || (used(spec).await > before).then_some(())).await;
+        eventually("it goes on", async || used(spec).await > before).await;
         bench.kill(&spec.id).await;
     }
 }

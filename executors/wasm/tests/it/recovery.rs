@@ -1,7 +1,8 @@
 //! Executors that restart: the tasks of the previous one are reported correctly.
 
-use crate::support::{Bench, SLEEPER, args, exit, lines, options, probe, start};
+use crate::support::{Bench, SLEEPER, args, lines, options, probe, start};
 use quorate_conformance::Wasi;
+use quorate_conformance::testing::exit;
 use quorate_executor::{Error, Executor, ExitCause, Observed};
 use quorate_seams::Seams;
 use quorate_wasm::WasmExecutor;

@@ -1,19 +1,16 @@
 //! An executor in a temporary directory, and tasks from WebAssembly text.
 
+use quorate_conformance::testing::{exit, kill_task, pod, run_out, run_task, task_id};
 use quorate_conformance::{Probe, ProbeError, Wasi, read_log};
-use quorate_executor::{Executor, ExitRecord, Observed, Started, Stop, TaskConfig, TaskId, Usage};
-use quorate_seams::{OsRandom, Random, Seams, SystemClock};
-use quorate_test_support::{Need, require};
-use quorate_types::Uid;
+use quorate_executor::{Executor, ExitRecord, Started, TaskConfig, TaskId, Usage};
+use quorate_seams::Seams;
+use quorate_test_support::{Need, eventually, require};
 use quorate_wasm::{WasmExecutor, WasmOptions};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime};
-
-/// Time limit for a condition that must become true.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+use std::time::SystemTime;
 
 pub(crate) struct Bench {
     pub(crate) dir: tempfile::TempDir,
@@ -66,14 +63,12 @@ impl Bench {
     }
 
     pub(crate) async fn run(&self, spec: &TaskConfig) -> Started {
-        self.executor.create_task(spec).await.unwrap();
-        self.executor.start(&spec.id).await.unwrap()
+        run_task(&*self.executor, spec).await
     }
 
     /// Runs a task and waits for its exit.
     pub(crate) async fn run_out(&self, spec: &TaskConfig) -> ExitRecord {
-        self.run(spec).await;
-        self.exit(&spec.id).await
+        run_out(&*self.executor, spec).await
     }
 
     pub(crate) async fn exit(&self, task: &TaskId) -> ExitRecord {
@@ -82,8 +77,7 @@ impl Bench {
 
     /// Kills a task and waits for its exit.
     pub(crate) async fn kill(&self, task: &TaskId) -> ExitRecord {
-        self.executor.stop(task, Stop::Kill).await.unwrap();
-        self.exit(task).await
+        kill_task(&*self.executor, task).await
     }
 
     /// Checks that the executor is able to run another module.
@@ -92,12 +86,15 @@ impl Bench {
     }
 
     pub(crate) async fn until_usage(&self, spec: &TaskConfig, is_so: impl Fn(&Usage) -> bool) {
-        until(async || self.executor.usage(&spec.id).await.ok().filter(&is_so)).await;
+        eventually("the usage is reached", async || {
+            self.executor.usage(&spec.id).await.ok().filter(&is_so)
+        })
+        .await;
     }
 
     /// Waits until a task has printed a line.
     pub(crate) async fn said(&self, spec: &TaskConfig, text: &str) {
-        until(|| async { lines(spec).iter().any(|line| line == text).then_some(()) }).await;
+        eventually(text, async || lines(spec).iter().any(|line| line == text)).await;
     }
 }
 
@@ -106,11 +103,9 @@ pub(crate) fn options(dir: &Path) -> WasmOptions {
 }
 
 pub(crate) fn task(dir: &Path, image: &str) -> TaskConfig {
-    let pod = Uid::from_random(OsRandom.next_u128());
-    let log_path = dir.join(format!("{pod}.log"));
-    let id = TaskId { pod, name: "main".into(), attempt: 0 };
-    let mut task = TaskConfig::new(id, image, dir);
-    task.log_path = log_path;
+    let pod = pod();
+    let mut task = TaskConfig::new(task_id(&pod, "main"), image, dir);
+    task.log_path = dir.join(format!("{pod}.log"));
     task
 }
 
@@ -121,29 +116,6 @@ pub(crate) fn args(words: &[&str]) -> Vec<String> {
 /// The text of all lines in a task's log.
 pub(crate) fn lines(spec: &TaskConfig) -> Vec<String> {
     read_log(&spec.log_path).unwrap().into_iter().map(|line| line.text).collect()
-}
-
-pub(crate) async fn exit(executor: &dyn Executor, task: &TaskId) -> ExitRecord {
-    until(|| async {
-        match executor.observe(task).await {
-            Observed::Exited(record) => Some(record),
-            _ => None,
-        }
-    })
-    .await
-}
-
-/// Polls until there is a result.
-pub(crate) async fn until<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let clock = SystemClock::shared();
-    let end = clock.now() + WAIT_TIMEOUT;
-    loop {
-        if let Some(found) = look().await {
-            return found;
-        }
-        assert!(clock.now() < end, "it does not come");
-        clock.sleep(Duration::from_millis(5)).await;
-    }
 }
 
 /// Requires the conformance probe as WebAssembly.

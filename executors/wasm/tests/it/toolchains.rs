@@ -1,8 +1,9 @@
 //! Guests as compilers make them.
 
-use crate::support::{Bench, args, lines, until};
+use crate::support::{Bench, args, lines};
 use quorate_executor::{Executor, Observed, TaskConfig, TaskMount};
 use quorate_seams::unused_loopback;
+use quorate_test_support::eventually;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 
 async fn greets(source: &str) {
@@ -45,7 +46,7 @@ async fn a_guest_that_binds_any_address_listens_only_at_its_pods() {
     spec.serves = [8002, 8003].map(|port| SocketAddr::new(pod, port)).into();
     bench.run(&spec).await;
     for address in &spec.serves {
-        until(async || {
+        eventually("it listens", async || {
             let observed = bench.executor.observe(&spec.id).await;
             assert!(matches!(observed, Observed::Running(_)), "{observed:?}");
             TcpStream::connect(address).ok()

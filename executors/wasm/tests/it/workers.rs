@@ -1,9 +1,10 @@
 //! Guests in separate processes.
 
 use crate::conformance::hold_to_the_contract;
-use crate::support::{SLEEPER, exit, options, start, task};
+use crate::support::{SLEEPER, options, start, task};
 use quorate_conformance::Wasi;
-use quorate_executor::{Observed, SharedExecutor, Stop};
+use quorate_conformance::testing::{exit, kill_task, run_task};
+use quorate_executor::{Observed, SharedExecutor};
 use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand, testing};
 use quorate_seams::Seams;
 use quorate_wasm::{WasmExecutor, WasmWorkers};
@@ -46,8 +47,7 @@ async fn guests_outlive_the_agent_and_one_worker_harms_no_other() {
     let trapping = task(dir.path(), &module("trap.wasm", &start("unreachable")));
     let executor = open(dir.path(), &compiler);
     for spec in [&kept, &killed, &trapping] {
-        executor.create_task(spec).await.unwrap();
-        executor.start(&spec.id).await.unwrap();
+        run_task(&*executor, spec).await;
     }
     let Observed::Running(started) = executor.observe(&killed.id).await else { panic!("it runs") };
     drop((executor, compiler));
@@ -60,8 +60,7 @@ async fn guests_outlive_the_agent_and_one_worker_harms_no_other() {
     rustix::process::kill_process(pid.unwrap(), rustix::process::Signal::KILL).unwrap();
     assert_eq!(exit(&*executor, &killed.id).await.signal, Some(9));
     assert!(matches!(executor.observe(&kept.id).await, Observed::Running(_)));
-    executor.stop(&kept.id, Stop::Kill).await.unwrap();
-    exit(&*executor, &kept.id).await;
+    kill_task(&*executor, &kept.id).await;
     for spec in [&kept, &killed, &trapping] {
         executor.remove(&spec.id).await.unwrap();
         executor.remove_pod(&spec.id.pod).await.unwrap();

@@ -5,7 +5,8 @@
 const BLOCK: usize = 512;
 
 /// An archive that contains a program under this name.
-pub(crate) fn of_program(name: &str, program: &[u8]) -> Vec<u8> {
+#[must_use]
+pub fn of_program(name: &str, program: &[u8]) -> Vec<u8> {
     let mut archive = header(name, program.len()).to_vec();
     archive.extend_from_slice(program);
     // The archive consists of whole blocks and ends with two empty ones.
@@ -24,6 +25,7 @@ fn header(name: &str, length: usize) -> [u8; BLOCK] {
     put(116, "0000000\0");
     put(124, &format!("{length:011o}\0"));
     put(136, "00000000000\0");
+    // In the checksum, this field counts as spaces.
     put(148, "        ");
     put(156, "0");
     put(257, "ustar\0");
