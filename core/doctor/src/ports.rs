@@ -1,9 +1,9 @@
 //! Whether the ports are free, and who has those that are not.
 
-use quorate_network::{listening, table};
 use crate::{Check, Finding};
 use quorate_agent::Ports;
 use quorate_agent::backend::Backend;
+use quorate_network::{listening, table};
 use quorate_pod_network::firewall::{Port, Protocol};
 use std::collections::BTreeMap;
 use std::fs;
@@ -98,7 +98,7 @@ fn holder(protocol: &str, number: u16) -> Holder {
     let ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     let name = |process: &Path| fs::read_to_string(process.join("comm")).unwrap_or_default();
     let interfaces = || fs::read_to_string("/proc/thread-self/net/dev").unwrap_or_default();
-match ids.map(|id| (id, PathBuf::from(format!("/proc/{id}")))).find(|(_, it)| has_socket(it)) {
+    match ids.map(|id| (id, PathBuf::from(format!("/proc/{id}")))).find(|(_, it)| has_socket(it)) {
         Some((_, process)) if name(&process) == name(Path::new("/proc/self")) => Holder::Ours,
         Some((id, process)) => Holder::Other(format!("{} (process {id})", name(&process).trim())),
         // The socket of a WireGuard interface belongs to the kernel.
@@ -110,12 +110,6 @@ match ids.map(|id| (id, PathBuf::from(format!("/proc/{id}")))).find(|(_, it)| ha
 /// The sockets that listen on a port, as the links in `/proc/<pid>/fd` name them.
 fn sockets(protocol: &str, number: u16) -> Vec<PathBuf> {
     let protocol = if protocol == "udp" { table::Protocol::Udp } else { table::Protocol::Tcp };
-let on_port = listening(protocol).into_iter().filter(|(_, address)| address.port() == number);
-on_port.map(|(inode, _)| format!("socket:[{inode}]").into()).collect();
-        let [_, local, _, state, _, _, _, _, _, inode, ..] = fields[..] else { return None };
-        (local.ends_with(&port) && LISTENING.contains(&state))
-            .then(|| PathBuf::from(format!("socket:[{inode}]")))
-    };
-    lines.lines().filter_map(socket).collect()
+    let on_port = listening(protocol).into_iter().filter(|(_, address)| address.port() == number);
+    on_port.map(|(inode, _)| format!("socket:[{inode}]").into()).collect()
 }
-
