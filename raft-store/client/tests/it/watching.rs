@@ -3,13 +3,9 @@
 use crate::servers::{Quorate, handle, ready, upstream_etcd};
 use futures::StreamExt;
 use quorate_store::{Error, KeyRange, Store, Txn, WatchRequest};
+use quorate_test_support::soon;
 use quorate_types::Revision;
 use std::net::SocketAddr;
-use std::time::Duration;
-
-async fn soon<F: Future>(future: F) -> F::Output {
-    tokio::time::timeout(Duration::from_secs(30), future).await.expect("in time")
-}
 
 /// Two revisions whose events exceed gRPC's default message size.
 async fn requests_and_answers_are_as_large_as_the_servers_allow(addr: SocketAddr) {

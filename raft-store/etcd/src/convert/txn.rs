@@ -1,7 +1,6 @@
 //! Converts transactions between etcd's messages and the store's values. Pure.
 
-use crate::convert::key_value;
-use crate::convert::{key_range, put_op, range_request, range_response};
+use crate::convert::{key_range, key_value, put_op, range_request, range_response};
 use crate::errors::{EMPTY_KEY, KEY_NOT_FOUND};
 use crate::proto::etcdserverpb as pb;
 use pb::compare::{CompareResult, CompareTarget as PbTarget, TargetUnion};

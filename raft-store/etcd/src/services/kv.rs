@@ -1,8 +1,7 @@
 //! The KV service.
 
 use crate::context::{Context, ServerOptions};
-use crate::convert::txn;
-use crate::convert::{key_range, key_value, put_op, range_request, range_response};
+use crate::convert::{key_range, key_value, put_op, range_request, range_response, txn};
 use crate::errors::{EMPTY_KEY, KEY_NOT_FOUND, NOT_FOR_LEARNERS, status};
 use crate::proto::etcdserverpb as pb;
 use crate::proto::servers::kv_server::Kv;

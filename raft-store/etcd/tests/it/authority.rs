@@ -1,7 +1,8 @@
 //! Requests whose `:authority` is not a host name, written byte by byte, because the HTTP/2
 //! libraries used here refuse to send them.
 
-use crate::support::{TestServer, soon};
+use crate::support::TestServer;
+use quorate_test_support::soon;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

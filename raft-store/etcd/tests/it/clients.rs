@@ -1,8 +1,8 @@
 //! Unmodified third-party clients perform their usual tasks.
 
-use crate::support::{TestServer, soon};
+use crate::support::TestServer;
 use quorate_test_support::etcd::Etcdctl;
-use quorate_test_support::{Need, installed, require};
+use quorate_test_support::{Need, installed, require, soon};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Stdio;

@@ -1,13 +1,14 @@
 //! The locks and elections of `quorate-coordination` together with those of a stock etcdctl, which
 //! runs Go's recipes.
 
-use crate::support::{TestServer, soon, until};
+use crate::support::TestServer;
 use futures::StreamExt;
 use quorate_client::{EtcdStore, Options, etcd_client::Client};
 use quorate_coordination::{Election, Error, Event, Map, Session};
 use quorate_seams::spawn;
 use quorate_store::{SharedStore, Txn};
 use quorate_test_support::etcd::{Etcd, Etcdctl};
+use quorate_test_support::{eventually, soon};
 use rustix::process::{Pid, Signal, kill_process};
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -43,11 +44,11 @@ impl Peer {
 }
 
 async fn session(server: &TestServer) -> Session {
-    Session::start(server.member.store(), Duration::from_secs(60)).await.unwrap()
+    Session::start(server.member.store(), Duration::from_secs(600)).await.unwrap()
 }
 
 async fn queued(server: &TestServer, name: &str, count: usize) {
-    until("the claims", || async { server.keys(name).await.len() == count }).await;
+    eventually("the claims", async || server.keys(name).await.len() == count).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -118,7 +119,7 @@ async fn maps_and_locks_work_on_a_stock_etcd() {
 
     let mut peer = Peer::start(&etcdctl, etcd.addr, &["lock", "/quorate/keys/jobs"]);
     peer.printed().await;
-    let session = Session::start(Arc::clone(&store), Duration::from_secs(60)).await.unwrap();
+    let session = Session::start(Arc::clone(&store), Duration::from_secs(600)).await.unwrap();
     assert!(session.try_lock("jobs").await.unwrap().is_none());
     let (held, ()) = soon(futures::future::join(session.lock("jobs"), peer.interrupt())).await;
     let (held, put) = (held.unwrap(), |value| Txn::ops([map.put_op("k", &value).unwrap()]));

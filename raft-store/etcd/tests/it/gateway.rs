@@ -1,9 +1,10 @@
 //! The JSON gateway responds like etcd's.
 
 use crate::http::{get, open, post, read_until, send};
-use crate::support::{TestServer, until};
+use crate::support::TestServer;
 use quorate_etcd::ServerOptions;
 use quorate_etcd::proto::etcdserverpb as pb;
+use quorate_test_support::eventually;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_are_written_and_read_under_both_prefixes() {
@@ -85,7 +86,7 @@ async fn a_watch_streams_json_lines_and_ends_on_disconnect() {
     own.put("foo", "qux").await;
     read_until(&mut watch, "cXV4").await;
     drop(watch);
-    until("the end of the watch", || async {
+    eventually("the end of the watch", async || {
         let metrics = get(own.addr, "/metrics").await.body;
         metrics.contains("etcd_debugging_mvcc_watch_stream_total 0\n")
             && metrics.contains("etcd_debugging_mvcc_watcher_total 0\n")

@@ -1,11 +1,12 @@
 //! Health over gRPC and HTTP.
 
 use crate::http::{get, send};
-use crate::support::{TestServer, soon};
+use crate::support::TestServer;
 use quorate_etcd::ServerOptions;
 use quorate_etcd::proto::health::HealthCheckRequest;
 use quorate_etcd::proto::health::health_check_response::ServingStatus;
 use quorate_etcd::proto::health::health_client::HealthClient;
+use quorate_test_support::soon;
 use tonic::Code;
 
 fn of(service: &str) -> HealthCheckRequest {

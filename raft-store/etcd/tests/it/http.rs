@@ -1,6 +1,6 @@
 //! An HTTP/1.1 client that shows the raw response.
 
-use crate::support::soon;
+use quorate_test_support::soon;
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -1,7 +1,7 @@
 //! Calls that require a leader.
 
 use crate::http::get;
-use crate::support::{TIMEOUT, TestServer, soon, start_member, until};
+use crate::support::{TIMEOUT, TestServer, start_member};
 use futures::StreamExt;
 use pb::watch_request::RequestUnion;
 use quorate_etcd::ServerOptions;
@@ -9,6 +9,7 @@ use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_member::MemberOptions;
 use quorate_seams::Seams;
 use quorate_store::Store;
+use quorate_test_support::{eventually, soon};
 use quorate_types::MemberId;
 use std::time::Duration;
 use tonic::{Code, Request};
@@ -36,12 +37,12 @@ fn watch() -> impl futures::Stream<Item = pb::WatchRequest> + Send + 'static {
 async fn require_leader_fails_calls_and_ends_streams_without_a_leader() {
     let (leader, follower) = leader_and_follower().await;
     let heartbeats = "etcd_network_peer_round_trip_time_seconds_bucket{To=";
-    until("the time that heartbeats take", || async {
+    eventually("the time that heartbeats take", async || {
         get(leader.addr, "/metrics").await.body.contains(heartbeats)
     })
     .await;
     for member in [&leader, &follower] {
-        until("traffic in both directions", || async {
+        eventually("traffic in both directions", async || {
             let page = get(member.addr, "/metrics").await.body;
             let has = |name| page.lines().any(|it| it.starts_with(name) && !it.ends_with(" 0"));
             has("etcd_network_peer_sent_bytes_total{To=")
@@ -90,7 +91,7 @@ async fn leadership_has_moved_once_the_call_returns() {
     client.move_leader(to(next.member.id())).await.unwrap();
     assert_eq!(former.member.status().leader, Some(next.member.id()));
 
-    until("the next one leads", || async { next.member.status().leading().is_some() }).await;
+    eventually("the next one leads", async || next.member.status().leading().is_some()).await;
     former.member.kill().await;
     let mut client = pb::maintenance_client::MaintenanceClient::new(next.channel.clone());
     let mut request = Request::new(to(former.member.id()));
@@ -108,11 +109,11 @@ async fn a_learner_serves_only_serializable_reads_and_status() {
     started.0.wait_ready(TIMEOUT).await.unwrap();
     let served = TestServer::serve(started, Seams::system(), ServerOptions::default()).await;
     let (learner, channel) = (&served.member, served.channel.clone());
-    until("the learner's knowledge of itself", || async { learner.members().len() == 2 }).await;
+    eventually("the learner's knowledge of itself", async || learner.members().len() == 2).await;
     let mut kv = pb::kv_client::KvClient::new(channel.clone());
     let range =
         |serializable| pb::RangeRequest { key: "k".into(), serializable, ..Default::default() };
-    until("a refusal", || {
+    eventually("a refusal", || {
         let mut kv = kv.clone();
         async move { kv.range(range(false)).await.is_err() }
     })
@@ -141,11 +142,11 @@ async fn an_added_member_is_healthy_only_once_it_takes_writes() {
     started.0.wait_ready(TIMEOUT).await.unwrap();
     let added = TestServer::serve(started, Seams::system(), ServerOptions::default()).await;
     let health = || get(added.addr, "/health");
-    until("the reason", || async { health().await.body.contains("RAFT NO VOTE YET") }).await;
+    eventually("the reason", async || health().await.body.contains("RAFT NO VOTE YET")).await;
     assert_eq!(get(added.addr, "/health?serializable=true").await.status, 200);
 
     added.member.core().ask_for_vote().await;
-    until("its health", || async { health().await.status == 200 }).await;
+    eventually("its health", async || health().await.status == 200).await;
     let put = pb::PutRequest { key: "k".into(), ..Default::default() };
     pb::kv_client::KvClient::new(added.channel.clone()).put(put).await.unwrap();
     added.member.kill().await;

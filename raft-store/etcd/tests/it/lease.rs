@@ -1,8 +1,9 @@
 //! Leases as seen by etcd clients.
 
-use crate::support::{TestServer, soon};
+use crate::support::TestServer;
 use futures::StreamExt;
 use quorate_etcd::proto::etcdserverpb as pb;
+use quorate_test_support::soon;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_lease_has_no_time_to_live() {

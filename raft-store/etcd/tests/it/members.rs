@@ -1,13 +1,14 @@
 //! Servers started from flags: added members join, and every member is known to all.
 
 use crate::http::get;
-use crate::support::{TIMEOUT, soon, until};
+use crate::support::TIMEOUT;
 use quorate_etcd::config::{Command, Config};
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::{Etcd, InitialCluster};
 use quorate_member::{Member, MemberOptions};
 use quorate_seams::Seams;
 use quorate_test_support::etcd::free_url;
+use quorate_test_support::{eventually, soon};
 use quorate_types::MemberId;
 use std::path::Path;
 use tonic::Code;
@@ -87,7 +88,7 @@ async fn members_are_added_join_and_are_known_by_name_on_all() {
     let root = tempfile::tempdir().unwrap();
     let (at_a, at_b) = (free_url(), free_url());
     let a = start(root.path(), "a", &at_a, &format!("a={at_a}"), &[]).await;
-    until("the first member's name", || async { a.names().await == ["a"] }).await;
+    eventually("the first member's name", async || a.names().await == ["a"]).await;
     let added = a.add(&at_b, false).await.unwrap();
     assert!(!added.is_learner && added.name.is_empty());
     assert_eq!(added.peer_ur_ls, std::slice::from_ref(&at_b));
@@ -102,9 +103,9 @@ async fn members_are_added_join_and_are_known_by_name_on_all() {
     let b = start(root.path(), "b", &at_b, &both, &EXISTING).await;
     assert_eq!(b.etcd.member().id().0, added.id, "the cluster says who it is");
     // Until it has a vote, it refuses the same requests as a learner.
-    until("its vote", || async { b.etcd.member().voters().len() == 2 }).await;
+    eventually("its vote", async || b.etcd.member().voters().len() == 2).await;
     for member in [&a, &b] {
-        until("both names", || async { member.names().await == ["a", "b"] }).await;
+        eventually("both names", async || member.names().await == ["a", "b"]).await;
     }
     let known = a.members().await.into_iter().find(|member| member.name == "b").unwrap();
     assert_eq!((known.client_ur_ls, known.is_learner), (vec![b.client.clone()], false));
@@ -117,7 +118,7 @@ async fn a_learner_is_promoted_moved_and_removed_over_the_wire() {
     let root = tempfile::tempdir().unwrap();
     let (at_a, at_b) = (free_url(), free_url());
     let a = start(root.path(), "a", &at_a, &format!("a={at_a}"), &[]).await;
-    until("the first member's name", || async { a.names().await == ["a"] }).await;
+    eventually("the first member's name", async || a.names().await == ["a"]).await;
     let id = a.add(&at_b, true).await.unwrap().id;
     let second = a.add(&free_url(), true).await.unwrap_err();
     assert_eq!(second.message(), "etcdserver: too many learner members in cluster");
@@ -135,7 +136,7 @@ async fn a_learner_is_promoted_moved_and_removed_over_the_wire() {
             }
         }
     };
-    until("the learner's vote", promoted).await;
+    eventually("the learner's vote", promoted).await;
     let again = a.cluster().await.member_promote(pb::MemberPromoteRequest { id }).await;
     assert_eq!(again.unwrap_err().message(), "etcdserver: can only promote a learner member");
 
@@ -221,7 +222,7 @@ async fn servers_that_were_stopped_before_they_met_form_their_cluster() {
     }
     for server in &servers {
         server.etcd.member().wait_ready(TIMEOUT).await.unwrap();
-        until("all vote", || async { server.etcd.member().voters().len() == 3 }).await;
+        eventually("all vote", async || server.etcd.member().voters().len() == 3).await;
     }
     for server in servers {
         server.etcd.stop().await.unwrap();

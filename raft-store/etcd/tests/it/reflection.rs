@@ -1,6 +1,7 @@
 //! Tools that query the services of a server by reflection.
 
-use crate::support::{TestServer, soon};
+use crate::support::TestServer;
+use quorate_test_support::soon;
 use tonic_reflection::pb::v1::ServerReflectionRequest;
 use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;

@@ -142,19 +142,3 @@ pub(crate) fn prefixed(prefix: &str) -> pb::RangeRequest {
 pub(crate) async fn channel(addr: SocketAddr) -> Channel {
     Endpoint::from_shared(format!("http://{addr}")).unwrap().connect().await.unwrap()
 }
-
-/// The result of a future, which must complete in time.
-pub(crate) async fn soon<F: Future>(future: F) -> F::Output {
-    let clock = Seams::system().clock;
-    quorate_seams::timeout(&*clock, TIMEOUT, future).await.expect("in time")
-}
-
-/// Repeats a check until it returns true.
-pub(crate) async fn until<F: Future<Output = bool>>(what: &str, ask: impl Fn() -> F) {
-    let clock = Seams::system().clock;
-    let end = clock.now() + TIMEOUT;
-    while !ask().await {
-        assert!(clock.now() < end, "{what} has not come to be");
-        clock.sleep(Duration::from_millis(10)).await;
-    }
-}

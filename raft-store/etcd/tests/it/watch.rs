@@ -1,11 +1,11 @@
 //! Watches as seen by etcd clients.
 
-use crate::support::put;
-use crate::support::{MEMBER, TestServer, soon, start_member, until};
+use crate::support::{MEMBER, TestServer, put, start_member};
 use pb::watch_request::RequestUnion;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::mvccpb;
 use quorate_seams::{ManualClock, Seams};
+use quorate_test_support::{eventually, soon};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -286,7 +286,7 @@ async fn large_reads_wait_for_the_budget_while_small_ones_and_writes_go_on() {
     let unsent = [128 << 20; 2].map(|bytes| budget.charge(bytes));
     let (mut large, mut small) = (Stream::open(&own).await, Stream::open(&own).await);
     large.create(pb::WatchCreateRequest { start_revision: 1, ..on("large") }).await;
-    until("a waiting watcher", async || budget.is_exhausted()).await;
+    eventually("a waiting watcher", async || budget.is_exhausted()).await;
     let others = async {
         small.create(pb::WatchCreateRequest { start_revision: 1, ..on("small") }).await;
         assert_eq!(revision(&small.next().await), 3);
@@ -316,8 +316,8 @@ async fn a_stream_that_is_not_read_gives_its_memory_back() {
     let _others = [128 << 20; 2].map(|bytes| budget.charge(bytes));
     let all = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
     own.kv().delete_range(all).await.unwrap();
-    until("a charge", async || budget.is_exhausted()).await;
-    until("room", async || {
+    eventually("a charge", async || budget.is_exhausted()).await;
+    eventually("room", async || {
         clock.advance(std::time::Duration::from_secs(5));
         !budget.is_exhausted()
     })

@@ -2,8 +2,9 @@
 
 use quorate_machine::{Client, Error, Machines, StateMachine};
 use quorate_member::{Member, MemberOptions, Timing};
-use quorate_seams::{Seams, SystemClock, Task, timeout, unused_loopback};
+use quorate_seams::{Seams, Task, unused_loopback};
 use quorate_store::{RangeRequest, Store};
+use quorate_test_support::eventually;
 use quorate_types::{ClusterId, MemberId};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -64,7 +65,7 @@ impl Cluster {
 
     pub(crate) async fn publish(&mut self, at: usize) -> Result<(), Error> {
         let Running { member, machines, task } = self.running.get_mut(&at).unwrap();
-        until(async || member.wait_ready(TIMEOUT).await.is_ok()).await;
+        eventually("the member is ready", async || member.wait_ready(TIMEOUT).await.is_ok()).await;
         *task = Some(machines.publish(member.core(), &Seams::system()).await?);
         Ok(())
     }
@@ -98,7 +99,7 @@ impl Cluster {
     pub(crate) async fn leader(&self) -> usize {
         let leader = || self.running.iter().find(|(_, it)| it.member.status().leading().is_some());
         let mut found = None;
-        until(async || {
+        eventually("a member leads", async || {
             found = leader().map(|(at, _)| *at);
             found.is_some()
         })
@@ -118,22 +119,10 @@ impl Cluster {
         let revision = members().map(|member| member.status().revision).max().unwrap();
         let mut hashes = Vec::new();
         for member in members() {
-            until(async || member.status().revision >= revision).await;
+            eventually("the member catches up", async || member.status().revision >= revision)
+                .await;
             hashes.push(member.hash_kv(revision).await.unwrap().hash);
         }
         assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
     }
-}
-
-pub(crate) async fn soon<F: Future>(future: F) -> F::Output {
-    timeout(&*SystemClock::shared(), TIMEOUT, future).await.expect("in time")
-}
-
-pub(crate) async fn until(mut holds: impl AsyncFnMut() -> bool) {
-    soon(async {
-        while !holds().await {
-            SystemClock::shared().sleep(Duration::from_millis(5)).await;
-        }
-    })
-    .await;
 }

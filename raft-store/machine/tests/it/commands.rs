@@ -1,11 +1,12 @@
 //! Commands, queries and watches: the same in memory and on a member.
 
 use crate::bank::{Bank, Command, Overdrawn, deposit, only, transfer};
-use crate::cluster::{Cluster, soon};
+use crate::cluster::Cluster;
 use futures::StreamExt;
 use quorate_machine::{Client, Error, Event, Machines, RequestId, State, StateMachine};
 use quorate_seams::{Seams, spawn};
 use quorate_store::{Certainty, Error as StoreError, MemoryStore, Store, Txn};
+use quorate_test_support::soon;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,11 +1,12 @@
 //! Machines that are not deterministic.
 
 use crate::bank::only;
-use crate::cluster::{Cluster, soon, until};
+use crate::cluster::Cluster;
 use futures::StreamExt;
 use quorate_machine::{Event, Machines, State, StateMachine};
 use quorate_seams::spawn;
 use quorate_store::{Store, Txn};
+use quorate_test_support::{eventually, soon};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -58,7 +59,7 @@ async fn a_member_that_alone_rejects_a_command_shows_only_the_result_of_the_majo
     let mut events = cluster.client::<Limited>(0).watch("");
     assert!(matches!(soon(events.next()).await, Some(Ok(Event::Synced(_)))));
     for (sum, leader) in [(50, 1), (100, 0)] {
-        until(async || {
+        eventually("the chosen member leads", async || {
             let now = cluster.leader().await;
             cluster.member(now).transfer_leadership(cluster.member(leader).id()).await;
             now == leader
@@ -68,7 +69,10 @@ async fn a_member_that_alone_rejects_a_command_shows_only_the_result_of_the_majo
         assert_eq!(cluster.client::<Limited>(0).get("sum").await.unwrap(), Some(sum));
         let seen = soon(events.next()).await.unwrap().unwrap();
         assert!(matches!(seen, Event::Put(entry) if entry.value == sum));
-        until(async || cluster.member(0).txn(Txn::put("other", "key")).await.is_ok()).await;
+        eventually("the store takes writes", async || {
+            cluster.member(0).txn(Txn::put("other", "key")).await.is_ok()
+        })
+        .await;
         cluster.agrees().await;
     }
     assert_eq!([divergences(&cluster, 0).await, divergences(&cluster, 1).await], [2, 0]);

@@ -1,11 +1,12 @@
 //! Machines on several members, in snapshots and in backups.
 
 use crate::bank::{Bank, Command, deposit, only};
-use crate::cluster::{Cluster, TIMEOUT, id, soon, until};
+use crate::cluster::{Cluster, TIMEOUT, id};
 use quorate_machine::{Client, Error, Machines};
 use quorate_member::{ClusterMember, Member, MemberOptions, Restore, Role, restore};
 use quorate_seams::{Seams, spawn};
 use quorate_store::Store;
+use quorate_test_support::{eventually, soon};
 use quorate_types::ClusterId;
 use std::sync::Arc;
 
@@ -44,7 +45,7 @@ async fn commands_with_ids_are_applied_once_although_the_leader_dies() {
         }
     };
     let writers: Vec<_> = (0..8).map(|_| spawn(deposits(bank.clone()))).collect();
-    until(async || bank.get("a").await.unwrap() > Some(20)).await;
+    eventually("the balance grows", async || bank.get("a").await.unwrap() > Some(20)).await;
     cluster.member(leader).kill().await;
     for writer in writers {
         soon(writer.join()).await.unwrap();

@@ -1,9 +1,10 @@
 //! Rolling upgrades.
 
 use crate::bank::{Bank, Command, deposit, only};
-use crate::cluster::{Cluster, id, soon, until};
+use crate::cluster::{Cluster, id};
 use quorate_machine::{Error, Machines, State, StateMachine, check_versions};
 use quorate_store::{RangeRequest, Store};
+use quorate_test_support::{eventually, soon};
 use std::time::Duration;
 
 const MEMBERS: &str = "/quorate/machine-versions/members/";
@@ -77,7 +78,7 @@ async fn an_old_learner_holds_the_version_back_until_it_is_removed() {
     cluster.stop(1).await;
     cluster.member(0).remove(id(1)).await.unwrap();
     assert_eq!(cluster.client::<Bank<2>>(0).execute(double()).await.unwrap(), Ok(2));
-    until(async || cluster.count(MEMBERS).await == 1).await;
+    eventually("one member is recorded", async || cluster.count(MEMBERS).await == 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -85,7 +86,7 @@ async fn a_member_that_is_too_old_refuses_to_run_and_loses_nothing() {
     let (none, old, new) = (Machines::default(), only(Bank::<1>), only(Bank::<2>));
     let mut cluster = Cluster::start(&[&new; 3]).await;
     let bank = cluster.client::<Bank<2>>(0);
-    until(async || bank.version().await.unwrap() == 2).await;
+    eventually("the version rises", async || bank.version().await.unwrap() == 2).await;
     let store = cluster.member(0).store();
     check_versions(&store, &new.versions()).await.unwrap();
     for (release, has) in [(&none, "does not have the machine"), (&old, "has version 1")] {

@@ -1,6 +1,6 @@
 //! Backups taken while the store serves, and new clusters restored from them.
 
-use crate::cluster::{TIMEOUT, eventually, free_addresses, options, peers, start, start_ready};
+use crate::cluster::{TIMEOUT, free_addresses, options, peers, start, start_ready};
 use futures::future::join;
 use quorate_auth::AuthChange;
 use quorate_member::{
@@ -9,6 +9,7 @@ use quorate_member::{
 };
 use quorate_seams::Seams;
 use quorate_store::{RangeRequest, Store, Txn};
+use quorate_test_support::eventually;
 use quorate_types::{ClusterId, LeaseId, MemberId, Revision};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

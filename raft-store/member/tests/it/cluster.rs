@@ -1,7 +1,7 @@
 //! Members in this process, for tests.
 
 use quorate_member::{Member, MemberOptions, Timing};
-use quorate_seams::{Seams, SystemClock, timeout, unused_loopback};
+use quorate_seams::{Seams, SystemClock, unused_loopback};
 use quorate_store::Store;
 use quorate_types::{ClusterId, MemberId};
 use std::collections::BTreeMap;
@@ -90,17 +90,6 @@ pub(crate) async fn impatient(root: &Path) -> Vec<Member> {
     }
     all_ready(&members).await;
     leader_first(members).await
-}
-
-/// Waits until a condition holds, checking every few milliseconds.
-pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let clock = SystemClock::shared();
-    let wait = async {
-        while !holds().await {
-            clock.sleep(Duration::from_millis(5)).await;
-        }
-    };
-    assert!(timeout(&*clock, TIMEOUT, wait).await.is_some(), "never: {what}");
 }
 
 /// Sorts the leader to the front.

@@ -1,11 +1,12 @@
 //! Damage in the files of a state: the member ends, and rebuilds the state when it starts.
 
-use crate::cluster::{TIMEOUT, eventually, free_addresses, leader_first, options, start};
+use crate::cluster::{TIMEOUT, free_addresses, leader_first, options, start};
 use crate::refusals::content;
 use futures::StreamExt;
 use quorate_member::{Error, Member, MemberOptions};
 use quorate_seams::{Random, Seams, SeededRandom, SystemClock, timeout};
 use quorate_store::{Consistency, KeyRange, RangeRequest, Store, Txn, WatchRequest};
+use quorate_test_support::eventually;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 

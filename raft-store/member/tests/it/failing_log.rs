@@ -1,10 +1,11 @@
 //! The disk of the raft log fails: the member reports it, releases everything, and can start again.
 //! Or the disk is slow.
 
-use crate::cluster::{TIMEOUT, eventually, free_addresses, leader_first, options};
+use crate::cluster::{TIMEOUT, free_addresses, leader_first, options};
 use quorate_member::{Member, MemberOptions};
-use quorate_seams::{Crash, Seams, SimDisk, SystemClock, timeout};
+use quorate_seams::{Crash, Seams, SimDisk};
 use quorate_store::{RangeRequest, Store, Txn};
+use quorate_test_support::{eventually, soon};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -26,11 +27,6 @@ async fn members(root: &Path, addresses: &[SocketAddr]) -> (Vec<Member>, BTreeMa
     (leader_first(members).await, disks)
 }
 
-async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
-    let done = timeout(&*SystemClock::shared(), TIMEOUT, future).await;
-    done.unwrap_or_else(|| panic!("never: {what}"))
-}
-
 /// Fails the log of one of three members, the leader or a follower.
 async fn fails(victim: usize) {
     let root = tempfile::tempdir().unwrap();
@@ -47,17 +43,17 @@ async fn fails(victim: usize) {
         put.is_ok()
     })
     .await;
-    let error = within("it says that it has ended", victim.ended()).await.unwrap_err().to_string();
+    let error = soon(victim.ended()).await.unwrap_err().to_string();
     assert!(error.contains("log accepts no more writes because syncing"), "{error}");
     assert!(victim.txn(Txn::put("late", "v")).await.is_err(), "it acknowledges nothing");
-    within("it lets go of everything", victim.kill()).await;
+    soon(victim.kill()).await;
 
     let found = disk.crash(Crash::LoseAll, 0);
     let again = start(&options(root.path(), victim.id().0, &addresses), &found).await;
     again.wait_ready(TIMEOUT).await.unwrap();
     assert_eq!(again.range(RangeRequest::key("before")).await.unwrap().count, 1);
     again.shutdown().await.unwrap();
-    assert!(within("shutdown is no failure", again.ended()).await.is_ok());
+    assert!(soon(again.ended()).await.is_ok());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,12 +1,13 @@
 //! Membership changes while the cluster serves.
 
 use crate::cluster::{
-    TIMEOUT, all_ready, cluster, eventually, free_addresses, impatient, leader_first, options,
-    start, start_all, start_ready,
+    TIMEOUT, all_ready, cluster, free_addresses, impatient, leader_first, options, start,
+    start_all, start_ready,
 };
 use quorate_member::{Member, MemberOptions, MembershipError, Role, force_new_cluster};
 use quorate_seams::{Seams, SystemClock, timeout};
 use quorate_store::{Error, RangeRequest, Store, Txn};
+use quorate_test_support::eventually;
 use quorate_types::{MemberId, Revision};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,9 +1,7 @@
 //! Features that involve the whole cluster: the quota, commands defined by the application, leases
 //! that survive a change of leaders, and repeated requests.
 
-use crate::cluster::{
-    cluster, eventually, free_addresses, leader_first, options, start, start_ready,
-};
+use crate::cluster::{cluster, free_addresses, leader_first, options, start, start_ready};
 use bytes::Bytes;
 use futures::future::join_all;
 use quorate_auth::Caller;
@@ -12,6 +10,7 @@ use quorate_member::{
 };
 use quorate_seams::{ManualClock, Seams, SystemClock, TaskSet};
 use quorate_store::{Error, KeyRange, Op, RangeRequest, RequestId, Store, Txn};
+use quorate_test_support::eventually;
 use quorate_types::{LeaseId, MemberId, Revision};
 use std::path::Path;
 use std::sync::Arc;

@@ -1,10 +1,11 @@
 //! Reads that a member answers from its applied state.
 
-use crate::cluster::{TIMEOUT, cluster, eventually, impatient, leader_first};
+use crate::cluster::{TIMEOUT, cluster, impatient, leader_first};
 use futures::StreamExt;
 use quorate_member::Member;
 use quorate_seams::{SystemClock, timeout};
 use quorate_store::{Error, KeyRange, Op, OpResponse, RangeRequest, Store, Txn, WatchRequest};
+use quorate_test_support::eventually;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_reads_its_own_acknowledged_writes() {

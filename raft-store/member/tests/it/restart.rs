@@ -1,12 +1,12 @@
 //! Stopping, crashing and restarting members within one process.
 
 use crate::cluster::{
-    cluster, eventually, free_addresses, impatient, leader_first, options, start, start_all,
-    start_ready,
+    cluster, free_addresses, impatient, leader_first, options, start, start_all, start_ready,
 };
 use futures::future::join_all;
 use quorate_member::Member;
 use quorate_store::{Error, Op, PutOp, RangeRequest, Store, Txn};
+use quorate_test_support::eventually;
 use quorate_types::{LeaseId, Revision};
 use std::time::Duration;
 

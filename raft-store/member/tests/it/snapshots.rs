@@ -1,10 +1,11 @@
 //! Snapshots between members: only what the receiver lacks is sent, and a broken connection costs
 //! only the data in flight.
 
-use crate::cluster::{eventually, free_addresses, options, start, start_ready};
+use crate::cluster::{free_addresses, options, start, start_ready};
 use quorate_member::{Member, MemberOptions, SnapshotTraffic};
 use quorate_seams::{Task, spawn};
 use quorate_store::{Store, Txn};
+use quorate_test_support::eventually;
 use quorate_types::{MemberId, Revision};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

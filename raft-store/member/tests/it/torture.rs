@@ -10,12 +10,13 @@
 mod library;
 mod plan;
 
-use crate::cluster::{TIMEOUT, eventually};
+use crate::cluster::TIMEOUT;
 use crate::process::{Answer, Process};
 use crate::trial::Trial;
 use library::Library;
 use plan::{Ends, Plan, Role};
 use quorate_seams::{SeededRandom, SystemClock, timeout};
+use quorate_test_support::eventually;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::ExitStatus;

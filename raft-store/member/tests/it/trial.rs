@@ -3,9 +3,10 @@
 //! Meanwhile, members are killed, restarted and given failing disks. Then [`Trial::verify`] checks
 //! that the cluster has everything it has acknowledged.
 
-use crate::cluster::{eventually, free_addresses};
+use crate::cluster::free_addresses;
 use crate::process::{Answer, Process, Tuning};
 use quorate_seams::{Task, spawn};
+use quorate_test_support::eventually;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -4,9 +4,9 @@
 //! An ordinary run uses this program, restricted to the formats of the first release.
 //! `make upgrade FROM=c816afe` builds and uses the real one, or a later release.
 
-use crate::cluster::eventually;
 use crate::process::Tuning;
 use crate::trial::Trial;
+use quorate_test_support::eventually;
 
 /// Options for a member of the first release.
 fn older() -> Tuning {

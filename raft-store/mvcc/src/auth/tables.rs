@@ -1,10 +1,9 @@
 //! Users and roles as raw rows, for export and import.
 
 use super::records::{ROLE, RoleMessage, STATUS, StatusMessage, USER, UserMessage};
-use crate::Error;
-use crate::LoadError;
 use crate::db::{Batch, Family, Step, View};
 use crate::layout::{damaged, prefix_bounds};
+use crate::{Error, LoadError};
 use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;

@@ -1,9 +1,8 @@
 //! Export and import of users and roles.
 
 use super::{History, Loader};
-use crate::Error;
 use crate::auth::{table_rows, tables};
-use crate::{AuthTables, LoadError};
+use crate::{AuthTables, Error, LoadError};
 
 impl History<'_> {
     /// Exports users and roles.

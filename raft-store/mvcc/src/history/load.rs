@@ -1,13 +1,12 @@
 //! Importing a whole state from another source.
 
-use crate::LoadError;
 use crate::db::meta::Meta;
 use crate::db::{Batch, Family};
 use crate::index::Index;
 use crate::layout::{
     Change, attachment_key, decode_head, decode_kv, encode_lease, lease_key, parse_rev_key,
 };
-use crate::{Error, Mvcc, StoredLease, legacy, supported_version};
+use crate::{Error, LoadError, Mvcc, StoredLease, legacy, supported_version};
 use bytes::Bytes;
 use quorate_types::{LeaseId, Revision};
 use std::collections::BTreeSet;

@@ -8,8 +8,7 @@
 //! is computed and not written while the next one is computed.
 
 use super::{Mvcc, Published};
-use crate::apply::Written;
-use crate::apply::invariants;
+use crate::apply::{Written, invariants};
 use crate::auth::AuthEffects;
 use crate::db::meta::Meta;
 use crate::db::{Batch, View};

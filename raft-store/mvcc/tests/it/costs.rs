@@ -1,93 +1,24 @@
 //! The cost of a request follows its answer: counted in rows of the database and steps in the index.
 
 use crate::script::{apply, put, raise_version};
+use crate::test_db::TestDb;
 use crate::twins::events;
-use bytes::Bytes;
-use quorate_mvcc::db::{Batch, Family, SharedView, View, Visit};
-use quorate_mvcc::{Command, Error, MemoryDb, Mvcc, Options, StateDb};
+use quorate_mvcc::{Command, Mvcc, Options};
 use quorate_store::{Compare, KeyRange, Op, RangeRequest, Sort, SortTarget, Txn, WatchRequest};
 use quorate_types::{LeaseId, Revision};
-use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-
-/// Counts lookups, scans and scanned rows; and written rows apart from the metadata.
-#[derive(Debug, Default)]
-struct Counted {
-    db: MemoryDb,
-    read: Arc<AtomicUsize>,
-    written: AtomicUsize,
-}
-
-struct CountedView(SharedView, Arc<AtomicUsize>);
-
-impl View for CountedView {
-    fn value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.1.fetch_add(1, Relaxed);
-        self.0.value(family, key)
-    }
-
-    fn scan(
-        &self,
-        family: Family,
-        start: &[u8],
-        end: Option<&[u8]>,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), Error> {
-        self.1.fetch_add(1, Relaxed);
-        self.0.scan(family, start, end, &mut |key, value| {
-            self.1.fetch_add(1, Relaxed);
-            visit(key, value)
-        })
-    }
-}
-
-impl StateDb for Counted {
-    fn write(&self, batch: &Batch) -> Result<(), Error> {
-        let rows = batch.iter().filter(|(family, ..)| *family != Family::Meta);
-        self.written.fetch_add(rows.count(), Relaxed);
-        self.db.write(batch)
-    }
-
-    fn view(&self) -> SharedView {
-        Arc::new(CountedView(self.db.view(), Arc::clone(&self.read)))
-    }
-
-    fn flush(&self) -> Result<(), Error> {
-        self.db.flush()
-    }
-
-    fn checkpoint(&self, dir: &Path) -> Result<(), Error> {
-        self.db.checkpoint(dir)
-    }
-
-    fn replace(
-        &self,
-        dir: &Path,
-        accept: &mut dyn FnMut(&dyn View) -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        self.db.replace(dir, accept)
-    }
-
-    fn size(&self) -> Result<u64, Error> {
-        self.db.size()
-    }
-
-    fn defragment(&self) -> Result<(), Error> {
-        self.db.defragment()
-    }
-}
+use std::sync::atomic::Ordering::Relaxed;
 
 fn key(number: usize) -> String {
     format!("k/{number:05}")
 }
 
-fn open(db: &Arc<Counted>) -> Arc<Mvcc> {
+fn open(db: &Arc<TestDb>) -> Arc<Mvcc> {
     Mvcc::open(Arc::clone(db) as _, Options { compaction_step: 0, ..Options::default() }).unwrap()
 }
 
 /// A database with this many changes of this many keys.
-fn filled(keys: usize, changes: usize) -> Arc<Counted> {
+fn filled(keys: usize, changes: usize) -> Arc<TestDb> {
     let db = Arc::default();
     let mvcc = open(&db);
     raise_version(&mvcc, 5);
@@ -96,7 +27,7 @@ fn filled(keys: usize, changes: usize) -> Arc<Counted> {
 }
 
 /// The rows that `work` reads and writes, beginning with an empty cache.
-fn rows<T>(db: &Arc<Counted>, work: impl FnOnce(&Arc<Mvcc>) -> T) -> [usize; 2] {
+fn rows<T>(db: &Arc<TestDb>, work: impl FnOnce(&Arc<Mvcc>) -> T) -> [usize; 2] {
     let (mvcc, take) = (open(db), || [db.read.swap(0, Relaxed), db.written.swap(0, Relaxed)]);
     take();
     work(&mvcc);

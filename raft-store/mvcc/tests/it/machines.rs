@@ -1,16 +1,14 @@
 //! Machines that panic, and reads of machines that fail.
 
 use crate::script::{apply, entries, put};
+use crate::test_db::TestDb;
 use bytes::Bytes;
-use quorate_mvcc::db::{Batch, Family, SharedView, View, Visit};
 use quorate_mvcc::{
-    Command, Error, Machine, MachineEffects, MachineError, MachineView, Machines, MemoryDb, Mvcc,
-    Options, Reply, StateDb,
+    Command, Machine, MachineEffects, MachineError, MachineView, Machines, Mvcc, Options, Reply,
 };
 use quorate_store::{Error as Refusal, Op, RangeRequest, Txn};
 use quorate_types::{LogIndex, Revision};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
 use std::sync::Arc;
 
 /// A machine that makes the mistake that its command names.
@@ -34,71 +32,9 @@ impl Machine for Careless {
     }
 }
 
-/// A database that fails to read the value `unreadable`, and panics at the value `explosive`.
-#[derive(Debug, Default)]
-struct FaultyDb(MemoryDb);
-
-struct FaultyView(SharedView);
-
-impl View for FaultyView {
-    fn value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        match self.0.value(family, key)? {
-            Some(value) if value.ends_with(b"unreadable") => {
-                Err(Error::Database { operation: "read", reason: "bad sector".into() })
-            }
-            Some(value) if value.ends_with(b"explosive") => panic!("a bug in the database"),
-            value => Ok(value),
-        }
-    }
-
-    fn scan(
-        &self,
-        family: Family,
-        start: &[u8],
-        end: Option<&[u8]>,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), Error> {
-        self.0.scan(family, start, end, visit)
-    }
-}
-
-impl StateDb for FaultyDb {
-    fn write(&self, batch: &Batch) -> Result<(), Error> {
-        self.0.write(batch)
-    }
-
-    fn view(&self) -> SharedView {
-        Arc::new(FaultyView(self.0.view()))
-    }
-
-    fn flush(&self) -> Result<(), Error> {
-        self.0.flush()
-    }
-
-    fn checkpoint(&self, dir: &Path) -> Result<(), Error> {
-        self.0.checkpoint(dir)
-    }
-
-    fn replace(
-        &self,
-        dir: &Path,
-        accept: &mut dyn FnMut(&dyn View) -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        self.0.replace(dir, accept)
-    }
-
-    fn size(&self) -> Result<u64, Error> {
-        self.0.size()
-    }
-
-    fn defragment(&self) -> Result<(), Error> {
-        self.0.defragment()
-    }
-}
-
 fn open() -> Arc<Mvcc> {
     let machines = Machines::default().with(Arc::new(Careless));
-    Mvcc::open(Arc::new(FaultyDb::default()), Options { machines, ..Options::default() }).unwrap()
+    Mvcc::open(Arc::new(TestDb::default()), Options { machines, ..Options::default() }).unwrap()
 }
 
 /// A state with both faulty values, in the entries 1 and 2.

@@ -16,6 +16,7 @@ mod migration;
 mod overlap;
 mod script;
 mod single;
+mod test_db;
 mod twins;
 
 use quorate_test_support::store_suite as suite;

@@ -1,8 +1,7 @@
 //! A member in the simulated world, with a database and a transport supplied by the test.
 
 use crate::consensus::{Consensus, Parts};
-use crate::options::Retention;
-use crate::options::{Options, Timing};
+use crate::options::{Options, Retention, Timing};
 use crate::transport::{CallError, Inbound, Method, Peer, Transport};
 use crate::types::{TypeConfig, Vote};
 use crate::wire::{self, Envelope};

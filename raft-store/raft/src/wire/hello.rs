@@ -2,8 +2,7 @@
 
 use super::entry::LogIdMsg;
 use super::{WireError, decode, encode_message};
-use crate::types::LogId;
-use crate::types::LogProgress;
+use crate::types::{LogId, LogProgress};
 use bytes::Bytes;
 use quorate_mvcc::{FIRST_RELEASE, supported_version};
 

@@ -6,12 +6,13 @@
 
 use super::client::{Client, told};
 use super::cluster::Cluster;
-use crate::support::{channel, put, until};
+use crate::support::{channel, put};
 use prost::Message;
 use quorate_etcd::proto::authpb;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_seams::{Random, SeededRandom};
 use quorate_test_support::etcd::Etcd;
+use quorate_test_support::eventually;
 use tonic::{Code, Response, Status};
 
 const STEPS: usize = 700;
@@ -253,7 +254,7 @@ impl Pair {
 async fn auth_responses_match_upstream_etcd() {
     let Some(etcd) = Etcd::start(&["--bcrypt-cost", "4"]).await else { return };
     let theirs = Client::new(channel(etcd.addr).await);
-    until("a write to etcd", || async { theirs.put("up", "1").await.is_ok() }).await;
+    eventually("a write to etcd", async || theirs.put("up", "1").await.is_ok()).await;
     let cluster = Cluster::one().await;
     let anonymous = Pair { ours: cluster.client(0), theirs };
     // Writes the same number of keys as were written to the other server while waiting for it.

@@ -3,11 +3,12 @@
 //! etcd's watch of all keys says what they must deliver.
 
 use super::draw::Draw;
-use crate::support::{channel, soon};
+use crate::support::channel;
 use pb::watch_request::RequestUnion;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::mvccpb::Event;
 use quorate_seams::{Task, spawn};
+use quorate_test_support::soon;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};

@@ -2,7 +2,7 @@
 //! in whole revisions.
 
 use super::draw::Draw;
-use crate::support::{TIMEOUT, TestServer, channel, soon};
+use crate::support::{TIMEOUT, TestServer, channel};
 use bytes::Bytes;
 use futures::StreamExt;
 use pb::watch_client::WatchClient;
@@ -11,6 +11,7 @@ use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::mvccpb::Event;
 use quorate_seams::{SystemClock, timeout};
 use quorate_test_support::etcd::Etcd;
+use quorate_test_support::soon;
 use std::net::SocketAddr;
 use tokio::sync::oneshot;
 use tonic::transport::Channel;

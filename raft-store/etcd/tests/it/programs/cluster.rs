@@ -2,8 +2,9 @@
 //! or a disk is emptied or damaged.
 
 use super::etcd::start;
-use quorate_seams::{Random, SeededRandom, SystemClock};
+use quorate_seams::{Random, SeededRandom};
 use quorate_test_support::etcd::{Etcd, free_url};
+use quorate_test_support::eventually;
 use serde_json::{Value, json};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -44,7 +45,7 @@ impl Cluster {
     async fn start_all(&self) -> [Etcd; 3] {
         let servers = [0, 1, 2].map(|at| self.start(at));
         for server in &servers {
-            until("the server is healthy", || is_healthy(server).then_some(())).await;
+            eventually("the server is healthy", async || is_healthy(server)).await;
         }
         servers
     }
@@ -55,20 +56,7 @@ impl Cluster {
 
     /// Waits until a server's log contains a text after this many bytes.
     async fn tells(&self, at: usize, from: usize, text: &str) {
-        until(text, || self.log(at)[from..].contains(text).then_some(())).await;
-    }
-}
-
-/// Repeats a check until it returns something.
-async fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let clock = SystemClock::shared();
-    let end = clock.now() + TIMEOUT;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(clock.now() < end, "not in time: {what}");
-        clock.sleep(Duration::from_millis(50)).await;
+        eventually(text, async || self.log(at)[from..].contains(text)).await;
     }
 }
 
@@ -92,7 +80,7 @@ fn status(server: &Etcd) -> Option<(String, String)> {
 /// The index of the server that leads.
 async fn leader(servers: &[Etcd]) -> usize {
     let leads = |server: &Etcd| status(server).is_some_and(|(own, leader)| own == leader);
-    until("one of them leads", || servers.iter().position(leads)).await
+    eventually("one of them leads", async || servers.iter().position(leads)).await
 }
 
 #[tokio::test]
@@ -106,15 +94,15 @@ async fn a_lost_leader_is_in_the_logs_and_a_removed_member_ends() {
     three.tells(stays, before, "leader").await;
     servers[leader] = three.start(leader);
 
-    let (id, _) = until("the member says who it is", || status(&servers[goes])).await;
-    until("it is removed", || {
+    let (id, _) = eventually("the member says who it is", async || status(&servers[goes])).await;
+    eventually("it is removed", async || {
         let answer = ask(&servers[stays], "/v3/cluster/member/remove", &json!({ "ID": id }))?;
         let gone = answer["message"].as_str().is_some_and(|text| text.contains("not found"));
         (gone || answer.get("members").is_some()).then_some(())
     })
     .await;
     three.tells(stays, before, "removed member").await;
-    let ended = until("its process ends", || servers[goes].ended()).await;
+    let ended = eventually("its process ends", async || servers[goes].ended()).await;
     assert!(ended.success(), "another start would not help: {ended}");
     assert!(three.log(goes).contains("permanently removed from the cluster"));
 }
@@ -128,7 +116,7 @@ async fn alarms_and_unreachable_members_are_logged() {
     let before = three.log(leader).len();
     for (action, told) in [("ACTIVATE", "alarm NOSPACE raised"), ("DEACTIVATE", "disarmed")] {
         let alarm = json!({ "action": action, "memberID": "7", "alarm": "NOSPACE" });
-        until(action, || ask(&servers[leader], "/v3/maintenance/alarm", &alarm)).await;
+        eventually(action, async || ask(&servers[leader], "/v3/maintenance/alarm", &alarm)).await;
         three.tells(leader, before, told).await;
     }
     servers[first].kill();
@@ -137,16 +125,17 @@ async fn alarms_and_unreachable_members_are_logged() {
     three.tells(leader, before, "lost the quorum").await;
     servers[second] = three.start(second);
     // The member that returns may also win an election before it hears from the leader.
-    let (leader, follower) = until("the quorum is back, or another member leads", || {
-        let told = three.log(leader).split_off(before);
-        if told.contains("became active") && told.contains("the quorum is back") {
-            return Some((leader, second));
-        }
-        let (own, leads) = status(&servers[second])?;
-        (own == leads).then_some((second, leader))
-    })
-    .await;
-    until("the follower is healthy", || is_healthy(&servers[follower]).then_some(())).await;
+    let (leader, follower) =
+        eventually("the quorum is back, or another member leads", async || {
+            let told = three.log(leader).split_off(before);
+            if told.contains("became active") && told.contains("the quorum is back") {
+                return Some((leader, second));
+            }
+            let (own, leads) = status(&servers[second])?;
+            (own == leads).then_some((second, leader))
+        })
+        .await;
+    eventually("the follower is healthy", async || is_healthy(&servers[follower])).await;
     let before = three.log(follower).len();
     servers[leader].kill();
     three.tells(follower, before, "lost leader").await;
@@ -178,21 +167,26 @@ async fn a_corrupt_member_exits_is_reported_by_name_and_restarts() {
         ("/v3/kv/put", json!({ "key": "a2V5", "value": value })),
         ("/v3/maintenance/defragment", json!({})),
     ] {
-        until(path, || ask(&third, path, &body).filter(|it| it.get("message").is_none())).await;
+        eventually(path, async || {
+            ask(&third, path, &body).filter(|it| it.get("message").is_none())
+        })
+        .await;
     }
     flip(&three.dir(2));
     ask(&third, "/v3/kv/range", &key);
-    assert!(!until("its process ends", || third.ended()).await.success());
+    assert!(!eventually("its process ends", async || third.ended()).await.success());
     let log = three.log(2);
     let last = log.lines().find(|line| line.contains("m2 exits: member ")).expect(&log);
     assert!(last.contains("no longer takes part") && last.contains(".sst"), "{log}");
 
     let others = || three.log(0) + &three.log(1);
-    until("it is missed", || others().contains("(m2) have failed for").then_some(())).await;
+    eventually("it is missed", async || others().contains("(m2) have failed for")).await;
     assert!(!others().contains("openraft"), "{}", others());
 
     let third = three.start(2);
-    let found = until("it serves", || ask(&third, "/v3/kv/range", &key)?.get("kvs").cloned()).await;
+    let found =
+        eventually("it serves", async || ask(&third, "/v3/kv/range", &key)?.get("kvs").cloned())
+            .await;
     assert!(found[0]["value"] == value);
 }
 
@@ -203,7 +197,7 @@ async fn a_member_that_lost_its_data_exits_and_names_the_remedy() {
     drop(third);
     std::fs::remove_dir_all(three.dir(2)).unwrap();
     let mut emptied = three.start(2);
-    let ended = until("its process ends", || emptied.ended()).await;
+    let ended = eventually("its process ends", async || emptied.ended()).await;
     assert!(!ended.success());
     assert!(three.log(2).contains("remove the member and add a new one"), "{}", three.log(2));
 }

@@ -2,9 +2,10 @@
 
 use super::etcd::start;
 use crate::http::{get, post};
-use crate::support::{channel, put, until};
+use crate::support::{channel, put};
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_test_support::etcd::{Etcd, free_url};
+use quorate_test_support::eventually;
 use serde_json::json;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -22,7 +23,7 @@ async fn serve(root: &Path, peer: &str, flags: &[&str]) -> Etcd {
 
 async fn logs(root: &Path, text: &str) {
     let log = || std::fs::read_to_string(root.join("log")).unwrap();
-    until(text, || async { log().contains(text) }).await;
+    eventually(text, async || log().contains(text)).await;
 }
 
 fn addr(url: &str) -> SocketAddr {
