@@ -1,9 +1,9 @@
 //! A pod with all that its scheduling depends on.
 
 use crate::demand::Demand;
+use crate::model::state::text;
 use crate::placement::Placement;
 use crate::signature::{Signature, Signer};
-use crate::state::text;
 use crate::{Gang, PodInfo};
 use quorate_resources::{Metadata, Object, pod, timestamp};
 use quorate_types::Uid;

@@ -9,6 +9,7 @@
 //! lead to the same plan; for every pod that is not placed, the reason of every node is reported.
 
 mod amounts;
+mod built_in;
 mod cluster;
 mod demand;
 mod driver;
@@ -17,34 +18,28 @@ mod error;
 mod explain;
 mod framework;
 mod legacy;
-mod node;
-mod nomination;
-pub mod placement;
+mod model;
 mod plan;
 mod planner;
 mod plugins;
-mod pod;
+mod progress;
 mod queue;
 mod set_aside;
 mod signature;
-mod state;
 mod volumes;
 
 pub use amounts::Amounts;
+pub use built_in::{BuiltIn, BuiltInState};
 pub use driver::{Scheduler, SchedulerOptions};
 pub use error::Error;
 pub use explain::{Explanation, NodePoints, explain};
 pub use framework::{
-    BuiltIn, BuiltInState, Gang, NodeView, Permit, Plugin, PodView, Refusal, SchedulerProfile,
-    ScoringStrategy,
+    NodeView, Permit, Plugin, PodView, Refusal, SchedulerProfile, ScoringStrategy,
 };
 #[expect(deprecated, reason = "they are released")]
 pub use legacy::{
     Decision, Filter, Judge, NodeFilter, PreFilter, Profile, Room, Score, filters, plan, scores,
 };
-pub use node::NodeInfo;
-pub use nomination::Nomination;
+pub use model::{ClusterState, Gang, NodeInfo, Nomination, PodInfo, placement};
 pub use plan::{Planned, Unschedulable};
-pub use pod::PodInfo;
-pub use state::ClusterState;
 pub use volumes::volume_fits;

@@ -3,7 +3,7 @@
 //! After a panic, the scheduler's state cannot be trusted. The panic therefore ends the session, and names the objects
 //! that were being worked on. The next session starts from the cache, and leaves them out.
 
-use crate::framework::progress::Progress;
+use crate::progress::Progress;
 use quorate_resources::Object;
 use quorate_seams::Monotonic;
 use quorate_types::{ObjectKey, Uid};

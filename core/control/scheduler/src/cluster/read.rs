@@ -2,9 +2,9 @@
 
 use super::{Cluster, ClusterEvent, NodeExtra};
 use crate::entry::PodEntry;
+use crate::model::state::{bound_node, has_ended};
 use crate::planner::Budget;
 use crate::set_aside::{SetAside, working_on};
-use crate::state::{bound_node, has_ended};
 use crate::volumes::Volumes;
 use crate::{NodeInfo, PodInfo, placement};
 use quorate_kinds::{

@@ -24,7 +24,7 @@ mod status;
 pub(crate) use dry_run::{DryRun, Placed};
 
 use crate::SchedulerProfile;
-use crate::framework::progress::{self, Progress};
+use crate::progress::{self, Progress};
 use crate::set_aside::SetAside;
 use futures::stream::{FuturesUnordered, StreamExt};
 use futures::{FutureExt, future};

@@ -3,7 +3,7 @@
 //! A thread cannot be stopped. It is abandoned instead, and the next session leaves out the pod at which it hangs.
 
 use super::Session;
-use crate::framework::progress::Progress;
+use crate::progress::Progress;
 use futures::future::{BoxFuture, select};
 use quorate_seams::Clock;
 use std::pin::pin;

@@ -1,8 +1,8 @@
 //! Plugins behind a trait object, called for many nodes at a time.
 
-use super::{Gang, NodeView, Permit, Plugin, PodView, progress};
+use super::{NodeView, Permit, Plugin, PodView};
 use crate::cluster::Cluster;
-use crate::{Nomination, Refusal};
+use crate::{Gang, Nomination, Refusal, progress};
 use quorate_guard::Call;
 use quorate_resources::Change;
 use std::any::Any;

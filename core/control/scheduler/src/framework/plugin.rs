@@ -1,7 +1,7 @@
 //! The trait of scheduler plugins: one method for each extension point.
 
-use super::{Gang, NodeView, PodView};
-use crate::{ClusterState, Nomination};
+use super::{NodeView, PodView};
+use crate::{ClusterState, Gang, Nomination};
 use quorate_resources::Change;
 use std::fmt;
 use std::time::Duration;

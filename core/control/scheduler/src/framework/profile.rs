@@ -1,13 +1,13 @@
 //! Profiles: which plugins a scheduler has, and the weights of their scores.
 
 use super::any_plugin::AnyPlugin;
-use super::{BuiltIn, Gang, Plugin, PodView, ScoringStrategy};
-use crate::PodInfo;
+use super::{Plugin, PodView, ScoringStrategy};
 use crate::entry::PodEntry;
 use crate::placement::node_terms;
 use crate::planner::POINT;
 use crate::plugins::NodeCheck;
 use crate::signature::Signer;
+use crate::{BuiltIn, Gang, PodInfo};
 use quorate_kinds::NodeSelector;
 use std::sync::Arc;
 

@@ -10,7 +10,7 @@ use std::panic::UnwindSafe;
 /// A pod as plugins see it. All fields of [`PodInfo`] can be read from it.
 #[derive(Clone, Copy)]
 pub struct PodView<'a> {
-    pub(super) entry: &'a PodEntry,
+    pub(crate) entry: &'a PodEntry,
     /// In the extension points that get a [`ClusterState`].
     cluster: Option<&'a Cluster>,
 }
@@ -72,8 +72,8 @@ impl Deref for PodView<'_> {
 /// A node with its pods. All fields of [`NodeInfo`] can be read from it.
 #[derive(Clone, Copy)]
 pub struct NodeView<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) position: usize,
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) position: usize,
     info: &'a NodeInfo,
     extra: &'a NodeExtra,
 }

@@ -1,9 +1,10 @@
 //! The built-in filters as entries of a [`Profile`](crate::Profile).
 
 use super::standalone::node_filter;
+use crate::planner::topology_spread::matches;
+use crate::planner::volume_binding;
 pub use crate::plugins::runtime_class::RUNTIME_LABEL_PREFIX;
-use crate::plugins::topology_spread::matches;
-use crate::plugins::{NodeCheck, fit, volumes};
+use crate::plugins::{NodeCheck, fit};
 use crate::{
     ClusterState, Filter, NodeFilter, NodeInfo, PodInfo, PreFilter, Refusal, SchedulerProfile,
 };
@@ -117,7 +118,7 @@ impl PreFilter for Volumes {
     }
 
     fn pre_filter<'a>(&self, pod: &'a PodInfo, state: &'a ClusterState) -> Option<NodeFilter<'a>> {
-        Some(Box::new(volumes::affinity(pod, state)?))
+        Some(Box::new(volume_binding::affinity(pod, state)?))
     }
 
     fn enable_in(&self, profile: &mut SchedulerProfile) -> bool {

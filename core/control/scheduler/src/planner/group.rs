@@ -1,6 +1,5 @@
 //! Groups of interchangeable pods, and the nodes' points for them.
 
-use super::FitError;
 use super::anti_affinity::AntiAffinity;
 use super::inter_pod::InterPodPoints;
 use super::local::{self, Refused, is_feasible};
@@ -9,11 +8,11 @@ use super::ranking::{OwnPoints, Ranking};
 use super::rule::{AffectedNodes, Rule};
 use super::score_bounds::VisitLimitExceeded;
 use super::siblings::Siblings;
+use super::{FitError, pod_affinity, topology_spread, volume_binding};
 use crate::Unschedulable;
 use crate::cluster::{Cluster, Domains, Sections};
 use crate::entry::PodEntry;
 use crate::framework::{CycleState, PodView, SchedulerProfile, Weight};
-use crate::plugins::{pod_affinity, topology_spread, volumes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -69,7 +68,7 @@ impl Group {
             },
             siblings,
             sections: cluster.sections(),
-            claims: volumes::check(cluster, profile, pod),
+            claims: volume_binding::check(cluster, profile, pod),
             visits: BASE_NODE_VISITS + nodes.len() / NODES_PER_EXTRA_VISIT,
             node_scores: None,
             totals: Vec::new(),

@@ -8,11 +8,14 @@ mod group;
 mod inter_pod;
 mod local;
 mod node_scores;
+mod pod_affinity;
 mod preempt;
 mod ranking;
 mod rule;
 mod score_bounds;
 mod siblings;
+pub(crate) mod topology_spread;
+pub(crate) mod volume_binding;
 
 pub(crate) use anti_affinity::AntiAffinity;
 pub(crate) use group::Group;

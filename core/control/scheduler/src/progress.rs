@@ -64,7 +64,7 @@ pub(crate) fn is_abandoned() -> bool {
 }
 
 /// Makes a call; `None` on an abandoned thread.
-pub(super) fn during<T>(
+pub(crate) fn during<T>(
     call: Call<'static>,
     pod: &Arc<Object>,
     work: impl FnOnce() -> T,

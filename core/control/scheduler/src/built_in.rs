@@ -1,7 +1,7 @@
 //! The built-in plugins, one at a time, behind the trait [`Plugin`].
 
-use super::{NodeView, Plugin, PodView, SchedulerProfile};
 use crate::Refusal;
+use crate::framework::{NodeView, Plugin, PodView, SchedulerProfile};
 use crate::planner::{Group, OwnPoints};
 use std::sync::OnceLock;
 

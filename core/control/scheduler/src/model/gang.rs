@@ -1,6 +1,6 @@
 //! Gangs: pods that run together or not at all.
 
-/// Pods that run together or not at all, as [`Plugin::gang`](super::Plugin::gang) names them.
+/// Pods that run together or not at all, as [`Plugin::gang`](crate::Plugin::gang) names them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Gang {
