@@ -1,9 +1,9 @@
 //! The built-in plugins, one at a time, behind the trait [`Plugin`].
 
 use crate::Refusal;
-use crate::framework::{NodeView, Plugin, PodView, SchedulerProfile};
+use crate::framework::{NodeView, Plugin, PodView, SchedulerProfile, Weight};
 use crate::planner::{Group, OwnPoints};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 /// A built-in plugin, as [`SchedulerProfile::wrap`] hands it to the plugin that replaces it.
 ///
@@ -46,6 +46,23 @@ pub struct BuiltIn {
 /// What a [`BuiltIn`] computes once for a pod.
 #[derive(Debug, Default)]
 pub struct BuiltInState(OnceLock<Group>);
+
+impl SchedulerProfile {
+    /// Replaces a built-in plugin by one that is made from it; [`BuiltIn`] has an example. The built-in plugin keeps
+    /// the weight and the settings that it has at this point.
+    ///
+    /// # Panics
+    /// The name is not among [`BuiltIn::NAMES`].
+    #[must_use]
+    pub fn wrap<P: Plugin>(mut self, name: &str, wrapper: impl FnOnce(BuiltIn) -> P) -> Self {
+        let mut plugins = std::mem::take(&mut self.plugins);
+        plugins.insert(0, (Arc::new(wrapper(BuiltIn::of(&self, name))), Weight::Included));
+        let volumes = self.enabled.volumes;
+        let mut rest = self.without(name);
+        (rest.plugins, rest.enabled.volumes) = (plugins, volumes);
+        rest
+    }
+}
 
 impl BuiltIn {
     /// The built-in plugins that filter or score nodes.

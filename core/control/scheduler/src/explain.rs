@@ -3,7 +3,8 @@
 
 use crate::cluster::Cluster;
 use crate::entry::PodEntry;
-use crate::planner::{Group, POINT, Planner};
+use crate::framework::POINT;
+use crate::planner::{Group, Planner};
 use crate::set_aside::SetAside;
 use crate::{PodInfo, SchedulerProfile};
 use quorate_kinds::Pod;

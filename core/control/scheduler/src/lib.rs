@@ -5,6 +5,21 @@
 //!
 //! Applications add a [`Plugin`] to a [`SchedulerProfile`], or wrap a [`BuiltIn`] one.
 //!
+//! A part uses only those above it in this table:
+//!
+//! | part | job |
+//! |---|---|
+//! | `error`, `amounts`, `model` | describe pods, nodes and refusals, as applications see them |
+//! | `signature`, `demand`, `entry` | read the rest of a pod, and tell which pods are interchangeable |
+//! | `progress`, `set_aside` | leave out an object at which the scheduler blocks or panics |
+//! | `volumes`, `cluster` | keep claims, nodes and pods up to date, with their indexes |
+//! | `plugins` | filter and score one node for one pod |
+//! | `framework` | calls the plugins of applications, and combines plugins to profiles |
+//! | `planner` | chooses nodes, with pod affinity, topology spread, volume binding and preemption |
+//! | `built_in` | presents each built-in plugin to one that wraps it |
+//! | `queue`, `driver` | order pending pods, plan them, and write their bindings |
+//! | `plan`, `explain` | say what the scheduler would do, and why |
+//!
 //! Invariants: a plan never over-commits a node, not even within one batch; the same state and pods
 //! lead to the same plan; for every pod that is not placed, the reason of every node is reported.
 
@@ -33,13 +48,13 @@ pub use built_in::{BuiltIn, BuiltInState};
 pub use driver::{Scheduler, SchedulerOptions};
 pub use error::Error;
 pub use explain::{Explanation, NodePoints, explain};
-pub use framework::{
-    NodeView, Permit, Plugin, PodView, Refusal, SchedulerProfile, ScoringStrategy,
-};
+pub use framework::{NodeView, Permit, Plugin, PodView, SchedulerProfile, ScoringStrategy};
 #[expect(deprecated, reason = "they are released")]
 pub use legacy::{
     Decision, Filter, Judge, NodeFilter, PreFilter, Profile, Room, Score, filters, plan, scores,
 };
-pub use model::{ClusterState, Gang, NodeInfo, Nomination, PodInfo, placement};
-pub use plan::{Planned, Unschedulable};
+pub use model::{
+    ClusterState, Gang, NodeInfo, Nomination, PodInfo, Refusal, Unschedulable, placement,
+};
+pub use plan::Planned;
 pub use volumes::volume_fits;

@@ -4,14 +4,13 @@ use crate::cluster::Cluster;
 use crate::driver::{DryRun, Placed};
 use crate::queue::Order;
 use crate::set_aside::SetAside;
-use crate::{ClusterState, PodInfo, PodView, Refusal, SchedulerProfile};
+use crate::{ClusterState, PodInfo, PodView, SchedulerProfile};
 use quorate_kinds::Pod;
 use quorate_reconcile::Cache;
 use quorate_resources::{FieldError, Kind, Object};
 use quorate_types::ObjectKey;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 
 /// What the scheduler would do with a pod.
@@ -26,27 +25,6 @@ pub struct Planned {
     pub nominated_node: Option<String>,
     /// The pods that are evicted for it.
     pub victims: Vec<ObjectKey>,
-}
-
-/// Why no node can take a pod: the reasons, each with the number of nodes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unschedulable {
-    /// Number of nodes.
-    pub nodes: usize,
-    /// Nodes by reason.
-    pub reasons: BTreeMap<Refusal, usize>,
-}
-
-impl fmt::Display for Unschedulable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "0/{} nodes are available", self.nodes)?;
-        let mut separator = ": ";
-        for (reason, count) in &self.reasons {
-            write!(f, "{separator}{count} {}", reason.0)?;
-            separator = ", ";
-        }
-        f.write_str(".")
-    }
 }
 
 impl SchedulerProfile {

@@ -23,12 +23,12 @@ pub(crate) use classes::Classes;
 pub(crate) use domains::{Domains, ZONE};
 pub(crate) use event::ClusterEvent;
 pub(crate) use node_extra::{NodeExtra, assumed};
+pub(crate) use read::Budget;
 pub(crate) use replicas::Replicas;
 pub(crate) use sections::{Section, Sections};
 pub(crate) use selections::{PodRule, Selected};
 
 use crate::entry::PodEntry;
-use crate::planner::Budget;
 use crate::signature::Signature;
 use crate::volumes::Volumes;
 use crate::{ClusterState, Gang, NodeInfo};

@@ -3,7 +3,6 @@
 use super::{Cluster, ClusterEvent, NodeExtra};
 use crate::entry::PodEntry;
 use crate::model::state::{bound_node, has_ended};
-use crate::planner::Budget;
 use crate::set_aside::{SetAside, working_on};
 use crate::volumes::Volumes;
 use crate::{NodeInfo, PodInfo, placement};
@@ -14,8 +13,16 @@ use quorate_kinds::{
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Kind, Object, Typed};
 use quorate_seams::bug;
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::{GroupKind, ObjectKey, Selector};
 use std::sync::Arc;
+
+/// A PodDisruptionBudget.
+#[derive(Clone, Debug)]
+pub(crate) struct Budget {
+    pub(crate) pods: Selector,
+    /// How many of its pods may be evicted now.
+    pub(crate) allowed: i64,
+}
 
 impl Cluster {
     /// Reads everything but the pods. With plugins of the application, the pods on nodes will be

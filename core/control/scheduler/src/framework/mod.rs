@@ -7,8 +7,8 @@ mod strategy;
 mod view;
 
 pub(crate) use any_plugin::CycleState;
-pub use plugin::{Permit, Plugin, Refusal};
+pub use plugin::{Permit, Plugin};
 pub use profile::SchedulerProfile;
-pub(crate) use profile::{Weight, limited};
+pub(crate) use profile::{POINT, Weight, limited};
 pub use strategy::ScoringStrategy;
 pub use view::{NodeView, PodView};

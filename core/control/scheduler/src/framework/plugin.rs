@@ -1,7 +1,7 @@
 //! The trait of scheduler plugins: one method for each extension point.
 
 use super::{NodeView, PodView};
-use crate::{ClusterState, Gang, Nomination};
+use crate::{ClusterState, Gang, Nomination, Refusal};
 use quorate_resources::Change;
 use std::fmt;
 use std::time::Duration;
@@ -185,7 +185,3 @@ pub enum Permit {
     /// Not on this node.
     Deny(Refusal),
 }
-
-/// Why a node cannot take a pod, as `kubectl describe pod` shows it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Refusal(pub String);

@@ -4,13 +4,15 @@ use super::any_plugin::AnyPlugin;
 use super::{Plugin, PodView, ScoringStrategy};
 use crate::entry::PodEntry;
 use crate::placement::node_terms;
-use crate::planner::POINT;
 use crate::plugins::NodeCheck;
 use crate::signature::Signer;
-use crate::{BuiltIn, Gang, PodInfo};
+use crate::{Gang, PodInfo};
 use quorate_kinds::NodeSelector;
 use std::sync::Arc;
 
+/// One point of a plugin, in the units of the sums: integers that still express fractions of a
+/// point.
+pub(crate) const POINT: i64 = 100;
 /// The largest absolute weight, so that sums of scores cannot overflow.
 const MAX_WEIGHT: i64 = 1_000_000;
 /// The same limit for scores that are weighted already. A built-in plugin adds one score for each rule of a pod.
@@ -21,7 +23,7 @@ const MAX_POINTS: i64 = 1000 * MAX_WEIGHT * 100 * POINT;
 pub(crate) enum Weight {
     /// They range from 0 to 100, and are multiplied by this.
     Factor(i64),
-    /// They are weighted already, like those of the [`BuiltIn`] that the plugin wraps.
+    /// They are weighted already, like those of the [`BuiltIn`](crate::BuiltIn) that the plugin wraps.
     Included,
 }
 
@@ -148,20 +150,6 @@ impl SchedulerProfile {
     pub fn weighted_plugin(mut self, plugin: impl Plugin, weight: i64) -> Self {
         self.plugins.push((Arc::new(plugin), Weight::Factor(limited(weight))));
         self
-    }
-
-    /// Replaces a built-in plugin by one that is made from it; [`BuiltIn`] has an example. The built-in plugin keeps
-    /// the weight and the settings that it has at this point.
-    ///
-    /// # Panics
-    /// The name is not among [`BuiltIn::NAMES`].
-    #[must_use]
-    pub fn wrap<P: Plugin>(mut self, name: &str, wrapper: impl FnOnce(BuiltIn) -> P) -> Self {
-        let mut plugins = std::mem::take(&mut self.plugins);
-        plugins.insert(0, (Arc::new(wrapper(BuiltIn::of(&self, name))), Weight::Included));
-        let volumes = self.enabled.volumes;
-        let rest = self.without(name);
-        Self { plugins, enabled: Enabled { volumes, ..rest.enabled }, ..rest }
     }
 
     /// Adds all plugins of the application from another profile.

@@ -4,7 +4,7 @@ use super::random_tests::{nodes, pods, seeded};
 use super::*;
 use crate::filters::{PodAffinity, TopologySpread};
 use crate::{
-    BuiltIn, BuiltInState, Decision, NodeInfo, NodeView, Plugin, PodView, PreFilter,
+    BuiltIn, BuiltInState, Decision, NodeInfo, NodeView, Plugin, PodView, PreFilter, Refusal,
     ScoringStrategy,
 };
 use proptest::prelude::*;

@@ -2,7 +2,7 @@
 
 use crate::cluster::{NodeExtra, assumed};
 use crate::entry::PodEntry;
-use crate::framework::SchedulerProfile;
+use crate::framework::{POINT, SchedulerProfile};
 use crate::plugins::{fit, scores};
 use crate::{NodeInfo, PodInfo, Refusal};
 use quorate_kinds::tolerates;
@@ -14,9 +14,6 @@ pub(crate) const REFUSED: i64 = i64::MIN / 64;
 pub(crate) const fn is_feasible(points: i64) -> bool {
     points > REFUSED / 2
 }
-/// One point of a plugin, in the units of the sums: integers that still express fractions of a
-/// point.
-pub(crate) const POINT: i64 = 100;
 
 /// The range of image sizes over which the score grows, in bytes per container.
 const IMAGE_SIZE_RANGE: (i64, i64) = (23 << 20, 1000 << 20);

@@ -17,13 +17,8 @@ mod siblings;
 pub(crate) mod topology_spread;
 pub(crate) mod volume_binding;
 
-pub(crate) use anti_affinity::AntiAffinity;
 pub(crate) use group::Group;
-pub(crate) use local::{POINT, Refused};
-pub(crate) use preempt::Budget;
 pub(crate) use ranking::OwnPoints;
-pub(crate) use rule::{ABSENT, Kind, Rule};
-pub(crate) use siblings::Siblings;
 
 use crate::cluster::Cluster;
 use crate::entry::PodEntry;

@@ -1,9 +1,10 @@
 //! The plugin `InterPodAffinity`: affinity and anti-affinity between pods.
 
+use super::anti_affinity::AntiAffinity;
+use super::rule::{Kind, Rule};
 use crate::cluster::{Cluster, Domains, PodRule, Selected};
 use crate::entry::PodEntry;
 use crate::placement::PodTerm;
-use crate::planner::{AntiAffinity, Kind, Rule};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -9,25 +9,17 @@
 use super::Group;
 use super::local;
 use super::ranking::OwnPoints;
-use crate::cluster::{Cluster, NodeExtra};
+use crate::cluster::{Budget, Cluster, NodeExtra};
 use crate::entry::{NOT_STARTED, PodEntry};
 use crate::framework::{PodView, SchedulerProfile};
 use crate::{Amounts, NodeInfo, Nomination, PodInfo};
-use quorate_types::{ObjectKey, Selector};
+use quorate_types::ObjectKey;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The most nodes on which evictions are tried out. Enough to find a good one in a large cluster.
 const MAX_CANDIDATE_NODES: usize = 100;
-
-/// A PodDisruptionBudget.
-#[derive(Clone, Debug)]
-pub(crate) struct Budget {
-    pub(crate) pods: Selector,
-    /// How many of its pods may be evicted now.
-    pub(crate) allowed: i64,
-}
 
 /// The budgets that cover a pod.
 fn budgets_of<'c>(

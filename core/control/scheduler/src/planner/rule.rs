@@ -1,9 +1,10 @@
 //! Rules about topology domains: each adds the same points to all nodes of a domain, or refuses all
 //! of them.
 
-use super::local::{POINT, REFUSED};
+use super::local::REFUSED;
 use crate::Refusal;
 use crate::cluster::Domains;
+use crate::framework::POINT;
 use crate::plugins::scores;
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! Spreads the pods of a controller over the nodes: the more of them a node has, the fewer points it gets.
 
-use super::local::POINT;
 use crate::PodInfo;
 use crate::cluster::{Cluster, Replicas};
 use crate::entry::PodEntry;
+use crate::framework::POINT;
 use crate::plugins::scores;
 use quorate_types::Uid;
 use std::sync::Arc;

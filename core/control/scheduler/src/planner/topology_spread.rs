@@ -1,11 +1,13 @@
 //! The plugin `PodTopologySpread`: topology spread constraints.
 
+use super::OwnPoints;
+use super::rule::{ABSENT, Kind, Rule};
+use super::siblings::Siblings;
 use crate::PodInfo;
 use crate::cluster::{Cluster, Domains, PodRule, Selected};
 use crate::demand::NodePolicy;
 use crate::entry::PodEntry;
 use crate::placement::SpreadRule;
-use crate::planner::{ABSENT, Kind, OwnPoints, Rule, Siblings};
 use std::iter;
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! Filter: the node can access the pod's persistent volumes.
 
+use super::local::Refused;
 use crate::cluster::Cluster;
 use crate::entry::PodEntry;
 use crate::placement::NodeTerm;
-use crate::planner::Refused;
 use crate::{ClusterState, NodeInfo, PodInfo, Refusal, SchedulerProfile};
 use quorate_types::ObjectKey;
 
