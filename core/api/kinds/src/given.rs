@@ -5,12 +5,10 @@
 //! Services have their own rules in the network's admission, because their fields change with their
 //! type.
 
-use crate::amounts::quantity;
 use crate::default::JOB_LABELS;
-use crate::image;
-use crate::json::{Fields, child_mut, child_or_new, fill, fill_empty, is_empty, items_mut};
+use crate::json::{Fields, child_mut, child_or_new, fill, is_empty};
+use crate::legacy::{keep_former_defaults, keep_pull_policies};
 use serde_json::Value;
-use std::collections::BTreeMap;
 
 /// Fields of the spec, by API version and kind.
 const GIVEN: &[(&str, &str, &[&str])] = &[
@@ -78,64 +76,6 @@ fn keep_of_job(spec: &mut Fields, present: &Value) {
             && let Some(labels) = child_or_new(metadata, "labels")
         {
             fill(labels, name, value.clone());
-        }
-    }
-}
-
-/// Keeps `Always` for names that are not image references, such as paths: former versions chose it.
-fn keep_pull_policies(spec: &mut Fields, present: &Value) {
-    for list in ["containers", "initContainers"] {
-        let former = present[list].as_array().into_iter().flatten();
-        for (container, former) in items_mut(spec, list).zip(former) {
-            if former["imagePullPolicy"] == "Always"
-                && container.get("image") == former.get("image")
-                && former["image"].as_str().is_some_and(|name| !image::is_reference(name))
-            {
-                fill_empty(container, "imagePullPolicy", "Always");
-            }
-        }
-    }
-}
-
-/// Keeps values that templates got as defaults in former versions and that now only pods get.
-/// Otherwise an unchanged manifest would replace all pods.
-fn keep_former_defaults(template: &mut Fields, present: &Value) {
-    keep_pull_policies(template, present);
-    let grace = "terminationGracePeriodSeconds";
-    let is_negative = template.get(grace).and_then(Value::as_i64).is_some_and(i64::is_negative);
-    if is_negative && present[grace] == 1 {
-        template.insert(grace.to_owned(), 1.into());
-    }
-    let links = "enableServiceLinks";
-    if present[links] == true {
-        template.entry(links).or_insert(true.into());
-    }
-    for list in ["containers", "initContainers"] {
-        let former = present[list].as_array().map(Vec::as_slice).unwrap_or_default();
-        let mut former: BTreeMap<_, _> =
-            former.iter().rev().map(|one| (one["name"].as_str().map(str::to_owned), one)).collect();
-        for container in items_mut(template, list) {
-            let name = container.get("name").and_then(Value::as_str).map(str::to_owned);
-            if let Some(former) = former.remove(&name) {
-                keep_requests(container, &former["resources"]);
-            }
-        }
-    }
-}
-
-/// Keeps requests that were derived from limits, if those limits are unchanged.
-fn keep_requests(container: &mut Fields, former: &Value) {
-    let Some(resources) = container.get_mut("resources").and_then(Value::as_object_mut) else {
-        return;
-    };
-    let limits = resources.get("limits").and_then(Value::as_object).cloned().unwrap_or_default();
-    for (name, limit) in limits {
-        let is_kept = |list: &str| quantity(&former[list][&name]) == quantity(&limit);
-        if is_kept("limits")
-            && is_kept("requests")
-            && let Some(requests) = child_or_new(resources, "requests")
-        {
-            requests.entry(name).or_insert(limit);
         }
     }
 }

@@ -52,6 +52,7 @@ pub mod idling;
 mod image;
 mod info;
 mod json;
+mod legacy;
 mod merge;
 mod node_selector;
 pub mod restore;
@@ -76,7 +77,7 @@ pub use equivalent::{same_resources, same_template};
 pub use given::keep_given;
 pub use info::registry;
 pub use k8s_openapi;
-pub use node_selector::selects_node;
+pub use node_selector::{meets_node_requirement, selects_node};
 #[cfg(feature = "schemas")]
 pub use schema::schemas;
 pub use selection::{

@@ -14,10 +14,11 @@ pub fn selects_node(
     selector.node_selector_terms.iter().any(|term| {
         let by_label = term.match_expressions.as_deref().unwrap_or_default();
         let by_field = term.match_fields.as_deref().unwrap_or_default();
-        let label = |one: &NodeSelectorRequirement| holds(one, labels.get(&one.key));
+        let label =
+            |one: &NodeSelectorRequirement| holds(one, labels.get(&one.key).map(String::as_str));
         // `metadata.name` is the only field that can be selected.
         let field = |one: &NodeSelectorRequirement| {
-            holds(one, (one.key == "metadata.name").then(|| name.to_owned()).as_ref())
+            holds(one, (one.key == "metadata.name").then_some(name))
         };
         !(by_label.is_empty() && by_field.is_empty())
             && by_label.iter().all(label)
@@ -25,19 +26,24 @@ pub fn selects_node(
     })
 }
 
-fn holds(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
+fn holds(requirement: &NodeSelectorRequirement, value: Option<&str>) -> bool {
     let values = requirement.values.as_deref().unwrap_or_default();
-    let number = |text: Option<&String>| text.and_then(|text| text.parse::<i64>().ok());
-    let compared = |wanted: fn(i64, i64) -> bool| {
-        number(value).zip(number(values.first())).is_some_and(|(own, bound)| wanted(own, bound))
-    };
-    match requirement.operator.as_str() {
-        "In" => value.is_some_and(|value| values.contains(value)),
-        "NotIn" => value.is_none_or(|value| !values.contains(value)),
+    meets_node_requirement(&requirement.operator, values, value)
+}
+
+/// Whether the value of a node's label or field meets a requirement with this operator and these values.
+#[doc(hidden)]
+#[must_use]
+pub fn meets_node_requirement(operator: &str, values: &[String], value: Option<&str>) -> bool {
+    let listed = || value.is_some_and(|value| values.iter().any(|one| one == value));
+    let numbers = || value?.parse::<i64>().ok().zip(values.first()?.parse::<i64>().ok());
+    match operator {
+        "In" => listed(),
+        "NotIn" => !listed(),
         "Exists" => value.is_some(),
         "DoesNotExist" => value.is_none(),
-        "Gt" => compared(|own, bound| own > bound),
-        "Lt" => compared(|own, bound| own < bound),
+        "Gt" => numbers().is_some_and(|(value, bound)| value > bound),
+        "Lt" => numbers().is_some_and(|(value, bound)| value < bound),
         _ => false,
     }
 }

@@ -91,17 +91,13 @@ fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-fn containers<'s>(spec: &'s Value, field: &str) -> impl Iterator<Item = &'s Value> + use<'s> {
-    items(&spec[field])
-}
-
 fn texts<'v>(items: impl Iterator<Item = &'v Value>, field: &str) -> Vec<String> {
     items.filter_map(|item| item[field].as_str()).map(str::to_owned).collect()
 }
 
 /// The images of all containers, as nodes name them: with a tag.
 fn images(spec: &Value) -> Vec<String> {
-    let containers = containers(spec, "initContainers").chain(containers(spec, "containers"));
+    let containers = items(&spec["initContainers"]).chain(items(&spec["containers"]));
     let mut images = texts(containers, "image");
     for image in &mut images {
         let name = image.rsplit('/').next().unwrap_or_default();
@@ -124,8 +120,8 @@ fn policy(rule: &TopologySpreadConstraint) -> NodePolicy {
 }
 
 fn ports(spec: &Value) -> Vec<HostPort> {
-    let sidecars = containers(spec, "initContainers").filter(|container| is_sidecar(container));
-    let running = containers(spec, "containers").chain(sidecars);
+    let sidecars = items(&spec["initContainers"]).filter(|container| is_sidecar(container));
+    let running = items(&spec["containers"]).chain(sidecars);
     let on_host = spec["hostNetwork"] == true;
     let number = |port: &Value, field: &str| port[field].as_i64().filter(|port| *port > 0);
     let occupied = |port: &Value| {

@@ -3,33 +3,13 @@
 
 use super::{built_in, short};
 use crate::{column, default, merge, types, validate};
-use quorate_resources::KindInfo;
 use quorate_resources::policy::expression_faults;
+use quorate_resources::{KindInfo, Object};
 
 pub(super) fn kinds() -> Vec<KindInfo> {
     vec![
-        KindInfo {
-            status: false,
-            default: default::mutating_webhooks,
-            validate: |it, old| {
-                [validate::webhooks(it, old).into(), expression_faults(it)].concat()
-            },
-            merge_keys: merge::WEBHOOKS,
-            categories: short(&["api-extensions"]),
-            columns: column::admission::WEBHOOKS,
-            ..built_in::<types::MutatingWebhookConfiguration>()
-        },
-        KindInfo {
-            status: false,
-            default: default::validating_webhooks,
-            validate: |it, old| {
-                [validate::webhooks(it, old).into(), expression_faults(it)].concat()
-            },
-            merge_keys: merge::WEBHOOKS,
-            categories: short(&["api-extensions"]),
-            columns: column::admission::WEBHOOKS,
-            ..built_in::<types::ValidatingWebhookConfiguration>()
-        },
+        webhooks(built_in::<types::MutatingWebhookConfiguration>(), default::mutating_webhooks),
+        webhooks(built_in::<types::ValidatingWebhookConfiguration>(), default::validating_webhooks),
         KindInfo {
             default: default::admission_policy,
             validate: |it, old| {
@@ -65,4 +45,16 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             ..built_in::<types::APIService>()
         },
     ]
+}
+
+fn webhooks(kind: KindInfo, default: fn(&mut Object)) -> KindInfo {
+    KindInfo {
+        status: false,
+        default,
+        validate: |it, old| [validate::webhooks(it, old).into(), expression_faults(it)].concat(),
+        merge_keys: merge::WEBHOOKS,
+        categories: short(&["api-extensions"]),
+        columns: column::admission::WEBHOOKS,
+        ..kind
+    }
 }

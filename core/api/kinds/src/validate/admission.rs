@@ -216,7 +216,7 @@ fn one_parameter(reference: &At<'_>, faults: &mut Faults) {
         }
         (false, true) => {
             for at in [name, selector] {
-                table::forbid(&at, "name and selector are mutually exclusive", faults);
+                faults.push(at.forbidden("name and selector are mutually exclusive"));
             }
         }
         _ => {}

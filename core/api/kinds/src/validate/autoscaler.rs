@@ -53,7 +53,7 @@ pub(crate) fn autoscaler(object: &Object, _old: Option<&Object>) -> Faults {
     table::value(&least, &[AtLeast(i64::from(!may_be_zero))], &mut faults);
     if least.integer() == Some(0) && !may_be_zero {
         let message = "must have an Object or External metric for minReplicas to be 0";
-        table::forbid(&metrics, message, &mut faults);
+        faults.push(metrics.forbidden(message));
     }
     faults
 }
@@ -140,7 +140,7 @@ fn metric(metric: &At<'_>, faults: &mut Faults) {
         if source.kind == kind.text() && !at.is_set() {
             faults.push(at.required("must be set for a metric of this type"));
         } else if source.kind != kind.text() && at.is_set() && given.len() > 1 {
-            table::forbid(&at, "must not be set for a metric of another type", faults);
+            faults.push(at.forbidden("must not be set for a metric of another type"));
         }
     }
 }
@@ -155,7 +155,7 @@ fn source(source: &Source, at: &At<'_>, faults: &mut Faults) {
             faults.push(target.field(source.targets[0]).required(&format!("must set {names}")));
         }
         (2, Some(name)) => {
-            table::forbid(&target.field(name), format!("must set either {names}"), faults);
+            faults.push(target.field(name).forbidden(format!("must set either {names}")));
         }
         _ => {}
     }

@@ -2,7 +2,7 @@
 
 use super::rule::Check::{Between, OneOf, Text, With};
 use super::rule::{Check, NOT_NEGATIVE, Rules, follow, if_set, optional, required};
-use super::{Faults, fixed, job_policy, pod, pod_update, selector, status, unsupported};
+use super::{Faults, fixed, formats, job_policy, pod, pod_update, selector, status, unsupported};
 use crate::cron::Schedule;
 use crate::default::JOB_LABELS;
 use crate::equivalent::{equivalent, fields};
@@ -152,11 +152,7 @@ fn indexed(spec: &At<'_>, faults: &mut Faults) {
 }
 
 fn is_controller_name(text: &str) -> bool {
-    let fits = |c: char| c.is_ascii_alphanumeric() || "/-._~%!$&'()*+,;=:".contains(c);
-    let Some((domain, path)) = text.split_once('/').filter(|_| text.len() <= 63) else {
-        return false;
-    };
-    name::check_dns_subdomain(domain).is_ok() && !path.is_empty() && path.chars().all(fits)
+    text.len() <= 63 && formats::domain_prefixed_path(text).is_ok()
 }
 
 fn unchanged(new: &At<'_>, old: &Object, faults: &mut Faults) {

@@ -60,16 +60,12 @@ pub(crate) fn signing_request(object: &Object, old: Option<&Object>) -> Faults {
     for kind in FINAL {
         if has(&before.field("conditions"), kind) && !has(&conditions, kind) {
             let message = format!("updates may not remove a condition of type {kind:?}");
-            table::forbid(&conditions, message, &mut faults);
+            faults.push(conditions.forbidden(message));
         }
     }
     let (certificate, issued) = (now.field("certificate"), before.field("certificate"));
     if !issued.is_empty() && certificate.value != issued.value {
-        table::forbid(
-            &certificate,
-            "updates may not modify existing certificate content",
-            &mut faults,
-        );
+        faults.push(certificate.forbidden("updates may not modify existing certificate content"));
     }
     faults
 }

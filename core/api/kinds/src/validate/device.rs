@@ -166,7 +166,7 @@ pub(crate) fn resource_claim(object: &Object, old: Option<&Object>) -> Faults {
     );
     results.items().for_each(|result| reference(&result.field("request"), &names, &mut faults));
     if !allocation.is_set() && !reserved.is_empty() {
-        table::forbid(&reserved, "may not be specified when `allocation` is not set", &mut faults);
+        faults.push(reserved.forbidden("may not be specified when `allocation` is not set"));
     }
     let id =
         |at: &At<'_>| ["driver", "pool", "device"].map(|name| at.field(name).text().to_owned());

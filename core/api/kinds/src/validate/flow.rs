@@ -96,7 +96,7 @@ fn subject(subject: &At<'_>, faults: &mut Faults) {
             (true, true) => table::fields(&at, rules, faults),
             (true, false) => faults.push(at.required(&format!("must be set for the kind {kind}"))),
             (false, true) => {
-                table::forbid(&at, format!("may only be set for the kind {kind}"), faults);
+                faults.push(at.forbidden(format!("may only be set for the kind {kind}")));
             }
             (false, false) => {}
         }

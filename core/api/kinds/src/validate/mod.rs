@@ -95,12 +95,7 @@ fn port_number(at: &At<'_>, faults: &mut Faults) {
 /// Checks a port name: at most 15 lower case letters, digits and single dashes, with a letter.
 fn port_name(at: &At<'_>, faults: &mut Faults) {
     let name = at.text();
-    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    let ok = name.len() <= 15
-        && name.chars().all(plain)
-        && name.contains(|c: char| c.is_ascii_lowercase())
-        && !(name.starts_with('-') || name.ends_with('-') || name.contains("--"));
-    if !name.is_empty() && !ok {
+    if !name.is_empty() && formats::port_name(name).is_err() {
         let rule = "must be at most 15 lower case letters, digits and single '-', with a letter";
         faults.push(at.invalid(format!("{name:?} is not a valid port name: {rule}")));
     }

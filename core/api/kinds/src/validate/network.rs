@@ -66,7 +66,7 @@ fn one_peer(at: &At<'_>, faults: &mut Faults) {
         (false, false) => {
             faults.push(at.required("must have a podSelector, a namespaceSelector or an ipBlock"));
         }
-        (true, true) => table::forbid(at, "may not specify both ipBlock and another peer", faults),
+        (true, true) => faults.push(at.forbidden("may not specify both ipBlock and another peer")),
         _ => {}
     }
 }

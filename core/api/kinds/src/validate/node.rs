@@ -30,7 +30,7 @@ pub(crate) fn node(object: &Object, old: Option<&Object>) -> Faults {
         let (new, old) = (table::at(object, path), table::at(old, path));
         if !old.is_empty() && new.value != old.value {
             let message = format!("node updates may not change {path} except from \"\" to valid");
-            table::forbid(&new, message, &mut faults);
+            faults.push(new.forbidden(message));
         }
     }
     table::unchanged(object, Some(old), &["spec.externalID"], &mut faults);

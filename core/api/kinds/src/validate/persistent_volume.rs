@@ -138,14 +138,14 @@ pub(crate) fn volume(object: &Object, old: Option<&Object>) -> Faults {
     };
     if SOURCES.iter().any(|(name, _)| !same(&source(&spec, name), &source(&before, name))) {
         let message = "spec.persistentvolumesource is immutable after creation";
-        table::forbid(&spec.field("persistentvolumesource"), message, &mut faults);
+        faults.push(spec.field("persistentvolumesource").forbidden(message));
     }
     for name in ["volumeMode", "nodeAffinity"].into_iter().filter(|it| before.field(it).is_set()) {
         immutable(&table::renamed(&spec.field(name), name), &before.field(name), &mut faults);
     }
     let class = spec.field("volumeAttributesClassName");
     if !class.is_set() && before.field("volumeAttributesClassName").is_set() {
-        table::forbid(&class, "may not be removed once it is set", &mut faults);
+        faults.push(class.forbidden("may not be removed once it is set"));
     }
     faults
 }
@@ -161,7 +161,7 @@ fn sources(spec: &At<'_>, faults: &mut Faults) {
     }
     for (name, _) in given {
         let at = spec.field(&name.replace("cephfs", "cephFS"));
-        table::forbid(&at, "may not specify more than 1 volume type", faults);
+        faults.push(at.forbidden("may not specify more than 1 volume type"));
     }
     if spec.field("volumeAttributesClassName").is_set() && !spec.field("csi").is_set() {
         faults.push(spec.field("csi").required("must be set with volumeAttributesClassName"));
@@ -185,7 +185,7 @@ fn stand_alone(spec: &At<'_>, faults: &mut Faults) {
     let (path, policy) =
         (spec.field("hostPath").field("path"), spec.field("persistentVolumeReclaimPolicy"));
     if policy.text() == "Recycle" && !path.is_empty() && path.text().trim_matches('/').is_empty() {
-        table::forbid(&policy, "may not be 'Recycle' for a hostPath mount of '/'", faults);
+        faults.push(policy.forbidden("may not be 'Recycle' for a hostPath mount of '/'"));
     }
 }
 

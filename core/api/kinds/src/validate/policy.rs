@@ -58,7 +58,7 @@ pub(crate) fn priority_class(object: &Object, old: Option<&Object>) -> Faults {
         }
     } else if old.is_none() && number > MAX_USER_PRIORITY {
         let message = format!("must not be more than {MAX_USER_PRIORITY}, is {number}");
-        table::forbid(&value, message, &mut faults);
+        faults.push(value.forbidden(message));
     }
     table::unchanged(object, old, &["value", "preemptionPolicy"], &mut faults);
     faults

@@ -37,7 +37,7 @@ fn frozen(object: &Object, old: Option<&Object>, fields: &[&str], faults: &mut F
     for name in fields {
         let (new, old) = (At::top(object, name), At::top(old, name));
         if new.value != old.value && !(new.is_empty() && old.is_empty()) {
-            table::forbid(&new, "field is immutable when `immutable` is set", faults);
+            faults.push(new.forbidden("field is immutable when `immutable` is set"));
         }
     }
 }

@@ -246,6 +246,6 @@ fn update(new: &At<'_>, old: &At<'_>, faults: &mut Faults) {
     let port = "healthCheckNodePort";
     let had_port = has_health_check(old) && !old.field(port).is_empty();
     if had_port && has_health_check(new) && differs(port) {
-        table::forbid(&new.field(port), "field is immutable", faults);
+        faults.push(new.field(port).forbidden("field is immutable"));
     }
 }

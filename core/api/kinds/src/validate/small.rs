@@ -64,7 +64,7 @@ fn overhead(at: &At<'_>, faults: &mut Faults) {
             faults.push(amount.invalid("must be a multiple of the page size"));
         }
         if !limits.field("cpu").is_set() && !limits.field("memory").is_set() {
-            table::forbid(at, "HugePages require cpu or memory", faults);
+            faults.push(at.forbidden("HugePages require cpu or memory"));
         }
     }
 }

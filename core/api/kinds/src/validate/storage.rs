@@ -78,7 +78,7 @@ fn access_modes(modes: &At<'_>, faults: &mut Faults) {
     }
     let given = table::texts(modes);
     if given.contains(&"ReadWriteOncePod") && given.iter().any(|mode| known[..3].contains(mode)) {
-        table::forbid(modes, "may not use ReadWriteOncePod with other access modes", faults);
+        faults.push(modes.forbidden("may not use ReadWriteOncePod with other access modes"));
     }
 }
 
@@ -127,13 +127,13 @@ fn claim_update(object: &Object, old: &Object, faults: &mut Faults) {
     let resized = lists.filter(|list| amounts(&spec, list) != amounts(&before, list));
     paths.extend(resized.map(|list| format!("spec.resources.{list}")));
     if !paths.is_empty() {
-        table::forbid(&spec, format!("{CLAIM_UPDATES}: {} differs", paths.join(", ")), faults);
+        faults.push(spec.forbidden(format!("{CLAIM_UPDATES}: {} differs", paths.join(", "))));
     }
     let size = table::at(object, "spec.resources.requests.storage");
     let former = |path: &str| quantity(&table::at(old, path));
     if quantity(&size) < former(&size.path) && quantity(&size) <= former("status.capacity.storage")
     {
-        table::forbid(&size, "field can not be less than status.capacity", faults);
+        faults.push(size.forbidden("field can not be less than status.capacity"));
     }
     immutable(
         &table::renamed(&spec.field("volumeMode"), "volumeMode"),

@@ -114,11 +114,6 @@ pub(super) fn format(at: &At<'_>, text: &str, format: Format, faults: &mut Fault
     faults.extend(format(text).err().map(|error| at.invalid(error.to_string())));
 }
 
-/// Adds the error of a field that may not be set.
-pub(super) fn forbid(at: &At<'_>, message: impl Into<String>, faults: &mut Faults) {
-    faults.push(at.fault(FieldReason::Forbidden, message));
-}
-
 fn first_name(path: &str) -> (&str, &str) {
     path.split_at(path.find(['.', '?', '[', '{']).unwrap_or(path.len()))
 }
@@ -154,7 +149,7 @@ fn apply(mut at: At<'_>, rules: &[Rule], base: &str, faults: &mut Faults) {
             Rule::Required | Rule::Optional | Rule::If(..) | Rule::Unless(..) => {}
             Rule::As(path) if base.is_empty() => at.path = path.to_owned(),
             Rule::As(path) => at.path = format!("{base}.{path}"),
-            Rule::Forbidden(message) if at.is_set() => forbid(&at, message, faults),
+            Rule::Forbidden(message) if at.is_set() => faults.push(at.forbidden(message)),
             Rule::OneOf(texts) if !texts.contains(&at.text()) => {
                 faults.push(unsupported(&at, texts));
             }

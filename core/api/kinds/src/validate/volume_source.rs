@@ -1,15 +1,14 @@
 //! Validates the source of a pod's volume. Most of these cannot be mounted here, but a manifest
 //! that is accepted should also be accepted by Kubernetes.
 
-use super::Faults;
 use super::rule::Check::{Any, Between, Fields, Name, OneOf, Text, With};
 use super::rule::{Check, DNS_LABEL, Rules, SUBDOMAIN, follow, if_set, optional, required};
 use super::volume::{self, NO_WAY_BACK, RELATIVE};
+use super::{Faults, formats};
 use crate::amounts::quantity;
 use crate::json::At;
 use quorate_resources::FieldReason;
 use quorate_types::Quantity;
-use quorate_types::name::{self, NameError};
 
 const BYTE: Check = Between(0, 255);
 const NAMED: Check = Fields(&[required("name", Any)]);
@@ -77,7 +76,8 @@ const STORAGE_OS: Rules = &[
 ];
 const SCALE_IO: Rules =
     &[required("gateway", Any), required("system", Any), required("volumeName", Any)];
-const CSI: Rules = &[required("driver", Name(check_driver)), if_set("nodePublishSecretRef", NAMED)];
+const CSI: Rules =
+    &[required("driver", Name(formats::driver)), if_set("nodePublishSecretRef", NAMED)];
 
 /// Checks that a volume has one source, and that source.
 pub(super) fn check(volume: &At<'_>, faults: &mut Faults) {
@@ -213,11 +213,4 @@ fn csi(at: &At<'_>, faults: &mut Faults) {
     follow(at, CSI, faults);
     let secret = at.holding(&at.value["nodePublishSecretRef"]);
     follow(&secret, const { &[optional("name", SUBDOMAIN)] }, faults);
-}
-
-fn check_driver(driver: &str) -> Result<(), NameError> {
-    match driver.len() {
-        length @ 64.. => Err(NameError::TooLong { limit: 63, length }),
-        _ => name::check_dns_subdomain(&driver.to_lowercase()),
-    }
 }

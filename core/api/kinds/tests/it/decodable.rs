@@ -1,10 +1,9 @@
 //! No write leaves an object that nodes, controllers or Go clients cannot decode.
 
-use crate::{pod, set, shop};
+use crate::{object, pod, put, set, shop};
 use quorate_kinds::Pod;
 use quorate_resources::ownership::ManagedFields;
 use quorate_resources::{DeleteOptions, Kind, Object};
-use quorate_store::{Op, Txn};
 use serde_json::{Value, json};
 
 #[tokio::test]
@@ -34,12 +33,6 @@ async fn times_are_stored_only_as_go_reads_them() {
     let started = set(created, "status", "startTime", json!("2026-01-02 15:04:05z"));
     let stored = objects.update_status(started).await.unwrap();
     assert_eq!(stored.body["status"]["startTime"], "2026-01-02T15:04:05Z");
-}
-
-fn object(api_version: &str, kind: &str, mut body: Value) -> Object {
-    (body["apiVersion"], body["kind"]) = (api_version.into(), kind.into());
-    body["metadata"] = json!({ "name": "a", "namespace": "shop" });
-    Object::from_value(body).unwrap()
 }
 
 fn lease(spec: &Value) -> Object {
@@ -96,8 +89,7 @@ async fn an_object_that_was_stored_with_such_a_value_can_be_read_and_deleted() {
     let mut old = lease(&json!({ "renewTime": "-000001-01-02T15:04:05.000000Z" }));
     old.metadata.finalizers.push("example.com/hold".to_owned());
     let (kind, key) = (old.group_kind(), old.key());
-    let path = objects.registry().resolve(&old.api_version, "Lease").unwrap().storage_key(&key);
-    objects.store().txn(Txn::ops([Op::put(path, json!(old).to_string())])).await.unwrap();
+    put(&objects, &old).await;
     objects.delete(&kind, &key, DeleteOptions::default()).await.unwrap();
     let mut held = objects.get(&kind, &key).await.unwrap();
     held.metadata.finalizers.clear();

@@ -1,8 +1,7 @@
 //! Canonical forms and generations, and objects that earlier versions have stored without them.
 
-use super::{pod, set, shop};
+use super::{pod, put, set, shop};
 use quorate_resources::{Action, DeleteOptions, FieldReason, Object, Objects};
-use quorate_store::{Op, Txn};
 use serde_json::{Value, json};
 
 fn object(value: Value) -> Object {
@@ -13,9 +12,7 @@ fn object(value: Value) -> Object {
 async fn stored(objects: &Objects, value: Value) -> Object {
     let mut given = object(value);
     given.metadata.generation = Some(1);
-    let info = objects.registry().resolve(&given.api_version, &given.kind).unwrap();
-    let put = Op::put(info.storage_key(&given.key()), json!(given).to_string());
-    objects.store().txn(Txn::ops([put])).await.unwrap();
+    put(objects, &given).await;
     objects.get(&given.group_kind(), &given.key()).await.unwrap()
 }
 

@@ -1,15 +1,8 @@
 //! Objects with very long lists, and with very many errors or warnings.
 
-use crate::{pod, set, shop};
+use crate::{object, pod, set, shop};
 use quorate_resources::{Object, Uid};
 use serde_json::{Map, Value, json};
-
-fn object(api_version: &str, kind: &str, mut fields: Value) -> Object {
-    fields["apiVersion"] = json!(api_version);
-    fields["kind"] = json!(kind);
-    fields["metadata"] = json!({ "name": "a", "namespace": "shop" });
-    Object::from_value(fields).unwrap()
-}
 
 #[tokio::test]
 async fn many_invalid_keys_get_a_short_refusal() {

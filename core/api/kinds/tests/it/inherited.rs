@@ -1,8 +1,7 @@
 //! Pods of templates that were stored under looser rules.
 
-use super::shop;
+use super::{put, shop};
 use quorate_resources::{Error, Object};
-use quorate_store::{Op, Txn};
 use serde_json::{Value, json};
 
 #[tokio::test]
@@ -14,8 +13,7 @@ async fn a_controller_creates_pods_with_the_errors_of_its_template_and_no_others
         "spec": { "selector": { "matchLabels": { "a": "b" } },
             "template": { "metadata": { "labels": { "a": "b" } }, "spec": spec("Web") } } });
     let set = Object::from_value(set).unwrap();
-    let key = objects.registry().resolve("apps/v1", "ReplicaSet").unwrap().storage_key(&set.key());
-    objects.store().txn(Txn::ops([Op::put(key, json!(set).to_string())])).await.unwrap();
+    put(&objects, &set).await;
     let create = async |spec: Value, owners: Value| {
         let metadata =
             json!({ "generateName": "a", "namespace": "shop", "ownerReferences": owners });

@@ -13,7 +13,7 @@ use quorate_resources::{
     Action, Api, DeleteOptions, Error, Kind, Object, ObjectKey, Objects, Selector, manifest,
 };
 use quorate_seams::{ManualClock, Seams};
-use quorate_store::MemoryStore;
+use quorate_store::{MemoryStore, Txn};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -75,6 +75,19 @@ fn pod(name: &str) -> Object {
     let spec = json!({ "containers": [{ "name": "a", "image": "a:1" }], "terminationGracePeriodSeconds": 7 });
     pod.body.insert("spec".into(), spec);
     pod
+}
+
+fn object(api_version: &str, kind: &str, mut body: Value) -> Object {
+    (body["apiVersion"], body["kind"]) = (api_version.into(), kind.into());
+    body["metadata"] = json!({ "name": "a", "namespace": "shop" });
+    Object::from_value(body).unwrap()
+}
+
+/// Writes an object to the store as it is.
+async fn put(objects: &Objects, object: &Object) {
+    let info = objects.registry().resolve(&object.api_version, &object.kind).unwrap();
+    let put = Txn::put(info.storage_key(&object.key()), json!(object).to_string());
+    objects.store().txn(put).await.unwrap();
 }
 
 fn set(mut object: Object, field: &str, name: &str, value: Value) -> Object {
@@ -283,11 +296,8 @@ async fn validation_ratchets_for_stored_objects() {
             "type": "kubernetes.io/tls", "data": { "a": "YQ==" } }),
     ];
     for value in stored {
-        let object = Object::from_value(value.clone()).unwrap();
-        let info = objects.registry().resolve(&object.api_version, &object.kind).unwrap();
-        let key = info.storage_key(&object.key());
-        let put = quorate_store::Op::put(key, value.to_string());
-        objects.store().txn(quorate_store::Txn::ops([put])).await.unwrap();
+        let object = Object::from_value(value).unwrap();
+        put(&objects, &object).await;
         let mut read = objects.get(&object.group_kind(), &object.key()).await.unwrap();
         read.metadata.labels.insert("tier".into(), "front".into());
         objects.update(read).await.unwrap();

@@ -1,7 +1,7 @@
 //! A term of a node affinity.
 
 use crate::NodeInfo;
-use quorate_kinds::{NodeSelectorRequirement, NodeSelectorTerm};
+use quorate_kinds::{NodeSelectorRequirement, NodeSelectorTerm, meets_node_requirement};
 
 /// A node must meet all its conditions. As in Kubernetes, a term without conditions matches no node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,20 +58,7 @@ impl Condition {
     }
 
     fn holds(&self, value: Option<&str>) -> bool {
-        let listed = || value.is_some_and(|value| self.values.iter().any(|one| one == value));
-        let numbers = || {
-            let bound = self.values.first()?.parse::<i64>().ok()?;
-            Some((value?.parse::<i64>().ok()?, bound))
-        };
-        match self.operator.as_str() {
-            "In" => listed(),
-            "NotIn" => !listed(),
-            "Exists" => value.is_some(),
-            "DoesNotExist" => value.is_none(),
-            "Gt" => numbers().is_some_and(|(value, bound)| value > bound),
-            "Lt" => numbers().is_some_and(|(value, bound)| value < bound),
-            _ => false,
-        }
+        meets_node_requirement(&self.operator, &self.values, value)
     }
 }
 
