@@ -3,7 +3,20 @@
 //! They are reconcilers in a `quorate_reconcile::Runtime`, and run on the Raft leader.
 //!
 //! Each controller has a folder: `mod.rs` states its guarantees and connects it to the runtime, the
-//! other files are pure. What several share is in `objects`, `workload` and `admission`.
+//! other files are pure. A part uses only those above it in this table:
+//!
+//! | part | job |
+//! |---|---|
+//! | `objects`, `admission`, `workload` | hold what controllers, admission plugins and workloads share |
+//! | `garbage`, `podgc`, `namespace`, `definition`, `event` | delete what is no longer needed |
+//! | `node`, `restore` | handle lost nodes, and the nodes of a restored cluster |
+//! | `idling`, `autoscaler`, `budget` | scale workloads, and limit their disruptions |
+//! | `replicaset`, `replicationcontroller`, `deployment`, `daemonset`, `statefulset`, `job`, `cronjob` | run pods |
+//! | `endpointslice`, `ingress` | lead connections to pods |
+//! | `volume` | provisions, binds, attaches and protects volumes |
+//! | `limits`, `quota`, `priority`, `runtimeclass`, `serviceaccount` | complete and limit new objects |
+//! | `clusterrole`, `admissionpolicy` | aggregate roles, and check the types of policies |
+//! | `testing` | runs controllers in memory, for tests |
 //!
 //! Invariants: a controller keeps only state that it can
 //! afford to lose; each reconcile makes its writes in as few transactions as possible, and a
@@ -32,6 +45,7 @@ mod garbage;
 mod idling;
 mod ingress;
 mod job;
+mod legacy;
 mod limits;
 mod namespace;
 mod node;

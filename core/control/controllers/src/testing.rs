@@ -1,7 +1,7 @@
 //! An in-memory control plane for tests, with a simple replacement for scheduler and node agents.
 
 use crate::objects::edit;
-use quorate_kinds::Pod;
+use quorate_kinds::{ConfigMap, Namespace, Pod};
 use quorate_reconcile::{Cache, Reconciler, Running, Runtime, Snapshot, Watch};
 use quorate_resources::{
     Admission, Claims, DeleteOptions, Object, Objects, Operation, Propagation,
@@ -64,14 +64,30 @@ impl World {
         let cache = Cache::start(objects.clone()).await.unwrap();
         let world = Self { store, clock, objects, cache, real: SystemClock::shared() };
         for name in [SHOP, "kube-node-lease", "default"] {
-            let namespace =
-                json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
-            world.create(object(namespace)).await;
+            world.create(Object::new::<Namespace>(ObjectKey::cluster(name))).await;
         }
         world
     }
 
-    /// The same with these nodes.
+    /// The same with a running controller.
+    pub(crate) async fn running(controller: impl Reconciler) -> (Self, Running) {
+        Self::running_with(controller, []).await
+    }
+
+    /// The same, where these objects exist before the controller starts.
+    pub(crate) async fn running_with(
+        controller: impl Reconciler,
+        objects: impl IntoIterator<Item = Object>,
+    ) -> (Self, Running) {
+        let world = Self::new().await;
+        for object in objects {
+            world.create(object).await;
+        }
+        let running = world.start(vec![Arc::new(controller)]);
+        (world, running)
+    }
+
+    /// A control plane with these nodes.
     pub(crate) async fn with_nodes(names: &[&str]) -> Self {
         let world = Self::new().await;
         for name in names {
@@ -255,10 +271,7 @@ impl World {
 
     /// Creates a ready node and its lease.
     pub(crate) async fn node(&self, name: &str) {
-        let node = json!({
-            "apiVersion": "v1", "kind": "Node", "metadata": { "name": name },
-        });
-        let mut node = self.create(object(node)).await;
+        let mut node = self.create(node(name, &json!({}))).await;
         node.body.insert(
             "status".into(),
             json!({ "conditions": [{
@@ -286,14 +299,9 @@ impl World {
             micros / 1_000_000 % 60,
             micros % 1_000_000
         );
-        self.edit(
-            "coordination.k8s.io/Lease",
-            ObjectKey::namespaced("kube-node-lease", name),
-            |lease| {
-                edit::set_field(lease, &["spec", "renewTime"], json!(time));
-            },
-        )
-        .await;
+        let renew = |lease: &mut Object| lease.body["spec"]["renewTime"] = json!(time);
+        let key = ObjectKey::namespaced("kube-node-lease", name);
+        self.edit("coordination.k8s.io/Lease", key, renew).await;
     }
 }
 
@@ -388,13 +396,8 @@ pub(crate) fn running_status(seed: &str) -> Value {
 }
 
 /// Rejects new objects for which the function returns true.
+#[derive(Debug)]
 pub(crate) struct DenyingAdmission(pub(crate) fn(&Object, bool) -> bool, pub(crate) AtomicBool);
-
-impl std::fmt::Debug for DenyingAdmission {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Refusing").field(&self.1).finish()
-    }
-}
 
 #[quorate_macros::async_impl]
 impl Admission for DenyingAdmission {
@@ -484,9 +487,13 @@ pub(crate) fn with_spec(mut object: Object, fields: &Value) -> Object {
     object
 }
 
+pub(crate) fn node(name: &str, labels: &Value) -> Object {
+    let metadata = json!({ "name": name, "labels": labels });
+    object(json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata }))
+}
+
 pub(crate) fn config_map(name: &str) -> Object {
-    let metadata = json!({ "name": name, "namespace": SHOP });
-    object(json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata }))
+    Object::new::<ConfigMap>(key(name))
 }
 
 /// The definition of the kind `example.com/Site`.
@@ -528,35 +535,40 @@ pub(crate) fn pod(name: &str, app: &str) -> Object {
     }))
 }
 
-fn template(app: &str) -> Value {
-    json!({
-        "metadata": { "labels": { "app": app } },
-        "spec": { "containers": [{
-            "name": "main", "image": "web:1", "ports": [{ "name": "http", "containerPort": 8080 }],
-        }] },
-    })
+/// A template of pods with the label `app`.
+pub(crate) fn template(app: &str, image: &str) -> Value {
+    let containers = json!([{ "name": "main", "image": image }]);
+    json!({ "metadata": { "labels": { "app": app } }, "spec": { "containers": containers } })
+}
+
+/// A template of pods that are not restarted.
+pub(crate) fn job_template(image: &str) -> Value {
+    let containers = json!([{ "name": "main", "image": image }]);
+    json!({ "spec": { "restartPolicy": "Never", "containers": containers } })
 }
 
 /// A workload of pods with its name as the label `app`.
-fn workload(kind: &str, name: &str, replicas: i32) -> Object {
-    object(json!({
-        "apiVersion": "apps/v1", "kind": kind,
-        "metadata": { "name": name, "namespace": SHOP },
-        "spec": {
-            "replicas": replicas,
-            "selector": { "matchLabels": { "app": name } },
-            "template": template(name),
-        },
-    }))
+pub(crate) fn workload(kind: &str, name: &str, image: &str) -> Object {
+    let selector = json!({ "matchLabels": { "app": name } });
+    let spec = json!({ "selector": selector, "template": template(name, image) });
+    manifest("apps/v1", kind, name, spec)
+}
+
+/// The same with replicas, which have a named port.
+fn replicated(kind: &str, name: &str, replicas: i32) -> Object {
+    let mut set = with_spec(workload(kind, name, "web:1"), &json!({ "replicas": replicas }));
+    let ports = json!([{ "name": "http", "containerPort": 8080 }]);
+    set.body["spec"]["template"]["spec"]["containers"][0]["ports"] = ports;
+    set
 }
 
 pub(crate) fn replica_set(name: &str, replicas: i32) -> Object {
-    workload("ReplicaSet", name, replicas)
+    replicated("ReplicaSet", name, replicas)
 }
 
 /// A deployment that replaces its pods one by one.
 pub(crate) fn deployment(name: &str, replicas: i32) -> Object {
-    let mut deployment = workload("Deployment", name, replicas);
+    let mut deployment = replicated("Deployment", name, replicas);
     let limits = json!({ "maxSurge": 1, "maxUnavailable": 1 });
     let strategy = json!({ "type": "RollingUpdate", "rollingUpdate": limits });
     edit::set_field(&mut deployment, &["spec", "strategy"], strategy);
@@ -565,12 +577,30 @@ pub(crate) fn deployment(name: &str, replicas: i32) -> Object {
 
 /// A service for the pods with its name as the label `app`.
 pub(crate) fn service(name: &str) -> Object {
-    object(json!({
-        "apiVersion": "v1", "kind": "Service",
-        "metadata": { "name": name, "namespace": SHOP },
-        "spec": {
-            "selector": { "app": name },
-            "ports": [{ "name": "web", "port": 80, "targetPort": "http" }],
-        },
-    }))
+    let ports = json!([{ "name": "web", "port": 80, "targetPort": "http" }]);
+    manifest("v1", "Service", name, json!({ "selector": { "app": name }, "ports": ports }))
+}
+
+/// An autoscaler of a deployment.
+pub(crate) fn autoscaler_of(name: &str, target: &str, most: i32) -> Object {
+    let target = json!({ "apiVersion": "apps/v1", "kind": "Deployment", "name": target });
+    let spec = json!({ "maxReplicas": most, "scaleTargetRef": target });
+    manifest("autoscaling/v2", "HorizontalPodAutoscaler", name, spec)
+}
+
+/// The names of the objects of a kind in the namespace.
+pub(crate) fn names_of(snapshot: &Snapshot, of: &str) -> Vec<String> {
+    snapshot.objects_in(&kind(of), SHOP).map(|one| one.metadata.name.clone()).collect()
+}
+
+/// Whether a status has this condition with the status `False` and this reason.
+pub(crate) fn is_false(status: &Value, kind: &str, reason: &str) -> bool {
+    let mut all = status["conditions"].as_array().into_iter().flatten();
+    all.any(|one| one["type"] == kind && one["status"] == "False" && one["reason"] == reason)
+}
+
+/// The names of the pods that are not being deleted.
+pub(crate) fn staying(pods: &[Arc<Object>]) -> Vec<&str> {
+    let staying = pods.iter().filter(|pod| !pod.metadata.is_deleting());
+    staying.map(|pod| pod.metadata.name.as_str()).collect()
 }

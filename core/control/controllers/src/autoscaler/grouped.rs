@@ -6,7 +6,7 @@
 use super::measure::MetricFailure;
 use super::metrics::PodSample;
 use super::replicas::{Groups, Load};
-use crate::objects::pods;
+use crate::objects::{condition, pods};
 use quorate_kinds::Pod;
 use quorate_resources::{Typed, timestamp};
 use quorate_types::Quantity;
@@ -45,8 +45,7 @@ pub(super) fn group(
 /// Whether a pod is still starting, so that its CPU usage says nothing about its load.
 fn is_starting(pod: &Typed<Pod>, sample: &PodSample, now: i64) -> bool {
     let text = |value: Option<&Value>| value.and_then(Value::as_str).and_then(timestamp::parse);
-    let conditions = pod.object.pointer("/status/conditions").and_then(Value::as_array);
-    let ready = conditions.into_iter().flatten().find(|one| one["type"] == "Ready");
+    let ready = condition::ready(&pod.object);
     let (Some(start), Some(ready)) = (text(pod.object.pointer("/status/startTime")), ready) else {
         return true;
     };

@@ -15,8 +15,7 @@ mod status;
 
 pub use metrics::{AgentMetrics, Metrics, MetricsError, PodSample};
 
-use crate::budget;
-use crate::objects::edit;
+use crate::objects::{edit, select};
 use behavior::{Normalized, ScaleHistory, limit};
 use measure::{Measured, MetricFailure, ScaleTarget, measure};
 use quorate_kinds::{HorizontalPodAutoscaler, LabelSelector, Pod};
@@ -265,32 +264,23 @@ fn bounded(
         report.able(true, "ReadyForNewScale", "recommended size matches current size");
     }
     let replicas = paced.replicas.clamp(*bounds.start(), *bounds.end());
-    let (held, reason, message) = match replicas.cmp(&paced.replicas) {
-        Ordering::Less => (
-            true,
-            "TooManyReplicas",
-            "the desired replica count is more than the maximum replica count",
-        ),
-        Ordering::Greater => (
-            true,
-            "TooFewReplicas",
-            "the desired replica count is less than the minimum replica count",
-        ),
-        Ordering::Equal if paced.limited && paced.proposed >= current => (
-            true,
-            "ScaleUpLimit",
-            "the desired replica count is increasing faster than the maximum scale rate",
-        ),
-        Ordering::Equal if paced.limited => (
-            true,
-            "ScaleDownLimit",
-            "the desired replica count is decreasing faster than the maximum scale rate",
-        ),
+    let limit = match replicas.cmp(&paced.replicas) {
+        Ordering::Less => Some(("TooManyReplicas", "more than the maximum replica count")),
+        Ordering::Greater => Some(("TooFewReplicas", "less than the minimum replica count")),
+        Ordering::Equal if !paced.limited => None,
+        Ordering::Equal if paced.proposed >= current => {
+            Some(("ScaleUpLimit", "increasing faster than the maximum scale rate"))
+        }
         Ordering::Equal => {
-            (false, "DesiredWithinRange", "the desired count is within the acceptable range")
+            Some(("ScaleDownLimit", "decreasing faster than the maximum scale rate"))
         }
     };
-    report.limited(held, reason, message);
+    if let Some((reason, why)) = limit {
+        report.limited(true, reason, format!("the desired replica count is {why}"));
+    } else {
+        let message = "the desired count is within the acceptable range";
+        report.limited(false, "DesiredWithinRange", message);
+    }
     replicas
 }
 
@@ -325,7 +315,7 @@ fn selector(value: &Value) -> Option<Selector> {
         return Selector::parse(text).ok().filter(|selector| !selector.is_empty());
     }
     let spec = serde_json::from_value::<LabelSelector>(value.clone()).ok()?;
-    budget::selector(Some(&spec)).filter(|selector| !selector.is_empty())
+    select::from_spec(&spec).ok()
 }
 
 fn scale(target: &Target, replicas: i32) -> Change {

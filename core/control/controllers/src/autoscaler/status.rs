@@ -1,7 +1,7 @@
 //! The status of an autoscaler.
 
 use crate::objects::condition::{self, Condition};
-use crate::objects::edit;
+use crate::objects::{edit, field};
 use quorate_resources::{Change, Object, timestamp};
 use quorate_seams::WallTime;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ pub(super) struct StatusBuilder {
 impl StatusBuilder {
     /// Starts with the fields that do not depend on metrics.
     pub(super) fn new(scaler: &Object, now: WallTime) -> Self {
-        let before = scaler.body.get("status").unwrap_or(&Value::Null);
+        let before = field::status(scaler);
         let mut status = json!({ "currentReplicas": 0, "desiredReplicas": 0 });
         if let Some(time) = before.get("lastScaleTime") {
             status["lastScaleTime"] = time.clone();
@@ -30,26 +30,18 @@ impl StatusBuilder {
         Self { status, conditions, now: timestamp::format(now) }
     }
 
-    fn set_condition(
-        &mut self,
-        kind: &'static str,
-        holds: bool,
-        reason: &str,
-        message: impl Into<String>,
-    ) {
-        Condition::new(kind, holds, reason, message).set(&mut self.conditions, &self.now);
-    }
-
     pub(super) fn able(&mut self, holds: bool, reason: &str, message: impl Into<String>) {
-        self.set_condition("AbleToScale", holds, reason, message);
+        Condition::new("AbleToScale", holds, reason, message).set(&mut self.conditions, &self.now);
     }
 
     pub(super) fn active(&mut self, holds: bool, reason: &str, message: impl Into<String>) {
-        self.set_condition("ScalingActive", holds, reason, message);
+        Condition::new("ScalingActive", holds, reason, message)
+            .set(&mut self.conditions, &self.now);
     }
 
     pub(super) fn limited(&mut self, holds: bool, reason: &str, message: impl Into<String>) {
-        self.set_condition("ScalingLimited", holds, reason, message);
+        Condition::new("ScalingLimited", holds, reason, message)
+            .set(&mut self.conditions, &self.now);
     }
 
     pub(super) fn metrics(&mut self, shown: Vec<Value>) {

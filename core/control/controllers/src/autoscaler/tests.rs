@@ -1,6 +1,6 @@
 use super::replicas::{Groups, Load, by_pods, by_share, by_value};
 use super::*;
-use crate::testing::{World, at, deployment, kind, object, pods, with_spec};
+use crate::testing::{World, at, autoscaler_of, deployment, is_false, kind, pods, with_spec};
 use quorate_kinds::HorizontalPodAutoscalerBehavior;
 use quorate_reconcile::Snapshot;
 use quorate_resources::timestamp;
@@ -207,14 +207,7 @@ impl FakeMetrics {
 }
 
 fn scaler(spec: Value) -> Object {
-    let scaler = object(json!({
-        "apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler",
-        "metadata": { "name": "web", "namespace": "shop" },
-        "spec": { "maxReplicas": 8, "scaleTargetRef": {
-            "apiVersion": "apps/v1", "kind": "Deployment", "name": "web",
-        } },
-    }));
-    with_spec(scaler, &spec)
+    with_spec(autoscaler_of("web", "web", 8), &spec)
 }
 
 #[test]
@@ -316,14 +309,7 @@ async fn missing_metrics_set_scaling_active_to_false() {
     *table.1.lock() = true;
     let _running = world.start(controllers(table));
     world.create(scaler(json!({}))).await;
-    let inactive = |status: &Value| {
-        let conditions = status["conditions"].as_array();
-        conditions.into_iter().flatten().any(|one| {
-            one["type"] == "ScalingActive"
-                && one["status"] == "False"
-                && one["reason"] == "FailedGetResourceMetric"
-        })
-    };
+    let inactive = |status: &Value| is_false(status, "ScalingActive", "FailedGetResourceMetric");
     world.status_when("autoscaling/HorizontalPodAutoscaler", "web", inactive).await;
     assert_eq!(replicas(&world.settled().await), Some(2));
     world.set_spec("autoscaling/HorizontalPodAutoscaler", "web", &["minReplicas"], json!(3)).await;

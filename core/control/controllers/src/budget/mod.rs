@@ -9,16 +9,17 @@ mod plan;
 mod selected_pods;
 
 use crate::objects::condition::Condition;
-use crate::objects::{condition, edit, pods, select};
+use crate::objects::{condition, edit, field, pods};
 use crate::workload::cache::WorkloadCache;
 use crate::workload::pod_view::{CachedPods, PodView};
+use crate::workload::selected;
 use plan::Counts;
-use quorate_kinds::{LabelSelector, PodDisruptionBudget, label_selector};
+use quorate_kinds::{PodDisruptionBudget, label_selector};
 use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
-use quorate_resources::{Object, Registry, Typed, timestamp};
+use quorate_resources::{Kind, Object, Registry, Typed, timestamp};
 use quorate_types::{ContextError, GroupKind, ObjectKey, Selector};
 use selected_pods::{SelectedPods, View};
 use serde_json::{Map, Value, json};
@@ -45,8 +46,8 @@ impl Reconciler for Budgets {
     fn watches(&self) -> Vec<Watch> {
         let scaled = ["Deployment", "ReplicaSet", "StatefulSet"];
         let scaled = scaled.map(|kind| Watch::map(GroupKind::new("apps", kind), in_namespace));
-        let pods = select::pod_watches(selector_of, self.pods.restart());
-        once(Watch::own(kind())).chain(pods).chain(scaled).collect()
+        let pods = selected::pod_watches(selector_of, self.pods.restart());
+        once(Watch::own(PodDisruptionBudget::group_kind())).chain(pods).chain(scaled).collect()
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
@@ -111,17 +112,9 @@ fn notice(
     is_partial.then(|| (EventType::Warning, "UnmanagedPods", message.to_owned()))
 }
 
-fn kind() -> GroupKind {
-    GroupKind::new("policy", "PodDisruptionBudget")
-}
-
+/// A missing selector selects no pod, an empty one every pod.
 fn selector_of(budget: &Typed<PodDisruptionBudget>) -> Option<Selector> {
-    selector(budget.spec.as_ref()?.selector.as_ref())
-}
-
-/// Parses a selector. A missing one selects no pod, an empty one every pod.
-pub(crate) fn selector(spec: Option<&LabelSelector>) -> Option<Selector> {
-    label_selector(spec?).ok()
+    label_selector(budget.spec.as_ref()?.selector.as_ref()?).ok()
 }
 
 fn status(
@@ -129,7 +122,7 @@ fn status(
     counts: Result<Counts, ContextError>,
     now: &str,
 ) -> Value {
-    let before = budget.object.body.get("status").unwrap_or(&Value::Null);
+    let before = field::status(&budget.object);
     let mut conditions = condition::list(before);
     let (counts, said) = match counts {
         Ok(counts) if counts.allowed() > 0 => (counts, (true, "SufficientPods", String::new())),
@@ -176,7 +169,7 @@ fn in_namespace(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
         return Vec::new();
     }
     let namespace = change.key.namespace.as_deref().unwrap_or_default();
-    snapshot.keys_in(&kind(), namespace).cloned().collect()
+    snapshot.keys_in(&PodDisruptionBudget::group_kind(), namespace).cloned().collect()
 }
 
 #[cfg(test)]

@@ -1,10 +1,9 @@
 use super::*;
-use crate::testing::{World, deployment, object, pod, running_status, with_spec};
+use crate::testing::{World, deployment, manifest, pod, running_status, with_spec};
 use crate::{ControllerOptions, all};
 use proptest::prelude::*;
 use quorate_kinds::Pod;
 use quorate_reconcile::Cache;
-use quorate_resources::Kind;
 use quorate_types::Uid;
 
 #[test]
@@ -33,12 +32,8 @@ fn disruptions_allowed_follows_min_available_and_max_unavailable() {
 }
 
 fn budget(spec: &Value) -> Object {
-    let budget = object(json!({
-        "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
-        "metadata": { "name": "web", "namespace": "shop" },
-        "spec": { "selector": { "matchLabels": { "app": "web" } } },
-    }));
-    with_spec(budget, spec)
+    let selector = json!({ "selector": { "matchLabels": { "app": "web" } } });
+    with_spec(manifest("policy/v1", "PodDisruptionBudget", "web", selector), spec)
 }
 
 #[tokio::test]
@@ -82,8 +77,7 @@ async fn a_budget_follows_its_pods_and_their_owner() {
 
 #[tokio::test]
 async fn unmanaged_pods_are_not_expected_and_an_owner_without_scale_fails_the_sync() {
-    let world = World::new().await;
-    let _running = world.start(vec![Arc::new(Budgets::default())]);
+    let (world, _running) = World::running(Budgets::default()).await;
     world.create(pod("alone", "web")).await;
     let budget = world.create(budget(&json!({ "maxUnavailable": 1 }))).await;
     let of = "policy/PodDisruptionBudget";

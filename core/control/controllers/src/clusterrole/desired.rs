@@ -1,9 +1,7 @@
 //! The rules of an aggregated ClusterRole.
 
-use crate::objects::select;
-use quorate_kinds::{ClusterRole, LabelSelector, PolicyRule};
+use quorate_kinds::{ClusterRole, PolicyRule, label_selector};
 use quorate_reconcile::Error;
-use quorate_types::Selector;
 
 /// The rules that the role should have; `None` if it has no aggregation rule.
 pub(super) fn rules<'r>(
@@ -12,7 +10,9 @@ pub(super) fn rules<'r>(
 ) -> Result<Option<Vec<PolicyRule>>, Error> {
     let Some(gathers) = &role.aggregation_rule else { return Ok(None) };
     let selectors = gathers.cluster_role_selectors.iter().flatten();
-    let selectors = selectors.map(selector).collect::<Result<Vec<_>, _>>()?;
+    // Unlike a workload's selector, an empty one is allowed and matches every role.
+    let selectors: Vec<_> =
+        selectors.map(label_selector).collect::<Result<_, _>>().map_err(Error::failed)?;
     let chosen = others.filter(|other| {
         let labels = other.metadata.labels.clone().unwrap_or_default();
         let fits = selectors.iter().any(|selector| selector.matches_map(&labels));
@@ -25,11 +25,4 @@ pub(super) fn rules<'r>(
         }
     }
     Ok(Some(rules))
-}
-
-/// Unlike a workload's selector, an empty one is allowed and matches every role.
-fn selector(spec: &LabelSelector) -> Result<Selector, Error> {
-    let labels = spec.match_labels.as_ref().is_some_and(|labels| !labels.is_empty());
-    let expressions = spec.match_expressions.as_ref().is_some_and(|all| !all.is_empty());
-    if labels || expressions { select::from_spec(spec) } else { Ok(Selector::everything()) }
 }

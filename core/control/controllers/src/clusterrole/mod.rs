@@ -28,7 +28,7 @@ impl Reconciler for ClusterRoles {
         // after the change.
         vec![Watch::map(ClusterRole::group_kind(), |snapshot, _| {
             let gathering = snapshot.list::<ClusterRole>();
-            gathering.filter(|it| it.aggregation_rule.is_some()).map(|it| key(&it)).collect()
+            gathering.filter(|it| it.aggregation_rule.is_some()).map(|it| it.object.key()).collect()
         })]
     }
 
@@ -37,18 +37,11 @@ impl Reconciler for ClusterRoles {
         let others: Vec<Typed<ClusterRole>> = cx.snapshot().list().collect();
         let others = others.iter().map(|role| &**role);
         let Some(rules) = desired::rules(&role, others)? else { return Ok(Next::Done) };
-        let Some(old) = cx.snapshot().object(&ClusterRole::group_kind(), key) else {
-            return Ok(Next::Done);
-        };
-        let mut new = (*old).clone();
+        let mut new = (*role.object).clone();
         new.body.insert("rules".to_owned(), json!(rules));
-        cx.commit(crate::objects::edit::update(&old, new).into_iter().collect()).await?;
+        cx.commit(crate::objects::edit::update(&role.object, new).into_iter().collect()).await?;
         Ok(Next::Done)
     }
-}
-
-fn key(role: &ClusterRole) -> ObjectKey {
-    ObjectKey::cluster(role.metadata.name.clone().unwrap_or_default())
 }
 
 #[cfg(test)]

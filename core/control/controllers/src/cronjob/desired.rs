@@ -1,11 +1,12 @@
 //! The jobs and the status of a cron job.
 
 use crate::job;
-use crate::objects::condition;
+use crate::objects::{condition, field};
+use crate::workload::template;
+use quorate_kinds::Job;
 use quorate_kinds::cron::Schedule;
-use quorate_resources::{Metadata, Object, timestamp};
+use quorate_resources::{Object, timestamp};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The annotation with a job's scheduled time.
@@ -20,27 +21,11 @@ pub(super) fn job_name(cron: &Object, time: i64) -> String {
 
 /// The job for a scheduled time.
 pub(super) fn job(cron: &Object, schedule: &Schedule, time: i64) -> Object {
-    let template = |path: &str| cron.pointer(&format!("/spec/jobTemplate/{path}")).cloned();
-    let map = |path: &str| -> BTreeMap<String, String> {
-        template(path).and_then(|map| serde_json::from_value(map).ok()).unwrap_or_default()
-    };
-    let mut annotations = map("metadata/annotations");
+    let template = cron.pointer("/spec/jobTemplate").unwrap_or(&Value::Null);
+    let mut job = template::instance::<Job>(cron, job_name(cron, time), template);
     let time_text = schedule.local(time).unwrap_or_else(|| timestamp::from_unix(time));
-    annotations.insert(SCHEDULED.to_owned(), time_text);
-    let spec = template("spec").unwrap_or_else(|| json!({}));
-    Object {
-        api_version: "batch/v1".to_owned(),
-        kind: "Job".to_owned(),
-        metadata: Metadata {
-            name: job_name(cron, time),
-            namespace: cron.metadata.namespace.clone(),
-            labels: map("metadata/labels"),
-            annotations,
-            owner_references: vec![cron.owner_reference()],
-            ..Metadata::default()
-        },
-        body: crate::objects::edit::fields(json!({ "spec": spec })),
-    }
+    job.metadata.annotations.insert(SCHEDULED.to_owned(), time_text);
+    job
 }
 
 /// The jobs of a cron job by their state.
@@ -62,7 +47,7 @@ impl Jobs {
         });
         let mut jobs = Self::default();
         for job in all {
-            let status = job.body.get("status").unwrap_or(&Value::Null);
+            let status = field::status(&job);
             if condition::holding(status, "Complete").is_some() {
                 jobs.complete.push(job);
             } else if job::finished_at(status).is_some() {

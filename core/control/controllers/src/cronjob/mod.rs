@@ -10,16 +10,15 @@ mod desired;
 mod events;
 mod times;
 
-use crate::job;
 use crate::objects::separate_commits::commit_separately;
-use crate::objects::{edit, namespaces};
+use crate::objects::{edit, field, namespaces};
 use desired::Jobs;
 use events::Event;
 use quorate_kinds::cron::{Schedule, ScheduleError};
-use quorate_kinds::{CronJob, CronJobSpec};
+use quorate_kinds::{CronJob, CronJobSpec, Job};
 use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, EventType, Next, Reconciler, Snapshot, Watch};
-use quorate_resources::{Change, Object, Typed, timestamp};
+use quorate_resources::{Change, Kind, Object, Typed, timestamp};
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::Value;
 use std::sync::Arc;
@@ -54,15 +53,14 @@ impl Reconciler for CronJobs {
 
     fn watches(&self) -> Vec<Watch> {
         let kind = GroupKind::new("batch", "CronJob");
-        vec![Watch::own(kind.clone()), Watch::owned(job::kind(), kind)]
+        vec![Watch::own(kind.clone()), Watch::owned(Job::group_kind(), kind)]
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let snapshot = cx.snapshot();
         let Some(cron) = snapshot.get::<CronJob>(key) else { return Ok(Next::Done) };
         let spec = &cron.spec;
-        let namespace = key.namespace.as_deref().unwrap_or_default();
-        if cron.object.metadata.is_deleting() || namespaces::is_terminating(snapshot, namespace) {
+        if namespaces::is_deleting(snapshot, &cron.object) {
             return Ok(Next::Done);
         }
         let jobs = Jobs::sort(owned(snapshot, &cron.object));
@@ -94,7 +92,7 @@ impl Reconciler for CronJobs {
             }
             return Err(error);
         }
-        let before = cron.object.body.get("status").unwrap_or(&Value::Null);
+        let before = field::status(&cron.object);
         let replace = spec.concurrency_policy.as_deref() == Some("Replace");
         let events = events::of_jobs(before, &jobs, &going, replace).into_iter().chain(plan.event);
         for (kind, reason, message) in events {
@@ -114,7 +112,7 @@ impl Reconciler for CronJobs {
 fn owned(snapshot: &Snapshot, cron: &Object) -> Vec<Arc<Object>> {
     let Some(uid) = &cron.metadata.uid else { return Vec::new() };
     let ours = |job: &Arc<Object>| {
-        job.group_kind() == job::kind()
+        job.group_kind() == Job::group_kind()
             && job.metadata.controller().is_some_and(|owner| owner.uid == *uid)
     };
     crate::workload::owned::dependents(snapshot, cron).filter(ours).collect()
@@ -221,11 +219,11 @@ fn changes(
     if let (Some(time), Some(schedule)) = (plan.start, schedule) {
         let job = desired::job(&cron.object, schedule, time);
         // A job of this name may exist already, if an earlier leader could not store the time.
-        if snapshot.object(&job::kind(), &job.key()).is_none() {
+        if snapshot.object(&Job::group_kind(), &job.key()).is_none() {
             changes.push(Change::Create(job));
         }
     }
-    let before = cron.object.body.get("status").unwrap_or(&Value::Null);
+    let before = field::status(&cron.object);
     changes.extend(edit::status(&cron.object, desired::status(before, jobs, plan.start)));
     changes
 }

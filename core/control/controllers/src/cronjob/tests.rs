@@ -1,6 +1,6 @@
 use super::times::Due;
 use super::*;
-use crate::testing::{World, kind, object, with_spec};
+use crate::testing::{World, job_template, kind, manifest, with_spec};
 use serde_json::json;
 
 fn at(text: &str) -> i64 {
@@ -44,23 +44,14 @@ fn the_latest_time_that_was_missed_is_due() {
 }
 
 fn cron(spec: Value) -> Object {
-    let template = json!({ "spec": {
-        "restartPolicy": "Never", "containers": [{ "name": "main", "image": "web:1" }],
-    } });
-    let cron = object(json!({
-        "apiVersion": "batch/v1", "kind": "CronJob",
-        "metadata": { "name": "tick", "namespace": "shop" },
-        "spec": { "schedule": "*/10 * * * *", "jobTemplate": { "spec": { "template": template } } },
-    }));
-    with_spec(cron, &spec)
+    let job = json!({ "spec": { "template": job_template("web:1") } });
+    let usual = json!({ "schedule": "*/10 * * * *", "jobTemplate": job });
+    with_spec(manifest("batch/v1", "CronJob", "tick", usual), &spec)
 }
 
 /// The controller with the cron job `tick`.
 async fn start(spec: Value) -> (World, quorate_reconcile::Running) {
-    let world = World::new().await;
-    world.create(cron(spec)).await;
-    let running = world.start(vec![Arc::new(CronJobs)]);
-    (world, running)
+    World::running_with(CronJobs, [cron(spec)]).await
 }
 
 fn jobs(snapshot: &Snapshot) -> Vec<Arc<Object>> {

@@ -14,6 +14,7 @@ mod placement;
 mod plan;
 mod status;
 
+use crate::objects::field::text;
 use crate::objects::separate_commits::commit_separately;
 use crate::objects::{edit, namespaces, nodes, select};
 use crate::workload::batch;
@@ -25,16 +26,15 @@ use crate::workload::share::{Round, resolve};
 use crate::workload::slow_start::BATCH;
 use daemon_nodes::{DaemonNodes, Plan, View};
 use plan::Update;
-use quorate_kinds::{DaemonSet, DaemonSetSpec, IntOrString};
+use quorate_kinds::{DaemonSet, DaemonSetSpec, IntOrString, Pod};
 use quorate_macros::async_impl;
 use quorate_reconcile::{
     Backoff, CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
-use quorate_resources::{Change, Object};
+use quorate_resources::{Change, Kind, Object};
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,9 +67,9 @@ impl Reconciler for DaemonSets {
         let by_pods = self.nodes.restart();
         let by_nodes = by_pods.clone();
         vec![
-            Watch::own(kind()),
-            Watch::owned(GroupKind::new("apps", "ControllerRevision"), kind()),
-            Watch::map(pod_kind(), move |snapshot, change| {
+            Watch::own(DaemonSet::group_kind()),
+            Watch::owned(GroupKind::new("apps", "ControllerRevision"), DaemonSet::group_kind()),
+            Watch::map(Pod::group_kind(), move |snapshot, change| {
                 let sets = of_pod(snapshot, change);
                 by_pods.add(&sets, &places(change));
                 sets
@@ -89,8 +89,7 @@ impl Reconciler for DaemonSets {
             self.retries.lock().remove(key);
             return Ok(Next::Done);
         };
-        let namespace = key.namespace.as_deref().unwrap_or_default();
-        if set.object.metadata.is_deleting() || namespaces::is_terminating(snapshot, namespace) {
+        if namespaces::is_deleting(snapshot, &set.object) {
             return Ok(Next::Done);
         }
         let selector = select::from_spec(&set.spec.selector)?;
@@ -184,14 +183,6 @@ impl DaemonSets {
     }
 }
 
-fn kind() -> GroupKind {
-    GroupKind::new("apps", "DaemonSet")
-}
-
-fn pod_kind() -> GroupKind {
-    GroupKind::new("", "Pod")
-}
-
 /// How the set replaces pods with a former template.
 fn update(spec: &DaemonSetSpec) -> Update {
     let strategy = spec.update_strategy.as_ref();
@@ -232,7 +223,7 @@ fn groups(
     let made = made.map(|node| Change::Create(desired::pod(view.set, node, view.hash)));
     let ended = plan.ended.iter().filter(|_| replacing);
     let going = plan.delete.iter().chain(ended).take(BATCH);
-    let going = going.filter_map(|key| view.snapshot.object(&pod_kind(), key));
+    let going = going.filter_map(|key| view.snapshot.object(&Pod::group_kind(), key));
     let going = going.map(|pod| edit::deletion(&pod));
     let limit = revision::limit(view.set.spec.revision_history_limit);
     let unused = history.clean_up(&daemon_nodes.hashes(), limit);
@@ -244,7 +235,7 @@ fn groups(
 fn record_ended_pods(cx: &Context, set: &Object, plan: &Plan, written: &mut Written) {
     let ended = plan.ended.iter().take(BATCH);
     let ended: Vec<Arc<Object>> =
-        ended.filter_map(|key| cx.snapshot().object(&pod_kind(), key)).collect();
+        ended.filter_map(|key| cx.snapshot().object(&Pod::group_kind(), key)).collect();
     let table = [
         ("Failed", EventType::Warning, "FailedDaemonPod", "failed", "kill"),
         ("Succeeded", EventType::Normal, "SucceededDaemonPod", "succeeded", "delete"),
@@ -257,10 +248,6 @@ fn record_ended_pods(cx: &Context, set: &Object, plan: &Plan, written: &mut Writ
             format!("Found {state} daemon pod {key} on node {node}, will try to {verb} it");
         written.add_event(cx.event_change(set, kind, reason, message));
     }
-}
-
-fn text<'o>(pod: &'o Object, pointer: &str) -> &'o str {
-    pod.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// The sets that a pod belongs to, before or after the change, and those that may adopt it.
@@ -285,7 +272,7 @@ fn of_node(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
     if same && !nodes::readiness_changed(change) {
         return Vec::new();
     }
-    snapshot.objects(&kind()).map(|set| set.key()).collect()
+    snapshot.objects(&DaemonSet::group_kind()).map(|set| set.key()).collect()
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::desired::ShouldRun;
 use super::plan::{Daemon, NodePods};
+use crate::objects::edit;
 use serde_json::{Value, json};
 
 /// Numbers of nodes, by the state of their pods.
@@ -60,11 +61,6 @@ pub(super) fn status(counts: Counts, generation: Option<i64>) -> Value {
         ("numberAvailable", counts.available),
         ("numberUnavailable", counts.desired - counts.available),
     ];
-    for (field, count) in optional.into_iter().filter(|(_, count)| *count > 0) {
-        status[field] = json!(count);
-    }
-    if let Some(generation) = generation {
-        status["observedGeneration"] = json!(generation);
-    }
+    edit::set_counts(&mut status, optional, generation);
     status
 }

@@ -1,21 +1,10 @@
 use super::*;
-use crate::testing::{World, kind, object, pods, with_spec};
+use crate::testing::{World, kind, pods, with_spec, workload};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 pub(super) fn daemon_set(spec: &Value) -> Object {
-    let set = object(json!({
-        "apiVersion": "apps/v1", "kind": "DaemonSet",
-        "metadata": { "name": "log", "namespace": "shop" },
-        "spec": {
-            "selector": { "matchLabels": { "app": "log" } },
-            "template": {
-                "metadata": { "labels": { "app": "log" } },
-                "spec": { "containers": [{ "name": "main", "image": "log:1" }] },
-            },
-        },
-    }));
-    with_spec(set, spec)
+    with_spec(workload("DaemonSet", "log", "log:1"), spec)
 }
 
 fn nodes_of(pods: &[Arc<Object>]) -> Vec<String> {

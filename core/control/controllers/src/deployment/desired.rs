@@ -1,15 +1,15 @@
 //! The limits of a deployment's rollout, and the replica set of its template.
 
 use super::rollout::Limits;
-use crate::objects::canonical;
+use crate::objects::{canonical, edit, field};
 use crate::workload::share::{Round, resolve};
+use crate::workload::template;
 use quorate_kinds::ReplicaSet;
 use quorate_kinds::k8s_openapi::api::apps::v1::DeploymentSpec;
 use quorate_kinds::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use quorate_resources::{Metadata, Object, Typed};
+use quorate_resources::{Object, Typed};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 /// The label that distinguishes the pods of different templates.
 pub(crate) const TEMPLATE_HASH: &str = "pod-template-hash";
@@ -98,31 +98,19 @@ fn has_template_of(set: &Object, deployment: &Object) -> bool {
 pub(super) fn replica_set(deployment: &Object, hash: &str, revision: i64, replicas: i64) -> Object {
     let spec = |field: &str| deployment.pointer(&format!("/spec/{field}")).cloned();
     let mut template = spec("template").unwrap_or_else(|| json!({}));
-    crate::objects::edit::set(&mut template, &["metadata", "labels", TEMPLATE_HASH], json!(hash));
+    edit::set(&mut template, &["metadata", "labels", TEMPLATE_HASH], json!(hash));
     let mut selector = spec("selector").unwrap_or_else(|| json!({}));
-    crate::objects::edit::set(&mut selector, &["matchLabels", TEMPLATE_HASH], json!(hash));
-    let labels = template.pointer("/metadata/labels").cloned().unwrap_or_else(|| json!({}));
-    let labels: BTreeMap<String, String> = serde_json::from_value(labels).unwrap_or_default();
-    let body = json!({
+    edit::set(&mut selector, &["matchLabels", TEMPLATE_HASH], json!(hash));
+    let mut set = template::dependent::<ReplicaSet>(deployment, set_name(deployment, hash));
+    set.metadata.labels = field::decoded(template.pointer("/metadata/labels"));
+    set.body = edit::fields(json!({
         "spec": {
             "replicas": replicas,
             "minReadySeconds": spec("minReadySeconds").unwrap_or_else(|| json!(0)),
             "selector": selector,
             "template": template,
         }
-    });
-    let mut set = Object {
-        api_version: "apps/v1".to_owned(),
-        kind: "ReplicaSet".to_owned(),
-        metadata: Metadata {
-            name: set_name(deployment, hash),
-            namespace: deployment.metadata.namespace.clone(),
-            labels,
-            owner_references: vec![deployment.owner_reference()],
-            ..Metadata::default()
-        },
-        body: crate::objects::edit::fields(body),
-    };
+    }));
     annotate(&mut set, deployment, revision);
     set
 }
@@ -160,8 +148,7 @@ fn extended(history: &str, revision: i64) -> String {
 
 /// Sets the annotation of a replica set with the deployment's number of replicas.
 pub(super) fn annotate_replicas(set: &mut Object, deployment: &Object) {
-    let replicas = deployment.pointer("/spec/replicas").and_then(Value::as_i64).unwrap_or(1);
-    set.metadata.annotations.insert(DESIRED.to_owned(), replicas.to_string());
+    set.metadata.annotations.insert(DESIRED.to_owned(), field::replicas(deployment).to_string());
 }
 
 /// The name of the replica set for a template, truncated to 253 characters.

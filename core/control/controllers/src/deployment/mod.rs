@@ -68,10 +68,7 @@ impl Reconciler for Deployments {
             self.progress.lock().remove(key);
             return Ok(Next::Done);
         };
-        let namespace = key.namespace.as_deref().unwrap_or_default();
-        if deployment.object.metadata.is_deleting()
-            || namespaces::is_terminating(snapshot, namespace)
-        {
+        if namespaces::is_deleting(snapshot, &deployment.object) {
             return Ok(Next::Done);
         }
         let selector = select::from_spec(&deployment.spec.selector)?;

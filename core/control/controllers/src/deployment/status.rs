@@ -1,7 +1,7 @@
 //! The status of a deployment.
 
 use super::rollout::{Limits, Size};
-use crate::objects::condition;
+use crate::objects::{condition, edit};
 use serde_json::{Value, json};
 use std::borrow::Cow;
 
@@ -81,8 +81,6 @@ impl StatusInput {
 /// The status as JSON. Conditions that have not changed keep their times.
 pub(super) fn status(facts: &StatusInput, before: Option<&Value>, now: &str) -> Value {
     let mut status = json!({});
-    let mut put =
-        |field: &str, value: Value| crate::objects::edit::set(&mut status, &[field], value);
     let wanted = facts.sum(|set| set.wanted);
     let available = facts.sum(|set| set.available);
     let counts = [
@@ -92,23 +90,17 @@ pub(super) fn status(facts: &StatusInput, before: Option<&Value>, now: &str) -> 
         ("availableReplicas", available),
         ("unavailableReplicas", (wanted - available).max(0)),
         ("terminatingReplicas", facts.terminating),
+        ("collisionCount", facts.collisions),
     ];
-    for (field, count) in counts.into_iter().filter(|(_, count)| *count > 0) {
-        put(field, json!(count.min(i32::MAX.into())));
-    }
-    if let Some(generation) = facts.generation {
-        put("observedGeneration", json!(generation));
-    }
-    if facts.collisions > 0 {
-        put("collisionCount", json!(facts.collisions));
-    }
+    let counts = counts.map(|(field, count)| (field, count.min(i32::MAX.into())));
+    edit::set_counts(&mut status, counts, facts.generation);
     let old = before.and_then(|before| before.get("conditions")).and_then(Value::as_array);
     let conditions: Vec<Value> = [available_condition(facts), progressing_condition(facts)]
         .into_iter()
         .chain(facts.failure.clone().map(failure_condition))
         .map(|condition| condition.stamped(old, now))
         .collect();
-    put("conditions", Value::Array(conditions));
+    status["conditions"] = Value::Array(conditions);
     status
 }
 
@@ -125,7 +117,7 @@ pub(super) fn not_created(before: Option<&Value>, message: &str, now: &str) -> O
     let said = said.stamped(Some(&old), now);
     let others = old.into_iter().filter(|one| one["type"] != kind);
     let mut status = before.cloned().unwrap_or_else(|| json!({}));
-    crate::objects::edit::set(&mut status, &["conditions"], others.chain([said]).collect());
+    edit::set(&mut status, &["conditions"], others.chain([said]).collect());
     Some(status)
 }
 

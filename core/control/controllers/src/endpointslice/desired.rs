@@ -2,11 +2,12 @@
 
 use super::slice::Group;
 use crate::objects::{canonical, edit, nodes, pods};
-use quorate_kinds::Service;
+use crate::workload::template;
 use quorate_kinds::k8s_openapi::api::core::v1::ServicePort;
 use quorate_kinds::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use quorate_kinds::{EndpointSlice, Service};
 use quorate_reconcile::Snapshot;
-use quorate_resources::{Metadata, Object, Typed};
+use quorate_resources::{Object, Typed};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -172,16 +173,7 @@ pub(super) fn object(
         labels.insert(HEADLESS.to_owned(), String::new());
     }
     let body = json!({ "addressType": family, "endpoints": endpoints, "ports": ports });
-    Object {
-        api_version: "discovery.k8s.io/v1".to_owned(),
-        kind: "EndpointSlice".to_owned(),
-        metadata: Metadata {
-            name,
-            namespace: service.metadata.namespace.clone(),
-            labels,
-            owner_references: vec![service.owner_reference()],
-            ..Metadata::default()
-        },
-        body: edit::fields(body),
-    }
+    let mut slice = template::dependent::<EndpointSlice>(service, name);
+    (slice.metadata.labels, slice.body) = (labels, edit::fields(body));
+    slice
 }

@@ -1,5 +1,6 @@
 //! Derives the writes from the existing slices and the desired ones.
 
+use crate::objects::edit;
 use quorate_resources::{Change, DeleteOptions, Object};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +16,7 @@ pub(super) fn diff(existing: &[Arc<Object>], desired: Vec<Object>) -> Vec<Change
         .iter()
         .filter(|slice| !slice.metadata.is_deleting())
         .filter(|slice| !names.contains(&slice.metadata.name))
-        .map(deletion)
+        .map(|slice| edit::deletion_with(slice, DeleteOptions::default()))
         .collect();
     let wanted =
         desired.into_iter().filter_map(|wanted| match named.get(&wanted.metadata.name).copied() {
@@ -34,14 +35,5 @@ fn updated(slice: &Arc<Object>, wanted: Object) -> Option<Change> {
     }
     object.metadata.labels = wanted.metadata.labels;
     object.metadata.owner_references = wanted.metadata.owner_references;
-    crate::objects::edit::update(slice, object)
-}
-
-fn deletion(slice: &Arc<Object>) -> Change {
-    Change::Delete {
-        kind: slice.group_kind(),
-        key: slice.key(),
-        options: DeleteOptions { uid: slice.metadata.uid.clone(), ..DeleteOptions::default() },
-        old: Some(Arc::clone(slice)),
-    }
+    edit::update(slice, object)
 }

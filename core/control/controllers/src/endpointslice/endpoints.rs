@@ -3,8 +3,10 @@
 
 use super::groups::{MAX_REPEATED_BYTES, repeated};
 use super::{desired, layout};
-use crate::objects::edit;
-use quorate_resources::{Change, Metadata, Object};
+use crate::objects::{edit, field};
+use crate::workload::template;
+use quorate_kinds::Endpoints;
+use quorate_resources::{Change, Object};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
@@ -35,24 +37,15 @@ pub(super) fn of_slices<'s>(
     let mut subsets = subsets(slices);
     let truncated = truncate(&mut subsets);
     let subsets: Vec<Value> = subsets.into_iter().filter_map(Subset::into_value).collect();
-    let mut body = Map::new();
+    let mut endpoints = template::dependent::<Endpoints>(service, service.metadata.name.clone());
+    endpoints.metadata.labels.clone_from(&service.metadata.labels);
     if !subsets.is_empty() {
-        body.insert("subsets".to_owned(), Value::Array(subsets));
+        endpoints.body.insert("subsets".to_owned(), Value::Array(subsets));
     }
-    let over = truncated.then(|| (OVER_CAPACITY.to_owned(), "truncated".to_owned()));
-    Object {
-        api_version: "v1".to_owned(),
-        kind: "Endpoints".to_owned(),
-        metadata: Metadata {
-            name: service.metadata.name.clone(),
-            namespace: service.metadata.namespace.clone(),
-            labels: service.metadata.labels.clone(),
-            annotations: over.into_iter().collect(),
-            owner_references: vec![service.owner_reference()],
-            ..Metadata::default()
-        },
-        body,
+    if truncated {
+        endpoints.metadata.annotations.insert(OVER_CAPACITY.to_owned(), "truncated".to_owned());
     }
+    endpoints
 }
 
 /// Removes the addresses beyond the limit. Returns whether there were any.
@@ -78,8 +71,7 @@ fn subsets<'s>(slices: impl IntoIterator<Item = &'s Object>) -> Vec<Subset> {
         if at == subsets.len() {
             subsets.push(Subset { ports, ..Subset::default() });
         }
-        let endpoints = slice.pointer("/endpoints").and_then(Value::as_array);
-        for endpoint in endpoints.into_iter().flatten() {
+        for endpoint in field::items(slice, "/endpoints") {
             if endpoint["conditions"]["ready"] == true {
                 subsets[at].ready.push(address(endpoint));
             } else if endpoint["conditions"]["terminating"] != true {
@@ -151,9 +143,8 @@ pub(super) fn slices(service: &Object, endpoints: &Object) -> Option<Vec<Object>
     if endpoints.metadata.labels.get(SKIP_MIRROR).is_some_and(|value| value == "true") {
         return Some(Vec::new());
     }
-    let subsets = endpoints.pointer("/subsets").and_then(Value::as_array);
     let (mut slices, mut left) = (Vec::new(), MAX_REPEATED_BYTES);
-    for subset in subsets.into_iter().flatten() {
+    for subset in field::items(endpoints, "/subsets") {
         let count = |list: &str| subset[list].as_array().map_or(0, Vec::len);
         let parts =
             1 + (count("addresses") + count("notReadyAddresses")) / layout::MAX_ENDPOINTS_PER_SLICE;

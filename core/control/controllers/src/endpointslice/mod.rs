@@ -16,19 +16,19 @@ mod groups;
 mod layout;
 mod slice;
 
+use crate::objects::namespaces;
 use crate::objects::separate_commits::{commit_separately, committed_objects};
-use crate::objects::{namespaces, select};
 use crate::workload::cache::WorkloadCache;
 use crate::workload::outdated::Outdated;
-use crate::workload::owned;
+use crate::workload::{owned, selected};
 use desired::{Backend, MANAGED_BY, MANAGER, SERVICE_NAME};
 use layout::{Layout, LegacyEndpoints, Revised};
-use quorate_kinds::Service;
+use quorate_kinds::{EndpointSlice, Endpoints, Service};
 use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
-use quorate_resources::{Change, Object, Typed};
+use quorate_resources::{Change, Kind, Object, Typed};
 use quorate_types::{GroupKind, ObjectKey, Selector};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -66,20 +66,16 @@ impl Reconciler for EndpointSlices {
         let own = [
             Watch::own(GroupKind::new("", "Service")),
             // An `Endpoints` object has the same name as its service.
-            Watch::own(endpoints_kind()),
-            Watch::map(slice_kind(), of_slice),
+            Watch::own(Endpoints::group_kind()),
+            Watch::map(EndpointSlice::group_kind(), of_slice),
         ];
-        own.into_iter().chain(select::pod_watches(selector, pods)).collect()
+        own.into_iter().chain(selected::pod_watches(selector, pods)).collect()
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let snapshot = cx.snapshot();
-        let namespace = key.namespace.as_deref().unwrap_or_default();
         let service = snapshot.get::<Service>(key);
-        let service = service.filter(|service| {
-            !service.object.metadata.is_deleting()
-                && !namespaces::is_terminating(snapshot, namespace)
-        });
+        let service = service.filter(|it| !namespaces::is_deleting(snapshot, &it.object));
         let Some(service) = service else {
             self.forget(key);
             return Ok(Next::Done);
@@ -121,7 +117,9 @@ impl EndpointSlices {
     fn look(&self, key: &ObjectKey, view: View<'_>) -> (Layout, Revised) {
         let ((known, pods), slices) = (self.layouts.take(key), self.slices.take(key));
         let is_as_left = |layout: &Layout| {
-            let seen = |name: &String| view.snapshot.version(&slice_kind(), &view.key(name));
+            let seen = |name: &String| {
+                view.snapshot.version(&EndpointSlice::group_kind(), &view.key(name))
+            };
             layout.is_for(view.service)
                 && slices.iter().all(|name| layout.version(name) == seen(name))
         };
@@ -145,7 +143,7 @@ impl View<'_> {
     }
 
     fn slice(&self, name: &str) -> Option<Arc<Object>> {
-        self.snapshot.object(&slice_kind(), &self.key(name))
+        self.snapshot.object(&EndpointSlice::group_kind(), &self.key(name))
     }
 
     /// The pods with these names, each with its backend if it is an endpoint.
@@ -178,7 +176,7 @@ impl View<'_> {
     /// The write of the `Endpoints` object, if a slice that it includes has changed, or another
     /// client has changed the object.
     fn older(&self, layout: &mut Layout, revised: &Revised) -> Option<Change> {
-        let (kind, key) = (endpoints_kind(), self.service.object.key());
+        let (kind, key) = (Endpoints::group_kind(), self.service.object.key());
         let version = self.snapshot.version(&kind, &key);
         let older = LegacyEndpoints { slices: layout.shown(), version };
         let name = |slice: &Object| slice.metadata.name.clone();
@@ -203,7 +201,8 @@ impl View<'_> {
 async fn mirror(cx: &Context, key: &ObjectKey, service: &Typed<Service>) -> Result<Next, Error> {
     let snapshot = cx.snapshot();
     let namespace = key.namespace.as_deref().unwrap_or_default();
-    let endpoints = snapshot.object(&endpoints_kind(), key).filter(|_| !is_elsewhere(service));
+    let endpoints =
+        snapshot.object(&Endpoints::group_kind(), key).filter(|_| !is_elsewhere(service));
     let slices = endpoints.map_or(Some(Vec::new()), |it| endpoints::slices(&service.object, &it));
     let Some(slices) = slices else { return Err(too_large(cx, &service.object).await) };
     let existing = managed(snapshot, namespace, &key.name, endpoints::MIRROR);
@@ -220,14 +219,6 @@ async fn too_large(cx: &Context, service: &Object) -> Error {
     );
     cx.event(service, EventType::Warning, "FailedToUpdateEndpointSlices", message.as_str()).await;
     Error::failed(message)
-}
-
-fn slice_kind() -> GroupKind {
-    GroupKind::new("discovery.k8s.io", "EndpointSlice")
-}
-
-fn endpoints_kind() -> GroupKind {
-    GroupKind::new("", "Endpoints")
 }
 
 /// Whether the service is of type `ExternalName`.
@@ -252,7 +243,7 @@ fn existing(snapshot: &Snapshot, namespace: &str, service: &str) -> Vec<Arc<Obje
 
 fn managed(snapshot: &Snapshot, namespace: &str, service: &str, manager: &str) -> Vec<Arc<Object>> {
     let labels = Selector::from_labels([(SERVICE_NAME, service), (MANAGED_BY, manager)]);
-    snapshot.select_objects(&slice_kind(), namespace, &labels)
+    snapshot.select_objects(&EndpointSlice::group_kind(), namespace, &labels)
 }
 
 #[cfg(test)]

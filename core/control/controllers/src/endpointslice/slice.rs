@@ -1,5 +1,6 @@
 //! The data kept for a slice between calls.
 
+use crate::objects::field;
 use quorate_resources::Object;
 use quorate_types::Revision;
 use serde_json::Value;
@@ -36,7 +37,7 @@ impl Slice {
 
     /// A stored slice. The caller has to count its pods.
     pub(super) fn read(object: &Object) -> Self {
-        let family = object.pointer("/addressType").and_then(Value::as_str).unwrap_or_default();
+        let family = field::text(object, "/addressType");
         let ports = object.pointer("/ports").filter(|ports| ports.is_array());
         let ports = ports.cloned().unwrap_or(Value::Array(Vec::new()));
         let mut slice = Self::new(Arc::new(Group { family: family.to_owned(), ports }));
@@ -48,7 +49,7 @@ impl Slice {
     /// Counts the endpoints by their state.
     pub(super) fn count(&mut self, object: &Object) {
         (self.ready, self.waiting) = (0, 0);
-        for endpoint in endpoints(object) {
+        for endpoint in field::items(object, "/endpoints") {
             if endpoint["conditions"]["ready"] == true {
                 self.ready += 1;
             } else if endpoint["conditions"]["terminating"] != true {
@@ -58,12 +59,8 @@ impl Slice {
     }
 }
 
-fn endpoints(slice: &Object) -> impl Iterator<Item = &Value> {
-    slice.pointer("/endpoints").and_then(Value::as_array).into_iter().flatten()
-}
-
 /// The endpoints of a slice that are pods, with their names.
 pub(super) fn pods(slice: &Object) -> impl Iterator<Item = (&str, &Value)> {
-    endpoints(slice)
+    field::items(slice, "/endpoints")
         .filter_map(|endpoint| Some((endpoint.pointer("/targetRef/name")?.as_str()?, endpoint)))
 }

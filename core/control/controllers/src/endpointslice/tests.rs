@@ -9,8 +9,7 @@ use std::cell::Cell;
 
 fn typed(mut object: Object) -> Typed<Service> {
     object.metadata.uid = Some(quorate_types::Uid::from_stored("service-uid"));
-    let value = Arc::new(object.decode().unwrap());
-    Typed { object: Arc::new(object), value }
+    Typed::decode(object).unwrap()
 }
 
 fn slices(service: &Typed<Service>, backends: &[Backend]) -> Vec<Object> {
@@ -304,8 +303,7 @@ fn serving_pod(name: &str, address: &str, node: &str) -> Object {
 #[test]
 fn an_endpoint_names_its_zone_and_a_slice_says_whether_its_service_has_an_address() {
     let (cache, feeder) = quorate_reconcile::Cache::builder().synced(Arc::default(), []);
-    feeder.put(crate::testing::object(json!({ "apiVersion": "v1", "kind": "Node",
-        "metadata": { "name": "n1", "labels": { "topology.kubernetes.io/zone": "north" } } })));
+    feeder.put(crate::testing::node("n1", &json!({ "topology.kubernetes.io/zone": "north" })));
     let pod = serving_pod("a", "10.0.0.1", "n1");
     let backend = desired::backend(&cache.snapshot(), &pod).unwrap();
     for (address, is_headless) in [("None", true), ("10.96.0.7", false)] {
@@ -390,8 +388,7 @@ fn legacy_endpoints_match_the_slices() {
 
 #[tokio::test]
 async fn manual_endpoints_are_mirrored_to_slices() {
-    let world = World::new().await;
-    let _running = world.start(vec![Arc::new(EndpointSlices::default())]);
+    let (world, _running) = World::running(EndpointSlices::default()).await;
     world.create(without_selector("db")).await;
     let endpoints = json!({
         "apiVersion": "v1", "kind": "Endpoints", "metadata": { "name": "db", "namespace": "shop" },
@@ -410,8 +407,7 @@ async fn manual_endpoints_are_mirrored_to_slices() {
 
 #[tokio::test]
 async fn a_service_that_gets_a_selector_takes_over_the_slices_that_mirrored_its_endpoints() {
-    let world = World::new().await;
-    let _running = world.start(vec![Arc::new(EndpointSlices::default())]);
+    let (world, _running) = World::running(EndpointSlices::default()).await;
     world.create(without_selector("web")).await;
     let ports = json!([{ "name": "web", "port": 8080, "protocol": "TCP" }]);
     let endpoints = json!({

@@ -78,7 +78,7 @@ fn seen(event: &Object) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, calls, object};
+    use crate::testing::{World, calls, names_of, object};
     use serde_json::json;
 
     async fn create(world: &World, name: &str, ago: i64) {
@@ -92,11 +92,6 @@ mod tests {
         world.create(object(event)).await;
     }
 
-    fn left(snapshot: &quorate_reconcile::Snapshot) -> Vec<String> {
-        let events = snapshot.objects_in(&Event::group_kind(), "shop");
-        events.map(|event| event.metadata.name.clone()).collect()
-    }
-
     #[tokio::test]
     async fn events_expire_an_hour_after_they_were_last_seen_or_created() {
         let world = World::new().await;
@@ -105,9 +100,9 @@ mod tests {
         create(&world, "new", 86_400).await;
         let _running = world.start(vec![Arc::new(Events::default())]);
         world.settled().await;
-        assert_eq!(left(&world.cache.snapshot()).len(), 2);
+        assert_eq!(names_of(&world.cache.snapshot(), "/Event").len(), 2);
         world.pass(Duration::from_secs(20)).await;
-        world.wait("the old one is gone", |it| left(it) == ["new"]).await;
+        world.wait("the old one is gone", |it| names_of(it, "/Event") == ["new"]).await;
     }
 
     #[tokio::test]
@@ -119,7 +114,7 @@ mod tests {
         world.clock.advance(Duration::from_secs(3590));
         let running = world.start(vec![Arc::new(Events::default())]);
         world.pass(Duration::from_secs(20)).await;
-        world.wait("all are gone", |it| left(it).is_empty()).await;
+        world.wait("all are gone", |it| names_of(it, "/Event").is_empty()).await;
         let calls = calls(&running)["event"];
         assert!(calls < 10, "{calls} calls for 100 events");
     }

@@ -1,5 +1,6 @@
 //! What to do with the dependents of an owner.
 
+use crate::objects::edit;
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Change, DeleteOptions, Object, OwnerReference, Propagation};
 use quorate_seams::bug;
@@ -149,20 +150,9 @@ fn blocked_by(object: &Object) -> impl Iterator<Item = &Uid> {
 }
 
 fn without(owner: &Arc<Object>, finalizer: &str) -> Change {
-    let mut object = (**owner).clone();
-    object.metadata.finalizers.retain(|own| own != finalizer);
-    Change::Update { object, old: Some(Arc::clone(owner)) }
+    edit::changed(owner, |owner| owner.metadata.finalizers.retain(|own| own != finalizer))
 }
 
 fn deletion(object: &Arc<Object>, propagation: Propagation) -> Change {
-    Change::Delete {
-        kind: object.group_kind(),
-        key: object.key(),
-        options: DeleteOptions {
-            propagation,
-            uid: object.metadata.uid.clone(),
-            ..DeleteOptions::default()
-        },
-        old: Some(Arc::clone(object)),
-    }
+    edit::deletion_with(object, DeleteOptions { propagation, ..DeleteOptions::default() })
 }

@@ -1,5 +1,7 @@
 use super::*;
-use crate::testing::{World, config_map, deployment, key, kind, pod, pod_on, pods, replica_set};
+use crate::testing::{
+    World, config_map, deployment, key, kind, names_of, pod, pod_on, pods, replica_set,
+};
 use quorate_resources::Propagation;
 use serde_json::json;
 
@@ -15,8 +17,7 @@ fn owned(name: &str, owners: &[&Object]) -> Object {
 }
 
 fn maps(snapshot: &Snapshot) -> Vec<String> {
-    let maps = snapshot.objects_in(&kind("/ConfigMap"), "shop");
-    maps.map(|map| map.metadata.name.clone()).collect()
+    names_of(snapshot, "/ConfigMap")
 }
 
 #[tokio::test]

@@ -15,6 +15,7 @@ mod services;
 pub(crate) use admission::IdlingState;
 pub(crate) use pods::pod_deletion;
 
+use crate::objects::field::replicas;
 use crate::objects::{edit, namespaces};
 use machine::{Observed, Phase, State};
 use pods::OldPods;
@@ -172,10 +173,6 @@ impl Idler {
 
 fn versions(change: &CacheChange) -> impl Iterator<Item = &Arc<Object>> {
     change.old.iter().chain(&change.new)
-}
-
-fn replicas(deployment: &Object) -> i64 {
-    deployment.pointer("/spec/replicas").and_then(Value::as_i64).unwrap_or(1)
 }
 
 /// Whether this controller has scaled a Deployment to zero, and has not woken it since.

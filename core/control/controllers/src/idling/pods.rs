@@ -1,6 +1,7 @@
 //! The pods of a Deployment: whether they are ready or gone, and how long either may take.
 
 use super::replicas;
+use crate::objects::field::items;
 use crate::objects::seconds::seconds;
 use crate::objects::{edit, pods, select};
 use crate::workload::owned;
@@ -18,10 +19,6 @@ const GRACE_PERIOD: &str = "/spec/terminationGracePeriodSeconds";
 
 fn number(object: &Object, pointer: &str) -> i64 {
     object.pointer(pointer).and_then(Value::as_i64).unwrap_or(0)
-}
-
-fn items<'a>(object: &'a Object, pointer: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
-    object.pointer(pointer).and_then(Value::as_array).into_iter().flatten()
 }
 
 /// Whether all pods are available, and no rollout is in progress.

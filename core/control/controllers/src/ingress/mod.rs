@@ -47,19 +47,16 @@ impl Admission for DefaultIngressClass {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_seams::Seams;
-    use quorate_store::MemoryStore;
+    use crate::testing::{SHOP, World};
     use std::sync::Arc;
 
     #[tokio::test]
     async fn an_ingress_without_a_class_gets_the_default_one() {
-        let (seams, registry) = (Seams::system(), Arc::new(quorate_kinds::registry()));
-        let objects = Objects::new(MemoryStore::new(seams.clock.clone()), registry, seams);
-        let objects = objects.with_admission(Arc::new(DefaultIngressClass));
+        let objects = World::new().await.objects.with_admission(Arc::new(DefaultIngressClass));
         let create = async |kind: &str, name: &str, annotation: (&str, &str), spec| {
             let object = json!({ "apiVersion": "networking.k8s.io/v1", "kind": kind, "spec": spec,
                 "metadata": { "name": name, "annotations": { annotation.0: annotation.1 },
-                    "namespace": (kind == "Ingress").then_some("a") } });
+                    "namespace": (kind == "Ingress").then_some(SHOP) } });
             objects.create(Object::from_value(object).unwrap()).await.unwrap()
         };
         let class = async |name: &str, annotation, given: Option<&str>| {
@@ -68,9 +65,6 @@ mod tests {
             let made = create("Ingress", name, annotation, spec).await;
             made.pointer("/spec/ingressClassName").and_then(|name| name.as_str()).map(str::to_owned)
         };
-        let namespace =
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "a" } });
-        objects.create(Object::from_value(namespace).unwrap()).await.unwrap();
         assert_eq!(class("early", ("x", ""), None).await, None);
         let spec = json!({ "controller": "x.test/ingress" });
         create("IngressClass", "main", (IS_DEFAULT, "true"), spec.clone()).await;

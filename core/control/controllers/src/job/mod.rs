@@ -25,7 +25,7 @@ mod retries;
 
 use crate::objects::seconds::seconds;
 use crate::objects::separate_commits::commit_separately;
-use crate::objects::{condition, edit, namespaces, select};
+use crate::objects::{condition, edit, field, namespaces, select};
 use crate::workload::batch;
 use crate::workload::cache::WorkloadCache;
 use crate::workload::pod_view::{CachedPods, PodView};
@@ -38,7 +38,7 @@ use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
-use quorate_resources::{Change, DeleteOptions, Object, Propagation, Typed, timestamp};
+use quorate_resources::{Change, DeleteOptions, Kind, Object, Propagation, Typed, timestamp};
 use quorate_types::{GroupKind, ObjectKey};
 use retries::Retries;
 use serde_json::Value;
@@ -70,7 +70,7 @@ impl Reconciler for Jobs {
             outdated.add(&jobs, [&change.key.name]);
             jobs
         };
-        vec![Watch::own(kind()), Watch::map(GroupKind::new("", "Pod"), of_pod)]
+        vec![Watch::own(Job::group_kind()), Watch::map(GroupKind::new("", "Pod"), of_pod)]
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
@@ -90,7 +90,7 @@ impl Reconciler for Jobs {
             commit_separately(cx, claims).await?;
             return Ok(Next::Done);
         }
-        let status = job.object.body.get("status").unwrap_or(&Value::Null);
+        let status = field::status(&job.object);
         match finished_at(status) {
             Some(finished) => self.finish(cx, key, view, pods, finished).await,
             None => self.step(cx, key, view, pods).await,
@@ -116,9 +116,7 @@ impl Jobs {
         view: View<'a>,
         pods: &OwnedPods,
     ) -> ObservedJob<'a> {
-        let namespace = key.namespace.as_deref().unwrap_or_default();
-        let frozen = view.job.object.metadata.is_deleting()
-            || namespaces::is_terminating(cx.snapshot(), namespace);
+        let frozen = namespaces::is_deleting(cx.snapshot(), &view.job.object);
         // Pods that are not replaced need not be held back.
         let held = if frozen { AwaitingReplacement::default() } else { pods.held(view.job) };
         let delays = self.retries.delays(key, &held.failures, cx.clock().now());
@@ -156,7 +154,9 @@ impl Jobs {
             Some(_) => self.retries.forget(key),
             None => self.retries.note(key, view.spec, &plan.pod_counts, cx.clock().now()),
         }
-        give_up(cx, &plan.drop).await?;
+        // These are not counted. If their deletion fails, the next call finds them again.
+        commit_separately(cx, plan.drop.iter().map(edit::deletion_of_any_version).collect())
+            .await?;
         record_events(cx, job, &plan).await;
         written.result()?;
         Ok(plan.wait.map_or(Next::Done, Next::After))
@@ -185,22 +185,12 @@ impl Jobs {
         }
         let job = &view.job.object;
         if !job.metadata.is_deleting() {
-            let options = DeleteOptions {
-                propagation: Propagation::Foreground,
-                uid: job.metadata.uid.clone(),
-                ..DeleteOptions::default()
-            };
-            let old = Some(Arc::clone(job));
-            let change = Change::Delete { kind: kind(), key: key.clone(), options, old };
-            cx.commit(vec![change]).await?;
+            let options =
+                DeleteOptions { propagation: Propagation::Foreground, ..DeleteOptions::default() };
+            cx.commit(vec![edit::deletion_with(job, options)]).await?;
         }
         Ok(Next::Done)
     }
-}
-
-/// The kind `Job`.
-pub(crate) fn kind() -> GroupKind {
-    GroupKind::new("batch", "Job")
 }
 
 /// When a job has finished, in seconds since the Unix epoch.
@@ -244,18 +234,9 @@ fn release(pod: &Arc<Object>) -> Change {
     Change::Update { object: pods::released(pod), old: Some(Arc::clone(pod)) }
 }
 
-/// Deletes pods without counting them. If this fails, the next call finds them again.
-async fn give_up(cx: &Context, pods: &[Arc<Object>]) -> Result<(), Error> {
-    let deletion = |pod: &Arc<Object>| {
-        let options = DeleteOptions { uid: pod.metadata.uid.clone(), ..DeleteOptions::default() };
-        Change::Delete { kind: pod.group_kind(), key: pod.key(), options, old: None }
-    };
-    commit_separately(cx, pods.iter().map(deletion).collect()).await
-}
-
 async fn record_events(cx: &Context, job: &Typed<Job>, plan: &Plan) {
     let object = &job.object;
-    let before = object.body.get("status").unwrap_or(&Value::Null);
+    let before = field::status(object);
     if let Some(end) = plan.end() {
         let (kind, reason, message) = if end.success {
             (EventType::Normal, "Completed", "Job completed")

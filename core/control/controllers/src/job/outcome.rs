@@ -49,9 +49,7 @@ pub(super) fn outcome(
 }
 
 fn decided(status: &Value) -> Option<JobOutcome> {
-    let text = |of: &serde_json::Map<String, Value>, field: &str| {
-        of.get(field).and_then(Value::as_str).unwrap_or_default().to_owned()
-    };
+    let text = |of: &Value, field: &str| of[field].as_str().unwrap_or_default().to_owned();
     let end = |kind: &str, success: bool| {
         let found = condition::holding(status, kind)?;
         Some(JobOutcome { success, reason: text(found, "reason"), message: text(found, "message") })

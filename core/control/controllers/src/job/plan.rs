@@ -7,8 +7,8 @@ use super::pods;
 use super::policy::{self, FailureAction};
 use super::retries::Delays;
 use crate::objects::condition::{self, Condition};
-use crate::objects::edit;
 use crate::objects::pods::says_ready;
+use crate::objects::{edit, field};
 use crate::workload::indexes::Indexes;
 use crate::workload::pod_view::PodView;
 use crate::workload::slow_start::BATCH;
@@ -80,7 +80,7 @@ impl Plan {
 
 impl ObservedJob<'_> {
     pub(super) fn status(&self) -> &Value {
-        self.view.job.object.body.get("status").unwrap_or(&Value::Null)
+        field::status(&self.view.job.object)
     }
 
     /// The number of uncounted pods that will count as failed.

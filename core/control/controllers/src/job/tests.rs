@@ -1,19 +1,15 @@
 use super::*;
 use crate::garbage::GarbageCollector;
-use crate::testing::{World, kind, object, pod, pods as all_pods, report_changes, with_spec};
+use crate::testing::{
+    World, job_template, kind, manifest, pod, pods as all_pods, report_changes, with_spec,
+};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 fn job(spec: &Value) -> Object {
-    let job = object(json!({
-        "apiVersion": "batch/v1", "kind": "Job",
-        "metadata": { "name": "work", "namespace": "shop" },
-        "spec": { "template": { "spec": {
-            "restartPolicy": "Never", "containers": [{ "name": "main", "image": "work:1" }],
-        } } },
-    }));
-    with_spec(job, spec)
+    let template = json!({ "template": job_template("work:1") });
+    with_spec(manifest("batch/v1", "Job", "work", template), spec)
 }
 
 fn key() -> ObjectKey {
@@ -21,10 +17,7 @@ fn key() -> ObjectKey {
 }
 
 async fn start(spec: Value) -> (World, quorate_reconcile::Running) {
-    let world = World::new().await;
-    world.create(job(&spec)).await;
-    let running = world.start(vec![Arc::new(Jobs::default())]);
-    (world, running)
+    World::running_with(Jobs::default(), [job(&spec)]).await
 }
 
 fn holds(status: &Value, kind: &str, reason: &str) -> bool {
@@ -33,11 +26,7 @@ fn holds(status: &Value, kind: &str, reason: &str) -> bool {
 
 /// Pods that have not ended and are not being deleted.
 fn active(pods: &[Arc<Object>]) -> Vec<Arc<Object>> {
-    let ended = |pod: &Arc<Object>| {
-        let phase = pod.pointer("/status/phase").and_then(Value::as_str).unwrap_or_default();
-        matches!(phase, "Succeeded" | "Failed") || pod.metadata.is_deleting()
-    };
-    pods.iter().filter(|pod| !ended(pod)).cloned().collect()
+    pods.iter().filter(|pod| crate::objects::pods::is_active(pod)).cloned().collect()
 }
 
 async fn end(world: &World, pod: &Object, phase: &str) {

@@ -1,7 +1,7 @@
 //! The conditions of a terminating namespace, which say what it waits for, in Kubernetes' words.
 //! Pure.
 
-use crate::objects::condition::{self, Condition};
+use crate::objects::condition::Condition;
 use quorate_reconcile::Error;
 use quorate_resources::{Object, Registry};
 use serde_json::{Value, json};
@@ -40,11 +40,9 @@ impl Remaining {
     /// The status of the namespace with these conditions.
     pub(super) fn status(&self, namespace: &Object, now: &str) -> Value {
         let mut status = namespace.body.get("status").cloned().unwrap_or_else(|| json!({}));
-        let mut conditions = condition::list(&status);
         for condition in [self.failure(), self.content(), self.finalizers()] {
-            condition.set(&mut conditions, now);
+            condition.set_in(&mut status, now);
         }
-        crate::objects::edit::set(&mut status, &["conditions"], Value::Array(conditions));
         status
     }
 

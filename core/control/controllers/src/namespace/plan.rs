@@ -1,5 +1,6 @@
 //! Decides the next step for a terminating namespace.
 
+use crate::objects::{edit, field};
 use quorate_resources::{Change, Object};
 use serde_json::json;
 use std::sync::Arc;
@@ -13,14 +14,11 @@ pub(super) fn is_waiting(namespace: &Object) -> bool {
 }
 
 fn finalizers(namespace: &Object) -> impl Iterator<Item = &str> {
-    let list = namespace.pointer("/spec/finalizers").and_then(|list| list.as_array());
-    list.into_iter().flatten().filter_map(|own| own.as_str())
+    field::items(namespace, "/spec/finalizers").filter_map(|own| own.as_str())
 }
 
 /// The write that removes the finalizer of an empty namespace.
 pub(super) fn remove_finalizer(namespace: &Arc<Object>) -> Change {
-    let mut object = (**namespace).clone();
     let rest: Vec<&str> = finalizers(namespace).filter(|own| *own != FINALIZER).collect();
-    crate::objects::edit::set_field(&mut object, &["spec", "finalizers"], json!(rest));
-    Change::Update { object, old: Some(Arc::clone(namespace)) }
+    edit::changed(namespace, |it| edit::set_field(it, &["spec", "finalizers"], json!(rest)))
 }

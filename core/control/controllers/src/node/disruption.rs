@@ -7,8 +7,7 @@
 use crate::objects::condition::{self, Condition};
 use crate::objects::edit;
 use quorate_reconcile::{Context, Error, EventType};
-use quorate_resources::{Change, Object, timestamp};
-use serde_json::{Value, json};
+use quorate_resources::{Change, DeleteOptions, Object, timestamp};
 use std::sync::Arc;
 
 /// The type of the condition of pods that are deleted because of a disruption.
@@ -58,7 +57,8 @@ pub(super) async fn evict(
 ) -> Result<usize, Error> {
     let now = timestamp::format(cx.now());
     let (marked, unmarked): (Vec<_>, Vec<_>) = pods.into_iter().partition(|pod| is_marked(pod));
-    let marks = unmarked.iter().map(|pod| vec![mark(pod, why, &now)]).collect();
+    let target = Condition::new(TYPE, true, why.reason, why.message);
+    let marks = unmarked.iter().map(|pod| vec![target.write(pod, &now)]).collect();
     let mut failed = None;
     let mut ready = marked;
     for result in cx.commit_each(marks).await? {
@@ -91,30 +91,18 @@ fn is_marked(pod: &Object) -> bool {
     pod.body.get("status").is_some_and(|status| condition::holding(status, TYPE).is_some())
 }
 
-fn mark(pod: &Arc<Object>, why: Disruption, now: &str) -> Change {
-    let mut status = pod.body.get("status").cloned().unwrap_or_else(|| json!({}));
-    let mut conditions = condition::list(&status);
-    Condition::new(TYPE, true, why.reason, why.message).set(&mut conditions, now);
-    edit::set(&mut status, &["conditions"], Value::Array(conditions));
-    let mut object = (**pod).clone();
-    object.body.insert("status".to_owned(), status);
-    Change::UpdateStatus { object, old: Some(Arc::clone(pod)) }
-}
-
 fn deletion(pod: &Arc<Object>, force: bool) -> Change {
-    let mut deletion = edit::deletion(pod);
-    if let Change::Delete { options, .. } = &mut deletion {
-        // Without a grace period, the pod would be removed before its node has confirmed its end.
-        let has_none = pod.pointer("/spec/terminationGracePeriodSeconds").is_some_and(|it| it == 0);
-        options.grace_seconds = if force { Some(0) } else { has_none.then_some(1) };
-    }
-    deletion
+    // Without a grace period, the pod would be removed before its node has confirmed its end.
+    let has_none = pod.pointer("/spec/terminationGracePeriodSeconds").is_some_and(|it| it == 0);
+    let grace_seconds = if force { Some(0) } else { has_none.then_some(1) };
+    edit::deletion_with(pod, DeleteOptions { grace_seconds, ..DeleteOptions::default() })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::testing::{World, pod, pods};
+    use serde_json::json;
 
     #[tokio::test]
     async fn a_conflict_on_one_pod_does_not_block_a_large_eviction() {

@@ -4,11 +4,10 @@
 //! ended.
 
 use super::taints;
-use crate::objects::{condition, pods};
+use crate::objects::{condition, field, pods};
 use quorate_kinds::{Toleration, failover};
 use quorate_resources::Object;
 use quorate_seams::bug;
-use serde_json::Value;
 use std::time::Duration;
 
 /// What is known about the node of a pod.
@@ -81,8 +80,7 @@ pub(super) fn explanation(node: &str) -> String {
 }
 
 fn eviction_in(pod: &Object, loss: &Loss) -> Option<Duration> {
-    let tolerations = pod.pointer("/spec/tolerations").cloned().unwrap_or_default();
-    let tolerations: Vec<Toleration> = serde_json::from_value(tolerations).unwrap_or_default();
+    let tolerations: Vec<Toleration> = field::decoded(pod.pointer("/spec/tolerations"));
     let taints = [taints::unreachable()];
     let tolerated = taints::tolerated(&tolerations, &taints, loss.default_toleration)?;
     let tolerated = if bug("tolerations-are-ignored") { Duration::ZERO } else { tolerated };
@@ -92,7 +90,7 @@ fn eviction_in(pod: &Object, loss: &Loss) -> Option<Duration> {
 /// The time until the pod's deadline has certainly passed; `None` if nothing enforces one.
 fn failover_in(pod: &Object, loss: &Loss) -> Option<Duration> {
     let after = failover::after(&pod.metadata).filter(|_| !pods::is_terminal(pod))?;
-    let status = pod.body.get("status").unwrap_or(&Value::Null);
+    let status = field::status(pod);
     let is_enforced = condition::holding(status, failover::CONDITION).is_some();
     // Such a node starts a pod without a deadline only after it has written its status.
     let is_unstarted = loss.supports_failover && status["startTime"].is_null();
@@ -105,7 +103,7 @@ fn failover_in(pod: &Object, loss: &Loss) -> Option<Duration> {
 mod tests {
     use super::*;
     use crate::testing::pod;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     fn secs(seconds: u64) -> Duration {
         Duration::from_secs(seconds)

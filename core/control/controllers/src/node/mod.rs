@@ -32,11 +32,12 @@ pub(crate) use taints::{OUT_OF_SERVICE, is_out_of_service};
 
 use crate::objects::{edit, nodes, pods};
 use health::{Health, NodeHealth};
+use quorate_kinds::Pod;
 use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
-use quorate_resources::{Change, Object};
+use quorate_resources::{Change, Kind, Object};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
 use quorate_types::{GroupKind, ObjectKey};
@@ -101,7 +102,7 @@ impl Reconciler for Nodes {
                 let is_open = is_ours && heard() != Some(true);
                 is_open.then(|| ObjectKey::cluster(name)).into_iter().collect()
             }),
-            Watch::map(pod_kind(), node_in_question),
+            Watch::map(Pod::group_kind(), node_in_question),
         ]
     }
 
@@ -177,10 +178,6 @@ impl Nodes {
         disruption::evict(cx, pods, disruption::NO_NODE).await?;
         Ok(Next::Done)
     }
-}
-
-fn pod_kind() -> GroupKind {
-    GroupKind::new("", "Pod")
 }
 
 fn lease_kind() -> GroupKind {

@@ -8,14 +8,13 @@
 
 use super::disruption::TYPE;
 use crate::objects::condition::{self, Condition};
-use crate::objects::edit;
+use crate::objects::{field, pods};
 use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Watch};
-use quorate_resources::{Change, Object, timestamp};
+use quorate_resources::{Object, timestamp};
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey, Uid};
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,7 +55,9 @@ impl Reconciler for StaleDisruptions {
         if !left.is_zero() {
             return Ok(Next::After(left));
         }
-        cx.commit(vec![taken_back(&pod, &timestamp::format(cx.now()))]).await?;
+        let message = "The pod was not deleted after all.";
+        let spared = Condition::new(TYPE, false, "NotDisrupted", message);
+        cx.commit(vec![spared.write(&pod, &timestamp::format(cx.now()))]).await?;
         Ok(Next::Done)
     }
 }
@@ -74,21 +75,9 @@ impl StaleDisruptions {
 
 /// Whether the pod has the condition but is not being deleted.
 fn is_threatened(pod: &Object) -> bool {
-    let Some(status) = pod.body.get("status") else { return false };
-    let ended = matches!(status["phase"].as_str(), Some("Succeeded" | "Failed"));
-    let target = condition::holding(status, TYPE);
+    let target = condition::holding(field::status(pod), TYPE);
     let target = target.filter(|it| it.get("reason").is_none_or(|reason| reason != BY_NODE));
-    target.is_some() && !ended && !pod.metadata.is_deleting()
-}
-
-fn taken_back(pod: &Arc<Object>, now: &str) -> Change {
-    let mut object = Object::clone(pod);
-    let status = object.body.entry("status").or_insert(Value::Null);
-    let mut conditions = condition::list(status);
-    let message = "The pod was not deleted after all.";
-    Condition::new(TYPE, false, "NotDisrupted", message).set(&mut conditions, now);
-    edit::set(status, &["conditions"], Value::Array(conditions));
-    Change::UpdateStatus { object, old: Some(Arc::clone(pod)) }
+    target.is_some() && pods::is_active(pod)
 }
 
 #[cfg(test)]
@@ -99,8 +88,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_stale_disruption_target_condition_is_cleared() {
-        let world = World::new().await;
-        let _running = world.start(vec![Arc::new(StaleDisruptions::default())]);
+        let (world, _running) = World::running(StaleDisruptions::default()).await;
         let table = [
             ("spared", "Running", "EvictionByEvictionAPI", "False"),
             ("ended", "Failed", "EvictionByEvictionAPI", "True"),

@@ -1,7 +1,7 @@
 //! The taints that follow from a node's conditions, and how long pods tolerate taints. Pure.
 
 use crate::objects::seconds::seconds;
-use crate::objects::{edit, nodes};
+use crate::objects::{edit, field, nodes};
 use quorate_kinds::{Taint, Toleration, tolerates};
 use quorate_resources::Object;
 use quorate_seams::bug;
@@ -40,16 +40,15 @@ fn mark(taint: &Value) -> TaintId<'_> {
 }
 
 fn taints(node: &Object) -> impl Iterator<Item = &Value> {
-    node.pointer("/spec/taints").and_then(Value::as_array).into_iter().flatten()
+    field::items(node, "/spec/taints")
 }
 
 /// The taints that follow from a node's conditions and from `spec.unschedulable`. Those of a node
 /// that is not ready also evict pods.
 fn wanted(node: &Object) -> Vec<TaintId<'static>> {
-    let conditions = node.pointer("/status/conditions").and_then(Value::as_array);
-    let conditions: Vec<&Value> = conditions.into_iter().flatten().collect();
     let holds = |kind: &str, status: &str| {
-        conditions.iter().any(|one| one["type"] == kind && one["status"] == status)
+        field::items(node, "/status/conditions")
+            .any(|one| one["type"] == kind && one["status"] == status)
     };
     let mut marks = Vec::new();
     for (kind, _, key) in BY_CONDITION.iter().filter(|(kind, status, _)| holds(kind, status)) {

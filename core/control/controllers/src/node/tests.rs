@@ -1,7 +1,7 @@
 mod lost_pods;
 
 use super::*;
-use crate::testing::{World, at, object, pod_on, pods};
+use crate::testing::{World, at, object, pod_on, pods, staying};
 use quorate_kinds::Toleration;
 use serde_json::{Value, json};
 
@@ -202,12 +202,6 @@ fn options() -> NodeLifecycleOptions {
 fn ready_of(snapshot: &Snapshot, name: &str) -> Option<String> {
     let node = snapshot.object(&nodes::kind(), &ObjectKey::cluster(name))?;
     nodes::ready(&node).map(str::to_owned)
-}
-
-/// The names of the pods that are not being deleted.
-fn staying(pods: &[Arc<Object>]) -> Vec<&str> {
-    let staying = pods.iter().filter(|pod| !pod.metadata.is_deleting());
-    staying.map(|pod| pod.metadata.name.as_str()).collect()
 }
 
 /// Lets seconds pass, while the given nodes renew their leases every two seconds.

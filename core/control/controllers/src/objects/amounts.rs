@@ -1,5 +1,6 @@
 //! The requests and limits of containers and pods.
 
+use crate::objects::field;
 use quorate_resources::{Object, pod};
 use quorate_types::Quantity;
 use serde_json::Value;
@@ -16,8 +17,7 @@ pub(crate) fn read(value: Option<&Value>) -> Amounts {
 
 /// The containers or init containers of a pod.
 pub(crate) fn containers<'o>(pod: &'o Object, list: &str) -> impl Iterator<Item = &'o Value> {
-    let list = pod.pointer(&format!("/spec/{list}")).and_then(Value::as_array);
-    list.into_iter().flatten()
+    field::items(pod, &format!("/spec/{list}"))
 }
 
 /// The total requests of a pod for every resource.

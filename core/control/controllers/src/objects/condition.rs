@@ -1,6 +1,9 @@
 //! Conditions in a status.
 
-use serde_json::{Map, Value, json};
+use crate::objects::{edit, field};
+use quorate_resources::{Change, Object};
+use serde_json::{Value, json};
+use std::sync::Arc;
 
 /// A condition to set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +22,20 @@ impl Condition {
         message: impl Into<String>,
     ) -> Self {
         Self { kind, holds, reason: reason.into(), message: message.into() }
+    }
+
+    /// Sets it among the conditions of a status.
+    pub(crate) fn set_in(&self, status: &mut Value, now: &str) {
+        let mut conditions = list(status);
+        self.set(&mut conditions, now);
+        edit::set(status, &["conditions"], Value::Array(conditions));
+    }
+
+    /// The write that sets it in an object.
+    pub(crate) fn write(&self, old: &Arc<Object>, now: &str) -> Change {
+        let mut object = Object::clone(old);
+        self.set_in(object.body.entry("status").or_insert(Value::Null), now);
+        Change::UpdateStatus { object, old: Some(Arc::clone(old)) }
     }
 
     /// Adds or replaces it in a list. Its transition time changes only if its status does.
@@ -52,11 +69,14 @@ pub(crate) fn list(status: &Value) -> Vec<Value> {
 }
 
 /// The condition of this type, if its status is `True`.
-pub(crate) fn holding<'v>(status: &'v Value, kind: &str) -> Option<&'v Map<String, Value>> {
-    let conditions = status.get("conditions").and_then(Value::as_array);
-    let mut all = conditions.into_iter().flatten().filter_map(Value::as_object);
-    all.find(|one| {
-        one.get("type").is_some_and(|it| it == kind)
-            && one.get("status").is_some_and(|it| it == "True")
-    })
+pub(crate) fn holding<'v>(status: &'v Value, kind: &str) -> Option<&'v Value> {
+    status["conditions"]
+        .as_array()?
+        .iter()
+        .find(|one| one["type"] == kind && one["status"] == "True")
+}
+
+/// The condition `Ready` of a node or pod.
+pub(crate) fn ready(object: &Object) -> Option<&Value> {
+    field::items(object, "/status/conditions").find(|one| one["type"] == "Ready")
 }

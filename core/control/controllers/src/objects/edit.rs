@@ -41,6 +41,20 @@ pub(crate) fn fields(value: Value) -> Map<String, Value> {
     }
 }
 
+/// Adds counts to a status. As in Kubernetes, those of zero are left out.
+pub(crate) fn set_counts<N: Default + PartialOrd + Into<Value>>(
+    status: &mut Value,
+    counts: impl IntoIterator<Item = (&'static str, N)>,
+    generation: Option<i64>,
+) {
+    for (field, count) in counts.into_iter().filter(|(_, count)| *count > N::default()) {
+        status[field] = count.into();
+    }
+    if let Some(generation) = generation {
+        status["observedGeneration"] = generation.into();
+    }
+}
+
 /// The write of an object's status; `None` if it is unchanged.
 pub(crate) fn status(object: &Arc<Object>, status: Value) -> Option<Change> {
     if canonical::has_status(object, &status) {
@@ -57,19 +71,24 @@ pub(crate) fn update(old: &Arc<Object>, new: Object) -> Option<Change> {
         .then(|| Change::Update { object: new, old: Some(Arc::clone(old)) })
 }
 
+/// The write of a change to exactly this version of an object.
+pub(crate) fn changed(old: &Arc<Object>, change: impl FnOnce(&mut Object)) -> Change {
+    let mut object = Object::clone(old);
+    change(&mut object);
+    Change::Update { object, old: Some(Arc::clone(old)) }
+}
+
 /// The graceful deletion of exactly this version of an object.
 pub(crate) fn deletion(object: &Arc<Object>) -> Change {
     let grace_seconds = bug("controllers-delete-by-force").then_some(0);
-    Change::Delete {
-        kind: object.group_kind(),
-        key: object.key(),
-        options: DeleteOptions {
-            uid: object.metadata.uid.clone(),
-            grace_seconds,
-            ..DeleteOptions::default()
-        },
-        old: Some(Arc::clone(object)),
-    }
+    deletion_with(object, DeleteOptions { grace_seconds, ..DeleteOptions::default() })
+}
+
+/// The same with options.
+pub(crate) fn deletion_with(object: &Arc<Object>, options: DeleteOptions) -> Change {
+    let options = DeleteOptions { uid: object.metadata.uid.clone(), ..options };
+    let old = Some(Arc::clone(object));
+    Change::Delete { kind: object.group_kind(), key: object.key(), options, old }
 }
 
 /// The graceful deletion of an object, even if it has changed since it was read.

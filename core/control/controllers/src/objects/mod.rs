@@ -4,6 +4,7 @@ pub(crate) mod amounts;
 pub(crate) mod canonical;
 pub(crate) mod condition;
 pub(crate) mod edit;
+pub(crate) mod field;
 pub(crate) mod namespaces;
 pub(crate) mod nodes;
 pub(crate) mod pods;

@@ -1,5 +1,6 @@
 //! Helpers for nodes that several controllers use.
 
+use crate::objects::condition;
 use quorate_reconcile::{CacheChange, Snapshot, index};
 use quorate_resources::Object;
 use quorate_types::{GroupKind, ObjectKey};
@@ -22,9 +23,7 @@ pub(crate) fn zone(snapshot: &Snapshot, name: &str) -> Option<String> {
 
 /// The status of the `Ready` condition of a node or pod.
 pub(crate) fn ready(node: &Object) -> Option<&str> {
-    let conditions = node.pointer("/status/conditions")?.as_array()?;
-    let ready = conditions.iter().find(|one| one["type"] == "Ready")?;
-    ready.get("status")?.as_str()
+    condition::ready(node)?["status"].as_str()
 }
 
 fn says_not_ready(node: &Object) -> bool {

@@ -71,16 +71,9 @@ impl Reconciler for PodGarbageCollector {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, pod};
-    use quorate_resources::Object;
+    use crate::testing::{World, pod, staying};
     use serde_json::json;
     use std::time::Duration;
-
-    /// The names of the pods that are not being deleted.
-    fn kept(pods: &[Arc<Object>]) -> Vec<&str> {
-        let kept = pods.iter().filter(|pod| !pod.metadata.is_deleting());
-        kept.map(|pod| pod.metadata.name.as_str()).collect()
-    }
 
     #[tokio::test]
     async fn the_oldest_ended_pods_are_deleted_if_there_are_too_many() {
@@ -103,8 +96,8 @@ mod tests {
         }
         let _running = world.start(vec![Arc::new(PodGarbageCollector::new(2))]);
         let three = ["middle", "new", "running"];
-        world.pods_when("two ended pods are kept", |pods| kept(pods) == three).await;
+        world.pods_when("two ended pods are kept", |pods| staying(pods) == three).await;
         world.set_pod_status("running", json!({ "phase": "Succeeded" })).await;
-        world.pods_when("it is the oldest", |pods| kept(pods) == ["middle", "new"]).await;
+        world.pods_when("it is the oldest", |pods| staying(pods) == ["middle", "new"]).await;
     }
 }

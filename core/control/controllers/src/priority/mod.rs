@@ -8,9 +8,7 @@ use crate::objects::edit;
 use quorate_kinds::PriorityClass;
 use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
-use quorate_resources::{
-    Admission, Change, Claims, FieldError, Kind, Metadata, Object, Objects, Operation,
-};
+use quorate_resources::{Admission, Change, Claims, FieldError, Kind, Object, Objects, Operation};
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 
@@ -164,15 +162,9 @@ impl Reconciler for SystemClasses {
         let Some(value) = value.filter(|_| cx.snapshot().object(&kind, key).is_none()) else {
             return Ok(Next::Done);
         };
-        let class = Object {
-            api_version: PriorityClass::api_version(),
-            kind: kind.kind,
-            metadata: Metadata { name: key.name.clone(), ..Metadata::default() },
-            body: edit::fields(json!({
-                "value": value,
-                "description": "Used for system critical pods that must run in the cluster.",
-            })),
-        };
+        let mut class = Object::new::<PriorityClass>(ObjectKey::cluster(&key.name));
+        let description = "Used for system critical pods that must run in the cluster.";
+        class.body = edit::fields(json!({ "value": value, "description": description }));
         cx.commit(vec![Change::Create(class)]).await?;
         Ok(Next::Done)
     }

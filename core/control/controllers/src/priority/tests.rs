@@ -45,8 +45,7 @@ async fn a_pod_gets_the_priority_of_its_class_or_of_the_default() {
 
 #[tokio::test]
 async fn system_priority_classes_are_created_and_recreated() {
-    let world = World::new().await;
-    let _running = world.start(vec![Arc::new(SystemClasses)]);
+    let (world, _running) = World::running(SystemClasses).await;
     let names = |snapshot: &Snapshot| {
         let all = snapshot.objects(&kind("scheduling.k8s.io/PriorityClass"));
         let names: Vec<String> = all.map(|class| class.metadata.name.clone()).collect();

@@ -4,7 +4,7 @@
 
 use super::scope::Scope;
 use crate::objects::amounts::{self, Amounts, add, read};
-use crate::objects::pods;
+use crate::objects::{field, pods};
 use quorate_resources::pod::quantity;
 use quorate_resources::{KindInfo, Object};
 use quorate_types::Quantity;
@@ -187,7 +187,7 @@ fn claim(claim: &Object, usage: &mut Amounts) {
 }
 
 fn service(service: &Object, usage: &mut Amounts) {
-    let kind = service.pointer("/spec/type").and_then(Value::as_str).unwrap_or_default();
+    let kind = field::text(service, "/spec/type");
     let ports = service.pointer("/spec/ports").and_then(Value::as_array).map_or(0, Vec::len);
     let ports = Quantity::from_units(i64::try_from(ports).unwrap_or(i64::MAX));
     let mut more = Amounts::new();

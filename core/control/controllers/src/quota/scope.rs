@@ -1,6 +1,6 @@
 //! Decides to which objects a quota with scopes applies. Pure.
 
-use crate::objects::amounts;
+use crate::objects::{amounts, field};
 use quorate_resources::{KindInfo, Object};
 use quorate_types::Quantity;
 use serde_json::Value;
@@ -23,13 +23,11 @@ pub(super) struct Scope {
 impl Scope {
     pub(super) fn all_of(quota: &Object) -> Vec<Self> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let list = |pointer: &str| quota.pointer(pointer).and_then(Value::as_array).cloned();
         let exists =
             |name: &Value| Self { name: text(name), operator: "Exists".to_owned(), values: vec![] };
-        let mut scopes: Vec<Self> =
-            list("/spec/scopes").unwrap_or_default().iter().map(exists).collect();
-        let rules = list("/spec/scopeSelector/matchExpressions").unwrap_or_default();
-        scopes.extend(rules.iter().map(|rule| Self {
+        let mut scopes: Vec<Self> = field::items(quota, "/spec/scopes").map(exists).collect();
+        let rules = field::items(quota, "/spec/scopeSelector/matchExpressions");
+        scopes.extend(rules.map(|rule| Self {
             name: text(&rule["scopeName"]),
             operator: text(&rule["operator"]),
             values: rule["values"].as_array().into_iter().flatten().map(text).collect(),
@@ -39,7 +37,7 @@ impl Scope {
 
     /// Whether the scope matches an object.
     pub(super) fn holds(&self, info: &KindInfo, object: &Object) -> bool {
-        let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or("");
+        let text = |pointer: &str| field::text(object, pointer);
         match (info.kind.as_str(), self.name.as_str()) {
             _ if !info.group.is_empty() => false,
             ("Pod", "Terminating") => has_deadline(object),
@@ -82,7 +80,7 @@ fn is_best_effort(pod: &Object) -> bool {
 fn has_cross_namespace_affinity(pod: &Object) -> bool {
     let items = |kind: &str, when: &str| {
         let list = format!("/spec/affinity/{kind}/{when}DuringSchedulingIgnoredDuringExecution");
-        pod.pointer(&list).and_then(Value::as_array).into_iter().flatten()
+        field::items(pod, &list)
     };
     let mut terms = ["podAffinity", "podAntiAffinity"].into_iter().flat_map(|kind| {
         items(kind, "required").chain(items(kind, "preferred").map(|it| &it["podAffinityTerm"]))

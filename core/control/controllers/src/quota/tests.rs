@@ -1,5 +1,7 @@
 use super::*;
-use crate::testing::{World, config_map, kind, manifest, pod, replica_set, report_changes};
+use crate::testing::{
+    World, config_map, kind, manifest, pod, replica_set, report_changes, volume_claim,
+};
 use crate::{ControllerOptions, all};
 
 fn quota(spec: Value) -> Object {
@@ -49,11 +51,6 @@ async fn a_quota_rejects_excess_and_deletion_frees_it() {
     assert!(world.objects.create(config_map("two")).await.is_err());
 }
 
-fn claim(name: &str, storage: &str) -> Object {
-    let spec = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": storage } } });
-    manifest("v1", "PersistentVolumeClaim", name, spec)
-}
-
 async fn assert_limits(quota: Value, admitted: Object, refused: Object) {
     let (world, _running) = world(quota).await;
     world.objects.create(admitted).await.unwrap();
@@ -64,7 +61,7 @@ async fn assert_limits(quota: Value, admitted: Object, refused: Object) {
 #[tokio::test]
 async fn huge_amounts_and_huge_pages_are_charged() {
     let storage = json!({ "hard": { "requests.storage": "5Mi" } });
-    assert_limits(storage, claim("a", "1e6"), claim("b", "1e30")).await;
+    assert_limits(storage, volume_claim("a", "1e6"), volume_claim("b", "1e30")).await;
     let mut paged = pod("b", "web");
     paged.body["spec"]["containers"][0]["resources"] =
         json!({ "limits": { "cpu": "1", "hugepages-2Mi": "2Mi" } });
@@ -88,10 +85,10 @@ async fn scopes_choose_by_quality_of_service_affinity_and_attributes_class() {
         assert_limits(none("pods", "CrossNamespacePodAffinity"), own, others).await;
     }
 
-    let mut fast = claim("b", "1Mi");
+    let mut fast = volume_claim("b", "1Mi");
     fast.body["spec"]["volumeAttributesClassName"] = json!("fast");
     let quota = none("persistentvolumeclaims", "VolumeAttributesClass");
-    assert_limits(quota, claim("a", "1Mi"), fast).await;
+    assert_limits(quota, volume_claim("a", "1Mi"), fast).await;
 }
 
 #[tokio::test]

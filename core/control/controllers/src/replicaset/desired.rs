@@ -1,10 +1,9 @@
 //! Reads from a pod what determines its place in the deletion order.
 
 use super::plan::{Candidate, Phase};
-use crate::objects::pods;
+use crate::objects::{condition, field, pods};
 use quorate_reconcile::Snapshot;
 use quorate_resources::Object;
-use serde_json::Value;
 
 const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 
@@ -12,9 +11,8 @@ const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 pub(super) fn candidate(snapshot: &Snapshot, pod: &Object) -> Candidate {
     let metadata = &pod.metadata;
     let cost = metadata.annotations.get(DELETION_COST);
-    let containers = pod.pointer("/status/containerStatuses").and_then(Value::as_array);
-    let restarts = containers.into_iter().flatten();
-    let restarts = restarts.filter_map(|one| one["restartCount"].as_i64()).sum();
+    let containers = field::items(pod, "/status/containerStatuses");
+    let restarts = containers.filter_map(|one| one["restartCount"].as_i64()).sum();
     Candidate {
         name: metadata.name.clone(),
         node: pods::node(pod).map(str::to_owned),
@@ -32,7 +30,5 @@ pub(super) fn candidate(snapshot: &Snapshot, pod: &Object) -> Candidate {
 }
 
 fn ready_since(pod: &Object) -> Option<String> {
-    let conditions = pod.pointer("/status/conditions")?.as_array()?;
-    let ready = conditions.iter().find(|one| one.get("type") == Some(&Value::from("Ready")))?;
-    Some(ready.get("lastTransitionTime")?.as_str()?.to_owned())
+    condition::ready(pod)?["lastTransitionTime"].as_str().map(str::to_owned)
 }

@@ -133,9 +133,8 @@ impl ReplicaSets {
             // reported yet.
             *pods = view.evaluate_all(pods);
         }
-        let (claims, metadata) = (view.claims(pods), view.set.metadata());
-        let namespace = metadata.namespace.as_deref().unwrap_or_default();
-        if metadata.is_deleting() || namespaces::is_terminating(view.snapshot, namespace) {
+        let claims = view.claims(pods);
+        if namespaces::is_deleting(view.snapshot, &view.set.object) {
             return ScaleStep { claims, ..ScaleStep::default() };
         }
         let may_replace = self.with(key, |timing| timing.may_replace(view.now));

@@ -1,6 +1,7 @@
 //! The status of a replica set.
 
 use crate::objects::condition::{self, Condition};
+use crate::objects::edit;
 use crate::workload::pod_writes::Written;
 use serde_json::{Value, json};
 
@@ -26,12 +27,7 @@ pub(super) fn status(counts: Counts, generation: Option<i64>) -> Value {
         ("availableReplicas", counts.available),
         ("terminatingReplicas", counts.terminating),
     ];
-    for (field, count) in optional.into_iter().filter(|(_, count)| *count > 0) {
-        crate::objects::edit::set(&mut status, &[field], json!(count));
-    }
-    if let Some(generation) = generation {
-        crate::objects::edit::set(&mut status, &["observedGeneration"], json!(generation));
-    }
+    edit::set_counts(&mut status, optional, generation);
     status
 }
 
@@ -50,6 +46,6 @@ pub(super) fn failure(status: &mut Value, before: Option<&Value>, written: &Writ
         _ => {}
     }
     if !conditions.is_empty() {
-        crate::objects::edit::set(status, &["conditions"], Value::Array(conditions));
+        edit::set(status, &["conditions"], Value::Array(conditions));
     }
 }

@@ -166,9 +166,8 @@ async fn orphans_are_adopted_and_mismatching_pods_released() {
 
 #[tokio::test]
 async fn pods_that_ended_are_deleted_and_replaced() {
-    let world = World::new().await;
-    world.create(replica_set("web", 2)).await;
-    let _running = world.start(vec![Arc::new(ReplicaSets::default())]);
+    let (world, _running) =
+        World::running_with(ReplicaSets::default(), [replica_set("web", 2)]).await;
     let pods = world.pods_when("two pods", |pods| pods.len() == 2).await;
     let failed = pods[0].metadata.name.clone();
     world.set_pod_status(&failed, json!({ "phase": "Failed" })).await;
@@ -206,9 +205,8 @@ async fn many_large_pods_take_as_many_transactions_as_they_need() {
 
 #[tokio::test]
 async fn a_large_set_grows_and_shrinks_in_few_calls() {
-    let world = World::new().await;
-    world.create(replica_set("web", 2000)).await;
-    let running = world.start(vec![Arc::new(ReplicaSets::default())]);
+    let (world, running) =
+        World::running_with(ReplicaSets::default(), [replica_set("web", 2000)]).await;
     world.pods_when("all pods", |pods| pods.len() == 2000).await;
     world.status_when("apps/ReplicaSet", "web", |status| status["replicas"] == 2000).await;
     world.set_spec("apps/ReplicaSet", "web", &["replicas"], json!(0)).await;

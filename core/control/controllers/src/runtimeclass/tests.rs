@@ -1,15 +1,10 @@
 use super::*;
-use crate::testing::{World, object, pod, replica_set, with_spec};
+use crate::testing::{World, node, pod, replica_set, with_spec};
 use quorate_kinds::runtime_class::{IMAGE_SOURCE, NAMESPACE_DEFAULT};
 use serde_json::Value;
 
 async fn world() -> World {
     World::new().await.with_admission(Arc::new(PodRuntimeClass))
-}
-
-fn node(name: &str, labels: &Value) -> Object {
-    let metadata = json!({ "name": name, "labels": labels });
-    object(json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata }))
 }
 
 fn class_with(name: &str, handler: &str, fields: Value) -> Object {

@@ -3,14 +3,14 @@
 
 use super::NAME;
 use crate::admission::local_read;
-use crate::objects::{canonical, edit, pods};
-use quorate_kinds::{ConfigMap, Node, Pod, ServiceAccount};
+use crate::legacy::AgentVersions;
+use crate::objects::{canonical, edit, field, pods};
+use quorate_kinds::{ConfigMap, Pod, ServiceAccount};
 use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
 use quorate_types::ObjectKey;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The ConfigMap with the API's CA certificate. It exists only if pods can reach the API.
 const ROOT_CA: &str = "kube-root-ca.crt";
@@ -48,7 +48,7 @@ impl Admission for PodAccounts {
 /// after it was created.
 #[derive(Debug, Default)]
 pub(crate) struct ServiceAccountAdmission {
-    agents_are_current: AtomicBool,
+    agents: AgentVersions,
 }
 
 #[async_impl]
@@ -85,32 +85,11 @@ impl Admission for ServiceAccountAdmission {
         let root_ca = ObjectKey::namespaced("default", ROOT_CA);
         if automount != Some(false)
             && local_read::get(objects, &ConfigMap::group_kind(), &root_ca, true).await?.is_some()
-            && self.agents_are_current(objects).await?
+            && self.agents.are_current(objects).await?
         {
             mount_token(pod);
         }
         Ok(Claims::default())
-    }
-}
-
-impl ServiceAccountAdmission {
-    /// Whether no node has an agent of an earlier release. Those provide the token without a volume in the spec, and
-    /// refuse a pod with one if its executor cannot mount.
-    async fn agents_are_current(&self, objects: &Objects) -> Result<bool, Error> {
-        if self.agents_are_current.load(Ordering::Relaxed) {
-            return Ok(true);
-        }
-        let is_former = |node: &Object| {
-            let version = node.pointer("/status/nodeInfo/kubeletVersion").and_then(Value::as_str);
-            version.is_some_and(|version| version.starts_with("quorate-"))
-        };
-        let read = async {
-            let nodes = local_read::list_with(objects, Node::group_kind(), "\"quorate-").await?;
-            Ok(!nodes.iter().any(is_former))
-        };
-        let are_current = *objects.read_once("agents are current", read).await?;
-        self.agents_are_current.store(are_current, Ordering::Relaxed);
-        Ok(are_current)
     }
 }
 
@@ -155,7 +134,7 @@ fn account(pod: &Object) -> &str {
 
 /// Mounts the token in the containers that have nothing at its path.
 fn mount_token(pod: &mut Object) {
-    let volumes = pod.pointer("/spec/volumes").and_then(Value::as_array).into_iter().flatten();
+    let volumes = field::items(pod, "/spec/volumes");
     let mut names = volumes.filter_map(|volume| volume["name"].as_str());
     let present = names.find(|name| name.starts_with(VOLUME_PREFIX)).map(str::to_owned);
     let name = present.clone().unwrap_or_else(|| {

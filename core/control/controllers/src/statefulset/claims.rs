@@ -4,13 +4,13 @@
 
 use super::desired::{claim_name, claim_templates, name_of, pod_name};
 use crate::objects::edit;
-use quorate_kinds::StatefulSet;
+use crate::workload::template;
+use quorate_kinds::{PersistentVolumeClaim, StatefulSet};
 use quorate_reconcile::{CacheChange, Snapshot};
-use quorate_resources::{Change, Metadata, Object, OwnerReference, Typed};
+use quorate_resources::{Change, Object, OwnerReference, Typed};
 use quorate_types::limits::MAX_REQUEST_BYTES;
 use quorate_types::{GroupKind, ObjectKey};
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use serde_json::Value;
 use std::sync::Arc;
 
 /// The kind `PersistentVolumeClaim`.
@@ -68,7 +68,7 @@ pub(super) fn missing(snapshot: &Snapshot, set: &Typed<StatefulSet>, ordinal: i3
     let (mut claims, mut bytes) = (Vec::new(), 0);
     for template in templates {
         let claim = claim(set, template, &pod);
-        bytes += serde_json::to_vec(&claim).map_or(0, |json| json.len());
+        bytes += edit::size(&claim);
         claims.push(Change::Create(claim));
         if bytes > 2 * MAX_REQUEST_BYTES {
             break;
@@ -82,29 +82,13 @@ fn key(set: &Object, name: &str) -> ObjectKey {
 }
 
 fn claim(set: &Typed<StatefulSet>, template: &Value, pod: &str) -> Object {
-    let map = |path: &str| -> BTreeMap<String, String> {
-        let map = template.pointer(path).cloned();
-        map.and_then(|map| serde_json::from_value(map).ok()).unwrap_or_default()
-    };
-    let mut labels = map("/metadata/labels");
-    let selector = set.object.pointer("/spec/selector/matchLabels").and_then(Value::as_object);
-    for (label, value) in selector.into_iter().flatten() {
-        labels.insert(label.clone(), value.as_str().unwrap_or_default().to_owned());
+    let name = claim_name(name_of(template), pod);
+    let mut claim = template::instance::<PersistentVolumeClaim>(&set.object, name, template);
+    claim.metadata.labels.extend(set.spec.selector.match_labels.clone().unwrap_or_default());
+    if !Retention::of(set).with_set {
+        claim.metadata.owner_references.clear();
     }
-    let owners = Retention::of(set).with_set.then(|| set.object.owner_reference());
-    Object {
-        api_version: "v1".to_owned(),
-        kind: "PersistentVolumeClaim".to_owned(),
-        metadata: Metadata {
-            name: claim_name(name_of(template), pod),
-            namespace: set.object.metadata.namespace.clone(),
-            labels,
-            annotations: map("/metadata/annotations"),
-            owner_references: owners.into_iter().collect(),
-            ..Metadata::default()
-        },
-        body: edit::fields(json!({ "spec": template.get("spec").cloned().unwrap_or(json!({})) })),
-    }
+    claim
 }
 
 /// The writes that set the owners of a pod's claims. `leaving` says whether the pod is being scaled
@@ -118,10 +102,8 @@ pub(super) fn owned(
     let retention = Retention::of(set);
     let of_set = set.object.owner_reference();
     let of_pod = OwnerReference { controller: false, ..pod.owner_reference() };
-    let (with_pod, with_set) = match (retention.with_pod && leaving, retention.with_set) {
-        (true, _) => (true, false),
-        (false, with_set) => (false, with_set),
-    };
+    let with_pod = retention.with_pod && leaving;
+    let with_set = retention.with_set && !with_pod;
     let claims = claim_templates(&set.object).filter_map(|template| {
         let name = claim_name(name_of(template), &pod.metadata.name);
         snapshot.object(&kind(), &key(&set.object, &name))

@@ -1,6 +1,6 @@
 //! The pods of a stateful set, with the names, labels and volumes that depend on their ordinal.
 
-use crate::objects::edit;
+use crate::objects::{edit, field};
 use crate::workload::{revision, template};
 use quorate_kinds::StatefulSet;
 use quorate_resources::{Object, Typed};
@@ -31,8 +31,7 @@ pub(super) fn claim_name(template: &str, pod: &str) -> String {
 
 /// The names of the set's claim templates.
 pub(super) fn claim_templates(set: &Object) -> impl Iterator<Item = &Value> {
-    let templates = set.pointer("/spec/volumeClaimTemplates").and_then(Value::as_array);
-    templates.into_iter().flatten()
+    field::items(set, "/spec/volumeClaimTemplates")
 }
 
 /// The name of a claim template.
@@ -75,7 +74,7 @@ fn volumes(pod: &mut Object, set: &Object, name: &str) {
     if claimed.is_empty() {
         return;
     }
-    let others = pod.pointer("/spec/volumes").and_then(Value::as_array).into_iter().flatten();
+    let others = field::items(pod, "/spec/volumes");
     let taken: BTreeSet<&str> = claimed.iter().copied().collect();
     let is_other =
         |volume: &&Value| volume["name"].as_str().is_none_or(|name| !taken.contains(name));

@@ -85,8 +85,7 @@ impl Reconciler for StatefulSets {
             self.pods.take(key);
             return Ok(Next::Done);
         };
-        let namespace = key.namespace.as_deref().unwrap_or_default();
-        if set.object.metadata.is_deleting() || namespaces::is_terminating(snapshot, namespace) {
+        if namespaces::is_deleting(snapshot, &set.object) {
             return Ok(Next::Done);
         }
         let selector = select::from_spec(&set.spec.selector)?;

@@ -1,6 +1,7 @@
 //! The status of a stateful set.
 
 use super::owned_pods::OwnedPods;
+use crate::objects::edit;
 use crate::workload::indexes::Indexes;
 use serde_json::{Value, json};
 
@@ -45,11 +46,6 @@ pub(super) fn status(facts: StatusInput<'_>) -> Value {
         ("currentReplicas", of(current.0)),
         ("updatedReplicas", updated),
     ];
-    for (field, count) in optional.into_iter().filter(|(_, count)| *count > 0) {
-        status[field] = json!(count);
-    }
-    if let Some(generation) = facts.generation {
-        status["observedGeneration"] = json!(generation);
-    }
+    edit::set_counts(&mut status, optional, facts.generation);
     status
 }

@@ -2,7 +2,7 @@ use super::owned_pods::OwnedPod;
 use super::*;
 use crate::garbage::GarbageCollector;
 use crate::testing::{
-    World, object, pod, pods as all_pods, report_changes, running_status, with_spec,
+    World, pod, pods as all_pods, report_changes, running_status, with_spec, workload,
 };
 use crate::workload::totals::Totals;
 use proptest::prelude::*;
@@ -147,20 +147,8 @@ fn ordinals_are_read_from_names() {
 }
 
 fn stateful_set(replicas: i32, spec: &Value) -> Object {
-    let set = object(json!({
-        "apiVersion": "apps/v1", "kind": "StatefulSet",
-        "metadata": { "name": "db", "namespace": "shop" },
-        "spec": {
-            "replicas": replicas,
-            "serviceName": "db",
-            "selector": { "matchLabels": { "app": "db" } },
-            "template": {
-                "metadata": { "labels": { "app": "db" } },
-                "spec": { "containers": [{ "name": "main", "image": "db:1" }] },
-            },
-        },
-    }));
-    with_spec(set, spec)
+    let own = json!({ "replicas": replicas, "serviceName": "db" });
+    with_spec(with_spec(workload("StatefulSet", "db", "db:1"), &own), spec)
 }
 
 fn with_claims(policy: &Value) -> Value {
@@ -186,10 +174,7 @@ fn key() -> ObjectKey {
 
 /// The controller with the set `db`.
 async fn start(replicas: i32, spec: &Value) -> (World, quorate_reconcile::Running) {
-    let world = World::new().await;
-    world.create(stateful_set(replicas, spec)).await;
-    let running = world.start(vec![Arc::new(StatefulSets::default())]);
-    (world, running)
+    World::running_with(StatefulSets::default(), [stateful_set(replicas, spec)]).await
 }
 
 #[tokio::test]

@@ -3,7 +3,8 @@
 
 use crate::objects::edit;
 use crate::testing::{
-    DenyingAdmission, World, config_map, deployment, kind, manifest, object, pod, service,
+    DenyingAdmission, World, autoscaler_of, config_map, deployment, is_false, job_template, kind,
+    manifest, pod, service, template, with_spec,
 };
 use crate::{ControllerOptions, all};
 use quorate_macros::async_impl;
@@ -32,20 +33,13 @@ async fn event_about(world: &World, about: &Object, reason: &str) -> (String, St
 fn scaler(name: &str, target: &str) -> Object {
     let cpu =
         json!({ "name": "cpu", "target": { "type": "AverageValue", "averageValue": "100m" } });
-    object(json!({
-        "apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler",
-        "metadata": { "name": name, "namespace": "shop" },
-        "spec": { "maxReplicas": 3, "metrics": [{ "type": "Resource", "resource": cpu }],
-            "scaleTargetRef": { "apiVersion": "apps/v1", "kind": "Deployment", "name": target } },
-    }))
+    let spec = json!({ "metrics": [{ "type": "Resource", "resource": cpu }] });
+    with_spec(autoscaler_of(name, target, 3), &spec)
 }
 
 fn budget(name: &str, app: &str) -> Object {
-    object(json!({
-        "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
-        "metadata": { "name": name, "namespace": "shop" },
-        "spec": { "maxUnavailable": 1, "selector": { "matchLabels": { "app": app } } },
-    }))
+    let spec = json!({ "maxUnavailable": 1, "selector": { "matchLabels": { "app": app } } });
+    manifest("policy/v1", "PodDisruptionBudget", name, spec)
 }
 
 /// Rejects changes to the number of replicas of workloads called `fixed`.
@@ -109,14 +103,7 @@ async fn failures_are_recorded_as_events_of_the_responsible_object() {
         assert_eq!(found, kind, "{reason}");
         assert!(message.contains(words), "{reason}: {message}");
     }
-    let condition = |status: &Value| {
-        let conditions = status["conditions"].as_array();
-        conditions.into_iter().flatten().any(|one| {
-            one["type"] == "Progressing"
-                && one["status"] == "False"
-                && one["reason"] == "ReplicaSetCreateError"
-        })
-    };
+    let condition = |status: &Value| is_false(status, "Progressing", "ReplicaSetCreateError");
     world.status_when("apps/Deployment", "refused", condition).await;
 }
 
@@ -135,8 +122,7 @@ async fn jobs_that_do_not_start_are_events_of_their_cron_job() {
         ),
     ];
     for (name, spec, reason, words) in table {
-        let template = json!({ "spec": { "restartPolicy": "Never",
-            "containers": [{ "name": "main", "image": "job:1" }] } });
+        let template = job_template("job:1");
         let mut cron = manifest("batch/v1", "CronJob", name, spec);
         edit::set_field(&mut cron, &["spec", "jobTemplate", "spec", "template"], template);
         let mut cron = world.create(cron).await;
@@ -154,8 +140,8 @@ async fn jobs_that_do_not_start_are_events_of_their_cron_job() {
 async fn replaced_pods_are_events_of_their_workload() {
     let world = world().await;
     let _running = world.start(all(ControllerOptions::default()));
-    let template = json!({ "metadata": { "labels": { "app": "set" } },
-        "spec": { "containers": [{ "name": "main", "image": "set:1" }] } });
+    let selector = json!({ "matchLabels": { "app": "set" } });
+    let spec = json!({ "selector": selector, "template": template("set", "set:1") });
     let table = [
         ("DaemonSet", "Failed", "FailedDaemonPod", "on node n1, will try to kill it"),
         ("DaemonSet", "Succeeded", "SucceededDaemonPod", "will try to delete it"),
@@ -164,12 +150,7 @@ async fn replaced_pods_are_events_of_their_workload() {
     ];
     for (workload, phase, reason, words) in table {
         let name = format!("{}-{}", workload.to_lowercase(), phase.to_lowercase());
-        let set = object(json!({
-            "apiVersion": "apps/v1", "kind": workload,
-            "metadata": { "name": name, "namespace": "shop" },
-            "spec": { "selector": { "matchLabels": { "app": "set" } }, "template": template },
-        }));
-        let set = world.create(set).await;
+        let set = world.create(manifest("apps/v1", workload, &name, spec.clone())).await;
         let own = |pod: &Arc<Object>| {
             pod.metadata
                 .controller()

@@ -3,7 +3,7 @@
 use crate::objects::edit;
 use crate::testing::{
     World, calls, config_map, key, kind, manifest, object, pod, pods, replica_set, service,
-    volume_claim, with_spec,
+    template, volume_claim, with_spec,
 };
 use crate::{ControllerOptions, all};
 use quorate_reconcile::{Reconciler, Running, Snapshot};
@@ -25,11 +25,6 @@ fn foreign(mut object: Object, owner: &Object) -> Object {
     object.metadata.namespace = Some("default".to_owned());
     object.metadata.owner_references.push(owner.owner_reference());
     object
-}
-
-fn template() -> Value {
-    let containers = json!([{ "name": "main", "image": "web:1" }]);
-    json!({ "metadata": { "labels": { "app": "web" } }, "spec": { "containers": containers } })
 }
 
 #[tokio::test]
@@ -54,7 +49,7 @@ async fn a_deployment_has_no_replica_set_of_another_namespace() {
 #[tokio::test]
 async fn a_job_of_another_namespace_holds_up_no_cron_job() {
     let world = World::new().await;
-    let mut job = json!({ "template": template() });
+    let mut job = json!({ "template": template("web", "web:1") });
     job["template"]["spec"]["restartPolicy"] = json!("Never");
     let spec = json!({ "schedule": "* * * * *", "concurrencyPolicy": "Forbid", "jobTemplate": { "spec": job } });
     let cron = world.create(manifest("batch/v1", "CronJob", "report", spec)).await;
@@ -143,7 +138,7 @@ fn a_large_template_makes_for_small_steps() {
 async fn claims_that_repeat_a_large_selector_are_refused_before_all_are_built() {
     let world = World::new().await;
     let labels: Value = (0..1000).map(|it| (format!("k{it:060}"), "v".repeat(63))).collect();
-    let mut template = template();
+    let mut template = template("web", "web:1");
     template["metadata"]["labels"] = labels.clone();
     let spec = volume_claim("a", "1Gi").body["spec"].clone();
     let claim = |it: usize| json!({ "metadata": { "name": format!("c{it}") }, "spec": spec });

@@ -3,12 +3,12 @@
 use super::class;
 use super::names::{CLAIM_IN_USE, VOLUME_IN_USE};
 use crate::admission::local_read;
-use crate::objects::edit;
+use crate::objects::{edit, field};
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, StorageClass, storage_class};
 use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
 use quorate_types::{ObjectKey, Quantity};
-use serde_json::{Value, json};
+use serde_json::json;
 
 fn is_claim(object: &Object) -> bool {
     object.group_kind() == PersistentVolumeClaim::group_kind()
@@ -115,6 +115,5 @@ impl Admission for PersistentVolumeClaimResize {
 }
 
 fn size(claim: &Object) -> Quantity {
-    let text = claim.pointer("/spec/resources/requests/storage").and_then(Value::as_str);
-    text.and_then(|text| text.parse().ok()).unwrap_or_default()
+    field::text(claim, "/spec/resources/requests/storage").parse().unwrap_or_default()
 }

@@ -6,7 +6,8 @@
 
 use super::{claim_at, claim_of, users};
 use crate::node::is_out_of_service;
-use crate::objects::{edit, pods};
+use crate::objects::field::text;
+use crate::objects::{edit, field, pods};
 use quorate_kinds::csi::{attachments, requires_attachment, unique_name, volumes_in_use};
 use quorate_kinds::{
     CSIDriver, Node, PersistentVolume, PersistentVolumeClaim, Pod, VolumeAttachment,
@@ -17,7 +18,7 @@ use quorate_reconcile::{
 };
 use quorate_resources::{Change, Kind, Object};
 use quorate_types::ObjectKey;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -113,10 +114,6 @@ async fn warn(cx: &Context, pod: &Arc<Object>, message: String) {
     cx.event(pod, EventType::Warning, "FailedAttachVolume", message).await;
 }
 
-fn text<'o>(object: &'o Object, pointer: &str) -> &'o str {
-    object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
-}
-
 fn versions(change: &CacheChange) -> impl Iterator<Item = &Object> {
     change.old.as_deref().into_iter().chain(change.new.as_deref())
 }
@@ -135,8 +132,7 @@ fn csi_volume(all: &Snapshot, name: &str) -> Option<Arc<Object>> {
 
 /// Whether several nodes may have the volume: it is made for many writers, or has none.
 fn is_shared(volume: &Object) -> bool {
-    let modes =
-        || volume.pointer("/spec/accessModes").and_then(Value::as_array).into_iter().flatten();
+    let modes = || field::items(volume, "/spec/accessModes");
     modes().any(|mode| mode == "ReadWriteMany") || modes().all(|mode| mode == "ReadOnlyMany")
 }
 
@@ -197,6 +193,7 @@ mod tests {
     use super::*;
     use crate::node::OUT_OF_SERVICE;
     use crate::testing::{World, object, pod_with_claim, volume_claim, with_spec};
+    use serde_json::Value;
 
     fn attached(all: &Snapshot) -> Vec<String> {
         all.objects(&VolumeAttachment::group_kind())

@@ -5,14 +5,14 @@
 //! the same name that belongs to something else is neither used nor changed.
 
 use super::users;
-use crate::objects::{edit, pods};
+use crate::objects::pods;
+use crate::workload::template;
 use quorate_kinds::{PersistentVolumeClaim, Pod};
 use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::pod::ephemeral_claims;
 use quorate_resources::{Change, Kind, Object};
 use quorate_types::ObjectKey;
-use serde_json::{Value, json};
 
 /// The controller. Its keys are those of pods.
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,7 +40,9 @@ impl Reconciler for EphemeralVolumes {
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let pod = cx.snapshot().object(&Pod::group_kind(), key);
         let Some(pod) = pod.filter(|pod| pods::is_active(pod)) else { return Ok(Next::Done) };
-        let claims = ephemeral_claims(&pod).map(|(name, template)| claim(&pod, name, template));
+        let claims = ephemeral_claims(&pod).map(|(name, template)| {
+            template::instance::<PersistentVolumeClaim>(&pod, name, template)
+        });
         for claim in claims.collect::<Vec<_>>() {
             let name = claim.key();
             match cx.snapshot().object(&PersistentVolumeClaim::group_kind(), &name) {
@@ -70,24 +72,13 @@ async fn warn(cx: &Context, pod: &Object, reason: &str) -> Result<(), Error> {
     cx.commit(event.into_iter().collect()).await.map(drop)
 }
 
-fn claim(pod: &Object, name: String, template: &Value) -> Object {
-    let texts = |field: &str| {
-        serde_json::from_value(template["metadata"][field].clone()).unwrap_or_default()
-    };
-    let mut claim = Object::new::<PersistentVolumeClaim>(ObjectKey { name, ..pod.key() });
-    claim.metadata.labels = texts("labels");
-    claim.metadata.annotations = texts("annotations");
-    claim.metadata.owner_references = vec![pod.owner_reference()];
-    claim.body = edit::fields(json!({ "spec": template["spec"] }));
-    claim
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::garbage::GarbageCollector;
     use crate::testing::{World, key, pod, volume_claim, with_spec};
     use quorate_reconcile::Snapshot;
+    use serde_json::json;
     use std::sync::Arc;
 
     const CLAIM: &str = "/PersistentVolumeClaim";

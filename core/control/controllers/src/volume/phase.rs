@@ -1,6 +1,7 @@
 //! Determines the phase of a volume. Pure.
 
 use super::names::{BOUND_BY_CONTROLLER, PROVISIONED_BY};
+use crate::objects::field::text;
 use quorate_resources::Object;
 use serde_json::Value;
 
@@ -32,10 +33,6 @@ impl Phase {
             Self::Binding | Self::Unwanted => None,
         }
     }
-}
-
-fn text<'o>(object: &'o Object, pointer: &str) -> &'o str {
-    object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// The state of a volume. `claim` is the claim with the name that the volume refers to, if it

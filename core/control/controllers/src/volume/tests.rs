@@ -57,8 +57,7 @@ fn a_prebound_volume_binds_only_its_claim() {
 
 #[tokio::test]
 async fn claims_and_volumes_are_bound_and_released() {
-    let world = World::new().await;
-    let _running = world.start(vec![Arc::new(Volumes)]);
+    let (world, _running) = World::running(Volumes).await;
     world.create(claim("data", "1Gi", "")).await;
     let phase = async |of: &str, key: ObjectKey, expected: &str| {
         world
@@ -95,8 +94,7 @@ fn storage_class(name: &str, mode: &str, by_default: bool) -> Object {
 
 #[tokio::test]
 async fn wait_for_first_consumer_leaves_the_claim_to_the_scheduler() {
-    let world = World::new().await;
-    let _running = world.start(vec![Arc::new(Volumes)]);
+    let (world, _running) = World::running(Volumes).await;
     world.create(storage_class("late", "WaitForFirstConsumer", false)).await;
     world.create(volume("disk", "2Gi", "late")).await;
     world.create(claim("data", "1Gi", "late")).await;
@@ -120,8 +118,7 @@ async fn wait_for_first_consumer_leaves_the_claim_to_the_scheduler() {
 
 #[tokio::test]
 async fn a_claim_that_names_its_volume_says_why_it_waits() {
-    let world = World::new().await;
-    let _running = world.start(vec![Arc::new(Volumes)]);
+    let (world, _running) = World::running(Volumes).await;
     let told = async |text: &str| {
         let says = |event: Arc<Object>| {
             let message = event.pointer("/message").and_then(Value::as_str);

@@ -1,5 +1,6 @@
 //! Ownership: which objects a controller owns, adopts or releases.
 
+use crate::objects::edit;
 use quorate_resources::{Change, Object};
 use quorate_types::{Selector, Uid};
 use std::sync::Arc;
@@ -43,14 +44,10 @@ pub(crate) fn change(claim: Claim, owner: &Object, object: &Arc<Object>) -> Opti
 
 /// The write that adopts an orphan.
 fn adoption(owner: &Object, orphan: &Arc<Object>) -> Change {
-    let mut object = (**orphan).clone();
-    object.metadata.owner_references.push(owner.owner_reference());
-    Change::Update { object, old: Some(Arc::clone(orphan)) }
+    edit::changed(orphan, |it| it.metadata.owner_references.push(owner.owner_reference()))
 }
 
 /// The write that removes the owner reference from an object.
 pub(crate) fn release(owner: &Uid, owned: &Arc<Object>) -> Change {
-    let mut object = (**owned).clone();
-    object.metadata.owner_references.retain(|reference| reference.uid != *owner);
-    Change::Update { object, old: Some(Arc::clone(owned)) }
+    edit::changed(owned, |it| it.metadata.owner_references.retain(|by| by.uid != *owner))
 }

@@ -1,8 +1,8 @@
 //! Messages of events about workloads: which pods were created and deleted, and which replica sets
 //! were scaled.
 
-use quorate_resources::{Change, Object};
-use serde_json::Value;
+use crate::objects::field;
+use quorate_resources::Change;
 
 /// The most names in one message. The others are only counted.
 const MAX_LISTED_NAMES: usize = 5;
@@ -44,14 +44,13 @@ pub(crate) fn pods(verb: &str, names: &[String]) -> String {
 
 /// Messages about replica sets whose size changes.
 pub(crate) fn scalings(changes: &[Change]) -> Vec<String> {
-    let size = |set: &Object| set.pointer("/spec/replicas").and_then(Value::as_i64).unwrap_or(1);
     let scaling = |change: &Change| {
         let (set, from) = match change {
             Change::Create(set) => (set, 0),
-            Change::Update { object, old: Some(old) } => (object, size(old)),
+            Change::Update { object, old: Some(old) } => (object, field::replicas(old)),
             _ => return None,
         };
-        let to = size(set);
+        let to = field::replicas(set);
         let way = match from.cmp(&to) {
             std::cmp::Ordering::Less => "up",
             std::cmp::Ordering::Equal => return None,

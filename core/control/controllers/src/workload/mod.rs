@@ -10,6 +10,7 @@ pub(crate) mod owned;
 pub(crate) mod pod_view;
 pub(crate) mod pod_writes;
 pub(crate) mod revision;
+pub(crate) mod selected;
 pub(crate) mod share;
 pub(crate) mod slow_start;
 pub(crate) mod template;

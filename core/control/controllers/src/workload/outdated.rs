@@ -4,6 +4,9 @@
 //! Invariant: a caller that takes the names has a snapshot with the changes, because the cache
 //! publishes the snapshot before it reports them.
 
+use crate::objects::nodes;
+use quorate_reconcile::{Snapshot, Watch};
+use quorate_resources::Object;
 use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +36,26 @@ impl Outdated {
         for workload in workloads {
             all.entry(workload.clone()).or_default().extend(names.clone().into_iter().cloned());
         }
+    }
+
+    /// When a node is lost or comes back, the readiness of its pods changes. This watch adds their
+    /// names, and maps the node to their workloads.
+    pub(crate) fn watch_nodes(
+        &self,
+        workloads: impl Fn(&Snapshot, &Object) -> Vec<ObjectKey> + Send + Sync + 'static,
+    ) -> Watch {
+        let outdated = self.clone();
+        Watch::map(nodes::kind(), move |snapshot, change| {
+            let mut all = BTreeSet::new();
+            if nodes::readiness_changed(change) {
+                for pod in nodes::pods_on(snapshot, &change.key.name) {
+                    let keys = workloads(snapshot, &pod);
+                    outdated.add(&keys, [&pod.metadata.name]);
+                    all.extend(keys);
+                }
+            }
+            all.into_iter().collect()
+        })
     }
 
     /// Takes the changed names of a workload.

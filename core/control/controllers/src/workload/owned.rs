@@ -111,25 +111,13 @@ pub(crate) fn pod_watches(
     outdated: Outdated,
     adopting: fn(&Snapshot, &CacheChange) -> Vec<ObjectKey>,
 ) -> [Watch; 2] {
-    let by_nodes = outdated.clone();
+    let nodes = outdated.watch_nodes(move |_, pod| Vec::from_iter(controller_key(pod, kind)));
     let of_pod = move |snapshot: &Snapshot, change: &CacheChange| {
         let all = workloads(change, kind, adopting(snapshot, change));
         outdated.add(&all, [&change.key.name]);
         all
     };
-    // When a node is lost or comes back, the readiness of its pods changes.
-    let of_node = move |snapshot: &Snapshot, change: &CacheChange| {
-        let mut all = BTreeSet::new();
-        if nodes::readiness_changed(change) {
-            for pod in nodes::pods_on(snapshot, &change.key.name) {
-                let Some(workload) = controller_key(&pod, kind) else { continue };
-                by_nodes.add(std::slice::from_ref(&workload), [&pod.metadata.name]);
-                all.insert(workload);
-            }
-        }
-        all.into_iter().collect()
-    };
-    [Watch::map(Pod::group_kind(), of_pod), Watch::map(nodes::kind(), of_node)]
+    [Watch::map(Pod::group_kind(), of_pod), nodes]
 }
 
 /// The workloads of a kind that a change affects: the object's controllers before and after it, and

@@ -4,11 +4,11 @@
 //!
 //! Invariant: equal templates share a revision, and the current one has the highest number.
 
-use crate::objects::{canonical, edit};
-use crate::workload::claim;
+use crate::objects::{canonical, edit, field};
+use crate::workload::{claim, template};
 use quorate_kinds::ControllerRevision;
 use quorate_reconcile::Snapshot;
-use quorate_resources::{Change, Kind, Metadata, Object, Typed};
+use quorate_resources::{Change, Kind, Object, Typed};
 use quorate_types::{Selector, Uid};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -141,9 +141,7 @@ fn free_name(snapshot: &Snapshot, workload: &Object, data: &Value) -> (String, S
     let taken = |name: &str| {
         let namespace = workload.metadata.namespace.clone();
         let key = quorate_types::ObjectKey { namespace, name: name.to_owned() };
-        snapshot
-            .object(&quorate_types::GroupKind::new("apps", "ControllerRevision"), &key)
-            .is_some()
+        snapshot.object(&ControllerRevision::group_kind(), &key).is_some()
     };
     let mut draw = 0u32;
     loop {
@@ -159,25 +157,13 @@ fn free_name(snapshot: &Snapshot, workload: &Object, data: &Value) -> (String, S
 }
 
 fn made(workload: &Object, name: &str, hash: &str, data: Value, revision: i64) -> Object {
-    let labels = workload.pointer("/spec/template/metadata/labels").cloned();
-    let mut labels: std::collections::BTreeMap<String, String> =
-        labels.and_then(|labels| serde_json::from_value(labels).ok()).unwrap_or_default();
-    labels.insert(HASH.to_owned(), hash.to_owned());
-    let mut annotations = workload.metadata.annotations.clone();
-    annotations.remove(LAST_APPLIED);
-    Object {
-        api_version: "apps/v1".to_owned(),
-        kind: "ControllerRevision".to_owned(),
-        metadata: Metadata {
-            name: name.to_owned(),
-            namespace: workload.metadata.namespace.clone(),
-            labels,
-            annotations,
-            owner_references: vec![workload.owner_reference()],
-            ..Metadata::default()
-        },
-        body: edit::fields(json!({ "data": data, "revision": revision })),
-    }
+    let mut made = template::dependent::<ControllerRevision>(workload, name.to_owned());
+    made.metadata.labels = field::decoded(workload.pointer("/spec/template/metadata/labels"));
+    made.metadata.labels.insert(HASH.to_owned(), hash.to_owned());
+    made.metadata.annotations.clone_from(&workload.metadata.annotations);
+    made.metadata.annotations.remove(LAST_APPLIED);
+    made.body = edit::fields(json!({ "data": data, "revision": revision }));
+    made
 }
 
 /// The write that gives a revision the highest number and the workload's current change cause, as

@@ -1,8 +1,10 @@
-//! Creates pods from templates.
+//! Creates the dependents of an object, most of them from templates.
 
-use quorate_resources::{Metadata, Object};
-use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use crate::objects::field;
+use quorate_kinds::Pod;
+use quorate_resources::{Kind, Object};
+use quorate_types::ObjectKey;
+use serde_json::{Value, json};
 
 /// The name of a pod is also a host name of at most 63 characters, of which the random suffix takes
 /// five.
@@ -22,23 +24,25 @@ pub(crate) fn prefix(text: &str) -> String {
 
 /// A pod from a current or former template of the owner, without a name.
 pub(crate) fn of(owner: &Object, template: &Value) -> Object {
-    let metadata = |field: &str| template.pointer(&format!("/metadata/{field}")).cloned();
-    let map = |field: &str| -> BTreeMap<String, String> {
-        metadata(field).and_then(|map| serde_json::from_value(map).ok()).unwrap_or_default()
-    };
-    let finalizers = metadata("finalizers");
+    let mut pod = instance::<Pod>(owner, String::new(), template);
+    pod.metadata.finalizers = field::decoded(template.pointer("/metadata/finalizers"));
+    pod
+}
+
+/// A dependent with the labels, annotations and spec of a template.
+pub(crate) fn instance<K: Kind>(owner: &Object, name: String, template: &Value) -> Object {
+    let mut object = dependent::<K>(owner, name);
+    object.metadata.labels = field::decoded(template.pointer("/metadata/labels"));
+    object.metadata.annotations = field::decoded(template.pointer("/metadata/annotations"));
     let spec = template.get("spec").cloned().unwrap_or_else(|| json!({}));
-    Object {
-        api_version: "v1".to_owned(),
-        kind: "Pod".to_owned(),
-        metadata: Metadata {
-            namespace: owner.metadata.namespace.clone(),
-            labels: map("labels"),
-            annotations: map("annotations"),
-            finalizers: finalizers.and_then(|f| serde_json::from_value(f).ok()).unwrap_or_default(),
-            owner_references: vec![owner.owner_reference()],
-            ..Metadata::default()
-        },
-        body: Map::from_iter([("spec".to_owned(), spec)]),
-    }
+    object.body.insert("spec".to_owned(), spec);
+    object
+}
+
+/// An empty object in the owner's namespace, which the owner controls.
+pub(crate) fn dependent<K: Kind>(owner: &Object, name: String) -> Object {
+    let namespace = owner.metadata.namespace.clone();
+    let mut object = Object::new::<K>(ObjectKey { namespace, name });
+    object.metadata.owner_references = vec![owner.owner_reference()];
+    object
 }

@@ -99,16 +99,9 @@ fn a_step_creates_and_deletes_the_expected_pods() {
     ];
     for (what, nodes, update, create, delete) in table {
         let (created, deleted) = step(&nodes, update);
-        assert_eq!(
-            (&created[..], &deleted[..]),
-            (&strings(create)[..], &strings(delete)[..]),
-            "{what}"
-        );
+        assert_eq!(created, create, "{what}");
+        assert_eq!(deleted, delete, "{what}");
     }
-}
-
-fn strings(texts: &[&str]) -> Vec<String> {
-    texts.iter().map(|text| (*text).to_owned()).collect()
 }
 
 /// A random change of the cluster: of a node, or of a pod of the set.

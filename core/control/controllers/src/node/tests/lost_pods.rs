@@ -3,7 +3,7 @@
 use super::{options, pass, staying};
 use crate::node::{Nodes, lease_key, lease_kind, taints};
 use crate::objects::edit;
-use crate::testing::{World, deployment, object, pod_on, replica_set};
+use crate::testing::{World, deployment, manifest, pod_on, replica_set};
 use crate::{ControllerOptions, Quotas, all};
 use quorate_kinds::failover;
 use quorate_reconcile::{Context, Reconciler, Running};
@@ -151,11 +151,8 @@ async fn a_pod_that_is_bound_to_a_lost_node_gets_its_own_time() {
 #[tokio::test]
 async fn a_full_quota_does_not_keep_a_deployment_from_recovering() {
     let (world, _running) = cluster().await;
-    let metadata = json!({ "name": "small", "namespace": "shop" });
     let spec = json!({ "hard": { "pods": "1" } });
-    let quota =
-        json!({ "apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata, "spec": spec });
-    world.create(object(quota)).await;
+    world.create(manifest("v1", "ResourceQuota", "small", spec)).await;
     world.status_when("/ResourceQuota", "small", |status| status["used"].is_object()).await;
     world.create(deployment("web", 1)).await;
     let old = world.pods_when("one pod", |pods| pods.len() == 1).await.remove(0);

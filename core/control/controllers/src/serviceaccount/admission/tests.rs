@@ -13,10 +13,7 @@ async fn world() -> World {
 }
 
 async fn publish_api(world: &World) {
-    let metadata = json!({ "name": ROOT_CA, "namespace": "default" });
-    world
-        .create(object(json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata })))
-        .await;
+    world.create(Object::new::<ConfigMap>(ObjectKey::namespaced("default", ROOT_CA))).await;
 }
 
 #[tokio::test]

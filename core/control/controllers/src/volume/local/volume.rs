@@ -7,10 +7,9 @@ use quorate_kinds::{
     Node, PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimSpec, StorageClass,
     storage_class,
 };
-use quorate_resources::{Kind, Metadata, Object, Typed};
-use quorate_types::ContextError;
+use quorate_resources::{Metadata, Object, Typed};
+use quorate_types::{ContextError, ObjectKey};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 
 /// The provisioner's name in storage classes.
 pub(in crate::volume) const PROVISIONER_NAME: &str = "quorate.dev/local";
@@ -44,18 +43,11 @@ pub(super) fn make(
         "storageClassName": storage_class(&claim.object),
         "volumeMode": "Filesystem",
     } });
-    let metadata = Metadata {
-        name,
-        annotations: BTreeMap::from([(PROVISIONED_BY.to_owned(), PROVISIONER_NAME.to_owned())]),
-        finalizers: vec![VOLUME_IN_USE.to_owned(), ON_NODE.to_owned()],
-        ..Metadata::default()
-    };
-    Ok(Object {
-        api_version: PersistentVolume::api_version(),
-        kind: PersistentVolume::KIND.to_owned(),
-        metadata,
-        body: edit::fields(body),
-    })
+    let mut volume = Object::new::<PersistentVolume>(ObjectKey::cluster(name));
+    volume.metadata.annotations.insert(PROVISIONED_BY.to_owned(), PROVISIONER_NAME.to_owned());
+    volume.metadata.finalizers = vec![VOLUME_IN_USE.to_owned(), ON_NODE.to_owned()];
+    volume.body = edit::fields(body);
+    Ok(volume)
 }
 
 /// Rejects requests that a directory cannot fulfil.
