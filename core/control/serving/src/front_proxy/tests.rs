@@ -2,14 +2,14 @@ use super::*;
 use crate::pod_api::published::object;
 use quorate_controllers::Metrics;
 use quorate_macros::async_impl;
-use quorate_seams::{spawn, timeout};
+use quorate_seams::spawn;
 use quorate_server::access::{Access, Certificates, Rbac};
 use quorate_server::{Api, PathReply, PathRequest, Paths, Server, ServerOptions, ServerTls};
 use quorate_store::MemoryStore;
+use quorate_test_support::eventually;
 use quorate_types::{ObjectKey, Quantity};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// An adapter that has only the older version of the custom metrics API.
 #[derive(Debug)]
@@ -84,14 +84,9 @@ async fn every_server_reads_metrics_with_a_certificate_of_the_same_authority() {
     let _renewal = certify(second.aggregator().clone(), &objects).await.unwrap();
     let source = metrics(second.aggregator().clone());
     let _running = spawn(async move { second.run_aggregator().await });
-    let (web, clock) = (ObjectKey::namespaced("shop", "web"), &*objects.seams().clock);
-    let available = async {
-        while source.object("Service", &web, "hits").await.is_err() {
-            clock.sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(clock, Duration::from_secs(30), available).await;
-    assert_eq!(source.object("Service", &web, "hits").await, Ok(Quantity::from_milli(1500)));
+    let web = ObjectKey::namespaced("shop", "web");
+    let hits = async || source.object("Service", &web, "hits").await;
+    assert_eq!(eventually("the metric is served", hits).await, Quantity::from_milli(1500));
     let error = source.external("shop", "queue", None).await.unwrap_err().to_string();
     assert!(error.ends_with("no APIService serves external.metrics.k8s.io/v1beta1"), "{error}");
 }
