@@ -173,14 +173,8 @@ impl Agent {
         container: &str,
         options: LogOptions,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
-        logs::follow(
-            self.node.clone(),
-            self.managers.pods.clone(),
-            pod,
-            container,
-            options,
-            logs::Until::PodEnds,
-        )
+        let (node, pods) = (self.node.clone(), self.managers.pods.clone());
+        logs::follow(node, pods, pod, container, options, logs::Until::PodEnds)
     }
 
     /// Like [`Self::follow_logs`], but ends when the container exits, as `kubectl logs --follow` does.
@@ -193,14 +187,8 @@ impl Agent {
         container: &str,
         options: LogOptions,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
-        logs::follow(
-            self.node.clone(),
-            self.managers.pods.clone(),
-            pod,
-            container,
-            options,
-            logs::Until::RunEnds,
-        )
+        let (node, pods) = (self.node.clone(), self.managers.pods.clone());
+        logs::follow(node, pods, pod, container, options, logs::Until::RunEnds)
     }
 
     /// A page of the kubelet API, such as the metrics of containers, for whichever server serves it.

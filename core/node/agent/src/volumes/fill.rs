@@ -336,7 +336,7 @@ mod tests {
             command.env("UNSHARED", "1").output()
         };
         let is_allowed = unshare("true".into()).is_ok_and(|it| it.status.success());
-        if require(Need::Privilege("user namespaces"), is_allowed).is_some() {
+        if require(Need::Platform("user namespaces"), is_allowed).is_some() {
             let output = unshare(std::env::current_exe().unwrap()).unwrap();
             assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "{output:?}");
         }

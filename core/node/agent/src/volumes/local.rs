@@ -196,7 +196,7 @@ fn is_mounted(node_dir: &Path, volume: &Path) -> io::Result<bool> {
 }
 
 /// The paths in a directory; none if it does not exist.
-fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
+pub(super) fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
     match fs::read_dir(directory) {
         Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),

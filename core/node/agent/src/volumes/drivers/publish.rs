@@ -1,6 +1,6 @@
 //! The calls by which a volume is staged, published and expanded, and taken back.
 
-use super::records::{Paths, blocking, entries, forget, is_used, of_pod, read, write};
+use super::records::{Paths, blocking, forget, is_used, of_pod, read, write};
 use super::{Driver, DriverVolume, Drivers};
 use crate::base::error::{BoxError, ignore_not_found};
 use crate::csi::{
@@ -9,6 +9,7 @@ use crate::csi::{
 };
 use crate::lifecycle::status::ContainerEvent;
 use crate::volumes::claim::{ClaimedVolume, VolumeSource};
+use crate::volumes::local::entries;
 use crate::volumes::{Content, Volumes};
 use quorate_executor::share_tree;
 use quorate_kinds::csi::{RESIZE_PENDING, has_condition};

@@ -12,6 +12,7 @@
 //! unstaged. A directory that a driver may have mounted is never removed recursively.
 
 use crate::base::error::{BoxError, ignore_not_found};
+use crate::volumes::local::entries;
 use crate::volumes::unmount_below;
 use quorate_executor::record;
 use quorate_kinds::csi::unique_name;
@@ -206,15 +207,6 @@ pub(super) fn is_used(node_dir: &Path, volume: &str, own: &Path) -> io::Result<b
         }
     }
     Ok(false)
-}
-
-/// The paths in a directory; none if it does not exist.
-pub(super) fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    match fs::read_dir(dir) {
-        Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect(),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(error),
-    }
 }
 
 #[cfg(test)]
