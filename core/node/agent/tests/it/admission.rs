@@ -1,32 +1,24 @@
 //! Which new pods a node accepts.
 
-use crate::world::{NODE, World, key, task};
-use quorate_agent::{Agent, NodeResources, StopMode};
+use crate::world::{NODE, World, key, owned_by, task, with_fields, with_main};
+use quorate_agent::{NodeResources, StopMode};
 use quorate_executor::Sysctl;
 use quorate_reconcile::Snapshot;
-use quorate_resources::DeleteOptions;
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 use std::io::ErrorKind;
 
-/// The spec of a pod with further fields of its only container, and of its own.
-fn spec(mut container: Value, mut pod: Value) -> Value {
-    (container["name"], container["image"]) = ("main".into(), "app".into());
-    pod["containers"] = json!([container]);
-    pod
-}
-
 fn requesting(name: &str, amount: &str) -> Value {
     let list = json!({ name: amount });
-    spec(json!({ "resources": { "requests": list, "limits": list } }), json!({}))
+    with_main(json!({ "resources": { "requests": list, "limits": list } }))
 }
 
 fn with_port() -> Value {
-    spec(json!({ "ports": [{ "containerPort": 80, "hostPort": 8080 }] }), json!({}))
+    with_main(json!({ "ports": [{ "containerPort": 80, "hostPort": 8080 }] }))
 }
 
 fn with_sysctl(name: &str) -> Value {
-    spec(json!({}), json!({ "securityContext": { "sysctls": [{ "name": name, "value": "1" }] } }))
+    with_fields(json!({ "securityContext": { "sysctls": [{ "name": name, "value": "1" }] } }))
 }
 
 /// The reason and the message with which a new pod fails.
@@ -44,8 +36,7 @@ async fn a_pod_that_does_not_fit_fails_with_the_reason_of_a_kubelet() {
     let world = World::new().await;
     let _agent = world.small_agent("2").await;
     world.pod("large", requesting("cpu", "1500m")).await;
-    world.pod("door", with_port()).await;
-    world.running("door").await;
+    world.run_pod("door", with_port()).await;
     world.node_condition("Ready", "True").await;
     let elsewhere = json!({ "matchFields": [{ "key": "metadata.name", "operator": "In", "values": ["other"] }] });
     let required = json!({ "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [elsewhere] } });
@@ -60,11 +51,11 @@ async fn a_pod_that_does_not_fit_fails_with_the_reason_of_a_kubelet() {
         ),
         (with_port(), "NodePorts: Predicate NodePorts failed: node(s) didn't have free ports"),
         (
-            spec(json!({}), json!({ "nodeSelector": { "disk": "ssd" } })),
+            with_fields(json!({ "nodeSelector": { "disk": "ssd" } })),
             "NodeAffinity: Predicate NodeAffinity failed",
         ),
-        (spec(json!({}), json!({ "affinity": { "nodeAffinity": required } })), "NodeAffinity: "),
-        (spec(json!({}), json!({ "os": { "name": "windows" } })), "PodOSNotSupported: "),
+        (with_fields(json!({ "affinity": { "nodeAffinity": required } })), "NodeAffinity: "),
+        (with_fields(json!({ "os": { "name": "windows" } })), "PodOSNotSupported: "),
         (
             with_sysctl("kernel.msgmax"),
             "SysctlForbidden: forbidden sysctl: \"kernel.msgmax\" not allowlisted",
@@ -75,9 +66,8 @@ async fn a_pod_that_does_not_fit_fails_with_the_reason_of_a_kubelet() {
         assert!(found.starts_with(expected), "{found}");
     }
     assert!(world.event("OutOfcpu").await.starts_with("Node didn't have enough"));
-    world.pod("last", requesting("cpu", "500m")).await;
-    world.running("last").await;
-    assert!(rejection(&world, "more", spec(json!({}), json!({}))).await.starts_with("OutOfpods: "));
+    world.run_pod("last", requesting("cpu", "500m")).await;
+    assert!(rejection(&world, "more", with_fields(json!({}))).await.starts_with("OutOfpods: "));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,38 +76,27 @@ async fn what_a_scheduler_sees_as_free_is_free() {
     let _agent = world.small_agent("1").await;
     let mut whole = requesting("cpu", "1");
     whole["restartPolicy"] = "Never".into();
-    let ends = world.pod("ends", whole.clone()).await;
-    world.running("ends").await;
+    let ends = world.run_pod("ends", whole.clone()).await;
     world.executor.exit(&task(&ends, 0), Some(0), None);
     world.in_phase("ends", "Succeeded").await;
-    world.pod("forced", whole.clone()).await;
-    world.running("forced").await;
+    world.run_pod("forced", whole.clone()).await;
     // Its container outlives its object.
     world.executor.state().stubborn = true;
-    let options = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
-    world.objects.delete(&GroupKind::new("", "Pod"), &key("forced"), options).await.unwrap();
-    world.pod("next", whole).await;
-    world.running("next").await;
+    world.force_delete_pod(&key("forced")).await;
+    world.run_pod("next", whole).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_smaller_node_keeps_its_pods_and_takes_those_of_daemon_sets() {
     let world = World::new().await;
     let agent = world.small_agent("2").await;
-    let uid = world.pod("large", requesting("cpu", "2")).await;
-    world.running("large").await;
+    let uid = world.run_pod("large", requesting("cpu", "2")).await;
     agent.stop(StopMode::LeaveTasks).await.unwrap();
     std::fs::remove_dir_all(world.dir.path().join("journal")).unwrap();
     let _agent = world.small_agent("1").await;
     let found = rejection(&world, "small", requesting("cpu", "100m")).await;
     assert!(found.ends_with("requested: 100, used: 2000, capacity: 1000"), "{found}");
-    let owner = json!({ "apiVersion": "apps/v1", "kind": "DaemonSet", "name": "logs", "uid": "1", "controller": true });
-    let metadata = json!({ "name": "daemon", "namespace": "shop", "ownerReferences": [owner] });
-    let mut spec = requesting("cpu", "100m");
-    spec["nodeName"] = NODE.into();
-    world
-        .create(json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec }))
-        .await;
+    world.pod_with("daemon", owned_by("DaemonSet", "logs"), requesting("cpu", "100m")).await;
     world.running("daemon").await;
     world.running("large").await;
     assert!(!world.executor.state().stops.contains_key(&task(&uid, 0)));
@@ -126,13 +105,12 @@ async fn a_smaller_node_keeps_its_pods_and_takes_those_of_daemon_sets() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn allowed_sysctls_reach_the_executor() {
     let world = World::new().await;
-    let builder = || Agent::builder(world.objects.clone(), world.cache.clone(), world.options());
+    let builder = || world.builder(world.options());
     let error = builder().allowed_unsafe_sysctls(["vm.*"]).start().await.unwrap_err().to_string();
     assert!(error.contains("\"vm.*\" is not known to be namespaced"), "{error}");
     let _agent = builder().allowed_unsafe_sysctls(["kernel.msg*"]).start().await.unwrap();
     for (name, sysctl) in [("safe", "kernel.shm_rmid_forced"), ("allowed", "kernel.msgmax")] {
-        let uid = world.pod(name, with_sysctl(sysctl)).await;
-        world.running(name).await;
+        let uid = world.run_pod(name, with_sysctl(sysctl)).await;
         assert_eq!(
             world.executor.state().specs[&task(&uid, 0)].sysctls,
             [Sysctl::new(sysctl, "1")]
@@ -162,8 +140,7 @@ async fn extended_resources_in_the_capacity_are_allocatable_until_they_are_remov
         world.objects.update_status(object).await.unwrap();
     };
     let offered = NodeResources::default().offer("example.com/gpu", "1".parse().unwrap());
-    let builder = Agent::builder(world.objects.clone(), world.cache.clone(), world.options());
-    let agent = builder.resources(offered).start().await.unwrap();
+    let agent = world.builder(world.options()).resources(offered).start().await.unwrap();
     allocatable(&["gpu"]).await;
     set_capacity(Some("4")).await;
     allocatable(&["dongle", "gpu"]).await;
@@ -179,22 +156,10 @@ async fn extended_resources_in_the_capacity_are_allocatable_until_they_are_remov
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_daemon_pods_of_a_confined_namespace_have_to_fit() {
     let world = World::new().await;
-    let owner = json!({ "apiVersion": "apps/v1", "kind": "DaemonSet", "name": "logs", "uid": "1", "controller": true });
     for (name, cpu) in [("small", "600m"), ("large", "1100m")] {
-        let metadata = json!({ "name": name, "namespace": "shop", "ownerReferences": [owner] });
-        let mut spec = requesting("cpu", cpu);
-        spec["nodeName"] = NODE.into();
-        let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec });
-        world.create(pod).await;
+        world.pod_with(name, owned_by("DaemonSet", "logs"), requesting("cpu", cpu)).await;
     }
-    let (kind, key) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("shop"));
-    let mut shop = world.objects.get(&kind, &key).await.unwrap();
-    let label = "pod-security.kubernetes.io/enforce";
-    shop.metadata.labels.insert(label.into(), "baseline".into());
-    world.objects.update(shop).await.unwrap();
-    world
-        .until("confined", |all| all.object(&kind, &key)?.metadata.labels.get(label).cloned())
-        .await;
+    world.confine().await;
     let _agent = world.small_agent("1").await;
     world.running("small").await;
     assert_eq!(world.in_phase("large", "Failed").await.reason.unwrap(), "OutOfcpu");
@@ -209,7 +174,7 @@ async fn a_container_waits_until_the_limits_of_its_pod_are_set() {
     assert!(why.contains("setting the pod's limits: read-only"), "{why}");
     assert!(!world.executor.state().specs.contains_key(&task(&uid, 0)));
     let requests = json!({ "resources": { "requests": { "cpu": "10m" } } });
-    world.pod("unlimited", spec(requests, json!({}))).await;
+    world.pod("unlimited", with_main(requests)).await;
     world.passing(world.running("unlimited")).await;
     // Former limits hold.
     world.executor.state().pod_limit_error = Some(ErrorKind::OutOfMemory);

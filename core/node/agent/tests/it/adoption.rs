@@ -1,9 +1,8 @@
 //! A new agent adopts the tasks of the previous one.
 
-use crate::world::{World, condition, key, ready, restarts, task};
+use crate::world::{World, condition, key, ready, restarts, run_once, task, with_fields};
 use quorate_agent::{PodAddresses, StopMode};
 use quorate_executor::{Executor, Observed, Resources, TaskId, record};
-use quorate_resources::DeleteOptions;
 use quorate_seams::spawn;
 use quorate_types::{GroupKind, Uid};
 use serde_json::{Value, json};
@@ -85,9 +84,7 @@ async fn tasks_are_adopted_even_without_the_journal() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_container_does_not_run_again_because_a_power_failure_has_set_the_journal_back() {
     let (world, agent) = World::with_agent().await;
-    let containers = json!([{"name": "main", "image": "app"}]);
-    let uid = world.pod("once", json!({"restartPolicy": "Never", "containers": containers})).await;
-    world.running("once").await;
+    let uid = world.run_pod("once", run_once()).await;
     agent.stop(StopMode::LeaveTasks).await.unwrap();
     let path = world.dir.path().join(format!("journal/{uid}.json"));
     let mut entry: Value = record::decode(&std::fs::read(&path).unwrap()).unwrap();
@@ -102,9 +99,7 @@ async fn a_container_does_not_run_again_because_a_power_failure_has_set_the_jour
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_terminal_phase_that_a_former_agent_reports_late_is_final() {
     let (world, _agent) = World::with_agent().await;
-    let containers = json!([{"name": "main", "image": "app"}]);
-    let uid = world.pod("once", json!({"restartPolicy": "Never", "containers": containers})).await;
-    world.running("once").await;
+    let uid = world.run_pod("once", run_once()).await;
     let report = async || {
         let mut pod = world.objects.get(&GroupKind::new("", "Pod"), &key("once")).await?;
         pod.body["status"]["phase"] = json!("Succeeded");
@@ -124,7 +119,7 @@ async fn a_terminal_phase_that_a_former_agent_reports_late_is_final() {
 async fn a_pod_in_a_terminal_phase_does_not_start() {
     let world = World::new().await;
     world.simple_pod("web").await;
-    let mut pod = world.objects.get(&GroupKind::new("", "Pod"), &key("web")).await.unwrap();
+    let mut pod = world.stored_pod("web").await;
     pod.body.insert("status".to_owned(), json!({"phase": "Failed"}));
     world.objects.update_status(pod).await.unwrap();
     world.in_phase("web", "Failed").await;
@@ -140,11 +135,9 @@ async fn tasks_of_pods_that_are_gone_are_stopped_and_removed() {
     let (gone, kept) = (world.simple_pod("gone").await, world.simple_pod("kept").await);
     world.running("gone").await;
     world.running("kept").await;
-    let pod_dir = world.executor.state().specs[&task(&gone, 0)].pod_dir.clone();
+    let pod_dir = world.pod_dir(&gone);
     agent.kill();
-    let options = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
-    let deleted = world.objects.delete(&GroupKind::new("", "Pod"), &key("gone"), options).await;
-    assert!(deleted.unwrap().is_removed());
+    world.force_delete_pod(&key("gone")).await;
     let foreign = Uid::from_stored("11111111-2222-4333-8444-555555555555");
     let mut spec = world.executor.state().specs[&task(&kept, 0)].clone();
     spec.console = Default::default();
@@ -168,8 +161,7 @@ async fn tasks_of_pods_that_are_gone_are_stopped_and_removed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn orphaned_pod_directories_are_removed() {
     let (world, agent) = World::with_agent().await;
-    let uid = world.simple_pod("kept").await;
-    world.running("kept").await;
+    let uid = world.run_simple_pod("kept").await;
     agent.stop(StopMode::LeaveTasks).await.unwrap();
     let pods = world.dir.path().join("pods");
     let left = pods.join("11111111-2222-4333-8444-555555555555");
@@ -214,8 +206,7 @@ async fn a_node_shows_an_unhealthy_executor_until_it_recovers() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stop_with_tasks_ends_them_and_a_kill_takes_them_away() {
     let (world, agent) = World::with_agent().await;
-    world.simple_pod("web").await;
-    world.running("web").await;
+    world.run_simple_pod("web").await;
     assert!(agent.kill_workloads().await.is_err(), "a running agent would start them again");
     let grace = Duration::from_secs(5);
     agent.stop(StopMode::StopTasks { grace }).await.unwrap();
@@ -236,36 +227,29 @@ async fn a_pod_is_initialized_again_when_its_machine_has_restarted() {
     let uid =
         world.pod("web", json!({"initContainers": one("first"), "containers": one("main")})).await;
     let run = |name: &str, attempt| TaskId { pod: uid.clone(), name: name.to_owned(), attempt };
-    let runs = |task: &TaskId| {
-        matches!(world.executor.state().tasks.get(task), Some(Observed::Running(_)))
-    };
-    world.eventually("it is being initialized", || runs(&run("first", 0))).await;
+    world.eventually("it is being initialized", || world.runs(&run("first", 0))).await;
     world.executor.exit(&run("first", 0), Some(0), None);
     world.running("web").await;
     agent.stop(StopMode::LeaveTasks).await.unwrap();
     world.executor.exit(&run("main", 0), None, Some(9));
     world.boot("second");
     let _agent = world.agent().await;
-    let again = world.eventually("it is initialized again", || runs(&run("first", 1)));
-    world.passing(again).await;
+    world.pass_until("it is initialized again", || world.runs(&run("first", 1))).await;
     world.pass(Duration::from_secs(10)).await;
-    assert!(!runs(&run("main", 1)), "it waits for that");
+    assert!(!world.runs(&run("main", 1)), "it waits for that");
     world.executor.exit(&run("first", 1), Some(0), None);
-    world.passing(world.eventually("it runs again", || runs(&run("main", 1)))).await;
+    world.pass_until("it runs again", || world.runs(&run("main", 1))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_container_that_ends_because_its_agent_stops_has_not_succeeded() {
     let (world, agent) = World::with_agent().await;
-    let containers = json!([{"name": "main", "image": "app"}]);
-    let spec = json!({"restartPolicy": "OnFailure", "containers": containers});
-    let uid = world.pod("job", spec).await;
-    world.running("job").await;
+    let spec = with_fields(json!({"restartPolicy": "OnFailure"}));
+    let uid = world.run_pod("job", spec).await;
     world.executor.state().stubborn = true;
     let mode = StopMode::StopTasks { grace: Duration::from_secs(5) };
     let stopping = spawn(async move { agent.stop(mode).await });
-    let asked = || world.executor.state().stops.contains_key(&task(&uid, 0));
-    world.eventually("it is asked to stop", asked).await;
+    world.asked_to_stop(&uid).await;
     world.executor.exit(&task(&uid, 0), Some(0), None);
     world.passing(stopping.join()).await.unwrap().unwrap();
     let _agent = world.agent().await;
@@ -276,12 +260,11 @@ async fn a_container_that_ends_because_its_agent_stops_has_not_succeeded() {
 async fn a_new_agent_leaves_the_conditions_of_others_to_them() {
     const GATE: &str = "example.test/lb";
     let (world, agent) = World::with_agent().await;
-    let containers = json!([{"name": "main", "image": "app"}]);
     let gates = json!([{"conditionType": GATE}]);
-    let spec = json!({"containers": containers, "readinessGates": gates});
+    let spec = with_fields(json!({"readinessGates": gates}));
     let uid = world.pod("web", spec).await;
     let set_gate = async |value: &str| loop {
-        let mut pod = world.objects.get(&GroupKind::new("", "Pod"), &key("web")).await.unwrap();
+        let mut pod = world.stored_pod("web").await;
         let conditions = pod.body["status"]["conditions"].as_array_mut().unwrap();
         conditions.retain(|condition| condition["type"] != GATE);
         conditions.push(json!({"type": GATE, "status": value}));

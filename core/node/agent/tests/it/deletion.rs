@@ -1,8 +1,7 @@
 //! Deletion: the grace period, SIGKILL after it, and no leftovers.
 
-use crate::world::{NODE, World, key, task};
+use crate::world::{World, key, task, with_fields, with_main};
 use quorate_executor::{ExecSpec, Stop};
-use quorate_resources::DeleteOptions;
 use quorate_types::GroupKind;
 use serde_json::json;
 use std::time::Duration;
@@ -10,12 +9,10 @@ use std::time::Duration;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_pod_is_stopped_with_grace_and_leaves_nothing_behind() {
     let (world, agent) = World::with_agent().await;
-    let uid = world.simple_pod("web").await;
-    world.running("web").await;
-    let pod_dir = world.executor.state().specs[&task(&uid, 0)].pod_dir.clone();
+    let uid = world.run_simple_pod("web").await;
+    let pod_dir = world.pod_dir(&uid);
     assert!(pod_dir.exists());
-    world.delete_pod("web").await;
-    world.gone("web").await;
+    world.remove_pod("web").await;
     assert_eq!(
         world.executor.state().stops[&task(&uid, 0)],
         Stop::Graceful { grace: Duration::from_secs(30) }
@@ -32,11 +29,9 @@ async fn a_deleted_pod_is_stopped_with_grace_and_leaves_nothing_behind() {
 async fn a_pod_that_is_stopping_still_serves_and_is_killed_when_it_outlives_its_grace() {
     let (world, _agent) = World::with_agent().await;
     world.executor.state().stubborn = true;
-    let uid = world.simple_pod("web").await;
-    world.running("web").await;
+    let uid = world.run_simple_pod("web").await;
     world.delete_pod("web").await;
-    let asked = || world.executor.state().stops.contains_key(&task(&uid, 0));
-    world.eventually("it is asked to stop", asked).await;
+    world.asked_to_stop(&uid).await;
     world.pass(Duration::from_secs(10)).await;
     world.running("web").await;
     world.passing(world.gone("web")).await;
@@ -70,16 +65,14 @@ async fn a_pod_that_cannot_come_up_can_be_deleted() {
     world.waiting("missing", "ErrImagePull").await;
     world.waiting("foreign", "CreateContainerConfigError").await;
     for name in ["pulling", "missing", "foreign"] {
-        world.delete_pod(name).await;
-        world.gone(name).await;
+        world.remove_pod(name).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_whose_executor_is_cut_off_stays_until_its_end_is_proven() {
     let (world, _agent) = World::with_agent().await;
-    world.simple_pod("web").await;
-    world.running("web").await;
+    world.run_simple_pod("web").await;
     world.executor.cut(true);
     world.delete_pod("web").await;
     world.pass(Duration::from_secs(300)).await;
@@ -92,8 +85,7 @@ async fn a_pod_whose_executor_is_cut_off_stays_until_its_end_is_proven() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_can_be_deleted_although_the_journal_is_unwritable() {
     let (world, _agent) = World::with_agent().await;
-    let uid = world.simple_pod("web").await;
-    world.running("web").await;
+    let uid = world.run_simple_pod("web").await;
     // The journal creates this file before it replaces a record. Writing therefore fails as on a
     // full disk, where files can only be removed.
     let taken = world.dir.path().join("journal").join(format!("{uid}.tmp"));
@@ -106,16 +98,12 @@ async fn a_pod_can_be_deleted_although_the_journal_is_unwritable() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_pod_with_a_finalizer_gets_its_final_status() {
     let (world, _agent) = World::with_agent().await;
-    let finalizers = ["example.test/count"];
-    let metadata = json!({"name": "job", "namespace": "shop", "finalizers": finalizers});
-    let spec = json!({"nodeName": NODE, "containers": [{"name": "main", "image": "app"}]});
-    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
-    let uid = world.create(pod).await.metadata.uid.unwrap();
+    let metadata = json!({"finalizers": ["example.test/count"]});
+    let uid = world.pod_with("job", metadata, with_main(json!({}))).await;
     world.running("job").await;
     world.executor.state().stubborn = true;
     world.delete_pod("job").await;
-    let asked = || world.executor.state().stops.contains_key(&task(&uid, 0));
-    world.eventually("it is asked to stop", asked).await;
+    world.asked_to_stop(&uid).await;
     world.executor.exit(&task(&uid, 0), Some(0), None);
     world.in_phase("job", "Succeeded").await;
 }
@@ -124,10 +112,8 @@ async fn a_deleted_pod_with_a_finalizer_gets_its_final_status() {
 async fn a_pod_that_has_ended_keeps_its_output_and_no_volume() {
     let (world, agent) = World::with_agent().await;
     let volumes = json!([{"name": "cache", "emptyDir": {}}]);
-    let containers = json!([{"name": "main", "image": "app"}]);
-    let spec = json!({"restartPolicy": "Never", "containers": containers, "volumes": volumes});
-    let uid = world.pod("job", spec).await;
-    world.running("job").await;
+    let spec = with_fields(json!({"restartPolicy": "Never", "volumes": volumes}));
+    let uid = world.run_pod("job", spec).await;
     let spec = world.executor.state().specs[&task(&uid, 0)].clone();
     std::fs::write(&spec.log_path, "T stdout F done\n").unwrap();
     let volume = spec.pod_dir.join("volumes/cache");
@@ -143,11 +129,8 @@ async fn exec_reaches_the_current_pod_of_a_reused_name() {
     let (world, agent) = World::with_agent().await;
     world.executor.state().stubborn = true;
     for name in ["a", "b", "c", "d"] {
-        world.simple_pod(name).await;
-        world.running(name).await;
-        let now = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
-        let deleted = world.objects.delete(&GroupKind::new("", "Pod"), &key(name), now).await;
-        assert!(deleted.unwrap().is_removed());
+        world.run_simple_pod(name).await;
+        world.force_delete_pod(&key(name)).await;
         // The previous pod still exists.
         let uid = world.simple_pod(name).await;
         world.until("it is known", |snapshot| snapshot.by_uid(&uid).map(drop)).await;

@@ -1,8 +1,8 @@
 //! Devices of a plugin reach the containers that request them, and only those.
 
-use super::world::{World, task};
+use super::world::{World, task, with_main};
+use quorate_agent::StopMode;
 use quorate_agent::devices::{Allocation, Device, DevicePlugin, Result};
-use quorate_agent::{Agent, StopMode};
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -32,9 +32,7 @@ impl DevicePlugin for Plugin {
 /// Runs a pod, and returns the device files that it gets.
 async fn files(world: &World, name: &str, count: &str) -> Vec<PathBuf> {
     let resources = json!({"limits": {"example.com/file": count}});
-    let main = json!({"name": "main", "image": "app", "resources": resources});
-    let uid = world.pod(name, json!({"containers": [main]})).await;
-    world.running(name).await;
+    let uid = world.run_pod(name, with_main(json!({"resources": resources}))).await;
     let state = world.executor.state();
     state.specs[&task(&uid, 0)].devices.iter().map(|device| device.host_path.clone()).collect()
 }
@@ -49,7 +47,8 @@ async fn a_device_belongs_to_one_pod_also_after_a_restart() {
     let spec = json!({"cdiVersion": "0.6.0", "kind": "example.com/file", "devices": devices});
     std::fs::write(cdi.path().join("files.json"), spec.to_string()).unwrap();
     let start = || {
-        Agent::builder(world.objects.clone(), world.cache.clone(), world.options())
+        world
+            .builder(world.options())
             .device_plugin(Arc::new(Plugin))
             .cdi_dirs([cdi.path().to_owned()])
             .start()
@@ -69,8 +68,7 @@ async fn a_container_waits_for_its_plugin_if_the_record_of_resources_is_damaged(
     std::fs::write(world.dir.path().join("devices.json"), "{\"exam").unwrap();
     let _agent = world.agent().await;
     let resources = json!({"limits": {"example.com/file": "1"}});
-    let main = json!({"name": "main", "image": "app", "resources": resources});
-    let uid = world.pod("gpu", json!({"containers": [main]})).await;
+    let uid = world.pod("gpu", with_main(json!({"resources": resources}))).await;
     let names_it = |status: &quorate_kinds::PodStatus| {
         json!(status).to_string().contains("has not registered").then_some(())
     };
@@ -104,7 +102,7 @@ impl DevicePlugin for Faulty {
 #[tokio::test]
 async fn a_plugin_that_panics_or_hangs_is_asked_again() {
     let world = World::new().await;
-    let builder = Agent::builder(world.objects.clone(), world.cache.clone(), world.options());
+    let builder = world.builder(world.options());
     let agent = builder.device_plugin(Arc::new(Faulty::default())).start().await.unwrap();
     files(&world, "none", "0").await;
     world.passing(files(&world, "one", "1")).await;

@@ -1,6 +1,6 @@
 //! Volumes of a CSI driver: the calls that it receives, and what pods see.
 
-use crate::world::{NODE, World, task};
+use crate::world::{NODE, World, object, task};
 use quorate_agent::Agent;
 use quorate_agent::csi::{
     NodeExpandVolumeRequest, NodeGetInfoResponse, NodePublishVolumeRequest, NodeStageVolumeRequest,
@@ -105,13 +105,9 @@ async fn claimed(world: &World, driver: &str, name: &str) {
     let source = json!({"driver": driver, "volumeHandle": name, "nodeStageSecretRef": owner});
     let claim = json!({"namespace": "shop", "name": name});
     let spec = json!({"accessModes": modes, "capacity": size, "csi": source, "claimRef": claim});
-    let metadata = json!({"name": name});
-    let volume =
-        json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec});
-    world.create(volume).await;
-    let metadata = json!({"name": name, "namespace": "shop"});
+    world.create(object("PersistentVolume", name, json!({"spec": spec}))).await;
     let spec = json!({"accessModes": modes, "resources": {"requests": size}, "volumeName": name});
-    let claim = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec});
+    let claim = object("PersistentVolumeClaim", name, json!({"spec": spec}));
     let mut claim = world.create(claim).await;
     let status = json!({"phase": "Bound", "capacity": size});
     claim.body.insert("status".to_owned(), status);
@@ -120,9 +116,7 @@ async fn claimed(world: &World, driver: &str, name: &str) {
 
 /// Creates the Secret that the driver needs to stage a volume.
 async fn create_secret(world: &World) {
-    let secret = json!({"apiVersion": "v1", "kind": "Secret", "data": {"owner": "bWU="},
-        "metadata": {"name": "owner", "namespace": "shop"}});
-    world.create(secret).await;
+    world.create(object("Secret", "owner", json!({"data": {"owner": "bWU="}}))).await;
 }
 
 fn with_claim(name: &str) -> Value {
@@ -132,8 +126,7 @@ fn with_claim(name: &str) -> Value {
 }
 
 async fn agent(world: &World, driver: &Arc<SharedStorage>) -> Agent {
-    let agent = Agent::builder(world.objects.clone(), world.cache.clone(), world.options());
-    agent.volume_driver(driver.clone()).start().await.unwrap()
+    world.builder(world.options()).volume_driver(driver.clone()).start().await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -146,8 +139,7 @@ async fn a_volume_is_staged_once_and_unstaged_after_its_last_pod() {
     let calls = || std::mem::take(&mut *driver.calls.lock());
 
     for pod in ["a", "b"] {
-        let uid = world.pod(pod, with_claim("one")).await;
-        world.running(pod).await;
+        let uid = world.run_pod(pod, with_claim("one")).await;
         let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
         assert_eq!(mounts[0].unchecked_path(), root_path.join("one"));
         assert!(!mounts[0].read_only);
@@ -163,14 +155,12 @@ async fn a_volume_is_staged_once_and_unstaged_after_its_last_pod() {
     world.eventually("the driver is told that the volume has grown", grown).await;
     assert_eq!(calls().len(), 1, "once for the node");
 
-    world.delete_pod("a").await;
-    world.gone("a").await;
+    world.remove_pod("a").await;
     assert_eq!(calls(), ["unpublish one"]);
     // The next agent knows which volumes the first one has published.
     drop(first);
     let _second = agent(&world, &driver).await;
-    world.delete_pod("b").await;
-    world.gone("b").await;
+    world.remove_pod("b").await;
     let mut calls = calls();
     calls.retain(|call| call.starts_with("un"));
     assert_eq!(calls, ["unpublish one", "unstage one"]);
@@ -208,9 +198,8 @@ async fn a_pod_waits_for_a_driver_that_is_not_there() {
     world.pod("late", with_claim("two")).await;
     let why = world.waiting("late", "CreateContainerConfigError").await;
     assert!(why.contains("volume \"data\": Secret shop/owner"), "{why}");
-    world.delete_pod("late").await;
-    world.gone("late").await;
-    let twice = Agent::builder(world.objects.clone(), world.cache.clone(), world.options());
+    world.remove_pod("late").await;
+    let twice = world.builder(world.options());
     let twice = twice.volume_driver(driver.clone()).volume_driver(driver).start().await;
     let error = twice.unwrap_err().to_string();
     assert!(error.contains("shared.example.com is given twice"), "{error}");
@@ -222,8 +211,7 @@ async fn a_failing_unpublish_is_reported_and_backs_off() {
     let _agent = agent(&world, &driver).await;
     create_secret(&world).await;
     claimed(&world, "shared.example.com", "one").await;
-    world.pod("web", with_claim("one")).await;
-    world.running("web").await;
+    world.run_pod("web", with_claim("one")).await;
     driver.stuck.store(true, Ordering::Relaxed);
     world.delete_pod("web").await;
     let told = world.passing(world.event("FailedKillPod")).await;
@@ -249,13 +237,12 @@ async fn a_failing_unpublish_blocks_no_other_volume_and_leaves_nothing() {
     claimed(&world, "shared.example.com", "two").await;
     let second = json!({"name": "more", "persistentVolumeClaim": {"claimName": "two"}});
     spec["volumes"].as_array_mut().unwrap().push(second);
-    let uid = world.pod("web", spec).await;
-    world.running("web").await;
+    let uid = world.run_pod("web", spec).await;
     driver.stuck.store(true, Ordering::Relaxed);
     world.delete_pod("web").await;
     let asked = |call: &str| driver.calls.lock().iter().any(|known| known == call);
     let both = || asked("unpublish one") && asked("unpublish two");
-    world.passing(world.eventually("the driver is asked for both", both)).await;
+    world.pass_until("the driver is asked for both", both).await;
     driver.stuck.store(false, Ordering::Relaxed);
     world.passing(world.gone("web")).await;
 
@@ -264,7 +251,7 @@ async fn a_failing_unpublish_blocks_no_other_volume_and_leaves_nothing() {
     fs::create_dir_all(&left).unwrap();
     drop(first);
     let _second = agent(&world, &driver).await;
-    world.passing(world.eventually("it is removed", || !left.exists())).await;
+    world.pass_until("it is removed", || !left.exists()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

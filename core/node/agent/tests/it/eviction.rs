@@ -1,12 +1,10 @@
 //! Pods that the node stops on its own: under resource pressure, and at shutdown.
 
-use crate::world::{NODE, World, condition, key, task};
+use crate::world::{World, condition, key, owned_by, run_once, task, with_fields, with_main};
 use quorate_agent::StopMode;
 use quorate_executor::{Observed, Stop, Usage};
-use quorate_resources::DeleteOptions;
 use quorate_seams::spawn;
 use quorate_test_support::{Need, require};
-use quorate_types::GroupKind;
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 use serde_json::json;
 use std::time::Duration;
@@ -22,7 +20,8 @@ fn runs(world: &World, pod: &str) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_low_on_memory_evicts_the_pod_that_exceeds_its_request() {
     let (world, _agent) = World::with_agent().await;
-    let container = |memory: &str| json!({"containers": [{"name": "main", "image": "app", "resources": {"requests": {"memory": memory}}}]});
+    let container =
+        |memory: &str| with_main(json!({"resources": {"requests": {"memory": memory}}}));
     let (modest, greedy) =
         (world.pod("modest", container("1Gi")).await, world.pod("greedy", container("1Mi")).await);
     world.running("modest").await;
@@ -48,9 +47,8 @@ async fn a_node_that_is_low_on_memory_evicts_the_pod_that_exceeds_its_request() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_shutdown_ends_ordinary_pods_and_then_critical_ones() {
     let (world, agent) = World::with_agent().await;
-    let containers = json!([{"name": "main", "image": "app"}]);
-    let web = world.pod("web", json!({"containers": containers})).await;
-    let vital = json!({"containers": containers, "priority": 2_000_000_000});
+    let web = world.simple_pod("web").await;
+    let vital = with_fields(json!({"priority": 2_000_000_000}));
     let dns = world.pod("dns", vital).await;
     world.running("web").await;
     world.running("dns").await;
@@ -66,8 +64,7 @@ async fn node_shutdown_ends_ordinary_pods_and_then_critical_ones() {
     world.pass(Duration::from_secs(1)).await;
     assert_eq!(asked(&dns), None, "it still has work to do");
     world.executor.exit(&task(&web, 0), Some(0), None);
-    let critical = world.eventually("the critical one is asked", || asked(&dns).is_some());
-    world.passing(critical).await;
+    world.pass_until("the critical one is asked", || asked(&dns).is_some()).await;
     assert_eq!(asked(&dns), Some(Stop::Graceful { grace: critical_grace }));
     world.executor.exit(&task(&dns, 0), Some(0), None);
     world.passing(stopping.join()).await.unwrap().unwrap();
@@ -83,10 +80,9 @@ async fn node_shutdown_ends_ordinary_pods_and_then_critical_ones() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_fails_after_its_active_deadline() {
     let (world, agent) = World::with_agent().await;
-    let containers = json!([{"name": "main", "image": "app"}]);
-    let spec = json!({"activeDeadlineSeconds": 30, "terminationGracePeriodSeconds": 3, "containers": containers});
-    let pod = world.pod("web", spec).await;
-    world.running("web").await;
+    let spec =
+        with_fields(json!({"activeDeadlineSeconds": 30, "terminationGracePeriodSeconds": 3}));
+    let pod = world.run_pod("web", spec).await;
     world.pass(Duration::from_secs(20)).await;
     assert!(runs(&world, "web"), "it has ten more seconds");
     let status = world.passing(world.in_phase("web", "Failed")).await;
@@ -107,14 +103,12 @@ async fn a_pod_over_its_size_limit_is_evicted_unless_critical() {
     let (world, _agent) = World::with_agent().await;
     let spec = |priority: i32| {
         let volumes = json!([{"name": "cache", "emptyDir": {"sizeLimit": "1Ki"}}]);
-        let containers = json!([{"name": "main", "image": "app"}]);
-        json!({"containers": containers, "volumes": volumes, "priority": priority})
+        with_fields(json!({"volumes": volumes, "priority": priority}))
     };
     let pods = [world.pod("web", spec(0)).await, world.pod("dns", spec(2_000_000_000)).await];
     for (pod, name) in pods.iter().zip(["web", "dns"]) {
         world.running(name).await;
-        let pod_dir = world.executor.state().specs[&task(pod, 0)].pod_dir.clone();
-        std::fs::write(pod_dir.join("volumes/cache/file"), vec![1; 100_000]).unwrap();
+        std::fs::write(world.pod_dir(pod).join("volumes/cache/file"), vec![1; 100_000]).unwrap();
     }
     world.passing(world.evicted("web")).await;
     // This is long enough to measure both pods again.
@@ -124,10 +118,7 @@ async fn a_pod_over_its_size_limit_is_evicted_unless_critical() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_over_its_ephemeral_storage_limit_is_evicted() {
-    let world = World::new().await;
-    let mut options = world.options();
-    options.measure_every = Duration::from_secs(1);
-    let _agent = world.agent_with(options).await;
+    let (world, _agent) = World::with_options(|it| it.measure_every = Duration::from_secs(1)).await;
     let may_write = |name: &str, bytes: &str| json!({"name": name, "image": "app", "resources": {"limits": {"ephemeral-storage": bytes}}});
     let containers = json!([may_write("main", "64Ki"), may_write("other", "1Mi")]);
     let spec = json!({"containers": containers, "volumes": [{"name": "data", "emptyDir": {}}]});
@@ -137,14 +128,13 @@ async fn a_pod_over_its_ephemeral_storage_limit_is_evicted() {
         ("writer", "volumes/data/file", 2 << 20, "Pod ephemeral local storage usage exceeds"),
     ];
     for (name, file, bytes, wanted) in cases {
-        let uid = world.pod(name, spec.clone()).await;
-        world.running(name).await;
+        let uid = world.run_pod(name, spec.clone()).await;
         if file.is_empty() {
             // It writes to its own file system.
             let written = u64::try_from(bytes).unwrap();
             world.executor.state().written.insert(task(&uid, 0), written);
         } else {
-            let file = world.executor.state().specs[&task(&uid, 0)].pod_dir.join(file);
+            let file = world.pod_dir(&uid).join(file);
             std::fs::create_dir_all(file.parent().unwrap()).unwrap();
             std::fs::write(file, vec![1; bytes]).unwrap();
         }
@@ -176,20 +166,13 @@ impl Drop for SmallDisk {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disk_pressure_evicts_the_largest_writer() {
-    let world = World::new().await;
     let Some(disk) = SmallDisk::new() else { return };
-    let mut options = world.options();
-    options.dir = disk.0.path().to_owned();
-    let _agent = world.agent_with(options).await;
-    let spec = || {
-        let containers = json!([{"name": "main", "image": "app"}]);
-        json!({"containers": containers, "volumes": [{"name": "data", "emptyDir": {}}]})
-    };
+    let (world, _agent) = World::with_options(|it| it.dir = disk.0.path().to_owned()).await;
+    let spec = || with_fields(json!({"volumes": [{"name": "data", "emptyDir": {}}]}));
     let (greedy, modest) = (world.pod("greedy", spec()).await, world.pod("modest", spec()).await);
     for (name, pod, bytes) in [("greedy", greedy, 60 << 20), ("modest", modest, 1000)] {
         world.running(name).await;
-        let pod_dir = world.executor.state().specs[&task(&pod, 0)].pod_dir.clone();
-        std::fs::write(pod_dir.join("volumes/data/file"), vec![1; bytes]).unwrap();
+        std::fs::write(world.pod_dir(&pod).join("volumes/data/file"), vec![1; bytes]).unwrap();
     }
     let why = world.passing(world.evicted("greedy")).await.message.unwrap();
     assert!(why.contains("low on resource: ephemeral-storage"), "{why}");
@@ -199,17 +182,13 @@ async fn disk_pressure_evicts_the_largest_writer() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lack_of_inodes_evicts_the_pod_with_most_files() {
-    let world = World::new().await;
     let Some(disk) = SmallDisk::new() else { return };
-    let mut options = world.options();
-    options.dir = disk.0.path().to_owned();
-    let _agent = world.agent_with(options).await;
-    let containers = json!([{"name": "main", "image": "app"}]);
-    let spec = json!({"containers": containers, "volumes": [{"name": "data", "emptyDir": {}}]});
+    let (world, _agent) = World::with_options(|it| it.dir = disk.0.path().to_owned()).await;
+    let spec = with_fields(json!({"volumes": [{"name": "data", "emptyDir": {}}]}));
     let (greedy, _) = (world.pod("greedy", spec.clone()).await, world.pod("modest", spec).await);
     world.running("greedy").await;
     world.running("modest").await;
-    let volume = world.executor.state().specs[&task(&greedy, 0)].pod_dir.join("volumes/data");
+    let volume = world.pod_dir(&greedy).join("volumes/data");
     for file in 0..rustix::fs::statvfs(&volume).unwrap().f_favail - 50 {
         std::fs::write(volume.join(file.to_string()), "").unwrap();
     }
@@ -227,7 +206,7 @@ async fn images_are_collected_before_their_disk_is_under_pressure() {
     std::fs::write(disk.0.path().join("file"), vec![1; 56 << 20]).unwrap();
     world.executor.state().image_filesystem = Some(disk.0.path().to_owned());
     let is_asked = || world.executor.state().space_to_free.is_some_and(|bytes| bytes >> 20 == 4);
-    world.passing(world.eventually("80 % of the disk may stay used", is_asked)).await;
+    world.pass_until("80 % of the disk may stay used", is_asked).await;
     world.node_condition("DiskPressure", "False").await;
 }
 
@@ -246,7 +225,7 @@ async fn a_full_image_filesystem_loses_unused_images_and_then_the_largest_layer(
         executor.unused_images.push(file.clone());
         executor.image_filesystem = Some(disk.0.path().to_owned());
     }
-    world.passing(world.eventually("the image is removed", || !file.exists())).await;
+    world.pass_until("the image is removed", || !file.exists()).await;
     world.passing(world.node_condition("DiskPressure", "True")).await;
     world.pass(Duration::from_secs(30)).await;
     assert!(runs(&world, "greedy"), "removing the image was enough");
@@ -261,8 +240,7 @@ async fn a_full_image_filesystem_loses_unused_images_and_then_the_largest_layer(
 async fn a_lack_of_process_ids_evicts_only_a_pod_that_has_many() {
     let (world, _agent) = World::with_agent().await;
     for (name, pids) in [("greedy", 9000), ("modest", 3)] {
-        let pod = world.simple_pod(name).await;
-        world.running(name).await;
+        let pod = world.run_simple_pod(name).await;
         world.executor.state().usage.insert(pod, Usage { cpu_us: 1, memory_bytes: 1, pids });
     }
     world.threads(9900);
@@ -279,15 +257,9 @@ async fn a_lack_of_process_ids_evicts_only_a_pod_that_has_many() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reboot_terminates_only_pods_that_a_controller_replaces() {
     let (world, agent) = World::with_agent().await;
-    let containers = json!([{"name": "main", "image": "app"}]);
-    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "1", "controller": true});
-    let metadata = json!({"name": "web", "namespace": "shop", "ownerReferences": [owner]});
-    let spec = json!({"nodeName": NODE, "containers": containers});
-    let web = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
-    let web = world.create(web).await.metadata.uid.unwrap();
-    let bare =
-        world.pod("bare", json!({"containers": containers, "restartPolicy": "OnFailure"})).await;
-    let dns = world.pod("dns", json!({"containers": containers, "priority": 2_000_000_000})).await;
+    let web = world.pod_with("web", owned_by("ReplicaSet", "web"), with_main(json!({}))).await;
+    let bare = world.pod("bare", with_fields(json!({"restartPolicy": "OnFailure"}))).await;
+    let dns = world.pod("dns", with_fields(json!({"priority": 2_000_000_000}))).await;
     for name in ["web", "bare", "dns"] {
         world.running(name).await;
     }
@@ -301,7 +273,7 @@ async fn a_reboot_terminates_only_pods_that_a_controller_replaces() {
     world.pass(Duration::from_secs(1)).await;
     assert_eq!((asked(&bare), asked(&dns)), (Some(Stop::Graceful { grace }), None));
     world.executor.exit(&task(&bare, 0), Some(0), None);
-    world.passing(world.eventually("the critical one is asked", || asked(&dns).is_some())).await;
+    world.pass_until("the critical one is asked", || asked(&dns).is_some()).await;
     world.executor.exit(&task(&dns, 0), Some(0), None);
     world.passing(stopping.join()).await.unwrap().unwrap();
     assert_eq!(world.executor.state().starts.len(), 3, "nothing has started again");
@@ -328,17 +300,13 @@ async fn a_long_grace_period_shields_no_pod_from_its_limits() {
         world.running(name).await;
     }
     world.delete_pod("deleted").await;
-    let at_once = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
-    world.objects.delete(&GroupKind::new("", "Pod"), &key("forced"), at_once).await.unwrap();
-    world
-        .passing(world.eventually("all terminate", || world.executor.state().stops.len() == 3))
-        .await;
+    world.force_delete_pod(&key("forced")).await;
+    world.pass_until("all terminate", || world.executor.state().stops.len() == 3).await;
     for pod in [deleted, late] {
-        let pod_dir = world.executor.state().specs[&task(&pod, 0)].pod_dir.clone();
-        std::fs::write(pod_dir.join("volumes/cache/file"), vec![1; 100_000]).unwrap();
+        std::fs::write(world.pod_dir(&pod).join("volumes/cache/file"), vec![1; 100_000]).unwrap();
     }
     let are_killed = || !runs(&world, "deleted") && !runs(&world, "late");
-    world.passing(world.eventually("the writers are killed", are_killed)).await;
+    world.pass_until("the writers are killed", are_killed).await;
     let stop = world.executor.state().stops[&task(&forced, 0)];
     assert!(!matches!(stop, Stop::Graceful { grace } if grace.as_secs() > 30), "{stop:?}");
 }
@@ -350,9 +318,8 @@ async fn volumes_in_memory_are_held_to_the_limit_of_their_pod() {
         .map(|name| json!({"name": name, "emptyDir": {"medium": "Memory", "sizeLimit": "4Gi"}}));
     let container =
         json!({"name": "main", "image": "app", "resources": {"limits": {"memory": "8Mi"}}});
-    let pod = world.pod("web", json!({"containers": [container], "volumes": volumes})).await;
-    world.running("web").await;
-    let dir = world.executor.state().specs[&task(&pod, 0)].pod_dir.join("volumes");
+    let pod = world.run_pod("web", json!({"containers": [container], "volumes": volumes})).await;
+    let dir = world.pod_dir(&pod).join("volumes");
     let device = |name| rustix::fs::stat(dir.join(name)).unwrap().st_dev;
     let Some(()) =
         require(Need::Privilege("CAP_SYS_ADMIN, for mounts"), device("a") != device("."))
@@ -365,16 +332,14 @@ async fn volumes_in_memory_are_held_to_the_limit_of_their_pod() {
     }
     let message = world.passing(world.evicted("web")).await.message.unwrap();
     assert!(message.contains("memory limit 8Mi"), "{message}");
-    world.passing(world.eventually("they are unmounted", || !dir.exists())).await;
+    world.pass_until("they are unmounted", || !dir.exists()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_whose_restarts_pile_up_shared_memory_is_evicted() {
     let (world, _agent) = World::with_agent().await;
-    let container =
-        json!({"name": "main", "image": "app", "resources": {"limits": {"memory": "8Mi"}}});
-    let pod = world.pod("web", json!({"containers": [container]})).await;
-    world.running("web").await;
+    let container = json!({"resources": {"limits": {"memory": "8Mi"}}});
+    let pod = world.run_pod("web", with_main(container)).await;
     world.executor.exit(&task(&pod, 0), Some(1), None);
     world.passing(world.restarted("web", 1)).await;
     world.executor.state().shared_memory.insert(pod, 9 << 20);
@@ -384,14 +349,10 @@ async fn a_pod_whose_restarts_pile_up_shared_memory_is_evicted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_evicted_pod_leaves_only_its_output_and_its_message() {
-    let world = World::new().await;
-    let mut options = world.options();
-    options.measure_every = Duration::from_secs(1);
-    let _agent = world.agent_with(options).await;
-    let main = json!({"name": "main", "image": "app", "resources": {"limits": {"ephemeral-storage": "4Mi"}}});
-    let uid = world.pod("writer", json!({"containers": [main]})).await;
-    world.running("writer").await;
-    let dir = world.executor.state().specs[&task(&uid, 0)].pod_dir.clone();
+    let (world, _agent) = World::with_options(|it| it.measure_every = Duration::from_secs(1)).await;
+    let main = json!({"resources": {"limits": {"ephemeral-storage": "4Mi"}}});
+    let uid = world.run_pod("writer", with_main(main)).await;
+    let dir = world.pod_dir(&uid);
     let files = ["logs/main-0.log", "termination/main-0", "hosts", "work/main/a", "tmp/tmp/a"];
     let files = files.map(|file| dir.join(file));
     for file in &files {
@@ -405,16 +366,11 @@ async fn an_evicted_pod_leaves_only_its_output_and_its_message() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disk_pressure_frees_the_large_files_of_ended_pods() {
-    let world = World::new().await;
     let Some(disk) = SmallDisk::new() else { return };
-    let mut options = world.options();
-    options.dir = disk.0.path().to_owned();
-    let _agent = world.agent_with(options).await;
+    let (world, _agent) = World::with_options(|it| it.dir = disk.0.path().to_owned()).await;
     let mut logs = Vec::new();
     for (name, bytes) in [("modest", 1000), ("greedy", 60 << 20)] {
-        let spec =
-            json!({"containers": [{"name": "main", "image": "app"}], "restartPolicy": "Never"});
-        let task = task(&world.pod(name, spec).await, 0);
+        let task = task(&world.pod(name, run_once()).await, 0);
         world.running(name).await;
         let log = world.executor.state().specs[&task].log_path.clone();
         world.executor.exit(&task, Some(0), None);
@@ -422,6 +378,6 @@ async fn disk_pressure_frees_the_large_files_of_ended_pods() {
         std::fs::write(&log, vec![1; bytes]).unwrap();
         logs.push(log);
     }
-    world.passing(world.eventually("the large log is gone", || !logs[1].exists())).await;
+    world.pass_until("the large log is gone", || !logs[1].exists()).await;
     assert!(logs[0].exists());
 }

@@ -1,9 +1,9 @@
 //! A node that loses the control plane: its pods run on, unless they ask for failover.
 
 use crate::faulty_control_plane::FaultyControlPlane;
-use crate::world::{NODE, World, condition, task};
+use crate::world::{NODE, World, condition, object, owned_by, task};
 use quorate_agent::{Agent, LeaseState};
-use quorate_executor::{Observed, TaskId};
+use quorate_executor::TaskId;
 use quorate_kinds::{PodStatus, failover};
 use quorate_reconcile::Cache;
 use quorate_seams::Clock;
@@ -31,19 +31,12 @@ async fn start(world: &World, control_plane: &FaultyControlPlane, cache: Arc<Cac
 
 /// Creates the pod `db-0` of a StatefulSet.
 async fn database(world: &World, asks: bool, image: &str, volumes: Value) -> Uid {
-    let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "u", "controller": true});
-    let mut metadata = json!({"name": "db-0", "namespace": "shop", "ownerReferences": [owner]});
+    let mut metadata = owned_by("StatefulSet", "db");
     if asks {
         metadata["annotations"] = json!({ failover::AFTER_SECONDS: AFTER.as_secs().to_string() });
     }
     let containers = json!([{"name": "main", "image": image}]);
-    let spec = json!({"nodeName": NODE, "containers": containers, "volumes": volumes});
-    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
-    world.create(pod).await.metadata.uid.unwrap()
-}
-
-fn runs(world: &World, task: &TaskId) -> bool {
-    matches!(world.executor.state().tasks.get(task), Some(Observed::Running(_)))
+    world.pod_with("db-0", metadata, json!({"containers": containers, "volumes": volumes})).await
 }
 
 fn deadline(world: &World, task: &TaskId) -> Duration {
@@ -57,16 +50,14 @@ fn promise(status: &PodStatus) -> Option<String> {
 async fn lose_lease(world: &World, control_plane: &FaultyControlPlane, agent: &Agent) {
     control_plane.cut(true);
     let is_lost = || agent.status().lease == LeaseState::Lost;
-    world.passing(world.eventually("the lease is lost", is_lost)).await;
+    world.pass_until("the lease is lost", is_lost).await;
 }
 
 /// Waits for some deadlines, each later than the one before.
 async fn extensions(world: &World, task: &TaskId, count: usize) {
     for _ in 0..count {
         let before = deadline(world, task);
-        world
-            .passing(world.eventually("a later deadline", || deadline(world, task) > before))
-            .await;
+        world.pass_until("a later deadline", || deadline(world, task) > before).await;
     }
 }
 
@@ -77,7 +68,7 @@ async fn the_pod_of_a_stateful_set_runs_on_without_a_control_plane() {
     assert_eq!(promise(&world.running("db-0").await), None);
     lose_lease(&world, &control_plane, &agent).await;
     world.pass(Duration::from_secs(3600)).await;
-    assert!(runs(&world, &task(&pod, 0)));
+    assert!(world.runs(&task(&pod, 0)));
     let state = world.executor.state();
     assert!(state.stops.is_empty() && state.deadlines.is_empty(), "{state:?}");
 }
@@ -95,11 +86,11 @@ async fn the_deadline_follows_the_lease_and_a_killed_pod_runs_again_once_that_is
     assert!(deadline(&world, &first) <= (cut_at + AFTER).0);
     world.executor.exit(&first, None, Some(9));
     let is_created = || world.executor.state().tasks.contains_key(&second);
-    world.passing(world.eventually("the next run is prepared", is_created)).await;
+    world.pass_until("the next run is prepared", is_created).await;
     world.pass(AFTER).await;
-    assert!(!runs(&world, &second), "it may have a successor by now");
+    assert!(!world.runs(&second), "it may have a successor by now");
     control_plane.cut(false);
-    world.passing(world.eventually("it runs again", || runs(&world, &second))).await;
+    world.pass_until("it runs again", || world.runs(&second)).await;
     assert!(deadline(&world, &second) > (cut_at + AFTER).0);
 }
 
@@ -115,15 +106,15 @@ async fn a_late_renewal_does_not_start_a_pod_whose_deletion_the_node_has_not_see
     let control_plane = FaultyControlPlane::new(world.objects.clone());
     let agent = start(&world, &control_plane, stale.cache.clone()).await;
     let (first, second) = (task(&pod, 0), task(&pod, 1));
-    world.passing(world.eventually("it runs", || runs(&world, &first))).await;
+    world.pass_until("it runs", || world.runs(&first)).await;
     lose_lease(&world, &control_plane, &agent).await;
     world.executor.exit(&first, None, Some(9));
     let is_created = || world.executor.state().tasks.contains_key(&second);
-    world.passing(world.eventually("the next run is prepared", is_created)).await;
+    world.pass_until("the next run is prepared", is_created).await;
     world.delete_pod("db-0").await;
     control_plane.cut(false);
     let is_held = || agent.status().lease == LeaseState::Held;
-    world.passing(world.eventually("the lease is held", is_held)).await;
+    world.pass_until("the lease is held", is_held).await;
     world.pass(AFTER).await;
     assert!(!world.executor.state().starts.contains_key(&second));
 }
@@ -154,8 +145,7 @@ async fn the_deadline_is_extended_while_other_requests_fail_or_get_no_answer() {
     world.passing(world.running("db-0")).await;
     control_plane.mute();
     // This updates the volumes, and thereby the token.
-    let metadata = json!({"name": "new", "namespace": "shop"});
-    world.create(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})).await;
+    world.create(object("ConfigMap", "new", json!({}))).await;
     control_plane.refuse(Some(("Node", NODE)));
     let node = GroupKind::new("", "Node");
     let mut doubted = world.objects.get(&node, &ObjectKey::cluster(NODE)).await.unwrap();

@@ -23,8 +23,7 @@ async fn a_container_runs_once_post_start_has_succeeded() {
     world.eventually("killed", || world.executor.state().stops.contains_key(&task(&uid, 0))).await;
     assert_eq!(world.executor.state().stops[&task(&uid, 0)], Stop::Kill);
     world.executor.state().codes.clear();
-    let status = world.status("web", "ready", |status| ready(status).then(|| status.clone()));
-    let status = world.passing(status).await;
+    let status = world.passing(world.running("web")).await;
     let container = &status.container_statuses.unwrap()[0];
     assert!(container.restart_count >= 1, "{container:?}");
     let commands = world.executor.state().commands.clone();
@@ -56,8 +55,7 @@ async fn the_pre_stop_of_a_sidecar_runs_once_beside_the_others_and_to_its_end() 
         "containers": [{"name": "main", "image": "app", "lifecycle": {"preStop": sleep(10)}}],
         "initContainers": [sidecar("first", exec("/bin/bye")), sidecar("second", sleep(20))],
     });
-    world.pod("web", spec).await;
-    world.status("web", "ready", |status| ready(status).then_some(())).await;
+    world.run_pod("web", spec).await;
     world.delete_pod("web").await;
     world.eventually("its hook has run", || !world.executor.state().commands.is_empty()).await;
     assert!(world.executor.state().stops.is_empty());
@@ -74,18 +72,14 @@ async fn a_failed_pre_stop_does_not_block_deletion() {
     world.executor.state().codes.insert("/bin/bye".into(), 1);
     let uid = pod(&world, json!({"preStop": exec("/bin/bye")})).await;
     world.running("web").await;
-    world.delete_pod("web").await;
-    world.gone("web").await;
+    world.remove_pod("web").await;
     assert_eq!(world.executor.state().commands, [(task(&uid, 0), "/bin/bye".to_owned())]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_container_that_ends_while_it_is_being_started_is_noticed_at_once() {
-    let world = World::new().await;
-    let mut options = world.options();
     // No periodic relist happens during the test.
-    options.resync = Duration::from_secs(86_400);
-    let _agent = world.agent_with(options).await;
+    let (world, _agent) = World::with_options(|it| it.resync = Duration::from_secs(86_400)).await;
     let uid = pod(&world, json!({"postStart": {"sleep": {"seconds": 10}}})).await;
     let started = || world.executor.state().starts.contains_key(&task(&uid, 0));
     world.eventually("started", started).await;

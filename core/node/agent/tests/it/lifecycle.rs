@@ -1,11 +1,13 @@
 //! Starts, exits, back-off, failed starts.
 
-use crate::world::{NODE, World, restarts, task};
+use crate::world::{
+    NODE, World, message, object, restarts, run_once, task, with_fields, with_main,
+};
 use quorate_agent::{LeaseState, StopMode};
 use quorate_executor::{Observed, TaskConfig, Usage};
 use quorate_kinds::NodeUsage;
 use quorate_seams::timeout;
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::ObjectKey;
 use serde_json::json;
 use std::time::Duration;
 
@@ -16,12 +18,7 @@ fn secs(seconds: u64) -> Duration {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bound_pod_runs_with_its_environment_and_its_own_address() {
     let world = World::new().await;
-    world
-        .create(json!({
-            "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": {"name": "settings", "namespace": "shop"}, "data": {"greeting": "hello"},
-        }))
-        .await;
+    world.create(object("ConfigMap", "settings", json!({"data": {"greeting": "hello"}}))).await;
     let _agent = world.agent().await;
     let field = |path: &str| json!({"fieldRef": {"fieldPath": path}});
     let main = json!({
@@ -62,8 +59,7 @@ async fn a_bound_pod_runs_with_its_environment_and_its_own_address() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crashing_container_is_restarted_after_growing_waits() {
     let (world, _agent) = World::with_agent().await;
-    let uid = world.simple_pod("web").await;
-    world.running("web").await;
+    let uid = world.run_simple_pod("web").await;
     for (attempt, wait) in [(0, 1), (1, 2), (2, 4)] {
         world.executor.exit(&task(&uid, attempt), Some(7), None);
         world.waiting("web", "CrashLoopBackOff").await;
@@ -82,8 +78,7 @@ async fn a_pod_that_shares_its_nodes_network_says_that_its_port_is_taken() {
     let taken = std::net::TcpListener::bind("0.0.0.0:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     let (world, _agent) = World::with_agent().await;
-    let container = json!({"name": "main", "image": "app", "ports": [{"containerPort": port}]});
-    world.pod("web", json!({"containers": [container]})).await;
+    world.pod("web", with_main(json!({"ports": [{"containerPort": port}]}))).await;
     let told = world.event("PortInUse").await;
     assert!(told.contains(&format!(":{port}, probably at 0.0.0.0")), "{told}");
 }
@@ -96,13 +91,8 @@ async fn an_executor_that_panics_is_an_event_of_its_pods_and_is_asked_again() {
     };
     let told = async |reason: &'static str, call: &str| {
         let panicked = format!("panicked in {call}: the executor has a bug");
-        let told = world.until(call, |snapshot| {
-            let mut events = snapshot.objects(&GroupKind::new("", "Event"));
-            events.find(|event| {
-                let message = event.body["message"].as_str().unwrap_or_default();
-                event.body["reason"] == reason && message.contains(&panicked)
-            })
-        });
+        let told = world
+            .event_that(call, |it| it.body["reason"] == reason && message(it).contains(&panicked));
         world.passing(told).await;
     };
     is_buggy(&["adopt", "events"]);
@@ -134,8 +124,7 @@ async fn an_executor_that_panics_is_an_event_of_its_pods_and_is_asked_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_outlives_a_panic_of_its_control_plane() {
     let (world, control_plane, _agent) = World::with_faults().await;
-    world.simple_pod("web").await;
-    world.running("web").await;
+    world.run_simple_pod("web").await;
     control_plane.break_deletion();
     world.delete_pod("web").await;
     world.passing(world.gone("web")).await;
@@ -182,10 +171,7 @@ async fn an_agent_that_stops_waits_for_no_image_and_no_hook() {
 async fn a_pod_that_never_restarts_succeeds_or_fails_and_frees_its_executor() {
     let (world, _agent) = World::with_agent().await;
     for (name, code, phase) in [("good", 0, "Succeeded"), ("bad", 3, "Failed")] {
-        let containers = json!([{"name": "main", "image": "app"}]);
-        let spec = json!({"restartPolicy": "Never", "containers": containers});
-        let uid = world.pod(name, spec).await;
-        world.running(name).await;
+        let uid = world.run_pod(name, run_once()).await;
         world.executor.exit(&task(&uid, 0), Some(code), None);
         world.in_phase(name, phase).await;
         world.eventually("freed", || world.executor.state().freed.contains(&uid)).await;
@@ -197,9 +183,8 @@ async fn a_pod_that_never_restarts_succeeds_or_fails_and_frees_its_executor() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn init_containers_run_to_success_first() {
     let (world, _agent) = World::with_agent().await;
-    let containers = json!([{"name": "main", "image": "app"}]);
     let init = json!([{"name": "setup", "image": "app"}]);
-    let uid = world.pod("web", json!({"initContainers": init, "containers": containers})).await;
+    let uid = world.pod("web", with_fields(json!({"initContainers": init}))).await;
     let mut setup = task(&uid, 0);
     setup.name = "setup".into();
     world.eventually("setup runs", || world.executor.state().starts.contains_key(&setup)).await;
@@ -213,13 +198,11 @@ async fn pods_that_cannot_start_report_why_while_others_run() {
     let (world, _agent) = World::with_agent().await;
     world.simple_pod("fine").await;
     world.pod("no-image", json!({"containers": [{"name": "main", "image": "missing"}]})).await;
-    let none = json!({"name": "main", "image": "app", "command": ["/bin/none"]});
-    world.pod("no-command", json!({"containers": [none]})).await;
+    world.pod("no-command", with_main(json!({"command": ["/bin/none"]}))).await;
     let far = json!([{"name": "far", "cinder": {"volumeID": "a"}}]);
     let main = json!({"name": "main", "image": "app"});
     world.pod("no-volume", json!({"containers": [main], "volumes": far})).await;
-    let spec =
-        json!({"runtimeClassName": "docker", "containers": [{"name": "main", "image": "app"}]});
+    let spec = with_fields(json!({"runtimeClassName": "docker"}));
     world.pod("no-docker", spec).await;
     let message = world.waiting("no-image", "ErrImagePull").await;
     assert!(message.contains("image \"missing\""), "{message}");
@@ -236,21 +219,17 @@ async fn pods_that_cannot_start_report_why_while_others_run() {
 async fn a_pod_that_waits_for_a_config_map_starts_as_soon_as_there_is_one() {
     let (world, _agent) = World::with_agent().await;
     let from = json!([{"configMapRef": {"name": "late"}}]);
-    world
-        .pod("web", json!({"containers": [{"name": "main", "image": "app", "envFrom": from}]}))
-        .await;
+    world.pod("web", with_main(json!({"envFrom": from}))).await;
     let message = world.waiting("web", "CreateContainerConfigError").await;
     assert!(message.contains("ConfigMap \"late\" does not exist"), "{message}");
-    let metadata = json!({"name": "late", "namespace": "shop"});
-    world.create(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})).await;
+    world.create(object("ConfigMap", "late", json!({}))).await;
     world.running("web").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unreachable_executor_restarts_nothing_and_heals_without_a_trace() {
     let (world, _agent) = World::with_agent().await;
-    let uid = world.simple_pod("web").await;
-    world.running("web").await;
+    let uid = world.run_simple_pod("web").await;
     world.executor.cut(true);
     let cut = |status: &_| crate::world::condition(status, "quorate.dev/Reachable");
     assert_eq!(world.status("web", "unreachable", cut).await, "False");
@@ -265,8 +244,7 @@ async fn an_unreachable_executor_restarts_nothing_and_heals_without_a_trace() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_run_while_the_store_is_away_and_are_reported_afterwards() {
     let (world, _agent) = World::with_agent().await;
-    let uid = world.simple_pod("web").await;
-    world.running("web").await;
+    let uid = world.run_simple_pod("web").await;
     for _ in 0..3 {
         world.store.fail_next(quorate_store::Error::Timeout);
     }
@@ -292,7 +270,7 @@ async fn pods_go_on_for_an_hour_without_a_control_plane() {
     for attempt in 0..3 {
         world.executor.exit(&task(&kept, attempt), Some(1), None);
         let again = || world.executor.state().tasks.contains_key(&task(&kept, attempt + 1));
-        world.passing(world.eventually("it runs again", again)).await;
+        world.pass_until("it runs again", again).await;
     }
     world.delete_pod("gone").await;
     let has_ended = || !world.executor.state().tasks.keys().any(|task| task.pod == gone);
@@ -310,16 +288,11 @@ async fn pods_go_on_for_an_hour_without_a_control_plane() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_that_have_ended_leave_their_addresses_to_others() {
-    let world = World::new().await;
-    let mut options = world.options();
     // Enough for five pods.
-    options.pod_addresses = "127.10.0.0/29".parse().unwrap();
-    let _agent = world.agent_with(options).await;
-    let containers = json!([{"name": "main", "image": "app"}]);
+    let (world, _agent) =
+        World::with_options(|it| it.pod_addresses = "127.10.0.0/29".parse().unwrap()).await;
     for name in ["a", "b", "c", "d", "e"] {
-        let spec = json!({"restartPolicy": "Never", "containers": containers});
-        let uid = world.pod(name, spec).await;
-        world.running(name).await;
+        let uid = world.run_pod(name, run_once()).await;
         if name == "a" {
             world.executor.exit(&task(&uid, 0), Some(0), None);
             world.eventually("freed", || world.executor.state().freed.contains(&uid)).await;
@@ -330,8 +303,7 @@ async fn pods_that_have_ended_leave_their_addresses_to_others() {
     world.simple_pod("last").await;
     let why = world.passing(world.waiting("last", "CreateContainerConfigError")).await;
     assert!(why.contains("every address of 127.10.0.0/29 is in use"), "{why}");
-    world.delete_pod("b").await;
-    world.gone("b").await;
+    world.remove_pod("b").await;
     world.passing(world.running("last")).await;
 }
 
@@ -341,8 +313,7 @@ async fn a_start_that_hangs_holds_up_no_other_pod_and_is_repeated() {
     world.executor.state().hanging.insert(("start", "stuck"));
     world.simple_pod("stuck").await;
     world.eventually("it hangs", || world.executor.state().hung == 1).await;
-    world.simple_pod("fine").await;
-    world.running("fine").await;
+    world.run_simple_pod("fine").await;
     world.executor.state().hanging.clear();
     world.clock.advance(secs(120));
     world.passing(world.running("stuck")).await;

@@ -34,8 +34,7 @@ async fn only_the_output_of_the_latest_two_runs_stays_on_disk() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_previous_run_of_a_container_that_waits_is_the_one_that_has_just_ended() {
     let (world, agent) = World::with_agent().await;
-    let uid = world.simple_pod("web").await;
-    world.running("web").await;
+    let uid = world.run_simple_pod("web").await;
     let log = world.executor.state().specs[&task(&uid, 0)].log_path.clone();
     std::fs::write(log, "T stdout F no such table\n").unwrap();
     let previous = || LogOptions { previous: true, ..LogOptions::default() };
@@ -48,8 +47,7 @@ async fn the_previous_run_of_a_container_that_waits_is_the_one_that_has_just_end
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn output_that_cannot_be_read_to_its_end_ends_with_an_error() {
     let (world, agent) = World::with_agent().await;
-    let uid = world.simple_pod("web").await;
-    world.running("web").await;
+    let uid = world.run_simple_pod("web").await;
     let log = world.executor.state().specs[&task(&uid, 0)].log_path.clone();
     std::fs::write(log.with_added_extension("1"), "T stdout F first\n").unwrap();
     // A directory can be opened but not read.
@@ -69,8 +67,7 @@ async fn output_that_cannot_be_read_to_its_end_ends_with_an_error() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_followed_log_ends_with_its_run() {
     let (world, agent) = World::with_agent().await;
-    let uid = world.simple_pod("web").await;
-    world.running("web").await;
+    let uid = world.run_simple_pod("web").await;
     let write = |attempt| {
         let log = world.executor.state().specs[&task(&uid, attempt)].log_path.clone();
         std::fs::write(log, format!("T stdout F run {attempt}\n")).unwrap();

@@ -2,8 +2,8 @@
 
 mod unsynced;
 
-use crate::world::{NODE, World};
-use quorate_agent::{Agent, Error, LeaseState, NodeResources};
+use crate::world::{NODE, World, object};
+use quorate_agent::{Agent, AgentOptions, Error, LeaseState, NodeResources};
 use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use quorate_kinds::{Lease, Node};
 use quorate_network::{ClusterRange, NodeAddresses};
@@ -67,8 +67,7 @@ async fn a_node_reports_extended_and_reserved_resources() {
         .offer("pods", quantity("20"))
         .reserve("memory", quantity("1Gi"))
         .offer("example.com/gpu", quantity("2"));
-    let builder = Agent::builder(world.objects.clone(), world.cache.clone(), options);
-    let _agent = builder.resources(resources).start().await.unwrap();
+    let _agent = world.builder(options).resources(resources).start().await.unwrap();
     let status = world.until("registered", |snapshot| {
         snapshot.get::<Node>(&ObjectKey::cluster(NODE))?.value.status.clone()
     });
@@ -144,9 +143,7 @@ async fn a_deleted_node_keeps_its_range_if_that_is_free_and_gets_another_if_not(
 async fn a_node_takes_its_object_back_from_a_clone_and_reports_it() {
     let world = World::new().await;
     // Events of nodes are in this namespace.
-    world
-        .create(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}}))
-        .await;
+    world.create(object("Namespace", "default", json!({}))).await;
     let agent = world.agent().await;
     world.eventually("registered", || agent.status().lease == LeaseState::Held).await;
     let (kind, key) = (GroupKind::new("", "Node"), ObjectKey::cluster(NODE));
@@ -193,17 +190,10 @@ async fn a_failed_update_of_node_conditions_is_retried() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn warn_records_an_event_with_the_node_as_source() {
     let (world, agent) = World::with_agent().await;
-    let metadata = json!({"name": "web", "namespace": "shop"});
     let spec = json!({"ports": [{"port": 80}]});
-    let service =
-        json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec});
-    let service = world.create(service).await;
+    let service = world.create(object("Service", "web", json!({"spec": spec}))).await;
     agent.warn(&service, "AddressUnavailable", "Cannot listen".to_owned());
-    let event = world.until("an event", |snapshot| {
-        let mut events = snapshot.objects(&GroupKind::new("", "Event"));
-        events.find(|event| event.body["reason"] == "AddressUnavailable")
-    });
-    let event = event.await;
+    let event = world.event_that("warns", |it| it.body["reason"] == "AddressUnavailable").await;
     assert_eq!(event.body["involvedObject"]["uid"], service.metadata.uid.unwrap().as_str());
     assert_eq!(event.body["source"]["host"], NODE);
 }
@@ -211,27 +201,14 @@ async fn warn_records_an_event_with_the_node_as_source() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn options_with_which_no_agent_could_work_are_refused_by_name() {
     let world = World::new().await;
+    let options = || world.options();
     for (wanted, options) in [
-        ("node_name", {
-            let mut o = world.options();
-            o.node_name = "Node_1".into();
-            o
-        }),
-        ("executors", {
-            let mut o = world.options();
-            o.executors.clear();
-            o
-        }),
-        ("executors", world.options().executor(world.executor.clone())),
-        ("lease_duration", {
-            let mut o = world.options();
-            o.lease_duration = o.heartbeat;
-            o
-        }),
+        ("node_name", AgentOptions { node_name: "Node_1".into(), ..options() }),
+        ("executors", AgentOptions { executors: Vec::new(), ..options() }),
+        ("executors", options().executor(world.executor.clone())),
+        ("lease_duration", AgentOptions { lease_duration: options().heartbeat, ..options() }),
     ] {
-        let started =
-            Agent::builder(world.objects.clone(), world.cache.clone(), options).start().await;
-        match started {
+        match world.builder(options).start().await {
             Err(Error::Option { option, .. }) => assert_eq!(option, wanted),
             other => panic!("{wanted}: {other:?}"),
         }

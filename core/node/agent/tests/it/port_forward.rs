@@ -1,6 +1,6 @@
 //! Connections to the ports of pods in the shared network.
 
-use crate::world::{World, key, task};
+use crate::world::{World, key, run_once, task, with_main};
 use quorate_agent::{Agent, Error};
 use quorate_executor::{Observed, Started};
 use serde_json::json;
@@ -16,8 +16,7 @@ async fn refusal(agent: &Agent, pod: &str, port: u16) -> Option<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_that_has_ended_does_not_lead_to_whoever_has_its_address() {
     let (world, agent) = World::with_agent().await;
-    let spec = json!({"restartPolicy": "Never", "containers": [{"name": "main", "image": "app"}]});
-    let uid = world.pod("job", spec).await;
+    let uid = world.pod("job", run_once()).await;
     let address: IpAddr = world.running("job").await.pod_ip.unwrap().parse().unwrap();
     let listener = TcpListener::bind((address, 0)).await.unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -31,9 +30,7 @@ async fn a_pod_that_has_ended_does_not_lead_to_whoever_has_its_address() {
 async fn a_pod_that_was_not_admitted_does_not_lead_to_its_node() {
     let world = World::new().await;
     let agent = world.small_agent("1").await;
-    let container =
-        json!({"name": "main", "image": "app", "resources": {"requests": {"cpu": "2"}}});
-    world.pod("large", json!({"containers": [container]})).await;
+    world.pod("large", with_main(json!({"resources": {"requests": {"cpu": "2"}}}))).await;
     let status = world.in_phase("large", "Failed").await;
     let node = world.options().pod_addresses.host();
     let listener = TcpListener::bind((node, 0)).await.unwrap();
@@ -53,8 +50,7 @@ async fn a_socket_on_all_addresses_is_reached_only_through_the_pod_that_has_it()
     let port = listener.local_addr().unwrap().port();
     let mut processes = Vec::new();
     for (name, output) in [("owner", OwnedFd::from(listener).into()), ("other", Stdio::null())] {
-        let uid = world.simple_pod(name).await;
-        world.running(name).await;
+        let uid = world.run_simple_pod(name).await;
         processes.push(Command::new("cat").stdin(Stdio::piped()).stdout(output).spawn().unwrap());
         let pid = processes.last().map(std::process::Child::id);
         let started = Started { pid, ..Started::new(0, name) };

@@ -1,6 +1,6 @@
 //! Probes of a real server on a local port.
 
-use crate::world::{World, condition, ready, restarts, task};
+use crate::world::{World, condition, ready, restarts, task, with_main};
 use quorate_executor::Stop;
 use quorate_seams::{Task, spawn};
 use serde_json::json;
@@ -50,11 +50,11 @@ impl Server {
         json!({"httpGet": get, "periodSeconds": 1, "failureThreshold": 2})
     }
 
-    fn container(&self, probes: serde_json::Value) -> serde_json::Value {
-        let ports = json!([{"name": "http", "containerPort": self.port}]);
-        let mut container = json!({"name": "main", "image": "app", "ports": ports});
-        container.as_object_mut().unwrap().extend(probes.as_object().unwrap().clone());
-        json!({"containers": [container], "terminationGracePeriodSeconds": 4})
+    fn container(&self, mut probes: serde_json::Value) -> serde_json::Value {
+        probes["ports"] = json!([{"name": "http", "containerPort": self.port}]);
+        let mut spec = with_main(probes);
+        spec["terminationGracePeriodSeconds"] = 4.into();
+        spec
     }
 }
 
@@ -103,8 +103,8 @@ async fn readiness_follows_the_server_and_is_found_at_once() {
 async fn a_failed_liveness_probe_stops_the_container_and_it_runs_again() {
     let (world, _agent) = World::with_agent().await;
     let server = Server::start(200).await;
-    let uid = world.pod("web", server.container(json!({"livenessProbe": server.probe()}))).await;
-    world.running("web").await;
+    let uid =
+        world.run_pod("web", server.container(json!({"livenessProbe": server.probe()}))).await;
     server.status.store(500, Ordering::SeqCst);
     pass_until(&world, "web", |status| restarts(status) >= 1).await;
     let stop = world.executor.state().stops[&task(&uid, 0)];
@@ -120,8 +120,7 @@ async fn a_sidecar_that_is_no_longer_needed_has_failed_no_probe() {
     let sidecar = json!({"name": "proxy", "image": "app", "restartPolicy": "Always"});
     let main = json!({"name": "main", "image": "app"});
     let spec = json!({"initContainers": [sidecar], "containers": [main], "restartPolicy": "Never"});
-    let uid = world.pod("job", spec).await;
-    world.running("job").await;
+    let uid = world.run_pod("job", spec).await;
     world.executor.exit(&task(&uid, 0), Some(0), None);
     assert_eq!(world.event("Killing").await, "Stopping container proxy");
 }
@@ -133,8 +132,7 @@ async fn a_probes_grace_period_overrides_the_pods() {
     for (name, seconds) in [("short", 2), ("long", 50)] {
         let mut probe = server.probe();
         probe["terminationGracePeriodSeconds"] = seconds.into();
-        let uid = world.pod(name, server.container(json!({"livenessProbe": probe}))).await;
-        world.running(name).await;
+        let uid = world.run_pod(name, server.container(json!({"livenessProbe": probe}))).await;
         server.status.store(500, Ordering::SeqCst);
         pass_until(&world, name, |status| restarts(status) >= 1).await;
         let stop = world.executor.state().stops[&task(&uid, 0)];
@@ -186,8 +184,7 @@ async fn a_command_in_the_container_decides_whether_it_is_ready() {
     let (world, _agent) = World::with_agent().await;
     world.executor.state().codes.insert("/bin/ready now".into(), 3);
     let probe = json!({"exec": {"command": ["/bin/ready", "now"]}, "periodSeconds": 1, "failureThreshold": 1});
-    let container = json!({"name": "main", "image": "app", "readinessProbe": probe});
-    world.pod("web", json!({"containers": [container]})).await;
+    world.pod("web", with_main(json!({"readinessProbe": probe}))).await;
     pass_until(&world, "web", |status| {
         let conditions = status.conditions.iter().flatten();
         let mut told = conditions.filter_map(|condition| condition.message.as_deref());
@@ -204,8 +201,7 @@ async fn a_command_in_the_container_decides_whether_it_is_ready() {
 async fn commands_that_cannot_be_killed_neither_block_a_probe_nor_pile_up() {
     let (world, _agent) = World::with_agent().await;
     let probe = json!({"exec": {"command": ["/bin/hang"]}, "periodSeconds": 1});
-    let container = json!({"name": "main", "image": "app", "readinessProbe": probe});
-    world.pod("web", json!({"containers": [container]})).await;
+    world.pod("web", with_main(json!({"readinessProbe": probe}))).await;
     let commands = || world.executor.state().commands.len();
     pass_until(&world, "web", |_| commands() >= 8).await;
     world.pass(Duration::from_secs(30)).await;

@@ -5,7 +5,7 @@ mod fs_group;
 mod pod_limits;
 mod stop_pods;
 
-use crate::world::{NODE, condition, key};
+use crate::world::{NODE, condition, key, object};
 use quorate_agent::{Agent, AgentOptions, LogOptions, StopMode};
 use quorate_executor::SharedExecutor;
 use quorate_kinds::{Pod, PodStatus};
@@ -46,10 +46,7 @@ impl Machine {
         let cache = Cache::start(objects.clone()).await.unwrap();
         let dir = tempfile::tempdir().unwrap();
         let machine = Self { objects, cache, clock, dir };
-        let metadata = json!({"name": "shop"});
-        machine
-            .create(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}))
-            .await;
+        machine.create(object("Namespace", "shop", json!({}))).await;
         machine
     }
 
@@ -86,9 +83,7 @@ impl Machine {
             "nodeName": NODE, "terminationGracePeriodSeconds": 2, "containers": [main],
         });
         spec.as_object_mut().unwrap().extend(pod.as_object().unwrap().clone());
-        let metadata = json!({"name": name, "namespace": "shop"});
-        let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
-        self.create(pod).await;
+        self.create(object("Pod", name, json!({"spec": spec}))).await;
     }
 
     async fn status<T>(&self, name: &str, mut f: impl FnMut(&PodStatus) -> Option<T>) -> T {

@@ -1,10 +1,10 @@
 //! Resizing pods in place.
 
-use crate::world::{World, condition, key, restarts, task};
+use crate::world::{World, condition, restarts, task, with_main};
 use quorate_agent::StopMode;
 use quorate_executor::{TaskId, Usage};
 use quorate_kinds::PodStatus;
-use quorate_types::{GroupKind, Uid};
+use quorate_types::Uid;
 use serde_json::{Value, json};
 
 const PENDING: &str = "PodResizePending";
@@ -21,15 +21,14 @@ async fn start(world: &World, name: &str, policy: &str) -> Uid {
         { "resourceName": "cpu", "restartPolicy": "NotRequired" },
         { "resourceName": "memory", "restartPolicy": policy },
     ]);
-    let main = json!({ "name": "main", "image": "app", "resources": resources("1", "64Mi"), "resizePolicy": policies });
-    let uid = world.pod(name, json!({ "containers": [main] })).await;
-    world.running(name).await;
+    let main = json!({"resources": resources("1", "64Mi"), "resizePolicy": policies});
+    let uid = world.run_pod(name, with_main(main)).await;
     uid
 }
 
 /// Changes the resources of the pod `web`. Returns its new generation.
 async fn resize(world: &World, cpu: &str, memory: &str) -> Option<i64> {
-    let mut pod = world.objects.get(&GroupKind::new("", "Pod"), &key("web")).await.unwrap();
+    let mut pod = world.stored_pod("web").await;
     pod.metadata.resource_version = None;
     pod.body["spec"]["containers"][0]["resources"] = resources(cpu, memory);
     world.objects.update(pod).await.unwrap().metadata.generation

@@ -1,8 +1,8 @@
 //! Pods over which the node's process dies.
 
-use crate::world::{World, condition, key, task};
+use crate::world::{World, condition, run_once, task};
 use quorate_agent::Agent;
-use quorate_types::{GroupKind, Uid};
+use quorate_types::Uid;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
@@ -29,7 +29,7 @@ async fn held_pod(world: &World, name: &str) -> Uid {
 }
 
 async fn marked(world: &World, pod: &Uid) {
-    world.passing(world.eventually("it is worked on", || is_marked(world, pod))).await;
+    world.pass_until("it is worked on", || is_marked(world, pod)).await;
 }
 
 /// Ends an agent, and leaves the files of these pods as the death of its process would.
@@ -67,16 +67,15 @@ async fn a_pod_that_exhausts_the_memory_twice_is_set_aside_until_it_is_released(
     let message = world.waiting("bomb", "SetAside").await;
     assert!(message.contains("died 2 times") && message.contains("quorate.dev/retry"), "{message}");
     assert_eq!(world.event("SetAside").await, message);
-    world.simple_pod("web").await;
-    world.running("web").await;
+    world.run_simple_pod("web").await;
     world.pass(Duration::from_secs(600)).await;
     assert!(!world.executor.state().starts.contains_key(&task(&pod, 0)));
 
-    let mut object = world.objects.get(&GroupKind::new("", "Pod"), &key("bomb")).await.unwrap();
+    let mut object = world.stored_pod("bomb").await;
     object.metadata.annotations.insert("quorate.dev/retry".into(), "1".into());
     world.objects.update(object).await.unwrap();
     assert_eq!(condition(&world.running("bomb").await, CONDITION), None);
-    world.passing(world.eventually("it is acquitted", || !file(&world, &pod).exists())).await;
+    world.pass_until("it is acquitted", || !file(&world, &pod).exists()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -97,8 +96,7 @@ async fn two_deaths_of_unknown_cause_leave_one_more_trial() {
         messages.any(|message| message.contains("died 3 times")).then_some(())
     };
     world.status("bomb", "set aside for good", is_final).await;
-    world.delete_pod("bomb").await;
-    world.gone("bomb").await;
+    world.remove_pod("bomb").await;
     assert!(!file(&world, &pod).exists());
 }
 
@@ -123,7 +121,7 @@ async fn a_death_is_blamed_on_one_pod_at_a_time_and_not_on_one_that_only_waits()
         tried == [true; 2] && marks == [false; 2]
     };
     let began = quorate_seams::Clock::now(&*world.clock);
-    world.passing(world.eventually("both have waited", have_waited)).await;
+    world.pass_until("both have waited", have_waited).await;
     let took = quorate_seams::Clock::now(&*world.clock) - began;
     assert!(took >= Duration::from_secs(20), "one trial follows the other: {took:?}");
     die(&world, agent, &pods).await;
@@ -132,15 +130,14 @@ async fn a_death_is_blamed_on_one_pod_at_a_time_and_not_on_one_that_only_waits()
     world.executor.state().held = false;
     let _agent = world.agent().await;
     let acquitted = || pods.iter().all(|pod| !file(&world, pod).exists());
-    world.passing(world.eventually("both are acquitted", acquitted)).await;
+    world.pass_until("both are acquitted", acquitted).await;
     world.running("a").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_whose_container_has_ended_after_its_trial_is_acquitted() {
     let world = World::new().await;
-    let spec = json!({"containers": [{"name": "main", "image": "app"}], "restartPolicy": "Never"});
-    let pod = world.pod("job", spec).await;
+    let pod = world.pod("job", run_once()).await;
     fs::create_dir(world.dir.path().join("crashes")).unwrap();
     fs::write(file(&world, &pod), r#"{"deaths":1}"#).unwrap();
     let _agent = world.agent().await;
@@ -149,7 +146,7 @@ async fn a_pod_whose_container_has_ended_after_its_trial_is_acquitted() {
     world.executor.exit(&task(&pod, 0), Some(0), None);
     world.in_phase("job", "Succeeded").await;
     assert!(file(&world, &pod).exists(), "its trial lasts until the clock moves");
-    world.passing(world.eventually("it is acquitted", || !file(&world, &pod).exists())).await;
+    world.pass_until("it is acquitted", || !file(&world, &pod).exists()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -168,8 +165,7 @@ async fn an_agent_that_is_dropped_blames_no_pod() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_running_pod_that_is_set_aside_runs_on() {
     let (world, agent) = World::with_agent().await;
-    let pod = world.simple_pod("web").await;
-    world.running("web").await;
+    let pod = world.run_simple_pod("web").await;
     die(&world, agent, &[&pod]).await;
     fs::write(file(&world, &pod), r#"{"deaths":2,"is_final":true,"retry":"","mark":null}"#)
         .unwrap();

@@ -1,12 +1,11 @@
 //! Static pods.
 
 use crate::faulty_control_plane::FaultyControlPlane;
-use crate::world::{World, ready, restarts};
+use crate::world::{World, object, ready, restarts};
 use quorate_agent::Agent;
 use quorate_executor::Observed;
 use quorate_kinds::Pod;
 use quorate_reconcile::Snapshot;
-use quorate_resources::DeleteOptions;
 use quorate_types::{GroupKind, ObjectKey};
 
 const MANIFEST: &str = "apiVersion: v1\nkind: Pod\nmetadata: {name: dns}\n\
@@ -37,7 +36,7 @@ async fn a_static_pod_runs_without_a_control_plane_and_has_a_mirror_pod() {
     let _agent = builder.start().await.unwrap();
     world.eventually("it runs", || image(&world).is_some()).await;
     control_plane.cut(false);
-    world.create(serde_json::json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}})).await;
+    world.create(object("Namespace", "default", serde_json::json!({}))).await;
     let mirror = async |but: Option<&quorate_types::Uid>| {
         let read = |snapshot: &Snapshot| {
             let pod = snapshot.get::<Pod>(&shown())?;
@@ -48,17 +47,15 @@ async fn a_static_pod_runs_without_a_control_plane_and_has_a_mirror_pod() {
         world.passing(world.until("it is shown", read)).await
     };
     let (first, _) = mirror(None).await;
-    let delete = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
-    let deleted = world.objects.delete(&GroupKind::new("", "Pod"), &shown(), delete).await;
-    assert!(deleted.unwrap().is_removed());
+    world.force_delete_pod(&shown()).await;
     let (_, restarts) = mirror(Some(&first)).await;
     assert_eq!((restarts, world.executor.state().starts.len()), (0, 1), "it never noticed");
     std::fs::write(&file, MANIFEST.replace("image: app", "image: newer")).unwrap();
     let is_newer = || image(&world).as_deref() == Some("newer");
-    world.passing(world.eventually("the new one runs", is_newer)).await;
+    world.pass_until("the new one runs", is_newer).await;
     std::fs::remove_file(&file).unwrap();
     let is_gone = || world.executor.state().tasks.is_empty();
-    world.passing(world.eventually("it is gone", is_gone)).await;
+    world.pass_until("it is gone", is_gone).await;
     let kind = GroupKind::new("", "Pod");
     let unshown = |now: &Snapshot| now.object(&kind, &shown()).is_none().then_some(());
     world.passing(world.until("unshown", unshown)).await;
@@ -78,7 +75,7 @@ async fn a_manifest_that_is_taken_away_and_put_back_runs_again() {
     let away = dir.path().join("dns.yaml.away");
     std::fs::rename(&file, &away).unwrap();
     let is_gone = || world.executor.state().tasks.is_empty();
-    world.passing(world.eventually("it is gone", is_gone)).await;
+    world.pass_until("it is gone", is_gone).await;
     std::fs::rename(&away, &file).unwrap();
-    world.passing(world.eventually("it runs again", || image(&world).is_some())).await;
+    world.pass_until("it runs again", || image(&world).is_some()).await;
 }

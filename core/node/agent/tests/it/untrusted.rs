@@ -1,10 +1,9 @@
 //! What a pod's author can and cannot make the node do.
 
-use crate::world::{World, key, task};
+use crate::world::{World, key, object, run_once, task, with_main};
 use quorate_agent::Error;
 use quorate_executor::TaskId;
 use quorate_seams::{Task, spawn};
-use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
@@ -43,32 +42,9 @@ impl Server {
     }
 }
 
-/// A pod whose only container has these fields.
-fn with(mut container: Value) -> Value {
-    (container["name"], container["image"]) = ("main".into(), "app".into());
-    json!({"containers": [container]})
-}
-
-/// Makes the namespace enforce `baseline`. The pods in it were stored before that.
-async fn confine(world: &World) {
-    let (kind, name) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("shop"));
-    let mut namespace = world.objects.get(&kind, &name).await.unwrap();
-    let labels = &mut namespace.metadata.labels;
-    labels.insert("pod-security.kubernetes.io/enforce".into(), "baseline".into());
-    let version = world.objects.update(namespace).await.unwrap().metadata.resource_version;
-    let has_arrived = |all: &quorate_reconcile::Snapshot| {
-        (all.object(&kind, &name)?.metadata.resource_version == version).then_some(())
-    };
-    world.until("the label is cached", has_arrived).await;
-}
-
 /// Creates the Secret `keys`, whose key `token` has this value in base64.
 async fn secret(world: &World, value: &str) {
-    let metadata = json!({"name": "keys", "namespace": "shop"});
-    let data = json!({"token": value});
-    world
-        .create(json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}))
-        .await;
+    world.create(object("Secret", "keys", json!({"data": {"token": value}}))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -78,11 +54,10 @@ async fn variables_that_double_fail_only_their_pod() {
         0 => json!({"name": "V0", "value": "0123456789abcdef"}),
         _ => json!({"name": format!("V{at}"), "value": format!("$(V{})", at - 1).repeat(2)}),
     });
-    world.pod("bomb", with(json!({"env": env.collect::<Vec<_>>()}))).await;
+    world.pod("bomb", with_main(json!({"env": env.collect::<Vec<_>>()}))).await;
     let message = world.waiting("bomb", "CreateContainerConfigError").await;
     assert!(message.contains("env \"V17\": variables, command and arguments expand"), "{message}");
-    world.simple_pod("web").await;
-    world.running("web").await;
+    world.run_simple_pod("web").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -106,7 +81,7 @@ async fn the_largest_times_overflow_nothing() {
         "failureThreshold": 1,
     });
     let hook = json!({"preStop": {"exec": {"command": ["/bin/true"]}}});
-    let mut spec = with(json!({"livenessProbe": probe, "lifecycle": hook}));
+    let mut spec = with_main(json!({"livenessProbe": probe, "lifecycle": hook}));
     spec["terminationGracePeriodSeconds"] = i64::MAX.into();
     spec["activeDeadlineSeconds"] = i32::MAX.into();
     world.pod("web", spec).await;
@@ -119,7 +94,7 @@ async fn messages_are_short_and_cannot_control_a_terminal() {
     let path = format!("/\u{1b}[2J{}", "x".repeat(50_000));
     let server = Server::start(POD_IP, "404 Not Found").await;
     let probe = json!({"httpGet": {"port": server.port, "path": path}});
-    world.pod("web", with(json!({"livenessProbe": probe}))).await;
+    world.pod("web", with_main(json!({"livenessProbe": probe}))).await;
     let message = world.event("Unhealthy").await;
     assert!(message.len() <= 4096 && message.contains("/?[2Jxxx"), "{message}");
 }
@@ -132,10 +107,8 @@ async fn a_container_gets_only_its_own_variables() {
     let first =
         json!({"name": "main", "image": "app", "envFrom": [{"secretRef": {"name": "keys"}}]});
     let second = json!({"name": "other", "image": "app", "args": ["$(token)"]});
-    let uid = world.pod("web", json!({"containers": [first, second]})).await;
-    world.running("web").await;
-    let neighbour = world.simple_pod("neighbour").await;
-    world.running("neighbour").await;
+    let uid = world.run_pod("web", json!({"containers": [first, second]})).await;
+    let neighbour = world.run_simple_pod("neighbour").await;
     let other = TaskId { name: "other".into(), ..task(&uid, 0) };
     let has_it = [task(&uid, 0), other, task(&neighbour, 0)].map(|task| {
         let spec = world.executor.state().specs[&task].clone();
@@ -159,7 +132,7 @@ async fn no_record_has_the_value_of_a_secret_that_an_executor_quotes() {
     // "/bin/none", which the executor cannot start.
     secret(&world, "L2Jpbi9ub25l").await;
     let from = json!([{"secretRef": {"name": "keys"}}]);
-    world.pod("web", with(json!({"envFrom": from, "command": ["$(token)"]}))).await;
+    world.pod("web", with_main(json!({"envFrom": from, "command": ["$(token)"]}))).await;
     assert_eq!(world.waiting("web", "RunContainerError").await, "[redacted]: no such file");
     assert!(world.event("Failed").await.contains("[redacted]"));
     let files = contents(world.dir.path());
@@ -172,10 +145,10 @@ async fn a_confined_pod_makes_the_node_call_no_other_host() {
     let other = Server::start("127.10.0.200", "200 OK").await;
     let target = json!({"host": "127.10.0.200", "port": other.port});
     let get = json!({"httpGet": target});
-    world.pod("start", with(json!({"lifecycle": {"postStart": get}}))).await;
-    world.pod("stop", with(json!({"lifecycle": {"preStop": get}}))).await;
-    world.pod("probe", with(json!({"livenessProbe": {"tcpSocket": target}}))).await;
-    confine(&world).await;
+    world.pod("start", with_main(json!({"lifecycle": {"postStart": get}}))).await;
+    world.pod("stop", with_main(json!({"lifecycle": {"preStop": get}}))).await;
+    world.pod("probe", with_main(json!({"livenessProbe": {"tcpSocket": target}}))).await;
+    world.confine().await;
     let _agent = world.agent().await;
     world.running("stop").await;
     world.delete_pod("stop").await;
@@ -192,13 +165,13 @@ async fn loopback_means_the_pod_itself_whatever_it_claims_to_be() {
     let world = World::new().await;
     let node = Server::start("127.0.0.1", "200 OK").await;
     let get = json!({"httpGet": {"host": "127.0.0.1", "port": node.port}});
-    world.pod("web", with(json!({"lifecycle": {"postStart": get}}))).await;
-    let mut pod = world.objects.get(&GroupKind::new("", "Pod"), &key("web")).await.unwrap();
+    world.pod("web", with_main(json!({"lifecycle": {"postStart": get}}))).await;
+    let mut pod = world.stored_pod("web").await;
     pod.metadata.annotations.insert("kubernetes.io/config.source".into(), "file".into());
     let mut pod = world.objects.update(pod).await.unwrap();
     pod.body["status"] = json!({"podIP": "127.0.0.1", "podIPs": [{"ip": "127.0.0.1"}]});
     world.objects.update_status(pod).await.unwrap();
-    confine(&world).await;
+    world.confine().await;
     let agent = world.agent().await;
     world.event("FailedPostStartHook").await;
     assert!(agent.connect(&key("web"), node.port).await.is_err());
@@ -213,8 +186,8 @@ async fn a_stored_probe_of_loopback_reaches_the_pod_and_follows_no_redirect_away
     let own = Server::start(POD_IP, &away).await;
     let plain = json!({"httpGet": {"port": own.port}});
     let stored = json!({"httpGet": {"host": "127.0.0.1", "port": own.port}, "failureThreshold": 1});
-    world.pod("web", with(json!({"startupProbe": plain, "livenessProbe": stored}))).await;
-    confine(&world).await;
+    world.pod("web", with_main(json!({"startupProbe": plain, "livenessProbe": stored}))).await;
+    world.confine().await;
     let _agent = world.agent().await;
     // The first redirect is not followed, and the second leads to a closed port of the pod.
     let message = world.event("Unhealthy").await;
@@ -227,7 +200,7 @@ async fn hooks_reach_other_hosts_from_an_open_namespace_and_quote_no_body() {
     let (world, _agent) = World::with_agent().await;
     let other = Server::start("127.10.0.200", "500 No").await;
     let get = json!({"httpGet": {"host": "127.10.0.200", "port": other.port}});
-    world.pod("web", with(json!({"lifecycle": {"postStart": get}}))).await;
+    world.pod("web", with_main(json!({"lifecycle": {"postStart": get}}))).await;
     let message = world.event("FailedPostStartHook").await;
     assert!(message.ends_with("status 500") && other.calls() == 1, "{message}");
 }
@@ -237,10 +210,8 @@ async fn a_forwarded_port_reaches_only_the_pod_while_it_runs() {
     let world = World::new().await;
     let (own, machine) =
         (Server::start(POD_IP, "200 OK").await, Server::start("0.0.0.0", "200 OK").await);
-    let mut spec = with(json!({}));
-    spec["restartPolicy"] = "Never".into();
-    let uid = world.pod("web", spec).await;
-    confine(&world).await;
+    let uid = world.pod("web", run_once()).await;
+    world.confine().await;
     let agent = world.agent().await;
     world.running("web").await;
     agent.connect(&key("web"), own.port).await.unwrap();
@@ -256,7 +227,7 @@ async fn a_forwarded_port_reaches_only_the_pod_while_it_runs() {
 async fn a_status_adds_no_container_to_a_pod() {
     let world = World::new().await;
     world.simple_pod("web").await;
-    let mut pod = world.objects.get(&GroupKind::new("", "Pod"), &key("web")).await.unwrap();
+    let mut pod = world.stored_pod("web").await;
     let name = "../../other/logs/main";
     let made_up = json!({
         "name": name, "image": "app", "imageID": "", "ready": false, "restartCount": 0,

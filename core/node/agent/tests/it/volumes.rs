@@ -1,6 +1,6 @@
 //! Volumes as containers see them.
 
-use crate::world::{NODE, World, key, task};
+use crate::world::{NODE, World, key, message, object, task};
 use quorate_agent::{Agent, StopMode};
 use quorate_executor::TaskMount;
 use quorate_reconcile::Snapshot;
@@ -12,16 +12,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-
-fn object(kind: &str, name: &str, rest: Value) -> Value {
-    let mut object = rest;
-    (object["apiVersion"], object["kind"]) = ("v1".into(), kind.into());
-    object["metadata"] = match kind {
-        "PersistentVolume" => json!({"name": name}),
-        _ => json!({"name": name, "namespace": "shop"}),
-    };
-    object
-}
 
 fn pod(volumes: Value) -> Value {
     let names = volumes.as_array().unwrap().iter().map(|volume| volume["name"].clone());
@@ -45,7 +35,7 @@ async fn bind(world: &World, claim: &str, volume: &str) {
 }
 
 async fn add_label(world: &World, pod: &str) {
-    let mut pod = world.objects.get(&GroupKind::new("", "Pod"), &key(pod)).await.unwrap();
+    let mut pod = world.stored_pod(pod).await;
     pod.metadata.labels.insert("tier".to_owned(), "gold".to_owned());
     pod.metadata.resource_version = None;
     world.objects.update(pod).await.unwrap();
@@ -53,10 +43,8 @@ async fn add_label(world: &World, pod: &str) {
 
 /// A node whose pods may mount a directory.
 async fn with_host_path() -> (World, tempfile::TempDir, Agent) {
-    let (world, given) = (World::new().await, tempfile::tempdir().unwrap());
-    let mut options = world.options();
-    options.host_paths.push(given.path().to_owned());
-    let agent = world.agent_with(options).await;
+    let given = tempfile::tempdir().unwrap();
+    let (world, agent) = World::with_options(|it| it.host_paths.push(given.path().into())).await;
     (world, given, agent)
 }
 
@@ -129,8 +117,7 @@ async fn volumes_are_updated_after_an_agent_restart() {
     let settings = object("ConfigMap", "settings", json!({"data": {"text": "one"}}));
     let mut settings = world.create(settings).await;
     let volumes = json!([{"name": "settings", "configMap": {"name": "settings"}}]);
-    let uid = world.pod("web", pod(volumes)).await;
-    world.running("web").await;
+    let uid = world.run_pod("web", pod(volumes)).await;
     let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
     let text = mounted(&mounts, "settings").join("text");
     agent.stop(StopMode::LeaveTasks).await.unwrap();
@@ -152,8 +139,7 @@ async fn a_container_runs_again_although_its_config_map_is_gone() {
         world.create(object("ConfigMap", name, json!({"data": {"text": "one"}}))).await;
     }
     let volumes = ["gone", "kept"].map(|name| json!({"name": name, "configMap": {"name": name}}));
-    let uid = world.pod("web", pod(json!(volumes))).await;
-    world.running("web").await;
+    let uid = world.run_pod("web", pod(json!(volumes))).await;
     let kind = GroupKind::new("", "ConfigMap");
     let deleted = world.objects.delete(&kind, &key("gone"), DeleteOptions::default()).await;
     assert!(deleted.unwrap().is_removed());
@@ -193,8 +179,7 @@ async fn pods_mount_only_allowed_host_paths() {
     world.pod("other", pod(host(Path::new("/etc")))).await;
     let why = world.waiting("other", "CreateContainerConfigError").await;
     assert!(why.contains("this node allows only"), "{why}");
-    let uid = world.pod("web", pod(host(&given.path().join("new")))).await;
-    world.running("web").await;
+    let uid = world.run_pod("web", pod(host(&given.path().join("new")))).await;
     let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
     assert!(mounted(&mounts, "host").ends_with("new") && !mounts[0].read_only);
 }
@@ -233,8 +218,7 @@ async fn a_path_that_does_not_respond_holds_up_only_the_pods_that_use_it() {
 async fn a_path_that_does_not_respond_keeps_no_pod_from_going_and_no_agent_from_stopping() {
     let (world, given, agent) = with_host_path().await;
     let (silent, begun) = (given.path().join("silent"), |pod: &str| given.path().join(pod));
-    world.pod("running", with_silent(given.path(), "running")).await;
-    world.running("running").await;
+    world.run_pod("running", with_silent(given.path(), "running")).await;
     pipe(&begun("pipe"));
     fs::rename(begun("pipe"), &silent).unwrap();
     // New labels make the agent update the volumes.
@@ -248,8 +232,7 @@ async fn a_path_that_does_not_respond_keeps_no_pod_from_going_and_no_agent_from_
     }
     let ends = async {
         for name in ["running", "starting"] {
-            world.delete_pod(name).await;
-            world.gone(name).await;
+            world.remove_pod(name).await;
         }
         agent.stop(StopMode::LeaveTasks).await
     };
@@ -293,15 +276,13 @@ fn with_claim() -> Value {
 async fn a_local_volume_is_made_for_its_first_pod_and_removed_with_its_object() {
     let (world, _agent) = World::with_agent().await;
     provisioned(&world, NODE).await;
-    let uid = world.pod("web", with_claim()).await;
-    world.running("web").await;
+    let uid = world.run_pod("web", with_claim()).await;
     let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
     let directory = world.dir.path().join("volumes/pvc-1");
     assert_eq!(mounted(&mounts, "data"), directory.canonicalize().unwrap());
     assert!(!mounts[0].read_only);
     fs::write(directory.join("file"), "x").unwrap();
-    world.delete_pod("web").await;
-    world.gone("web").await;
+    world.remove_pod("web").await;
     assert!(directory.join("file").exists(), "it outlives the pod");
     let (kind, key) = (GroupKind::new("", "PersistentVolume"), ObjectKey::cluster("pvc-1"));
     let deleted = world.objects.delete(&kind, &key, DeleteOptions::default()).await.unwrap();
@@ -318,14 +299,6 @@ async fn a_pod_does_not_start_where_its_volume_is_not() {
     world.pod("web", with_claim()).await;
     let why = world.waiting("web", "CreateContainerConfigError").await;
     assert!(why.contains("cannot be reached from node \"node-1\""), "{why}");
-    let event = |snapshot: &Snapshot| {
-        let mut events = snapshot.objects(&GroupKind::new("", "Event"));
-        let says = |event: &Object| {
-            let message = event.pointer("/message").and_then(Value::as_str).unwrap_or_default();
-            message.contains("NodeAffinity check failed")
-        };
-        events.any(|event| says(&event)).then_some(())
-    };
-    world.until("an event says so", event).await;
+    world.event_that("says so", |it| message(it).contains("NodeAffinity check failed")).await;
     assert!(!world.dir.path().join("volumes/pvc-1").exists());
 }

@@ -1,8 +1,8 @@
 //! An in-memory control plane and one node.
 
 use crate::faulty_control_plane::FaultyControlPlane;
-use quorate_agent::{Agent, AgentOptions, Capacity, MemoryPressure};
-use quorate_executor::{SharedExecutor, TaskId};
+use quorate_agent::{Agent, AgentBuilder, AgentOptions, Capacity, MemoryPressure};
+use quorate_executor::{Observed, SharedExecutor, TaskId};
 use quorate_kinds::{Node, Pod, PodStatus};
 use quorate_reconcile::{Cache, Snapshot};
 use quorate_resources::{DeleteOptions, Object, Objects};
@@ -13,6 +13,7 @@ use quorate_store::MemoryStore;
 use quorate_test_support::fake_executor::FakeExecutor;
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use serde_json::{Value, json};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,16 +58,20 @@ impl World {
             kernel: tempfile::tempdir().unwrap(),
         };
         world.available(4_000_000);
-        world
-            .create(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}))
-            .await;
+        world.create(object("Namespace", "shop", json!({}))).await;
         world
     }
 
     /// A world with a running agent.
     pub(crate) async fn with_agent() -> (Self, Agent) {
+        Self::with_options(|_| {}).await
+    }
+
+    pub(crate) async fn with_options(change: impl FnOnce(&mut AgentOptions)) -> (Self, Agent) {
         let world = Self::new().await;
-        let agent = world.agent().await;
+        let mut options = world.options();
+        change(&mut options);
+        let agent = world.agent_with(options).await;
         (world, agent)
     }
 
@@ -117,7 +122,11 @@ impl World {
     }
 
     pub(crate) async fn agent_with(&self, options: AgentOptions) -> Agent {
-        Agent::builder(self.objects.clone(), self.cache.clone(), options).start().await.unwrap()
+        self.builder(options).start().await.unwrap()
+    }
+
+    pub(crate) fn builder(&self, options: AgentOptions) -> AgentBuilder {
+        Agent::builder(self.objects.clone(), self.cache.clone(), options)
     }
 
     /// An agent whose node has this many cores, and room for three pods.
@@ -129,22 +138,78 @@ impl World {
 
     /// Creates a pod that is bound to the node.
     pub(crate) async fn pod(&self, name: &str, spec: Value) -> Uid {
-        let mut spec = spec;
+        self.pod_with(name, json!({"labels": {"app": name}}), spec).await
+    }
+
+    pub(crate) async fn pod_with(&self, name: &str, mut metadata: Value, mut spec: Value) -> Uid {
         spec["nodeName"] = NODE.into();
-        let metadata = json!({"name": name, "namespace": "shop", "labels": {"app": name}});
+        (metadata["name"], metadata["namespace"]) = (name.into(), "shop".into());
         let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
         self.create(pod).await.metadata.uid.unwrap()
     }
 
     /// A pod with one container.
     pub(crate) async fn simple_pod(&self, name: &str) -> Uid {
-        self.pod(name, json!({"containers": [{"name": "main", "image": "app"}]})).await
+        self.pod(name, with_main(json!({}))).await
+    }
+
+    /// Creates a pod, and waits until it is ready.
+    pub(crate) async fn run_pod(&self, name: &str, spec: Value) -> Uid {
+        let uid = self.pod(name, spec).await;
+        self.running(name).await;
+        uid
+    }
+
+    pub(crate) async fn run_simple_pod(&self, name: &str) -> Uid {
+        self.run_pod(name, with_main(json!({}))).await
+    }
+
+    pub(crate) async fn stored_pod(&self, name: &str) -> Object {
+        self.objects.get(&GroupKind::new("", "Pod"), &key(name)).await.unwrap()
+    }
+
+    pub(crate) fn pod_dir(&self, pod: &Uid) -> PathBuf {
+        self.executor.state().specs[&task(pod, 0)].pod_dir.clone()
+    }
+
+    pub(crate) fn runs(&self, task: &TaskId) -> bool {
+        matches!(self.executor.state().tasks.get(task), Some(Observed::Running(_)))
     }
 
     pub(crate) async fn delete_pod(&self, name: &str) {
         let options = DeleteOptions::default();
         let deleted = self.objects.delete(&GroupKind::new("", "Pod"), &key(name), options).await;
         assert!(!deleted.unwrap().is_removed(), "a bound pod is only marked");
+    }
+
+    /// Deletes a pod, and waits until it is gone.
+    pub(crate) async fn remove_pod(&self, name: &str) {
+        self.delete_pod(name).await;
+        self.gone(name).await;
+    }
+
+    pub(crate) async fn force_delete_pod(&self, key: &ObjectKey) {
+        let options = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
+        let deleted = self.objects.delete(&GroupKind::new("", "Pod"), key, options).await;
+        assert!(deleted.unwrap().is_removed());
+    }
+
+    pub(crate) async fn asked_to_stop(&self, pod: &Uid) {
+        let asked = || self.executor.state().stops.contains_key(&task(pod, 0));
+        self.eventually("it is asked to stop", asked).await;
+    }
+
+    /// Makes the namespace enforce `baseline`. The pods in it were stored before that.
+    pub(crate) async fn confine(&self) {
+        let (kind, name) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("shop"));
+        let mut namespace = self.objects.get(&kind, &name).await.unwrap();
+        let labels = &mut namespace.metadata.labels;
+        labels.insert("pod-security.kubernetes.io/enforce".into(), "baseline".into());
+        let version = self.objects.update(namespace).await.unwrap().metadata.resource_version;
+        let has_arrived = |all: &Snapshot| {
+            (all.object(&kind, &name)?.metadata.resource_version == version).then_some(())
+        };
+        self.until("the label is cached", has_arrived).await;
     }
 
     /// Waits until the function returns a value for a snapshot.
@@ -193,12 +258,12 @@ impl World {
 
     /// Waits for an event with this reason; returns its message.
     pub(crate) async fn event(&self, reason: &str) -> String {
-        let message = |snapshot: &Snapshot| {
-            let mut events = snapshot.objects(&GroupKind::new("", "Event"));
-            let event = events.find(|event| event.body["reason"] == reason)?;
-            Some(event.body["message"].as_str()?.to_owned())
-        };
-        self.until(reason, message).await
+        let event = self.event_that(reason, |it| it.body["reason"] == reason).await;
+        message(&event).to_owned()
+    }
+
+    pub(crate) async fn event_that(&self, what: &str, is: impl Fn(&Object) -> bool) -> Arc<Object> {
+        self.until(what, |all| all.objects(&GroupKind::new("", "Event")).find(|it| is(it))).await
     }
 
     /// Waits until a condition of the node has this status; returns its message.
@@ -256,6 +321,10 @@ impl World {
         }
     }
 
+    pub(crate) async fn pass_until(&self, what: &str, holds: impl FnMut() -> bool) {
+        self.passing(self.eventually(what, holds)).await;
+    }
+
     /// Advances the clock in small steps, with a pause after each in which the agent can act.
     pub(crate) async fn pass(&self, by: Duration) {
         let step = by / 10;
@@ -274,6 +343,42 @@ impl World {
             self.real.sleep(Duration::from_millis(1)).await;
         }
     }
+}
+
+/// An object of the core group with these further fields.
+pub(crate) fn object(kind: &str, name: &str, mut object: Value) -> Value {
+    (object["apiVersion"], object["kind"]) = ("v1".into(), kind.into());
+    object["metadata"] = match kind {
+        "Namespace" | "PersistentVolume" => json!({"name": name}),
+        _ => json!({"name": name, "namespace": "shop"}),
+    };
+    object
+}
+
+/// The spec of a pod whose only container has these further fields.
+pub(crate) fn with_main(mut container: Value) -> Value {
+    (container["name"], container["image"]) = ("main".into(), "app".into());
+    json!({"containers": [container]})
+}
+
+/// The spec of a pod with one container and these further fields.
+pub(crate) fn with_fields(mut spec: Value) -> Value {
+    spec["containers"] = json!([{"name": "main", "image": "app"}]);
+    spec
+}
+
+pub(crate) fn run_once() -> Value {
+    with_fields(json!({"restartPolicy": "Never"}))
+}
+
+/// The metadata of a controller's pod.
+pub(crate) fn owned_by(kind: &str, name: &str) -> Value {
+    let owner = json!({"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": "1", "controller": true});
+    json!({"ownerReferences": [owner]})
+}
+
+pub(crate) fn message(event: &Object) -> &str {
+    event.pointer("/message").and_then(Value::as_str).unwrap_or_default()
 }
 
 pub(crate) fn key(name: &str) -> ObjectKey {

@@ -9,6 +9,7 @@ use quorate_reconcile::Cache;
 use quorate_resources::{GroupKind, Object, Objects};
 use quorate_seams::{Seams, SystemClock};
 use quorate_store::MemoryStore;
+use quorate_test_support::eventually;
 use quorate_test_support::fake_executor::FakeExecutor;
 use quorate_types::ObjectKey;
 use rustls::pki_types::CertificateDer;
@@ -72,16 +73,6 @@ async fn control_plane(node: &str) -> Objects {
     objects
 }
 
-async fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    for _ in 0..6000 {
-        if let Some(found) = found() {
-            return found;
-        }
-        SystemClock::shared().sleep(Duration::from_millis(10)).await;
-    }
-    panic!("never {what}");
-}
-
 /// A client for which a node of this name has published an address and a fingerprint.
 async fn client(name: &str, address: SocketAddr, fingerprint: &str) -> NodeClient {
     client_and_objects(name, address, fingerprint).await.0
@@ -119,7 +110,7 @@ impl Fixture {
             pod.pointer("/status/phase").filter(|phase| *phase == "Running")?;
             pod.pointer("/status/podIP")?.as_str()?.parse::<IpAddr>().ok()
         };
-        let pod_ip = eventually("running", || running("blue").and(running("red"))).await;
+        let pod_ip = eventually("running", async || running("blue").and(running("red"))).await;
         let handler = Arc::new(Handler {
             agent: Arc::new(agent),
             authenticator: Authenticator::new(SharedSecret, SECRET),
@@ -141,7 +132,7 @@ impl Fixture {
     }
 
     async fn until_no_stream_is_left(&self) {
-        eventually("released", || (self.handler.limits.users.count() == 0).then_some(())).await;
+        eventually("released", async || self.handler.limits.users.count() == 0).await;
     }
 }
 

@@ -2,7 +2,8 @@
 
 use super::providers::{CredentialProviders, repository};
 use futures::future::join_all;
-use quorate_seams::{ManualClock, SystemClock};
+use quorate_seams::ManualClock;
+use quorate_test_support::eventually;
 use std::fs;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -30,16 +31,6 @@ fn providers(script: &str) -> (TempDir, CredentialProviders) {
     fs::write(dir.path().join("script"), script).unwrap();
     let loaded = CredentialProviders::load(&dir, "/bin").unwrap();
     (dir, loaded)
-}
-
-async fn until(condition: impl Fn() -> bool) {
-    for _ in 0..6000 {
-        if condition() {
-            return;
-        }
-        SystemClock::shared().sleep(Duration::from_millis(10)).await;
-    }
-    panic!("waited in vain");
 }
 
 #[tokio::test]
@@ -99,12 +90,12 @@ async fn a_provider_that_hangs_is_killed_with_its_children() {
     let (dir, providers) = providers("sleep 600 & ln -s /proc/$!/cwd child; wait");
     let (clock, child) = (ManualClock::new(), dir.path().join("child"));
     let later = async {
-        until(|| child.exists()).await;
+        eventually("its child runs", async || child.exists()).await;
         clock.advance(Duration::from_secs(60));
     };
     let (outcomes, ()) = tokio::join!(providers.provide("a.test/web", &*clock), later);
     assert_eq!(outcomes, [Err("credential provider sh: no response within 60s".into())]);
-    until(|| !child.exists()).await;
+    eventually("its child is killed", async || !child.exists()).await;
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! Agents that start before their cache has synced.
 
 use crate::faulty_control_plane::FaultyControlPlane;
-use crate::world::{World, key, task};
+use crate::world::{World, key, object, task};
 use quorate_agent::{Agent, AgentOptions, StopMode};
-use quorate_executor::Observed;
 use quorate_reconcile::{Cache, Feeder};
 use quorate_resources::Object;
 use quorate_types::GroupKind;
@@ -37,23 +36,15 @@ fn list_pods(world: &World, feeder: &Feeder) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_and_their_files_stay_until_it_is_known_that_they_are_gone() {
-    let world = World::new().await;
-    let first = world.agent().await;
-    let metadata = json!({"name": "settings", "namespace": "shop"});
-    let data = json!({"text": "one"});
-    let settings =
-        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
+    let (world, first) = World::with_agent().await;
+    let settings = object("ConfigMap", "settings", json!({"data": {"text": "one"}}));
     let mut settings = world.create(settings).await;
     let mounts = json!([{"name": "settings", "mountPath": "/in"}]);
     let spec = json!({"containers": [{"name": "main", "image": "app", "volumeMounts": mounts}],
         "volumes": [{"name": "settings", "configMap": {"name": "settings", "optional": true}}]});
-    let uid = world.pod("web", spec).await;
-    world.running("web").await;
+    let uid = world.run_pod("web", spec).await;
     let text = world.dir.path().join(format!("pods/{uid}/volumes/settings/text"));
-    let is_whole = || {
-        let state = world.executor.state();
-        matches!(state.tasks.get(&task(&uid, 0)), Some(Observed::Running(_))) && text.exists()
-    };
+    let is_whole = || world.runs(&task(&uid, 0)) && text.exists();
     first.stop(StopMode::LeaveTasks).await.unwrap();
 
     let control_plane = FaultyControlPlane::new(world.objects.clone());
@@ -71,7 +62,7 @@ async fn pods_and_their_files_stay_until_it_is_known_that_they_are_gone() {
 
     settings.body["data"] = json!({});
     feeder.replace(&core("ConfigMap"), |_| true, vec![settings]);
-    world.passing(world.eventually("the volume is empty", || !text.exists())).await;
+    world.pass_until("the volume is empty", || !text.exists()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -97,7 +88,7 @@ async fn static_pods_start_unless_they_refer_to_objects_that_are_not_known_yet()
     world.pass(Duration::from_secs(60)).await;
     assert!(!exists("refers"));
     list_pods(&world, &feeder);
-    world.passing(world.eventually("the other one starts", || exists("refers"))).await;
+    world.pass_until("the other one starts", || exists("refers")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -114,5 +105,5 @@ async fn the_names_are_saved_for_the_next_agent_once_they_are_known() {
         "metadata": {"name": "web", "namespace": "shop"}});
     feeder.put(Object::from_value(service).unwrap());
     let is_saved = || std::fs::read_to_string(&file).unwrap().contains("10.0.0.7");
-    world.passing(world.eventually("the new name is saved", is_saved)).await;
+    world.pass_until("the new name is saved", is_saved).await;
 }

@@ -1,7 +1,7 @@
 //! Pods with different `fsGroup`s use one local claim.
 
 use super::{Machine, end, may_mount};
-use crate::world::key;
+use crate::world::{key, object};
 use quorate_agent::{StopMode, stop_pods};
 use quorate_test_support::{Need, built, require};
 use quorate_types::GroupKind;
@@ -19,13 +19,8 @@ async fn create_claim(machine: &Machine) {
     });
     let claim =
         json!({"accessModes": modes, "resources": {"requests": size}, "volumeName": "disk"});
-    for (kind, metadata, spec) in [
-        ("PersistentVolume", json!({"name": "disk"}), volume),
-        ("PersistentVolumeClaim", json!({"name": "data", "namespace": "shop"}), claim),
-    ] {
-        let object = json!({"apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": spec});
-        machine.create(object).await;
-    }
+    machine.create(object("PersistentVolume", "disk", json!({"spec": volume}))).await;
+    machine.create(object("PersistentVolumeClaim", "data", json!({"spec": claim}))).await;
     let kind = GroupKind::new("", "PersistentVolumeClaim");
     let mut claim = machine.objects.get(&kind, &key("data")).await.unwrap();
     claim.body.entry("status").or_insert_with(|| json!({}))["phase"] = json!("Bound");

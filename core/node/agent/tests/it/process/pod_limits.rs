@@ -1,12 +1,11 @@
 //! The limits of a pod hold for its processes together.
 
 use super::damage::named;
-use super::stop_pods::until;
 use super::{LIMIT, Machine, end, may_mount};
 use crate::world::{condition, key};
 use quorate_agent::{Agent, StopMode, stop_pods};
 use quorate_kinds::PodStatus;
-use quorate_test_support::{Need, built, require};
+use quorate_test_support::{Need, built, eventually, require};
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 use std::fs;
@@ -85,7 +84,7 @@ async fn the_memory_that_an_ended_container_has_left_counts_for_its_pod() {
         assert_eq!(machine.status(name, end).await.0, reason);
         let (uid, pods) = (machine.uid(name), machine.dir.path().join("pods"));
         machine.delete(name).await;
-        until(&machine, || groups(&uid).is_empty() && !pods.join(&uid).exists()).await;
+        eventually("freed", async || groups(&uid).is_empty() && !pods.join(&uid).exists()).await;
     }
 }
 

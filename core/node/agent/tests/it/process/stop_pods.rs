@@ -3,18 +3,10 @@
 use super::{Machine, end};
 use crate::world::NODE;
 use quorate_agent::{AgentOptions, StopMode, stop_pods};
-use quorate_test_support::built;
+use quorate_test_support::{built, eventually};
 use serde_json::json;
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
-
-pub(super) async fn until(machine: &Machine, holds: impl Fn() -> bool) {
-    for _ in (0..6000).take_while(|_| !holds()) {
-        machine.clock.sleep(Duration::from_millis(10)).await;
-    }
-    assert!(holds());
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_pod_has_its_grace_period_and_the_next_agent_knows_how_it_ended() {
@@ -31,12 +23,12 @@ async fn each_pod_has_its_grace_period_and_the_next_agent_knows_how_it_ended() {
         let pod = json!({"restartPolicy": policy, "terminationGracePeriodSeconds": grace});
         machine.pod_with(name, &script, json!({"workingDir": dir}), pod).await;
         machine.ready(name).await;
-        until(&machine, || dir.join(format!("{name}.runs")).exists()).await;
+        eventually("it has started", async || dir.join(format!("{name}.runs")).exists()).await;
     }
     agent.stop(StopMode::LeaveTasks).await.unwrap();
     fs::write(dir.join("job.go"), "").unwrap();
     let exit = dir.join("run").join(machine.uid("job")).join("main.0.exit");
-    until(&machine, || exit.exists()).await;
+    eventually("the job has ended", async || exit.exists()).await;
 
     let seams = machine.objects.seams();
     let error = stop_pods(&AgentOptions::new(NODE, dir), seams).await.unwrap_err().to_string();
@@ -50,7 +42,7 @@ async fn each_pod_has_its_grace_period_and_the_next_agent_knows_how_it_ended() {
     assert_eq!(machine.status("job", end).await.0, "Completed");
     assert_eq!(machine.status("stubborn", end).await.0, "Error");
     let runs = |name: &str| fs::read_to_string(dir.join(format!("{name}.runs"))).unwrap();
-    until(&machine, || runs("slow") == "run\nrun\n").await;
+    eventually("it runs again", async || runs("slow") == "run\nrun\n").await;
     assert_eq!(runs("job"), "run\n");
     for name in ["slow", "stubborn", "job"] {
         machine.delete(name).await;
