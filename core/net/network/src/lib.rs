@@ -45,6 +45,8 @@ pub mod policy;
 mod proxy;
 mod rootless;
 pub mod table;
+#[cfg(test)]
+mod tests;
 
 pub use error::Error;
 #[doc(hidden)]

@@ -206,11 +206,11 @@ fn address(node: &Node, object: &Object) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_reconcile::Cache;
+    use crate::tests::cached;
 
     #[test]
     fn nodes_that_are_ready_are_load_balancers_by_their_addresses() {
-        let (_cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
+        let feeder = cached([]);
         for (name, ip, ready, label) in [
             ("a", "192.168.7.2", "True", "any"),
             ("b", "192.168.7.1", "True", "any"),

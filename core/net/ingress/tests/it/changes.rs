@@ -1,9 +1,10 @@
 //! Routes and pods change while clients send requests.
 
-use crate::client::{Client, eventually, until};
+use crate::client::{Client, until};
 use crate::pod::Pod;
 use crate::world::{World, path};
 use quorate_seams::spawn;
+use quorate_test_support::eventually;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -5,14 +5,11 @@ use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use quorate_seams::{SystemClock, Task, spawn};
+use quorate_seams::{Task, spawn};
+use quorate_test_support::eventually;
 use std::net::SocketAddr;
-use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-
-/// How often a condition is checked, every 10 ms, before the test fails.
-const MAX_POLLS: usize = 6000;
 
 /// A connection that stays open.
 pub(crate) struct Client {
@@ -52,34 +49,14 @@ impl Client {
 
 /// Connects to an address, and retries until somebody listens there.
 pub(crate) async fn connect(to: SocketAddr) -> TcpStream {
-    for _ in 0..MAX_POLLS {
-        if let Ok(stream) = TcpStream::connect(to).await {
-            return stream;
-        }
-        pause().await;
-    }
-    panic!("nobody listens at {to}");
+    eventually(&format!("somebody listens at {to}"), async move || TcpStream::connect(to).await)
+        .await
 }
 
 /// Repeats a request until the response starts with `begins`.
 pub(crate) async fn until(to: SocketAddr, host: &str, path: &str, begins: &str) {
     let answered = async || get(to, host, path).await.1.starts_with(begins);
     eventually(&format!("{host}{path} is answered by {begins}"), answered).await;
-}
-
-/// Waits until a condition holds.
-pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    for _ in 0..MAX_POLLS {
-        if holds().await {
-            return;
-        }
-        pause().await;
-    }
-    panic!("never so: {what}");
-}
-
-async fn pause() {
-    SystemClock::shared().sleep(Duration::from_millis(10)).await;
 }
 
 pub(crate) async fn text(answer: Response<Incoming>) -> (u16, String) {

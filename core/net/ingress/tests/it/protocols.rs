@@ -7,11 +7,15 @@ use futures::{SinkExt, StreamExt};
 use http_body_util::{BodyExt, Full};
 use hyper::Request;
 use hyper::body::Bytes;
+use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use quorate_seams::{ManualClock, SystemClock, spawn, timeout};
+use quorate_http::Io;
+use quorate_seams::{ManualClock, SystemClock, Task, spawn, timeout};
+use quorate_test_support::eventually;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::json;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, repeat, sink};
@@ -19,6 +23,24 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{accept_async, client_async};
+
+/// Routes every request to this pod.
+async fn route_all(world: &World, pod: SocketAddr) {
+    world.service("web", &[pod]).await;
+    world.ingress("web", json!({ "rules": [{ "http": { "paths": [path("/", "web")] } }] })).await;
+}
+
+/// A socket that gets every request.
+async fn raw_pod(world: &World) -> TcpListener {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    route_all(world, listener.local_addr().unwrap()).await;
+    listener
+}
+
+async fn http2(stream: impl Io) -> (SendRequest<Full<Bytes>>, Task<()>) {
+    let (sender, connection) = handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
+    (sender, spawn(async move { drop(connection.await) }))
+}
 
 #[tokio::test]
 async fn each_host_has_its_certificate_and_http_2() {
@@ -55,10 +77,7 @@ async fn each_host_has_its_certificate_and_http_2() {
     assert!(connect(&config, "c.test").await.is_err(), "there is no certificate for it");
 
     config.alpn_protocols = vec![b"h2".to_vec()];
-    let stream = TokioIo::new(connect(&config, "a.test").await.unwrap());
-    let shaken = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await;
-    let (mut sender, connection) = shaken.unwrap();
-    let _running = spawn(async move { drop(connection.await) });
+    let (mut sender, _running) = http2(connect(&config, "a.test").await.unwrap()).await;
     let request = Request::post("https://a.test/x").header("cookie", "a".repeat(100_000));
     let request = request.body(Full::<Bytes>::from("123")).unwrap();
     let answer = text(sender.send_request(request).await.unwrap()).await;
@@ -69,8 +88,7 @@ async fn each_host_has_its_certificate_and_http_2() {
 async fn malformed_requests_are_refused_without_affecting_others() {
     let world = World::start().await;
     let pod = Pod::start("web").await;
-    world.service("web", &[pod.address]).await;
-    world.ingress("web", json!({ "rules": [{ "http": { "paths": [path("/", "web")] } }] })).await;
+    route_all(&world, pod.address).await;
     let mut neighbour = Client::connect(world.http).await;
     let (host, line) = ("host: a.test\r\n", "GET / HTTP/1.1\r\n");
     for malformed in [
@@ -141,9 +159,7 @@ async fn read_head(stream: &mut TcpStream) -> usize {
 #[tokio::test]
 async fn grpc_web_reaches_a_pod_with_http_1_0_and_the_client_keeps_its_connection() {
     let world = World::start().await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    world.service("web", &[listener.local_addr().unwrap()]).await;
-    world.ingress("web", json!({ "rules": [{ "http": { "paths": [path("/", "web")] } }] })).await;
+    let listener = raw_pod(&world).await;
     let _pod = spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             read_head(&mut stream).await;
@@ -164,9 +180,7 @@ async fn a_client_may_send_everything_before_it_reads_the_answer() {
     // More than all buffers on the way can hold.
     const LENGTH: u64 = 64 * 1024 * 1024;
     let world = World::start().await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    world.service("web", &[listener.local_addr().unwrap()]).await;
-    world.ingress("web", json!({ "rules": [{ "http": { "paths": [path("/", "web")] } }] })).await;
+    let listener = raw_pod(&world).await;
     let pod = spawn(async move {
         let mut stream = listener.accept().await.unwrap().0;
         let rest = LENGTH - u64::try_from(read_head(&mut stream).await).unwrap();
@@ -194,9 +208,7 @@ async fn a_client_may_send_everything_before_it_reads_the_answer() {
 async fn a_slow_upload_does_not_time_out() {
     let clock = ManualClock::new();
     let world = World::with(clock.clone(), 100).await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    world.service("web", &[listener.local_addr().unwrap()]).await;
-    world.ingress("web", json!({ "rules": [{ "http": { "paths": [path("/", "web")] } }] })).await;
+    let listener = raw_pod(&world).await;
     let mut stream = client::connect(world.http).await;
     let head = "POST / HTTP/1.1\r\nhost: a.test\r\ncontent-length: 3\r\n\r\n";
     stream.write_all(head.as_bytes()).await.unwrap();
@@ -218,13 +230,12 @@ async fn an_idle_client_is_disconnected() {
     let clock = ManualClock::new();
     let world = World::with(clock.clone(), 100).await;
     let pod = Pod::start("web").await;
-    world.service("web", &[pod.address]).await;
-    world.ingress("web", json!({ "rules": [{ "http": { "paths": [path("/", "web")] } }] })).await;
+    route_all(&world, pod.address).await;
     let mut stream = client::connect(world.http).await;
     stream.write_all(b"GET / HTTP/1.1\r\nhost: a.test\r\n\r\n").await.unwrap();
     assert_ne!(stream.read(&mut [0; 1024]).await.unwrap(), 0);
     let ended = spawn(async move { stream.read_to_end(&mut Vec::new()).await });
-    client::eventually("it is disconnected", async || {
+    eventually("it is disconnected", async || {
         clock.advance(Duration::from_secs(1));
         ended.is_finished()
     })
@@ -235,12 +246,8 @@ async fn an_idle_client_is_disconnected() {
 async fn grpc_reaches_pods_with_its_trailers() {
     let world = World::start().await;
     let pod = Pod::start("grpc").await;
-    world.service("grpc", &[pod.address]).await;
-    world.ingress("grpc", json!({ "rules": [{ "http": { "paths": [path("/", "grpc")] } }] })).await;
-    let stream = TokioIo::new(TcpStream::connect(world.http).await.unwrap());
-    let shaken = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await;
-    let (mut sender, connection) = shaken.unwrap();
-    let _running = spawn(async move { drop(connection.await) });
+    route_all(&world, pod.address).await;
+    let (mut sender, _running) = http2(TcpStream::connect(world.http).await.unwrap()).await;
     for _ in 0..3 {
         let request = Request::post("http://grpc.test/shop.Cart/Add");
         let request = request.header("content-type", "application/grpc").header("te", "trailers");
@@ -256,13 +263,8 @@ async fn grpc_reaches_pods_with_its_trailers() {
 #[tokio::test]
 async fn a_pod_gets_the_cookies_of_a_browser_in_one_line() {
     let world = World::start().await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    world.service("web", &[listener.local_addr().unwrap()]).await;
-    world.ingress("web", json!({ "rules": [{ "http": { "paths": [path("/", "web")] } }] })).await;
-    let stream = TokioIo::new(TcpStream::connect(world.http).await.unwrap());
-    let shaken = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await;
-    let (mut sender, connection) = shaken.unwrap();
-    let _running = spawn(async move { drop(connection.await) });
+    let listener = raw_pod(&world).await;
+    let (mut sender, _running) = http2(TcpStream::connect(world.http).await.unwrap()).await;
     // Browsers send each cookie on its own over HTTP/2.
     let request = Request::get("http://a.test/").header("cookie", "a=1").header("cookie", "b=2");
     let request = request.body(Full::<Bytes>::default()).unwrap();
@@ -300,8 +302,7 @@ async fn next_frame(stream: &mut TcpStream) -> (u8, u32) {
 async fn a_burst_of_stream_resets_keeps_the_connection_open() {
     let world = World::start().await;
     let pod = Pod::start("web").await;
-    world.service("web", &[pod.address]).await;
-    world.ingress("web", json!({ "rules": [{ "http": { "paths": [path("/", "web")] } }] })).await;
+    route_all(&world, pod.address).await;
     // `POST http /`, without a body.
     let call = |stream| frame(HEADERS, 5, stream, &[0x83, 0x86, 0x84]);
     let cancel = |stream| frame(RESET, 0, stream, &[0, 0, 0, 8]);

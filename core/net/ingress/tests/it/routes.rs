@@ -1,9 +1,10 @@
 //! Which pod gets a request.
 
-use crate::client::{eventually, get, until};
+use crate::client::{get, until};
 use crate::pod::Pod;
 use crate::world::{World, path};
 use quorate_seams::{ManualClock, spawn};
+use quorate_test_support::eventually;
 use serde_json::json;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;

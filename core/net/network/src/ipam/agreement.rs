@@ -141,17 +141,14 @@ fn parse(key: &str, value: &[u8]) -> Result<ClusterRange, quorate_store::Error> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::in_memory;
     use quorate_resources::{GroupKind, Object, ObjectKey};
-    use quorate_seams::Seams;
-    use quorate_store::MemoryStore;
     use serde_json::{Value, json};
-    use std::sync::Arc;
 
     #[tokio::test]
     async fn pods_and_services_move_to_private_addresses_and_back() {
-        let (seams, registry) = (Seams::system(), Arc::new(quorate_kinds::registry()));
-        let store: SharedStore = MemoryStore::new(seams.clock.clone());
-        let objects = Objects::new(store.clone(), registry, seams);
+        let objects = in_memory();
+        let store = objects.store().clone();
         let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "a" },
             "spec": { "podCIDR": "127.20.1.0/24" } });
         objects.create(Object::from_value(node).unwrap()).await.unwrap();

@@ -285,9 +285,9 @@ fn already_allocated(node: &Object, owner: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::in_memory;
     use quorate_resources::DeleteOptions;
-    use quorate_seams::{Seams, spawn};
-    use quorate_store::MemoryStore;
+    use quorate_seams::spawn;
     use std::collections::BTreeMap;
     use std::sync::Arc;
 
@@ -309,11 +309,7 @@ mod tests {
     }
 
     fn world() -> Objects {
-        let seams = Seams::system();
-        let store = MemoryStore::new(seams.clock.clone());
-        let registry = Arc::new(quorate_kinds::registry());
-        let plugin = NodeAddresses::new(ClusterRange::new(40));
-        Objects::new(store, registry, seams).with_admission(Arc::new(plugin))
+        in_memory().with_admission(Arc::new(NodeAddresses::new(ClusterRange::new(40))))
     }
 
     #[tokio::test]

@@ -115,17 +115,10 @@ fn renumbered(text: &str, from: ClusterRange, to: ClusterRange) -> Option<String
 mod tests {
     use super::*;
     use crate::ServiceAddresses;
+    use crate::tests::with_namespace;
     use quorate_resources::{DeleteOptions, ObjectKey};
-    use quorate_seams::Seams;
-    use quorate_store::MemoryStore;
     use serde_json::json;
     use std::sync::Arc;
-
-    fn objects(store: &Arc<MemoryStore>, range: ClusterRange) -> Objects {
-        let registry = Arc::new(quorate_kinds::registry());
-        let objects = Objects::new(store.clone(), registry, Seams::system());
-        objects.with_admission(Arc::new(ServiceAddresses::new(range)))
-    }
 
     async fn create(objects: &Objects, value: Value) -> Object {
         objects.create(Object::from_value(value).unwrap()).await.unwrap()
@@ -138,14 +131,10 @@ mod tests {
 
     #[tokio::test]
     async fn addresses_keep_their_offsets_and_foreign_ones_stay() {
-        let store = MemoryStore::new(Seams::system().clock);
+        let plain = with_namespace("default").await;
+        let objects = |range| plain.clone().with_admission(Arc::new(ServiceAddresses::new(range)));
         let (old, new) = (ClusterRange::new(16), ClusterRange::new(20));
-        let before = objects(&store, old);
-        create(
-            &before,
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "default" } }),
-        )
-        .await;
+        let before = objects(old);
         let web = create(&before, service("web")).await;
         let node = |name: &str, range: &str| {
             json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": name },
@@ -157,7 +146,7 @@ mod tests {
             "metadata": { "name": "web-1", "namespace": "default", "annotations": { "seen": "127.16.1.2" } },
             "addressType": "IPv4", "endpoints": [{ "addresses": ["127.16.1.2"] }] })).await;
 
-        let after = objects(&store, new);
+        let after = objects(new);
         for _ in 0..2 {
             renumber(&after, old, new).await.unwrap();
         }

@@ -96,21 +96,13 @@ fn on_node(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_reconcile::Cache;
-    use quorate_resources::Objects;
-    use quorate_seams::Seams;
-    use quorate_store::MemoryStore;
+    use crate::tests::{cached, with_namespace};
     use quorate_types::Selector;
     use serde_json::json;
 
     #[tokio::test]
     async fn a_policy_says_on_which_nodes_it_is_not_enforced() {
-        let (seams, registry) = (Seams::system(), Arc::new(quorate_kinds::registry()));
-        let objects = Objects::new(MemoryStore::new(seams.clock.clone()), registry.clone(), seams);
-        let namespace =
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "a" } });
-        objects.create(Object::from_value(namespace).unwrap()).await.unwrap();
-        let (_cache, feeder) = Cache::builder().synced(registry, []);
+        let objects = with_namespace("a").await;
         let node = |name: &str, status: &str| {
             let condition =
                 json!({ "type": CONDITION, "status": status, "message": "they share it" });
@@ -130,10 +122,7 @@ mod tests {
             pod("y", "poor"),
             policy,
         ];
-        for object in all {
-            feeder.put(Object::from_value(object).unwrap());
-        }
-        let cx = Context::new("networkpolicy", feeder.snapshot(), objects.clone());
+        let cx = Context::new("networkpolicy", cached(all).snapshot(), objects.clone());
         PolicyReporter.reconcile(&cx, &ObjectKey::namespaced("a", "closed")).await.unwrap();
         let events =
             objects.list(&GroupKind::new("", "Event"), None, &Selector::everything()).await;

@@ -2,25 +2,18 @@
 //! connections.
 
 use super::*;
+use crate::tests::cached;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use quorate_reconcile::Cache;
-use quorate_resources::{Object, Registry};
+use quorate_resources::Object;
 use quorate_types::GroupKind;
 use serde_json::{Value, json};
-use std::sync::LazyLock;
-
-static REGISTRY: LazyLock<Arc<Registry>> = LazyLock::new(|| Arc::new(quorate_kinds::registry()));
 
 pub(super) fn table(objects: impl IntoIterator<Item = Value>) -> PolicyTable {
-    let (_cache, feeder) = Cache::builder().synced(Arc::clone(&REGISTRY), []);
-    for object in objects {
-        feeder.put(Object::from_value(object).unwrap());
-    }
-    let whole = feeder.snapshot();
+    let whole = cached(objects).snapshot();
     let table = PolicyTable::read(&whole);
     // Nodes that may not see all pods get the same table.
-    let (_cache, feeder) = Cache::builder().synced(Arc::clone(&REGISTRY), []);
+    let feeder = cached([]);
     let nodes = whole.objects(&GroupKind::new("", "Node")).map(|node| Object::clone(&node));
     view(&whole).into_iter().chain(nodes).for_each(|object| feeder.put(object));
     assert_eq!(PolicyTable::read(&feeder.snapshot()), table);
@@ -236,10 +229,7 @@ proptest! {
         let mut objects: Vec<Value> = pods.iter().map(APod::object).collect();
         objects[0]["spec"]["nodeName"] = "a".into();
         objects.extend(policies.iter().enumerate().map(|(at, policy)| policy.object(at)));
-        let (_cache, feeder) = Cache::builder().synced(Arc::clone(&REGISTRY), []);
-        for object in objects.into_iter().chain(namespaces).chain([slice]) {
-            feeder.put(Object::from_value(object).unwrap());
-        }
+        let feeder = cached(objects.into_iter().chain(namespaces).chain([slice]));
         let (all, nodes) = (feeder.snapshot(), BTreeSet::from(["a".to_owned()]));
         let (scopes, kind) = (NodeScopes::read(&all), GroupKind::new("", "Pod"));
         let needed: BTreeSet<_> = scopes.own("a").chain(scopes.others(&nodes)).collect();

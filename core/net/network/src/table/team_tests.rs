@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::table::gate::Tenants;
-use quorate_reconcile::{Cache, Feeder};
+use crate::tests::cached;
+use quorate_reconcile::Feeder;
 use quorate_resources::Object;
 use quorate_types::ObjectKey;
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 /// The machine of the node `a`. The range of Services is local to every machine.
 fn here(ip: IpAddr) -> bool {
@@ -57,14 +57,12 @@ fn pod(node: &str, ip: &str, port: Value) -> Value {
 }
 
 fn cluster(more: impl IntoIterator<Item = Value>) -> Feeder {
-    let (_cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
     let usual = [
         namespace("red", "restricted"),
         namespace("blue", "baseline"),
         node("a", 1, "192.168.7.1"),
     ];
-    usual.into_iter().chain(more).for_each(|it| feeder.put(Object::from_value(it).unwrap()));
-    feeder
+    cached(usual.into_iter().chain(more))
 }
 
 /// Each frontend with the addresses behind it.

@@ -1,5 +1,6 @@
 use super::*;
 use crate::table::gate::Tenants;
+use crate::tests::cached;
 use futures::FutureExt;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -20,10 +21,7 @@ fn served(objects: &[Value]) -> BTreeMap<String, Vec<String>> {
 }
 
 fn table(objects: &[Value]) -> ProxyTable {
-    let (_cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
-    for object in objects {
-        feeder.put(Object::from_value(object.clone()).unwrap());
-    }
+    let feeder = cached(objects.to_vec());
     let here = ["10.20.1.1", "192.168.7.1", "127.0.0.1"].map(|ip| ip.parse::<IpAddr>().unwrap());
     ProxyTable::read(&feeder.snapshot(), &|ip| here.contains(&ip))
 }
@@ -121,9 +119,8 @@ fn the_older_service_wins_a_port_conflict() {
 
 #[test]
 fn an_external_address_is_served_while_this_machine_has_it() {
-    let (_cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
     let spec = json!({ "ports": [{ "port": 80 }], "externalIPs": ["192.168.7.9"] });
-    feeder.put(Object::from_value(service(spec)).unwrap());
+    let feeder = cached([service(spec)]);
     let (is_here, snapshot) = (Arc::new(AtomicBool::new(false)), feeder.snapshot());
     let here = Arc::clone(&is_here);
     let (mut table, _) =

@@ -1,10 +1,11 @@
 //! No handshake succeeds unless a pod would serve the client.
 
-use super::machine::{on_machine, run, until};
+use super::machine::{on_machine, run};
 use super::pod::{Call, client, handshake, visit};
 use super::services::{in_all_setups, neighbour, node};
 use super::world::{WEB, World, address, answer};
 use quorate_network::ProxyMode;
+use quorate_test_support::until;
 use serde_json::{Value, json};
 use std::io::ErrorKind::{ConnectionRefused, TimedOut};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};

@@ -1,10 +1,11 @@
 //! Services and DNS beside programs of the machine that listen on the same ports.
 
-use super::machine::{on_machine, run, until};
+use super::machine::{on_machine, run};
 use super::pod::{Call, PORT, Pod, ask, client};
 use super::world::{WEB, World, address, answer};
 use quorate_network::{ProxyMode, is_local};
 use quorate_pod_network::{DnsRedirect, PodNetwork, ServiceRules, Subnet};
+use quorate_test_support::until;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,10 +1,10 @@
 //! The kernel's rules for Services on their own.
 
-use super::machine::{on_machine, run, until};
+use super::machine::{on_machine, run};
 use super::pod::{Call, PORT, Pod, ask, client};
 use super::world::{WEB, address};
 use quorate_pod_network::{Endpoints, Error, PodNetwork, ServicePort, ServiceRules, Subnet};
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, require, until};
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -1,11 +1,12 @@
 //! The guarantees of Services, whether the kernel or the proxy serves them.
 
-use super::machine::{Host, on_machine, run, until};
+use super::machine::{Host, on_machine, run};
 use super::pod::{Call, PORT, Pod, ask, client, handshake, visit};
 use super::segment::{self, resets};
 use super::world::{SETUPS, Setup, WEB, World, address, answer};
 use quorate_network::ProxyMode;
 use quorate_pod_network::{PodNetwork, Subnet};
+use quorate_test_support::until;
 use serde_json::{Value, json};
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, TcpStream};

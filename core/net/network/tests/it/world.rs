@@ -1,13 +1,12 @@
 //! A machine with pods, and a proxy that serves what the test configures.
 
-use super::machine::until;
 use super::pod::{Call, DROPPED, PORT, Pod};
 use quorate_network::{Proxy, ProxyMode};
 use quorate_pod_network::{PodNetwork, Subnet};
 use quorate_reconcile::{Cache, Feeder};
 use quorate_resources::Object;
 use quorate_seams::Seams;
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, require, until};
 use quorate_types::GroupKind;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,9 +2,8 @@
 
 use super::*;
 use crate::NodeAddresses;
+use crate::tests::in_memory;
 use quorate_resources::DeleteOptions;
-use quorate_seams::Seams;
-use quorate_store::MemoryStore;
 use std::sync::Arc;
 
 fn object(kind: &str, namespace: Option<&str>, name: &str, mut object: Value) -> Object {
@@ -24,9 +23,8 @@ fn node(name: &str, subnet: &str) -> Object {
 
 /// A cluster in `10.20.0.0/16` with the node `a`, and the confined namespaces `red` and `blue`.
 async fn cluster() -> Objects {
-    let (seams, range) = (Seams::system(), "10.20.0.0/16".parse().unwrap());
-    let store = MemoryStore::new(seams.clock.clone());
-    let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), seams)
+    let range = "10.20.0.0/16".parse().unwrap();
+    let objects = in_memory()
         .with_admission(Arc::new(ServiceAddresses::new(range)))
         .with_admission(Arc::new(NodeAddresses::new(range)));
     let labels = json!({ "pod-security.kubernetes.io/enforce": "restricted" });

@@ -1,14 +1,10 @@
 use super::*;
+use crate::tests::with_namespace;
 use quorate_resources::{DeleteOptions, GroupKind, ObjectKey};
-use quorate_seams::Seams;
-use quorate_store::MemoryStore;
 use std::sync::Arc;
 
 async fn objects() -> Objects {
-    let store = MemoryStore::new(Seams::system().clock);
-    let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), Seams::system());
-    let space = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } });
-    objects.create(Object::from_value(space).unwrap()).await.unwrap();
+    let objects = with_namespace("shop").await;
     objects.with_admission(Arc::new(ServiceAddresses::new(ClusterRange::new(16))))
 }
 
@@ -25,10 +21,7 @@ fn port(service: &Object) -> Option<u64> {
 
 #[tokio::test]
 async fn node_ports_come_from_the_chosen_range() {
-    let store = MemoryStore::new(Seams::system().clock);
-    let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), Seams::system());
-    let space = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } });
-    objects.create(Object::from_value(space).unwrap()).await.unwrap();
+    let objects = with_namespace("shop").await;
     let addresses = ServiceAddresses::new(ClusterRange::new(16)).node_ports(8000..=8000);
     let objects = objects.with_admission(Arc::new(addresses));
     let create = |name, port: Value| {

@@ -1,8 +1,7 @@
 use super::*;
+use crate::tests::in_memory;
 use crate::{AgreedRange, NodeAddresses, ServiceAddresses, renumber};
 use quorate_resources::DeleteOptions;
-use quorate_seams::Seams;
-use quorate_store::MemoryStore;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -28,9 +27,7 @@ struct World(Objects);
 impl World {
     /// A cluster with this default range.
     async fn new(default: ClusterRange) -> Self {
-        let seams = Seams::system();
-        let store = MemoryStore::new(seams.clock.clone());
-        let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), seams)
+        let objects = in_memory()
             .with_admission(Arc::new(ServiceAddresses::new(LOOPBACK)))
             .with_admission(Arc::new(NodeAddresses::new(LOOPBACK)));
         let world = Self(objects);
