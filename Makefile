@@ -38,12 +38,12 @@ help:
 	@echo "make fuzz         fuzzes the parsers and network endpoints: FUZZ=600 seconds for each, INPUTS=10000000, TARGETS='manifest patch'"
 	@echo "make semver       checks that the public API is compatible with an earlier release: FROM=c816afe, or the latest"
 	@echo "make e2e          etcd's own end-to-end tests against quorate-etcd: TESTS picks some by name"
-	@echo "make bench        starts and a failover; BENCH='net all' for another bench, BENCH=--help lists them"
+	@echo "make bench        lists the benches; BENCH='net all' runs one"
 	@echo "make bench-peers  compared with the newest Kubernetes and etcd (as root): PEERS='requests rest --ours-only' for some of it"
 	@echo "make bench-executors  pods compared with docker run, crun and wasmtime (as root)"
-	@echo "make bench-api    the API server of mini-kube: latency, lists, watches; API='greedy --minutes 60' for clients that misbehave"
+	@echo "make bench-api    the API server of mini-kube: a restore, and the cost of security; API='greedy --minutes 60' for clients that misbehave"
 	@echo "make bench-showcase the movie recommender under 2,000 requests a second"
-	@echo "make bench-scale  thousands of simulated nodes: SCALE='small idle' for some of it"
+	@echo "make bench-scale  thousands of simulated nodes: SCALE='sustained idle' for some of it"
 	@echo "make bench-store  the store in process: STORE='put range' for some of it"
 
 prepare:
@@ -181,7 +181,7 @@ BENCHES = --release --package quorate-benches --package mini-kube --package quor
 
 bench: prepare
 	$(CARGO) build $(BENCHES) --bins
-	@$(CARGO_TARGET_DIR)/release/quorate-bench $(BENCH)
+	@$(CARGO_TARGET_DIR)/release/quorate-bench $(or $(BENCH),--help)
 
 # The programs of `make dist`.
 bench-peers: prepare

@@ -19,23 +19,13 @@ impl Connection {
         Ok(Self { stream, buffer: Vec::with_capacity(piece) })
     }
 
-    /// Sends a request. Read the response with [`Connection::piece`].
-    pub(crate) async fn send(&mut self, method: &str, path: &str, body: &str) -> Outcome<()> {
+    async fn send(&mut self, method: &str, path: &str, body: &str) -> Outcome<()> {
         let content = match body.len() {
             0 => String::new(),
             length => format!("content-type: application/json\r\ncontent-length: {length}\r\n"),
         };
         let request = format!("{method} {path} HTTP/1.1\r\nhost: bench\r\n{content}\r\n{body}");
         Ok(self.stream.write_all(request.as_bytes()).await?)
-    }
-
-    /// The next bytes of the response, as they arrive.
-    pub(crate) async fn piece(&mut self) -> Outcome<&[u8]> {
-        self.buffer.clear();
-        if self.stream.read_buf(&mut self.buffer).await? == 0 {
-            return Err("the server has closed the connection".into());
-        }
-        Ok(&self.buffer)
     }
 
     /// Sends a request and reads its response, which must be successful and have a

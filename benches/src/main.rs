@@ -7,12 +7,8 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "benches print their tables")]
 #![cfg_attr(not(feature = "cluster"), allow(dead_code, reason = "the other benches use it"))]
 
-#[cfg(feature = "cluster")]
-mod agent;
 #[cfg(feature = "api")]
 mod api;
-#[cfg(feature = "api")]
-mod cluster;
 #[cfg(feature = "cluster")]
 mod dashboard;
 mod figure;
@@ -22,10 +18,6 @@ mod http;
 mod join;
 #[cfg(feature = "cluster")]
 mod net;
-#[cfg(feature = "cluster")]
-mod planes;
-#[cfg(feature = "cluster")]
-mod pods;
 #[cfg(feature = "scale")]
 mod scale;
 #[cfg(feature = "scale")]
@@ -50,13 +42,13 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 type Failure = Box<dyn Error + Send + Sync>;
 type Outcome<T> = Result<T, Failure>;
 
-/// Benchmarks of Quorate. Without a command: starts of a cluster and of a pod, and a failover.
+/// Benchmarks of Quorate.
 #[derive(Debug, Parser)]
 #[command(name = "quorate-bench", version = quorate_version::VERSION, args_override_self = true)]
 #[cfg_attr(not(feature = "cluster"), command(after_help = "The feature `cluster` adds benches."))]
 struct Arguments {
     #[command(subcommand)]
-    bench: Option<Bench>,
+    bench: Bench,
 }
 
 #[derive(Debug, Subcommand)]
@@ -75,9 +67,6 @@ enum Bench {
     /// Services, DNS and Ingresses between pods with networks of their own.
     #[cfg(feature = "cluster")]
     Net(net::Options),
-    /// An agent with 300 idle pods.
-    #[cfg(feature = "cluster")]
-    Agent,
     /// The dashboard in a headless Chromium.
     #[cfg(feature = "cluster")]
     Dashboard,
@@ -98,37 +87,31 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(bench: Option<Bench>) -> Outcome<()> {
+fn run(bench: Bench) -> Outcome<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let _progress = match &bench {
         // Its parts show their own.
         #[cfg(feature = "scale")]
-        Some(Bench::Scale(options)) if !options.is_part => None,
+        Bench::Scale(options) if !options.is_part => None,
         // It has one process per pod.
         #[cfg(feature = "cluster")]
-        Some(Bench::Net(_)) => None,
+        Bench::Net(_) => None,
         _ => Some((draw_progress(), Progress::new("measuring"))),
     };
     let done = match bench {
-        Some(Bench::Store(options)) => runtime.block_on(store::run(options)),
+        Bench::Store(options) => runtime.block_on(store::run(options)),
         #[cfg(feature = "scale")]
-        Some(Bench::Scale(options)) => runtime.block_on(scale::run(options)),
+        Bench::Scale(options) => runtime.block_on(scale::run(options)),
         #[cfg(feature = "api")]
-        Some(Bench::Api(options)) => runtime.block_on(api::run(options)),
+        Bench::Api(options) => runtime.block_on(api::run(options)),
         #[cfg(feature = "api")]
-        Some(Bench::Join) => runtime.block_on(join::run()),
+        Bench::Join => runtime.block_on(join::run()),
         #[cfg(feature = "cluster")]
-        Some(Bench::Net(options)) => runtime.block_on(net::run(options)),
+        Bench::Net(options) => runtime.block_on(net::run(options)),
         #[cfg(feature = "cluster")]
-        Some(Bench::Agent) => runtime.block_on(agent::run()),
-        #[cfg(feature = "cluster")]
-        Some(Bench::Dashboard) => runtime.block_on(dashboard::run()),
+        Bench::Dashboard => runtime.block_on(dashboard::run()),
         #[cfg(feature = "scale")]
-        Some(Bench::Showcase) => runtime.block_on(showcase::run()),
-        #[cfg(feature = "cluster")]
-        None => runtime.block_on(control_plane()),
-        #[cfg(not(feature = "cluster"))]
-        None => Err("name a bench: see 'quorate-bench --help'".into()),
+        Bench::Showcase => runtime.block_on(showcase::run()),
     };
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     done
@@ -137,15 +120,6 @@ fn run(bench: Option<Bench>) -> Outcome<()> {
 /// The named scenarios, with `all` replaced by what it stands for.
 fn expand<'n>(names: &'n [String], all: &[&'n str]) -> Vec<&'n str> {
     names.iter().flat_map(|name| if name == "all" { all.to_vec() } else { vec![&**name] }).collect()
-}
-
-/// The benches that run if none is named.
-#[cfg(feature = "cluster")]
-async fn control_plane() -> Outcome<()> {
-    planes::ready().await?;
-    cluster::ready().await?;
-    pods::create_to_running().await?;
-    cluster::writes_resume().await
 }
 
 #[cfg(test)]

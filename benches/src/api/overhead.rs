@@ -292,8 +292,12 @@ async fn encryption() -> Outcome<Vec<f64>> {
     let config = sealed.path().join("encryption.yaml");
     std::fs::write(&config, ENCRYPTION)?;
     let clusters = [
-        crate::cluster::builder(&plain, 1, 0).start().await?,
-        crate::cluster::builder(&sealed, 1, 0).encryption_config(config).start().await?,
+        Cluster::builder().data_dir(plain.path().join("data")).start().await?,
+        Cluster::builder()
+            .data_dir(sealed.path().join("data"))
+            .encryption_config(config)
+            .start()
+            .await?,
     ];
     let key = ObjectKey::namespaced("default", "keys");
     let mut secrets = Vec::new();

@@ -1,12 +1,10 @@
 //! `mini-kube dev` in a separate process.
 
-use super::ms;
 use crate::Outcome;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::Instant;
 
 pub(super) fn program() -> Outcome<PathBuf> {
     Ok(std::env::current_exe()?.with_file_name("mini-kube"))
@@ -16,8 +14,6 @@ pub(super) fn program() -> Outcome<PathBuf> {
 pub(crate) struct MiniKube {
     process: Child,
     pub(crate) address: SocketAddr,
-    /// Milliseconds from its start until it reports that it is ready.
-    pub(crate) ready_ms: f64,
     pub(super) dir: tempfile::TempDir,
 }
 
@@ -36,7 +32,7 @@ impl MiniKube {
 
     /// Its data directory is `data` in this one.
     pub(super) fn start_in(dir: tempfile::TempDir) -> Outcome<Self> {
-        let (program, begin) = (program()?, Instant::now());
+        let program = program()?;
         let mut process = Command::new(&program)
             .args(["dev", "--shared-network", "--port", "0", "--data-dir"])
             .arg(dir.path().join("data"))
@@ -50,12 +46,11 @@ impl MiniKube {
             let (_, rest) = line.split_once("http://")?;
             rest.split(' ').next()?.parse().ok()
         });
-        let ready_ms = ms(begin.elapsed());
         let Some(address) = address else {
             let _ = process.kill();
             return Err("mini-kube did not start".into());
         };
-        Ok(Self { process, address, ready_ms, dir })
+        Ok(Self { process, address, dir })
     }
 
     pub(crate) fn pid(&self) -> u32 {

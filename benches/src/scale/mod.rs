@@ -6,12 +6,9 @@
 //! add a scenario, add a line to the table in [`options`] or [`perf`] and an arm to [`measure`].
 
 mod bench;
-mod burst;
-mod hopeless;
 mod large;
 mod options;
 mod perf;
-mod plan;
 mod whole;
 mod world;
 
@@ -36,13 +33,9 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
 
 async fn measure<'b>(name: &str, bench: &'b Bench, large: &mut Large<'b>) -> Outcome<()> {
     match name {
-        "plan" => plan::measure(bench).await,
-        "small" => burst::measure(bench, 100, 1000).await,
-        "medium" => burst::measure(bench, 1000, 5000).await,
         "sustained" => large.sustained(bench).await,
         "idle" => large.idle(bench).await,
         "restart" => large.restart(bench).await,
-        "hopeless" => hopeless::measure(bench).await,
         _ => match perf::SCENARIOS.iter().find(|scenario| scenario.name == name) {
             Some(scenario) => perf::measure(bench, scenario).await,
             None => Err(format!("there is no scenario {name}").into()),

@@ -8,18 +8,12 @@ use std::time::Duration;
 /// A scenario: its name, what it measures, and its time limit in seconds.
 type Scenario = (&'static str, &'static str, u32);
 
-/// The scenarios in the order in which they run, before those of [`perf`].
-const SCENARIOS: [Scenario; 7] = [
-    ("plan", "the scheduler's planning alone, at 1,000, 5,000 and 50,000 nodes", 50),
-    ("small", "1,000 pods on 100 nodes, until all are bound", 20),
-    ("medium", "5,000 pods on 1,000 nodes, the same", 25),
+/// The scenarios in the order in which they run, before those of [`perf`]. Consecutive ones share a cluster.
+const SCENARIOS: [Scenario; 3] = [
     ("sustained", "50,000 pods on 5,000 nodes, and what one more pod costs", 150),
     ("idle", "5,000 nodes and 150,000 pods while nothing happens", 150),
     ("restart", "that cluster again from its disk, until its controllers run", 60),
-    ("hopeless", "100,000 pods that fit nowhere, and 1,000 others beside them", 69),
 ];
-/// Consecutive scenarios of this list share a cluster.
-const ONE_CLUSTER: [&str; 3] = ["sustained", "idle", "restart"];
 /// Time limit for each scenario of [`perf`] in seconds.
 const PERF_TIME_LIMIT: u32 = 45;
 /// Seconds for the whole run, which takes at most ten minutes including cleanup.
@@ -116,8 +110,8 @@ impl Options {
 
     /// Splits the scenarios into parts that do not depend on each other.
     pub(crate) fn parts(&self) -> Vec<Vec<&'static str>> {
-        let share =
-            |one: &&str, next: &&str| ONE_CLUSTER.contains(one) && ONE_CLUSTER.contains(next);
+        let is_large = |scenario: &str| SCENARIOS.iter().any(|(name, ..)| *name == scenario);
+        let share = |one: &&str, next: &&str| is_large(one) && is_large(next);
         self.scenarios().chunk_by(share).map(<[_]>::to_vec).collect()
     }
 }
@@ -147,9 +141,13 @@ mod tests {
 
     #[test]
     fn scenarios_that_share_a_cluster_run_in_one_part() {
-        let options = parsed("small sustained idle --seconds 5 restart medium idle");
+        let options =
+            parsed("SchedulingBasic sustained idle --seconds 5 restart TopologySpreading idle");
         let parts: Vec<String> = options.parts().iter().map(|part| part.join(" ")).collect();
-        assert_eq!(parts, ["small", "sustained idle restart", "medium", "idle"]);
+        assert_eq!(
+            parts,
+            ["SchedulingBasic", "sustained idle restart", "TopologySpreading", "idle"]
+        );
         assert_eq!(options.forwarded(), ["--seconds", "5"]);
         let all = parsed("");
         assert_eq!(all.scenarios(), parsed("all").scenarios());
@@ -169,15 +167,17 @@ mod tests {
 
     #[test]
     fn scenario_limits_scale_with_the_total_limit() {
-        assert_eq!(parsed("").time_limit("small"), Duration::from_secs(20));
-        assert_eq!(parsed("--limit 5800").time_limit("small"), Duration::from_secs(200));
+        assert_eq!(parsed("").time_limit("restart"), Duration::from_secs(60));
+        assert_eq!(parsed("--limit 5800").time_limit("restart"), Duration::from_secs(600));
         let seconds: u32 = SCENARIOS.iter().map(|(.., seconds)| seconds).sum();
         assert!(seconds < DEFAULT_LIMIT, "the first ones can all be given up");
     }
 
     #[test]
     fn invalid_arguments_are_rejected() {
-        for (word, words) in [("smal", "'small'"), ("--nodes", "required"), ("--dir", "required")] {
+        for (word, words) in
+            [("restar", "'restart'"), ("--nodes", "required"), ("--dir", "required")]
+        {
             let error = Options::try_parse_from(["scale", word]).unwrap_err().to_string();
             assert!(error.contains(words), "{error}");
         }
