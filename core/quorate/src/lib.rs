@@ -33,6 +33,7 @@ mod builder;
 mod cluster;
 mod error;
 mod handle;
+mod legacy;
 mod maintenance;
 mod members;
 mod node;
@@ -119,7 +120,7 @@ pub use {
 pub use quorate_member as member;
 #[cfg(feature = "worker")]
 #[doc(inline)]
-pub use {quorate_api_client as client, worker::NodeEndpoints};
+pub use {legacy::node_endpoints::NodeEndpoints, quorate_api_client as client};
 #[cfg(feature = "server")]
 #[doc(inline)]
 pub use {quorate_ingress as ingress_proxy, quorate_server as server};

@@ -75,7 +75,7 @@ pub struct ClusterBuilder {
     controllers: Controllers,
     metrics: Option<Arc<dyn Metrics>>,
     scheduler: Option<SchedulerOptions>,
-    plugins: Plugins,
+    pub(crate) plugins: Plugins,
     proxy: Option<ProxyOptions>,
     service_lb: bool,
     ingress: Option<Arc<dyn Addon>>,

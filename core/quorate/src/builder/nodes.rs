@@ -2,8 +2,8 @@
 
 use super::ClusterBuilder;
 use crate::node::{NodeTiming, node_settings};
+use quorate_agent::NodeResources;
 use quorate_agent::pod_range::PodNetworks;
-use quorate_agent::{Capacity, NodeResources};
 use std::net::IpAddr;
 
 node_settings!(ClusterBuilder);
@@ -33,14 +33,6 @@ impl ClusterBuilder {
     #[must_use]
     pub fn node_timing(mut self, timing: NodeTiming) -> Self {
         self.node.timing = timing;
-        self
-    }
-
-    /// The capacity of each node; by default the cores and the memory of this machine, and 110 pods.
-    #[must_use]
-    #[deprecated(note = "use `node_resources`, with `NodeResources::offer`")]
-    pub fn node_capacity(mut self, capacity: Capacity) -> Self {
-        self.node.capacity = capacity;
         self
     }
 

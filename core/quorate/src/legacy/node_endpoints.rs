@@ -6,7 +6,7 @@ use futures::stream::BoxStream;
 use quorate_agent::LogOptions;
 use quorate_api_client::{Channel, ClientIdentity};
 use quorate_executor::{ExecSession, ExecSpec};
-use quorate_kubelet_api::{NodeClient, NodeError};
+use quorate_kubelet_api::NodeClient;
 use quorate_reconcile::Cache;
 use quorate_seams::SharedClock;
 use quorate_types::ObjectKey;
@@ -126,11 +126,5 @@ impl NodeEndpoints {
     /// There is no such node, or its object contains no address.
     pub fn channel(&self, node: &str) -> Result<Channel, Error> {
         Ok(self.0.channel(node)?)
-    }
-}
-
-impl From<NodeError> for Error {
-    fn from(error: NodeError) -> Self {
-        Self::node(&error.node, &*error.source)
     }
 }

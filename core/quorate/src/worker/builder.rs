@@ -4,7 +4,7 @@ use super::Worker;
 use crate::node::{NodeOptions, node_settings};
 use crate::paths::absolute;
 use crate::{Error, NodeContext, NodeTiming};
-use quorate_agent::{Capacity, NodeResources, PodAddresses};
+use quorate_agent::{NodeResources, PodAddresses};
 use quorate_api_client::JoinToken;
 use quorate_embedded::DirLock;
 use quorate_network::ProxyOptions;
@@ -52,14 +52,6 @@ impl WorkerBuilder {
     #[must_use]
     pub fn label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.node.labels.insert(key.into(), value.into());
-        self
-    }
-
-    /// The capacity of the node; by default the cores and the memory of its machine, and 110 pods.
-    #[must_use]
-    #[deprecated(note = "use `resources`, with `NodeResources::offer`")]
-    pub fn capacity(mut self, capacity: Capacity) -> Self {
-        self.node.capacity = capacity;
         self
     }
 

@@ -1,15 +1,14 @@
 //! A node with a process of its own: `quorate-worker` with the executors of this crate.
 
 mod builder;
-mod node_endpoints;
 mod signals;
 
 pub use builder::WorkerBuilder;
-pub use node_endpoints::NodeEndpoints;
 
 use crate::Error;
 use quorate_agent::{Agent, StopMode, init};
 use quorate_embedded::DirLock;
+use quorate_kubelet_api::NodeError;
 use quorate_worker::RunningNode;
 use std::fmt;
 use std::time::Duration;
@@ -79,5 +78,11 @@ impl From<quorate_worker::Error> for Error {
             quorate_worker::Error::Node(error) => error.into(),
             other => Self::other(other),
         }
+    }
+}
+
+impl From<NodeError> for Error {
+    fn from(error: NodeError) -> Self {
+        Self::node(&error.node, &*error.source)
     }
 }
