@@ -3,7 +3,7 @@
 //! They have a thread of their own, so that the cluster in this process does not distort what they measure.
 
 use crate::report::{Failure, time};
-use movie_recommender::web::Line;
+use movie_recommender::web::HttpClient;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SystemClock, spawn_blocking};
 use std::collections::BTreeSet;
@@ -54,7 +54,7 @@ impl Load {
             runtime.block_on(async {
                 let mut clients = JoinSet::new();
                 for number in 0..CLIENTS {
-                    let client = Client { line: Line::new(&address), number, per_second, viewers };
+                    let client = Client { address: address.clone(), number, per_second, viewers };
                     clients.spawn(client.run(seen.clone(), stopped.clone()));
                 }
                 clients.join_all().await;
@@ -90,15 +90,17 @@ impl Load {
 }
 
 struct Client {
-    line: Line,
+    address: String,
     number: u32,
     per_second: u32,
     viewers: u32,
 }
 
 impl Client {
-    async fn run(mut self, tally: Arc<Mutex<Tally>>, stop: Arc<AtomicBool>) {
+    async fn run(self, tally: Arc<Mutex<Tally>>, stop: Arc<AtomicBool>) {
         let clock = SystemClock::shared();
+        // A pool of its own, so that each client keeps its connection.
+        let http = HttpClient::default();
         let start = clock.now();
         for request in (self.number..).step_by(CLIENTS as usize) {
             let due = start + Duration::from_secs(1) * request / self.per_second;
@@ -114,7 +116,8 @@ impl Client {
                 return;
             }
             let viewer = request % self.viewers;
-            let answer = self.line.get(&format!("/recommendations/viewer-{viewer:04}")).await;
+            let url = format!("http://{}/recommendations/viewer-{viewer:04}", self.address);
+            let answer = http.get(&url).await;
             let took = clock.now() - asked;
             let mut tally = tally.lock();
             match answer.map(|answer| (model(&answer.body), answer)) {

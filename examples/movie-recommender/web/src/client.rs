@@ -1,6 +1,7 @@
 //! An HTTP client for other services.
 
 use super::{Reason, Refusal, Reply};
+use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use hyper::{Method, Request, StatusCode};
@@ -23,12 +24,6 @@ const IDLE: Duration = Duration::from_secs(5);
 pub struct RequestError {
     url: String,
     reason: String,
-}
-
-impl RequestError {
-    pub(crate) fn new(url: &str, reason: &impl ToString) -> Self {
-        Self { url: url.to_owned(), reason: reason.to_string() }
-    }
 }
 
 /// A response of any status.
@@ -64,8 +59,9 @@ impl HttpClient {
     ///
     /// # Errors
     /// There is no response.
-    pub async fn get(&self, url: &str) -> Result<Answer, RequestError> {
-        self.send(Method::GET, url, Bytes::new()).await
+    pub fn get<'a>(&'a self, url: &'a str) -> BoxFuture<'a, Result<Answer, RequestError>> {
+        // Boxed, so that it is compiled in this crate, with optimizations.
+        Box::pin(self.send(Method::GET, url, Bytes::new()))
     }
 
     /// Sends a request. If the connection breaks, an idempotent request is sent once more.
@@ -86,7 +82,7 @@ impl HttpClient {
     }
 
     async fn once(&self, method: Method, url: &str, body: Bytes) -> Result<Answer, RequestError> {
-        let lost = |reason: String| RequestError::new(url, &reason);
+        let lost = |reason: String| RequestError { url: url.to_owned(), reason };
         let request = Request::builder().method(method).uri(url).body(Full::new(body));
         let request = request.map_err(|error| lost(error.to_string()))?;
         let answer = async {

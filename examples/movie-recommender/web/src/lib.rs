@@ -6,11 +6,9 @@
 //! Every service has the routes `/healthz`, `/readyz` and `/metrics`; a [`Service`] adds its own.
 
 mod client;
-mod line;
 mod server;
 
 pub use client::{Answer, HttpClient, RequestError};
-pub use line::Line;
 pub use server::{Server, terminated};
 
 use hyper::body::Bytes;
