@@ -1,17 +1,17 @@
 //! Runs etcd and etcdctl as child processes.
 
-use crate::installed;
-use quorate_seams::{SystemClock, unused_loopback};
-use rustix::process::{Pid, Signal, kill_process};
+use crate::process::{Process, Signal};
+use crate::{eventually, installed};
+use quorate_seams::unused_loopback;
 use serde_json::Value;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Time limit for a start, and for a response.
+/// Time limit for a response.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running etcd, or a program with etcd's flags; killed when this value is dropped.
@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Etcd {
     /// The address for clients.
     pub addr: SocketAddr,
-    process: Child,
+    process: Process,
     dir: Option<TempDir>,
 }
 
@@ -38,12 +38,7 @@ impl Etcd {
         let (peer, mut command) = (free_url(), Command::new(program));
         command.args(["--initial-cluster", &format!("default={peer}")]).args(flags);
         let etcd = Self::spawn(command, dir, &peer);
-        let clock = SystemClock::shared();
-        let deadline = clock.now() + TIMEOUT;
-        while TcpStream::connect(etcd.addr).is_err() {
-            assert!(clock.now() < deadline, "etcd does not come up");
-            clock.sleep(Duration::from_millis(10)).await;
-        }
+        eventually("etcd listens", async || TcpStream::connect(etcd.addr)).await;
         etcd
     }
 
@@ -60,7 +55,7 @@ impl Etcd {
         command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
         let process = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        Self { addr, process, dir: None }
+        Self { addr, process: Process(process), dir: None }
     }
 
     /// Sends a request to the JSON gateway; returns the status and the body, null if it is no JSON.
@@ -84,26 +79,17 @@ impl Etcd {
 
     /// Stops it as an operator would.
     pub fn terminate(&mut self) -> ExitStatus {
-        kill_process(Pid::from_child(&self.process), Signal::TERM).unwrap();
-        self.process.wait().unwrap()
+        self.process.stop(Signal::TERM)
     }
 
     /// Ends it like a power failure.
     pub fn kill(&mut self) {
-        // It may have exited already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.process.kill();
     }
 
     /// The exit status, if it has exited.
     pub fn ended(&mut self) -> Option<ExitStatus> {
-        self.process.try_wait().unwrap()
-    }
-}
-
-impl Drop for Etcd {
-    fn drop(&mut self) {
-        self.kill();
+        self.process.status()
     }
 }
 

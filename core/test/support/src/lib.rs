@@ -9,9 +9,11 @@ pub mod etcd;
 pub mod fake_executor;
 pub mod fuzz;
 pub mod netns;
+pub mod process;
 mod programs;
 mod require;
 pub mod store_suite;
+pub mod tcp;
 mod wait;
 
 pub use programs::{built, installed};

@@ -1,8 +1,10 @@
 //! Threads that stand for machines or pods: each one, and every process it starts, has a network namespace of its own.
 
 use crate::{Need, require};
-use rustix::thread::{self, UnshareFlags};
+use rustix::thread::{self, LinkNameSpaceType, UnshareFlags};
+use std::cell::OnceCell;
 use std::fs::File;
+use std::os::fd::{AsFd, AsRawFd};
 use std::process::Command;
 use std::sync::mpsc;
 use std::thread::{JoinHandle, spawn};
@@ -29,8 +31,8 @@ impl<T: Send + 'static> Host<T> {
     pub fn run(work: impl FnOnce() -> T + Send + 'static) -> Option<Self> {
         let (made, namespace) = mpsc::channel();
         let thread = spawn(move || {
-            enter_new();
-            made.send(File::open("/proc/thread-self/ns/net").unwrap()).unwrap();
+            assert!(own_network(), "cannot create a network namespace");
+            made.send(current()).unwrap();
             work()
         });
         // A thread that could not create its namespace has panicked, which closes the channel.
@@ -43,10 +45,63 @@ impl<T: Send + 'static> Host<T> {
     }
 }
 
+/// Moves this thread, and everything that it starts from now on, into a new namespace, unless an earlier call has done so.
+/// Returns whether that has succeeded.
+pub fn own_network() -> bool {
+    thread_local! {
+        static ENTERED: OnceCell<bool> = const { OnceCell::new() };
+    }
+    ENTERED.with(|entered| *entered.get_or_init(enter_new))
+}
+
 #[expect(deprecated, reason = "its successor is unsafe for flags that are not used here")]
-fn enter_new() {
-    thread::unshare(UnshareFlags::NEWNET).unwrap();
-    run("ip link set lo up");
+fn enter_new() -> bool {
+    let has_ip = Command::new("ip").arg("-V").output().is_ok();
+    let entered = has_ip && thread::unshare(UnshareFlags::NEWNET).is_ok();
+    if entered {
+        run("ip link set lo up");
+    }
+    entered
+}
+
+/// The caller's namespace.
+pub fn current() -> File {
+    File::open("/proc/thread-self/ns/net").unwrap()
+}
+
+/// A new namespace with only a loopback interface.
+pub fn create() -> File {
+    Host::run(current).unwrap().ended()
+}
+
+/// Moves this thread into a namespace.
+pub fn enter(namespace: &File) {
+    thread::move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+}
+
+/// Runs `work` in a namespace. The sockets, threads and processes that it creates stay there.
+pub fn inside<T: Send>(namespace: &File, work: impl FnOnce() -> T + Send) -> T {
+    let visit = || {
+        enter(namespace);
+        work()
+    };
+    std::thread::scope(|scope| scope.spawn(visit).join().unwrap())
+}
+
+/// Connects a new interface of the caller's with a new `eth0` in another namespace.
+pub fn link(interface: &str, namespace: &File) {
+    let file = format!("/proc/{}/fd/{}", std::process::id(), namespace.as_raw_fd());
+    run(&format!("ip link add name {interface} up type veth peer name eth0 netns {file}"));
+    inside(namespace, || run("ip link set eth0 up"));
+}
+
+/// A new machine behind a [`link`]. It has the address `net`.2, and the caller gets `net`.1.
+pub fn neighbour(interface: &str, net: &str) -> File {
+    let namespace = create();
+    link(interface, &namespace);
+    run(&format!("ip address add {net}.1/24 dev {interface}"));
+    inside(&namespace, || run(&format!("ip address add {net}.2/24 dev eth0")));
+    namespace
 }
 
 /// Runs a command in the caller's network namespace, and returns its output.

@@ -1,12 +1,10 @@
 //! A machine with two pods, and a neighbour that also stands for another node.
 
 use quorate_pod_network::{PodNetwork, Subnet};
-use quorate_test_support::netns::Host;
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use quorate_test_support::netns;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::os::fd::{AsFd, AsRawFd};
 use std::process::Command;
 use std::time::Duration;
 
@@ -29,32 +27,22 @@ pub(crate) struct Place {
 
 impl Place {
     pub(crate) fn new() -> Self {
-        Host::run(Self::here).unwrap().ended()
+        Self::of(netns::create())
     }
 
-    fn here() -> Self {
-        let namespace = File::open("/proc/thread-self/ns/net").unwrap();
+    fn of(namespace: File) -> Self {
         let listen = |port: u16| TcpListener::bind(("0.0.0.0", port)).unwrap();
-        Self { namespace, _listeners: [80, 10_250, 30_500].map(listen) }
+        let _listeners = netns::inside(&namespace, || [80, 10_250, 30_500].map(listen));
+        Self { namespace, _listeners }
     }
 
     /// Another machine, behind a new interface of the caller's. They have the addresses `net`.2 and `net`.1.
     pub(crate) fn neighbour(interface: &str, net: &str) -> Self {
-        let place = Self::new();
-        let file = format!("/proc/{}/fd/{}", std::process::id(), place.namespace.as_raw_fd());
-        sh(&format!("ip link add {interface} up type veth peer name eth0 netns {file}"));
-        sh(&format!("ip address add {net}.1/24 dev {interface}"));
-        place.sh(&format!("ip address add {net}.2/24 dev eth0; ip link set eth0 up"));
-        place
+        Self::of(netns::neighbour(interface, net))
     }
 
     pub(crate) fn inside<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
-        let visit = || {
-            let kind = Some(LinkNameSpaceType::Network);
-            move_into_link_name_space(self.namespace.as_fd(), kind).unwrap();
-            work()
-        };
-        std::thread::scope(|scope| scope.spawn(visit).join().unwrap())
+        netns::inside(&self.namespace, work)
     }
 
     pub(crate) fn sh(&self, script: &str) -> String {
@@ -111,7 +99,7 @@ impl World {
             network.connect(&pod.namespace, [10, 77, 1, last].into()).unwrap();
             pod
         });
-        Self { network, pods, neighbour, machine: Place::here() }
+        Self { network, pods, neighbour, machine: Place::of(netns::current()) }
     }
 
     /// Asserts that pods reach everything, and are reached.
