@@ -5,9 +5,8 @@ use quorate::Cluster;
 use quorate::agent::LogOptions;
 use quorate::kinds::{Event, Pod, Service};
 use quorate::resources::{Kind, PageRequest, decode_stored};
-use quorate_test_support::built;
+use quorate_test_support::{built, eventually};
 use std::net::Ipv4Addr;
-use std::time::Duration;
 
 /// A component that prints the addresses of the names in its arguments.
 const GUEST: &str = include_str!("../../../../../executors/wasm/tests/it/names.wat");
@@ -32,19 +31,6 @@ spec:
       args: [web, web.default, web.default.svc.cluster.local.]
 ";
 
-/// Waits until the node's DNS server answers. Pods that start earlier use that of the machine.
-async fn answers(cluster: &Cluster) -> bool {
-    let (clock, noted) =
-        (cluster.objects().seams().clock.clone(), cluster.nodes_dir().join("node-1/has-dns"));
-    for _ in 0..6000 {
-        if noted.exists() {
-            return true;
-        }
-        clock.sleep(Duration::from_millis(10)).await;
-    }
-    false
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_guest_finds_a_service_by_its_name() {
     let Some(shim) = low_ports().and_then(|()| built("quorate-shim")) else { return };
@@ -54,7 +40,9 @@ async fn a_guest_finds_a_service_by_its_name() {
     std::fs::write(&guest, wat::parse_str(GUEST).unwrap()).unwrap();
     let cluster = Cluster::builder().data_dir(dir.path().join("data")).agents(1).shim(shim);
     let cluster = cluster.start().await.unwrap();
-    assert!(answers(&cluster).await, "the node has no name server");
+    // Pods that start earlier use the DNS server of the machine.
+    let noted = cluster.nodes_dir().join("node-1/has-dns");
+    eventually("the node has a name server", async || noted.exists()).await;
 
     cluster.apply("web.yaml", SERVICE).await.unwrap();
     let address = cluster.until(TIMEOUT, |snapshot| {
@@ -71,18 +59,11 @@ async fn a_guest_finds_a_service_by_its_name() {
     let said = cluster.logs(&key("guest"), "main", &LogOptions::default()).await.unwrap();
     let found = format!("{:08x}\n", u32::from(address));
     assert_eq!(said, found.repeat(3));
-    let clock = cluster.objects().seams().clock.clone();
-    for attempt in 0.. {
-        let events = cluster
-            .objects()
-            .stored_page(PageRequest::new(Event::group_kind(), None))
-            .await
-            .unwrap();
-        if events.items.iter().any(|it| decode_stored(it).unwrap().body["reason"] == "Compiling") {
-            break;
-        }
-        assert!(attempt < 3000, "the pod has no event about its compilation");
-        clock.sleep(Duration::from_millis(10)).await;
-    }
+    let is_reported = async || {
+        let request = PageRequest::new(Event::group_kind(), None);
+        let events = cluster.objects().stored_page(request).await.unwrap();
+        events.items.iter().any(|it| decode_stored(it).unwrap().body["reason"] == "Compiling")
+    };
+    eventually("the pod has an event about its compilation", is_reported).await;
     cluster.shutdown().await.unwrap();
 }

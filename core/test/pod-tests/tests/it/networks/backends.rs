@@ -1,26 +1,20 @@
 //! Network backends: routes that lead into interfaces, and clusters whose nodes reach each other's pods by each
 //! backend, although the link between them drops unencrypted packets of pods.
 
-use super::cluster::{
-    PYTHON, SERVE, answers, cluster_ip, delete_workloads, pod, runtime, until_condition,
-};
-use super::machine::{Host, on_machine, run, until};
-use super::programs::ends_well;
-use super::shim::with_shim;
-use super::two_machines::{QUICK, link};
-use crate::{TIMEOUT, key};
-use quorate::client::JoinToken;
-use quorate::kinds::Pod;
-use quorate::{Backend, Cluster, ServeOptions, Worker};
+use super::blocking::BlockingCluster;
+use super::cluster::{PYTHON, SERVE, answers, pod};
+use super::machine::with_machine;
+use super::two_machines::TwoMachines;
+use crate::TIMEOUT;
+use quorate::Backend;
 use quorate_pod_network::{NextHop, PodNetwork, Subnet, Tunnel, WireGuard, WireGuardPeer};
-use quorate_test_support::{Need, require};
+use quorate_test_support::netns::{inside, neighbour, on_machine, run};
+use quorate_test_support::{Need, require, until};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
-use std::path::Path;
-use std::sync::mpsc::{Receiver, Sender, channel};
-use tokio::runtime::Runtime;
+use std::sync::mpsc::channel;
 
 fn range(node: u8) -> Subnet {
     Subnet::new([10, 77, node, 0].into(), 24)
@@ -93,32 +87,17 @@ fn require_wireguard<T>(result: Result<T, impl Display>) -> Option<T> {
     require(Need::Platform("WireGuard"), result)
 }
 
-/// A second machine. It sends a datagram from each address that it gets, with the address as content.
-fn sender(orders: &Receiver<Ipv4Addr>, done: &Sender<()>) {
-    // The first order says that the link exists.
-    orders.recv().unwrap();
-    run("ip address add 192.168.79.2/24 dev near");
-    run("ip address add 10.77.3.9/32 dev lo");
-    run("ip link set near up");
-    run("ip route add 10.77.1.0/24 via 192.168.79.1");
-    done.send(()).unwrap();
-    while let Ok(from) = orders.recv() {
-        let socket = UdpSocket::bind((from, 0)).unwrap();
-        socket.send_to(from.to_string().as_bytes(), "10.77.1.1:7000").unwrap();
-        done.send(()).unwrap();
-    }
-}
-
 #[test]
 fn spoofed_pod_addresses_are_dropped_with_an_encrypted_backend() {
     on_machine(|| {
-        let ((orders, ordered), (done, is_done)) = (channel(), channel());
-        let far = Host::run(move || sender(&ordered, &done)).unwrap();
-        let send = |from: [u8; 4]| {
-            orders.send(from.into()).unwrap();
-            is_done.recv().unwrap();
+        let far = neighbour("far", "192.168.79");
+        inside(&far, || run("ip address add 10.77.3.9/32 dev lo"));
+        inside(&far, || run("ip route add 10.77.1.0/24 via 192.168.79.1"));
+        // The content of a datagram is the address that it comes from.
+        let send = |from: &str| {
+            let socket = inside(&far, || UdpSocket::bind((from, 0)).unwrap());
+            socket.send_to(from.as_bytes(), "10.77.1.1:7000").unwrap();
         };
-        link(&far, [192, 168, 79, 1].into());
         // Turn off the kernel's own check of source addresses.
         for name in ["all", "far"] {
             std::fs::write(format!("/proc/sys/net/ipv4/conf/{name}/rp_filter"), "0").unwrap();
@@ -131,20 +110,17 @@ fn spoofed_pod_addresses_are_dropped_with_an_encrypted_backend() {
             let length = socket.recv(&mut text).unwrap();
             String::from_utf8_lossy(&text[..length]).into_owned()
         };
-        send([0; 4]);
         let closed = BTreeMap::from([(Subnet::new([10, 77, 0, 0].into(), 17), NextHop::Nowhere)]);
         for (ways, believed) in [(BTreeMap::new(), true), (closed, false), (BTreeMap::new(), true)]
         {
             network.set_routes(&ways).unwrap();
-            send([10, 77, 3, 9]);
-            send([192, 168, 79, 2]);
+            send("10.77.3.9");
+            send("192.168.79.2");
             if believed {
                 assert_eq!(hear(), "10.77.3.9");
             }
             assert_eq!(hear(), "192.168.79.2");
         }
-        drop(orders);
-        far.ended();
         network.close().unwrap();
         assert!(!run("nft list ruleset").contains("quorate-10-77"));
     });
@@ -189,16 +165,6 @@ for ip in sys.argv[1:]:
   while b := c.recv(65536): n += len(b)
   assert n > 0";
 
-/// An order for the second machine.
-enum Order {
-    /// Join a cluster.
-    Join(String, JoinToken),
-    /// Stop the agent, and start it again. Meanwhile a pod of that machine answers on the address of its Service.
-    Restart(SocketAddr, &'static str),
-    /// Check that the pod of this name answers on an address.
-    Hear(SocketAddr, &'static str),
-}
-
 /// Drops all packets on the link between the machines that come from a pod's address or go to one.
 fn forbid_plain(link: &str) {
     run("nft add table ip plain");
@@ -220,69 +186,18 @@ fn service(name: &str) -> String {
     )
 }
 
-fn second(dir: &Path, shim: &Path, way: &Backend, orders: &Receiver<Order>, done: &Sender<()>) {
-    let (runtime, mut worker, mut joined) = (runtime(), None, None);
-    let join = |(url, token): &(String, JoinToken)| {
-        let far = Worker::builder("far", dir).shim(shim).address([192, 168, 78, 2].into());
-        let far = far.network_backend(way.clone()).timing(QUICK);
-        runtime.block_on(far.join([url], token)).unwrap()
-    };
-    while let Ok(order) = orders.recv() {
-        match order {
-            Order::Join(url, token) => {
-                run("ip address add 192.168.78.2/24 dev near");
-                run("ip link set near up");
-                forbid_plain("near");
-                worker = Some(join(joined.insert((url, token))));
-            }
-            Order::Restart(service, name) => {
-                runtime.block_on(worker.take().unwrap().stop()).unwrap();
-                answers(service, &BTreeSet::from([name]));
-                worker = joined.as_ref().map(join);
-            }
-            Order::Hear(address, name) => answers(address, &BTreeSet::from([name])),
-        }
-        done.send(()).unwrap();
-    }
-    if let Some(worker) = worker {
-        runtime.block_on(worker.stop()).unwrap();
-    }
-}
-
-/// The address of a pod, once it runs.
-fn address(runtime: &Runtime, cluster: &Cluster, name: &str) -> Ipv4Addr {
-    let found = cluster.until(TIMEOUT, |snapshot| {
-        let pod = snapshot.get::<Pod>(&key(name))?;
-        let status = pod.status.clone()?;
-        let runs = status.phase.as_deref() == Some("Running");
-        status.pod_ip.filter(|_| runs)?.parse().ok()
-    });
-    runtime.block_on(found).unwrap_or_else(|| panic!("pod {name} runs"))
-}
-
 /// The first connection that a pod accepts: it runs some time before it listens.
 fn connect(pod: Ipv4Addr) -> TcpStream {
-    let mut stream = None;
-    until(&format!("{pod} listens"), || {
-        stream = TcpStream::connect((pod, 8080)).ok();
-        stream.is_some()
-    });
-    stream.unwrap()
+    until(&format!("{pod} listens"), || TcpStream::connect((pod, 8080)))
 }
 
 /// Checks that two nodes with these backends reach each other's pods, before and after their link was down. With
 /// `is_relayed`, neither can dial the other.
 fn reach_each_other(here: Backend, there: Backend, is_relayed: bool) {
-    with_shim(&[PYTHON], move |shim| {
-        let dir = tempfile::tempdir().unwrap();
-        let ((orders, ordered), (done, is_done)) = (channel(), channel());
-        let (far_dir, far_shim) = (dir.path().join("far"), shim.clone());
-        let far = Host::run(move || second(&far_dir, &far_shim, &there, &ordered, &done)).unwrap();
-        let order = |order| {
-            orders.send(order).unwrap();
-            is_done.recv().unwrap();
-        };
-        link(&far, [192, 168, 78, 1].into());
+    with_machine(&[PYTHON], move |machine| {
+        let machines = TwoMachines::unjoined(machine, machine.builder().network_backend(here));
+        let cluster = &machines.cluster;
+        machines.on_far(|| forbid_plain("eth0"));
         forbid_plain("far");
         if is_relayed {
             for chain in ["prerouting", "postrouting"] {
@@ -291,32 +206,23 @@ fn reach_each_other(here: Backend, there: Backend, is_relayed: bool) {
             }
         }
 
-        let runtime = runtime();
-        let api = ServeOptions::new("192.168.78.1:0").tls();
-        let cluster = Cluster::builder().data_dir(dir.path().join("data")).agents(1).shim(&shim);
-        let cluster = cluster.pod_networks(true).node_address([192, 168, 78, 1].into()).serve(api);
-        let cluster = cluster.network_backend(here).node_timing(QUICK);
-        let cluster = runtime.block_on(cluster.start()).unwrap();
-        let token = cluster.join_token().unwrap().clone();
-        order(Order::Join(cluster.api_url().unwrap().to_owned(), token));
-        let apply =
-            |manifest: &str| runtime.block_on(cluster.apply("pods.yaml", manifest)).unwrap();
+        let join = || machines.join(machines.worker("far").network_backend(there.clone()), None);
+        join().unwrap();
         let none: &[&str] = &[];
         let far_ones = [("c", "far", SERVE), ("bulk", "far", BULK), ("echo", "far", ECHO)];
         let placed = [&[("a", "node-1", SERVE)][..], &far_ones].concat();
         let pods = placed.iter().map(|(name, node, program)| pod(name, node, name, program, none));
-        apply(&pods.collect::<String>());
-        apply(&["a", "c"].map(service).concat());
-        let [a, c, bulk, echo] =
-            ["a", "c", "bulk", "echo"].map(|name| address(&runtime, &cluster, name));
-        let [to_a, to_c] = ["a", "c"].map(|name| cluster_ip(&cluster, name));
+        cluster.apply(&pods.collect::<String>());
+        cluster.apply(&["a", "c"].map(service).concat());
+        let [a, c, bulk, echo] = ["a", "c", "bulk", "echo"].map(|name| cluster.pod_ip(name));
+        let [to_a, to_c] = ["a", "c"].map(|name| cluster.cluster_ip(name));
 
         let hear_both = || {
             for at in [SocketAddr::from((c, 8080)), (to_c, 80).into()] {
-                answers(at, &BTreeSet::from(["c"]));
+                answers(at, &["c"]);
             }
             for at in [SocketAddr::from((a, 8080)), (to_a, 80).into()] {
-                order(Order::Hear(at, "a"));
+                machines.on_far(|| answers(at, &["a"]));
             }
         };
         hear_both();
@@ -335,15 +241,17 @@ fn reach_each_other(here: Backend, there: Backend, is_relayed: bool) {
             assert_eq!(&heard, text);
         };
         say(b"once");
-        order(Order::Restart((to_c, 80).into(), "c"));
+        machines.stop_worker();
+        machines.on_far(|| answers((to_c, 80).into(), &["c"]));
+        join().unwrap();
         say(b"more");
         // From pod to pod.
         let clients = [("from-here", "node-1", vec![c, bulk]), ("from-there", "far", vec![a])];
-        apply(
+        cluster.apply(
             &clients.clone().map(|(name, node, at)| pod(name, node, "client", ASK, &at)).concat(),
         );
         for (name, ..) in clients {
-            ends_well(&runtime, &cluster, name);
+            cluster.ends_well(name);
         }
 
         // Somebody deletes the interfaces between the nodes. They come back when one of the nodes changes.
@@ -356,15 +264,12 @@ fn reach_each_other(here: Backend, there: Backend, is_relayed: bool) {
             run(&format!("ip link delete {name}"));
         }
         run("ip link set far down");
-        until_condition(&runtime, &cluster, "Ready", false);
+        cluster.until_condition("Ready", false);
         run("ip link set far up");
         hear_both();
-        until_condition(&runtime, &cluster, "Ready", true);
+        cluster.until_condition("Ready", true);
 
-        delete_workloads(&runtime, &cluster);
-        drop(orders);
-        far.ended();
-        runtime.block_on(cluster.shutdown()).unwrap();
+        machines.stop();
         until("the agents' interface goes with them", || !run("ip link").contains("qtun-"));
         let links = run("ip link");
         assert!(!links.contains("quorate-") && !links.contains("qwg-"), "{links}");
@@ -384,12 +289,11 @@ fn a_server_relays_packets_between_nodes_that_cannot_dial_each_other() {
 #[test]
 fn wireguard_connects_nodes_or_is_reported_as_missing() {
     let (asked, told) = channel();
-    with_shim(&[], move |shim| {
-        let (dir, runtime) = (tempfile::tempdir().unwrap(), runtime());
-        let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
-        let cluster = cluster.pod_networks(true).network_backend(Backend::WireGuard);
-        if let Some(cluster) = require_wireguard(runtime.block_on(cluster.start())) {
-            runtime.block_on(cluster.shutdown()).unwrap();
+    with_machine(&[], move |machine| {
+        let builder = machine.builder().pod_networks(true).network_backend(Backend::WireGuard);
+        let started = BlockingCluster::start(&machine.runtime, builder);
+        if let Some(cluster) = require_wireguard(started) {
+            cluster.shutdown();
             asked.send(()).unwrap();
         }
     });

@@ -1,21 +1,20 @@
 //! A cluster on two machines with one link between them: the agents set up the routes between their pods.
 
-use super::machine::run;
+use super::blocking::BlockingCluster;
+use super::machine::with_machine;
 use super::policies::{POLICIES, TRY};
-use super::programs::ends_well;
-use super::shim::with_shim;
-use super::two_machines::{FAR, NEAR, Order, TwoMachines};
-use crate::{TIMEOUT, key};
-use quorate::Cluster;
-use quorate::kinds::{EndpointSlice, Ingress, Node, Pod, Service};
+use super::two_machines::{FAR, NEAR, TwoMachines};
+use crate::key;
+use quorate::kinds::{EndpointSlice, Ingress, Pod, Service};
 use quorate::reconcile::Snapshot;
 use quorate::types::{GroupKind, ObjectKey};
+use quorate_test_support::netns::run;
+use quorate_test_support::{tcp, until};
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
-use tokio::runtime::{Builder, Runtime};
 
 pub(crate) const PYTHON: &str = "/usr/bin/python3";
 
@@ -23,41 +22,6 @@ pub(crate) const PYTHON: &str = "/usr/bin/python3";
 pub(crate) const SERVE: &str = "import socket; s = socket.create_server((\"0.0.0.0\", 8080))\nwhile True: s.accept()[0].sendall(socket.gethostname().encode())";
 /// Connects to each address that it gets, and fails if one does not respond.
 pub(crate) const ASK: &str = "import socket, sys\nfor ip, port in (it.split(\":\") for it in sys.argv[1:]): assert socket.create_connection((ip, port), 10).recv(64)";
-
-pub(crate) fn runtime() -> Runtime {
-    Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap()
-}
-
-/// The cluster IP of a Service.
-pub(crate) fn cluster_ip(cluster: &Cluster, name: &str) -> Ipv4Addr {
-    let service = cluster.snapshot().get::<Service>(&key(name)).unwrap();
-    service.spec.as_ref().unwrap().cluster_ip.as_ref().unwrap().parse().unwrap()
-}
-
-/// Deletes all workloads, and waits until their pods are gone.
-pub(crate) fn delete_workloads(runtime: &Runtime, cluster: &Cluster) {
-    let kinds = [("apps", "Deployment"), ("apps", "StatefulSet"), ("", "Pod")];
-    for kind in kinds.map(|(group, kind)| GroupKind::new(group, kind)) {
-        let snapshot = cluster.snapshot();
-        for object in snapshot.objects(&kind).filter(|it| it.metadata.owner_references.is_empty()) {
-            let key = object.key();
-            runtime.block_on(cluster.objects().delete(&kind, &key, Default::default())).unwrap();
-        }
-    }
-    let gone = cluster.until(TIMEOUT, |all| (all.list::<Pod>().count() == 0).then_some(()));
-    runtime.block_on(gone).expect("all pods go");
-}
-
-/// Waits until a condition of the second machine's node is true, or is not.
-pub(crate) fn until_condition(runtime: &Runtime, cluster: &Cluster, type_: &str, holds: bool) {
-    let found = cluster.until(TIMEOUT, |snapshot| {
-        let far = snapshot.get::<Node>(&ObjectKey::cluster("far"))?;
-        let conditions = far.status.as_ref()?.conditions.clone()?;
-        let condition = conditions.into_iter().find(|it| it.type_ == type_)?;
-        ((condition.status == "True") == holds).then_some(())
-    });
-    runtime.block_on(found).unwrap_or_else(|| panic!("node far, {type_}: {holds}"));
-}
 
 /// A pod on a node that runs a Python program: once if it has arguments, otherwise forever.
 pub(crate) fn pod(
@@ -102,51 +66,31 @@ spec: {defaultBackend: {service: {name: pages, port: {number: 80}}}}
 
 /// The name of the pod that answers on an address.
 pub(crate) fn ask(address: SocketAddr) -> io::Result<String> {
-    let mut name = String::new();
-    TcpStream::connect(address)?.read_to_string(&mut name)?;
-    if name.is_empty() { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(name) }
+    tcp::exchange(address, "")
 }
 
 /// Connects to an address until all expected pods have answered.
-pub(crate) fn answers(address: SocketAddr, expected: &BTreeSet<&str>) {
+pub(crate) fn answers(address: SocketAddr, expected: &[&str]) {
     let mut heard = BTreeSet::new();
-    for _ in 0..2000 {
+    until(&format!("{expected:?} answer at {address}"), || {
         let mut name = String::new();
         let connected = TcpStream::connect_timeout(&address, Duration::from_secs(1));
         if connected.and_then(|mut pod| pod.read_to_string(&mut name)).is_ok() && !name.is_empty() {
             heard.insert(name);
         }
-        if heard.iter().map(String::as_str).collect::<BTreeSet<_>>() == *expected {
-            return;
-        }
-        pause();
-    }
-    panic!("at {address} only {heard:?} answer, of {expected:?}");
-}
-
-#[allow(clippy::disallowed_methods, reason = "pods become ready in their own time")]
-pub(crate) fn pause() {
-    std::thread::sleep(Duration::from_millis(20));
+        let all = heard.len() == expected.len() && expected.iter().all(|it| heard.contains(*it));
+        all.then_some(()).ok_or_else(|| format!("only {heard:?}"))
+    });
 }
 
 /// Sends requests to the Ingress of a machine until the pod of this name responds.
 fn page(machine: &str, name: &str) {
-    let ask = || -> io::Result<String> {
-        let mut answer = String::new();
-        let mut stream = TcpStream::connect((machine, 80))?;
-        stream.write_all(b"GET / HTTP/1.0\r\nHost: any.test\r\n\r\n")?;
-        stream.read_to_string(&mut answer)?;
-        Ok(answer)
-    };
-    let mut last = String::new();
-    for _ in 0..500 {
-        last = ask().unwrap_or_else(|error| error.to_string());
-        if last.contains(" 200 ") && last.ends_with(name) {
-            return;
+    until(&format!("{name} answers at {machine}"), || {
+        match tcp::exchange((machine, 80), "GET / HTTP/1.0\r\nHost: any.test\r\n\r\n") {
+            Ok(answer) if answer.contains(" 200 ") && answer.ends_with(name) => Ok(()),
+            other => Err(format!("{other:?}")),
         }
-        pause();
-    }
-    panic!("{machine} never answers, but {last}");
+    });
 }
 
 /// The ready pods behind the Service.
@@ -160,20 +104,18 @@ fn behind(snapshot: &Snapshot) -> BTreeSet<String> {
 
 #[test]
 fn pods_of_two_machines_answer_through_one_service_on_both() {
-    with_shim(&[PYTHON], |shim| {
-        let machines = TwoMachines::start(&shim);
-        let (cluster, runtime) = (&machines.cluster, &machines.runtime);
+    with_machine(&[PYTHON], |machine| {
+        let machines = TwoMachines::start(machine);
+        let cluster = &machines.cluster;
         let placed = [("a", "node-1"), ("b", "node-1"), ("c", "far"), ("d", "far")];
         let pods = placed.map(|(name, node)| pod(name, node, "web", SERVE, &[] as &[&str]));
-        let apply = |manifest: &str| runtime.block_on(cluster.apply("web.yaml", manifest)).unwrap();
-        apply(&format!("{WEB}{}", pods.concat()));
+        cluster.apply(&format!("{WEB}{}", pods.concat()));
         let web = ObjectKey::namespaced("default", "web");
         let service = cluster.snapshot().get::<Service>(&web).unwrap().spec.clone().unwrap();
         let address: IpAddr = service.cluster_ip.unwrap().parse().unwrap();
         let opened = service.ports.unwrap()[0].node_port.unwrap();
-        let names = BTreeSet::from(["a", "b", "c", "d"]);
-        answers((address, 80).into(), &names);
-        machines.order(Order::Hear((address, 80).into(), names.clone()));
+        let names = ["a", "b", "c", "d"];
+        machines.both_hear((address, 80).into(), &names);
         let opened = SocketAddr::from((FAR, u16::try_from(opened).unwrap()));
         answers(opened, &names);
 
@@ -185,24 +127,23 @@ fn pods_of_two_machines_answer_through_one_service_on_both() {
             asked.push(format!("{ip}:8080"));
         }
         let end_well = |clients: [(&str, String); 2]| {
-            apply(&clients.each_ref().map(|(_, pod)| pod.as_str()).concat());
+            cluster.apply(&clients.each_ref().map(|(_, pod)| pod.as_str()).concat());
             for (name, _) in clients {
-                ends_well(runtime, cluster, name);
+                cluster.ends_well(name);
             }
         };
         let clients = [("from-here", "node-1"), ("from-there", "far")];
         end_well(clients.map(|(name, node)| (name, pod(name, node, "client", ASK, &asked))));
 
         // The second machine's node serves Ingresses as the first one's does.
-        apply(&format!("{PAGES}{}", pod("page", "far", "page", PAGE, &[] as &[&str])));
-        for machine in [NEAR, FAR].map(|address| address.to_string()) {
-            let reached = cluster.until(TIMEOUT, |snapshot| {
+        cluster.apply(&format!("{PAGES}{}", pod("page", "far", "page", PAGE, &[] as &[&str])));
+        for host in [NEAR, FAR].map(|address| address.to_string()) {
+            cluster.wait_for(&host, |snapshot| {
                 let pages = snapshot.get::<Ingress>(&key("pages"))?;
                 let status = pages.object.pointer("/status")?.to_string();
-                status.contains(&machine).then_some(())
+                status.contains(&host).then_some(())
             });
-            runtime.block_on(reached).expect(&machine);
-            page(&machine, "page");
+            page(&host, "page");
         }
 
         // Without the link, only the pods of this machine stay behind the Service. When it is back, so are the others.
@@ -210,15 +151,13 @@ fn pods_of_two_machines_answer_through_one_service_on_both() {
             run(&format!("ip link set far {state}"));
             let expected: BTreeSet<String> =
                 expected.iter().map(|name| (*name).to_owned()).collect();
-            let changed = cluster.until(TIMEOUT, |it| (behind(it) == expected).then_some(()));
-            runtime.block_on(changed).unwrap_or_else(|| panic!("link {state}: {expected:?}"));
+            cluster.wait_for(&format!("link {state}"), |it| (behind(it) == expected).then_some(()));
         }
-        answers((address, 80).into(), &names);
-        machines.order(Order::Hear((address, 80).into(), names));
+        machines.both_hear((address, 80).into(), &names);
 
         // The second machine's node enforces policies, too.
-        apply(POLICIES);
-        until_condition(runtime, cluster, "NetworkPolicyEnforced", true);
+        cluster.apply(POLICIES);
+        cluster.until_condition("NetworkPolicyEnforced", true);
         let far_pod = &asked[3];
         end_well([
             ("friend", pod("friend", "node-1", "friend", TRY, &[format!("{far_pod}:yes")])),
@@ -230,25 +169,20 @@ fn pods_of_two_machines_answer_through_one_service_on_both() {
 }
 
 /// The addresses of the Service and of its pod, once the pod runs after this many restarts.
-fn addresses(runtime: &Runtime, cluster: &Cluster, restarts: i32) -> (Ipv4Addr, Ipv4Addr) {
-    let found = cluster.until(TIMEOUT, |snapshot| {
+fn addresses(cluster: &BlockingCluster, restarts: i32) -> (Ipv4Addr, Ipv4Addr) {
+    cluster.wait_for("the pod runs", |snapshot| {
         let service = snapshot.get::<Service>(&key("web"))?.spec.as_ref()?.cluster_ip.clone()?;
         let status = snapshot.get::<Pod>(&key("a"))?.status.clone()?;
         let container = status.container_statuses?.into_iter().next()?;
         let runs = container.ready && container.restart_count == restarts;
         Some((service.parse().ok()?, status.pod_ip.filter(|_| runs)?.parse().ok()?))
-    });
-    runtime.block_on(found).expect("the pod runs")
+    })
 }
 
 #[test]
 fn a_cluster_is_switched_over_and_back_with_its_objects() {
-    with_shim(&[PYTHON], |shim| {
-        let (dir, runtime) = (tempfile::tempdir().unwrap(), runtime());
-        let start = |own| {
-            let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
-            runtime.block_on(cluster.pod_networks(own).start()).unwrap()
-        };
+    with_machine(&[PYTHON], |machine| {
+        let start = |own| machine.start(machine.builder().pod_networks(own));
         // All private ranges are taken: pods share the machine's network, and an event says so.
         run("ip link add other type bridge");
         for net in ["10.0.0.1/8", "172.16.0.1/12", "100.64.0.1/10"] {
@@ -257,36 +191,35 @@ fn a_cluster_is_switched_over_and_back_with_its_objects() {
         run("ip link set other up");
         let cluster = start(true);
         let web = format!("{WEB}{}", pod("a", "node-1", "web", SERVE, &[] as &[&str]));
-        runtime.block_on(cluster.apply("web.yaml", &web)).unwrap();
-        let shared = addresses(&runtime, &cluster, 0);
+        cluster.apply(&web);
+        let shared = addresses(&cluster, 0);
         assert!(shared.0.is_loopback() && shared.1.is_loopback(), "{shared:?}");
-        let told = cluster.until(TIMEOUT, |snapshot| {
+        let told = cluster.wait_for("an event of the pod says why", |snapshot| {
             let mut events = snapshot.objects(&GroupKind::new("", "Event"));
             events.find(|event| event.pointer("/reason").is_some_and(|it| it == "SharedNetwork"))
         });
-        let told = runtime.block_on(told).expect("an event of the pod says why");
         assert!(told.pointer("/message").unwrap().to_string().contains("other"), "{told:?}");
-        runtime.block_on(cluster.shutdown()).unwrap();
+        cluster.shutdown();
 
         run("ip link delete other");
         let moved = |(service, pod): (Ipv4Addr, Ipv4Addr)| {
             [service, pod].map(|ip| Ipv4Addr::from_bits(ip.to_bits() & 0xff_ffff | 10 << 24))
         };
         let cluster = start(true);
-        let own = addresses(&runtime, &cluster, 1);
+        let own = addresses(&cluster, 1);
         assert_eq!([own.0, own.1], moved(shared), "at the same places");
-        answers((own.0, 80).into(), &BTreeSet::from(["a"]));
-        runtime.block_on(cluster.shutdown()).unwrap();
+        answers((own.0, 80).into(), &["a"]);
+        cluster.shutdown();
         assert!(run("ip link").contains("quorate-"), "pods go on without their agent");
         let cluster = start(true);
-        assert_eq!(addresses(&runtime, &cluster, 1), own, "and are found again");
-        answers((own.0, 80).into(), &BTreeSet::from(["a"]));
-        runtime.block_on(cluster.shutdown()).unwrap();
+        assert_eq!(addresses(&cluster, 1), own, "and are found again");
+        answers((own.0, 80).into(), &["a"]);
+        cluster.shutdown();
 
         let cluster = start(false);
-        assert_eq!(addresses(&runtime, &cluster, 2), shared);
-        answers((shared.0, 80).into(), &BTreeSet::from(["a"]));
-        delete_workloads(&runtime, &cluster);
-        runtime.block_on(cluster.shutdown()).unwrap();
+        assert_eq!(addresses(&cluster, 2), shared);
+        answers((shared.0, 80).into(), &["a"]);
+        cluster.delete_workloads();
+        cluster.shutdown();
     });
 }

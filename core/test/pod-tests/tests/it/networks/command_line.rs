@@ -1,21 +1,16 @@
 //! Two machines set up by hand: `mini-kube` on each of them, `kubectl`, and nothing else.
 
 use super::cluster::{PYTHON, SERVE, answers, pod};
-use super::machine::{Host, run, until};
-use super::shim::with_shim;
-use super::two_machines::link;
-use quorate_test_support::built;
-use std::collections::BTreeSet;
+use super::machine::with_machine;
+use super::two_machines::{FAR, NEAR, far_machine};
+use quorate_test_support::netns::inside;
+use quorate_test_support::process::Process;
+use quorate_test_support::{built, until};
 use std::fs;
-use std::io::{BufRead, BufReader};
-use std::net::Ipv4Addr;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::process::{Command, Stdio};
 
 const KUBECTL: &str = "/usr/bin/kubectl";
-const NEAR: Ipv4Addr = Ipv4Addr::new(192, 168, 80, 1);
-const FAR: Ipv4Addr = Ipv4Addr::new(192, 168, 80, 2);
 /// One pod for each machine.
 const PODS: [&str; 2] = ["a", "b"];
 
@@ -44,34 +39,6 @@ metadata: {name: open}
 spec: {podSelector: {}, policyTypes: [Ingress], ingress: [{}]}
 ";
 
-/// A process that is killed when this value is dropped.
-struct Program(Child);
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-/// The second machine. It receives the URL of the API first, and then the address of the Service.
-fn second(program: &Path, token: &Path, told: &Receiver<String>, heard: &Sender<()>) {
-    let server = told.recv().unwrap();
-    run(&format!("ip address add {FAR}/24 dev near"));
-    run("ip link set near up");
-    let mut agent = Command::new(program);
-    agent.args(["agent", "--server", &server, "--token-file"]).arg(token);
-    agent.args(["--name", "far", "--address", &FAR.to_string()]);
-    // The agent keeps its data in its working directory.
-    agent.current_dir(token.parent().unwrap().parent().unwrap()).stdout(Stdio::null());
-    let _agent = Program(agent.spawn().unwrap());
-    let service = told.recv().unwrap();
-    answers(service.parse().unwrap(), &PODS.into());
-    heard.send(()).unwrap();
-    // Wait until its pods are deleted.
-    let _ = told.recv();
-}
-
 /// The output of kubectl; the error contains what it prints to stderr.
 fn kubectl(dir: &Path, line: &str) -> Result<String, String> {
     let mut command = Command::new(KUBECTL);
@@ -84,24 +51,23 @@ fn kubectl(dir: &Path, line: &str) -> Result<String, String> {
 #[test]
 fn a_second_machine_joins_with_a_token_a_name_and_an_address() {
     let Some(program) = built("mini-kube") else { return };
-    with_shim(&[PYTHON, KUBECTL], move |_| {
-        let temporary = tempfile::tempdir().unwrap();
-        let dir = temporary.path();
-        let (data, (tell, told), (hear, heard)) = (dir.join("data"), channel(), channel());
-        let (there, token) = (program.clone(), data.join("join-token"));
-        let far = Host::run(move || second(&there, &token, &told, &hear)).unwrap();
-        link(&far, NEAR);
+    with_machine(&[PYTHON, KUBECTL], move |machine| {
+        let (dir, far) = (machine.dir.path(), far_machine());
+        let data = dir.join("data");
 
         let mut server = Command::new(&program);
         server.args(["dev", "--tls", "--listen", &format!("{NEAR}:6443")]);
         server.args(["--node-address", &NEAR.to_string(), "--data-dir"]).arg(&data);
-        let mut server = Program(server.stdout(Stdio::piped()).spawn().unwrap());
-        let mut lines = BufReader::new(server.0.stdout.take().unwrap()).lines();
+        let mut server = Process::spawn(server.stdout(Stdio::piped()));
+        let mut lines = server.lines();
         let url = lines.find_map(|line| {
-            let line = line.unwrap();
             Some(line.strip_prefix("mini-kube serves ")?.split(' ').next()?.to_owned())
         });
-        tell.send(url.expect("it says where it serves")).unwrap();
+        let mut agent = Command::new(&program);
+        agent.args(["agent", "--server", &url.expect("it says where it serves"), "--token-file"]);
+        agent.arg(data.join("join-token")).args(["--name", "far", "--address", &FAR.to_string()]);
+        // The agent keeps its data in its working directory.
+        let _agent = inside(&far, || Process::spawn(agent.current_dir(dir).stdout(Stdio::null())));
 
         let ask = |line: &str| kubectl(dir, line);
         until("the second machine has joined", || ask("get node far").is_ok());
@@ -117,11 +83,8 @@ fn a_second_machine_joins_with_a_token_a_name_and_an_address() {
         ask(&format!("apply -f {}", folder.display())).unwrap();
         let address = ask("get service web -o jsonpath={.spec.clusterIP}").unwrap();
         let service = format!("{address}:80");
-        answers(service.parse().unwrap(), &BTreeSet::from(PODS));
-        tell.send(service).unwrap();
-        heard.recv().expect("the second machine reaches both, too");
+        answers(service.parse().unwrap(), &PODS);
+        inside(&far, || answers(service.parse().unwrap(), &PODS));
         ask("delete pods --all --timeout=60s").unwrap();
-        drop(tell);
-        far.ended();
     });
 }

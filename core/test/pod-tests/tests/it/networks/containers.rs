@@ -1,12 +1,12 @@
 //! The tests of `programs` with containers. Their images consist of programs of this machine: nothing is downloaded.
 
-use super::cluster::{PYTHON, runtime};
+use super::blocking::BlockingCluster;
+use super::cluster::PYTHON;
+use super::machine::with_machine;
 use super::programs::{
-    CACHE, NGINX, POSTGRES, REDIS, REDIS_CLIENT, WEB, database, ends_well, finds_its_primary,
-    keeps_its_data, meet, on_cluster, share_a_node,
+    CACHE, NGINX, POSTGRES, REDIS, REDIS_CLIENT, WEB, database, finds_its_primary, keeps_its_data,
+    meet, share_a_node,
 };
-use super::shim::with_shim;
-use quorate::Cluster;
 use quorate::docker::{DockerExecutor, DockerOptions};
 use quorate::executor::{Executor, Health};
 use quorate::seams::Seams;
@@ -16,7 +16,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use tokio::runtime::Runtime;
 
 /// The socket of the Docker Engine in `DOCKER_HOST`, or the default one.
 fn engine() -> PathBuf {
@@ -71,10 +70,10 @@ fn in_containers(manifest: &str, programs: &[&str], image: &str) -> String {
 fn with_image(
     name: &'static str,
     (programs, files): (&'static [&str], &'static [&str]),
-    test: impl FnOnce(&Runtime, &Cluster, &str) + Send + 'static,
+    test: impl FnOnce(&BlockingCluster, &str) + Send + 'static,
 ) {
-    with_shim(&[programs, files].concat(), move |shim| {
-        let (dir, runtime) = (tempfile::tempdir().unwrap(), runtime());
+    with_machine(&[programs, files].concat(), move |machine| {
+        let (dir, runtime) = (tempfile::tempdir().unwrap(), &machine.runtime);
         let mut options = DockerOptions::new(name, dir.path().join("notes"));
         options.socket = engine();
         let connected = DockerExecutor::connect(options, Seams::system());
@@ -88,8 +87,7 @@ fn with_image(
         let rootfs = archive(programs, files);
         let entry = ["/bin/sh".to_owned()];
         runtime.block_on(executor.import(rootfs.into(), &image, &entry)).unwrap();
-        let set = |builder: quorate::ClusterBuilder| builder.shim(&shim).docker(engine());
-        on_cluster(&runtime, set, |cluster| test(&runtime, cluster, &image));
+        machine.run(machine.builder().docker(engine()), |cluster| test(cluster, &image));
         runtime.block_on(executor.remove_image(&image)).unwrap();
     });
 }
@@ -97,12 +95,12 @@ fn with_image(
 #[test]
 fn containers_that_listen_at_the_same_port_are_found_by_name() {
     let files = &["/usr/lib/python3.11"];
-    with_image("python", (&[PYTHON, "/bin/sh"], files), |runtime, cluster, image| {
+    with_image("python", (&[PYTHON, "/bin/sh"], files), |cluster, image| {
         let python = |program: &str| {
             let command = [PYTHON, "-c", program];
             format!("{{name: main, image: '{image}', command: {command:?}}}")
         };
-        meet(runtime, cluster, "docker", python);
+        meet(cluster, "docker", python);
     });
 }
 
@@ -118,26 +116,26 @@ fn postgresql_in_a_container_has_its_data_after_it_was_killed() {
         // For the test, not for the image.
         "/usr/bin/psql",
     ];
-    with_image("postgres", (PROGRAMS, FILES), |runtime, cluster, image| {
+    with_image("postgres", (PROGRAMS, FILES), |cluster, image| {
         let postgres = format!("{POSTGRES}/postgres");
         let manifest = in_containers(&database(), &["/bin/sh", &postgres], image);
-        keeps_its_data(runtime, cluster, &manifest);
+        keeps_its_data(cluster, &manifest);
     });
 }
 
 #[test]
 fn three_containers_with_nginx_share_a_node() {
     const FILES: &[&str] = &["/etc/nginx", "/etc/passwd", "/etc/group", "/var/lib/nginx"];
-    with_image("nginx", (&[NGINX, "/bin/sh"], FILES), |runtime, cluster, image| {
-        share_a_node(runtime, cluster, &in_containers(WEB, &[NGINX], image));
+    with_image("nginx", (&[NGINX, "/bin/sh"], FILES), |cluster, image| {
+        share_a_node(cluster, &in_containers(WEB, &[NGINX], image));
     });
 }
 
 #[test]
 fn a_container_with_redis_finds_its_primary_by_name() {
     // The client is for the test, not for the image.
-    with_image("redis", (&[REDIS, "/bin/sh"], &[REDIS_CLIENT]), |runtime, cluster, image| {
-        finds_its_primary(runtime, cluster, &in_containers(CACHE, &[REDIS], image));
+    with_image("redis", (&[REDIS, "/bin/sh"], &[REDIS_CLIENT]), |cluster, image| {
+        finds_its_primary(cluster, &in_containers(CACHE, &[REDIS], image));
     });
 }
 
@@ -150,7 +148,7 @@ fn containers_share_processes_and_have_their_sysctls() {
         test $(cat /proc/sys/net/ipv4/tcp_fin_timeout) = 17
         grep -q 'echo [o]ne' /proc/[0-9]*/cmdline";
     const PROGRAMS: &[&str] = &["/bin/sh", "/bin/cat", "/bin/grep", "/bin/sleep"];
-    with_image("shared", (PROGRAMS, &[]), |runtime, cluster, image| {
+    with_image("shared", (PROGRAMS, &[]), |cluster, image| {
         let containers = [("waits", WAITS), ("checks", CHECKS)].map(
             |(name, script)| json!({"name": name, "image": image, "command": ["/bin/sh", "-ec", script]}),
         );
@@ -162,7 +160,7 @@ fn containers_share_processes_and_have_their_sysctls() {
         });
         let pod =
             json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "both"}, "spec": spec});
-        runtime.block_on(cluster.apply("pod.json", &pod.to_string())).unwrap();
-        ends_well(runtime, cluster, "both");
+        cluster.apply(&pod.to_string());
+        cluster.ends_well("both");
     });
 }

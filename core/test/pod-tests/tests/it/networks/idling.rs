@@ -1,14 +1,14 @@
 //! A Deployment that is scaled to zero, and the connections that wake it.
 
-use super::cluster::{PAGE, PAGES, PYTHON, cluster_ip};
-use super::machine::until;
-use super::programs::{POSTGRES, database, service, with_cluster};
-use super::shim::with_shim;
-use super::two_machines::{FAR, NEAR, Order, TwoMachines};
-use crate::{TIMEOUT, key};
+use super::cluster::{PAGE, PAGES, PYTHON};
+use super::machine::{with_cluster, with_machine};
+use super::programs::{POSTGRES, database};
+use super::two_machines::{FAR, NEAR, TwoMachines};
+use crate::key;
 use quorate::kinds::idling::Idling;
 use quorate::kinds::{Deployment, Pod, Service};
 use quorate::reconcile::Snapshot;
+use quorate_test_support::until;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::process::Command;
@@ -56,23 +56,23 @@ fn has_no_pods(all: &Snapshot) -> bool {
 
 #[test]
 fn no_connection_is_lost_at_any_step_towards_zero() {
-    with_shim(&[PYTHON], |shim| {
-        let machines = TwoMachines::start(&shim);
-        let (cluster, runtime) = (&machines.cluster, &machines.runtime);
-        runtime.block_on(cluster.apply("page.yaml", &format!("{PAGES}{}", deployment()))).unwrap();
-        let service = cluster_ip(cluster, "pages");
+    with_machine(&[PYTHON], |machine| {
+        let machines = TwoMachines::start(machine);
+        let cluster = &machines.cluster;
+        cluster.apply(&format!("{PAGES}{}", deployment()));
+        let service = cluster.cluster_ip("pages");
         for address in [NEAR, FAR, service] {
             until("the proxy listens", || get(address, 1).is_ok());
         }
         let wait = |step: fn(&Snapshot) -> bool| {
-            runtime.block_on(cluster.until(TIMEOUT, |all| step(all).then_some(()))).unwrap();
+            cluster.wait_for("the next step", |all| step(all).then_some(()));
         };
         wait(holds_connections);
         get(NEAR, 1).unwrap();
         wait(has_no_pods);
         get(service, 1000).unwrap();
         wait(is_scaled_to_zero);
-        machines.order(Order::With(Box::new(move |_, _, _| get(service, 1).unwrap())));
+        machines.on_far(|| get(service, 1).unwrap());
         for ingress in [NEAR, FAR] {
             wait(has_no_pods);
             get(ingress, 50).unwrap();
@@ -110,9 +110,9 @@ fn idling_database() -> String {
 
 #[test]
 fn postgresql_keeps_every_acknowledged_row_if_it_is_woken_while_it_stops() {
-    with_cluster(&[&format!("{POSTGRES}/postgres"), "/usr/bin/psql"], |runtime, cluster| {
-        runtime.block_on(cluster.apply("db.yaml", &idling_database())).unwrap();
-        let address = service(runtime, cluster, "db", 1);
+    with_cluster(&[&format!("{POSTGRES}/postgres"), "/usr/bin/psql"], |cluster| {
+        cluster.apply(&idling_database());
+        let address = cluster.service("db", 1);
         // PostgreSQL listens before it accepts sessions, and says so.
         let sql = |text: &str| {
             let mut psql = Command::new("/usr/bin/psql");
@@ -127,11 +127,11 @@ fn postgresql_keeps_every_acknowledged_row_if_it_is_woken_while_it_stops() {
                 let replicas = all.get::<Deployment>(&key("db")).unwrap().spec.replicas;
                 replicas == Some(0) && all.list::<Pod>().all(|pod| pod.metadata().is_deleting())
             };
-            runtime.block_on(cluster.until(TIMEOUT, |all| is_asleep(all).then_some(()))).unwrap();
+            cluster.wait_for("it falls asleep", |all| is_asleep(all).then_some(()));
         };
         until("the table exists", || sql("create table t (n int)").is_some());
         let (_, mut updates) = cluster.cache().subscribe();
-        let two_pods = runtime.spawn(async move {
+        let two_pods = cluster.runtime.spawn(async move {
             while updates.next().await.is_some_and(|it| it.snapshot.list::<Pod>().count() < 2) {}
         });
         falls_asleep();

@@ -1,12 +1,9 @@
 //! A cluster on a machine whose own programs listen on the ports of DNS and of the API.
 
-use super::cluster::{PYTHON, delete_workloads, pod, runtime};
-use super::machine::run;
-use super::programs::ends_well;
-use super::shim::with_shim;
-use crate::TIMEOUT;
-use quorate::Cluster;
+use super::cluster::{PYTHON, pod};
+use super::machine::with_machine;
 use quorate::types::GroupKind;
+use quorate_test_support::netns::run;
 use std::net::{TcpListener, UdpSocket};
 
 /// Succeeds as soon as the API answers at a name, with a certificate for that name.
@@ -25,39 +22,35 @@ fn servers() -> (UdpSocket, [TcpListener; 2]) {
 
 #[test]
 fn pods_find_the_api_beside_servers_on_its_ports_whichever_starts_first() {
-    with_shim(&[PYTHON], |shim| {
-        let (dir, runtime) = (tempfile::tempdir().unwrap(), runtime());
+    with_machine(&[PYTHON], |machine| {
         let early = servers();
-        let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
-        let cluster = runtime.block_on(cluster.pod_networks(true).start()).unwrap();
-        let api = runtime.block_on(cluster.serve_pods()).unwrap();
+        let cluster = machine.start(machine.builder().pod_networks(true));
+        let api = cluster.runtime.block_on(cluster.serve_pods()).unwrap();
         let call = |name: &str| {
             let manifest = pod(name, "node-1", name, CALL_API, &["kubernetes.default"]);
-            runtime.block_on(cluster.apply("pod.yaml", &manifest)).unwrap();
-            ends_well(&runtime, &cluster, name);
+            cluster.apply(&manifest);
+            cluster.ends_well(name);
         };
         call("first");
         drop(early);
         call("second");
         let _late = servers();
 
-        delete_workloads(&runtime, &cluster);
+        cluster.delete_workloads();
         drop(api);
-        runtime.block_on(cluster.shutdown()).unwrap();
+        cluster.shutdown();
         assert!(!run("nft list ruleset").contains("-dns-"));
     });
 }
 
 #[test]
 fn a_pod_that_has_ended_does_not_keep_the_network_after_a_shutdown() {
-    with_shim(&[PYTHON], |shim| {
-        let (dir, runtime) = (tempfile::tempdir().unwrap(), runtime());
-        let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
-        let cluster = runtime.block_on(cluster.pod_networks(true).start()).unwrap();
+    with_machine(&[PYTHON], |machine| {
+        let cluster = machine.start(machine.builder().pod_networks(true));
         let manifest = pod("job", "node-1", "job", "pass", &["once"]);
-        runtime.block_on(cluster.apply("pod.yaml", &manifest)).unwrap();
-        ends_well(&runtime, &cluster, "job");
-        runtime.block_on(cluster.shutdown()).unwrap();
+        cluster.apply(&manifest);
+        cluster.ends_well("job");
+        cluster.shutdown();
         assert!(!run("nft list ruleset").contains("-dns-"));
         assert!(!run("ip link").contains("quorate-"));
     });
@@ -65,18 +58,16 @@ fn a_pod_that_has_ended_does_not_keep_the_network_after_a_shutdown() {
 
 #[test]
 fn with_a_shared_network_a_taken_dns_port_is_an_event_of_the_node() {
-    with_shim(&[], |shim| {
-        let (dir, runtime, _servers) = (tempfile::tempdir().unwrap(), runtime(), servers());
-        let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
-        let cluster = runtime.block_on(cluster.start()).unwrap();
-        let told = cluster.until(TIMEOUT, |snapshot| {
+    with_machine(&[], |machine| {
+        let _servers = servers();
+        let cluster = machine.start(machine.builder());
+        cluster.wait_for("the node has an event", |snapshot| {
             let mut events = snapshot.objects(&GroupKind::new("", "Event"));
             events.find(|event| {
                 let is = |field, text: &str| event.pointer(field).is_some_and(|it| it == text);
                 is("/reason", "AddressUnavailable") && is("/involvedObject/name", "node-1")
             })
         });
-        runtime.block_on(told).expect("the node has an event");
-        runtime.block_on(cluster.shutdown()).unwrap();
+        cluster.shutdown();
     });
 }

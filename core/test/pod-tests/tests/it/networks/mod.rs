@@ -2,11 +2,13 @@
 //! two. Each machine is a network namespace too, so this machine's network is not touched.
 
 mod backends;
+mod blocking;
 mod cluster;
 mod command_line;
 mod containers;
 mod firewalls;
 mod idling;
+mod machine;
 mod machine_ports;
 mod network_check;
 mod pods;
@@ -16,8 +18,5 @@ mod programs;
 mod ranges;
 mod restarts;
 mod rolling;
-mod shim;
 mod two_machines;
 mod volumes;
-
-use quorate_test_support::netns as machine;

@@ -1,17 +1,16 @@
 //! A node finds out that the network of its pods does not work, says why, and gets no pods meanwhile.
 
-use super::cluster::runtime;
-use super::machine::run;
-use super::shim::with_shim;
-use super::two_machines::{Order, QUICK, TwoMachines};
+use super::blocking::BlockingCluster;
+use super::machine::with_machine;
+use super::two_machines::{QUICK, TwoMachines};
 use crate::TIMEOUT;
+use quorate::ServeOptions;
 use quorate::kinds::Node;
 use quorate::reconcile::Snapshot;
 use quorate::types::ObjectKey;
-use quorate::{Cluster, ServeOptions};
+use quorate_test_support::netns::run;
 use quorate_test_support::{Need, require};
 use std::process::Command;
-use tokio::runtime::Runtime;
 
 const PASSED: &str = "NetworkCheckPassed";
 const UNAVAILABLE: &str = "NetworkUnavailable";
@@ -49,8 +48,8 @@ fn is_tainted(snapshot: &Snapshot, node: &str) -> bool {
 }
 
 /// Waits until a node has this reason and the taint that follows from it. Returns the message.
-fn until_reason(runtime: &Runtime, cluster: &Cluster, node: &str, wanted: &str) -> String {
-    let found = runtime.block_on(cluster.until(TIMEOUT, |snapshot| {
+fn until_reason(cluster: &BlockingCluster, node: &str, wanted: &str) -> String {
+    let found = cluster.runtime.block_on(cluster.until(TIMEOUT, |snapshot| {
         let (reason, message) = condition(snapshot, node, UNAVAILABLE)?;
         (reason == wanted && is_tainted(snapshot, node) == (wanted != PASSED)).then_some(message)
     }));
@@ -61,23 +60,21 @@ fn until_reason(runtime: &Runtime, cluster: &Cluster, node: &str, wanted: &str) 
 #[test]
 fn a_node_whose_pods_lack_dns_or_services_is_tainted_until_they_work() {
     let Some(()) = nft() else { return };
-    with_shim(&[], |shim| {
-        let (dir, runtime) = (tempfile::tempdir().unwrap(), runtime());
+    with_machine(&[], |machine| {
         let start = |own_networks| {
-            let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
-            let cluster = cluster.pod_networks(own_networks).node_timing(QUICK);
-            runtime.block_on(cluster.serve(ServeOptions::new("127.0.0.1:0")).start()).unwrap()
+            let builder = machine.builder().pod_networks(own_networks).node_timing(QUICK);
+            machine.start(builder.serve(ServeOptions::new("127.0.0.1:0")))
         };
         block("prerouting", "udp dport 53 reject");
         let cluster = start(true);
-        runtime.block_on(cluster.apply("policy.yaml", EGRESS_POLICY)).unwrap();
-        let message = until_reason(&runtime, &cluster, "node-1", "DNSUnreachable");
+        cluster.apply(EGRESS_POLICY);
+        let message = until_reason(&cluster, "node-1", "DNSUnreachable");
         assert!(message.contains(":53") && message.contains("firewall"), "{message}");
         mend();
-        until_reason(&runtime, &cluster, "node-1", PASSED);
+        until_reason(&cluster, "node-1", PASSED);
         block("prerouting", "tcp dport 443 drop");
-        until_reason(&runtime, &cluster, "node-1", "ServicesUnreachable");
-        runtime.block_on(cluster.shutdown()).unwrap();
+        until_reason(&cluster, "node-1", "ServicesUnreachable");
+        cluster.shutdown();
         assert!(!run("ip link").contains("master"), "the check leaves no interface");
 
         // A node that is no longer checked does not keep its last result.
@@ -86,17 +83,17 @@ fn a_node_whose_pods_lack_dns_or_services_is_tainted_until_they_work() {
             (condition(it, "node-1", UNAVAILABLE).is_none() && !is_tainted(it, "node-1"))
                 .then_some(())
         };
-        runtime.block_on(cluster.until(TIMEOUT, is_clear)).expect("the taint goes");
-        runtime.block_on(cluster.shutdown()).unwrap();
+        cluster.wait_for("the taint goes", is_clear);
+        cluster.shutdown();
     });
 }
 
 #[test]
 fn a_network_that_drops_packets_of_pods_taints_only_the_younger_node() {
     let Some(()) = nft() else { return };
-    with_shim(&[], |shim| {
-        let machines = TwoMachines::start(&shim);
-        let (cluster, runtime) = (&machines.cluster, &machines.runtime);
+    with_machine(&[], |machine| {
+        let machines = TwoMachines::start(machine);
+        let cluster = &machines.cluster;
         // As a cloud does with addresses that are not those of its machines.
         block("prerouting", "iifname far ip saddr != 192.168.77.0/24 drop");
         let created = |node| {
@@ -106,15 +103,14 @@ fn a_network_that_drops_packets_of_pods_taints_only_the_younger_node() {
         let mut nodes = ["node-1", "far"];
         nodes.sort_by_key(|node| (created(*node), *node));
         let [older, younger] = nodes;
-        let message = until_reason(runtime, cluster, younger, "NodesUnreachable");
+        let message = until_reason(cluster, younger, "NodesUnreachable");
         assert!(message.contains(older) && message.contains("wireguard"), "{message}");
-        let told = cluster.until(TIMEOUT, |snapshot| {
+        cluster.wait_for("the other node names it", |snapshot| {
             condition(snapshot, older, "PodsReachOtherNodes").filter(|it| it.1.contains(younger))
         });
-        runtime.block_on(told).expect("the other node names it");
         assert!(!is_tainted(&cluster.snapshot(), older));
         mend();
-        until_reason(runtime, cluster, younger, PASSED);
+        until_reason(cluster, younger, PASSED);
         machines.stop();
     });
 }
@@ -122,14 +118,14 @@ fn a_network_that_drops_packets_of_pods_taints_only_the_younger_node() {
 #[test]
 fn a_machine_that_does_not_forward_is_tainted_and_its_peer_is_not() {
     let Some(()) = nft() else { return };
-    with_shim(&[], |shim| {
-        let machines = TwoMachines::start(&shim);
-        let (cluster, runtime) = (&machines.cluster, &machines.runtime);
+    with_machine(&[], |machine| {
+        let machines = TwoMachines::start(machine);
+        let cluster = &machines.cluster;
         // Only between pods: the API's Service is forwarded, too.
         let rule = "ip saddr 10.0.0.0/8 ip daddr 10.0.0.0/8 reject";
-        machines.order(Order::With(Box::new(move |_, _, _| block("forward", rule))));
-        until_reason(runtime, cluster, "far", "ForwardingBlocked");
-        until_reason(runtime, cluster, "node-1", PASSED);
+        machines.on_far(|| block("forward", rule));
+        until_reason(cluster, "far", "ForwardingBlocked");
+        until_reason(cluster, "node-1", PASSED);
         machines.stop();
     });
 }

@@ -1,13 +1,13 @@
 //! Pods of one machine.
 
-use super::machine::{Host, on_machine, run, until};
 use quorate_pod_network::{Error, PodNetwork, ServiceRules, Subnet};
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use quorate_test_support::netns::inside;
+use quorate_test_support::netns::{Host, on_machine, run};
+use quorate_test_support::until;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
-use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
@@ -73,14 +73,7 @@ fn said(address: impl Into<SocketAddr>) -> Result<String, ErrorKind> {
 
 /// The same from within a pod.
 fn said_to(pod: &Pod, address: Ipv4Addr) -> Result<String, ErrorKind> {
-    std::thread::scope(|scope| {
-        let visit = scope.spawn(|| {
-            let namespace = pod.namespace().as_fd();
-            move_into_link_name_space(namespace, Some(LinkNameSpaceType::Network)).unwrap();
-            said((address, 80))
-        });
-        visit.join().unwrap()
-    })
+    inside(pod.namespace(), || said((address, 80)))
 }
 
 #[test]

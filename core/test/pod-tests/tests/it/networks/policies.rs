@@ -1,14 +1,9 @@
 //! NetworkPolicies, tested by pods that try to connect to each other.
 
-use super::cluster::{PYTHON, SERVE, answers, cluster_ip, delete_workloads, pod, runtime};
-use super::programs::ends_well;
-use super::shim::with_shim;
-use crate::{TIMEOUT, key};
-use quorate::Cluster;
-use quorate::kinds::Pod;
+use super::cluster::{PYTHON, SERVE, answers, pod};
+use super::machine::with_machine;
+use crate::key;
 use quorate::types::GroupKind;
-use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
 
 /// Succeeds as soon as exactly the expected addresses answer.
 pub(crate) const TRY: &str = r#"import socket, sys
@@ -46,29 +41,17 @@ spec: {podSelector: {matchLabels: {app: closed}}, policyTypes: [Egress]}
 
 #[test]
 fn pods_connect_as_policies_say_directly_and_through_services() {
-    with_shim(&[PYTHON], |shim| {
-        let (dir, runtime) = (tempfile::tempdir().unwrap(), runtime());
-        let cluster = Cluster::builder().data_dir(dir.path()).agents(2).shim(&shim);
-        let cluster = runtime.block_on(cluster.pod_networks(true).start()).unwrap();
-        let apply =
-            |manifest: &str| runtime.block_on(cluster.apply("pods.yaml", manifest)).unwrap();
+    with_machine(&[PYTHON], |machine| {
+        let cluster = machine.start(machine.builder().agents(2).pod_networks(true));
         let none = &[] as &[&str];
-        apply(&format!(
+        cluster.apply(&format!(
             "{WEB}{}{}",
             pod("web", "node-1", "web", SERVE, none),
             pod("open", "node-2", "open", SERVE, none)
         ));
-        let address = |name: &str| {
-            let found = cluster.until(TIMEOUT, |snapshot| {
-                let status = snapshot.get::<Pod>(&key(name))?.status.clone()?;
-                let runs = status.container_statuses?.first()?.ready;
-                status.pod_ip.filter(|_| runs)?.parse::<Ipv4Addr>().ok()
-            });
-            runtime.block_on(found).unwrap_or_else(|| panic!("{name} runs"))
-        };
-        let (web, open) = (address("web"), address("open"));
-        let service = cluster_ip(&cluster, "web");
-        answers((service, 80).into(), &BTreeSet::from(["web"]));
+        let (web, open) = (cluster.pod_ip("web"), cluster.pod_ip("open"));
+        let service = cluster.cluster_ip("web");
+        answers((service, 80).into(), &["web"]);
 
         let sees = |direct: &str, by_service: &str, other: &str| {
             [
@@ -78,9 +61,9 @@ fn pods_connect_as_policies_say_directly_and_through_services() {
             ]
         };
         // The pod runs already, and gets its rules a moment later.
-        apply(POLICIES);
+        cluster.apply(POLICIES);
         for port in [53, 8080] {
-            apply(&format!(
+            cluster.apply(&format!(
                 "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {{name: to-{port}}}\nspec:\n  \
                  podSelector: {{matchLabels: {{app: to-{port}}}}}\n  \
                  egress: [{{to: [{{podSelector: {{}}}}], ports: [{{port: {port}}}]}}]"
@@ -94,25 +77,23 @@ fn pods_connect_as_policies_say_directly_and_through_services() {
             pod("dns-other-port", "node-1", "to-8080", TRY_DNS, &["no"]),
             pod("dns-allowed", "node-1", "to-53", TRY_DNS, &["yes"]),
         ];
-        apply(&clients.concat());
+        cluster.apply(&clients.concat());
         for name in ["friend", "stranger", "closed", "dns-closed", "dns-other-port", "dns-allowed"]
         {
-            ends_well(&runtime, &cluster, name);
+            cluster.ends_well(name);
         }
         // The node itself may always connect.
-        answers((web, 8080).into(), &BTreeSet::from(["web"]));
-        answers((service, 80).into(), &BTreeSet::from(["web"]));
+        answers((web, 8080).into(), &["web"]);
+        answers((service, 80).into(), &["web"]);
 
         let kind = GroupKind::new("networking.k8s.io", "NetworkPolicy");
         for name in ["web", "closed"] {
-            runtime
-                .block_on(cluster.objects().delete(&kind, &key(name), Default::default()))
-                .unwrap();
+            cluster.delete(&kind, &key(name));
         }
-        apply(&pod("later", "node-1", "stranger", TRY, &sees("yes", "yes", "yes")));
-        ends_well(&runtime, &cluster, "later");
+        cluster.apply(&pod("later", "node-1", "stranger", TRY, &sees("yes", "yes", "yes")));
+        cluster.ends_well("later");
 
-        delete_workloads(&runtime, &cluster);
-        runtime.block_on(cluster.shutdown()).unwrap();
+        cluster.delete_workloads();
+        cluster.shutdown();
     });
 }

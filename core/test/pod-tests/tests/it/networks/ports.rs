@@ -1,12 +1,11 @@
 //! Pods that are reached through ports of their node, and UDP Services with session affinity.
 
 use super::cluster::{PYTHON, SERVE, answers};
-use super::machine::until;
-use super::programs::{ends_well, service, with_cluster};
-use crate::{TIMEOUT, key};
+use super::machine::with_cluster;
+use crate::key;
 use quorate::kinds::{Node, Service};
 use quorate::types::ObjectKey;
-use std::collections::BTreeSet;
+use quorate_test_support::until;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
@@ -45,24 +44,23 @@ fn manifest() -> String {
 
 #[test]
 fn pods_answer_at_ports_of_their_node_and_behind_every_type_of_service() {
-    with_cluster(&[PYTHON], |runtime, cluster| {
-        runtime.block_on(cluster.apply("ports.yaml", &manifest())).unwrap();
-        service(runtime, cluster, "balanced", 1);
-        let web = BTreeSet::from(["web"]);
+    with_cluster(&[PYTHON], |cluster| {
+        cluster.apply(&manifest());
+        cluster.service("balanced", 1);
+        let web = ["web"];
         answers((Ipv4Addr::LOCALHOST, 8090).into(), &web);
         until("the pod with the node's network answers", || {
             TcpStream::connect((Ipv4Addr::LOCALHOST, 8070)).is_ok()
         });
-        let told = cluster.until(TIMEOUT, |snapshot| {
+        let balancer = cluster.wait_for("the Service says where it is reached", |snapshot| {
             let balanced = snapshot.get::<Service>(&key("balanced"))?;
             let ip = balanced.object.pointer("/status/loadBalancer/ingress/0/ip")?.as_str()?;
             ip.parse::<IpAddr>().ok()
         });
-        let balancer = runtime.block_on(told).expect("the Service says where it is reached");
         answers((balancer, 81).into(), &web);
         let client = pod("client", "restartPolicy: Never", CLIENT, "");
-        runtime.block_on(cluster.apply("client.yaml", &client)).unwrap();
-        ends_well(runtime, cluster, "client");
+        cluster.apply(&client);
+        cluster.ends_well("client");
     });
 }
 
@@ -96,9 +94,9 @@ fn heard(at: SocketAddr) -> Option<String> {
 
 #[test]
 fn datagrams_of_a_client_go_to_one_pod_as_its_service_says() {
-    with_cluster(&[PYTHON], |runtime, cluster| {
-        runtime.block_on(cluster.apply("echo.yaml", &datagrams())).unwrap();
-        let address: IpAddr = service(runtime, cluster, "echo", 2).parse().unwrap();
+    with_cluster(&[PYTHON], |cluster| {
+        cluster.apply(&datagrams());
+        let address: IpAddr = cluster.service("echo", 2).parse().unwrap();
         let snapshot = cluster.snapshot();
         let echo = snapshot.get::<Service>(&key("echo")).unwrap();
         let opened = echo.spec.clone().unwrap().ports.unwrap()[0].node_port.unwrap();
@@ -119,7 +117,7 @@ fn datagrams_of_a_client_go_to_one_pod_as_its_service_says() {
 
 #[test]
 fn pods_share_a_host_port_if_their_addresses_or_protocols_differ() {
-    with_cluster(&[PYTHON], |runtime, cluster| {
+    with_cluster(&[PYTHON], |cluster| {
         let snapshot = cluster.snapshot();
         let node = snapshot.get::<Node>(&ObjectKey::cluster("node-1")).unwrap();
         let node = node.status.as_ref().unwrap().addresses.iter().flatten().next().unwrap();
@@ -134,9 +132,9 @@ fn pods_share_a_host_port_if_their_addresses_or_protocols_differ() {
                 format!("containerPort: 8080, hostPort: 8090, hostIP: {ip}, protocol: {protocol}");
             pod(name, "", program, &format!(", ports: [{{{port}}}]"))
         });
-        runtime.block_on(cluster.apply("ports.yaml", &pods.concat())).unwrap();
-        answers((local, 8090).into(), &BTreeSet::from(["local"]));
-        answers((node, 8090).into(), &BTreeSet::from(["tcp"]));
+        cluster.apply(&pods.concat());
+        answers((local, 8090).into(), &["local"]);
+        answers((node, 8090).into(), &["tcp"]);
         until("datagrams are answered", || heard((node, 8090).into()).as_deref() == Some("udp"));
     });
 }

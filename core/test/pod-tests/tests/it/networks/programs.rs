@@ -1,18 +1,16 @@
 //! Unmodified programs of Debian, run from ordinary Kubernetes manifests.
 
-use super::cluster::{PYTHON, delete_workloads, pause, runtime};
-use super::shim::with_shim;
-use crate::{TIMEOUT, key};
-use quorate::kinds::{Ingress, Pod, Service};
+use super::blocking::BlockingCluster;
+use super::cluster::PYTHON;
+use super::machine::with_cluster;
+use crate::key;
+use quorate::kinds::{Ingress, Pod};
 use quorate::resources::DeleteOptions;
 use quorate::types::GroupKind;
-use quorate::{Cluster, ClusterBuilder};
+use quorate_test_support::{tcp, until};
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::process::Command;
-use tokio::runtime::Runtime;
 
 pub(crate) const NGINX: &str = "/usr/sbin/nginx";
 pub(crate) const POSTGRES: &str = "/usr/lib/postgresql/15/bin";
@@ -185,13 +183,8 @@ socket.create_server((\"127.0.0.1\", 9999)).accept()[0].sendall(socket.gethostna
 
 /// Replicas that all listen on port 8080, and a client with two containers. `python` makes a container that runs a
 /// Python program.
-pub(crate) fn meet(
-    runtime: &Runtime,
-    cluster: &Cluster,
-    class: &str,
-    python: impl Fn(&str) -> String,
-) {
-    let _api = runtime.block_on(cluster.serve_pods()).unwrap();
+pub(crate) fn meet(cluster: &BlockingCluster, class: &str, python: impl Fn(&str) -> String) {
+    let _api = cluster.runtime.block_on(cluster.serve_pods()).unwrap();
     let replicas = format!(
         "apiVersion: v1\nkind: Service\nmetadata: {{name: web}}\n\
          spec: {{selector: {{app: web}}, ports: [{{port: 80, targetPort: 8080}}]}}\n---\n\
@@ -201,91 +194,24 @@ pub(crate) fn meet(
          spec: {{runtimeClassName: {class}, terminationGracePeriodSeconds: 1, containers: [{}]}}\n",
         python(NAMED)
     );
-    runtime.block_on(cluster.apply("web.yaml", &replicas)).unwrap();
-    service(runtime, cluster, "web", 2);
+    cluster.apply(&replicas);
+    cluster.service("web", 2);
     let client = format!(
         "apiVersion: v1\nkind: Pod\nmetadata: {{name: client}}\n\
          spec: {{runtimeClassName: {class}, restartPolicy: Never, containers: [{}, {}]}}\n",
         python(MEET),
         python(BESIDE).replace("name: main", "name: beside")
     );
-    runtime.block_on(cluster.apply("client.yaml", &client)).unwrap();
-    ends_well(runtime, cluster, "client");
-}
-
-/// Runs a test in a network namespace of its own, with a cluster of one node, if these programs are installed.
-pub(crate) fn with_cluster(
-    programs: &[&str],
-    test: impl FnOnce(&Runtime, &Cluster) + Send + 'static,
-) {
-    with_shim(programs, move |shim| {
-        let runtime = runtime();
-        let set = |builder: ClusterBuilder| builder.shim(&shim).ingress(Some(Default::default()));
-        on_cluster(&runtime, set, |cluster| test(&runtime, cluster));
-    });
-}
-
-/// Runs a test with a cluster of one node whose pods have network namespaces of their own.
-pub(crate) fn on_cluster(
-    runtime: &Runtime,
-    set: impl FnOnce(ClusterBuilder) -> ClusterBuilder,
-    test: impl FnOnce(&Cluster),
-) {
-    let dir = tempfile::tempdir().unwrap();
-    let cluster = set(Cluster::builder().data_dir(dir.path()).agents(1).pod_networks(true));
-    let cluster = runtime.block_on(cluster.start()).unwrap();
-    runtime.block_on(cluster.ready(TIMEOUT)).unwrap();
-    test(&cluster);
-    delete_workloads(runtime, &cluster);
-    runtime.block_on(cluster.shutdown()).unwrap();
-}
-
-/// Waits until a pod has succeeded.
-pub(crate) fn ends_well(runtime: &Runtime, cluster: &Cluster, name: &str) {
-    let ended = cluster.until(TIMEOUT, |snapshot| {
-        let status = snapshot.get::<Pod>(&key(name))?.status.clone()?;
-        matches!(status.phase.as_deref()?, "Succeeded" | "Failed").then_some(status)
-    });
-    let status = runtime.block_on(ended).unwrap_or_else(|| panic!("{name} does not end"));
-    assert_eq!(status.phase.as_deref(), Some("Succeeded"), "{:?}", status.container_statuses);
-}
-
-/// The address of a Service, once this many pods behind it are ready.
-pub(crate) fn service(runtime: &Runtime, cluster: &Cluster, name: &str, pods: usize) -> String {
-    let found = cluster.until(TIMEOUT, |snapshot| {
-        let service = snapshot.get::<Service>(&key(name))?;
-        let wanted = service.spec.as_ref()?.selector.clone()?;
-        let ready = |pod: &quorate::resources::Typed<Pod>| {
-            let conditions = pod.status.as_ref().and_then(|status| status.conditions.clone());
-            let ready = conditions
-                .into_iter()
-                .flatten()
-                .any(|it| it.type_ == "Ready" && it.status == "True");
-            ready && wanted.iter().all(|(key, value)| pod.metadata().labels.get(key) == Some(value))
-        };
-        let count = snapshot.list::<Pod>().filter(ready).count();
-        (count == pods).then(|| service.spec.as_ref()?.cluster_ip.clone()).flatten()
-    });
-    runtime.block_on(found).unwrap_or_else(|| {
-        let events = cluster.snapshot();
-        let events = events.objects(&GroupKind::new("", "Event"));
-        let messages: Vec<String> =
-            events.filter_map(|it| Some(it.pointer("/message")?.to_string())).collect();
-        panic!("{name} is not ready: {messages:#?}")
-    })
+    cluster.apply(&client);
+    cluster.ends_well("client");
 }
 
 /// Repeats a command until its output is the wanted one.
-fn until(mut client: impl FnMut() -> String, suits: impl Fn(&str) -> bool) -> String {
-    let mut last = String::new();
-    for _ in 0..1000 {
-        last = client();
-        if suits(&last) {
-            return last;
-        }
-        pause();
-    }
-    panic!("never so, but {last:?}");
+fn until_says(wanted: &str, client: impl Fn() -> String) {
+    until(wanted, || {
+        let said = client();
+        if said == wanted { Ok(()) } else { Err(said) }
+    });
 }
 
 fn output(command: &mut Command) -> String {
@@ -297,36 +223,26 @@ fn output(command: &mut Command) -> String {
 
 #[test]
 fn replicas_that_listen_at_the_same_port_are_found_by_name() {
-    with_cluster(&[PYTHON], |runtime, cluster| {
+    with_cluster(&[PYTHON], |cluster| {
         let python = |program: &str| {
             format!("{{name: main, image: 'file://{PYTHON}', args: {:?}}}", ["-c", program])
         };
-        meet(runtime, cluster, "process", python);
+        meet(cluster, "process", python);
     });
 }
 
 /// Starts the replicas of a manifest, and connects until each has answered through their Service. Returns their names.
-pub(crate) fn share_a_node(
-    runtime: &Runtime,
-    cluster: &Cluster,
-    manifest: &str,
-) -> BTreeSet<String> {
-    runtime.block_on(cluster.apply("web.yaml", manifest)).unwrap();
-    let address = service(runtime, cluster, "web", 3);
+pub(crate) fn share_a_node(cluster: &BlockingCluster, manifest: &str) -> BTreeSet<String> {
+    cluster.apply(manifest);
+    let address = cluster.service("web", 3);
     let mut names = BTreeSet::new();
-    let ask = || {
-        let mut answer = String::new();
+    until("three pods answer", || {
         // The proxy sees new pods a moment later, and refuses connections until then.
-        let answered = TcpStream::connect((address.as_str(), 80)).and_then(|mut stream| {
-            stream.write_all(b"GET / HTTP/1.0\r\n\r\n")?;
-            stream.read_to_string(&mut answer)
-        });
-        if answered.is_ok_and(|length| length > 0) {
+        if let Ok(answer) = tcp::exchange((address.as_str(), 80), "GET / HTTP/1.0\r\n\r\n") {
             names.insert(answer.rsplit("\r\n").next().unwrap().to_owned());
         }
-        names.len().to_string()
-    };
-    until(ask, |count| count == "3");
+        names.len() == 3
+    });
     let pods: BTreeSet<String> =
         cluster.snapshot().list::<Pod>().map(|pod| pod.metadata().name.clone()).collect();
     assert_eq!(names, pods, "each has the name of its pod");
@@ -335,21 +251,17 @@ pub(crate) fn share_a_node(
 
 #[test]
 fn three_replicas_of_nginx_share_a_node() {
-    with_cluster(&[NGINX], |runtime, cluster| {
-        let pods = share_a_node(runtime, cluster, WEB);
-        runtime.block_on(cluster.apply("ingress.yaml", INGRESS)).unwrap();
-        let reached = cluster.until(TIMEOUT, |snapshot| {
+    with_cluster(&[NGINX], |cluster| {
+        let pods = share_a_node(cluster, WEB);
+        cluster.apply(INGRESS);
+        let address = cluster.wait_for("the ingress says where it is reached", |snapshot| {
             let ingress = snapshot.get::<Ingress>(&key("web"))?;
             let ip = ingress.object.pointer("/status/loadBalancer/ingress/0/ip")?.as_str()?;
             Some(ip.to_owned())
         });
-        let address = runtime.block_on(reached).expect("the ingress says where it is reached");
         let ask = |host: &str| {
-            let mut answer = String::new();
-            let mut stream = TcpStream::connect((address.as_str(), 80)).unwrap();
-            write!(stream, "GET / HTTP/1.0\r\nHost: {host}\r\n\r\n").unwrap();
-            stream.read_to_string(&mut answer).unwrap();
-            answer
+            tcp::exchange((&*address, 80), &format!("GET / HTTP/1.0\r\nHost: {host}\r\n\r\n"))
+                .unwrap()
         };
         assert!(ask("other.test").contains(" 404 "));
         // A rolling update replaces the pods, and no request is lost.
@@ -358,17 +270,16 @@ fn three_replicas_of_nginx_share_a_node() {
             "labels: {app: web, release: next}}\n    spec",
         );
         assert_ne!(changed, WEB);
-        runtime.block_on(cluster.apply("web.yaml", &changed)).unwrap();
+        cluster.apply(&changed);
         let mut count = 0;
-        let replaced = || {
+        until("all pods are replaced", || {
             let answer = ask("web.test");
             assert!(answer.contains(" 200 "), "after {count} answers: {answer}");
             count += 1;
             let names: Vec<String> =
                 cluster.snapshot().list::<Pod>().map(|pod| pod.metadata().name.clone()).collect();
-            (names.len() == 3 && names.iter().all(|name| !pods.contains(name))).to_string()
-        };
-        until(replaced, |replaced| replaced == "true");
+            names.len() == 3 && names.iter().all(|name| !pods.contains(name))
+        });
         println!("{count} answers during the update");
     });
 }
@@ -376,8 +287,8 @@ fn three_replicas_of_nginx_share_a_node() {
 #[test]
 fn postgresql_has_its_data_after_it_was_killed() {
     let postgres = format!("{POSTGRES}/postgres");
-    with_cluster(&[&postgres, "/usr/bin/psql"], |runtime, cluster| {
-        keeps_its_data(runtime, cluster, &database());
+    with_cluster(&[&postgres, "/usr/bin/psql"], |cluster| {
+        keeps_its_data(cluster, &database());
     });
 }
 
@@ -390,46 +301,43 @@ pub(crate) fn database() -> String {
 }
 
 /// Fills the database of a manifest, kills its pod, and checks that the data are still there.
-pub(crate) fn keeps_its_data(runtime: &Runtime, cluster: &Cluster, manifest: &str) {
-    runtime.block_on(cluster.apply("db.yaml", manifest)).unwrap();
-    let address = service(runtime, cluster, "db", 1);
+pub(crate) fn keeps_its_data(cluster: &BlockingCluster, manifest: &str) {
+    cluster.apply(manifest);
+    let address = cluster.service("db", 1);
     let sql = |text: &str| {
         let mut psql = Command::new("/usr/bin/psql");
         output(psql.args(["-h", &address, "-U", "postgres", "-Atc", text]))
     };
-    until(
-        || sql("create table t as select generate_series(1, 1000) as n"),
-        |said| said == "SELECT 1000",
-    );
+    until_says("SELECT 1000", || sql("create table t as select generate_series(1, 1000) as n"));
 
     let uid =
         || cluster.snapshot().get::<Pod>(&key("db-0")).and_then(|pod| pod.metadata().uid.clone());
     let before = uid().unwrap();
     let now = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
-    runtime
+    cluster
+        .runtime
         .block_on(cluster.objects().delete(&GroupKind::new("", "Pod"), &key("db-0"), now))
         .unwrap();
-    until(|| format!("{:?}", uid()), |now| now != "None" && !now.contains(before.as_str()));
-    service(runtime, cluster, "db", 1);
-    until(|| sql("select count(*), sum(n) from t"), |said| said == "1000|500500");
+    until("it has a successor", || uid().is_some_and(|now| now != before));
+    cluster.service("db", 1);
+    until_says("1000|500500", || sql("select count(*), sum(n) from t"));
 }
 
 /// Starts the primary and the replica of a manifest, writes to the first, and reads from the second.
-pub(crate) fn finds_its_primary(runtime: &Runtime, cluster: &Cluster, manifest: &str) {
-    runtime.block_on(cluster.apply("redis.yaml", manifest)).unwrap();
-    let [primary, replica] =
-        ["redis", "redis-replica"].map(|name| service(runtime, cluster, name, 1));
+pub(crate) fn finds_its_primary(cluster: &BlockingCluster, manifest: &str) {
+    cluster.apply(manifest);
+    let [primary, replica] = ["redis", "redis-replica"].map(|name| cluster.service(name, 1));
     let ask = |address: &str, words: &[&str]| {
         output(Command::new(REDIS_CLIENT).args(["-h", address]).args(words))
     };
-    until(|| ask(&primary, &["set", "greeting", "hello"]), |said| said == "OK");
-    until(|| ask(&replica, &["get", "greeting"]), |said| said == "hello");
+    until_says("OK", || ask(&primary, &["set", "greeting", "hello"]));
+    until_says("hello", || ask(&replica, &["get", "greeting"]));
     assert!(ask(&replica, &["info", "replication"]).contains("role:slave"));
 }
 
 #[test]
 fn a_replica_of_redis_finds_its_primary_by_name() {
-    with_cluster(&[REDIS, REDIS_CLIENT], |runtime, cluster| {
-        finds_its_primary(runtime, cluster, CACHE);
+    with_cluster(&[REDIS, REDIS_CLIENT], |cluster| {
+        finds_its_primary(cluster, CACHE);
     });
 }

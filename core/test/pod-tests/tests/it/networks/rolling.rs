@@ -1,19 +1,16 @@
 //! Connections to Services during rolling updates of their pods.
 
-use super::cluster::{PYTHON, SERVE, ask, cluster_ip, pause, runtime, until_condition};
-use super::machine::until;
-use super::programs::on_cluster;
-use super::shim::with_shim;
-use super::two_machines::{Order, TwoMachines};
-use crate::TIMEOUT;
+use super::blocking::{BlockingCluster, is_ready};
+use super::cluster::{PYTHON, SERVE, ask};
+use super::machine::with_machine;
+use super::two_machines::TwoMachines;
 use quorate::Cluster;
 use quorate::kinds::Pod;
 use quorate::reconcile::Snapshot;
+use quorate_test_support::until;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use tokio::runtime::Runtime;
+use std::time::Duration;
 
 /// A Deployment that never has fewer ready pods than replicas. The fields are added to its pods and to their container.
 fn web(release: &str, replicas: usize, [of_pod, of_container]: [&str; 2]) -> String {
@@ -34,10 +31,8 @@ fn web(release: &str, replicas: usize, [of_pod, of_container]: [&str; 2]) -> Str
 fn replaced(snapshot: &Snapshot, release: &str, count: usize) -> Option<BTreeSet<String>> {
     let mut names = BTreeSet::new();
     for pod in snapshot.list::<Pod>() {
-        let conditions = pod.status.as_ref()?.conditions.clone()?;
-        let ready = conditions.iter().any(|it| it.type_ == "Ready" && it.status == "True");
         let current = pod.metadata().labels.get("release").is_some_and(|it| it == release);
-        if !ready || !current {
+        if !is_ready(&pod) || !current {
             return None;
         }
         names.insert(pod.metadata().name.clone());
@@ -46,14 +41,34 @@ fn replaced(snapshot: &Snapshot, release: &str, count: usize) -> Option<BTreeSet
 }
 
 /// Applies the first release and waits for its pods. Returns the address of the Service.
-fn begin(runtime: &Runtime, cluster: &Cluster, web: &str, count: usize) -> SocketAddr {
-    runtime.block_on(cluster.apply("web.yaml", web)).unwrap();
-    let first = cluster.until(TIMEOUT, |snapshot| replaced(snapshot, "first", count));
-    runtime.block_on(first).expect("the pods are ready");
-    let address = SocketAddr::from((cluster_ip(cluster, "web"), 80));
+fn begin(cluster: &BlockingCluster, web: &str, count: usize) -> SocketAddr {
+    cluster.apply(web);
+    cluster.wait_for("the pods are ready", |snapshot| replaced(snapshot, "first", count));
+    let address = SocketAddr::from((cluster.cluster_ip("web"), 80));
     // The proxy sees them a moment later.
     until("they answer", || ask(address).is_ok());
     address
+}
+
+/// Leaves some time for everything else on this machine.
+#[allow(clippy::disallowed_methods, reason = "the clients are threads")]
+fn pace(answers: u32) {
+    if answers.is_multiple_of(20) {
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Connects until the test is over. After the first answer, every connection must succeed.
+fn keep_asking(address: SocketAddr, is_over: impl Fn() -> bool) {
+    until("the first answer", || ask(address));
+    let mut count = 0;
+    while !is_over() {
+        ask(address).unwrap_or_else(|error| panic!("after {count} answers: {error}"));
+        count += 1;
+        pace(count);
+    }
+    println!("{count} answers on the second machine");
+    assert!(count > 0);
 }
 
 /// Connects until all pods of a release have answered and there are no others. Returns their names.
@@ -65,10 +80,7 @@ fn follow(cluster: &Cluster, address: SocketAddr, release: &str, count: usize) -
         });
         heard.insert(name);
         answers += 1;
-        if answers % 20 == 0 {
-            // Leave some time for everything else on this machine.
-            pause();
-        }
+        pace(answers);
         if let Some(names) = replaced(&cluster.snapshot(), release, count)
             && names.is_subset(&heard)
         {
@@ -80,23 +92,18 @@ fn follow(cluster: &Cluster, address: SocketAddr, release: &str, count: usize) -
 
 #[test]
 fn a_rolling_update_loses_no_connection() {
-    with_shim(&[PYTHON], |shim| {
-        let runtime = runtime();
-        on_cluster(
-            &runtime,
-            |builder| builder.agents(2).shim(&shim),
-            |cluster| {
-                let web = |release| web(release, 3, ["", ""]);
-                let address = begin(&runtime, cluster, &web("first"), 3);
-                let mut known = follow(cluster, address, "first", 3);
-                for release in ["second", "third"] {
-                    runtime.block_on(cluster.apply("web.yaml", &web(release))).unwrap();
-                    let names = follow(cluster, address, release, 3);
-                    assert!(known.is_disjoint(&names));
-                    known = names;
-                }
-            },
-        );
+    with_machine(&[PYTHON], |machine| {
+        machine.run(machine.builder().agents(2), |cluster| {
+            let web = |release| web(release, 3, ["", ""]);
+            let address = begin(cluster, &web("first"), 3);
+            let mut known = follow(cluster, address, "first", 3);
+            for release in ["second", "third"] {
+                cluster.apply(&web(release));
+                let names = follow(cluster, address, release, 3);
+                assert!(known.is_disjoint(&names));
+                known = names;
+            }
+        });
     });
 }
 
@@ -108,25 +115,27 @@ fn two_machines_lose_no_connection_while_the_pods_of_both_are_replaced() {
          labelSelector: {matchLabels: {app: web}}, matchLabelKeys: [release]}]",
         "lifecycle: {preStop: {sleep: {seconds: 2}}}",
     ];
-    with_shim(&[PYTHON], |shim| {
-        let machines = TwoMachines::start(&shim);
-        let (cluster, runtime) = (&machines.cluster, &machines.runtime);
+    with_machine(&[PYTHON], |machine| {
+        let machines = TwoMachines::start(machine);
+        let cluster = &machines.cluster;
         // A node that has joined gets its labels a moment later, and until then pods are not spread over it.
-        until_condition(runtime, cluster, "Ready", true);
-        let address = begin(runtime, cluster, &web("first", 4, FIELDS), 4);
-        let is_over = Arc::new(AtomicBool::new(false));
-        machines.begin(Order::Ask(address, Arc::clone(&is_over)));
-        for release in ["first", "second", "third"] {
-            runtime.block_on(cluster.apply("web.yaml", &web(release, 4, FIELDS))).unwrap();
-            follow(cluster, address, release, 4);
-            let snapshot = cluster.snapshot();
-            let nodes = snapshot
-                .list::<Pod>()
-                .filter_map(|pod| pod.spec.as_ref().and_then(|spec| spec.node_name.clone()));
-            assert_eq!(nodes.collect::<BTreeSet<_>>().len(), 2, "both machines have some");
-        }
-        is_over.store(true, Ordering::Relaxed);
-        machines.ended();
+        cluster.until_condition("Ready", true);
+        let address = begin(cluster, &web("first", 4, FIELDS), 4);
+        let replace_all = || {
+            for release in ["first", "second", "third"] {
+                cluster.apply(&web(release, 4, FIELDS));
+                follow(cluster, address, release, 4);
+                let snapshot = cluster.snapshot();
+                let nodes = snapshot
+                    .list::<Pod>()
+                    .filter_map(|pod| pod.spec.as_ref().and_then(|spec| spec.node_name.clone()));
+                assert_eq!(nodes.collect::<BTreeSet<_>>().len(), 2, "both machines have some");
+            }
+        };
+        std::thread::scope(|scope| {
+            let near = scope.spawn(replace_all);
+            machines.on_far(|| keep_asking(address, || near.is_finished()));
+        });
         machines.stop();
     });
 }

@@ -1,20 +1,14 @@
-//! A cluster on two machines with one link between them: that of the caller, and one that executes orders.
+//! A cluster on two machines with one link between them, which is called `far` on the caller's machine.
 
-use super::cluster::{answers, ask, delete_workloads, pause, runtime};
-use super::machine::{Host, run};
-use quorate::client::JoinToken;
-use quorate::ingress_proxy::IngressOptions;
-use quorate::network::CidrOptions;
-use quorate::{Cluster, NodeTiming, ServeOptions, Worker, WorkerBuilder};
-use std::collections::BTreeSet;
+use super::blocking::BlockingCluster;
+use super::cluster::answers;
+use super::machine::{Machine, runtime};
+use quorate::seams::sync::Mutex;
+use quorate::{ClusterBuilder, NodeTiming, ServeOptions, Worker, WorkerBuilder};
+use quorate_test_support::netns::{self, run};
+use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::fd::AsRawFd;
-use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
-use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 /// Their addresses.
@@ -28,129 +22,75 @@ pub(crate) const QUICK: NodeTiming = NodeTiming {
     evict_after: Duration::from_secs(3600),
 };
 
-/// Work on the second machine.
-pub(crate) type Work = Box<dyn FnOnce(&Runtime, WorkerAt<'_>, &mut Option<Worker>) + Send>;
-
-/// Returns a builder for the node `far` with an address and a directory of this name.
-pub(crate) type WorkerAt<'a> = &'a dyn Fn(Ipv4Addr, &str) -> WorkerBuilder;
-
-/// An order for the second machine.
-pub(crate) enum Order {
-    /// Join a cluster.
-    Join(String, JoinToken),
-    /// Do anything with the node, which is `None` while it is stopped.
-    With(Work),
-    /// Connect to an address until all of these pods have answered.
-    Hear(SocketAddr, BTreeSet<&'static str>),
-    /// Connect to an address until the flag is set. After the first answer, every connection must succeed.
-    Ask(SocketAddr, Arc<AtomicBool>),
+/// Creates the network namespace of the second machine, and the link to it.
+pub(crate) fn far_machine() -> File {
+    netns::neighbour("far", "192.168.77")
 }
 
 /// Both machines, with the nodes `node-1` and `far`.
-pub(crate) struct TwoMachines {
-    pub(crate) cluster: Cluster,
-    pub(crate) runtime: Runtime,
-    orders: Sender<Order>,
-    is_done: Receiver<()>,
-    far: Host,
-    pub(crate) dir: TempDir,
+pub(crate) struct TwoMachines<'m> {
+    pub(crate) cluster: BlockingCluster,
+    pub(crate) near: &'m Machine,
+    /// The node `far`, while it runs.
+    worker: Mutex<Option<Worker>>,
+    far_runtime: Runtime,
+    far: File,
 }
 
-impl TwoMachines {
-    pub(crate) fn start(shim: &Path) -> Self {
-        let both = Self::unjoined(shim, CidrOptions::default());
-        let (url, token) = (both.cluster.api_url().unwrap(), both.cluster.join_token().unwrap());
-        both.order(Order::Join(url.to_owned(), token.clone()));
+impl<'m> TwoMachines<'m> {
+    pub(crate) fn start(near: &'m Machine) -> Self {
+        let both = Self::unjoined(near, near.builder().ingress(Some(Default::default())));
+        both.join(both.worker("far"), None).unwrap();
         both
     }
 
-    /// The second machine has no address and no node yet.
-    pub(crate) fn unjoined(shim: &Path, cidrs: CidrOptions) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let ((orders, ordered), (done, is_done)) = (channel(), channel());
-        let (far_dir, far_shim) = (dir.path().to_owned(), shim.to_owned());
-        let far = Host::run(move || second(&far_dir, &far_shim, &ordered, &done)).unwrap();
-        link(&far, NEAR);
-
-        let runtime = runtime();
-        let api = ServeOptions::new(format!("{NEAR}:0")).tls();
-        let cluster = Cluster::builder().data_dir(dir.path().join("data")).agents(1).shim(shim);
-        let cluster = cluster.pod_networks(true).node_address(NEAR.into()).serve(api);
-        let cluster = cluster.ingress(Some(IngressOptions::default())).node_timing(QUICK);
-        let cluster = runtime.block_on(cluster.cidrs(cidrs).start()).unwrap();
-        Self { cluster, runtime, orders, is_done, far, dir }
+    /// The second machine has no node yet.
+    pub(crate) fn unjoined(near: &'m Machine, builder: ClusterBuilder) -> Self {
+        let far = far_machine();
+        let builder = builder.data_dir(near.dir.path().join("data")).node_timing(QUICK);
+        let builder = builder.pod_networks(true).node_address(NEAR.into());
+        let cluster = near.start(builder.serve(ServeOptions::new(format!("{NEAR}:0")).tls()));
+        let far_runtime = netns::inside(&far, runtime);
+        Self { cluster, near, worker: Mutex::new(None), far_runtime, far }
     }
 
-    /// Gives the second machine an order, and waits until it is done.
-    pub(crate) fn order(&self, order: Order) {
-        self.begin(order);
-        self.ended();
+    /// Runs `work` on the second machine.
+    pub(crate) fn on_far<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
+        netns::inside(&self.far, work)
     }
 
-    /// The same without waiting.
-    pub(crate) fn begin(&self, order: Order) {
-        self.orders.send(order).unwrap();
+    /// The settings of the node `far`, with a directory of this name.
+    pub(crate) fn worker(&self, dir: &str) -> WorkerBuilder {
+        let worker = Worker::builder("far", self.near.dir.path().join(dir));
+        worker.shim(&self.near.shim).address(FAR.into()).timing(QUICK)
     }
 
-    pub(crate) fn ended(&self) {
-        self.is_done.recv().expect("the second machine has done what it was told");
+    /// Starts the node of the second machine. Without a URL it gets that of the server.
+    pub(crate) fn join(&self, worker: WorkerBuilder, url: Option<&str>) -> quorate::Result<()> {
+        let (url, token) = (url.or(self.cluster.api_url()), self.cluster.join_token().unwrap());
+        let worker = self.on_far(|| self.far_runtime.block_on(worker.join(url, token)))?;
+        *self.worker.lock() = Some(worker);
+        Ok(())
+    }
+
+    /// Stops the node of the second machine, if it runs. Its pods go on.
+    pub(crate) fn stop_worker(&self) {
+        let Some(worker) = self.worker.lock().take() else { return };
+        self.on_far(|| self.far_runtime.block_on(worker.stop())).unwrap();
+    }
+
+    /// Connects to an address from each machine, until all of these pods have answered.
+    pub(crate) fn both_hear(&self, address: SocketAddr, pods: &[&str]) {
+        answers(address, pods);
+        self.on_far(|| answers(address, pods));
     }
 
     /// Deletes all pods, and then stops both machines.
     pub(crate) fn stop(self) {
-        let Self { cluster, runtime, orders, far, .. } = self;
-        delete_workloads(&runtime, &cluster);
-        drop(orders);
-        far.ended();
-        runtime.block_on(cluster.shutdown()).unwrap();
+        self.cluster.delete_workloads();
+        self.stop_worker();
+        drop((self.far_runtime, self.far));
+        self.cluster.shutdown();
         assert!(!run("ip link").contains("quorate-"), "nothing is left of the pods' network");
-    }
-}
-
-/// Connects this machine to another one. The interface is called `far` here, and `near` there.
-pub(crate) fn link(far: &Host, address: Ipv4Addr) {
-    let there = format!("/proc/{}/fd/{}", std::process::id(), far.namespace.as_raw_fd());
-    run(&format!("ip link add far type veth peer name near netns {there}"));
-    run(&format!("ip address add {address}/24 dev far"));
-    run("ip link set far up");
-}
-
-/// The second machine, which completes each order before it takes the next one.
-fn second(dir: &Path, shim: &Path, orders: &Receiver<Order>, done: &Sender<()>) {
-    let runtime = runtime();
-    let mut worker = None;
-    let far = |address: Ipv4Addr, name: &str| {
-        Worker::builder("far", dir.join(name)).shim(shim).address(address.into()).timing(QUICK)
-    };
-    while let Ok(order) = orders.recv() {
-        match order {
-            Order::Join(url, token) => {
-                run(&format!("ip address add {FAR}/24 dev near"));
-                run("ip link set near up");
-                worker = Some(runtime.block_on(far(FAR, "far").join([url], &token)).unwrap());
-            }
-            Order::With(work) => work(&runtime, &far, &mut worker),
-            Order::Hear(address, names) => answers(address, &names),
-            Order::Ask(address, is_over) => {
-                while ask(address).is_err() && !is_over.load(Ordering::Relaxed) {
-                    pause();
-                }
-                let mut count = 0;
-                while !is_over.load(Ordering::Relaxed) {
-                    ask(address).unwrap_or_else(|error| panic!("after {count} answers: {error}"));
-                    count += 1;
-                    if count % 20 == 0 {
-                        // Leave some time for everything else on this machine.
-                        pause();
-                    }
-                }
-                println!("{count} answers on the second machine");
-                assert!(count > 0);
-            }
-        }
-        done.send(()).unwrap();
-    }
-    if let Some(worker) = worker {
-        runtime.block_on(worker.stop()).unwrap();
     }
 }

@@ -1,16 +1,13 @@
 //! Volumes that pods keep and share: ordinary manifests, and real processes.
 
-use super::cluster::runtime;
-use super::machine::until;
-use super::programs::{ends_well, on_cluster, with_cluster};
-use super::shim::with_shim;
-use crate::TIMEOUT;
-use quorate::types::{GroupKind, ObjectKey};
-use quorate::{Cluster, ClusterBuilder};
+use super::blocking::BlockingCluster;
+use super::machine::{with_cluster, with_machine};
+use crate::key;
+use quorate::types::GroupKind;
+use quorate_test_support::until;
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
-use tokio::runtime::Runtime;
 
 /// Two pods that succeed if each sees what the other one writes.
 const TALK: [(&str, &str); 2] = [
@@ -43,23 +40,13 @@ fn claim(size: &str, spec: &str) -> String {
     )
 }
 
-fn apply(runtime: &Runtime, cluster: &Cluster, manifest: &str) {
-    runtime.block_on(cluster.apply("volumes.yaml", manifest)).unwrap();
-}
-
 /// A field of the claim, once it has the wanted value.
-fn of_claim(
-    runtime: &Runtime,
-    cluster: &Cluster,
-    path: &str,
-    suits: impl Fn(&str) -> bool,
-) -> String {
-    let (kind, key) = (core("PersistentVolumeClaim"), ObjectKey::namespaced("default", "data"));
-    let found = cluster.until(TIMEOUT, |snapshot| {
+fn of_claim(cluster: &BlockingCluster, path: &str, suits: impl Fn(&str) -> bool) -> String {
+    let (kind, key) = (core("PersistentVolumeClaim"), key("data"));
+    cluster.wait_for(&format!("the claim has its {path}"), |snapshot| {
         let claim = snapshot.object(&kind, &key)?;
         claim.pointer(path).and_then(Value::as_str).filter(|text| suits(text)).map(str::to_owned)
-    });
-    runtime.block_on(found).unwrap_or_else(|| panic!("the claim never has its {path}"))
+    })
 }
 
 fn core(kind: &str) -> GroupKind {
@@ -68,42 +55,32 @@ fn core(kind: &str) -> GroupKind {
 
 #[test]
 fn a_claim_without_a_class_is_shared_on_its_node_grows_and_leaves_nothing() {
-    with_cluster(&[], |runtime, cluster| {
+    with_cluster(&[], |cluster| {
         let pods = TALK.map(|(name, script)| pod(name, "", script, DATA)).concat();
         let once = "accessModes: [ReadWriteOnce]";
-        apply(runtime, cluster, &format!("{}{pods}", claim("1Gi", once)));
+        cluster.apply(&format!("{}{pods}", claim("1Gi", once)));
         for (name, _) in TALK {
-            ends_well(runtime, cluster, name);
+            cluster.ends_well(name);
         }
-        apply(runtime, cluster, &claim("3Gi", once));
-        of_claim(runtime, cluster, "/status/capacity/storage", |size| size == "3Gi");
+        cluster.apply(&claim("3Gi", once));
+        of_claim(cluster, "/status/capacity/storage", |size| size == "3Gi");
 
-        let volume = of_claim(runtime, cluster, "/spec/volumeName", |_| true);
+        let volume = of_claim(cluster, "/spec/volumeName", |_| true);
         let directory = cluster.nodes_dir().join("node-1/volumes").join(&volume);
-        let delete = |kind: &str, name: &str| {
-            let (kind, key) = (core(kind), ObjectKey::namespaced("default", name));
-            let deleted = cluster.objects().delete(&kind, &key, Default::default());
-            runtime.block_on(deleted).unwrap();
-        };
+        let delete = |kind: &str, name: &str| cluster.delete(&core(kind), &key(name));
         TALK.iter().for_each(|(name, _)| delete("Pod", name));
-        let gone = |kind: &str| {
-            let kind = core(kind);
-            let gone =
-                cluster.until(TIMEOUT, |all| all.objects(&kind).next().is_none().then_some(()));
-            runtime.block_on(gone).expect("all of them go");
-        };
-        gone("Pod");
+        cluster.until_gone("Pod");
         assert!(directory.join("said").exists(), "it outlives the pods");
         delete("PersistentVolumeClaim", "data");
-        gone("PersistentVolume");
+        cluster.until_gone("PersistentVolume");
         assert!(!directory.exists());
     });
 }
 
 #[test]
 fn pods_of_two_nodes_share_a_directory_that_both_see() {
-    with_shim(&[], |shim| {
-        let (runtime, shared) = (runtime(), tempfile::tempdir().unwrap());
+    with_machine(&[], |machine| {
+        let shared = tempfile::tempdir().unwrap();
         let volume = format!(
             "apiVersion: v1\nkind: PersistentVolume\nmetadata: {{name: shared}}\nspec:\n  storageClassName: ''\n  \
              accessModes: [ReadWriteMany]\n  capacity: {{storage: 1Gi}}\n  hostPath: {{path: {:?}}}\n---\n",
@@ -114,16 +91,12 @@ fn pods_of_two_nodes_share_a_directory_that_both_see() {
         let pods =
             TALK.iter().zip(nodes).map(|((name, script), node)| pod(name, node, script, DATA));
         let manifest = format!("{volume}{}{}", claim("1Gi", named), pods.collect::<String>());
-        on_cluster(
-            &runtime,
-            |builder| builder.agents(2).shim(&shim),
-            |cluster| {
-                apply(&runtime, cluster, &manifest);
-                for (name, _) in TALK {
-                    ends_well(&runtime, cluster, name);
-                }
-            },
-        );
+        machine.run(machine.builder().agents(2), |cluster| {
+            cluster.apply(&manifest);
+            for (name, _) in TALK {
+                cluster.ends_well(name);
+            }
+        });
     });
 }
 
@@ -138,9 +111,9 @@ fn memory_volumes_have_a_size_limit_and_sub_path_expr_is_expanded() {
          {name: logs, mountPath: /log, subPathExpr: $(POD)}]",
         "[{name: memory, emptyDir: {medium: Memory, sizeLimit: 1Mi}}, {name: logs, emptyDir: {}}]",
     ];
-    with_cluster(&[], |runtime, cluster| {
-        apply(runtime, cluster, &pod("scratch", "", SCRIPT, VOLUMES));
-        ends_well(runtime, cluster, "scratch");
+    with_cluster(&[], |cluster| {
+        cluster.apply(&pod("scratch", "", SCRIPT, VOLUMES));
+        cluster.ends_well("scratch");
     });
 }
 
@@ -151,20 +124,16 @@ fn an_ephemeral_volume_comes_and_goes_with_its_pod() {
         "[{name: data, ephemeral: {volumeClaimTemplate: {spec: \
          {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}}}]",
     ];
-    with_cluster(&[], |runtime, cluster| {
-        apply(runtime, cluster, &pod("scratch", "", "echo hello >/data/said", VOLUMES));
-        ends_well(runtime, cluster, "scratch");
-        let key = |name: &str| ObjectKey::namespaced("default", name);
+    with_cluster(&[], |cluster| {
+        cluster.apply(&pod("scratch", "", "echo hello >/data/said", VOLUMES));
+        cluster.ends_well("scratch");
         let claim = cluster.snapshot().object(&core("PersistentVolumeClaim"), &key("scratch-data"));
         let claim = claim.unwrap();
         let volume = claim.pointer("/spec/volumeName").and_then(Value::as_str).unwrap();
         let directory = cluster.nodes_dir().join("node-1/volumes").join(volume);
         assert!(directory.join("said").exists());
-        let (pods, volumes, pod) = (core("Pod"), core("PersistentVolume"), key("scratch"));
-        runtime.block_on(cluster.objects().delete(&pods, &pod, Default::default())).unwrap();
-        let gone =
-            cluster.until(TIMEOUT, |all| all.objects(&volumes).next().is_none().then_some(()));
-        runtime.block_on(gone).expect("the claim and its volume are deleted");
+        cluster.delete(&core("Pod"), &key("scratch"));
+        cluster.until_gone("PersistentVolume");
         assert!(!directory.exists());
     });
 }
@@ -176,19 +145,18 @@ fn a_mount_of_the_node_reaches_the_pod_that_asks_for_it() {
         test ! -e /private/later/file";
     const MOUNTS: &str = "[{name: host, mountPath: /private}, \
         {name: host, mountPath: /follows, mountPropagation: HostToContainer}]";
-    with_shim(&[], |shim| {
-        let (runtime, dir) = (runtime(), tempfile::tempdir().unwrap());
+    with_machine(&[], |machine| {
+        let dir = tempfile::tempdir().unwrap();
         let mounted = Tmpfs::shared(dir.path());
         let volumes = format!("[{{name: host, hostPath: {{path: {:?}}}}}]", mounted.0);
-        let set = |builder: ClusterBuilder| builder.shim(&shim).host_path(mounted.0);
-        on_cluster(&runtime, set, |cluster| {
-            apply(&runtime, cluster, &pod("watcher", "", SCRIPT, [MOUNTS, &volumes]));
+        machine.run(machine.builder().host_path(mounted.0), |cluster| {
+            cluster.apply(&pod("watcher", "", SCRIPT, [MOUNTS, &volumes]));
             until("the pod runs", || mounted.0.join("started").exists());
             let later = mounted.0.join("later");
             std::fs::create_dir(&later).unwrap();
             let _later = Tmpfs::shared(&later);
             std::fs::write(later.join("file"), "").unwrap();
-            ends_well(&runtime, cluster, "watcher");
+            cluster.ends_well("watcher");
         });
     });
 }
