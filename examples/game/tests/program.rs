@@ -2,16 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use quorate_test_support::installed;
-use rustix::process::{Pid, Signal, kill_process};
+use quorate_test_support::process::{Process, Signal};
+use quorate_test_support::{installed, until};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::Duration;
+use std::process::{Command, Stdio};
 
 const FILES: [&str; 2] = ["app.yaml", "images/server/latest"];
-/// How often a condition is checked, every 20 ms.
-const MAX_POLLS: usize = 3000;
 
 /// A folder with the program and its files.
 fn folder() -> tempfile::TempDir {
@@ -25,54 +22,10 @@ fn folder() -> tempfile::TempDir {
     dir
 }
 
-/// The running program, which is killed at the end of the test.
-struct Game(Child);
-
-impl Game {
-    fn start(dir: &Path) -> Self {
-        let errors = fs::File::create(dir.join("errors")).unwrap();
-        let mut command = Command::new(dir.join("game"));
-        Self(command.current_dir(dir).stdin(Stdio::null()).stderr(errors).spawn().unwrap())
-    }
-
-    /// Sends a signal once the program handles it: by then, the cluster has started and its manifest is applied.
-    fn signal(&mut self, signal: Signal) {
-        until("the program waits for a signal", || {
-            assert_eq!(self.0.try_wait().unwrap(), None, "it has ended");
-            let status = fs::read_to_string(format!("/proc/{}/status", self.0.id())).unwrap();
-            let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
-            let caught = u64::from_str_radix(caught.trim(), 16).unwrap();
-            (caught & 1 << (signal.as_raw() - 1) != 0).then_some(())
-        });
-        kill_process(Pid::from_child(&self.0), signal).unwrap();
-    }
-
-    fn ended(&mut self) -> ExitStatus {
-        until("the program ends", || self.0.try_wait().unwrap())
-    }
-}
-
-impl Drop for Game {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    for _ in 0..MAX_POLLS {
-        if let Some(found) = look() {
-            return found;
-        }
-        pause();
-    }
-    panic!("never so: {what}");
-}
-
-#[allow(clippy::disallowed_methods, reason = "a pause between two polls of a condition")]
-fn pause() {
-    std::thread::sleep(Duration::from_millis(20));
+fn start(dir: &Path) -> Process {
+    let errors = fs::File::create(dir.join("errors")).unwrap();
+    let mut command = Command::new(dir.join("game"));
+    Process::spawn(command.current_dir(dir).stdin(Stdio::null()).stderr(errors))
 }
 
 /// The logs of the pods below a node's folder, with their paths.
@@ -104,7 +57,7 @@ fn runs(process: &str) -> bool {
 fn the_program_serves_its_pod_stops_on_signals_and_readopts_it() {
     let dir = folder();
     let nodes = dir.path().join("data/nodes");
-    let mut game = Game::start(dir.path());
+    let mut game = start(dir.path());
     let found = until("the pod runs", || Some(logs(&nodes)).filter(|logs| !logs.is_empty()));
     let [(path, text)] = &found[..] else { panic!("one pod: {found:?}") };
     assert!(!path.starts_with(nodes.join("node-1")), "{path:?}");
@@ -116,13 +69,14 @@ fn the_program_serves_its_pod_stops_on_signals_and_readopts_it() {
             answers("exec chess -- /bin/echo checkmate", "checkmate\n")
         });
     }
-    game.signal(Signal::TERM);
-    assert!(game.ended().success());
+    game.signal_when_handled(Signal::TERM);
+    assert!(game.wait().success());
     assert!(runs(process));
 
-    let mut game = Game::start(dir.path());
-    game.signal(Signal::INT);
-    assert!(game.ended().success());
+    let mut game = start(dir.path());
+    // It handles signals once the cluster has started and its manifest is applied.
+    game.signal_when_handled(Signal::INT);
+    assert!(game.wait().success());
     assert!(runs(process));
     assert_eq!(logs(&nodes), found, "nothing was started anew");
 

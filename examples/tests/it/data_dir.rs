@@ -5,7 +5,7 @@ use quorate::seams::{Random, SeededRandom, SystemClock, timeout};
 use quorate::store::{RangeRequest, Txn};
 use quorate::types::ObjectKey;
 use quorate::{Cluster, Error};
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, eventually, require};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -93,14 +93,7 @@ async fn a_removed_directory_ends_the_cluster_and_its_pods() {
     assert!(error.contains(data.to_str().unwrap()), "{error}");
     assert!(error.contains("was moved or removed"), "{error}");
     let process = format!("/proc/{}", container.trim_start_matches("process://"));
-    let clock = SystemClock::shared();
-    for _ in 0..3000 {
-        if !Path::new(&process).exists() {
-            return;
-        }
-        clock.sleep(Duration::from_millis(10)).await;
-    }
-    panic!("the pod runs on as {process}");
+    eventually("the pod ends", async || !Path::new(&process).exists()).await;
 }
 
 /// A small file system that replaces a directory and contains its files. Dropping it unmounts it.

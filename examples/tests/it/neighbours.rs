@@ -3,10 +3,9 @@
 use quorate::Cluster;
 use quorate::kinds::{Pod, Service};
 use quorate::network::{LoopbackRange, RangeClaim, RangeRegistry};
-use quorate::seams::SystemClock;
 use quorate::types::ObjectKey;
-use std::io::Read;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use quorate_test_support::{eventually, tcp};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::time::Duration;
 
@@ -60,15 +59,7 @@ async fn pod(cluster: &Cluster, restarts: i32) -> Ipv4Addr {
 /// The word that the Service sends; retries until there is one.
 async fn answer(cluster: &Cluster) -> String {
     let address = SocketAddr::from((service(cluster).await, 8000));
-    for _ in 0..600 {
-        let mut word = String::new();
-        let connected = TcpStream::connect(address);
-        if connected.and_then(|mut pod| pod.read_to_string(&mut word)).is_ok() && !word.is_empty() {
-            return word;
-        }
-        SystemClock::shared().sleep(Duration::from_millis(100)).await;
-    }
-    panic!("{address} does not answer");
+    eventually(&format!("{address} answers"), async || tcp::exchange(address, "")).await
 }
 
 /// Deletes the pod and stops the cluster.

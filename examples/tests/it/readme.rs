@@ -3,7 +3,7 @@
 use super::manual::{blocks, files, here, manual};
 use quorate::kinds::{Pod, Service};
 use quorate::prelude::*;
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, eventually, require};
 use std::fs;
 use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -32,18 +32,13 @@ async fn processes(cluster: &Cluster, restarts: i32) -> Vec<String> {
 
 /// The response to a request, as soon as the Service has an endpoint.
 async fn get(address: &str, path: &str) -> String {
-    for _ in 0..1000 {
-        let mut response = String::new();
-        if let Ok(mut stream) = TcpStream::connect((address, 8080)).await
-            && stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.is_ok()
-            && stream.read_to_string(&mut response).await.is_ok()
-            && !response.is_empty()
-        {
-            return response;
-        }
-        quorate::seams::SystemClock::shared().sleep(Duration::from_millis(100)).await;
-    }
-    panic!("{address} does not respond");
+    let attempt = async || {
+        let (mut stream, mut response) =
+            (TcpStream::connect((address, 8080)).await.ok()?, String::new());
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.ok()?;
+        (stream.read_to_string(&mut response).await.ok()? > 0).then_some(response)
+    };
+    eventually(&format!("{address} responds"), attempt).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

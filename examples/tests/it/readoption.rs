@@ -1,18 +1,17 @@
 //! A process with one member and one node with 20 pods is killed. When it starts again, it finds all pods: the running
 //! ones still run, none was restarted, and those that have ended meanwhile have the right exit codes.
 
+use quorate_test_support::process::Process;
+use quorate_test_support::until;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::time::{Duration, Instant};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
+use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 
 struct Host {
-    process: Child,
+    process: Process,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
 }
@@ -34,7 +33,7 @@ impl Host {
             .expect("host starts");
         let input = process.stdin.take().expect("stdin is piped");
         let output = BufReader::new(process.stdout.take().expect("stdout is piped"));
-        let mut host = Self { process, input, output };
+        let mut host = Self { process: Process(process), input, output };
         assert_eq!(host.line(), "ready");
         host
     }
@@ -69,31 +68,11 @@ impl Host {
         what: &str,
         wanted: impl Fn(&BTreeMap<String, Container>) -> bool,
     ) -> BTreeMap<String, Container> {
-        let start = now();
-        loop {
+        until(what, || {
             let pods = self.pods();
-            if wanted(&pods) {
-                return pods;
-            }
-            assert!(start.elapsed() < TIMEOUT, "waited for {what}: {pods:#?}");
-            pause();
-        }
+            if wanted(&pods) { Ok(pods) } else { Err(format!("{pods:#?}")) }
+        })
     }
-
-    fn kill(mut self) {
-        self.process.kill().expect("SIGKILL is sent");
-        self.process.wait().expect("the host is gone");
-    }
-}
-
-#[allow(clippy::disallowed_methods, reason = "the test observes real processes from outside")]
-fn now() -> Instant {
-    Instant::now()
-}
-
-#[allow(clippy::disallowed_methods, reason = "a pause between two polls of a condition")]
-fn pause() {
-    std::thread::sleep(Duration::from_millis(20));
 }
 
 /// Ten pods that run until they are stopped, and ten that exit with the codes 0 to 9 once the file `go` exists.
@@ -141,19 +120,15 @@ fn a_killed_host_finds_all_twenty_pods_again_and_restarts_none() {
             && pods.values().all(|pod| pod.phase == "Running" && pod.what.starts_with("pid="))
     };
     let before = host.until("20 running pods", running);
-    host.kill();
+    host.process.kill();
 
     fs::write(&go, "").expect("the word to end");
-    let start = now();
     let ending: Vec<&str> = before
         .iter()
         .filter(|(name, _)| name.as_str() >= "pod-10")
         .map(|(_, pod)| pid(pod))
         .collect();
-    while ending.iter().any(|pid| is_alive(pid)) {
-        assert!(start.elapsed() < TIMEOUT, "tasks go on although they were told to end");
-        pause();
-    }
+    until("the tasks end", || !ending.iter().any(|pid| is_alive(pid)));
 
     let mut host = Host::start(&data);
     let settled = |pods: &BTreeMap<String, Container>| {
@@ -179,5 +154,5 @@ fn a_killed_host_finds_all_twenty_pods_again_and_restarts_none() {
         assert!(!is_alive(pid(pod)), "{name} is gone with its namespace");
     }
     writeln!(host.input, "quit").expect("host listens");
-    assert!(host.process.wait().expect("host ends").success());
+    assert!(host.process.wait().success());
 }

@@ -3,14 +3,11 @@
 
 use quorate::Cluster;
 use quorate_test_support::netns::on_machine;
-use quorate_test_support::{Need, installed, require};
-use rustix::process::{Pid, Signal, kill_process};
+use quorate_test_support::process::{Process, Signal};
+use quorate_test_support::{Need, installed, require, tcp, until};
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command};
-use std::time::Duration;
+use std::process::Command;
 
 /// Gives the program a `/var/lib` of its own, in the current folder.
 const START: &str = "mount --bind lib /var/lib && exec ./program";
@@ -38,10 +35,11 @@ fn runs(program: &str, data_dir: &str) {
     fs::create_dir(dir.path().join("lib")).unwrap();
     let mut start = Command::new(unshare);
     start.args(["--mount", "sh", "-c", START]).current_dir(dir.path());
-    let mut program = Program(start.spawn().unwrap());
+    // If the test fails, the pods end with their folder.
+    let mut program = Process::spawn(&mut start);
 
     let addresses = until("three pods run", || {
-        assert_eq!(program.0.try_wait().unwrap(), None, "the program has ended");
+        assert_eq!(program.status(), None, "the program has ended");
         let servers = command_lines().into_iter();
         let addresses = servers.filter_map(|line| Some(line.split_once("--bind\0")?.1.to_owned()));
         Some(addresses.collect::<Vec<_>>()).filter(|all| all.len() == 3)
@@ -54,23 +52,11 @@ fn runs(program: &str, data_dir: &str) {
         assert!(get(address, "/etc/passwd").unwrap().starts_with("HTTP/1.0 404"));
     }
 
-    kill_process(Pid::from_child(&program.0), Signal::INT).unwrap();
-    assert!(until("the program ends", || program.0.try_wait().unwrap()).success());
+    assert!(program.stop(Signal::INT).success());
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let stopped = Cluster::builder().data_dir(dir.path().join(data_dir)).stop_pods();
     assert_eq!(runtime.block_on(stopped).unwrap(), 3);
-    until("no process is left", || command_lines().is_empty().then_some(()));
-}
-
-/// The running program, which is killed if the test fails. Its pods then end with their folder.
-struct Program(Child);
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+    until("no process is left", || command_lines().is_empty());
 }
 
 /// The command lines of the processes on this test's machine.
@@ -85,18 +71,5 @@ fn command_lines() -> Vec<String> {
 }
 
 fn get(address: &str, path: &str) -> Option<String> {
-    let (mut stream, mut response) = (TcpStream::connect((address, 8080)).ok()?, String::new());
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).ok()?;
-    stream.read_to_string(&mut response).ok().map(|_| response)
-}
-
-#[allow(clippy::disallowed_methods, reason = "a pause between two polls of a condition")]
-fn until<T>(what: &str, mut find: impl FnMut() -> Option<T>) -> T {
-    for _ in 0..6000 {
-        if let Some(found) = find() {
-            return found;
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    panic!("never: {what}");
+    tcp::exchange((address, 8080), &format!("GET {path} HTTP/1.0\r\n\r\n")).ok()
 }

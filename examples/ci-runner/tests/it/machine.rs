@@ -1,12 +1,12 @@
 //! Machines on one network, each with network and mount namespaces of its own, and with DNS names.
 
-use quorate_test_support::netns::run;
-use rustix::process::{Pid, Signal, kill_process};
+use quorate_test_support::netns::{link, run};
+use quorate_test_support::process::{Process, Signal, kill_all};
+use quorate_test_support::until;
 use serde_json::Value;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
-use std::time::Duration;
+use std::process::Command;
 
 pub(crate) const ADMIN_TOKEN: &str = "a-token-of-this-test";
 
@@ -18,13 +18,9 @@ pub(crate) struct Network {
 impl Network {
     /// Makes the caller's network namespace the switch.
     pub(crate) fn new() -> Self {
-        for line in [
-            "link add switch type bridge",
-            "addr add 192.168.77.1/24 dev switch",
-            "link set switch up",
-        ] {
-            run(&format!("ip {line}"));
-        }
+        run("ip link add switch type bridge");
+        run("ip addr add 192.168.77.1/24 dev switch");
+        run("ip link set switch up");
         let root = tempfile::tempdir().unwrap();
         fs::write(root.path().join("hosts"), "127.0.0.1 localhost\n").unwrap();
         Self { root }
@@ -36,17 +32,15 @@ impl Network {
             (self.root.path().join(number.to_string()), self.root.path().join("hosts"));
         fs::create_dir(&dir).unwrap();
         let holder =
-            Command::new("unshare").args(["--net", "--mount", "sleep", "900"]).spawn().unwrap();
-        let pid = holder.id();
+            Process::spawn(Command::new("unshare").args(["--net", "--mount", "sleep", "900"]));
+        let pid = holder.0.id();
         let is_ready = || fs::read_to_string(format!("/proc/{pid}/comm")).unwrap() == "sleep\n";
         until("the namespaces exist", is_ready);
         let mut machine =
             Machine { name: name.to_owned(), address: String::new(), dir, holder, program: None };
-        run(&format!(
-            "ip link add port{number} master switch up type veth peer name eth0 netns {pid}"
-        ));
+        link(&format!("port{number}"), &File::open(format!("/proc/{pid}/ns/net")).unwrap());
+        run(&format!("ip link set port{number} master switch"));
         machine.inside("ip link set lo up");
-        machine.inside("ip link set eth0 up");
         machine.inside(&format!("mount --bind {} /etc/hosts", hosts.display()));
         self.assign(&mut machine, number);
         machine
@@ -69,14 +63,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        let root = self.root.path().to_string_lossy().into_owned();
-        for entry in fs::read_dir("/proc").unwrap().flatten() {
-            let line = fs::read(entry.path().join("cmdline")).unwrap_or_default();
-            let pid = entry.file_name().to_str().and_then(|name| Pid::from_raw(name.parse().ok()?));
-            if let Some(pid) = pid.filter(|_| String::from_utf8_lossy(&line).contains(&root)) {
-                let _ = kill_process(pid, Signal::KILL);
-            }
-        }
+        kill_all(self.root.path());
     }
 }
 
@@ -85,34 +72,27 @@ pub(crate) struct Machine {
     address: String,
     dir: PathBuf,
     /// Keeps the namespaces alive.
-    holder: Child,
-    program: Option<Child>,
+    holder: Process,
+    program: Option<Process>,
 }
 
 impl Machine {
     fn inside(&self, line: &str) {
-        run(&format!("nsenter --target {} --net --mount {line}", self.holder.id()));
+        run(&format!("nsenter --target {} --net --mount {line}", self.holder.0.id()));
     }
 
     /// Starts a program with this machine's name as its last argument. `join` is a server and the file of its token.
     pub(crate) fn spawn(&mut self, program: &[&str], join: Option<(&Machine, &str)>) {
         let log = File::options().create(true).append(true).open(self.dir.join("log")).unwrap();
         let mut command = Command::new("nsenter");
-        command.args([
-            "--target",
-            &self.holder.id().to_string(),
-            "--net",
-            "--mount",
-            "env",
-            "--chdir",
-        ]);
-        command.arg(&self.dir).args(program).arg(&self.name).stderr(log);
+        command.args(["--target", &self.holder.0.id().to_string(), "--net", "--mount"]);
+        command.args(["env", "--chdir"]).arg(&self.dir).args(program).arg(&self.name).stderr(log);
         command.env("CI_LISTEN", "0.0.0.0:8080").env("CI_ADMIN_TOKEN", ADMIN_TOKEN);
         if let Some((server, file)) = join {
             command.env("QUORATE_URL", format!("https://{}:6443", server.name));
             command.env("QUORATE_TOKEN_FILE", server.dir.join("data").join(file));
         }
-        self.program = Some(command.spawn().unwrap());
+        self.program = Some(Process::spawn(&mut command));
     }
 
     /// Waits until its server has started.
@@ -124,14 +104,12 @@ impl Machine {
     }
 
     pub(crate) fn is_running(&mut self) -> bool {
-        self.program.as_mut().is_some_and(|program| program.try_wait().unwrap().is_none())
+        self.program.as_mut().is_some_and(|program| program.status().is_none())
     }
 
     /// Ends its program. Returns whether that succeeded.
     pub(crate) fn signal(&mut self, signal: Signal) -> bool {
-        let mut program = self.program.take().unwrap();
-        kill_process(Pid::from_child(&program), signal).unwrap();
-        program.wait().unwrap().success()
+        self.program.take().unwrap().stop(signal).success()
     }
 
     /// The status and the body of a request by the administrator; status 0 without an answer.
@@ -147,28 +125,15 @@ impl Machine {
         body: Option<&Value>,
     ) -> (u16, String) {
         let mut curl = Command::new("curl");
-        curl.args([
-            "--silent",
-            "--noproxy",
-            "*",
-            "--max-time",
-            "30",
-            "--write-out",
-            "%{http_code}",
-            "-X",
-            method,
-        ]);
+        curl.args(["--silent", "--noproxy", "*", "--max-time", "30"]);
+        curl.args(["--write-out", "%{http_code}", "-X", method]);
         if !token.is_empty() {
             curl.args(["--oauth2-bearer", token]);
         }
         let kind = if method == "PATCH" { "merge-patch+json" } else { "json" };
         if let Some(body) = body {
-            curl.args([
-                "--data",
-                &body.to_string(),
-                "--header",
-                &format!("Content-Type: application/{kind}"),
-            ]);
+            curl.args(["--data", &body.to_string()]);
+            curl.args(["--header", &format!("Content-Type: application/{kind}")]);
         }
         let output = curl.arg(format!("http://{}:8080{path}", self.address)).output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
@@ -193,9 +158,6 @@ impl Machine {
 impl Drop for Machine {
     #[allow(clippy::print_stderr, reason = "a test that fails shows the logs")]
     fn drop(&mut self) {
-        for child in self.program.iter_mut().chain([&mut self.holder]) {
-            let _ = (child.kill(), child.wait());
-        }
         if std::thread::panicking() {
             eprintln!("--- {}\n{}", self.name, read(&self.dir.join("log")));
         }
@@ -204,14 +166,4 @@ impl Drop for Machine {
 
 pub(crate) fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_default()
-}
-
-/// Waits until a condition holds.
-#[allow(clippy::disallowed_methods, reason = "other processes run in real time")]
-pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let begun = std::time::Instant::now();
-    while !holds() {
-        assert!(begun.elapsed() < Duration::from_secs(90), "never: {what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
 }

@@ -4,9 +4,9 @@
 
 mod machine;
 
-use machine::{Machine, Network, read, until};
-use quorate_test_support::{installed, netns};
-use rustix::process::Signal;
+use machine::{Machine, Network, read};
+use quorate_test_support::process::Signal;
+use quorate_test_support::{installed, netns, until};
 use serde_json::{Value, json};
 use std::path::Path;
 

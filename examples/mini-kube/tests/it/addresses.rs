@@ -2,12 +2,10 @@
 //! machine.
 
 use super::harness::http_get;
-use super::processes::{Program, World, pause};
+use super::processes::{Program, World};
 use quorate::network::{LoopbackRange, RangeOwner, RangeRegistry};
+use quorate_test_support::until;
 use std::net::{IpAddr, TcpStream};
-
-/// Maximum number of times that a condition is checked, every 50 ms.
-const MAX_POLLS: u32 = 2400;
 
 const WEB: &str = r#"
 apiVersion: v1
@@ -35,21 +33,16 @@ spec:
 
 /// The addresses of the Service and its pod, once the pod responds through the Service.
 fn answering(world: &World) -> (IpAddr, IpAddr) {
-    for _ in 0..MAX_POLLS {
+    until("the Service answers", || {
         let service = world.run(0, "get service web -o jsonpath={.spec.clusterIP}", "");
         let pods = world.run(0, "get pods -l app=web -o jsonpath={.items[*].status.podIP}", "");
         let address = |output: &std::process::Output| -> Option<IpAddr> {
             std::str::from_utf8(&output.stdout).ok()?.parse().ok()
         };
-        if let (Some(service), Some(pod)) = (address(&service), address(&pods))
-            && range(service) == range(pod)
-            && http_get((service, 8000), "/").is_ok_and(|answer| answer.contains("pod: "))
-        {
-            return (service, pod);
-        }
-        pause();
-    }
-    panic!("the Service never answers");
+        let (service, pod) = (address(&service)?, address(&pods)?);
+        let answers = || http_get((service, 8000), "/").is_ok_and(|it| it.contains("pod: "));
+        (range(service) == range(pod) && answers()).then_some((service, pod))
+    })
 }
 
 fn range(address: IpAddr) -> LoopbackRange {
@@ -79,14 +72,7 @@ fn servers_and_nodes_move_together_to_addresses_that_are_free() {
     world.servers[0].restart();
     world.servers[0].ready();
 
-    let mut moved = answering(&world);
-    for _ in 0..MAX_POLLS {
-        if range(moved.1) != old {
-            break;
-        }
-        pause();
-        moved = answering(&world);
-    }
+    let moved = until("the pod moves", || Some(answering(&world)).filter(|it| range(it.1) != old));
     let new = range(moved.0);
     assert_ne!(new, old);
     let place = |address: IpAddr| match address {

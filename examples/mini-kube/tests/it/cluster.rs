@@ -3,7 +3,9 @@
 //! restarted, and no acknowledged write is lost.
 
 use super::harness::http_get;
-use super::processes::{World, pause, processes};
+use super::processes::World;
+use quorate_test_support::process::processes;
+use quorate_test_support::until;
 use std::fs;
 
 const MANIFESTS: &str = concat!(
@@ -26,13 +28,7 @@ spec:
 fn answer(world: &World) -> String {
     let line = "get service hello -n quickstart -o jsonpath={.spec.clusterIP}";
     let address = format!("{}:8080", world.kubectl(0, line, ""));
-    for _ in 0..1200 {
-        if let Some(text) = http_get(&address, "/").ok().filter(|text| text.contains("version: ")) {
-            return text;
-        }
-        pause();
-    }
-    panic!("nobody answers at {address}");
+    until("a pod answers", || http_get(&address, "/").ok().filter(|it| it.contains("version: ")))
 }
 
 #[test]

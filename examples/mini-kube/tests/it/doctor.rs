@@ -1,7 +1,7 @@
 //! `mini-kube doctor` on a machine with real faults, which is a network namespace.
 
-use super::harness::{mini_kube, own_network, succeeded, text};
-use quorate_test_support::netns::run;
+use super::harness::{mini_kube, succeeded, text};
+use quorate_test_support::netns::{own_network, run};
 use quorate_test_support::{Need, require};
 use std::net::TcpListener;
 use std::os::unix::process::CommandExt;

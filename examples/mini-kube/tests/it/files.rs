@@ -1,10 +1,10 @@
 //! The files of a cluster: only their owner can read them, and the cluster does not start if its
 //! log is lost.
 
-use super::harness::{MiniKube, below, mini_kube, own_network, succeeded, text};
-use super::processes::kill_all;
-use quorate_test_support::until;
-use quorate_test_support::{Need, installed, require};
+use super::harness::{MiniKube, below, mini_kube, succeeded, text};
+use quorate_test_support::netns::own_network;
+use quorate_test_support::process::kill_all;
+use quorate_test_support::{Need, installed, require, until};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::PathBuf;

@@ -3,50 +3,22 @@
 //! Nodes change the network in which they run. Each test therefore has its own network, if this
 //! process may create one.
 
-use quorate_test_support::netns;
-use rustix::process::{Pid, Signal, kill_process};
-use rustix::thread::{self, UnshareFlags};
-use std::cell::OnceCell;
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use quorate_test_support::netns::own_network;
+use quorate_test_support::process::{Process, Signal};
+use quorate_test_support::tcp;
+use std::io::{self, Write};
+use std::net::ToSocketAddrs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 
 /// A running mini-kube, which ends when this value is dropped.
 pub(crate) struct MiniKube {
-    process: Child,
+    process: Process,
     pub(crate) kubeconfig: String,
     /// The directory for the tests' files.
     pub(crate) dir: PathBuf,
     kubectl: PathBuf,
-}
-
-impl Drop for MiniKube {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
-thread_local! {
-    static OWN_NETWORK: OnceCell<bool> = const { OnceCell::new() };
-}
-
-/// Moves this thread, and everything that it starts from now on, into its own network. Returns
-/// whether that has succeeded.
-pub(crate) fn own_network() -> bool {
-    OWN_NETWORK.with(|own| *own.get_or_init(enter_new))
-}
-
-#[expect(deprecated, reason = "its successor is unsafe for flags that are not used here")]
-fn enter_new() -> bool {
-    let has_ip = Command::new("ip").arg("-V").output().is_ok();
-    let entered = has_ip && thread::unshare(UnshareFlags::NEWNET).is_ok();
-    if entered {
-        netns::run("ip link set lo up");
-    }
-    entered
 }
 
 impl MiniKube {
@@ -83,10 +55,9 @@ impl MiniKube {
     }
 
     pub(crate) fn spawn(command: &mut Command, dir: &Path, kubectl: &Path) -> Self {
-        let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
-        let lines = BufReader::new(process.stdout.take().unwrap()).lines();
-        let kubeconfig = lines
-            .map_while(Result::ok)
+        let mut process = Process::spawn(command.stdout(Stdio::piped()));
+        let kubeconfig = process
+            .lines()
             .find_map(|line| line.strip_prefix("export KUBECONFIG=").map(str::to_owned))
             .expect("mini-kube says where it serves");
         Self { process, kubeconfig, dir: dir.to_owned(), kubectl: kubectl.to_owned() }
@@ -124,8 +95,7 @@ impl MiniKube {
 
     /// Stops the cluster with a signal.
     pub(crate) fn stop_with(mut self, signal: Signal) {
-        kill_process(Pid::from_child(&self.process), signal).unwrap();
-        assert!(self.process.wait().unwrap().success());
+        assert!(self.process.stop(signal).success());
     }
 }
 
@@ -168,12 +138,10 @@ pub(crate) fn text(bytes: &[u8]) -> String {
 
 /// The response to a GET request. An empty one is an error.
 pub(crate) fn http_get(address: impl ToSocketAddrs, path: &str) -> io::Result<String> {
-    let mut stream = TcpStream::connect(address)?;
-    let request = format!("GET {path} HTTP/1.1\r\nhost: hello\r\nconnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes())?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    if answer.is_empty() { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(answer) }
+    tcp::exchange(
+        address,
+        &format!("GET {path} HTTP/1.1\r\nhost: hello\r\nconnection: close\r\n\r\n"),
+    )
 }
 
 /// Runs mini-kube until it exits.

@@ -1,8 +1,7 @@
 //! Helm installs, upgrades, rolls back and uninstalls three charts, and waits for the results.
 
 use super::harness::{MiniKube, finish, image, succeeded, text};
-use super::processes::pause;
-use quorate_test_support::installed;
+use quorate_test_support::{installed, until};
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
@@ -43,14 +42,10 @@ fn a_release_is_upgraded_and_rolled_back() {
     // `kubectl logs` may choose a pod of the previous revision that is still terminating.
     let says = |greeting: &str, ready: &str| {
         let told = || text(&kube.run("logs -n market deployment/corner", "").stdout);
-        let is_so = |_| {
-            let is_so = told().trim() == greeting && replicas() == ready;
-            is_so || {
-                pause();
-                false
-            }
-        };
-        assert!((0..400).any(is_so), "not {greeting}, {ready}: {}, {}", told(), replicas());
+        until(&format!("{greeting}, {ready}"), || {
+            let (told, replicas) = (told(), replicas());
+            (told.trim() == greeting && replicas == ready).then_some(()).ok_or(told + &replicas)
+        });
     };
     says("good day", "1");
     let changed = "upgrade corner ./shop --wait --timeout 120s -n market \

@@ -3,51 +3,35 @@
 //!
 //! Set `QUORATE_AGENT_KILLS=2000` for many kills, and `QUORATE_SEED` for other moments.
 
-use super::processes::{World, pause};
+use super::processes::World;
 use kube::api::{Api, DeleteParams, ListParams, LogParams, PostParams};
 use kube::{Client, Config};
 use quorate::kinds::Pod;
 use quorate_seams::{Random, SeededRandom};
+use quorate_test_support::eventually;
+use quorate_test_support::process::Process;
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// Number of kills after which all results are checked.
 const ROUND: u64 = 50;
-/// Maximum number of times that a condition is checked, every 50 ms.
-const MAX_POLLS: u32 = 2400;
 
 fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
 }
 
 /// `kubectl proxy`, so that the test can speak plain HTTP.
-struct Proxy(Child);
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-impl Proxy {
-    fn start(kubectl: &Path, kubeconfig: &Path) -> (Self, Client) {
-        let mut process = Command::new(kubectl)
-            .args(["proxy", "--port=0"])
-            .env("KUBECONFIG", kubeconfig)
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut line = String::new();
-        BufReader::new(process.stdout.take().unwrap()).read_line(&mut line).unwrap();
-        let address = line.trim().rsplit(' ').next().unwrap();
-        let config = Config::new(format!("http://{address}").parse().unwrap());
-        (Self(process), Client::try_from(config).unwrap())
-    }
+fn proxy(kubectl: &Path, kubeconfig: &Path) -> (Process, Client) {
+    let mut command = Command::new(kubectl);
+    command.args(["proxy", "--port=0"]).env("KUBECONFIG", kubeconfig);
+    let mut process = Process::spawn(command.stdout(Stdio::piped()));
+    let line = process.lines().next().unwrap();
+    let address = line.trim().rsplit(' ').next().unwrap();
+    let config = Config::new(format!("http://{address}").parse().unwrap());
+    (process, Client::try_from(config).unwrap())
 }
 
 /// The expected behaviour of a pod.
@@ -112,27 +96,21 @@ impl Churn {
             matches!(phase, Some("Succeeded" | "Failed"))
         };
         let kept = self.tasks.values().filter(|task| !task.deleted).count();
-        let mut pods = Vec::new();
-        for _ in 0..MAX_POLLS {
-            pods = self.pods.list(&ListParams::default()).await.unwrap().items;
-            if pods.len() == kept && pods.iter().all(ended) {
-                return pods;
+        eventually("all pods end", async || {
+            let pods = self.pods.list(&ListParams::default()).await.unwrap().items;
+            let open: Vec<_> = pods.iter().filter(|pod| !ended(pod)).collect();
+            if pods.len() == kept && open.is_empty() {
+                return Ok(pods);
             }
-            pause();
-        }
-        let open: Vec<_> = pods.iter().filter(|pod| !ended(pod)).collect();
-        panic!("{} pods, {kept} expected; not at their end: {open:#?}", pods.len());
+            Err(format!("{} pods, {kept} expected; not at their end: {open:?}", pods.len()))
+        })
+        .await
     }
 
     /// The output of a pod, once its node responds again.
     async fn log(&self, name: &str) -> String {
-        for _ in 0..MAX_POLLS {
-            if let Ok(log) = self.pods.logs(name, &LogParams::default()).await {
-                return log;
-            }
-            pause();
-        }
-        panic!("nobody has the log of {name}");
+        let log = async || self.pods.logs(name, &LogParams::default()).await;
+        eventually(&format!("the log of {name}"), log).await
     }
 
     /// The process IDs with which the pod's container was started.
@@ -176,7 +154,7 @@ async fn a_killed_agent_neither_loses_nor_duplicates_containers() {
     let (kills, seed) = (number("QUORATE_AGENT_KILLS", 10), number("QUORATE_SEED", 1));
     let Some(mut world) = World::start(1, 1) else { return };
     world.kubectl(0, "wait node --all --for=condition=Ready --timeout=120s", "");
-    let (_proxy, client) = Proxy::start(&world.kubectl, &world.root.path().join("a/kubeconfig"));
+    let (_proxy, client) = proxy(&world.kubectl, &world.root.path().join("a/kubeconfig"));
     let marks = world.root.path().join("marks");
     fs::create_dir(&marks).unwrap();
     let random = SeededRandom::new(seed);

@@ -1,8 +1,8 @@
 //! The logins of a node reach a registry, whichever executor pulls.
 
-use super::harness::{MiniKube, own_network};
-use quorate_test_support::until;
-use quorate_test_support::{Need, installed, require};
+use super::harness::MiniKube;
+use quorate_test_support::netns::own_network;
+use quorate_test_support::{Need, installed, require, until};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;

@@ -1,13 +1,11 @@
 //! Servers and agents on machines that share one network, and have their default routes in another.
 
-use super::harness::{client, finish, mini_kube, own_network, succeeded, text};
-use super::processes::{Program, Release, pause};
-use quorate_test_support::netns::{Host, run};
-use quorate_test_support::{Need, installed, require};
-use rustix::thread::{LinkNameSpaceType, gettid, move_into_link_name_space};
+use super::harness::{client, finish, mini_kube, succeeded, text};
+use super::processes::{Program, Release};
+use quorate_test_support::netns::{self, own_network, run};
+use quorate_test_support::{Need, installed, require, until};
 use std::fs::{self, File};
 use std::net::{TcpListener, TcpStream};
-use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::process::Output;
 
@@ -26,28 +24,26 @@ impl Network {
         let kubectl = installed("kubectl")?;
         require(Need::Privilege("CAP_SYS_ADMIN, for network namespaces"), own_network())?;
         run("ip link add name lan up type bridge");
-        let switch = gettid().as_raw_nonzero();
-        let mut machines = vec![File::open("/proc/thread-self/ns/net").unwrap()];
+        let mut machines = vec![netns::current()];
         for n in 1..=3 {
-            let host = Host::run(move || {
-                run(&format!("ip link add eth0 up type veth peer name to{n} netns {switch}"));
+            let machine = netns::create();
+            netns::link(&format!("to{n}"), &machine);
+            netns::inside(&machine, || {
                 run(&format!("ip address add 192.168.7.{n}/24 dev eth0"));
                 run(&format!("ip address add fd00:7::{n}/64 dev eth0 nodad"));
                 run("ip link add nat up type veth peer name far");
                 run("ip link set far up");
                 run("ip address add 10.0.2.15/24 dev nat");
                 run("ip route add default via 10.0.2.2");
-            })?;
-            machines.push(host.namespace.try_clone().unwrap());
-            host.ended();
+            });
+            machines.push(machine);
             run(&format!("ip link set to{n} master lan up"));
         }
         Some(Self { machines, dir: tempfile::tempdir().unwrap(), kubectl })
     }
 
     fn enter(&self, machine: usize) {
-        move_into_link_name_space(self.machines[machine].as_fd(), Some(LinkNameSpaceType::Network))
-            .unwrap();
+        netns::enter(&self.machines[machine]);
     }
 
     fn start(&self, machine: usize, line: &str) -> Program {
@@ -72,10 +68,6 @@ impl Network {
     fn shows(&self, line: &str, expected: &str) {
         until(expected, || text(&self.kubectl(line).stdout).contains(expected));
     }
-}
-
-fn until(what: &str, is_so: impl Fn() -> bool) {
-    assert!((0..1200).inspect(|_| pause()).any(|_| is_so()), "never so: {what}");
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Cluster administration with only the command line: lost members, backups and leaders.
 
 use super::harness::{MiniKube, client, finish, mini_kube, succeeded, text};
-use super::processes::{NAMES, Program, World, pause};
-use quorate_test_support::installed;
+use super::processes::{NAMES, Program, World};
+use quorate_test_support::{installed, until};
 use std::fs;
 use std::path::Path;
 
@@ -13,18 +13,13 @@ fn ok(line: &str) -> String {
 /// Asks a server until it lists a member with a matching name and role. Returns the name.
 fn until_listed(dir: &Path, fits: impl Fn(&str, &str) -> bool) -> String {
     let list = format!("member list --data-dir {}", dir.display());
-    loop {
-        let found = text(&mini_kube(&list).stdout);
-        for line in found.lines().skip(1) {
+    until("the member is listed", || {
+        text(&mini_kube(&list).stdout).lines().skip(1).find_map(|line| {
             let columns: Vec<&str> = line.split_whitespace().collect();
-            if let [_, name, _, role, ..] = columns[..]
-                && fits(name, role)
-            {
-                return name.to_owned();
-            }
-        }
-        pause();
-    }
+            let [_, name, _, role, ..] = columns[..] else { return None };
+            fits(name, role).then(|| name.to_owned())
+        })
+    })
 }
 
 /// Whether a member with this role can vote.
@@ -119,9 +114,9 @@ fn leadership_is_transferred_and_the_old_leader_removed() {
     let members = ok(&format!("member list {}", at_server(next)));
     assert_eq!(members.lines().skip(1).count(), 2, "{members}");
     let is_measured = |row: &str| row.contains(" healthy ") && row.ends_with("ms");
-    while !ok(&format!("member list {}", at_server(next))).lines().any(is_measured) {
-        pause();
-    }
+    until("a round trip is listed", || {
+        ok(&format!("member list {}", at_server(next))).lines().any(is_measured)
+    });
 }
 
 #[test]
@@ -136,7 +131,7 @@ fn force_new_cluster_recovers_from_quorum_loss() {
         format!("member list --data-dir {}", a.display()),
         format!("{} does not answer", world.peer(2)),
     );
-    quorate_test_support::until("the list warns of the lost server", || {
+    until("the list warns of the lost server", || {
         text(&mini_kube(&list).stderr).contains(&warning)
     });
     world.servers[..2].iter_mut().for_each(Program::kill);

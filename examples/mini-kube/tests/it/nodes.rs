@@ -2,8 +2,10 @@
 //! reports why.
 
 use super::harness::{mini_kube, succeeded, text};
-use super::processes::{World, pause, processes};
+use super::processes::World;
 use super::revocation::KEEPER;
+use quorate_test_support::process::processes;
+use quorate_test_support::until;
 use serde_json::json;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Output;
@@ -72,14 +74,10 @@ fn an_agent_that_cannot_join_says_why_and_keeps_trying() {
     let file = std::fs::read_to_string(world.root.path().join("a/join-token")).unwrap();
     let (secret, _) = file.split_once('.').unwrap();
     let astray = world.agent("astray", &format!("{secret}.{}", "0".repeat(64)));
-    while !astray.log().contains("another authority") {
-        pause();
-    }
+    until("it says why", || astray.log().contains("another authority"));
     world.servers[0].kill();
     let alone = world.agent("alone", file.trim());
-    while !alone.log().contains("no server accepts this node") {
-        pause();
-    }
+    until("it says why", || alone.log().contains("no server accepts this node"));
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Containers without an engine: Debian's nginx and PostgreSQL, packed into an image.
 
-use super::harness::{MiniKube, finish, http_get, own_network, succeeded};
-use quorate_test_support::until;
-use quorate_test_support::{Need, installed, require};
+use super::harness::{MiniKube, finish, http_get, succeeded};
+use quorate_test_support::netns::own_network;
+use quorate_test_support::{Need, installed, require, until};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

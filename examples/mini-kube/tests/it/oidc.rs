@@ -1,6 +1,7 @@
 //! Login with the ID tokens of a provider that starts after the cluster.
 
-use super::harness::{MiniKube, finish, own_network, succeeded};
+use super::harness::{MiniKube, finish, succeeded};
+use quorate_test_support::netns::own_network;
 use quorate_test_support::{Need, installed, require};
 use std::path::Path;
 use std::process::Command;

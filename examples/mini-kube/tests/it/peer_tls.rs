@@ -1,8 +1,8 @@
 //! Servers that authenticate each other, with certificates made by the commands in the docs.
 
 use super::harness::{below, client, finish, succeeded, text};
-use super::processes::{NAMES, Release, World, pause};
-use quorate_test_support::installed;
+use super::processes::{NAMES, Release, World};
+use quorate_test_support::{installed, until};
 use std::fs;
 use std::path::Path;
 use std::process::Output;
@@ -49,8 +49,8 @@ fn a_server_gets_a_new_certificate_and_counts_towards_the_majority_again() {
     assert!(shown.contains(&fs::read_to_string(dir.join("c.crt")).unwrap()), "{shown}");
 
     world.servers[0].kill();
-    while !world.run(2, "get configmap before --request-timeout=5s", "").status.success() {
-        pause();
-    }
+    until("the others have a quorum", || {
+        world.run(2, "get configmap before --request-timeout=5s", "").status.success()
+    });
     world.kubectl(2, "create configmap after", "");
 }

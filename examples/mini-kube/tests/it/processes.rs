@@ -1,14 +1,13 @@
 //! Servers and agents as separate processes, which can be killed one by one.
 
-use super::harness::{client, finish, image, own_network, succeeded};
+use super::harness::{client, finish, image, succeeded};
+use quorate_test_support::netns::own_network;
+use quorate_test_support::process::{Process, Signal, kill_all};
 use quorate_test_support::{built, installed};
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::time::Duration;
+use std::process::{Command, ExitStatus, Output, Stdio};
 
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -25,12 +24,12 @@ impl Release {
         Self { program: env!("CARGO_BIN_EXE_mini-kube").into(), cluster_version: None }
     }
 
-    fn spawn(&self, arguments: &[String], log: &Path) -> Child {
+    fn spawn(&self, arguments: &[String], log: &Path) -> Process {
         let log = File::options().create(true).append(true).open(log).unwrap();
         let mut command = Command::new(&self.program);
         command.envs(self.cluster_version.map(|version| ("QUORATE_CLUSTER_VERSION", version)));
         command.args(arguments).env("RUST_LOG", "info,openraft=warn");
-        command.stdout(Stdio::piped()).stderr(log).spawn().unwrap()
+        Process::spawn(command.stdout(Stdio::piped()).stderr(log))
     }
 }
 
@@ -38,13 +37,7 @@ impl Release {
 pub(crate) struct Program {
     arguments: Vec<String>,
     log: PathBuf,
-    process: Child,
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        self.kill();
-    }
+    process: Process,
 }
 
 impl Program {
@@ -55,15 +48,13 @@ impl Program {
 
     /// Waits until the program reports that it is running.
     pub(crate) fn ready(&mut self) {
-        let lines = BufReader::new(self.process.stdout.take().unwrap()).lines();
-        let ready = lines.map_while(Result::ok).any(|line| line.starts_with("mini-kube "));
+        let ready = self.process.lines().any(|line| line.starts_with("mini-kube "));
         assert!(ready, "{:?} has ended; {}", self.arguments, tail(&self.log));
     }
 
     /// Kills the program with SIGKILL, so that it can neither flush nor notify others.
     pub(crate) fn kill(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.process.kill();
     }
 
     pub(crate) fn restart(&mut self) {
@@ -78,8 +69,7 @@ impl Program {
 
     /// Stops the program in order, and restarts it as another release with the same options.
     pub(crate) fn switch_to(&mut self, release: &Release) {
-        kill_process(Pid::from_child(&self.process), Signal::TERM).unwrap();
-        let _ = self.process.wait();
+        self.process.stop(Signal::TERM);
         self.process = release.spawn(&self.arguments, &self.log);
         self.ready();
     }
@@ -91,7 +81,7 @@ impl Program {
 
     /// Waits until the program exits by itself.
     pub(crate) fn ended(&mut self) -> ExitStatus {
-        self.process.wait().unwrap()
+        self.process.wait()
     }
 
     /// The program's log so far.
@@ -134,11 +124,8 @@ impl World {
         for name in &NAMES[..agents] {
             let more = format!("--images {at}/images --manifests {at}/manifests");
             let options = format!("--token-file {at}/a/join-token {more}");
-            world.agents.push(world.agent_of(
-                &Release::current(),
-                &format!("node-{name}"),
-                &options,
-            ));
+            let name = format!("node-{name}");
+            world.agents.push(world.agent_of(&Release::current(), &name, &options));
         }
         world.agents.iter_mut().for_each(Program::ready);
         Some(world)
@@ -220,34 +207,8 @@ impl World {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "between two polls of a condition")]
-pub(crate) fn pause() {
-    std::thread::sleep(Duration::from_millis(50));
-}
-
 fn tail(log: &Path) -> String {
     let text = fs::read_to_string(log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
     format!("{}:\n{}", log.display(), lines[lines.len().saturating_sub(40)..].join("\n"))
-}
-
-/// Kills the [`processes`] of a directory.
-pub(crate) fn kill_all(root: &Path) {
-    for pid in processes(root).iter().filter_map(|id| Pid::from_raw(id.parse().ok()?)) {
-        let _ = kill_process(pid, Signal::KILL);
-    }
-}
-
-/// The IDs of the processes that were started with a path below a directory, or from there.
-pub(crate) fn processes(root: &Path) -> Vec<String> {
-    let root = root.to_str().unwrap().as_bytes();
-    let belongs = |id: &String| {
-        let words = fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default();
-        let program = fs::read_link(format!("/proc/{id}/exe")).unwrap_or_default();
-        let program = program.as_os_str().as_encoded_bytes();
-        words.windows(root.len()).any(|part| part == root) || program.starts_with(root)
-    };
-    let all = fs::read_dir("/proc").unwrap().filter_map(Result::ok);
-    let ids = all.filter_map(|entry| entry.file_name().into_string().ok());
-    ids.filter(|name| name.parse::<u32>().is_ok()).filter(belongs).collect()
 }

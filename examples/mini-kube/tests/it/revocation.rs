@@ -1,7 +1,9 @@
 //! Access ends on all servers: for a revoked certificate, and for a deleted node.
 
 use super::harness::{mini_kube, succeeded, text};
-use super::processes::{World, pause, processes};
+use super::processes::World;
+use quorate_test_support::process::processes;
+use quorate_test_support::until;
 use std::fs;
 
 /// Its process is found by the path that replaces `MARK`.
@@ -26,9 +28,7 @@ fn a_revoked_kubeconfig_is_refused_by_all_servers() {
     succeeded("certificate revoke", &revoke("a"));
     let listed = mini_kube(&format!("certificate list-revoked --data-dir {at}/c"));
     assert!(succeeded("certificate list-revoked", &listed).contains("system:admin"));
-    while world.run(1, "get namespace default", "").status.success() {
-        pause();
-    }
+    until("it is refused", || !world.run(1, "get namespace default", "").status.success());
     world.kubectl(0, "get namespace default", "");
 }
 
@@ -55,14 +55,10 @@ fn a_deleted_node_loses_its_access_and_stops_its_pods_until_it_has_a_new_token()
 
     world.kubectl(0, "delete node edge", "");
     assert!(!has_access("stolen"));
-    while !processes(&mark).is_empty() {
-        pause();
-    }
+    until("its pod is stopped", || processes(&mark).is_empty());
     assert!(first.log().contains("the node was deleted"), "{}", first.log());
     first.kill();
     let _second = agent();
-    while !world.run(0, "get node edge", "").status.success() {
-        pause();
-    }
+    until("it joins again", || world.run(0, "get node edge", "").status.success());
     assert!(has_access("edge") && !has_access("stolen"));
 }

@@ -1,9 +1,8 @@
 //! `mini-kube dev --rootless`, as a user with nothing but user namespaces, and as one with `slirp4netns`.
 
-use super::harness::{MiniKube, own_network, succeeded, text};
-use quorate_test_support::netns::run;
-use quorate_test_support::until;
-use quorate_test_support::{Need, installed, require};
+use super::harness::{MiniKube, succeeded, text};
+use quorate_test_support::netns::{own_network, run};
+use quorate_test_support::{Need, installed, require, until};
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Command;

@@ -1,9 +1,9 @@
 //! The quickstart's manifests on the other executors. Only the runtime class, the image and the
 //! grace period differ.
 
-use super::harness::{MiniKube, http_get, own_network, succeeded};
-use super::processes::pause;
-use quorate_test_support::{Need, installed, require};
+use super::harness::{MiniKube, http_get, succeeded};
+use quorate_test_support::netns::own_network;
+use quorate_test_support::{Need, installed, require, until};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -33,13 +33,10 @@ fn quickstart(kube: &MiniKube, class: &str, image: &str, greeting: &str) {
     kube.ok("-n quickstart rollout status deployment/hello --timeout 120s", "");
     let address = kube.ok("-n quickstart get service hello -o jsonpath={.spec.clusterIP}", "");
     // The proxy learns of ready pods slightly later than other clients.
-    let answers = |_| http_get((&*address, 8080), "/").inspect_err(|_| pause()).is_ok();
-    assert!((0..1200).any(answers), "nobody answers at {address}");
+    until("a pod answers", || http_get((&*address, 8080), "/"));
     for _ in 0..20 {
         // The proxy may choose a pod of the previous rollout that is still terminating.
-        let answer =
-            (0..1200).find_map(|_| http_get((&*address, 8080), "/").inspect_err(|_| pause()).ok());
-        let answer = answer.expect("somebody goes on answering");
+        let answer = until("pods go on answering", || http_get((&*address, 8080), "/"));
         assert!(answer.starts_with("HTTP/1.1 200 OK") && answer.contains(greeting), "{answer}");
     }
 }

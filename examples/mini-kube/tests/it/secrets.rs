@@ -1,8 +1,9 @@
 //! Secrets do not appear in plain text on the disk or in logs.
 
-use super::harness::{MiniKube, below, image, mini_kube, own_network, succeeded, text};
-use super::processes::{kill_all, pause};
-use quorate_test_support::installed;
+use super::harness::{MiniKube, below, image, mini_kube, succeeded, text};
+use quorate_test_support::netns::own_network;
+use quorate_test_support::process::kill_all;
+use quorate_test_support::{installed, until};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -56,9 +57,9 @@ fn secrets_are_encrypted_at_rest_and_keys_rotate() {
     let kube = start(&["--encryption-provider-config", &file]);
     kube.ok(&format!("create secret generic door --from-literal key={SECRET}"), "");
     kube.ok("create configmap open --from-literal key=everybody-may-read-this", "");
-    while kube.ok("get secret old -o jsonpath={.metadata.resourceVersion}", "") == before {
-        pause();
-    }
+    until("the old secret is encrypted", || {
+        kube.ok("get secret old -o jsonpath={.metadata.resourceVersion}", "") != before
+    });
     assert_eq!(read(&kube, ".data.key"), ENCODED);
     let backup = dir.path().join("data/backup");
     let line = format!("store backup {} --data-dir {}", backup.display(), data.display());
@@ -86,9 +87,9 @@ fn secrets_are_encrypted_at_rest_and_keys_rotate() {
     });
     assert_eq!(read(&kube, ".data.key"), ENCODED);
     // The log says when the first key may go.
-    while !fs::read_to_string(&log).unwrap().contains("re-encrypted stored values") {
-        pause();
-    }
+    until("all are re-encrypted", || {
+        fs::read_to_string(&log).unwrap().contains("re-encrypted stored values")
+    });
     assert_ne!(read(&kube, ".metadata.resourceVersion"), before);
     kube.stop();
     configure(dir.path(), &[("two", 'E')]);
@@ -191,9 +192,7 @@ fn trace_logs_contain_no_secret() {
         let reason = format!(
             "get pod {pod} -o jsonpath={{.status.containerStatuses[0].state.waiting.message}}"
         );
-        while kube.run(&reason, "").stdout.is_empty() {
-            pause();
-        }
+        until("the pod says why it waits", || !kube.run(&reason, "").stdout.is_empty());
     }
     assert!(!kube.run("get secret none", "").status.success());
     drop(kube);

@@ -2,11 +2,10 @@
 //! `attach`, `run`, `cp` and `port-forward`. They use this machine's kubectl and, if available,
 //! that of Kubernetes 1.20.
 
-use super::harness::{MiniKube, finish, image, own_network, text};
-use super::processes::pause;
-use quorate_test_support::{Need, built, installed, require};
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use super::harness::{MiniKube, finish, image, text};
+use quorate_test_support::netns::own_network;
+use quorate_test_support::{Need, built, installed, require, tcp, until};
+use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::Output;
 
@@ -92,9 +91,7 @@ fn leaving(kube: &MiniKube) {
     assert!(process.exists());
     client.kill().unwrap();
     client.wait().unwrap();
-    while process.exists() {
-        pause();
-    }
+    until("the command ends", || !process.exists());
 }
 
 fn files(kube: &MiniKube) {
@@ -134,14 +131,6 @@ fn runs(kube: &MiniKube) {
     assert!(heard.contains("what is said") && heard.contains("over"), "{output:?}");
 }
 
-fn get(address: &str, path: &str) -> String {
-    let mut stream = TcpStream::connect(address).unwrap();
-    write!(stream, "GET {path} HTTP/1.1\r\nhost: web\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
-}
-
 fn ports(kube: &MiniKube, pod: &str) {
     let arguments = ["port-forward", "--address", "127.0.0.1", pod, ":8080"];
     let mut client = kube.kubectl().args(arguments).spawn().unwrap();
@@ -151,7 +140,7 @@ fn ports(kube: &MiniKube, pod: &str) {
     // kubectl prints a line per connection, which has to be read.
     let reading = std::thread::spawn(move || lines.count());
     for _ in 0..20 {
-        let answer = get(&address, "/");
+        let answer = tcp::exchange(&address, "GET / HTTP/1.1\r\nhost: web\r\n\r\n").unwrap();
         assert!(answer.starts_with("HTTP/1.1 200 OK") && answer.contains("good day"), "{answer}");
     }
     client.kill().unwrap();
@@ -176,9 +165,7 @@ fn everything(name: &str) {
     if require(Need::Privilege("network namespaces"), own_network()).is_some() {
         kube.ok("apply -f -", LOOPBACK_ONLY_POD);
         kube.ok("wait pod/shy --for=condition=Ready --timeout=120s", "");
-        while !kube.ok("logs shy", "").contains("listens on") {
-            pause();
-        }
+        until("the pod listens", || kube.ok("logs shy", "").contains("listens on"));
         ports(&kube, "pod/shy");
     }
     kube.ok("delete pod box web --timeout=120s", "");

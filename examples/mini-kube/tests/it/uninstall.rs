@@ -1,7 +1,8 @@
 //! `mini-kube uninstall` beside another cluster. `make vm-test` covers the services of the package.
 
-use super::harness::{MiniKube, mini_kube, own_network, succeeded, text};
+use super::harness::{MiniKube, mini_kube, succeeded, text};
 use quorate::network::RangeRegistry;
+use quorate_test_support::netns::own_network;
 use quorate_test_support::{Need, installed, netns, require};
 use std::fs;
 use std::os::unix::fs::chown;

@@ -5,8 +5,8 @@
 //! that the first release can read. `make upgrade FROM=c816afe` builds the real one.
 
 use super::harness::{mini_kube, succeeded, text};
-use super::processes::{NAMES, Release, World, pause};
-use quorate_test_support::{Need, require};
+use super::processes::{NAMES, Release, World};
+use quorate_test_support::{Need, require, until};
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
@@ -65,9 +65,7 @@ impl Writes {
 
     fn wait_for_more(&self) {
         let enough = self.acknowledged.load(Ordering::Relaxed) + WRITES_PER_STEP;
-        while self.acknowledged.load(Ordering::Relaxed) < enough {
-            pause();
-        }
+        until("more writes", || self.acknowledged.load(Ordering::Relaxed) >= enough);
     }
 }
 
@@ -134,12 +132,10 @@ fn servers_and_a_node_are_upgraded_one_at_a_time_and_its_pod_runs_on() {
     world.kubectl(2, "delete pod later", "");
     node.switch_to(&newer);
     let whoami = "auth whoami -o jsonpath={.status.userInfo.username}";
-    while text(&world.run_as_node("edge", whoami).stdout) != "system:node:edge" {
-        pause();
-    }
-    while !world.run(0, "exec keeper -- /bin/true", "").status.success() {
-        pause();
-    }
+    until("the node has its certificate", || {
+        text(&world.run_as_node("edge", whoami).stdout) == "system:node:edge"
+    });
+    until("exec works", || world.run(0, "exec keeper -- /bin/true", "").status.success());
     assert_eq!(world.kubectl(1, RUN, ""), run, "the pod has run on");
     world.kubectl(1, "delete pod keeper", "");
 }

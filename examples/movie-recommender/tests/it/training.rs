@@ -4,21 +4,11 @@ use crate::world::{World, get};
 use hyper::StatusCode;
 use movie_recommender::ingestion::import;
 use movie_recommender::{Catalogue, Shelf, Stars, Training, training};
-use quorate_seams::{SystemClock, Task, spawn};
+use quorate_seams::{Task, spawn};
+use quorate_test_support::eventually;
 use std::fs::{self, File};
 use std::sync::Mutex;
 use std::time::Duration;
-
-/// Polls until a condition holds.
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    for _ in 0..3000 {
-        if holds().await {
-            return;
-        }
-        SystemClock::shared().sleep(Duration::from_millis(10)).await;
-    }
-    panic!("{what} never comes true");
-}
 
 /// Starts a trainer that writes to the volume of this world.
 fn train(world: &World, how: Training) -> (Shelf, Task<()>) {
@@ -44,7 +34,7 @@ async fn a_rating_makes_a_new_model_without_reading_all_of_them_again() {
     import(&world.viewers, 200).await.unwrap();
     let (models, _training) = train(&world, Training::default());
     let newest = || models.numbers().unwrap().first().copied().unwrap_or(0);
-    until("a model", async || newest() > 0).await;
+    eventually("a model", async || newest() > 0).await;
     let before = lists(&world).await;
     assert!(!before.is_empty());
     let rated = world.viewers.get("viewer-0007").await.unwrap().spec.ratings;
@@ -53,7 +43,7 @@ async fn a_rating_makes_a_new_model_without_reading_all_of_them_again() {
     for stars in [1.0, 3.0, 5.0] {
         let (known, stars) = (newest(), Stars::try_from(stars).unwrap());
         world.viewers.rate("viewer-0007", film, stars).await.unwrap();
-        until("a newer model", async || newest() > known).await;
+        eventually("a newer model", async || newest() > known).await;
     }
     assert_eq!(lists(&world).await, before);
 }
@@ -67,14 +57,14 @@ async fn the_last_good_model_outlives_a_damaged_one_and_a_trainer_that_diverges(
     tracing_subscriber::fmt().with_ansi(false).with_writer(writer).init();
     let (models, _training) = train(&world, Training { rate: 50.0, ..Training::default() });
     let diverged = async || fs::read_to_string(&log).unwrap().contains("diverged");
-    until("a word about the trainer", diverged).await;
+    eventually("a word about the trainer", diverged).await;
     assert_eq!(models.numbers().unwrap(), [1]);
 
     let good = fs::read(models.path(1)).unwrap();
     fs::write(models.path(2), &good[..good.len() / 2]).unwrap();
     let metrics = format!("http://{}/metrics", world.serving);
     let refused = async || get(&metrics).await.contains("\nfiles_refused_total 1\n");
-    until("a refusal", refused).await;
+    eventually("a refusal", refused).await;
     let served = world.served("recommendations/viewer-0007", StatusCode::OK).await;
     assert_eq!(served["model"], 1);
 }

@@ -5,12 +5,12 @@ use movie_recommender::ingestion::{Ingestion, import};
 use movie_recommender::web::{HttpClient, Server, Service};
 use movie_recommender::{Features, Ratings, Serving, Shelf, Training, UserInterface, Viewers};
 use quorate::Cluster;
-use quorate_seams::{SystemClock, Task, spawn};
+use quorate_seams::{Task, spawn};
+use quorate_test_support::eventually;
 use serde_json::Value;
 use std::future::pending;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 pub(crate) const NAMESPACE: &str = "movies";
 
@@ -83,14 +83,11 @@ impl World {
     /// Repeats a request to a server until the response has this status.
     pub(crate) async fn asked(&self, server: &str, path: &str, status: StatusCode) -> Value {
         let url = format!("http://{server}/{path}");
-        for _ in 0..3000 {
+        let attempt = async || {
             let (found, value) = self.ask(Method::GET, &url, "").await;
-            if found == status {
-                return value;
-            }
-            SystemClock::shared().sleep(Duration::from_millis(10)).await;
-        }
-        panic!("{path} never gives {status}");
+            if found == status { Ok(value) } else { Err(found) }
+        };
+        eventually(&format!("{path} gives {status}"), attempt).await
     }
 
     /// Trains a model with the ratings in the store.

@@ -1,6 +1,5 @@
 //! The program sends its spans to a collector.
 
-use crate::until;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
     TraceService, TraceServiceServer,
 };
@@ -11,8 +10,9 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use quorate::seams::spawn;
 use quorate::seams::sync::Mutex;
-use rustix::process::{Pid, Signal, kill_process};
-use std::process::{Child, Command};
+use quorate_test_support::eventually;
+use quorate_test_support::process::{Process, Signal};
+use std::process::Command;
 use std::sync::Arc;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
@@ -35,23 +35,15 @@ impl TraceService for Collector {
 
 impl Collector {
     async fn wait_for(&self, name: &str, is_it: impl Fn(&Span) -> bool) -> Span {
-        until(name, || self.0.lock().iter().find(|it| it.name == name && is_it(it)).cloned()).await
+        eventually(name, async || {
+            self.0.lock().iter().find(|it| it.name == name && is_it(it)).cloned()
+        })
+        .await
     }
 }
 
 fn attribute(span: &Span, key: &str) -> Option<Value> {
     span.attributes.iter().find(|it| it.key == key)?.value.clone()?.value
-}
-
-/// The running program, which is killed if the test fails.
-struct Program(Child);
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -63,7 +55,7 @@ async fn a_collector_receives_the_spans_with_their_parents_and_fields() {
     let _server = spawn(Server::builder().add_service(service).serve_with_incoming(incoming));
     let mut command = Command::new(env!("CARGO_BIN_EXE_opentelemetry-example"));
     command.current_dir(dir.path()).env_clear().env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint);
-    let mut program = Program(command.env("OTEL_BSP_SCHEDULE_DELAY", "50").spawn().unwrap());
+    let mut program = Process::spawn(command.env("OTEL_BSP_SCHEDULE_DELAY", "50"));
 
     let text = |text: &str| Some(Value::StringValue(text.to_owned()));
     let start = collector.wait_for("container.start", |_| true).await;
@@ -78,6 +70,6 @@ async fn a_collector_receives_the_spans_with_their_parents_and_fields() {
     assert!(write.start_time_unix_nano < write.end_time_unix_nano);
     collector.wait_for("reconcile", |it| attribute(it, "key") == text("default/idle")).await;
 
-    kill_process(Pid::from_child(&program.0), Signal::INT).unwrap();
-    assert!(until("the program ends", || program.0.try_wait().unwrap()).await.success());
+    program.signal(Signal::INT);
+    assert!(eventually("the program ends", async || program.status()).await.success());
 }

@@ -1,7 +1,7 @@
 //! A subscriber that keeps the spans of all clusters in this process.
 
-use crate::until;
 use quorate::seams::sync::Mutex;
+use quorate_test_support::eventually;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Once;
@@ -36,7 +36,7 @@ impl Recorded {
     pub(crate) async fn child(&self, name: &str, fields: &[(&str, &str)]) -> Self {
         let is_it = |it: &&Self| it.parent == Some(self.at) && it.is(name, fields);
         let what = format!("{name} {fields:?} in {self:?}");
-        until(&what, || SPANS.lock().iter().find(is_it).cloned()).await
+        eventually(&what, async || SPANS.lock().iter().find(is_it).cloned()).await
     }
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn all() -> Vec<Recorded> {
 /// Waits until a span with this name and these fields has ended.
 pub(crate) async fn ended(name: &str, fields: &[(&str, &str)]) -> Recorded {
     let what = format!("{name} {fields:?}");
-    until(&what, || SPANS.lock().iter().find(|it| it.is(name, fields)).cloned()).await
+    eventually(&what, async || SPANS.lock().iter().find(|it| it.is(name, fields)).cloned()).await
 }
 
 struct Recorder;

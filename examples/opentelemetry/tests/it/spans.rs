@@ -1,7 +1,6 @@
 //! Each span has its fields and its parent, and ends while the cluster goes on.
 
 use crate::recorder::{self, all, ended};
-use crate::{LIMIT, until};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::Request;
@@ -12,7 +11,9 @@ use quorate::server::Api;
 use quorate::server::access::User;
 use quorate::store::Txn;
 use quorate::types::{ClusterId, MemberId};
+use quorate_test_support::eventually;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use tracing::Level;
 
 const SECRET: &str = "hunter2";
@@ -90,7 +91,7 @@ async fn a_pod_is_traced_from_the_request_to_its_end() {
     ended("container.start", &[("outcome", "ErrImagePull"), ("otel.status_code", "error")]).await;
 
     let begun = all().len();
-    until("all spans end", || all()[..begun].iter().all(|it| it.is_closed).then_some(())).await;
+    eventually("all spans end", async || all()[..begun].iter().all(|it| it.is_closed)).await;
     for span in all() {
         assert_eq!(span.level, Level::DEBUG, "{span:?} would show in ordinary logs");
         assert!(span.fields.values().all(|value| !value.contains(SECRET)), "{span:?}");
@@ -110,7 +111,7 @@ async fn a_new_member_is_traced_with_its_snapshot() {
     };
     let alone = BTreeMap::from([(MemberId(0xa1), addresses[0].to_string())]);
     let leader = Member::start(options(0, 0xa1).peers(alone), Seams::system()).await.unwrap();
-    leader.wait_ready(LIMIT).await.unwrap();
+    leader.wait_ready(Duration::from_secs(120)).await.unwrap();
     for number in 0..400 {
         leader.store().txn(Txn::put(format!("key-{number}"), "value")).await.unwrap();
     }

@@ -4,9 +4,9 @@
 //! `record` has made `cluster.tar.gz` with the program of commit `c816afe`. The keys in it are for
 //! this test only. Its CA and its token expire at the end of 2036; run `record` again by then.
 
-use super::harness::{MiniKube, mini_kube, own_network, succeeded};
-use super::processes::pause;
-use quorate_test_support::installed;
+use super::harness::{MiniKube, mini_kube, succeeded};
+use quorate_test_support::netns::own_network;
+use quorate_test_support::{installed, until};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -62,9 +62,7 @@ fn until_restarted(kube: &MiniKube) {
     let states = "get pods -n shop -l app -o jsonpath={range.items[*].status.containerStatuses[0]}\
                   {.restartCount}/{.ready},{end}";
     let is_back = |state: &&str| !state.starts_with("0/") && state.ends_with("/true");
-    while kube.ok(states, "").split(',').filter(is_back).count() != RUNNING {
-        pause();
-    }
+    until("all restart", || kube.ok(states, "").split(',').filter(is_back).count() == RUNNING);
 }
 
 fn unpacked() -> tempfile::TempDir {

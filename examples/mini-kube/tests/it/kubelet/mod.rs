@@ -1,6 +1,7 @@
 //! What plugins, scrapers and other controllers expect of a node. Each script starts its own cluster.
 
-use super::harness::{client, finish, image, own_network, succeeded};
+use super::harness::{client, finish, image, succeeded};
+use quorate_test_support::netns::own_network;
 use quorate_test_support::{Need, installed, require};
 use std::path::Path;
 use std::process::Command;

@@ -1,10 +1,11 @@
 //! MinIO with TLS, in a network that leads nowhere else. The tests look into it with curl.
 
-use crate::harness::{own_network, succeeded};
-use crate::processes::pause;
-use quorate_test_support::{Need, installed, require};
+use crate::harness::succeeded;
+use quorate_test_support::netns::own_network;
+use quorate_test_support::process::Process;
+use quorate_test_support::{Need, installed, require, until};
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Command;
 
 pub(super) const ID: &str = "ali-baba";
 pub(super) const SECRET: &str = "open/sesame+40";
@@ -15,16 +16,9 @@ const CERTIFY: &str = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -no
                        -addext subjectAltName=IP:127.0.0.1 -keyout private.key -out public.crt";
 
 pub(super) struct Minio {
-    process: Child,
+    process: Process,
     curl: PathBuf,
     pub(super) dir: tempfile::TempDir,
-}
-
-impl Drop for Minio {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }
 
 impl Minio {
@@ -44,11 +38,11 @@ impl Minio {
             .env("MINIO_SITE_REGION", REGION)
             .envs(["MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"].map(|it| (it, "off")))
             .spawn();
-        let mut minio = Self { process: process.unwrap(), curl, dir };
-        while !minio.curl("GET", "").output().unwrap().status.success() {
-            assert_eq!(minio.process.try_wait().unwrap(), None);
-            pause();
-        }
+        let mut minio = Self { process: Process(process.unwrap()), curl, dir };
+        until("MinIO answers", || {
+            assert_eq!(minio.process.status(), None);
+            minio.curl("GET", "").output().unwrap().status.success()
+        });
         Some(minio)
     }
 

@@ -3,11 +3,10 @@
 mod minio;
 
 use super::harness::{MiniKube, succeeded, text};
-use super::processes::pause;
 use minio::{ADDRESS, ID, Minio, REGION, SECRET};
 use quorate::store::{KeyRange, RangeRequest, Txn};
 use quorate::{BackupSchedule, Cluster, S3Options};
-use quorate_test_support::installed;
+use quorate_test_support::{installed, until};
 use std::fs::{self, File};
 use std::io::Read;
 use std::net::TcpListener;
@@ -20,15 +19,6 @@ fn command(minio: &Minio, line: &str) -> Command {
     command.args(line.split_whitespace()).current_dir(&minio.dir).env_clear();
     command.envs([("AWS_ACCESS_KEY_ID", ID), ("AWS_SECRET_ACCESS_KEY", SECRET)]);
     command
-}
-
-fn until<T>(mut found: impl FnMut() -> Option<T>) -> T {
-    loop {
-        match found() {
-            Some(found) => return found,
-            None => pause(),
-        }
-    }
 }
 
 #[test]
@@ -46,7 +36,7 @@ fn a_server_copies_its_backups_to_s3_and_is_restored_from_there() {
     kube.ok("create configmap kept --from-literal=at=1", "");
 
     // Without the bucket, backups go only to the directory.
-    let name = until(|| {
+    let name = until("a backup", || {
         let names = fs::read_dir(data.join("backups")).ok()?.flatten();
         names.filter_map(|it| it.file_name().into_string().ok()).find(|it| it.ends_with(".backup"))
     });
@@ -71,8 +61,8 @@ fn a_server_copies_its_backups_to_s3_and_is_restored_from_there() {
     ];
     others.iter().for_each(|key| minio.create(&format!("backups/{key}")));
     let own = || minio.list("shop%2F2", "Key");
-    let first = until(|| own().pop());
-    until(|| Some(own()).filter(|keys| keys.len() == 2 && keys[0] > first));
+    let first = until("a copy", || own().pop());
+    until("newer copies", || Some(own()).filter(|keys| keys.len() == 2 && keys[0] > first));
     assert!(has_metric("age_seconds"));
     kube.stop();
     for key in others {
@@ -147,7 +137,7 @@ fn a_program_uploads_a_large_backup_to_s3_in_parts() {
         let schedule = BackupSchedule::default().interval(Duration::from_secs(1));
         builder("old").backups(schedule.copy_to_s3("s3://backups/a b+ü%/")).start().await.unwrap()
     });
-    until(|| minio.list("a", "Key").pop());
+    until("a copy", || minio.list("a", "Key").pop());
     runtime.block_on(async {
         cluster.shutdown().await.unwrap();
         let tag = minio.list("a", "ETag").pop().unwrap();
