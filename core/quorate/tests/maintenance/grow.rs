@@ -19,17 +19,11 @@ fn pod(name: &str, node: &str) -> String {
 
 async fn logged(cluster: &Cluster, pod: &str) {
     let key = ObjectKey::namespaced("default", pod);
-    let mut last = String::new();
-    eventually("a log", async || {
-        let log = cluster.logs(&key, "main", &Default::default()).await;
-        let log = log.unwrap_or_else(|error| error.to_string());
-        if log != last {
-            println!("{pod}: {log}");
-            last = log;
-        }
-        last == format!("I am {pod}\n")
-    })
-    .await;
+    let has_logged = async || match cluster.logs(&key, "main", &Default::default()).await {
+        Ok(log) if log == format!("I am {pod}\n") => Ok(()),
+        other => Err(format!("{pod}: {other:?}")),
+    };
+    eventually("a log", has_logged).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -58,13 +58,7 @@ async fn change(cluster: &Cluster, random: &SeededRandom) -> i64 {
         "spec": { "nodeName": format!("n{}", random.below(2)) } });
     let key = format!("/registry/core/pods/default/{name}");
     let txn = if random.below(5) == 0 { Txn::delete(key) } else { Txn::put(key, pod.to_string()) };
-    let mut written = None;
-    eventually("a write succeeds", async || {
-        written = cluster.store().txn(txn.clone()).await.ok();
-        written.is_some()
-    })
-    .await;
-    written.unwrap().revision.0
+    eventually("a write succeeds", async || cluster.store().txn(txn.clone()).await).await.revision.0
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

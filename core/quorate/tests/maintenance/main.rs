@@ -26,7 +26,8 @@ mod servers;
 mod tunnels;
 
 use quorate::store::SharedStore;
-use quorate_seams::{Random, SeededRandom, SystemClock, timeout};
+use quorate_seams::{Random, SeededRandom};
+use quorate_test_support::eventually;
 use quorate_test_support::fake_executor as fake;
 use std::path::Path;
 use std::time::Duration;
@@ -48,17 +49,6 @@ fn alone() -> std::fs::File {
 fn noise(bytes: usize) -> bytes::Bytes {
     let random = SeededRandom::new(7);
     (0..bytes / 8).flat_map(|_| random.next_u64().to_le_bytes()).collect()
-}
-
-/// Waits until a condition holds.
-async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let clock = SystemClock::shared();
-    let wait = async {
-        while !holds().await {
-            clock.sleep(Duration::from_millis(20)).await;
-        }
-    };
-    assert!(timeout(&*clock, LIMIT, wait).await.is_some(), "never: {what}");
 }
 
 /// The size of all files below a directory.

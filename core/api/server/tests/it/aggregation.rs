@@ -1,6 +1,7 @@
 //! API aggregation, with a TLS server on this machine that accepts only the front proxy's certificate.
 
 use crate::client::{Client, Events, MAPS, read};
+use crate::extension::server_tls;
 use crate::script::Kubectl;
 use crate::world::{World, create, namespace};
 use base64::Engine;
@@ -19,12 +20,10 @@ use quorate_seams::{SystemClock, Task, spawn, spawn_detached};
 use quorate_server::access::{Access, Tokens, User};
 use quorate_server::pki::Authority;
 use quorate_server::{Api, Server};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use quorate_test_support::eventually;
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tokio_tungstenite::tungstenite::Message;
@@ -71,14 +70,8 @@ impl Fixture {
     /// An API server, and an aggregated server behind the Service `default/api`.
     async fn start(behaviour: Behaviour) -> Self {
         let (world, now) = (World::start().await, SystemClock::shared().wall());
-        let [own, front] = ["own", "front"].map(|name| Authority::create(name, now).unwrap());
-        let pair = own.server(&["api.default.svc".to_owned()], now).unwrap();
-        let chain = vec![CertificateDer::from_pem_slice(pair.certificate.as_bytes()).unwrap()];
-        let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
-        let clients = quorate_tls::Verifier::of_pem(front.certificate().as_bytes()).unwrap();
-        let tls = quorate_tls::server_builder().unwrap();
-        let tls = tls.with_client_cert_verifier(Arc::new(clients));
-        let tls = TlsAcceptor::from(Arc::new(tls.with_single_cert(chain, key).unwrap()));
+        let front = Authority::create("front", now).unwrap();
+        let (tls, bundle) = server_tls("api.default.svc", Some(&front));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let metadata = json!({ "name": "api", "namespace": "default", "labels": { "kubernetes.io/service-name": "api" } });
         let service = json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata,
@@ -89,16 +82,14 @@ impl Fixture {
         create(&world.objects, service).await;
         create(&world.objects, slice).await;
         let state = Arc::new(Mutex::new(State { behaviour, seen: Vec::new() }));
-        let serving = spawn(serve(listener, tls, Arc::clone(&state)));
+        let serving = spawn(serve(listener, tls.into(), Arc::clone(&state)));
 
         let api = Api::new(world.objects.clone());
         let certificate = front.client(&User::new("front-proxy-client"), now).unwrap();
         api.aggregator().set_certificate(&certificate).unwrap();
         let running = api.clone();
         let running = spawn(async move { running.run_aggregator().await });
-        let server = Server::start(api.clone(), "127.0.0.1:0").await.unwrap();
-        let (client, bundle) =
-            (Client::to(server.address()).await, STANDARD.encode(own.certificate()));
+        let (server, client) = Client::with_server(api.clone()).await;
         Self { world, api, server, client, state, bundle, _tasks: [serving, running] }
     }
 
@@ -121,16 +112,11 @@ impl Fixture {
     }
 
     async fn wait_for(&mut self, path: &str, is_right: impl Fn(u16, &Value) -> bool) -> Value {
-        let mut last = Value::Null;
-        for _ in 0..3000 {
-            let code;
-            (code, last) = self.client.get(path).await;
-            if is_right(code, &last) {
-                return last;
-            }
-            pause().await;
-        }
-        panic!("{path} stays {last}");
+        let attempt = async || {
+            let (code, body) = self.client.get(path).await;
+            if is_right(code, &body) { Ok(body) } else { Err(body) }
+        };
+        eventually(path, attempt).await
     }
 
     /// Waits until the condition of an APIService has a reason; returns its message.
@@ -143,13 +129,8 @@ impl Fixture {
     }
 
     async fn wait_for_request(&self, line: &str) {
-        for _ in 0..3000 {
-            if self.state.lock().unwrap().seen.iter().any(|seen| seen == line) {
-                return;
-            }
-            pause().await;
-        }
-        panic!("{line} is not among {:?}", self.state);
+        eventually(line, async || self.state.lock().unwrap().seen.iter().any(|it| it == line))
+            .await;
     }
 
     fn behave(&self, behaviour: Behaviour) {
@@ -161,10 +142,6 @@ impl Fixture {
         let (_, list) = read(self.client.send("GET", "/apis", &[AGGREGATED], "").await).await;
         list["items"].as_array().unwrap().last().unwrap().clone()
     }
-}
-
-async fn pause() {
-    SystemClock::shared().sleep(Duration::from_millis(10)).await;
 }
 
 async fn serve(listener: TcpListener, tls: TlsAcceptor, state: Arc<Mutex<State>>) {
@@ -260,8 +237,7 @@ async fn requests_arrive_with_their_user_and_without_credentials() {
     let fixture = Fixture::available().await;
     let tokens = Tokens::parse("bob-token,bob,7,system:masters\neve-token,eve,8\n").unwrap();
     let api = fixture.api.clone().with_access(Access::new().with_authenticator(Arc::new(tokens)));
-    let server = Server::start(api, "127.0.0.1:0").await.unwrap();
-    let mut client = Client::to(server.address()).await;
+    let (_server, mut client) = Client::with_server(api).await;
     let headers = [
         ("authorization", "Bearer bob-token"),
         ("accept", "application/vnd.example"),

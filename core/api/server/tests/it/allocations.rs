@@ -4,14 +4,13 @@
 
 #![allow(unsafe_code, reason = "an allocator")]
 
-use crate::world::create;
+use crate::world::{create, empty_objects};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use quorate_reconcile::Cache;
 use quorate_resources::Objects;
 use quorate_seams::Seams;
 use quorate_server::Api;
-use quorate_store::MemoryStore;
 use serde_json::{Value, json};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -55,9 +54,7 @@ fn pod(name: &str, version: &str) -> Value {
 
 #[tokio::test]
 async fn writes_of_a_pod_stay_within_their_budgets() {
-    let seams = Seams::system();
-    let store = MemoryStore::new(seams.clock.clone());
-    let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
+    let objects = empty_objects(Seams::system());
     let objects = quorate_controllers::admission()
         .into_iter()
         .fold(objects, Objects::with_built_in_admission);

@@ -1,16 +1,15 @@
 //! Certificates for users: requested, approved, and accepted by the API.
 
+use crate::world::empty_objects;
 use http_body_util::{BodyExt, Full};
 use hyper::Request;
 use quorate_kinds::ByteString;
-use quorate_resources::Objects;
 use quorate_seams::Seams;
 use quorate_server::Api;
 use quorate_server::access::{
     Access, Authenticator, Certificates, Credentials, NodeSigner, Rbac, User,
 };
 use quorate_server::pki::Authority;
-use quorate_store::MemoryStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde_json::{Value, json};
@@ -59,8 +58,7 @@ pub(crate) fn request(name: &str, request: &str) -> Value {
 async fn an_approved_request_gets_a_certificate_that_authenticates() {
     let seams = Seams::system();
     let (clock, now) = (seams.clock.clone(), seams.clock.wall());
-    let store = MemoryStore::new(clock.clone());
-    let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
+    let objects = empty_objects(seams);
     let authority = Authority::create("quorate", now).unwrap();
     let certificates = Certificates::new(authority.certificate().as_bytes(), clock).unwrap();
     let rbac = Arc::new(Rbac::new(objects.clone()));
@@ -100,9 +98,7 @@ async fn an_approved_request_gets_a_certificate_that_authenticates() {
 
 #[tokio::test]
 async fn all_errors_of_a_request_are_reported_and_nobody_owns_its_spec() {
-    let seams = Seams::system();
-    let store = MemoryStore::new(seams.clock.clone());
-    let api = Api::new(Objects::new(store, quorate_kinds::registry().into(), seams));
+    let api = Api::new(empty_objects(Seams::system()));
     let mut empty = request("alice", ALICE);
     empty["spec"] = json!({});
     let (code, refusal) = send(&api, "POST", REQUESTS, &empty).await;

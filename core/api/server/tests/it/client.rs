@@ -7,6 +7,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
+use quorate_server::{Api, Server};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -19,6 +20,13 @@ impl Client {
         let world = World::start().await;
         let client = Self::new(&world).await;
         (world, client)
+    }
+
+    /// Serves an API, and connects to it.
+    pub(crate) async fn with_server(api: Api) -> (Server, Self) {
+        let server = Server::start(api, "127.0.0.1:0").await.unwrap();
+        let client = Self::to(server.address()).await;
+        (server, client)
     }
 
     pub(crate) async fn new(world: &World) -> Self {

@@ -1,11 +1,10 @@
 //! What all kinds share, in the details that Kubernetes' clients see: codes, owners of fields, and encodings.
 
 use crate::client::{Client, MAPS, map, read};
+use crate::world::empty_objects;
 use http_body_util::BodyExt;
-use quorate_resources::Objects;
 use quorate_seams::Seams;
-use quorate_server::{Api, Server};
-use quorate_store::MemoryStore;
+use quorate_server::Api;
 use serde_json::{Value, json};
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
@@ -70,11 +69,8 @@ async fn the_creator_owns_defaults_and_the_objects_that_it_has_added() {
 #[tokio::test]
 async fn a_status_write_keeps_annotations_and_bindings_assign_a_node() {
     // Without an agent, which would bind the pod.
-    let seams = Seams::system();
-    let store = MemoryStore::new(seams.clock.clone());
-    let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
-    let server = Server::start(Api::new(objects), "127.0.0.1:0").await.unwrap();
-    let mut client = Client::to(server.address()).await;
+    let objects = empty_objects(Seams::system());
+    let (_server, mut client) = Client::with_server(Api::new(objects)).await;
     client.json("POST", "/api/v1/namespaces", json!({ "metadata": { "name": "default" } })).await;
     client.json("POST", PODS, pod()).await;
     let patch = json!({ "metadata": { "annotations": { "a": "b" } }, "spec": { "hostname": "a" } });

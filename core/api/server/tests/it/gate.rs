@@ -1,9 +1,8 @@
 //! Where connections for users lead, how users share them, and what the other end can make of them.
 
 use crate::client::{Client, MAPS, map, read};
+use crate::extension::server_tls;
 use crate::world::{self, create, namespace};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, pending};
 use futures::{SinkExt, sink};
@@ -12,19 +11,16 @@ use hyper::{Request, Response};
 use quorate_macros::async_impl;
 use quorate_resources::{ObjectKey, Objects};
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Seams, SystemClock, spawn_detached};
+use quorate_seams::{Seams, spawn_detached};
 use quorate_server::access::User;
-use quorate_server::pki::Authority;
 use quorate_server::{
     Api, LogQuery, PodCommand, PodConnection, PodLogs, PodReach, PodSession, PodStreamError,
     PodStreams, ResponseBody, Server, Webhooks,
 };
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use quorate_test_support::eventually;
 use serde_json::{Value, json};
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
@@ -138,13 +134,7 @@ struct Fixture {
 
 impl Fixture {
     async fn start() -> Self {
-        let now = SystemClock::shared().wall();
-        let authority = Authority::create("hooks", now).unwrap();
-        let pair = authority.server(&["hook.red.svc".to_owned()], now).unwrap();
-        let chain = vec![CertificateDer::from_pem_slice(pair.certificate.as_bytes()).unwrap()];
-        let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
-        let tls = quorate_tls::server_builder().unwrap().with_no_client_auth();
-        let tls = Arc::new(tls.with_single_cert(chain, key).unwrap());
+        let (tls, bundle) = server_tls("hook.red.svc", None);
         let nodes = Arc::new(Nodes { tls, received: Arc::default(), sessions: Arc::default() });
         let reach = PodReach::default();
         reach.set(nodes.clone());
@@ -152,7 +142,6 @@ impl Fixture {
         let objects = objects.with_admission(Arc::new(Webhooks::new(reach)));
         let api = Api::new(objects.clone()).with_streams(nodes.clone()).with_logs(nodes.clone());
         let server = Server::start(api.clone(), "127.0.0.1:0").await.unwrap();
-        let bundle = STANDARD.encode(authority.certificate());
         let fixture = Self { objects, api, server, nodes, bundle };
         for (name, address) in [("red", "127.20.1.2"), ("blue", "127.20.1.3")] {
             create(&fixture.objects, namespace(name)).await;
@@ -221,19 +210,9 @@ impl Fixture {
 
     /// What the pods have received, once this many connections are closed.
     async fn received(&self, connections: usize) -> Vec<String> {
-        until("closed", || self.nodes.received.lock().len() >= connections).await;
+        eventually("closed", async || self.nodes.received.lock().len() >= connections).await;
         self.nodes.received.lock().clone()
     }
-}
-
-async fn until(what: &str, holds: impl Fn() -> bool) {
-    for _ in 0..6000 {
-        if holds() {
-            return;
-        }
-        SystemClock::shared().sleep(Duration::from_millis(10)).await;
-    }
-    panic!("never {what}");
 }
 
 #[tokio::test]
@@ -412,8 +391,8 @@ async fn a_session_ends_when_its_client_leaves() {
         let stream = TcpStream::connect(address).await.unwrap();
         let url = format!("ws://{address}{RED}/pods/web/{part}");
         let socket = client_async(url, stream).await.unwrap();
-        until("open", || open() == 1).await;
+        eventually("open", async || open() == 1).await;
         drop(socket);
-        until("ended", || open() == 0).await;
+        eventually("ended", async || open() == 0).await;
     }
 }

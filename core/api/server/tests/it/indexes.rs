@@ -1,5 +1,6 @@
 //! Lists and watches that use indexes answer as a scan of the store does, under seeded random changes.
 
+use crate::world::empty_objects;
 use bytes::Bytes;
 use futures::FutureExt;
 use http_body_util::{BodyExt, Empty};
@@ -8,7 +9,7 @@ use quorate_reconcile::Cache;
 use quorate_resources::{Objects, Revision};
 use quorate_seams::{Random, Seams, SeededRandom};
 use quorate_server::Api;
-use quorate_store::{MemoryStore, Txn};
+use quorate_store::Txn;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -34,9 +35,7 @@ struct Servers {
 
 impl Servers {
     async fn new(seed: u64) -> Self {
-        let seams = Seams::system();
-        let store = MemoryStore::new(seams.clock.clone());
-        let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
+        let objects = empty_objects(Seams::system());
         let (indexed, plain) = (with_indexes(&objects).await, Api::new(objects.clone()));
         Self { objects, indexed, plain, random: SeededRandom::new(seed) }
     }

@@ -17,6 +17,7 @@ mod compatibility;
 mod conventions;
 mod corpus;
 mod definitions;
+mod extension;
 mod flow_control;
 mod gate;
 mod indexes;

@@ -1,21 +1,17 @@
 //! What a node may write: the rules of Kubernetes' NodeRestriction.
 
 use crate::approval::send;
-use crate::world::create;
-use quorate_resources::Objects;
+use crate::world::{create, empty_objects};
 use quorate_resources::patch::merge_patch;
 use quorate_seams::Seams;
 use quorate_server::Api;
 use quorate_server::access::{Access, NodeAuthorizer, Rbac, User};
-use quorate_store::MemoryStore;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// The API for node `a`, in a cluster with another node.
 async fn node() -> Api {
-    let seams = Seams::system();
-    let store = MemoryStore::new(seams.clock.clone());
-    let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
+    let objects = empty_objects(Seams::system());
     for (kind, name) in [("Namespace", "shop"), ("Node", "a"), ("Node", "b")] {
         let metadata = json!({ "name": name });
         create(&objects, json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata })).await;

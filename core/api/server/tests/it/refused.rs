@@ -5,7 +5,7 @@ use crate::world::{self, create};
 use quorate_kinds::registry;
 use quorate_resources::{Kind, KindInfo, Objects};
 use quorate_seams::Seams;
-use quorate_server::{Api, Server};
+use quorate_server::Api;
 use quorate_store::MemoryStore;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -261,8 +261,7 @@ async fn rust_types_are_served_like_any_kind_and_held_to_their_schema() {
     let store = MemoryStore::new(seams.clock.clone());
     let objects = Objects::new(store, registry.into(), seams);
     create(&objects, world::namespace("default")).await;
-    let server = Server::start(Api::new(objects), "127.0.0.1:0").await.unwrap();
-    let mut client = Client::to(server.address()).await;
+    let (server, mut client) = Client::with_server(Api::new(objects)).await;
     let sites = "/apis/example.com/v1/namespaces/default/sites";
     let site = |spec: Value| json!({ "apiVersion": "example.com/v1", "kind": "Site", "metadata": { "generateName": "s" }, "spec": spec });
     let (code, made) =

@@ -1,6 +1,6 @@
 //! Writes whose first transaction fails, and what the controllers' cache has after them.
 
-use crate::world::create;
+use crate::world::{create, empty_objects};
 use bytes::Bytes;
 use http_body_util::Full;
 use quorate_macros::async_impl;
@@ -10,7 +10,7 @@ use quorate_resources::{
 };
 use quorate_seams::Seams;
 use quorate_server::Api;
-use quorate_store::{KeyRange, MemoryStore};
+use quorate_store::KeyRange;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -50,12 +50,7 @@ fn map(name: &str, text: &str) -> Object {
 }
 
 async fn start() -> (Objects, Arc<Cache>) {
-    let seams = Seams::system();
-    let objects = Objects::new(
-        MemoryStore::new(seams.clock.clone()),
-        quorate_kinds::registry().into(),
-        seams,
-    );
+    let objects = empty_objects(Seams::system());
     create(
         &objects,
         json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),

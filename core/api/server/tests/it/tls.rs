@@ -1,7 +1,7 @@
 //! The socket: TLS with both versions of HTTP, and limits of connections.
 
 use crate::client::Client;
-use crate::world::World;
+use crate::world::{World, empty_objects};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::Request;
@@ -11,7 +11,6 @@ use quorate_resources::Objects;
 use quorate_seams::{Clock, ManualClock, OsDisk, Seams, SeededRandom};
 use quorate_server::pki::Pki;
 use quorate_server::{Api, Server, ServerOptions, ServerTls};
-use quorate_store::MemoryStore;
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -172,9 +171,7 @@ async fn a_burst_of_stream_resets_keeps_the_connection() {
 }
 
 fn objects(clock: Arc<ManualClock>) -> Objects {
-    let store = MemoryStore::new(clock.clone());
-    let seams = Seams { clock, random: Arc::new(SeededRandom::new(7)), disk: Arc::new(OsDisk) };
-    Objects::new(store, Arc::new(quorate_kinds::registry()), seams)
+    empty_objects(Seams { clock, random: Arc::new(SeededRandom::new(7)), disk: Arc::new(OsDisk) })
 }
 
 #[tokio::test]

@@ -89,9 +89,7 @@ async fn serve(objects: &Objects, info: KindInfo) -> (Server, Client) {
     let mut registry = quorate_kinds::registry();
     registry.register(info).unwrap();
     let api = Api::new(objects.with_registry(Arc::new(registry)));
-    let server = Server::start(api, "127.0.0.1:0").await.unwrap();
-    let client = Client::to(server.address()).await;
-    (server, client)
+    Client::with_server(api).await
 }
 
 async fn store(objects: &Objects, name: &str, bytes: String) {

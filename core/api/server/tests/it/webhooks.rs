@@ -1,6 +1,7 @@
 //! Admission webhooks, conversion webhooks and policies, with servers on this machine.
 
 use crate::client::{Client, MAPS, map, read};
+use crate::extension::server_tls;
 use crate::world::{self, World, create};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -15,9 +16,6 @@ use quorate_resources::{GroupKind, ObjectKey, Objects};
 use quorate_seams::{Seams, SystemClock, Task, spawn, spawn_detached};
 use quorate_server::pki::Authority;
 use quorate_server::{Api, Server, Webhooks};
-use rustls::ServerConfig;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
@@ -37,17 +35,11 @@ struct Hook {
 impl Hook {
     /// The function maps the request of a review to its response, without the identifier.
     async fn start(answer: fn(&Value) -> Value) -> Self {
-        let authority = Authority::create("hooks", SystemClock::shared().wall()).unwrap();
-        let pair =
-            authority.server(&["127.0.0.1".to_owned()], SystemClock::shared().wall()).unwrap();
-        let chain = vec![CertificateDer::from_pem_slice(pair.certificate.as_bytes()).unwrap()];
-        let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
-        let tls = ServerConfig::builder_with_provider(quorate_tls::provider());
-        let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-        let tls = TlsAcceptor::from(Arc::new(tls.with_single_cert(chain, key).unwrap()));
+        let (tls, bundle) = server_tls("127.0.0.1", None);
+        let tls = TlsAcceptor::from(tls);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("https://{}/review", listener.local_addr().unwrap());
-        let client = json!({ "url": url, "caBundle": STANDARD.encode(authority.certificate()) });
+        let client = json!({ "url": url, "caBundle": bundle });
         let asked = Arc::new(Mutex::new(Vec::new()));
         let seen = Arc::clone(&asked);
         let task = spawn(async move {
@@ -180,7 +172,7 @@ async fn an_unreachable_webhook_follows_its_failure_policy() {
     // A listener that accepts connections but never responds.
     let url = format!("https://{}/", listener.local_addr().unwrap());
     let authority = Authority::create("hooks", SystemClock::shared().wall()).unwrap();
-    let silent = json!({ "url": url, "caBundle": STANDARD.encode(authority.certificate()) });
+    let silent = json!({ "url": url, "caBundle": bundle });
     let kind = "ValidatingWebhookConfiguration";
     let mut hook = configuration(kind, &silent, &json!({ "timeoutSeconds": 1 }));
     create(&world.objects, hook.clone()).await;
@@ -294,8 +286,7 @@ fn rules(resources: &[&str]) -> Value {
 async fn without_controllers() -> (Objects, Server, Client) {
     let objects =
         world::objects(Seams::system()).await.with_admission(Arc::new(Webhooks::default()));
-    let server = Server::start(Api::new(objects.clone()), "127.0.0.1:0").await.unwrap();
-    let mut client = Client::to(server.address()).await;
+    let (server, mut client) = Client::with_server(Api::new(objects.clone())).await;
     let labels = json!({ "app": "a" });
     let pod = json!({ "metadata": { "name": "a", "labels": labels }, "spec": { "containers": [{ "name": "a", "image": "a:1" }] } });
     let template = json!({ "metadata": { "labels": labels }, "spec": pod["spec"] });

@@ -58,9 +58,7 @@ impl World {
     }
 
     async fn parts() -> (Objects, Running, Task<()>) {
-        let seams = Seams::system();
-        let store = MemoryStore::new(seams.clock.clone());
-        let mut objects = Objects::new(store, Arc::new(quorate_kinds::registry()), seams);
+        let mut objects = empty_objects(Seams::system());
         for plugin in quorate_controllers::admission() {
             objects = objects.with_admission(plugin);
         }
@@ -218,10 +216,14 @@ fn end(pod: &Object) -> Option<Value> {
     }))
 }
 
-/// Objects of the built-in kinds in memory, with the namespace `default` and nothing else.
+/// The built-in kinds in an empty store in memory.
+pub(crate) fn empty_objects(seams: Seams) -> Objects {
+    Objects::new(MemoryStore::new(seams.clock.clone()), quorate_kinds::registry().into(), seams)
+}
+
+/// The same with the namespace `default` and nothing else.
 pub(crate) async fn objects(seams: Seams) -> Objects {
-    let store = MemoryStore::new(seams.clock.clone());
-    let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
+    let objects = empty_objects(seams);
     create(&objects, namespace("default")).await;
     objects
 }
