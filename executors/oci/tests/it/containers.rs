@@ -7,7 +7,6 @@ use quorate_executor::{Error, Seccomp, SharedExecutor, TaskConfig, TaskId};
 use quorate_oci::{OciExecutor, OciOptions};
 use quorate_seams::Seams;
 use quorate_test_support::installed;
-use quorate_types::Uid;
 use serde_json::{Value, json};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
