@@ -462,8 +462,8 @@ mod tests {
         fs::create_dir_all(&place).unwrap();
         memory::mount_at(&place, 1 << 20).unwrap();
         let is_mounted = place.metadata().unwrap().dev() != dir.path().metadata().unwrap().dev();
-        let need = quorate_test_support::Need::Privilege("CAP_SYS_ADMIN, for mounts");
-        let Some(()) = quorate_test_support::require(need, is_mounted) else { return };
+        let need = Need::Privilege("CAP_SYS_ADMIN, for mounts");
+        let Some(()) = require(need, is_mounted) else { return };
         let volume = Descriptor::open(&place).unwrap();
         memory::unmount_all(dir.path()).unwrap();
         let of = |kib: usize| {

@@ -1,6 +1,6 @@
 //! Lifecycle hooks.
 
-use crate::world::{World, ready, task};
+use crate::world::{World, task};
 use quorate_executor::Stop;
 use quorate_types::Uid;
 use serde_json::{Value, json};

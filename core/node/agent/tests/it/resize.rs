@@ -22,8 +22,7 @@ async fn start(world: &World, name: &str, policy: &str) -> Uid {
         { "resourceName": "memory", "restartPolicy": policy },
     ]);
     let main = json!({"resources": resources("1", "64Mi"), "resizePolicy": policies});
-    let uid = world.run_pod(name, with_main(main)).await;
-    uid
+    world.run_pod(name, with_main(main)).await
 }
 
 /// Changes the resources of the pod `web`. Returns its new generation.

@@ -4,7 +4,7 @@ use crate::world::{World, key, object, run_once, task, with_main};
 use quorate_agent::Error;
 use quorate_executor::TaskId;
 use quorate_seams::{Task, spawn};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
