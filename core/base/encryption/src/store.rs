@@ -8,7 +8,6 @@ use quorate_store::{
     CompareTarget, Error, Event, KeyValue, Op, OpResponse, RangeRequest, RangeResponse,
     SharedStore, Store, Txn, TxnResponse, WatchBatch, WatchRequest, WatchStream,
 };
-use quorate_types::Revision;
 use std::sync::Arc;
 
 /// Encrypts what is written, and decrypts what is read. Encrypted values cannot be compared: equal values are encrypted
@@ -142,6 +141,7 @@ mod tests {
     use super::*;
     use quorate_seams::{SeededRandom, SystemClock};
     use quorate_store::{Compare, CompareOp, KeyRange, MemoryStore, PutOp};
+    use quorate_types::Revision;
     use serde_json::json;
 
     const KEY: &str = "/registry/core/secrets/default/door";

@@ -6,7 +6,7 @@ use crate::index::Index;
 use crate::layout::{
     Change, attachment_key, decode_head, decode_kv, encode_lease, lease_key, parse_rev_key,
 };
-use crate::{Error, LoadError, Mvcc, StoredLease, legacy, supported_version};
+use crate::{LoadError, Mvcc, StoredLease, legacy, supported_version};
 use bytes::Bytes;
 use quorate_types::{LeaseId, Revision};
 use std::collections::BTreeSet;

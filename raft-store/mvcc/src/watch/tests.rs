@@ -100,3 +100,12 @@ fn drain_by(mut take: impl FnMut() -> Option<Vec<WatchItem>>) -> Vec<WatchItem> 
     }
     told
 }
+
+#[derive(Default)]
+struct Wakes(AtomicUsize);
+
+impl Wake for Wakes {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}

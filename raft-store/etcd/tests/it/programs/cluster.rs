@@ -8,9 +8,6 @@ use quorate_test_support::eventually;
 use serde_json::{Value, json};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Cluster {
     root: tempfile::TempDir,

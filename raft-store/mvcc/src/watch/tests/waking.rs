@@ -2,15 +2,6 @@
 
 use super::*;
 
-#[derive(Default)]
-struct Wakes(AtomicUsize);
-
-impl Wake for Wakes {
-    fn wake(self: Arc<Self>) {
-        self.0.fetch_add(1, Ordering::Relaxed);
-    }
-}
-
 #[test]
 fn a_change_wakes_only_the_watchers_of_its_key() {
     let mvcc = open(&Arc::default(), 100);
