@@ -477,7 +477,7 @@ async fn health_version_and_documents_are_served() {
 #[tokio::test]
 async fn the_api_is_a_service_without_a_socket() {
     let world = World::start().await;
-    let mut api = quorate_server::Api::new(world.objects.clone());
+    let mut api = Api::new(world.objects.clone());
     let request = Request::get("/api/v1/nodes/node-1").body(Full::new(Bytes::new())).unwrap();
     let response = tower_service::Service::call(&mut api, request).await.unwrap();
     assert_eq!(response.status(), 200);

@@ -172,7 +172,7 @@ async fn an_unreachable_webhook_follows_its_failure_policy() {
     // A listener that accepts connections but never responds.
     let url = format!("https://{}/", listener.local_addr().unwrap());
     let authority = Authority::create("hooks", SystemClock::shared().wall()).unwrap();
-    let silent = json!({ "url": url, "caBundle": bundle });
+    let silent = json!({ "url": url, "caBundle": STANDARD.encode(authority.certificate()) });
     let kind = "ValidatingWebhookConfiguration";
     let mut hook = configuration(kind, &silent, &json!({ "timeoutSeconds": 1 }));
     create(&world.objects, hook.clone()).await;
