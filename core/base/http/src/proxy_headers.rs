@@ -5,7 +5,14 @@ use hyper::header::{
 };
 
 /// Headers that concern one connection, besides the [`connection_options`].
-pub static HOP_BY_HOP: [HeaderName; 4] = [CONNECTION, TE, TRANSFER_ENCODING, UPGRADE];
+pub static HOP_BY_HOP: [HeaderName; 6] = [
+    CONNECTION,
+    TE,
+    TRANSFER_ENCODING,
+    UPGRADE,
+    HeaderName::from_static("keep-alive"),
+    HeaderName::from_static("proxy-connection"),
+];
 
 /// The headers that `Connection` names.
 pub fn connection_options(headers: &HeaderMap) -> impl Iterator<Item = HeaderName> {

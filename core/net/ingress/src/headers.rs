@@ -7,10 +7,6 @@ use hyper::header::{
 use quorate_http::proxy_headers::{HOP_BY_HOP, connection_options, joined_cookies};
 use std::net::{IpAddr, SocketAddr};
 
-/// The hop-by-hop headers of HTTP/1.0.
-static KEEP_ALIVE: [HeaderName; 2] =
-    [HeaderName::from_static("keep-alive"), HeaderName::from_static("proxy-connection")];
-
 /// The host that a client has requested.
 static FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 
@@ -57,7 +53,7 @@ pub(crate) fn upgrade(headers: &HeaderMap) -> Option<HeaderValue> {
 /// Removes hop-by-hop headers, except `TE: trailers`, which gRPC requires.
 pub(crate) fn strip(headers: &mut HeaderMap) {
     // Most requests and responses have none of them, and few headers.
-    if !headers.keys().any(|name| HOP_BY_HOP.contains(name) || KEEP_ALIVE.contains(name)) {
+    if !headers.keys().any(|name| HOP_BY_HOP.contains(name)) {
         return;
     }
     // The body was read by its chunks, so a length beside them says nothing about it (RFC 9112, section 6.3).
@@ -70,7 +66,7 @@ pub(crate) fn strip(headers: &mut HeaderMap) {
     });
     // A client must not remove these by naming them in `Connection`.
     let kept = |name: &HeaderName| *name == HOST || *name == TRAILER;
-    for name in named.iter().filter(|name| !kept(name)).chain(&HOP_BY_HOP).chain(&KEEP_ALIVE) {
+    for name in named.iter().filter(|name| !kept(name)).chain(&HOP_BY_HOP) {
         headers.remove(name);
     }
     if trailers {
