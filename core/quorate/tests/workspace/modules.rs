@@ -5,7 +5,19 @@ use crate::here;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const CRATES: [&str; 2] = ["../api/server/src", "../node/agent/src"];
+/// Those with more than 10,000 lines, but for `resources`, in which objects, kinds and schemas name each other.
+const CRATES: [&str; 10] = [
+    "../api/kinds/src",
+    "../api/server/src",
+    "../control/controllers/src",
+    "../control/scheduler/src",
+    "../net/network/src",
+    "../node/agent/src",
+    "../../executors/process/src",
+    "../../raft-store/etcd/src",
+    "../../raft-store/mvcc/src",
+    "../../raft-store/raft/src",
+];
 
 fn files(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).expect("a folder").map(|entry| entry.expect("an entry").path());

@@ -38,7 +38,8 @@ impl Etcd {
         let (peer, mut command) = (free_url(), Command::new(program));
         command.args(["--initial-cluster", &format!("default={peer}")]).args(flags);
         let etcd = Self::spawn(command, dir, &peer);
-        eventually("etcd listens", async || TcpStream::connect(etcd.addr)).await;
+        let addr = etcd.addr;
+        eventually("etcd listens", async move || TcpStream::connect(addr)).await;
         etcd
     }
 
