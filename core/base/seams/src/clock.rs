@@ -89,11 +89,15 @@ pub async fn timeout<F: Future>(
     future: F,
 ) -> Option<F::Output> {
     // Not `select!`, whose code would be compiled for each caller.
-    let (mut sleep, mut future) = (clock.sleep(limit), pin!(future));
+    let (deadline, mut sleep, mut future) = (clock.now() + limit, None, pin!(future));
     poll_fn(|cx| match future.as_mut().poll(cx) {
         Poll::Ready(output) => Poll::Ready(Some(output)),
-        Poll::Pending if sleep.as_mut().poll(cx).is_ready() => Poll::Ready(None),
-        Poll::Pending => Poll::Pending,
+        // Most futures are ready at once, and need no timer.
+        Poll::Pending => sleep
+            .get_or_insert_with(|| clock.sleep_until(deadline))
+            .as_mut()
+            .poll(cx)
+            .map(|()| None),
     })
     .await
 }

@@ -11,9 +11,9 @@ use std::sync::Arc;
 /// The user of a request, with access to authorization.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
-    pub(crate) user: User,
-    /// The authenticated user, if it impersonates another one. Boxed, because every watch keeps its caller.
-    pub(crate) original: Option<Box<User>>,
+    pub(crate) user: Arc<User>,
+    /// The authenticated user, if it impersonates another one.
+    pub(crate) original: Option<Arc<User>>,
     /// The certificate by which the request was authenticated, if any.
     pub(crate) certificate: Option<Arc<Leaf>>,
     pub(crate) access: Arc<Access>,
@@ -22,7 +22,7 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    pub(crate) fn new(user: User, access: Arc<Access>, objects: Objects) -> Self {
+    pub(crate) fn new(user: Arc<User>, access: Arc<Access>, objects: Objects) -> Self {
         Self { user, original: None, certificate: None, access, objects, notes: Notes::default() }
     }
 
@@ -37,7 +37,7 @@ impl Caller {
         action: &Action,
         fields: &FieldSelector,
     ) -> Result<(), Failure> {
-        if self.access.allows_now(&self.user, action) {
+        if self.access.allows_now(&self.user, action, None) {
             return Ok(());
         }
         let reason = match self.access.judge_selected(&self.user, action, fields).await? {
@@ -52,7 +52,7 @@ impl Caller {
 
     /// Whether the user may perform the action.
     pub(crate) async fn can(&self, action: &Action) -> Result<bool, Failure> {
-        if self.access.allows_now(&self.user, action) {
+        if self.access.allows_now(&self.user, action, None) {
             return Ok(true);
         }
         Ok(matches!(self.access.judge(&self.user, action).await?, Verdict::Allow(_)))

@@ -40,33 +40,24 @@ impl Credentials {
         Self { token: Some(token.into()), ..Self::default() }
     }
 
-    /// Behind a proxy several users share a connection, so the time does not tell where two tokens differ.
-    pub(super) fn are_same(&self, other: &Self) -> bool {
-        let [own, others] = [self, other].map(|it| it.token.as_deref().unwrap_or_default());
-        let ((a, a_rest), (b, b_rest)) =
-            (own.as_bytes().as_chunks(), others.as_bytes().as_chunks());
-        let words = a.iter().zip(b).map(|(a, b)| u128::from_ne_bytes(*a) ^ u128::from_ne_bytes(*b));
-        let rest = a_rest.iter().zip(b_rest).map(|(a, b)| u128::from(a ^ b));
-        let difference = words.chain(rest).fold(0, |all, one| all | one);
-        own.len() == others.len()
-            && std::hint::black_box(difference) == 0
-            && self.certificates == other.certificates
-            && self.audiences == other.audiences
-    }
-
     /// The credentials of a request and its connection.
     pub(crate) fn of(head: &Parts) -> Self {
         let header = head.headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let certificates = head
-            .extensions
-            .get::<PeerCertificates>()
-            .map(|certificates| Arc::clone(&certificates.0));
+
         Self {
             token: header.and_then(bearer),
-            certificates: certificates.unwrap_or_default(),
+            certificates: certificates(head),
             audiences: Vec::new(),
         }
     }
+}
+
+pub(super) fn authorization(head: &Parts) -> &[u8] {
+    head.headers.get(AUTHORIZATION).map_or(&[], |value| value.as_bytes())
+}
+
+pub(super) fn certificates(head: &Parts) -> Arc<[CertificateDer<'static>]> {
+    head.extensions.get().map(|PeerCertificates(chain)| Arc::clone(chain)).unwrap_or_default()
 }
 
 fn bearer(header: &str) -> Option<String> {

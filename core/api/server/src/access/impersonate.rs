@@ -21,11 +21,11 @@ pub(crate) async fn impersonated(
     let Some(mut wanted) = wanted(headers)? else { return Ok((caller, Vec::new())) };
     let actions = actions(&wanted);
     for action in &actions {
-        caller.may(action).await?;
+        Box::pin(caller.may(action)).await?;
     }
     complete(&mut wanted);
     tracing::debug!(user = caller.user.name, as_user = wanted.name, "impersonating a user");
-    Ok((Caller { user: wanted, original: Some(Box::new(caller.user)), ..caller }, actions))
+    Ok((Caller { user: wanted.into(), original: Some(caller.user), ..caller }, actions))
 }
 
 /// The user in the headers.

@@ -77,7 +77,7 @@ pub(crate) use accounts::{is_oidc_path, oidc_document};
 pub(crate) use caller::Caller;
 pub(crate) use certificates::verifier;
 pub(crate) use credentials::PeerCertificates;
-pub(crate) use identity_cache::IdentityCache;
+pub(crate) use identity_cache::{Identity, IdentityCache};
 pub(crate) use impersonate::impersonated;
 pub(crate) use node::{
     is_signing_path, is_signing_request, may_request_token, node_name, registered, sign,
@@ -97,6 +97,7 @@ use hosts::Hosts;
 use hyper::http::request::Parts;
 use quorate_guard::{Call, Panicked};
 use quorate_resources::{Error, GroupKind, ObjectKey};
+use rbac::LastGrant;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -305,8 +306,18 @@ impl Access {
     }
 
     /// Whether an action is certainly allowed, without waiting for anything. If not, [`Access::judge`] decides.
-    pub(crate) fn allows_now(&self, user: &User, action: &Action) -> bool {
+    pub(crate) fn allows_now(
+        &self,
+        user: &User,
+        action: &Action,
+        last: Option<&LastGrant>,
+    ) -> bool {
         let mut opinions = self.authorizers.iter().map(|it| {
+            if let (Some(rbac), Some(last)) = (self.rbac(), last)
+                && std::ptr::addr_eq(Arc::as_ptr(rbac), Arc::as_ptr(it))
+            {
+                return rbac.allows_again(user, action, last);
+            }
             let guard = Call::new("authorizer", it.extension_name(), "allows_now")
                 .stuck_after(Duration::MAX);
             guard.run(|| it.allows_now(user, action)).ok()?

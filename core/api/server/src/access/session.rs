@@ -7,7 +7,7 @@
 
 use super::node::node_name;
 use super::notifier::{Generation, Listener, Notifier, Topic};
-use super::{Action, Caller, Credentials, FieldSelector, Target, Validity};
+use super::{Action, Caller, Credentials, FieldSelector, Identity, Target, Validity};
 use crate::protocol::response::{BodyError, Failure, Reply};
 use futures::StreamExt;
 use futures::stream::unfold;
@@ -24,8 +24,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How the user of a request was authenticated.
 #[derive(Debug)]
 pub(crate) struct Proof {
-    pub(crate) credentials: Credentials,
-    pub(crate) validity: Validity,
+    pub(crate) identity: Arc<Identity>,
     /// The permissions that its impersonation of another user needs.
     pub(crate) impersonation: Vec<Action>,
     /// That of the notifier before the request was authenticated.
@@ -68,7 +67,8 @@ impl Session {
         action: &Action,
         fields: FieldSelector,
     ) -> Option<Self> {
-        let Proof { mut credentials, validity, impersonation, generation } = proof;
+        let Proof { identity, impersonation, generation } = proof;
+        let (mut credentials, validity) = (identity.credentials.clone(), identity.validity.clone());
         if validity.certificate.is_some() {
             credentials.token = None;
         }
@@ -156,7 +156,7 @@ impl Session {
     async fn check(&mut self, recheck: Recheck) -> Result<(), Failure> {
         let request = Arc::clone(&self.request);
         let Authorized { notifier, caller, credentials, impersonation, action, fields } = &*request;
-        let own = caller.original.as_deref().unwrap_or(&caller.user);
+        let own = caller.original.as_ref().unwrap_or(&caller.user);
         let has_credentials = credentials.token.is_some() || !credentials.certificates.is_empty();
         if recheck == Recheck::Credentials && has_credentials {
             let generation = notifier.generation();

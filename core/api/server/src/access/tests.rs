@@ -87,7 +87,7 @@ async fn a_panic_fails_one_request_and_allows_nothing() {
     assert!(failure.code() == 500 && !failure.to_string().contains("secret"), "{failure}");
     let user = access.identify(&Credentials::token("user:ada")).await.unwrap().0;
     let action = Action::resource("get", "", "pods");
-    assert!(!access.allows_now(&user, &action));
+    assert!(!access.allows_now(&user, &action, None));
     assert!(access.judge(&user, &action).await.is_err() && access.rules(&user, "").await.is_err());
 }
 

@@ -25,6 +25,7 @@ const COMMIT: &str = match option_env!("QUORATE_COMMIT") {
 };
 
 impl Api {
+    /// Rare handlers are boxed: a future is as large as its largest branch, and is copied whole.
     pub(super) async fn dispatch(
         &self,
         served: &Served,
@@ -32,32 +33,37 @@ impl Api {
         route: Route<'_>,
     ) -> Result<Reply, Failure> {
         if access::is_signing_request(call, || call.peek()) {
-            return access::sign(call, &call.caller, || call.object()).await;
+            return Box::pin(access::sign(call, &call.caller, || call.object())).await;
         }
         match route {
             Route::Nothing if self.is_root(call) => {
                 Ok(reply::value(200, &discovery::root(served.registry()), call.accepted.encoding))
             }
-            Route::Bindings(namespace) => verbs::bindings(served, call, &namespace).await,
+            Route::Bindings(namespace) => Box::pin(verbs::bindings(served, call, &namespace)).await,
             Route::Objects(target) if target.is_pod_log() => {
-                logs::log(self.inner.providers.logs.clone(), served, call, &target).await
+                Box::pin(logs::log(self.inner.providers.logs.clone(), served, call, &target)).await
             }
             Route::Objects(target) => {
-                access::may_request_token(&call.caller, &target, || call.peek()).await?;
-                admission::admit_token(served, call, &target).await?;
+                if target.subresource.as_deref() == Some("token") {
+                    Box::pin(access::may_request_token(&call.caller, &target, || call.peek()))
+                        .await?;
+                    Box::pin(admission::admit_token(served, call, &target)).await?;
+                }
                 verbs::objects(served, call, &target).await
             }
-            Route::Review(target) => verbs::review(call, &target).await,
-            Route::Usage(target) => usage::usage(served, call, &target).await,
-            Route::Components(name) => components::answer(served, call, name.as_deref()).await,
-            Route::Node(target) => node_proxy::answer(served, call, &target).await,
+            Route::Review(target) => Box::pin(verbs::review(call, &target)).await,
+            Route::Usage(target) => Box::pin(usage::usage(served, call, &target)).await,
+            Route::Components(name) => {
+                Box::pin(components::answer(served, call, name.as_deref())).await
+            }
+            Route::Node(target) => Box::pin(node_proxy::answer(served, call, &target)).await,
             Route::Nothing if access::is_oidc_path(&call.path) => {
                 access::oidc_document(call, &call.caller)
             }
             Route::Nothing if call.path == access::Revocation::PATH => {
                 Box::pin(access::revocations(call, &call.caller, || call.object())).await
             }
-            Route::Nothing => paths::answer(&self.inner.providers.paths, call).await,
+            Route::Nothing => Box::pin(paths::answer(&self.inner.providers.paths, call)).await,
             _ if call.method != Method::GET => Err(Failure::NoSuchVerb),
             Route::Metrics => {
                 let Inner { metrics, providers, flow_control, .. } = &*self.inner;

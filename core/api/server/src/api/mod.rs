@@ -6,7 +6,7 @@ mod incarnation;
 mod span;
 mod stages;
 
-use crate::access::{Access, IdentityCache, Notifier, User};
+use crate::access::{Access, Identity, IdentityCache, Notifier, User};
 use crate::audit::Audit;
 use crate::handlers::streams::Streams;
 use crate::metrics::{Metrics, MoreMetrics};
@@ -28,7 +28,7 @@ use std::sync::Arc;
 pub struct Api {
     inner: Arc<Inner>,
     /// The user of every request, whatever its credentials.
-    user: Option<Arc<User>>,
+    user: Option<Arc<Identity>>,
     /// The client's address, if this instance serves a single connection.
     from: Option<IpAddr>,
     /// Who has sent the latest request of that connection.
@@ -103,7 +103,8 @@ impl Api {
     /// process, which need none. Authorization applies as usual.
     #[must_use]
     pub fn on_behalf(&self, user: User) -> Self {
-        Self { user: Some(Arc::new(user)), ..self.clone() }
+        let identity = Identity { user: Arc::new(user), ..Identity::default() };
+        Self { user: Some(Arc::new(identity)), ..self.clone() }
     }
 
     pub(crate) fn objects(&self) -> &Objects {

@@ -10,13 +10,13 @@
 //! Invariant: no byte of the body is read before the request is authorized.
 
 use super::{Api, span};
-use crate::access::{self, Action, Caller, Credentials, Proof, Session, User, Validity};
+use crate::access::{self, Action, Caller, Credentials, Identity, Proof, Session};
 use crate::audit::Trail;
 use crate::handlers::aggregation::Backend;
 use crate::handlers::forward::Forwarded;
 use crate::handlers::streams::{send_log, tunnel};
 use crate::handlers::{Call, proxy};
-use crate::metrics::{self, InFlight, Labels};
+use crate::metrics::{self, InFlight, Labels, Series};
 use crate::protocol::flow_control::{Client, CpuPool, Flow, LARGE_BYTES, LargeBodyPermit};
 use crate::protocol::gzip;
 use crate::protocol::headers::is_websocket;
@@ -33,6 +33,7 @@ use hyper::header::{ACCEPT, IF_NONE_MATCH};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, Version};
 use std::error::Error;
+use std::pin::pin;
 use std::sync::Arc;
 use tracing::{Instrument, Span};
 
@@ -45,14 +46,13 @@ struct Identified<'a> {
     /// The aggregated server that answers it, if any.
     backend: Option<Arc<Backend>>,
     action: Action,
-    labels: Labels,
+    series: Arc<Series>,
     flow: Flow,
 }
 
 /// What the response needs of an identified request, whether that succeeds or fails.
 #[derive(Default)]
 struct Accounting {
-    labels: Labels,
     in_flight: Option<InFlight>,
     client: Option<Client>,
     cpu_pool: CpuPool,
@@ -74,21 +74,22 @@ impl Api {
         let mut trail = audit.map(|audit| audit.receive(&parts, self.from));
         let mut accounting = Accounting::default();
 
-        let reply = self
-            .identify(parts, body, &span, &mut accounting, &mut trail)
-            .instrument(span.clone())
-            .await;
+        let reply = {
+            // Pinned first: a wrapper would copy the whole future.
+            let identified = pin!(self.identify(parts, body, &span, &mut accounting, &mut trail));
+            identified.instrument(span.clone()).await
+        };
 
-        let Accounting { labels, in_flight, client, cpu_pool } = accounting;
+        let Accounting { in_flight, client, cpu_pool } = accounting;
         let mut reply = reply.unwrap_or_else(|failure| {
             // The client gets the reason. It is not logged, because it can quote the request, which may contain
             // secrets.
-            let request = in_flight.as_ref().map(|_| &labels);
+            let request = in_flight.as_ref().map(|it| &it.0.labels);
             tracing::debug!(parent: &span, code = failure.code(), ?request, "request failed");
             reply::failure(&failure, self.served().registry())
         });
         if let Some(trail) = trail {
-            reply = trail.answered(reply).await;
+            reply = Box::pin(trail.answered(reply)).await;
         }
         if let Some(client) = client {
             reply.extensions_mut().insert(client);
@@ -97,9 +98,9 @@ impl Api {
         self.name_incarnation(reply.headers_mut());
         span::record_status(&span, reply.status());
         let took = self.clock().now() - begun;
-        let long_running = in_flight.filter(|_| labels.is_long_running());
-        self.inner.metrics.end(labels, reply.status().as_u16(), took);
-        match long_running {
+        let in_flight = in_flight.unwrap_or_else(|| self.inner.metrics.begin(Labels::default()));
+        in_flight.0.end(reply.status().as_u16(), took);
+        match Some(in_flight).filter(|it| it.0.labels.is_long_running()) {
             Some(in_flight) => metrics::held(reply, in_flight),
             None if accepts_gzip => gzip::pack(reply, cpu_pool).await,
             None => reply,
@@ -127,21 +128,24 @@ impl Api {
         };
         let head = self.parse(&mut parts, &route, backend.is_some())?;
         let action = access::action(&head, &route);
-        let labels = metrics::labels(&head, &action, route.is_served());
-        let flow = self.flow_control().flow(parts.extensions.get(), &caller.user.name);
+        let in_flight =
+            self.inner.metrics.begin(metrics::labels(&head, &action, route.is_served()));
+        let series = Arc::clone(&in_flight.0);
+        let is_long_running = series.labels.is_long_running();
+        let flow =
+            self.flow_control().flow(parts.extensions.get(), &caller.user.name, is_long_running);
 
         span::record_action(span, &action, &route);
         *accounting = Accounting {
-            labels: labels.clone(),
-            in_flight: Some(self.inner.metrics.begin(&labels)),
+            in_flight: Some(in_flight),
             client: flow.client.clone(),
             cpu_pool: flow.cpu_pool.clone(),
         };
         if let Some(trail) = trail {
-            trail.known(&caller, &action, labels.is_long_running());
+            trail.known(&caller, &action, is_long_running);
         }
 
-        let request = Identified { head, caller, served, route, backend, action, labels, flow };
+        let request = Identified { head, caller, served, route, backend, action, series, flow };
         let rest = Box::pin(self.authorize(request, proof, parts, body, trail));
         match &accounting.client {
             Some(client) => client.share().pace(rest).await,
@@ -170,32 +174,36 @@ impl Api {
     }
 
     async fn authenticate(&self, parts: &Parts) -> Result<(Caller, Proof), Failure> {
-        let (access, generation) =
-            (Arc::clone(&self.inner.access), self.inner.notifier.generation());
-        let mut credentials = Credentials::default();
-        let (user, validity) = match &self.user {
-            Some(user) => (User::clone(user), Validity::default()),
-            None => {
-                credentials = Credentials::of(parts);
-                let mut found = match &self.identity {
-                    Some(cache) => cache.identify(&access, self.objects(), &credentials).await,
-                    None => access.identify(&credentials).await,
-                };
-                // A deleted node can ask for a new certificate, with its join token.
-                if found.as_ref().is_err_and(|failure| failure.code() == 401)
-                    && credentials.token.is_some()
-                    && access::is_signing_path(&parts.method, parts.uri.path())
-                {
-                    credentials.certificates = Arc::default();
-                    found = access.identify(&credentials).await;
-                }
-                found?
-            }
+        let generation = self.inner.notifier.generation();
+        let known = match (&self.user, &self.identity) {
+            (Some(fixed), _) => Some(Arc::clone(fixed)),
+            (None, cache) => cache.as_ref().and_then(|cache| cache.get(self.objects(), parts)),
         };
+        let identity = match known {
+            Some(identity) => identity,
+            None => Box::pin(self.verify(parts)).await?,
+        };
+        let (user, access) = (Arc::clone(&identity.user), Arc::clone(&self.inner.access));
         let mut caller = Caller::new(user, access, self.inner.objects.clone());
-        caller.certificate.clone_from(&validity.certificate);
+        caller.certificate.clone_from(&identity.validity.certificate);
         let (caller, impersonation) = access::impersonated(caller, &parts.headers).await?;
-        Ok((caller, Proof { credentials, validity, impersonation, generation }))
+        Ok((caller, Proof { identity, impersonation, generation }))
+    }
+
+    async fn verify(&self, parts: &Parts) -> Result<Arc<Identity>, Failure> {
+        let access = &self.inner.access;
+        let found = match &self.identity {
+            Some(cache) => cache.verify(access, self.objects(), parts).await,
+            None => Identity::verify(access, Credentials::of(parts)).await,
+        };
+        // A deleted node can ask for a new certificate, with its join token.
+        if found.as_ref().is_err_and(|failure| failure.code() == 401)
+            && access::is_signing_path(&parts.method, parts.uri.path())
+            && let Some(token) = Credentials::of(parts).token
+        {
+            return Identity::verify(access, Credentials::token(token)).await;
+        }
+        found
     }
 
     /// Authorizes the request and passes it on. Streams and the proxy are boxed, so that the futures of other requests
@@ -208,7 +216,11 @@ impl Api {
         body: impl RequestBody,
         trail: &mut Option<Trail>,
     ) -> Result<Reply, Failure> {
-        request.caller.may_select(&request.action, &request.head.fields()).await?;
+        let Identified { caller, action, head, .. } = &request;
+        let last = caller.original.is_none().then_some(&proof.identity.grant);
+        if !caller.access.allows_now(&caller.user, action, last) {
+            Box::pin(caller.may_select(action, &head.fields())).await?;
+        }
         trail.iter_mut().for_each(Trail::allowed);
         let session = self.session(&request, proof, &mut parts);
         let guard = |reply| match session {
@@ -255,7 +267,7 @@ impl Api {
         parts: &mut Parts,
     ) -> Option<Session> {
         // Of aggregated servers and of the application's paths, only the response tells.
-        if !request.labels.is_long_running() && !matches!(request.route, Route::Nothing) {
+        if !request.series.labels.is_long_running() && !matches!(request.route, Route::Nothing) {
             return None;
         }
         let Identified { caller, action, head, .. } = request;
@@ -272,9 +284,13 @@ impl Api {
         body: impl RequestBody,
         trail: &mut Option<Trail>,
     ) -> Result<Reply, Failure> {
-        let Identified { head, served, route, labels, flow, .. } = &request;
+        let Identified { head, served, route, series, flow, .. } = &request;
+        let labels = &series.labels;
         let mut large_body = self.flow_control().large_body_permit(flow);
-        let mut body = self.read_body(body, transfer, flow, &mut large_body).await?;
+        let mut body = match body.is_end_stream() {
+            true => Bytes::new(),
+            false => Box::pin(self.read_body(body, transfer, flow, &mut large_body)).await?,
+        };
         trail.iter_mut().for_each(|trail| trail.sent(head, &body));
 
         large_body.acquire(body.len()).await?;
@@ -293,12 +309,11 @@ impl Api {
         let served = *served;
         let (call, route) = self.call(request, body, decoded);
         let reply = match is_long {
-            true => self.dispatch_on_worker(served, &call).await,
+            true => Box::pin(self.dispatch_on_worker(served, &call)).await,
             // Boxed, so that requests waiting for a permit stay small.
             false => Box::pin(self.dispatch(served, &call, route)).await,
         };
-        // Released explicitly: a response that is produced while it is sent keeps a clone of this call.
-        call.flow.release();
+
         Ok(reply::warn(reply?, &call.warnings()))
     }
 
@@ -389,7 +404,7 @@ impl Api {
         // Bodies on one HTTP/2 connection share its flow-control window: one that waits for a permit would block the
         // others.
         let permit = if transfer.is_http2 { &mut LargeBodyPermit::default() } else { permit };
-        let (body, rate) = (std::pin::pin!(body), MinRate::default());
+        let (body, rate) = (pin!(body), MinRate::default());
         let read = body::read(rate.count(body), transfer.is_held_back, sender, permit);
         let read = rate.enforce(&*self.clock(), read).await;
         read.ok_or_else(|| Failure::bad("timed out while reading the request body"))?
@@ -407,8 +422,7 @@ impl Api {
             Route::Objects(target) => target.served_version.clone(),
             _ => None,
         };
-        let request = quorate_resources::Request::of(caller.user.info());
-        let request = request.with_extension(Arc::new(caller.clone()));
+        let request = quorate_resources::Request::default();
         let reach = self.inner.providers.reach.clone();
         (Call { head, body, decoded, caller, flow, reach, request, served_version }, route)
     }

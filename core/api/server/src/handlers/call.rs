@@ -26,7 +26,7 @@ pub(crate) struct Call {
     pub(crate) flow: Flow,
     /// Reaches webhooks that run in pods.
     pub(crate) reach: PodReach,
-    /// The request as admission sees it.
+    /// Collects the warnings of admission.
     pub(crate) request: Request,
     /// The requested API version, if objects are stored in another one.
     pub(crate) served_version: Option<ServedVersion>,
@@ -35,7 +35,8 @@ pub(crate) struct Call {
 impl Call {
     /// The objects for the writes of this request, which concern the given subresource, if any.
     pub(crate) fn writing(&self, api: &Served, part: &str, dry_run: bool) -> Objects {
-        let mut request = self.request.clone();
+        let mut request = self.request.clone().with_extension(Arc::new(self.caller.clone()));
+        request.user = self.caller.user.info();
         (request.subresource, request.dry_run) = (part.to_owned(), dry_run);
         if let Some(served) = &self.served_version {
             request.api_version = served.api_version();

@@ -29,11 +29,7 @@ const BOUNDS_MICROS: [u64; 22] = [
 /// The metrics of one API.
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
-    requests: Mutex<BTreeMap<Labels, Counts>>,
-    reading: Arc<AtomicI64>,
-    writing: Arc<AtomicI64>,
-    /// Watches, followed logs, and connections into pods.
-    long: Mutex<BTreeMap<Labels, Arc<AtomicI64>>>,
+    series: Mutex<BTreeMap<Labels<'static>, Arc<Series>>>,
 }
 
 /// Metrics of other parts of the process, in Prometheus' format.
@@ -47,52 +43,47 @@ impl fmt::Debug for MoreMetrics {
 }
 
 /// The metrics of all requests with the same labels.
-#[derive(Clone, Debug)]
-struct Counts {
-    by_code: BTreeMap<u16, u64>,
-    took: Arc<Histogram>,
-}
-
-/// Counts something as in progress until it is dropped.
 #[derive(Debug)]
-pub(crate) struct InFlight(Arc<AtomicI64>);
-
-impl InFlight {
-    fn begin(gauge: &Arc<AtomicI64>) -> Self {
-        gauge.fetch_add(1, Ordering::Relaxed);
-        Self(Arc::clone(gauge))
-    }
+pub(crate) struct Series {
+    pub(crate) labels: Labels<'static>,
+    in_flight: AtomicI64,
+    by_code: Mutex<BTreeMap<u16, u64>>,
+    took: Histogram,
 }
+
+/// Counts a request as in progress until it is dropped.
+#[derive(Debug)]
+pub(crate) struct InFlight(pub(crate) Arc<Series>);
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        self.0.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 impl Metrics {
-    /// Counts a request as in progress. Long-running ones are counted separately.
-    pub(crate) fn begin(&self, labels: &Labels) -> InFlight {
-        if labels.is_long_running() {
-            let mut long = self.long.lock();
-            return InFlight::begin(long.entry(labels.clone()).or_default());
-        }
-        InFlight::begin(if labels.is_reading() { &self.reading } else { &self.writing })
+    /// Only the first request with these labels allocates.
+    pub(crate) fn begin<'a>(&self, labels: Labels<'a>) -> InFlight {
+        let mut all = self.series.lock();
+        let known: &BTreeMap<Labels<'a>, _> = &all;
+        let series = known.get(&labels).cloned().unwrap_or_else(|| {
+            let (labels, took) = (labels.into_owned(), Histogram::new(&BOUNDS_MICROS));
+            let (in_flight, by_code) = Default::default();
+            let series = Arc::new(Series { labels: labels.clone(), in_flight, by_code, took });
+            all.insert(labels, Arc::clone(&series));
+            series
+        });
+        series.in_flight.fetch_add(1, Ordering::Relaxed);
+        InFlight(series)
     }
+}
 
+impl Series {
     /// Counts a request as finished. Long-running requests count as finished when their response begins,
     /// because their duration depends on the client.
-    pub(crate) fn end(&self, labels: Labels, code: u16, took: Duration) {
-        let long = labels.is_long_running();
-        let mut requests = self.requests.lock();
-        let counts = requests.entry(labels).or_insert_with(|| Counts {
-            by_code: BTreeMap::new(),
-            took: Arc::new(Histogram::new(&BOUNDS_MICROS)),
-        });
-        *counts.by_code.entry(code).or_default() += 1;
-        if !long {
-            counts.took.observe(took);
-        }
+    pub(crate) fn end(&self, code: u16, took: Duration) {
+        *self.by_code.lock().entry(code).or_default() += 1;
+        self.took.observe(took);
     }
 }
 

@@ -1,6 +1,6 @@
 //! The response to `/metrics`.
 
-use super::{Counts, Labels, Metrics, MoreMetrics};
+use super::{Labels, Metrics, MoreMetrics, Series};
 use crate::protocol::flow_control::{CpuPool, FlowControl, LARGE_BYTES};
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
@@ -8,7 +8,7 @@ use quorate_metrics::{FORMAT, Page, Process, Type};
 use quorate_resources::Error;
 use quorate_store::RangeRequest;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::Ordering;
 
 /// The metrics of requests, of stored objects, of the process, and of its other parts.
 pub(crate) async fn page(
@@ -22,8 +22,10 @@ pub(crate) async fn page(
     // Writing the text takes milliseconds, so it counts as large.
     let page = cpu_pool.process(LARGE_BYTES, move || {
         let mut page = Page::default();
-        requests(&mut page, &metrics);
-        in_flight(&mut page, &metrics);
+        // A copy: requests would wait for the lock.
+        let all: Vec<_> = metrics.series.lock().values().cloned().collect();
+        requests(&mut page, &all);
+        in_flight(&mut page, &all);
         flow_control.write_metrics(&mut page);
         Ok(page)
     });
@@ -37,12 +39,12 @@ pub(crate) async fn page(
     Ok(reply::bytes(FORMAT, text.await?.into()))
 }
 
-fn read(gauge: &AtomicI64) -> i64 {
-    gauge.load(Ordering::Relaxed).max(0)
+fn read(series: &Arc<Series>) -> i64 {
+    series.in_flight.load(Ordering::Relaxed)
 }
 
 /// The labels that all request metrics have.
-fn common(labels: &Labels) -> [(&'static str, &str); 7] {
+fn common<'a>(labels: &'a Labels<'_>) -> [(&'static str, &'a str); 7] {
     [
         ("component", "apiserver"),
         ("group", &labels.group),
@@ -54,14 +56,13 @@ fn common(labels: &Labels) -> [(&'static str, &str); 7] {
     ]
 }
 
-fn requests(page: &mut Page, metrics: &Metrics) {
-    // A copy: requests that end meanwhile would wait for the lock.
-    let requests = metrics.requests.lock().clone();
-    let dry_run = |labels: &Labels| ("dry_run", if labels.dry_run { "All" } else { "" });
+fn requests(page: &mut Page, all: &[Arc<Series>]) {
+    let dry_run = |labels: &Labels<'_>| ("dry_run", if labels.dry_run { "All" } else { "" });
     let name = "apiserver_request_total";
     page.head(name, Type::Counter, "Number of requests by verb, resource and status code.");
-    for (labels, Counts { by_code, .. }) in &requests {
-        for (code, count) in by_code {
+    for Series { labels, by_code, .. } in all.iter().map(Arc::as_ref) {
+        let by_code = by_code.lock().clone();
+        for (code, count) in &by_code {
             let code = code.to_string();
             let own = [("code", code.as_str()), dry_run(labels)];
             page.value(name, &[&own[..], &common(labels)].concat(), count);
@@ -69,26 +70,31 @@ fn requests(page: &mut Page, metrics: &Metrics) {
     }
     let name = "apiserver_request_duration_seconds";
     page.head(name, Type::Histogram, "Response latency in seconds by verb and resource.");
-    for (labels, counts) in requests.iter().filter(|(labels, _)| !labels.is_long_running()) {
+    for Series { labels, took, .. } in
+        all.iter().map(Arc::as_ref).filter(|it| !it.labels.is_long_running())
+    {
         let all = [&[dry_run(labels)][..], &common(labels)].concat();
-        page.buckets(name, &all, &counts.took.read());
+        page.buckets(name, &all, &took.read());
     }
 }
 
-fn in_flight(page: &mut Page, metrics: &Metrics) {
+fn in_flight(page: &mut Page, all: &[Arc<Series>]) {
     let name = "apiserver_current_inflight_requests";
     page.head(name, Type::Gauge, "Number of requests in flight, without long-running ones.");
-    page.value(name, &[("request_kind", "mutating")], read(&metrics.writing));
-    page.value(name, &[("request_kind", "readOnly")], read(&metrics.reading));
+    for (kind, is_reading) in [("mutating", false), ("readOnly", true)] {
+        let own = all
+            .iter()
+            .filter(|it| !it.labels.is_long_running() && it.labels.is_reading() == is_reading);
+        page.value(name, &[("request_kind", kind)], own.map(read).sum::<i64>());
+    }
     let name = "apiserver_longrunning_requests";
     page.head(
         name,
         Type::Gauge,
         "Number of active long-running requests: watches, followed logs and connections to pods.",
     );
-    let long = metrics.long.lock().clone();
-    for (labels, gauge) in &long {
-        page.value(name, &common(labels), read(gauge));
+    for series in all.iter().filter(|it| it.labels.is_long_running()) {
+        page.value(name, &common(&series.labels), read(series));
     }
 }
 

@@ -2,24 +2,32 @@
 
 use crate::access::{Action, Target};
 use crate::protocol::request::Head;
+use std::borrow::Cow;
 
 /// The labels of request metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Labels {
+pub(crate) struct Labels<'a> {
     pub(super) verb: &'static str,
-    pub(super) group: String,
-    pub(super) version: String,
-    pub(super) resource: String,
-    pub(super) subresource: String,
+    pub(super) group: Cow<'a, str>,
+    pub(super) version: Cow<'a, str>,
+    pub(super) resource: Cow<'a, str>,
+    pub(super) subresource: Cow<'a, str>,
     pub(super) scope: &'static str,
     pub(super) dry_run: bool,
 }
 
-impl Labels {
+impl Labels<'_> {
+    pub(super) fn into_owned(self) -> Labels<'static> {
+        let Self { verb, group, version, resource, subresource, scope, dry_run } = self;
+        let [group, version, resource, subresource] =
+            [group, version, resource, subresource].map(|it| Cow::Owned(it.into_owned()));
+        Labels { verb, group, version, resource, subresource, scope, dry_run }
+    }
+
     /// Whether the client decides how long the request takes.
     pub(crate) fn is_long_running(&self) -> bool {
         let parts = ["log", "exec", "attach", "portforward", "proxy"];
-        self.verb == "WATCH" || parts.contains(&self.subresource.as_str())
+        self.verb == "WATCH" || parts.contains(&&*self.subresource)
     }
 
     /// Whether it is about stored objects.
@@ -34,7 +42,7 @@ impl Labels {
 
 /// The labels of an authorized request. Resources that are not served are not named, because clients could
 /// choose any text.
-pub(crate) fn labels(head: &Head, action: &Action, served: bool) -> Labels {
+pub(crate) fn labels<'a>(head: &Head, action: &'a Action, served: bool) -> Labels<'a> {
     let verb = match action.verb.as_str() {
         "get" => "GET",
         "list" => "LIST",
@@ -61,10 +69,10 @@ pub(crate) fn labels(head: &Head, action: &Action, served: bool) -> Labels {
     };
     Labels {
         verb,
-        group: target.group.clone(),
-        version: target.version.clone(),
-        resource: target.resource.clone(),
-        subresource: target.subresource.clone(),
+        group: Cow::Borrowed(&target.group),
+        version: Cow::Borrowed(&target.version),
+        resource: Cow::Borrowed(&target.resource),
+        subresource: Cow::Borrowed(&target.subresource),
         scope,
         dry_run,
     }

@@ -79,7 +79,8 @@ impl Served {
         if version == self.0.version {
             return Ok(None);
         }
-        let definitions = base.page(PageRequest::new(definition_kind(), None)).await?.items;
+        let definitions =
+            Box::pin(base.page(PageRequest::new(definition_kind(), None))).await?.items;
         let registry = extended(base.registry(), &definitions);
         let (version_cache, cache) = (Some(Arc::clone(version_cache)), self.0.cache.clone());
         Ok(Some(Self::with(base, Arc::new(registry), version, version_cache, cache)))

@@ -22,6 +22,7 @@ use browser::Connection;
 use futures::stream::{StreamExt, unfold};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::{Body, Incoming};
+use hyper::header::UPGRADE;
 use hyper::rt::{Executor, Read, Write};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
@@ -220,6 +221,20 @@ impl Acceptor {
         Signals { stopping: self.stopping.subscribe(), leader: self.leader.subscribe() }
     }
 
+    fn handler(
+        &self,
+        connection: Connection,
+        certificates: Option<PeerCertificates>,
+    ) -> Arc<Handler> {
+        let certificates = certificates.filter(|chain| !chain.0.is_empty());
+        Arc::new(Handler {
+            api: self.api.clone(),
+            connection,
+            certificates,
+            signals: self.signals(),
+        })
+    }
+
     async fn accept(self, listener: TcpListener) {
         loop {
             match listener.accept().await {
@@ -285,20 +300,15 @@ impl Acceptor {
     ) where
         TokioIo<S>: Read + Write + Unpin + Send + 'static,
     {
-        let (api, mut signals) = (self.api.clone(), self.signals());
-        let ends = signals.clone();
+        let (mut signals, handler) = (self.signals(), self.handler(connection, certificates));
         let service = service_fn(move |mut request: Request<Incoming>| {
-            let Connection { tasks, permit, .. } = connection.clone();
-            request.extensions_mut().insert(UpgradeSpawner::new(tasks, permit));
-            request.extensions_mut().insert(connection.clone());
+            if request.headers().contains_key(UPGRADE) {
+                let Connection { tasks, permit, .. } = handler.connection.clone();
+                request.extensions_mut().insert(UpgradeSpawner::new(tasks, permit));
+                request.extensions_mut().insert(handler.connection.clone());
+            }
             // Boxed: its memory is free again while the response is sent, which may take hours.
-            Box::pin(answer(
-                api.clone(),
-                connection.clone(),
-                certificates.clone(),
-                ends.clone(),
-                request,
-            ))
+            Box::pin(answer(Arc::clone(&handler), request))
         });
         let mut connection = pin!(
             http1::Builder::new()
@@ -329,17 +339,8 @@ impl Acceptor {
     ) where
         TokioIo<S>: Read + Write + Unpin + Send + 'static,
     {
-        let (api, mut signals) = (self.api.clone(), self.signals());
-        let ends = signals.clone();
-        let service = service_fn(move |request| {
-            Box::pin(answer(
-                api.clone(),
-                connection.clone(),
-                certificates.clone(),
-                ends.clone(),
-                request,
-            ))
-        });
+        let (mut signals, handler) = (self.signals(), self.handler(connection, certificates));
+        let service = service_fn(move |request| Box::pin(answer(Arc::clone(&handler), request)));
         let connection = http2::Builder::new(Spawner(Arc::clone(&self.connections)))
             .timer(TokioTimer::new())
             .keep_alive_interval(KEEP_ALIVE_INTERVAL)
@@ -396,34 +397,41 @@ async fn stops(stopping: &mut watch::Receiver<bool>) {
     let _ = stopping.wait_for(|stopping| *stopping).await;
 }
 
-async fn answer(
+/// What the requests of one connection share.
+struct Handler {
     api: Api,
-    Connection { client, permit, .. }: Connection,
+    connection: Connection,
     certificates: Option<PeerCertificates>,
     signals: Signals,
+}
+
+async fn answer(
+    handler: Arc<Handler>,
     mut request: Request<Incoming>,
 ) -> Result<Response<SentBody>, Infallible> {
+    let Handler { api, connection: Connection { client, permit, .. }, certificates, signals } =
+        &*handler;
     if let Some(certificates) = certificates {
-        request.extensions_mut().insert(certificates);
+        request.extensions_mut().insert(certificates.clone());
     }
     request.extensions_mut().insert(client.clone());
     signals.leader.mark(request.extensions_mut());
-    let reply = reply(&api, request, signals.clone()).await;
+    let mut reply = reply(api, request, signals).await;
     let lasts = reply.extensions().get::<LongRunning>().is_some();
     let reserves = reply.extensions().get::<Streamed>().is_some();
     let requires_leader = reply.extensions().get::<RequiresLeader>().is_some();
     // The user may be known by now.
-    let client = reply.extensions().get::<Client>().cloned().unwrap_or(client);
+    let client = reply.extensions_mut().remove::<Client>().unwrap_or_else(|| client.clone());
     permit.touch(&client);
     let reply = abort_on_error(reply.map(|body| client.sent(body, reserves)));
     Ok(reply.map(|body| match lasts && !body.is_end_stream() {
-        true => until_aborted(body, signals, requires_leader),
+        true => until_aborted(body, signals.clone(), requires_leader),
         false => body,
     }))
 }
 
 /// Answers a request for the dashboard, or passes it to the API.
-async fn reply(api: &Api, mut request: Request<Incoming>, mut signals: Signals) -> Reply {
+async fn reply(api: &Api, mut request: Request<Incoming>, signals: &Signals) -> Reply {
     #[cfg(feature = "dashboard")]
     if let Some(reply) = crate::dashboard::answer(&request) {
         return reply;
@@ -437,6 +445,7 @@ async fn reply(api: &Api, mut request: Request<Incoming>, mut signals: Signals) 
     match browser::is_watch(&request) && api.aggregator().backend(request.uri().path()).is_none() {
         // Boxed, so that the futures of other requests stay small.
         true => {
+            let mut signals = signals.clone();
             let stops = async move {
                 signals.abort_response(true).await;
             };

@@ -10,11 +10,13 @@
 mod bootstrap;
 mod defaults;
 mod escalation;
+mod last_grant;
 mod policy;
 
 pub use policy::Policy;
 
 pub(crate) use escalation::may_write;
+pub(crate) use last_grant::LastGrant;
 
 use super::{Action, Authorizer, Rule, User, Verdict};
 use crate::served::storage::RangeWatcher;
@@ -90,6 +92,16 @@ impl Rbac {
         let renewed = self.renewed().await?;
         self.watcher.follow(self.objects.store(), renewed.seen);
         Ok(self.keep(renewed))
+    }
+
+    /// Like [`Authorizer::allows_now`], for a further request of one user.
+    pub(super) fn allows_again(
+        &self,
+        user: &User,
+        action: &Action,
+        last: &LastGrant,
+    ) -> Option<bool> {
+        Some(last.allows(&self.known()?, user, action))
     }
 
     fn latest(&self) -> Loaded {

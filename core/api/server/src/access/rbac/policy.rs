@@ -153,14 +153,19 @@ impl Policy {
 
     /// Like [`Policy::decide`], without a reason: it takes a few lookups.
     pub(super) fn allows(&self, user: &User, action: &Action) -> bool {
+        self.granting(user, action).is_some()
+    }
+
+    /// The rules of a role that allows the user the action.
+    pub(super) fn granting(&self, user: &User, action: &Action) -> Option<&Arc<RuleIndex>> {
         let allows = |bindings: &Vec<usize>| {
             let bindings = bindings.iter().filter_map(|number| self.bindings.get(*number));
             let mut granted = bindings.filter_map(|binding| self.granted(binding));
-            granted.any(|granted| granted.allows(action))
+            granted.find(|granted| granted.allows(action))
         };
-        self.bound_in(namespace_of(action)).any(|bound| {
-            let mut groups = user.groups.iter().filter_map(|group| bound.groups.get(group));
-            bound.users.get(&user.name).is_some_and(allows) || groups.any(allows)
+        self.bound_in(namespace_of(action)).find_map(|bound| {
+            let groups = user.groups.iter().filter_map(|group| bound.groups.get(group));
+            bound.users.get(&user.name).into_iter().chain(groups).find_map(allows)
         })
     }
 
@@ -191,7 +196,7 @@ impl Policy {
         let granted = bindings.filter_map(|binding| self.granted(binding));
         let mut all: Vec<Rule> = Vec::new();
         let mut seen = BTreeSet::new();
-        for rule in granted.flat_map(RuleIndex::rules) {
+        for rule in granted.flat_map(|it| it.rules()) {
             if seen.insert(format!("{rule}")) {
                 all.push(rule.clone());
             }
@@ -228,8 +233,8 @@ impl Policy {
     }
 
     /// The rules that a binding grants; `None` if there is no such role.
-    fn granted<'p>(&self, binding: &'p Binding) -> Option<&'p RuleIndex> {
-        binding.granted.get_or_init(|| self.granted_by(&binding.key).cloned()).as_deref()
+    fn granted<'p>(&self, binding: &'p Binding) -> Option<&'p Arc<RuleIndex>> {
+        binding.granted.get_or_init(|| self.granted_by(&binding.key).cloned()).as_ref()
     }
 
     /// The rules that a role grants; `None` if there is no such role.
@@ -258,7 +263,7 @@ impl Policy {
 }
 
 /// The namespace of an action; empty for the whole cluster.
-fn namespace_of(action: &Action) -> &str {
+pub(super) fn namespace_of(action: &Action) -> &str {
     match &action.target {
         Target::Resource(target) => &target.namespace,
         Target::Path(_) => "",

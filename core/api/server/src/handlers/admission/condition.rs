@@ -106,7 +106,7 @@ async fn decide(caller: Option<&Caller>, check: &AccessCheck) -> Decision {
         (None, Some(_)) => {
             return Decision::Errored("the write has not come through the API".to_owned());
         }
-        (Some(caller), None) => (caller, caller.user.clone()),
+        (Some(caller), None) => (caller, User::clone(&caller.user)),
         (Some(caller), Some((namespace, name))) => (caller, User::service_account(namespace, name)),
     };
     let action = match check.path.as_str() {

@@ -50,7 +50,7 @@ impl Configured {
         if known == version {
             return Ok(hooks);
         }
-        let hooks = Arc::new(read(objects).await?);
+        let hooks = Arc::new(Box::pin(read(objects)).await?);
         *self.latest.write() = (version, Arc::clone(&hooks));
         Ok(hooks)
     }

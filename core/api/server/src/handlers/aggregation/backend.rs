@@ -141,7 +141,7 @@ impl Backend {
         }
         identity::describe(user, &mut request.headers)
             .map_err(|error| Failure::BadRequest(error.to_string()))?;
-        let permit = self.waiting.acquire_in_time(self.clock(), &user.name).await;
+        let permit = self.waiting.acquire_in_time(self.clock(), user.name.as_str().into()).await;
         let _permit = permit.ok_or(Failure::Busy)?;
         let stream = self.streams.acquire(StreamKey {
             user: user.name.clone(),

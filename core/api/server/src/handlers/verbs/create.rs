@@ -25,7 +25,10 @@ pub(super) async fn create(
     incoming.object.metadata.resource_version = None;
     let signed = approval::signed_by(target.info, &mut incoming.object, &call.caller.user);
     if let Err(failure) = signed {
-        return Err(with_other_errors(failure, api.objects(true).create(incoming.object).await));
+        return Err(with_other_errors(
+            failure,
+            Box::pin(api.objects(true).create(incoming.object)).await,
+        ));
     }
     incoming.warnings.extend(object_warnings(api, &incoming.object));
     managed::record(api, call, target.info, "", None, &mut incoming.object);

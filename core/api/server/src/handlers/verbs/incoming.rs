@@ -122,7 +122,7 @@ fn identify(info: &KindInfo, value: &mut Value) -> Result<(), Failure> {
         if given.is_null() || given.as_str().is_some_and(str::is_empty) {
             *given = json!(wanted);
         }
-        if *given != json!(wanted) {
+        if *given != wanted {
             let message = format!(
                 "the object provided is of {name} {given}, the resource of the request takes {wanted:?}"
             );

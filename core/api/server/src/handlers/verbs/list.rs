@@ -39,7 +39,7 @@ pub(super) async fn get(
     }
     let object = objects.get(&kind, key).await?;
     let warnings = undecodable::warnings(target.info, std::slice::from_ref(&object));
-    Ok(reply::warn(render::answer(api, call, target.info, object, 200).await?, &warnings))
+    Ok(reply::warn(Box::pin(render::answer(api, call, target.info, object, 200)).await?, &warnings))
 }
 
 /// The `resourceVersion` parameter.

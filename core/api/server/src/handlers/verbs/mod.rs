@@ -1,4 +1,4 @@
-//! Requests for objects, with one file per verb.
+//! Requests for objects, with one file per verb. Each but `get` is boxed, so that no request copies the future of another.
 
 mod apply;
 mod approval;
@@ -78,8 +78,19 @@ async fn encoded(call: &Call, answer: Reply) -> Result<Reply, Failure> {
 async fn answer(api: &Served, call: &Call, target: &Target<'_>) -> Result<Reply, Failure> {
     let Some(name) = &target.name else { return collection(api, call, target).await };
     let key = ObjectKey { namespace: target.namespace.clone(), name: name.clone() };
-    match target.subresource.as_deref() {
+    match target.subresource {
         None => object(api, call, target, &key).await,
+        Some(_) => Box::pin(subresource(api, call, target, key)).await,
+    }
+}
+
+async fn subresource(
+    api: &Served,
+    call: &Call,
+    target: &Target<'_>,
+    key: ObjectKey,
+) -> Result<Reply, Failure> {
+    match target.subresource.as_deref() {
         Some("status") if target.info.status => {
             approval::may_use_signer("sign", api, call, target, &key).await?;
             part(api, call, target, &key, "status").await
@@ -105,7 +116,7 @@ async fn answer(api: &Served, call: &Call, target: &Target<'_>) -> Result<Reply,
             part(api, call, target, &key, ephemeral::PART).await
         }
         Some(resize::PART) if is_pod(target) => part(api, call, target, &key, resize::PART).await,
-        Some(_) => Err(Failure::NoSuchPath),
+        _ => Err(Failure::NoSuchPath),
     }
 }
 
@@ -120,11 +131,13 @@ fn is_account(target: &Target<'_>) -> bool {
 async fn collection(api: &Served, call: &Call, target: &Target<'_>) -> Result<Reply, Failure> {
     let scoped = target.namespace.is_some() || !target.info.namespaced;
     match call.method {
-        Method::GET if call.query.flag("watch")? => watch::watch(api, call, target, None).await,
-        Method::GET => list::list(api, call, target).await,
-        Method::POST if scoped => create::create(api, call, target).await,
+        Method::GET if call.query.flag("watch")? => {
+            Box::pin(watch::watch(api, call, target, None)).await
+        }
+        Method::GET => Box::pin(list::list(api, call, target)).await,
+        Method::POST if scoped => Box::pin(create::create(api, call, target)).await,
         Method::DELETE if scoped && !namespace::is_one(target.info) => {
-            delete::collection(api, call, target).await
+            Box::pin(delete::collection(api, call, target)).await
         }
         _ => Err(Failure::NoSuchVerb),
     }
@@ -138,12 +151,12 @@ async fn object(
 ) -> Result<Reply, Failure> {
     match call.method {
         Method::GET if call.query.flag("watch")? => {
-            watch::watch(api, call, target, Some(&key.name)).await
+            Box::pin(watch::watch(api, call, target, Some(&key.name))).await
         }
         Method::GET => list::get(api, call, target, key).await,
-        Method::PUT => change::put(api, call, target, key, "").await,
-        Method::PATCH => patch::patch(api, call, target, key, "").await,
-        Method::DELETE => delete::delete(api, call, target, key).await,
+        Method::PUT => Box::pin(change::put(api, call, target, key, "")).await,
+        Method::PATCH => Box::pin(patch::patch(api, call, target, key, "")).await,
+        Method::DELETE => Box::pin(delete::delete(api, call, target, key)).await,
         _ => Err(Failure::NoSuchVerb),
     }
 }

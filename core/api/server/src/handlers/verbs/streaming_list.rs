@@ -125,10 +125,11 @@ pub(super) async fn list(
 ) -> Result<Reply, Failure> {
     let chunks = ChunkReader::new(api, target, &selection, request).await?;
     let info = api.registry().shared(&target.info.group_kind())?;
-    let call = Arc::new(Call { body: Bytes::new(), ..call.clone() });
+    let call = Arc::new(Call { body: Bytes::new(), flow: call.flow.take(), ..call.clone() });
     let (api, warnings) = (api.clone(), Some(Vec::new()));
     let mut reader = Reader { api, call, info, selection, chunks, begun: false, warnings };
     let (first, memory) = reader.read().await?;
+    reader.call.flow.release();
     let warnings = reader.warnings.take().unwrap_or_default();
     let head = render::head(&reader.call, &reader.info, reader.chunks.revision());
     let first = [head.into_bytes(), first].concat();

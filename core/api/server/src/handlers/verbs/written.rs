@@ -28,7 +28,7 @@ impl Written {
         let (mut object, stored) = call.writing(api, part, dry_run).commit_stored(change).await?;
         if dry_run {
             object.metadata.resource_version = live.and_then(|it| it.metadata.resource_version);
-        } else if live.is_none() {
+        } else if live.is_none() && object.kind == "Node" {
             Box::pin(crate::access::registered(&call.caller, &object)).await;
         }
         Ok(Self { object, stored: stored.filter(|_| !dry_run) })
@@ -52,7 +52,7 @@ impl Written {
         let Some(kv) =
             self.stored.as_ref().filter(|_| call.wants_as_stored(info) && !info.evolves())
         else {
-            return render::answer(api, call, info, self.into_object(info)?, code).await;
+            return Box::pin(render::answer(api, call, info, self.into_object(info)?, code)).await;
         };
         let mut text = Vec::with_capacity(kv.value.len() + 64);
         write_stored(kv, &mut text)?;

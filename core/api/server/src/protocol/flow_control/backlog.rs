@@ -43,6 +43,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Minimum time between two disconnections, in which the memory of the first client becomes free.
 const DISCONNECT_INTERVAL: Duration = Duration::from_millis(10);
 
+/// This many users keep their entries between requests, which then allocate none.
+const KEPT_USERS: usize = 64;
+
 /// The memory held for all clients. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct Backlog(Arc<Shared>);
@@ -120,9 +123,12 @@ impl Backlog {
     /// A client that has just connected; its user is not known yet.
     pub(crate) fn client(&self) -> Client {
         let signal = CloseSignal(Arc::new(Semaphore::new(0)));
-        let user: Arc<str> = Arc::default();
-        let (share, is_producing) = (self.0.shares.of(&user), Arc::default());
-        Client { shared: Arc::clone(&self.0), signal, share, user, is_producing }
+        Client {
+            shared: Arc::clone(&self.0),
+            signal,
+            share: self.0.shares.of(""),
+            is_producing: None,
+        }
     }
 }
 
@@ -152,7 +158,7 @@ impl Held {
             own.bytes -= piece.bytes;
             self.bytes -= piece.bytes;
         }
-        if own.pieces.is_empty() {
+        if own.pieces.is_empty() && self.users.len() > KEPT_USERS {
             self.users.remove(user);
         }
     }
@@ -218,28 +224,36 @@ impl Held {
 pub(crate) struct Client {
     shared: Arc<Shared>,
     signal: CloseSignal,
-    user: Arc<str>,
     share: CpuShare,
     /// Whether the response to its request is within [`Client::produce`].
-    is_producing: Arc<AtomicBool>,
+    is_producing: Option<Arc<AtomicBool>>,
 }
 
 impl Client {
     /// The same client, after the authentication of a request.
     pub(crate) fn named(&self, user: &str) -> Self {
-        let user: Arc<str> = user.into();
-        let now = self.shared.clock.now();
-        self.shared.rate_limit.lock().note_request(&user, now);
-        let (share, is_producing) = (self.shared.shares.of(&user), Arc::default());
-        Self { share, user, is_producing, ..self.clone() }
+        let (share, now) = (self.shared.shares.of(user), self.shared.clock.now());
+        self.shared.rate_limit.lock().note_request(share.user(), now);
+        Self {
+            shared: Arc::clone(&self.shared),
+            signal: self.signal.clone(),
+            share,
+            is_producing: None,
+        }
+    }
+
+    /// The same for a request that may call [`Client::produce`].
+    pub(super) fn long_running(self) -> Self {
+        Self { is_producing: Some(Arc::default()), ..self }
     }
 
     /// Produces a piece of the response by work that reserves its own memory. Meanwhile the response does not wait for
     /// room: it would wait for what it holds itself.
     pub(crate) async fn produce<T>(&self, work: impl Future<Output = T>) -> T {
-        self.is_producing.store(true, Ordering::Relaxed);
+        let Some(is_producing) = &self.is_producing else { return work.await };
+        is_producing.store(true, Ordering::Relaxed);
         let produced = work.await;
-        self.is_producing.store(false, Ordering::Relaxed);
+        is_producing.store(false, Ordering::Relaxed);
         produced
     }
 
@@ -250,7 +264,7 @@ impl Client {
 
     /// The name of the user; empty until it is known.
     pub(crate) fn user(&self) -> &Arc<str> {
-        &self.user
+        self.share.user()
     }
 
     /// Waits until the user's [rate limit](crate::protocol::flow_control::rate_limit) allows this many bytes. Small amounts never wait.
@@ -259,7 +273,7 @@ impl Client {
             return;
         }
         let now = self.shared.clock.now();
-        let wait = self.shared.rate_limit.lock().take(&self.user, bytes, now);
+        let wait = self.shared.rate_limit.lock().take(self.user(), bytes, now);
         if !wait.is_zero() {
             self.shared.clock.sleep(wait).await;
         }
@@ -296,11 +310,11 @@ impl Client {
     pub(crate) fn try_reserve(&self, bytes: usize) -> Option<Reservation> {
         let now = self.shared.clock.now();
         let mut held = self.shared.held.lock();
-        if !held.has_room(&self.user, bytes) {
+        if !held.has_room(self.user(), bytes) {
             held.disconnect_stalled(now);
             return None;
         }
-        let number = held.add(&self.user, Piece { bytes, since: now, signal: None });
+        let number = held.add(self.user(), Piece { bytes, since: now, signal: None });
         drop(held);
         Some(self.reservation(number))
     }
@@ -310,7 +324,7 @@ impl Client {
         let now = self.shared.clock.now();
         let piece = Piece { bytes, since: now, signal: Some(self.signal.clone()) };
         let mut held = self.shared.held.lock();
-        let number = held.add(&self.user, piece);
+        let number = held.add(self.user(), piece);
         held.disconnect_idle(now);
         if held.bytes > held.limit {
             held.disconnect_stalled(now);
@@ -322,12 +336,12 @@ impl Client {
     /// Counts the memory that is needed to produce a response, even if there is no room.
     pub(crate) fn reserve_anyway(&self, bytes: usize) -> Reservation {
         let piece = Piece { bytes, since: self.shared.clock.now(), signal: None };
-        let number = self.shared.held.lock().add(&self.user, piece);
+        let number = self.shared.held.lock().add(self.user(), piece);
         self.reservation(number)
     }
 
     fn reservation(&self, number: u64) -> Reservation {
-        Reservation { shared: Arc::clone(&self.shared), user: Arc::clone(&self.user), number }
+        Reservation { shared: Arc::clone(&self.shared), user: Arc::clone(self.user()), number }
     }
 
     /// Counts every piece of a response until the client has read it. A response that is produced while it is sent
@@ -429,12 +443,13 @@ struct TrackedBody {
 impl TrackedBody {
     /// Waits while there is no room. The first piece exists already and does not wait.
     fn poll_room(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let reserves = self.reserves || self.client.is_producing.load(Ordering::Relaxed);
+        let reserves = self.reserves
+            || self.client.is_producing.as_ref().is_some_and(|it| it.load(Ordering::Relaxed));
         // When it gets its permit it must take it: others wait behind.
         if reserves || self.permit_wait.is_some() {
             return Poll::Ready(());
         }
-        let is_full = || !self.client.shared.held.lock().has_room(&self.client.user, 0);
+        let is_full = || !self.client.shared.held.lock().has_room(self.client.user(), 0);
         if self.waits.is_none() && self.is_begun && is_full() {
             let client = self.client.clone();
             self.waits = Some(async move { drop(client.reserve(0).await) }.boxed());

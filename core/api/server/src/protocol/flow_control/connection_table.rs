@@ -94,8 +94,9 @@ impl ConnectionPermit {
     pub(crate) fn touch(&self, client: &Client) {
         let mut row = self.row.lock();
         let mut taken = self.table.taken.lock();
-        taken.remove(&row);
-        *row = taken.add(client.clone());
+        // In this order, the table of a user with one connection is not freed in between.
+        let former = std::mem::replace(&mut *row, taken.add(client.clone()));
+        taken.remove(&former);
     }
 
     /// Waits until the connection is to be closed.

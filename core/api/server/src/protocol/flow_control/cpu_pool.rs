@@ -35,7 +35,7 @@ impl CpuPool {
     pub(crate) async fn acquire(&self) -> Option<Permit> {
         let (semaphore, user, _) = self.with.as_ref().filter(|_| !self.has_permit)?;
         // Not limited here: every waiter belongs to a request that has been admitted.
-        semaphore.acquire_limited(user, usize::MAX).await
+        semaphore.acquire_limited(Arc::clone(user), usize::MAX).await
     }
 
     /// Processes this many bytes, on a blocking thread if they are many. The caller holds the permit.

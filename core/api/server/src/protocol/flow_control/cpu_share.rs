@@ -36,6 +36,7 @@ struct Accounts {
 
 #[derive(Debug)]
 struct UserPermits {
+    user: Arc<str>,
     semaphore: Arc<Semaphore>,
     /// Held by the request that is first in line for memory.
     line: tokio::sync::Mutex<()>,
@@ -70,7 +71,7 @@ impl CpuShares {
     }
 
     /// A user's share.
-    pub(crate) fn of(&self, user: &Arc<str>) -> CpuShare {
+    pub(crate) fn of(&self, user: &str) -> CpuShare {
         let mut known = self.known.lock();
         if let Some(permits) = known.users.get(user).and_then(Weak::upgrade) {
             return CpuShare(permits);
@@ -80,13 +81,21 @@ impl CpuShares {
             known.tidy_at = (2 * known.users.len()).max(MIN_CLEANUP_USERS);
         }
         let semaphore = Arc::new(Semaphore::new(self.most));
-        let permits = Arc::new(UserPermits { semaphore, line: tokio::sync::Mutex::new(()) });
-        known.users.insert(Arc::clone(user), Arc::downgrade(&permits));
+        let permits = Arc::new(UserPermits {
+            user: user.into(),
+            semaphore,
+            line: tokio::sync::Mutex::new(()),
+        });
+        known.users.insert(Arc::clone(&permits.user), Arc::downgrade(&permits));
         CpuShare(permits)
     }
 }
 
 impl CpuShare {
+    pub(super) fn user(&self) -> &Arc<str> {
+        &self.0.user
+    }
+
     /// Takes a permit; hold it only during a poll.
     pub(crate) fn poll_acquire(
         &self,
@@ -106,13 +115,20 @@ impl CpuShare {
 
     /// Drives a future with a permit for each poll.
     pub(crate) async fn pace<F: Future + Unpin>(&self, mut work: F) -> F::Output {
-        let (mut waits, wakeups) = (PermitWait::default(), Wakeups::default());
+        // Spurious polls do no harm as long as permits are free.
+        let (mut waits, mut wakeups) = (PermitWait::default(), None::<Wakeups>);
         poll_fn(|context| {
-            if !wakeups.is_due(context) {
+            if wakeups.as_ref().is_some_and(|it| !it.is_due(context)) {
                 return Poll::Pending;
             }
-            let _taken = ready!(self.poll_acquire(&mut waits, context));
-            wakeups.poll(|context| work.poll_unpin(context))
+            let Poll::Ready(_taken) = self.poll_acquire(&mut waits, context) else {
+                wakeups.get_or_insert_default();
+                return Poll::Pending;
+            };
+            match &wakeups {
+                Some(wakeups) => wakeups.poll(|context| work.poll_unpin(context)),
+                None => work.poll_unpin(context),
+            }
         })
         .await
     }
@@ -132,8 +148,7 @@ mod tests {
     #[test]
     fn shares_are_per_user_and_pending_futures_hold_no_permit() {
         let shares = CpuShares::with_permits(1);
-        let [mallory, again, alice] =
-            ["mallory", "mallory", "alice"].map(|it| shares.of(&it.into()));
+        let [mallory, again, alice] = ["mallory", "mallory", "alice"].map(|it| shares.of(it));
         let mut idle = mallory.pace(pending::<()>()).boxed();
         assert!((&mut idle).now_or_never().is_none());
         assert_eq!(again.pace(ready(7)).now_or_never(), Some(7), "whoever waits leaves the place");
@@ -149,9 +164,12 @@ mod tests {
 
     /// As hyper does with a connection.
     #[test]
-    fn a_spurious_poll_takes_no_permit() {
-        let share = CpuShares::with_permits(1).of(&"mallory".into());
+    fn a_spurious_poll_takes_no_permit_once_there_was_a_queue() {
+        let share = CpuShares::with_permits(1).of("mallory");
         let mut idle = share.pace(pending::<()>()).boxed();
+        let first = share.0.semaphore.try_acquire();
+        assert!((&mut idle).now_or_never().is_none());
+        drop(first);
         assert!((&mut idle).now_or_never().is_none());
         let held =
             share.poll_acquire(&mut PermitWait::default(), &mut Context::from_waker(Waker::noop()));
@@ -163,11 +181,11 @@ mod tests {
     #[test]
     fn inactive_users_are_evicted() {
         let shares = CpuShares::with_permits(1);
-        let stays = shares.of(&"alice".into());
+        let stays = shares.of("alice");
         for number in 0..10 * MIN_CLEANUP_USERS {
-            shares.of(&number.to_string().into());
+            shares.of(&number.to_string());
         }
         assert!(shares.known.lock().users.len() <= MIN_CLEANUP_USERS);
-        assert!(Arc::ptr_eq(&stays.0, &shares.of(&"alice".into()).0));
+        assert!(Arc::ptr_eq(&stays.0, &shares.of("alice").0));
     }
 }

@@ -28,9 +28,9 @@ struct State {
     most: usize,
     taken: usize,
     /// How many permits each user holds.
-    users: BTreeMap<String, usize>,
+    users: BTreeMap<Arc<str>, usize>,
     /// Waiting requests by user. The next permit goes to the first user who may have another one.
-    waiting: VecDeque<(String, VecDeque<oneshot::Sender<Permit>>)>,
+    waiting: VecDeque<(Arc<str>, VecDeque<oneshot::Sender<Permit>>)>,
     /// Refused requests: because too many of the same user were waiting, and because they had waited too long.
     refused: [u64; 2],
 }
@@ -49,7 +49,7 @@ pub(crate) struct Count {
 pub(crate) struct Permit {
     /// `None` once it is released.
     semaphore: Option<FairSemaphore>,
-    user: String,
+    user: Arc<str>,
 }
 
 impl State {
@@ -59,9 +59,9 @@ impl State {
         self.taken == 0 || own + self.taken < self.most
     }
 
-    fn take(&mut self, user: &str) {
+    fn take(&mut self, user: &Arc<str>) {
         self.taken += 1;
-        *self.users.entry(user.to_owned()).or_default() += 1;
+        *self.users.entry(Arc::clone(user)).or_default() += 1;
     }
 
     fn give_back(&mut self, user: &str) {
@@ -75,7 +75,7 @@ impl State {
     }
 
     /// The request that gets the next permit, if one is free.
-    fn next(&mut self) -> Option<(String, oneshot::Sender<Permit>)> {
+    fn next(&mut self) -> Option<(Arc<str>, oneshot::Sender<Permit>)> {
         let at = self.waiting.iter().position(|(user, _)| self.has_one_for(user))?;
         let (user, mut own) = self.waiting.remove(at)?;
         let next = own.pop_front()?;
@@ -93,8 +93,8 @@ impl FairSemaphore {
         Self(Arc::new(Mutex::new(state)))
     }
 
-    fn permit(&self, user: &str) -> Permit {
-        Permit { semaphore: Some(self.clone()), user: user.to_owned() }
+    fn permit(&self, user: &Arc<str>) -> Permit {
+        Permit { semaphore: Some(self.clone()), user: Arc::clone(user) }
     }
 
     pub(crate) fn count(&self) -> Count {
@@ -105,7 +105,11 @@ impl FairSemaphore {
     }
 
     /// Like [`FairSemaphore::acquire`], but gives up before clients do.
-    pub(crate) async fn acquire_in_time(&self, clock: &dyn Clock, user: &str) -> Option<Permit> {
+    pub(crate) async fn acquire_in_time(
+        &self,
+        clock: &dyn Clock,
+        user: Arc<str>,
+    ) -> Option<Permit> {
         let next = timeout(clock, QUEUE_TIMEOUT, self.acquire(user)).await;
         if next.is_none() {
             self.0.lock().refused[1] += 1;
@@ -114,12 +118,13 @@ impl FairSemaphore {
     }
 
     /// Waits for a permit; `None` if too many requests of the user are already waiting.
-    pub(crate) async fn acquire(&self, user: &str) -> Option<Permit> {
+    pub(crate) async fn acquire(&self, user: Arc<str>) -> Option<Permit> {
         self.acquire_limited(user, MAX_QUEUE_LENGTH).await
     }
 
     /// The same, with this limit of waiting requests of the user.
-    pub(crate) async fn acquire_limited(&self, user: &str, most: usize) -> Option<Permit> {
+    pub(crate) async fn acquire_limited(&self, user: Arc<str>, most: usize) -> Option<Permit> {
+        let user = &user;
         let waits = {
             let mut state = self.0.lock();
             let own = state.waiting.iter().position(|(name, _)| name == user);
@@ -141,7 +146,7 @@ impl FairSemaphore {
                     }
                     own.push_back(given);
                 }
-                None => state.waiting.push_back((user.to_owned(), VecDeque::from([given]))),
+                None => state.waiting.push_back((Arc::clone(user), VecDeque::from([given]))),
             }
             waits
         };
@@ -185,12 +190,14 @@ mod tests {
     #[test]
     fn users_are_served_round_robin_and_no_permit_leaks() {
         let semaphore = FairSemaphore::new(2);
-        let first = semaphore.acquire("mallory").now_or_never().flatten().expect("a free place");
-        let mut many: Vec<_> = (0..3).map(|_| semaphore.acquire("mallory").boxed()).collect();
+        let first =
+            semaphore.acquire("mallory".into()).now_or_never().flatten().expect("a free place");
+        let mut many: Vec<_> =
+            (0..3).map(|_| semaphore.acquire("mallory".into()).boxed()).collect();
         assert!(many.iter_mut().all(|request| ready(request).is_none()), "one stays free");
         let alice =
-            semaphore.acquire("alice").now_or_never().flatten().expect("the one for others");
-        let mut bob = semaphore.acquire("bob").boxed();
+            semaphore.acquire("alice".into()).now_or_never().flatten().expect("the one for others");
+        let mut bob = semaphore.acquire("bob".into()).boxed();
         assert!(ready(&mut bob).is_none());
 
         drop(first);
@@ -203,9 +210,9 @@ mod tests {
         drop((third, alice));
         drop(ready(&mut many[1]).expect("the last one"));
         // A permit that was passed to a cancelled request is free again.
-        let hold = [semaphore.acquire("a"), semaphore.acquire("b")]
+        let hold = [semaphore.acquire("a".into()), semaphore.acquire("b".into())]
             .map(|one| one.now_or_never().flatten());
-        let mut gone = semaphore.acquire("c").boxed();
+        let mut gone = semaphore.acquire("c".into()).boxed();
         assert!(ready(&mut gone).is_none());
         drop(hold);
         drop(gone);
@@ -216,14 +223,14 @@ mod tests {
     #[test]
     fn a_full_queue_rejects_requests() {
         let semaphore = FairSemaphore::new(1);
-        let held = semaphore.acquire("carol").now_or_never().flatten();
+        let held = semaphore.acquire("carol".into()).now_or_never().flatten();
         let mut waiting: Vec<_> =
-            (0..MAX_QUEUE_LENGTH).map(|_| semaphore.acquire("mallory").boxed()).collect();
+            (0..MAX_QUEUE_LENGTH).map(|_| semaphore.acquire("mallory".into()).boxed()).collect();
         assert!(waiting.iter_mut().all(|request| request.now_or_never().is_none()));
-        assert!(matches!(semaphore.acquire("mallory").now_or_never(), Some(None)));
+        assert!(matches!(semaphore.acquire("mallory".into()).now_or_never(), Some(None)));
         drop(waiting.pop());
-        assert!(semaphore.acquire("mallory").now_or_never().is_none(), "one has given up");
-        assert!(semaphore.acquire("alice").now_or_never().is_none());
+        assert!(semaphore.acquire("mallory".into()).now_or_never().is_none(), "one has given up");
+        assert!(semaphore.acquire("alice".into()).now_or_never().is_none());
         assert_eq!(semaphore.count().refused, [1, 0]);
         drop(held);
         assert!(ready(&mut waiting[0]).is_some());
@@ -232,8 +239,8 @@ mod tests {
     #[test]
     fn queued_requests_time_out() {
         let (semaphore, clock) = (FairSemaphore::new(1), ManualClock::new());
-        let _held = semaphore.acquire("carol").now_or_never().flatten();
-        let mut late = semaphore.acquire_in_time(&*clock, "alice").boxed();
+        let _held = semaphore.acquire("carol".into()).now_or_never().flatten();
+        let mut late = semaphore.acquire_in_time(&*clock, "alice".into()).boxed();
         assert!((&mut late).now_or_never().is_none());
         assert_eq!(semaphore.count(), Count { handled: 1, waiting: 1, refused: [0, 0] });
         clock.advance(QUEUE_TIMEOUT);

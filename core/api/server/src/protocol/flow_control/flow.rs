@@ -3,10 +3,9 @@
 use super::fair_semaphore::Permit;
 use super::{Client, CpuPool, Reservation, StreamTable};
 use quorate_seams::sync::Mutex;
-use std::sync::Arc;
 
-/// One request's access to the limits of its user. Clones share its permit.
-#[derive(Clone, Debug)]
+/// One request's access to the limits of its user.
+#[derive(Debug)]
 pub(crate) struct Flow {
     /// The connection and user to which the response goes; `None` for requests from the same process.
     pub(crate) client: Option<Client>,
@@ -15,12 +14,24 @@ pub(crate) struct Flow {
     /// The streams to nodes.
     pub(crate) streams: StreamTable,
     /// Its permit among the requests that are handled at once, which can be released before the request ends.
-    permit: Arc<Mutex<Option<Permit>>>,
+    permit: Mutex<Option<Permit>>,
+}
+
+/// A clone has no permit: it may outlast the request, to produce the response.
+impl Clone for Flow {
+    fn clone(&self) -> Self {
+        Self::new(self.client.clone(), self.cpu_pool.clone(), self.streams.clone())
+    }
 }
 
 impl Flow {
     pub(super) fn new(client: Option<Client>, cpu_pool: CpuPool, streams: StreamTable) -> Self {
-        Self { client, cpu_pool, streams, permit: Arc::default() }
+        Self { client, cpu_pool, streams, permit: Mutex::default() }
+    }
+
+    /// A clone that takes the permit with it.
+    pub(crate) fn take(&self) -> Self {
+        Self { permit: Mutex::new(self.permit.lock().take()), ..self.clone() }
     }
 
     pub(super) fn hold(&self, permit: Permit) {
@@ -74,6 +85,7 @@ mod tests {
     use super::*;
     use futures::FutureExt;
     use quorate_seams::ManualClock;
+    use std::sync::Arc;
 
     #[test]
     fn a_request_that_waits_for_a_permit_reserves_no_memory() {
@@ -97,8 +109,10 @@ mod tests {
     fn a_permit_is_released_once() {
         let semaphore = FairSemaphore::new(2);
         let flow = Flow::new(None, CpuPool::default(), StreamTable::default());
-        flow.hold(semaphore.acquire("alice").now_or_never().flatten().unwrap());
-        let clone = flow.clone();
+        flow.hold(semaphore.acquire("alice".into()).now_or_never().flatten().unwrap());
+        drop(flow.clone());
+        assert_eq!(semaphore.count().handled, 1);
+        let clone = flow.take();
         clone.release();
         drop(flow);
         clone.release();

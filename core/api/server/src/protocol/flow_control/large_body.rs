@@ -36,7 +36,8 @@ impl LargeBodyPermit {
             return Ok(());
         }
         let Some((semaphore, user, clock)) = &self.from else { return Ok(()) };
-        let permit = semaphore.acquire_in_time(&**clock, user).await.ok_or(Failure::Busy)?;
+        let permit =
+            semaphore.acquire_in_time(&**clock, Arc::clone(user)).await.ok_or(Failure::Busy)?;
         self.permit = Some(permit);
         Ok(())
     }

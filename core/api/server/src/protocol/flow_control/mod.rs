@@ -123,8 +123,9 @@ impl FlowControl {
     }
 
     /// The flow of a request that has been authenticated as this user.
-    pub(crate) fn flow(&self, client: Option<&Client>, user: &str) -> Flow {
+    pub(crate) fn flow(&self, client: Option<&Client>, user: &str, is_long_running: bool) -> Flow {
         let client = client.map(|client| client.named(user));
+        let client = if is_long_running { client.map(Client::long_running) } else { client };
         let cpu_pool =
             |client: &Client| CpuPool::new(&self.cpu_permits, client.user(), &self.workers);
         let cpu_pool = client.as_ref().map(cpu_pool).unwrap_or_default();
@@ -142,7 +143,10 @@ impl FlowControl {
         let Some(client) = &flow.client else { return Ok(()) };
         let semaphore = if is_reading { &self.reads } else { &self.writes };
         flow.hold(
-            semaphore.acquire_in_time(&*self.clock, client.user()).await.ok_or(Failure::Busy)?,
+            semaphore
+                .acquire_in_time(&*self.clock, Arc::clone(client.user()))
+                .await
+                .ok_or(Failure::Busy)?,
         );
         Ok(())
     }

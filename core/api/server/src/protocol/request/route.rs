@@ -111,8 +111,15 @@ impl Route<'_> {
 
 /// Finds what a path refers to.
 pub(crate) fn route<'r>(path: &str, registry: &'r Registry) -> Route<'r> {
-    let parts: Vec<String> = path.split('/').filter(|part| !part.is_empty()).map(decode).collect();
-    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+    let segments = path.split('/').filter(|part| !part.is_empty());
+    let decoded: Vec<String>;
+    let mut parts = Vec::with_capacity(8);
+    if path.contains('%') {
+        decoded = segments.map(decode).collect();
+        parts.extend(decoded.iter().map(String::as_str));
+    } else {
+        parts.extend(segments);
+    }
     let owned = |text: &&str| (*text).to_owned();
     match &parts[..] {
         ["version"] => Route::Version,
