@@ -73,6 +73,30 @@ impl PartRequest {
     }
 }
 
+/// A call that a plugin needs. Kinds have no group here, so the plugin still has to check that.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AdmissionRule<'k> {
+    /// [`Admission::admit`] for a new object of this kind.
+    Create(&'k str),
+    /// The same for an update.
+    Update(&'k str),
+    /// The same for a deletion.
+    Delete(&'k str),
+    /// [`Admission::admit_status`].
+    Status(&'k str),
+    /// [`Admission::admit_all`].
+    Transaction,
+}
+
+impl<'k> AdmissionRule<'k> {
+    /// All operations on a kind.
+    #[must_use]
+    pub fn all(kind: &'k str) -> Vec<Self> {
+        vec![Self::Create(kind), Self::Update(kind), Self::Delete(kind)]
+    }
+}
+
 /// Rejects, changes or counts objects before they are written.
 ///
 /// A panic fails the write of that object with [`Error::Panicked`].
@@ -80,6 +104,12 @@ impl PartRequest {
 pub trait Admission: Send + Sync + Debug + 'static {
     /// Name for error messages.
     fn name(&self) -> &'static str;
+
+    /// The calls in which it has something to do; `None` for all. It is asked once.
+    #[doc(hidden)]
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        None
+    }
 
     /// Handles an object after defaults were set and before it is validated. Changes to a deleted
     /// object are ignored. It may be called several times for one write, so it must not write by

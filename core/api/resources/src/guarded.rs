@@ -1,8 +1,8 @@
 //! The guard around an application's admission plugin: a panic or a call that hangs fails the write of one object.
 
 use crate::{
-    Admission, Admitted, Change, Claims, Error, GroupKind, Object, ObjectKey, Objects, Operation,
-    PartRequest,
+    Admission, AdmissionRule, Admitted, Change, Claims, Error, GroupKind, Object, ObjectKey,
+    Objects, Operation, PartRequest,
 };
 use quorate_guard::Call;
 use quorate_seams::timeout;
@@ -59,6 +59,10 @@ fn named(object: &Object) -> (GroupKind, ObjectKey) {
 impl Admission for Guarded {
     fn name(&self) -> &'static str {
         self.0.name()
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        self.0.admission_rules()
     }
 
     async fn admit(

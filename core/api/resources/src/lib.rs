@@ -97,4 +97,6 @@ pub use storage::{Excerpt, decode_excerpt, decode_stored, decode_unmanaged, writ
 pub use typed::{Api, Typed};
 pub use typed_admission::{ForKind, TypedAdmission};
 #[doc(hidden)]
-pub use {guarded::Guarded, objects::WriteThrough, range_watcher::RangeWatcher};
+pub use {
+    admission::AdmissionRule, guarded::Guarded, objects::WriteThrough, range_watcher::RangeWatcher,
+};

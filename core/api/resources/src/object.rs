@@ -103,10 +103,10 @@ impl Object {
     #[must_use]
     pub fn pointer(&self, json_pointer: &str) -> Option<&Value> {
         let path = json_pointer.strip_prefix('/')?;
-        if !path.contains('~') {
+        if !path.as_bytes().contains(&b'~') {
             // Caches, controllers and the scheduler call this for every change of a pod, so nothing
             // is copied.
-            let mut names = path.split('/');
+            let mut names = segments(path);
             let top = self.body.get(names.next()?)?;
             return names.try_fold(top, |value, name| match value {
                 Value::Object(fields) => fields.get(name),
@@ -142,6 +142,16 @@ impl Object {
             }
         }
     }
+}
+
+/// Like `split('/')`, which takes longer to set up its search than these short names take to read.
+fn segments(path: &str) -> impl Iterator<Item = &str> {
+    let mut start = 0;
+    path.as_bytes().split(|byte| *byte == b'/').map(move |name| {
+        let segment = &path[start..start + name.len()];
+        start += name.len() + 1;
+        segment
+    })
 }
 
 /// The position in a list that a part of a JSON pointer names.

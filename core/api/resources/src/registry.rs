@@ -313,13 +313,10 @@ impl KindInfo {
     #[must_use]
     #[doc(hidden)]
     pub fn storage_key(&self, key: &ObjectKey) -> String {
-        let prefix = self.storage_prefix();
-        match &key.namespace {
-            Some(namespace) if self.namespaced => {
-                [prefix.as_str(), namespace, "/", &key.name].concat()
-            }
-            _ => prefix + &key.name,
-        }
+        let group = if self.group.is_empty() { "core" } else { &self.group };
+        let namespace = key.namespace.as_deref().filter(|_| self.namespaced);
+        let (namespace, slash) = namespace.map_or(("", ""), |namespace| (namespace, "/"));
+        [storage::ROOT, group, "/", &self.plural, "/", namespace, slash, &key.name].concat()
     }
 }
 

@@ -65,7 +65,8 @@ pub fn write_stored(kv: &KeyValue, text: &mut Vec<u8>) -> Result<(), Error> {
     };
     let (head, rest) = kv.value.split_at(begins);
     let version = format!(r#""resourceVersion":"{}""#, kv.mod_revision);
-    text.reserve(kv.value.len() + version.len() + 1);
+    // With room for a comma, and for the line break of a response.
+    text.reserve(kv.value.len() + version.len() + 2);
     text.extend_from_slice(head);
     text.extend_from_slice(version.as_bytes());
     if !rest.starts_with(b"}") {

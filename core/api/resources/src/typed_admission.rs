@@ -4,7 +4,7 @@
 //! object.
 
 use crate::codec::{self, Codec};
-use crate::{Admission, Claims, Error, Kind, Object, Objects, Operation, merge};
+use crate::{Admission, AdmissionRule, Claims, Error, Kind, Object, Objects, Operation, merge};
 use async_trait::async_trait;
 use serde_json::json;
 use std::fmt::Debug;
@@ -54,6 +54,10 @@ impl<K: Kind, P: TypedAdmission<K>> ForKind<K, P> {
 impl<K: Kind, P: TypedAdmission<K>> Admission for ForKind<K, P> {
     fn name(&self) -> &'static str {
         self.plugin.name()
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(AdmissionRule::all(K::KIND))
     }
 
     fn admit_timeout(&self) -> Option<Duration> {

@@ -2,7 +2,7 @@
 //! both follow from it.
 
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::LazyLock;
 
 /// A struct of Kubernetes' API.
@@ -100,7 +100,7 @@ struct Table {
     /// Ordered by name.
     messages: Vec<Message>,
     /// The messages by API version and by their name within its package.
-    kinds: BTreeMap<&'static str, BTreeMap<&'static str, MessageId>>,
+    kinds: HashMap<(&'static str, &'static str), MessageId>,
 }
 
 static TABLE: LazyLock<Table> = LazyLock::new(|| parse(include_str!("messages.txt")));
@@ -108,7 +108,7 @@ static TABLE: LazyLock<Table> = LazyLock::new(|| parse(include_str!("messages.tx
 /// The message of a built-in kind.
 #[must_use]
 pub fn of_kind(api_version: &str, kind: &str) -> Option<&'static Message> {
-    Some(TABLE.kinds.get(api_version)?.get(kind)?.get())
+    Some(TABLE.kinds.get(&(api_version, kind))?.get())
 }
 
 pub(crate) fn messages() -> &'static [Message] {
@@ -190,13 +190,13 @@ fn parse(text: &'static str) -> Table {
         messages[at].constant = members.iter().filter(is_constant).copied().collect();
         messages[at].members = members;
     }
-    let within = |package: &str| {
-        let kind = |(at, name): (usize, &&'static str)| {
-            Some((name.strip_prefix(package)?.strip_prefix('.')?, MessageId(at)))
+    let within = |(version, package): (&'static str, &'static str)| {
+        let kind = move |(at, name): (usize, &&'static str)| {
+            Some(((version, name.strip_prefix(package)?.strip_prefix('.')?), MessageId(at)))
         };
-        names.iter().enumerate().filter_map(kind).collect()
+        names.iter().enumerate().filter_map(kind)
     };
-    let kinds = packages.into_iter().map(|(version, package)| (version, within(package))).collect();
+    let kinds = packages.into_iter().flat_map(within).collect();
     Table { messages, kinds }
 }
 

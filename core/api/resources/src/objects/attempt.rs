@@ -5,7 +5,7 @@ use super::namespace::NamespaceRevisions;
 use super::plan::PlannedChange;
 use super::prepare::{PreparedChange, PreparedGroup, distinct};
 use super::refusal::{self, Refused};
-use crate::{Admitted, Error, GroupKind, ObjectKey, Revision, WriteThrough};
+use crate::{AdmissionRule, Admitted, Error, GroupKind, ObjectKey, Revision, WriteThrough};
 use bytes::Bytes;
 use quorate_store::{Compare, Op, OpResponse, RangeRequest, Txn, TxnResponse};
 use quorate_types::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPS};
@@ -106,11 +106,11 @@ impl Objects {
         if changes.is_empty() {
             return Ok(added);
         }
-        for plugin in &self.inner.plugins {
+        for plugin in self.inner.plugins.of(AdmissionRule::Transaction) {
             for change in plugin.admit_all(self, changes).await? {
                 // A later change of its object is not a conflict for the caller.
-                let planned = PlannedChange { pinned: false, ..self.form(change).await? };
-                added.push(self.encode(planned).await?);
+                let planned = PlannedChange { pinned: false, ..Box::pin(self.form(change)).await? };
+                added.push(Box::pin(self.encode(planned)).await?);
             }
         }
         Ok(added)

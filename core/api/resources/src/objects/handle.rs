@@ -1,5 +1,6 @@
 //! The handle for objects.
 
+use super::admission_chain::AdmissionChain;
 use super::memo::Memo;
 use super::namespace::Namespaces;
 use super::read_cache::ReadCache;
@@ -39,7 +40,7 @@ pub(super) struct Inner {
     pub(super) store: SharedStore,
     pub(super) registry: Arc<Registry>,
     pub(super) seams: Seams,
-    pub(super) plugins: Vec<Arc<dyn Admission>>,
+    pub(super) plugins: Arc<AdmissionChain>,
     pub(super) namespaces: Arc<Namespaces>,
     pub(super) reads: Arc<ReadCache>,
     pub(super) write_through: Option<Arc<WriteThrough>>,
@@ -70,7 +71,7 @@ impl Objects {
     #[doc(hidden)]
     #[must_use]
     pub fn with_built_in_admission(mut self, plugin: Arc<dyn Admission>) -> Self {
-        Arc::make_mut(&mut self.inner).plugins.push(plugin);
+        Arc::make_mut(&mut Arc::make_mut(&mut self.inner).plugins).push(plugin);
         self
     }
 
@@ -78,7 +79,7 @@ impl Objects {
     #[must_use]
     pub fn without_admission(&self) -> Self {
         let mut objects = self.clone();
-        Arc::make_mut(&mut objects.inner).plugins.clear();
+        Arc::make_mut(&mut objects.inner).plugins = Arc::default();
         objects
     }
 

@@ -5,6 +5,7 @@
 //! `settle` combines groups that fit into one transaction (`pack`), and `attempt` writes it.
 //! `refusal` finds the group that an error concerns.
 
+mod admission_chain;
 mod apply;
 mod attempt;
 mod change;

@@ -44,6 +44,8 @@ pub(super) struct PlannedChange<'i> {
     pub(super) pinned: bool,
     /// Whether the name was generated, so that another name is tried if it exists.
     pub(super) generated: bool,
+    /// Whether the body was taken over from the stored object, in the form that it has there.
+    pub(super) keeps_body: bool,
 }
 
 impl<'i> PlannedChange<'i> {
@@ -55,7 +57,17 @@ impl<'i> PlannedChange<'i> {
         pinned: bool,
     ) -> Self {
         let (stored, is_requested, generated) = (None, false, false);
-        Self { info, operation, old, stored, is_requested, next, pinned, generated }
+        Self {
+            info,
+            operation,
+            old,
+            stored,
+            is_requested,
+            next,
+            pinned,
+            generated,
+            keeps_body: false,
+        }
     }
 }
 
@@ -145,6 +157,10 @@ pub(super) fn update<'i>(
     if info.status {
         set_status(&mut object.body, old.body.get("status"));
     }
+    if is_metadata_of_pod(info, &mut object, &old) {
+        let planned = PlannedChange::new(info, Some(Operation::Update), Some(old), object, pinned);
+        return Ok(PlannedChange { keeps_body: true, ..planned });
+    }
     let is_refused = || info.check_decodable(&old).is_err() || list_items::check(&old).is_err();
     if object.body == old.body && is_refused() {
         // Labels and finalizers can be changed, so that the object can be deleted.
@@ -166,6 +182,19 @@ pub(super) fn update<'i>(
         };
     let planned = PlannedChange::new(info, Some(Operation::Update), Some(old), object, pinned);
     Ok(PlannedChange { stored, ..planned })
+}
+
+/// Whether only the metadata of a pod changes, and is well-formed. No default of an existing pod depends on it, so the
+/// body, which was checked when it was stored, needs no second look.
+fn is_metadata_of_pod(info: &KindInfo, object: &mut Object, old: &Object) -> bool {
+    if info.kind != "Pod" || canonical::message(info, object).is_none() || object.body != old.body {
+        return false;
+    }
+    drop_transient(object);
+    let body = std::mem::take(&mut object.body);
+    let is_fine = (info.check)(object).is_ok();
+    object.body = body;
+    is_fine
 }
 
 pub(super) fn status<'i>(
@@ -345,11 +374,20 @@ fn read(info: &KindInfo, object: &mut Object, old: Option<&Object>) -> Option<Fi
 
 /// Validates the object and decides what is written.
 pub(super) fn finish(step: &mut PlannedChange<'_>) -> Result<Effect, Error> {
+    if let Some(old) = step.old.as_ref().filter(|old| step.keeps_body && old.body != step.next.body)
+    {
+        // Admission has changed the body after all.
+        step.keeps_body = false;
+        if let Some(renewed) = former::renewed(step.info, old) {
+            step.info.normalize(&mut step.next);
+            step.stored = step.old.replace(renewed);
+        }
+    }
     let (info, old) = (step.info, step.old.clone());
     if let (Some(Operation::Delete), Some(old)) = (step.operation, &old) {
         return Ok(remove::effect(info, old, &step.next));
     }
-    if step.operation.is_some() && info.custom.is_none() {
+    if step.operation.is_some() && info.custom.is_none() && !step.keeps_body {
         // Admission may have added fields.
         canonical::canonicalize(&mut step.next);
     }

@@ -6,8 +6,8 @@ use super::writer::guard;
 use super::{Change, DeleteOptions, Objects, Propagation, remove};
 use crate::custom::definition_kind;
 use crate::{
-    Claims, Error, KindInfo, Object, ObjectKey, Operation, PartRequest, Revision, WriteThrough,
-    storage, timestamp,
+    AdmissionRule, Claims, Error, KindInfo, Object, ObjectKey, Operation, PartRequest, Revision,
+    WriteThrough, storage, timestamp,
 };
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -173,7 +173,7 @@ impl Objects {
     /// # Errors
     /// A plugin rejects it.
     pub async fn admit_part(&self, request: &PartRequest) -> Result<(), Error> {
-        for plugin in &self.inner.plugins {
+        for plugin in &self.inner.plugins.all {
             plugin.admit_part(self, request).await?;
         }
         Ok(())
@@ -259,15 +259,21 @@ impl Objects {
         change: &mut PlannedChange<'_>,
         claims: &mut Claims,
     ) -> Result<(), Error> {
+        let kind = change.info.kind.as_str();
         let Some(operation) = change.operation else {
             if let Some(old) = change.old.as_deref().filter(|_| self.request().is_some()) {
-                for plugin in &self.inner.plugins {
+                for plugin in self.inner.plugins.of(AdmissionRule::Status(kind)) {
                     plugin.admit_status(self, &mut change.next, old).await?;
                 }
             }
             return Ok(());
         };
-        for plugin in &self.inner.plugins {
+        let rule = match operation {
+            Operation::Create => AdmissionRule::Create(kind),
+            Operation::Update => AdmissionRule::Update(kind),
+            Operation::Delete => AdmissionRule::Delete(kind),
+        };
+        for plugin in self.inner.plugins.of(rule) {
             let old = change.old.as_deref();
             let added = if operation == Operation::Delete {
                 plugin.admit(self, operation, &mut change.next.clone(), old).await?

@@ -137,7 +137,7 @@ impl Objects {
                 Attempt::Refused(refused) => packs.extend(request.refuse(pack, refused)),
                 Attempt::Split => packs.extend(pack.halves()),
                 Attempt::Again(contention) => {
-                    packs.extend(self.again(request, pack, contention).await?);
+                    packs.extend(Box::pin(self.again(request, pack, contention)).await?);
                 }
             }
         }

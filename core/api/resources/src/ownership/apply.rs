@@ -127,6 +127,7 @@ fn conflicts(entry: &ManagedFields, changed: &FieldSet, budget: &mut usize) -> V
 /// The live value with the configuration merged into it. Null takes nothing from other managers.
 fn merge(live: &Value, config: &Value, schema: Option<Schema<'_>>) -> Value {
     match (live, config) {
+        _ if live == config => live.clone(),
         (Value::Object(live), Value::Object(config)) if granular(schema) => {
             let mut result = Map::new();
             for (name, before) in live {

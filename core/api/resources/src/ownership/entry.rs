@@ -83,9 +83,38 @@ pub(super) fn store(
         place.map(|at| entries.remove(at));
         return;
     }
-    let fields = set.into_json();
-    let entry = match place {
-        Some(at) if entries[at].fields == fields && entries[at].time.is_some() => return,
+    if !place.is_some_and(|at| entries[at].time.is_some() && set.equals(&entries[at].fields)) {
+        replace(entries, manager, operation, set.into_json(), is_timed);
+    }
+}
+
+/// Like [`store`], for fields in addition to those that the manager has.
+pub(super) fn extend(
+    entries: &mut Vec<ManagedFields>,
+    manager: &Manager,
+    operation: &str,
+    set: FieldSet,
+    is_timed: bool,
+) {
+    match entries.iter_mut().find(|entry| entry.is_of(manager, operation)) {
+        Some(ManagedFields { fields: Value::Object(own), time, .. }) if !own.is_empty() => {
+            if set.add_to(own) || time.is_none() {
+                let fields = std::mem::take(own).into();
+                replace(entries, manager, operation, fields, is_timed);
+            }
+        }
+        _ => store(entries, manager, operation, set, is_timed),
+    }
+}
+
+fn replace(
+    entries: &mut Vec<ManagedFields>,
+    manager: &Manager,
+    operation: &str,
+    fields: Value,
+    is_timed: bool,
+) {
+    let entry = match entries.iter().position(|entry| entry.is_of(manager, operation)) {
         Some(at) => &mut entries[at],
         None => {
             entries.push(ManagedFields::default());

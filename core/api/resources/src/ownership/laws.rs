@@ -53,6 +53,22 @@ fn run(steps: &[(&'static str, Value)]) -> State {
 
 proptest! {
     #[test]
+    fn fields_v1_is_compared_and_extended_like_its_set(one in config(), other in config()) {
+        let schemas = schemas();
+        let sets = [&one, &other, &json!({ "spec": {} })].map(|it| {
+            [extract, extract::whole].map(|f| write::ownable(f(it, of(&schemas))))
+        });
+        for one in sets.as_flattened() {
+            for other in sets.as_flattened() {
+                let (mut json, both) = (one.to_json(), one.union(other));
+                prop_assert_eq!(other.equals(&json), one == other);
+                prop_assert_eq!(other.clone().add_to(json.as_object_mut().unwrap()), both != *one);
+                prop_assert_eq!(json, both.to_json());
+            }
+        }
+    }
+
+    #[test]
     fn the_last_applied_fields_are_present(steps in steps()) {
         let schemas = schemas();
         let (live, _) = run(&steps);

@@ -67,6 +67,35 @@ impl FieldSet {
             .all(|(name, it)| name == "." || self.below.get(name).is_some_and(|set| set.covers(it)))
     }
 
+    /// Whether [`FieldSet::to_json`] would give this.
+    pub(super) fn equals(&self, json: &Value) -> bool {
+        let Some(fields) = json.as_object() else { return false };
+        let has_dot = self.here && !self.below.is_empty();
+        fields.len() == self.below.len() + usize::from(has_dot)
+            && (!has_dot || fields.contains_key("."))
+            && self
+                .below
+                .iter()
+                .all(|(name, set)| fields.get(name).is_some_and(|it| set.equals(it)))
+    }
+
+    /// Adds what is below this field to `fieldsV1`, without parsing the rest. Returns whether any of it was new.
+    pub(super) fn add_to(self, fields: &mut Map<String, Value>) -> bool {
+        let mut is_new = false;
+        for (name, set) in self.below {
+            let Some(Value::Object(known)) = fields.get_mut(&name) else {
+                fields.insert(name, set.into_json());
+                is_new = true;
+                continue;
+            };
+            // An empty object stands for the field itself.
+            let needs_dot = if known.is_empty() { !set.below.is_empty() } else { set.here };
+            is_new |= needs_dot && known.insert(".".to_owned(), Map::new().into()).is_none();
+            is_new |= set.add_to(known);
+        }
+        is_new
+    }
+
     /// Converts the set to `fieldsV1`.
     #[must_use]
     pub fn to_json(&self) -> Value {

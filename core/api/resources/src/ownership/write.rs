@@ -53,12 +53,17 @@ pub fn write_owned(
     for lost in [&changes.set, &changes.removed] {
         entry::take(&mut entries, lost, |entry| entry.is_of(manager, UPDATE));
     }
+    // Kubernetes records no time for scaling.
+    let is_timed = manager.subresource != "scale";
+    if changes.removed.is_empty() {
+        entry::extend(&mut entries, manager, UPDATE, ownable(changes.set), is_timed);
+        return entries;
+    }
     let own = entries.iter().find(|entry| entry.is_of(manager, UPDATE));
     let mut after = own.map(ManagedFields::set).unwrap_or_default();
     after.include(changes.set);
     after.exclude(&changes.removed);
-    // Kubernetes records no time for scaling.
-    entry::store(&mut entries, manager, UPDATE, ownable(after), manager.subresource != "scale");
+    entry::store(&mut entries, manager, UPDATE, ownable(after), is_timed);
     entries
 }
 

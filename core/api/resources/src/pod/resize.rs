@@ -31,7 +31,9 @@ pub fn is_resized(old: &Object, new: &Object) -> bool {
             containers.flat_map(|it| [&it["resources"]["requests"], &it["resources"]["limits"]]);
         lists.map(|list| listed(list, &|_: &str| true).collect::<Amounts<'_>>())
     }
-    !resources(old).eq(resources(new))
+    let [before, after] = [old, new].map(|pod| part(pod, "spec"));
+    LISTS.iter().any(|(list, _)| before[*list] != after[*list])
+        && !resources(old).eq(resources(new))
 }
 
 /// Whether a resize of the pod is pending. One that was requested after the node's last verdict

@@ -2,7 +2,7 @@
 
 use super::Level;
 use super::policy::ENFORCE;
-use crate::{Admission, Claims, Error, Object, Objects, Operation};
+use crate::{Admission, AdmissionRule, Claims, Error, Object, Objects, Operation};
 use quorate_macros::async_impl;
 
 /// The namespace of the cluster's own components.
@@ -26,6 +26,10 @@ impl EnforcedByDefault {
 impl Admission for EnforcedByDefault {
     fn name(&self) -> &'static str {
         "PodSecurityDefault"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Create("Namespace")])
     }
 
     async fn admit(
