@@ -16,7 +16,8 @@ mod syncing;
 
 pub use changes::{Changes, Update};
 pub use feeder::Feeder;
-pub(crate) use subscription::Subscription;
+pub(crate) use subscription::Predicate;
+pub use subscription::Subscription;
 pub use syncing::SyncingCache;
 
 use crate::snapshot::{Definition, Values};
@@ -31,7 +32,7 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use subscription::Inbox;
-use tokio::sync::{broadcast, watch};
+use tokio::sync::watch;
 
 /// How many batches a subscriber may lag behind. Beyond that it receives one difference instead.
 const CHANGES_CAPACITY: usize = 1024;
@@ -47,17 +48,12 @@ pub struct Cache {
 #[derive(Debug)]
 struct Publisher {
     latest: watch::Sender<Snapshot>,
-    updates: broadcast::Sender<Update>,
     inboxes: Mutex<Vec<Weak<Inbox>>>,
 }
 
 impl Publisher {
     fn new(snapshot: &Snapshot) -> Arc<Self> {
-        Arc::new(Self {
-            latest: watch::Sender::new(snapshot.clone()),
-            updates: broadcast::Sender::new(CHANGES_CAPACITY),
-            inboxes: Mutex::default(),
-        })
+        Arc::new(Self { latest: watch::Sender::new(snapshot.clone()), inboxes: Mutex::default() })
     }
 
     /// Publishes the snapshot first, so that a subscriber that receives a change finds it in the
@@ -67,16 +63,20 @@ impl Publisher {
         if !changes.is_empty() {
             let update = Update { snapshot: snapshot.clone(), changes: changes.into() };
             self.inboxes.lock().retain(|it| it.upgrade().inspect(|it| it.offer(&update)).is_some());
-            // An error only means that there are no subscribers.
-            let _ = self.updates.send(update);
         }
+    }
+}
+
+impl Drop for Publisher {
+    fn drop(&mut self) {
+        self.inboxes.lock().iter().filter_map(Weak::upgrade).for_each(|inbox| inbox.close());
     }
 }
 
 /// Sets up a [`Cache`].
 #[derive(Debug)]
 pub struct CacheBuilder {
-    definitions: Vec<Definition>,
+    pub(crate) definitions: Vec<Definition>,
 }
 
 impl Default for CacheBuilder {
@@ -133,18 +133,9 @@ impl CacheBuilder {
         objects.into_iter().for_each(|object| feeder.put(object));
         (cache, feeder)
     }
-
-    /// An empty cache for the kinds of a registry, and the [`Feeder`] that fills it.
-    #[must_use]
-    #[deprecated(
-        note = "its readers take what is not known yet for deleted: use `syncing` or `synced`"
-    )]
-    pub fn fed(self, registry: Arc<Registry>) -> (Arc<Cache>, Feeder) {
-        with_feeder(Snapshot::empty(self.definitions.into(), registry).kind_by_kind())
-    }
 }
 
-fn with_feeder(snapshot: Snapshot) -> (Arc<Cache>, Feeder) {
+pub(crate) fn with_feeder(snapshot: Snapshot) -> (Arc<Cache>, Feeder) {
     let publisher = Publisher::new(&snapshot);
     let feeder = Feeder::new(Arc::clone(&publisher), snapshot);
     (Arc::new(Cache { publisher, feed: None }), feeder)
@@ -196,14 +187,12 @@ impl Cache {
     /// The newest snapshot, and all changes after it.
     #[must_use]
     pub fn subscribe(&self) -> (Snapshot, Changes) {
-        // Changes between the two calls are in both; `Changes` skips them.
-        let updates = self.publisher.updates.subscribe();
-        let snapshot = self.snapshot();
-        let latest = self.publisher.latest.subscribe();
-        (snapshot.clone(), Changes::new(updates, latest, snapshot))
+        let mut subscription = self.subscription();
+        let seen = subscription.catch_up();
+        (seen.clone(), Changes { subscription, seen })
     }
 
-    /// Every change from now on, until the subscriber selects some kinds.
+    /// Every change from now on, until the subscriber selects some.
     pub(crate) fn subscription(&self) -> Subscription {
         let subscription = Subscription::new(self.publisher.latest.subscribe());
         self.publisher.inboxes.lock().push(Arc::downgrade(&subscription.inbox));

@@ -29,10 +29,6 @@ impl EventType {
     }
 }
 
-/// The former name of [`EventBuilder`].
-#[deprecated(note = "renamed to EventBuilder")]
-pub type Occurrence<'a> = EventBuilder<'a>;
-
 /// Builds the Event object for something that has happened to an object.
 #[derive(Clone, Debug)]
 pub struct EventBuilder<'a> {

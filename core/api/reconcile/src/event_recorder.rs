@@ -33,14 +33,6 @@ pub struct PendingEvent {
     pub message: String,
 }
 
-/// The former name of what [`EventRecorder::event`] takes as arguments.
-#[deprecated(note = "call EventRecorder::event")]
-pub type News = PendingEvent;
-
-/// The former name of [`EventRecorder`].
-#[deprecated(note = "renamed to EventRecorder")]
-pub type Recorder = EventRecorder;
-
 /// Writes Kubernetes Events in the background until it is dropped.
 #[derive(Debug)]
 pub struct EventRecorder {
@@ -68,13 +60,7 @@ impl EventRecorder {
         self.send(PendingEvent { regarding, kind, reason, message: message.into() });
     }
 
-    /// The former name of [`EventRecorder::event`].
-    #[deprecated(note = "call EventRecorder::event")]
-    pub fn tell(&self, event: PendingEvent) {
-        self.send(event);
-    }
-
-    fn send(&self, event: PendingEvent) {
+    pub(crate) fn send(&self, event: PendingEvent) {
         if self.events.try_send(event).is_err() {
             tracing::debug!("the event queue is full, dropping an event");
         }

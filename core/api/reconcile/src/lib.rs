@@ -57,6 +57,7 @@ mod event_recorder;
 mod finalizer;
 pub mod index;
 mod leading;
+mod legacy;
 mod own_writes;
 pub mod queue;
 mod reconciler;
@@ -67,16 +68,16 @@ mod testing;
 mod undecodable;
 mod watch;
 
+#[doc(hidden)]
+pub use cache::Subscription;
 pub use cache::{Cache, CacheBuilder, Changes, Feeder, SyncingCache, Update};
 pub use context::Context;
 pub use error::Error;
-#[expect(deprecated, reason = "the former name stays usable")]
-pub use event::Occurrence;
 pub use event::{EventBuilder, EventType};
 pub use event_recorder::EventRecorder;
-#[expect(deprecated, reason = "the former names stay usable")]
-pub use event_recorder::{News, Recorder};
 pub use leading::while_leading;
+#[expect(deprecated, reason = "the former names stay usable")]
+pub use legacy::{News, Occurrence, Recorder};
 pub use quorate_seams::Backoff;
 pub use reconciler::{Next, Reconciler, Triggers};
 pub use runtime::{Running, Runtime, RuntimeBuilder, RuntimeMetrics};

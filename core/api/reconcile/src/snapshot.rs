@@ -13,6 +13,7 @@ mod change;
 mod existing;
 mod labels;
 mod lists;
+mod stored_json;
 mod tables;
 mod undecodable;
 mod working_set;
@@ -260,6 +261,13 @@ impl Snapshot {
             .filter(|entry| *entry.kind() == kind)
             .filter_map(CachedObject::typed)
             .collect()
+    }
+
+    /// Whether a kind has objects.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn has_any(&self, kind: &GroupKind) -> bool {
+        self.tables.has_any(kind)
     }
 
     /// The kinds that have objects.

@@ -1,5 +1,6 @@
 //! Maps changed objects to the keys that have to be reconciled.
 
+use crate::cache::Predicate;
 use crate::{CacheChange, Snapshot};
 use quorate_resources::{Object, OwnerReference};
 use quorate_types::{GroupKind, ObjectKey};
@@ -22,6 +23,7 @@ pub struct Watch {
     /// `None` for every kind.
     kind: Option<GroupKind>,
     route: Route,
+    predicate: Option<Predicate>,
 }
 
 #[derive(Clone)]
@@ -35,13 +37,19 @@ impl Watch {
     /// The key is that of the changed object.
     #[must_use]
     pub fn own(kind: GroupKind) -> Self {
-        Self { kind: Some(kind), route: Route::Own }
+        Self { kind: Some(kind), route: Route::Own, predicate: None }
     }
 
     /// The keys are those of the changed object's owners of kind `owner`, controller or not, before and after the change.
     #[must_use]
     pub fn owned(kind: GroupKind, owner: GroupKind) -> Self {
-        Self { kind: Some(kind), route: Route::Owned(owner) }
+        let watch = Self { kind: Some(kind), route: Route::Owned(owner.clone()), predicate: None };
+        watch.only_if(move |_, change| {
+            change
+                .versions()
+                .flat_map(|it| &it.metadata.owner_references)
+                .any(|it| is_kind(it, &owner))
+        })
     }
 
     /// The function returns the keys. It runs on the reconciler's task and must be quick. The snapshot that
@@ -50,14 +58,31 @@ impl Watch {
         kind: GroupKind,
         f: impl Fn(&Snapshot, &CacheChange) -> Vec<ObjectKey> + Send + Sync + 'static,
     ) -> Self {
-        Self { kind: Some(kind), route: Route::Map(Arc::new(f)) }
+        Self { kind: Some(kind), route: Route::Map(Arc::new(f)), predicate: None }
     }
 
     /// Like [`Watch::map`], for changes of every kind.
     pub fn any(
         f: impl Fn(&Snapshot, &CacheChange) -> Vec<ObjectKey> + Send + Sync + 'static,
     ) -> Self {
-        Self { kind: None, route: Route::Map(Arc::new(f)) }
+        Self { kind: None, route: Route::Map(Arc::new(f)), predicate: None }
+    }
+
+    /// Other changes do not even wake the reconciler. The function runs on the cache's task, and must not panic.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn only_if(
+        self,
+        predicate: impl Fn(&Snapshot, &CacheChange) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Self { predicate: Some(Arc::new(predicate)), ..self }
+    }
+
+    /// The same while the cluster has no object of this kind.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn only_with(self, kind: GroupKind) -> Self {
+        self.only_if(move |snapshot, _| snapshot.has_any(&kind))
     }
 
     /// The kind that is watched; `None` for all.
@@ -77,7 +102,9 @@ impl Watch {
     #[must_use]
     #[doc(hidden)]
     pub fn keys(&self, snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
-        if !self.concerns(&change.kind) {
+        if !self.concerns(&change.kind)
+            || self.predicate.as_ref().is_some_and(|it| !it(snapshot, change))
+        {
             return Vec::new();
         }
         match &self.route {
@@ -85,6 +112,18 @@ impl Watch {
             Route::Owned(owner) => owner_keys(snapshot, change, owner),
             Route::Map(f) => f(snapshot, change),
         }
+    }
+}
+
+/// Tells whether one of the watches may have keys for a change.
+pub(crate) fn any_matters(watches: &[Watch]) -> impl Fn(&Snapshot, &CacheChange) -> bool + use<> {
+    let all: Vec<_> = watches.iter().map(|it| (it.kind.clone(), it.predicate.clone())).collect();
+    move |snapshot: &Snapshot, change: &CacheChange| {
+        all.iter().any(|(kind, predicate)| {
+            // The name first: most kinds share their group.
+            kind.as_ref().is_none_or(|it| it.kind == change.kind.kind && *it == change.kind)
+                && predicate.as_ref().is_none_or(|it| it(snapshot, change))
+        })
     }
 }
 
@@ -100,10 +139,8 @@ pub(crate) fn reconciled_kinds(watches: &[Watch]) -> Vec<GroupKind> {
 
 /// If an object has lost its owner, the former owner is reconciled as well.
 fn owner_keys(snapshot: &Snapshot, change: &CacheChange, owner: &GroupKind) -> Vec<ObjectKey> {
-    let versions = [change.old.as_deref(), change.new.as_deref()];
-    let keys: BTreeSet<ObjectKey> = versions
-        .into_iter()
-        .flatten()
+    let keys: BTreeSet<ObjectKey> = change
+        .versions()
         .flat_map(|object| {
             let references =
                 object.metadata.owner_references.iter().filter(|it| is_kind(it, owner));

@@ -1,9 +1,8 @@
 //! What subscribers of the cache receive.
 
+use super::Subscription;
 use crate::{CacheChange, Snapshot};
 use std::sync::Arc;
-use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{broadcast, watch};
 
 /// The changes of one or more whole revisions, with the snapshot after them.
 #[derive(Clone, Debug)]
@@ -18,35 +17,17 @@ pub struct Update {
 /// updates it has missed: it never has to relist, but intermediate states are skipped.
 #[derive(Debug)]
 pub struct Changes {
-    updates: broadcast::Receiver<Update>,
-    latest: watch::Receiver<Snapshot>,
-    seen: Snapshot,
+    pub(super) subscription: Subscription,
+    pub(super) seen: Snapshot,
 }
 
 impl Changes {
-    pub(super) fn new(
-        updates: broadcast::Receiver<Update>,
-        latest: watch::Receiver<Snapshot>,
-        seen: Snapshot,
-    ) -> Self {
-        Self { updates, latest, seen }
-    }
-
     /// Waits for the next update; `None` once the cache is gone. Dropping the future loses nothing.
     pub async fn next(&mut self) -> Option<Update> {
-        loop {
-            let update = match self.updates.recv().await {
-                Ok(update) if update.snapshot.revision() <= self.seen.revision() => continue,
-                Ok(update) => update,
-                Err(RecvError::Lagged(_)) => match self.difference() {
-                    Some(update) => update,
-                    None => continue,
-                },
-                Err(RecvError::Closed) => return None,
-            };
-            self.seen = update.snapshot.clone();
-            return Some(update);
-        }
+        self.subscription.restart_if_lagging(&self.seen);
+        let update = self.subscription.next().await?;
+        self.seen = update.snapshot.clone();
+        Some(update)
     }
 
     /// The snapshot after the last update.
@@ -55,13 +36,11 @@ impl Changes {
         &self.seen
     }
 
-    fn difference(&mut self) -> Option<Update> {
-        let snapshot = self.latest.borrow_and_update().clone();
-        let changes: Arc<[CacheChange]> = self.seen.changes_to(&snapshot).into();
-        if changes.is_empty() {
-            self.seen = snapshot;
-            return None;
-        }
-        Some(Update { snapshot, changes })
+    /// Leaves out later updates in which no change matters. The function runs on the cache's task, and must not panic.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_if(self, matters: fn(&CacheChange) -> bool) -> Subscription {
+        self.subscription.select(move |_, change| matters(change));
+        self.subscription
     }
 }

@@ -1,42 +1,59 @@
-//! The changes of some kinds. A cluster has dozens of reconcilers, and most writes concern few of them: the others
+//! The changes that matter to one reader. A cluster has dozens of reconcilers, and most writes concern few of them: the others
 //! are not woken, and hold no snapshot meanwhile.
 
 use super::{CHANGES_CAPACITY, Update};
-use crate::Snapshot;
+use crate::{CacheChange, Snapshot};
 use quorate_seams::sync::Mutex;
-use quorate_types::{GroupKind, Revision};
+use quorate_types::Revision;
 use std::collections::VecDeque;
+use std::fmt;
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
 
-/// Like [`Changes`](super::Changes), but without the updates in which none of its kinds has changed.
+/// Like [`Changes`](super::Changes), but without the updates in which no change matters.
 #[derive(Debug)]
-pub(crate) struct Subscription {
+pub struct Subscription {
     pub(super) inbox: Arc<Inbox>,
     latest: watch::Receiver<Snapshot>,
     seen: Revision,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Inbox {
     state: Mutex<State>,
     filled: Notify,
 }
 
-#[derive(Debug, Default)]
+impl fmt::Debug for Inbox {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Inbox").field(&self.state.lock().updates.len()).finish()
+    }
+}
+
+pub(crate) type Predicate = Arc<dyn Fn(&Snapshot, &CacheChange) -> bool + Send + Sync>;
+
+#[derive(Default)]
 struct State {
     /// `None` for all.
-    kinds: Option<Vec<GroupKind>>,
+    matters: Option<Predicate>,
+    /// Whether the cache is gone.
+    is_closed: bool,
     updates: VecDeque<Update>,
     /// The snapshot after which updates were dropped, because there were too many.
     lags_since: Option<Snapshot>,
 }
 
 impl Inbox {
+    pub(super) fn close(&self) {
+        self.state.lock().is_closed = true;
+        self.filled.notify_one();
+    }
+
     pub(super) fn offer(&self, update: &Update) {
         let mut state = self.state.lock();
-        let concern = |kinds: &Vec<_>| update.changes.iter().any(|it| kinds.contains(&it.kind));
-        if state.lags_since.is_some() || !state.kinds.as_ref().is_none_or(concern) {
+        let concern =
+            |matters: &Predicate| update.changes.iter().any(|it| matters(&update.snapshot, it));
+        if state.lags_since.is_some() || !state.matters.as_ref().is_none_or(concern) {
             return;
         }
         if state.updates.len() < CHANGES_CAPACITY {
@@ -56,9 +73,28 @@ impl Subscription {
         Self { inbox: Arc::default(), latest, seen: Revision::NONE }
     }
 
-    /// From now on, only these kinds matter; `None` for all.
-    pub(crate) fn select(&self, kinds: Option<Vec<GroupKind>>) {
-        self.inbox.state.lock().kinds = kinds;
+    /// From now on, only these changes matter.
+    pub(crate) fn select(
+        &self,
+        matters: impl Fn(&Snapshot, &CacheChange) -> bool + Send + Sync + 'static,
+    ) {
+        self.inbox.state.lock().matters = Some(Arc::new(matters));
+    }
+
+    /// The newest snapshot. The next update is a later one.
+    pub fn catch_up(&mut self) -> Snapshot {
+        let snapshot = self.latest.borrow().clone();
+        self.skip_to(&snapshot);
+        snapshot
+    }
+
+    /// If updates were dropped, the next one is the whole difference from this snapshot.
+    pub(super) fn restart_if_lagging(&self, seen: &Snapshot) {
+        let mut state = self.inbox.state.lock();
+        if state.lags_since.is_some() {
+            state.updates.clear();
+            state.lags_since = Some(seen.clone());
+        }
     }
 
     /// Goes on after this snapshot, which the subscriber has seen by other means.
@@ -71,19 +107,21 @@ impl Subscription {
         }
     }
 
-    /// Waits for the next update, which may have other kinds too. Dropping the future loses nothing.
-    pub(crate) async fn next(&mut self) -> Update {
+    /// Waits for the next update, which may have other changes too; `None` once the cache is gone. Cancel safe.
+    pub async fn next(&mut self) -> Option<Update> {
         loop {
             // A steady stream of updates must not keep the thread.
             tokio::task::coop::consume_budget().await;
+            let is_closed = self.inbox.state.lock().is_closed;
             match self.take() {
                 Some(update) if update.snapshot.revision() <= self.seen => {}
                 Some(update) => {
                     self.seen = update.snapshot.revision();
                     if !update.changes.is_empty() {
-                        return update;
+                        return Some(update);
                     }
                 }
+                None if is_closed => return None,
                 None => self.inbox.filled.notified().await,
             }
         }
@@ -104,21 +142,21 @@ impl Subscription {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Cache;
     use crate::testing::{child, parent, parent_kind};
+    use crate::{Cache, Watch};
     use futures::FutureExt;
 
     /// The names in each update that is ready.
     fn received(subscription: &mut Subscription) -> Vec<Vec<String>> {
         let names = |it: Update| it.changes.iter().map(|it| it.key.name.clone()).collect();
-        std::iter::from_fn(|| subscription.next().now_or_never().map(names)).collect()
+        std::iter::from_fn(|| subscription.next().now_or_never()?.map(names)).collect()
     }
 
     #[test]
     fn other_kinds_neither_wake_a_subscriber_nor_make_it_lag() {
         let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
         let mut parents = cache.subscription();
-        parents.select(Some(vec![parent_kind()]));
+        parents.select(|_, change| change.kind == parent_kind());
         (0..=CHANGES_CAPACITY).for_each(|_| feeder.put(child("c", None)));
         assert!(parents.inbox.filled.notified().now_or_never().is_none());
         feeder.put(parent("a", 1));
@@ -139,5 +177,36 @@ mod tests {
         assert_eq!(received(&mut starting), [&names[5..]]);
         feeder.put(parent("later", 1));
         assert_eq!(received(&mut slow), [["later"]]);
+    }
+
+    #[test]
+    fn only_changes_that_a_watch_can_map_wake_its_reconciler() {
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
+        let kind = child("", None).group_kind();
+        let watches =
+            [Watch::owned(kind.clone(), parent_kind()), Watch::own(kind).only_with(parent_kind())];
+        let [mut owned, mut with] = watches.map(|watch| {
+            let subscription = cache.subscription();
+            subscription.select(crate::watch::any_matters(&[watch]));
+            subscription
+        });
+        let (owner, mut adopted) = (parent("p", 1), child("b", None));
+        adopted.metadata.owner_references.push(owner.owner_reference());
+        for object in [child("a", None), adopted, child("b", None), owner, child("c", None)] {
+            feeder.put(object);
+        }
+        assert_eq!(received(&mut owned), [["b"], ["b"]], "adopted, then released");
+        assert_eq!(received(&mut with), [["c"]]);
+    }
+
+    #[test]
+    fn the_last_updates_arrive_before_the_end() {
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
+        let mut named = cache.changes().only_if(|change| change.key.name == "b");
+        feeder.put(parent("a", 1));
+        feeder.put(parent("b", 1));
+        drop((cache, feeder));
+        assert_eq!(received(&mut named), [["b"]]);
+        assert!(matches!(named.next().now_or_never(), Some(None)));
     }
 }

@@ -78,7 +78,7 @@ impl Driver {
     /// counts as created.
     pub(super) async fn run(self, mut changes: Subscription, mut existing: mpsc::Receiver<Update>) {
         let watches = self.call("watches").run(|| self.reconciler.watches()).unwrap_or_default();
-        changes.select(watches.iter().map(|watch| watch.kind().cloned()).collect());
+        changes.select(crate::watch::any_matters(&watches));
         let kinds: Arc<[GroupKind]> = crate::watch::reconciled_kinds(&watches).into();
         let (mut queue, mut calls) = (WorkQueue::default(), Calls::default());
         let mut mapper = Mapper::new(&self, &watches);
@@ -105,11 +105,11 @@ impl Driver {
                         return;
                     }
                     // Otherwise a long queue of quick calls would hold up the changes.
-                    if let Some(update) = changes.next().now_or_never() {
+                    if let Some(Some(update)) = changes.next().now_or_never() {
                         mapper.enqueue(&mut queue, &mut calls, &update);
                     }
                 }
-                update = changes.next() => mapper.enqueue(&mut queue, &mut calls, &update),
+                Some(update) = changes.next() => mapper.enqueue(&mut queue, &mut calls, &update),
                 () = retry => mapper.retry(&mut queue),
                 () = due => if stalled_at.take().is_some() && queue.depth() > 0 {
                     self.warn_of_stall(queue.depth());

@@ -3,8 +3,8 @@
 //!
 //! Invariant: a packed object is decoded again from the same text, so readers see no difference.
 
+use super::stored_json::StoredJson;
 use super::working_set::Woken;
-use bytes::Bytes;
 use quorate_resources::{Excerpt, Kind, Object, Typed, decode_excerpt};
 use quorate_seams::sync::Mutex;
 use quorate_store::KeyValue;
@@ -35,7 +35,7 @@ pub(super) struct CachedObject {
 
 /// The stored form, which is all that is kept of a packed object.
 struct Stored {
-    json: Bytes,
+    json: StoredJson,
     /// Is notified when the object is decoded again.
     woken: Arc<Woken>,
 }
@@ -52,7 +52,8 @@ pub(super) enum Packing {
 
 struct Whole {
     object: Arc<Object>,
-    decoded: Option<Decoded>,
+    /// Boxed, so that packed objects stay small.
+    decoded: Option<Box<Decoded>>,
 }
 
 impl Whole {
@@ -75,7 +76,7 @@ impl CachedObject {
     }
 
     /// An object that can be packed, with the text from which it was decoded.
-    pub(super) fn of_store(self, json: Bytes, woken: Arc<Woken>) -> Self {
+    pub(super) fn of_store(self, json: StoredJson, woken: Arc<Woken>) -> Self {
         Self { stored: Some(Stored { json, woken }), ..self }
     }
 
@@ -127,8 +128,8 @@ impl CachedObject {
         let own = TypeId::of::<K>();
         let (object, memo) = self.with_whole(|Whole { object, decoded }| {
             let erase = |value: Arc<K>| -> Arc<dyn Any + Send + Sync> { value };
-            let decode = || (own, self.decode::<K>(object).map(erase));
-            let (of, memo) = decoded.get_or_insert_with(decode);
+            let decode = || Box::new((own, self.decode::<K>(object).map(erase)));
+            let (of, memo) = &**decoded.get_or_insert_with(decode);
             let memo = (*of == own).then(|| memo.clone());
             (Arc::clone(object), memo)
         });
@@ -187,7 +188,7 @@ impl CachedObject {
 
     pub(super) fn is_of(&self, kv: &KeyValue) -> bool {
         self.version == Some(kv.mod_revision)
-            && self.stored.as_ref().is_some_and(|it| *it.json == *kv.value)
+            && self.stored.as_ref().is_some_and(|it| it.json.is(&kv.value))
     }
 
     fn unpacked(&self, wanted: Excerpt) -> Arc<Object> {

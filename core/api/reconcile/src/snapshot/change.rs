@@ -30,6 +30,11 @@ impl CacheChange {
         self.new.as_ref().or(self.old.as_ref())
     }
 
+    /// The object before and after the change, as far as it existed.
+    pub fn versions(&self) -> impl Iterator<Item = &Object> {
+        self.old.as_deref().into_iter().chain(self.new.as_deref())
+    }
+
     /// A change that presents an existing object as if it had just been created.
     pub(crate) fn existing(kind: &GroupKind, object: Arc<Object>) -> Self {
         let revision = object.metadata.resource_version.unwrap_or_default();

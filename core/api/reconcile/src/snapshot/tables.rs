@@ -83,6 +83,10 @@ impl Tables {
         self.entry(kind, key)
     }
 
+    pub(super) fn has_any(&self, kind: &GroupKind) -> bool {
+        self.kinds.contains_key(kind)
+    }
+
     pub(super) fn kinds(&self) -> impl Iterator<Item = &GroupKind> {
         self.kinds.keys().map(|kind| &**kind)
     }

@@ -5,7 +5,7 @@
 //! that have not been used for a while.
 
 use super::cached_object::{CachedObject, Packing};
-use bytes::{Bytes, BytesMut};
+use super::stored_json::{EventBlocks, StoredJson};
 use quorate_resources::Object;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Monotonic};
@@ -24,7 +24,6 @@ const MAX_DECODED: usize = 4096;
 const FAST_SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Most objects in one call, because the next changes wait for it.
 const BATCH_SIZE: usize = 2048;
-const EVENT_BLOCK_BYTES: usize = 128 * 1024;
 
 /// Each pod brings several events, and hardly any is read again.
 pub(super) fn is_event(kind: &GroupKind) -> bool {
@@ -68,14 +67,19 @@ pub(crate) struct WorkingSet {
     /// Objects that stay decoded however many there are, because packing them would save nothing:
     /// somebody holds them, or they are needed again and again.
     steady: VecDeque<Seen>,
-    /// The free part of the latest block of events.
-    events: Mutex<BytesMut>,
+    events: EventBlocks,
 }
 
 impl Default for WorkingSet {
     fn default() -> Self {
         let (known, steady) = (VecDeque::new(), VecDeque::new());
-        Self { most: MAX_DECODED, woken: Arc::default(), known, steady, events: Mutex::default() }
+        Self {
+            most: MAX_DECODED,
+            woken: Arc::default(),
+            known,
+            steady,
+            events: EventBlocks::default(),
+        }
     }
 }
 
@@ -88,21 +92,10 @@ impl WorkingSet {
         kv: &KeyValue,
     ) -> Arc<CachedObject> {
         let json = match is_event(&kind) && kv.version == 1 {
-            true => self.append_event(&kv.value),
-            false => Bytes::copy_from_slice(&kv.value),
+            true => self.events.append(&kv.value),
+            false => StoredJson::Plain(kv.value[..].into()),
         };
         Arc::new(CachedObject::new(kind, key, object).of_store(json, Arc::clone(&self.woken)))
-    }
-
-    /// New events expire in the order in which they came, so they share blocks. One by one, they would lie among
-    /// short-lived values, and keep the pages of these for an hour.
-    fn append_event(&self, json: &[u8]) -> Bytes {
-        let mut block = self.events.lock();
-        if block.capacity() < json.len() {
-            *block = BytesMut::with_capacity(EVENT_BLOCK_BYTES.max(json.len()));
-        }
-        block.extend_from_slice(json);
-        block.split().freeze()
     }
 
     /// A decoded object, which is packed if it is not used.
@@ -227,16 +220,6 @@ mod tests {
         put(&mut snapshot, &set, &event, 2);
         let read = snapshot.scan(&event.group_kind()).next().unwrap();
         assert_eq!((Arc::strong_count(&read), &read.body), (1, &event.body));
-    }
-
-    #[test]
-    fn events_of_any_size_keep_their_texts_across_blocks() {
-        let set = WorkingSet::default();
-        let sizes = [700, 700, EVENT_BLOCK_BYTES - 1, 2 * EVENT_BLOCK_BYTES, 700];
-        let texts: Vec<_> = (0..).zip(sizes).map(|(byte, size)| vec![byte; size]).collect();
-        let kept: Vec<_> = texts.iter().map(|text| set.append_event(text)).collect();
-        assert_eq!(kept, texts);
-        assert_eq!(kept[0].as_ptr_range().end, kept[1].as_ptr());
     }
 
     #[test]
