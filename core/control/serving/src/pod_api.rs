@@ -17,7 +17,7 @@ use endpoint_lease::{EndpointLease, remove_if_dead};
 use published::{Published, concerns, servers, service_address};
 use quorate_kinds::Secret;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
-use quorate_reconcile::{Changes, Snapshot};
+use quorate_reconcile::{Snapshot, Subscription};
 use quorate_resources::{Error as ObjectError, Kind, Objects};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
 use quorate_server::access::{Access, AccountTokens, Authenticator, Rbac, TokenError};
@@ -109,7 +109,8 @@ impl PodApi {
             cache.wait_for(written).await;
         }
         let (system_objects, system_changes) = (objects.clone(), cache.changes());
-        let publisher = Publisher { objects, published, accounts, changes: cache.changes() };
+        let publisher =
+            Publisher { objects, published, accounts, changes: cache.changes().only_if(concerns) };
         let (reserve, (stop, stopped)) = (Arc::clone(&storage.reserve), oneshot::channel());
         let serving = spawn(async move {
             let (_renewals, mut running) = ([renewal, front_renewal], None);
@@ -229,7 +230,7 @@ struct Publisher {
     objects: Objects,
     published: Published,
     accounts: Arc<AccountTokens>,
-    changes: Changes,
+    changes: Subscription,
 }
 
 impl Publisher {
@@ -249,7 +250,7 @@ impl Publisher {
     async fn run(mut self, own: IpAddr) {
         let mut own = Some(own);
         loop {
-            let snapshot = self.changes.seen().clone();
+            let snapshot = self.changes.catch_up();
             let written = self.published.write(&self.objects, &snapshot).await;
             if let Err(error) = &written {
                 tracing::warn!(%error, "cannot publish the API to pods, retrying");
@@ -259,15 +260,8 @@ impl Publisher {
             // If so, there is nothing to check until something changes.
             let settled = written.is_ok() && filled && removed;
             let clock = Arc::clone(self.clock());
-            let concerned = async {
-                loop {
-                    match self.changes.next().await {
-                        Some(update) if update.changes.iter().any(concerns) => return true,
-                        Some(_) => {}
-                        None => return false,
-                    }
-                }
-            };
+            drop(snapshot);
+            let concerned = async { self.changes.next().await.is_some() };
             let goes_on = match settled {
                 true => concerned.await,
                 false => timeout(&*clock, RETRY_INTERVAL, concerned).await.unwrap_or(true),

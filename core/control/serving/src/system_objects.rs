@@ -39,19 +39,12 @@ pub(crate) struct SystemObjects {
 
 impl SystemObjects {
     /// Keeps the objects in place until the cache is gone.
-    pub(crate) async fn keep(&self, objects: &Objects, mut changes: Changes) {
+    pub(crate) async fn keep(&self, objects: &Objects, changes: Changes) {
+        let mut changes = changes.only_if(concerns);
         let clock = &*objects.seams().clock;
         loop {
-            let snapshot = changes.seen().clone();
-            let written = self.write(objects, &snapshot).await;
-            let concerned = async {
-                while let Some(update) = changes.next().await {
-                    if update.changes.iter().any(concerns) {
-                        return true;
-                    }
-                }
-                false
-            };
+            let written = self.write(objects, &changes.catch_up()).await;
+            let concerned = async { changes.next().await.is_some() };
             let goes_on = match written {
                 Ok(_) => concerned.await,
                 Err(error) => {

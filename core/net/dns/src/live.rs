@@ -66,7 +66,8 @@ impl Shared {
         Arc::new(Self { zone: RwLock::new(zone), generation: AtomicU64::new(0) })
     }
 
-    async fn follow(self: Arc<Self>, mut changes: Changes) {
+    async fn follow(self: Arc<Self>, changes: Changes) {
+        let mut changes = changes.only_if(|change| Zone::depends_on(&change.kind));
         while let Some(update) = changes.next().await {
             if update.changes.iter().any(|change| Zone::depends_on(&change.kind)) {
                 self.change(|zone| {

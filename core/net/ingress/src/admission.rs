@@ -7,7 +7,9 @@ use crate::routes::host_patterns;
 use quorate_kinds::gate::Tenant;
 use quorate_kinds::{Ingress, Namespace};
 use quorate_macros::async_impl;
-use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
+use quorate_resources::{
+    Admission, AdmissionRule, Claims, Error, Kind, Object, Objects, Operation,
+};
 use quorate_types::{ObjectKey, Selector};
 use std::collections::BTreeSet;
 
@@ -23,6 +25,10 @@ pub struct IngressAdmission;
 impl Admission for IngressAdmission {
     fn name(&self) -> &'static str {
         "IngressAdmission"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Create("Ingress"), AdmissionRule::Update("Ingress")])
     }
 
     async fn admit(

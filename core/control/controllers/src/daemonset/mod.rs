@@ -73,7 +73,8 @@ impl Reconciler for DaemonSets {
                 let sets = of_pod(snapshot, change);
                 by_pods.add(&sets, &places(change));
                 sets
-            }),
+            })
+            .only_if(owned::may_concern(DaemonSet::group_kind())),
             Watch::map(nodes::kind(), move |snapshot, change| {
                 let sets = of_node(snapshot, change);
                 by_nodes.add(&sets, [&change.key.name]);

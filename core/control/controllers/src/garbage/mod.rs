@@ -36,7 +36,10 @@ impl Reconciler for GarbageCollector {
     }
 
     fn watches(&self) -> Vec<Watch> {
-        vec![Watch::any(concerned)]
+        vec![Watch::any(concerned).only_if(|_, change| {
+            change.new.as_ref().is_none_or(|new| new.metadata.is_deleting())
+                || change.versions().any(|it| references(it).next().is_some())
+        })]
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {

@@ -4,7 +4,7 @@
 use super::replicas;
 use quorate_kinds::idling::{ANNOTATION, PREVIOUS_REPLICAS};
 use quorate_macros::async_impl;
-use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
+use quorate_resources::{Admission, AdmissionRule, Claims, Error, Object, Objects, Operation};
 use quorate_seams::bug;
 
 /// The admission plugin.
@@ -15,6 +15,10 @@ pub(crate) struct IdlingState;
 impl Admission for IdlingState {
     fn name(&self) -> &'static str {
         "IdlingState"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Update("Service"), AdmissionRule::Update("Deployment")])
     }
 
     async fn admit(

@@ -6,7 +6,9 @@ use crate::admission::{default_class, local_read};
 use crate::objects::edit;
 use quorate_kinds::{Ingress, IngressClass};
 use quorate_macros::async_impl;
-use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
+use quorate_resources::{
+    Admission, AdmissionRule, Claims, Error, Kind, Object, Objects, Operation,
+};
 use serde_json::json;
 
 /// The annotation of the default class.
@@ -22,6 +24,10 @@ pub struct DefaultIngressClass;
 impl Admission for DefaultIngressClass {
     fn name(&self) -> &'static str {
         "DefaultIngressClass"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Create("Ingress")])
     }
 
     async fn admit(

@@ -70,7 +70,12 @@ impl Reconciler for Jobs {
             outdated.add(&jobs, [&change.key.name]);
             jobs
         };
-        vec![Watch::own(Job::group_kind()), Watch::map(GroupKind::new("", "Pod"), of_pod)]
+        let may_concern = owned::may_concern(Job::group_kind());
+        vec![
+            Watch::own(Job::group_kind()),
+            Watch::map(GroupKind::new("", "Pod"), of_pod)
+                .only_if(move |all, change| may_concern(all, change) || named(change).is_some()),
+        ]
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {

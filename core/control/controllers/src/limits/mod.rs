@@ -7,7 +7,9 @@ use crate::admission::local_read;
 use crate::objects::amounts::{Amounts, read};
 use quorate_kinds::LimitRange;
 use quorate_macros::async_impl;
-use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
+use quorate_resources::{
+    Admission, AdmissionRule, Claims, Error, Kind, Object, Objects, Operation,
+};
 use quorate_types::GroupKind;
 use quorate_types::limits::MAX_OBJECT_BYTES;
 use serde_json::{Value, json};
@@ -46,6 +48,15 @@ impl Limit {
 impl Admission for Limits {
     fn name(&self) -> &'static str {
         "LimitRanger"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![
+            AdmissionRule::Create("Pod"),
+            AdmissionRule::Update("Pod"),
+            AdmissionRule::Create("PersistentVolumeClaim"),
+            AdmissionRule::Update("PersistentVolumeClaim"),
+        ])
     }
 
     async fn admit(

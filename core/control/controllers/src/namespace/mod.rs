@@ -36,7 +36,16 @@ impl Reconciler for Namespaces {
     }
 
     fn watches(&self) -> Vec<Watch> {
-        vec![Watch::own(namespaces::kind()), Watch::any(waiting)]
+        vec![
+            Watch::own(namespaces::kind()),
+            Watch::any(waiting).only_if(|snapshot, change| {
+                change
+                    .key
+                    .namespace
+                    .as_ref()
+                    .is_some_and(|name| namespaces::is_terminating(snapshot, name))
+            }),
+        ]
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {

@@ -4,7 +4,7 @@ use super::NodeLifecycleOptions;
 use super::taints::{NOT_READY, UNREACHABLE};
 use crate::objects::edit;
 use quorate_macros::async_impl;
-use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
+use quorate_resources::{Admission, AdmissionRule, Claims, Error, Object, Objects, Operation};
 use serde_json::{Value, json};
 
 /// The admission plugin that lets pods tolerate a node that is not ready or unreachable for
@@ -27,6 +27,10 @@ impl DefaultTolerationSeconds {
 impl Admission for DefaultTolerationSeconds {
     fn name(&self) -> &'static str {
         "DefaultTolerationSeconds"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Create("Pod"), AdmissionRule::Update("Pod")])
     }
 
     async fn admit(

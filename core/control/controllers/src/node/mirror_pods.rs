@@ -4,7 +4,7 @@ use crate::admission::local_read;
 use crate::objects::{namespaces, pods};
 use quorate_kinds::gate::Tenant;
 use quorate_macros::async_impl;
-use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
+use quorate_resources::{Admission, AdmissionRule, Claims, Error, Object, Objects, Operation};
 use quorate_types::ObjectKey;
 
 /// In a namespace that enforces a Pod Security Standard, admits only the mirror pods of nodes and administrators.
@@ -15,6 +15,10 @@ pub(crate) struct MirrorPods;
 impl Admission for MirrorPods {
     fn name(&self) -> &'static str {
         "MirrorPods"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Create("Pod")])
     }
 
     async fn admit(

@@ -102,7 +102,8 @@ impl Reconciler for Nodes {
                 let is_open = is_ours && heard() != Some(true);
                 is_open.then(|| ObjectKey::cluster(name)).into_iter().collect()
             }),
-            Watch::map(Pod::group_kind(), node_in_question),
+            Watch::map(Pod::group_kind(), node_in_question)
+                .only_if(|_, change| change.versions().any(|pod| pods::node(pod).is_some())),
         ]
     }
 

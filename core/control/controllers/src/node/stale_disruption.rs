@@ -16,7 +16,6 @@ use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// How long to wait for the deletion.
@@ -38,11 +37,12 @@ impl Reconciler for StaleDisruptions {
 
     fn watches(&self) -> Vec<Watch> {
         self.since.lock().clear();
-        vec![Watch::map(GroupKind::new("", "Pod"), |_, change: &CacheChange| {
-            let waits = |pod: &Option<Arc<Object>>| pod.as_deref().is_some_and(is_threatened);
-            let concerned = waits(&change.old) || waits(&change.new);
-            concerned.then(|| change.key.clone()).into_iter().collect()
-        })]
+        vec![
+            Watch::map(GroupKind::new("", "Pod"), |_, change: &CacheChange| {
+                vec![change.key.clone()]
+            })
+            .only_if(|_, change| change.versions().any(is_threatened)),
+        ]
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
@@ -85,6 +85,7 @@ mod tests {
     use super::*;
     use crate::testing::{World, pod};
     use serde_json::json;
+    use std::sync::Arc;
 
     #[tokio::test]
     async fn a_stale_disruption_target_condition_is_cleared() {

@@ -48,7 +48,8 @@ impl Reconciler for TaintEvictions {
                     since.lock().remove(&change.key);
                 }
                 beside_taint(snapshot, change)
-            }),
+            })
+            .only_if(|_, change| change.versions().any(|pod| pods::node(pod).is_some())),
             Watch::map(nodes::kind(), |snapshot, change| {
                 let before = change.old.as_deref().map(taints::evicting).unwrap_or_default();
                 let after = change.new.as_deref().map(taints::evicting).unwrap_or_default();

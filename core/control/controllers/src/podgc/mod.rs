@@ -47,12 +47,15 @@ impl Reconciler for PodGarbageCollector {
     fn watches(&self) -> Vec<Watch> {
         *self.ended.lock() = EndedPods::default();
         let (ended, threshold) = (Arc::clone(&self.ended), self.threshold);
-        vec![Watch::map(Pod::group_kind(), move |_, change| {
-            let mut ended = ended.lock();
-            ended.note(&change.key, change.new.as_deref());
-            let too_many = ended.len() > threshold;
-            too_many.then(|| ObjectKey::cluster("pods")).into_iter().collect()
-        })]
+        vec![
+            Watch::map(Pod::group_kind(), move |_, change| {
+                let mut ended = ended.lock();
+                ended.note(&change.key, change.new.as_deref());
+                let too_many = ended.len() > threshold;
+                too_many.then(|| ObjectKey::cluster("pods")).into_iter().collect()
+            })
+            .only_if(|_, change| change.versions().any(has_ended)),
+        ]
     }
 
     async fn reconcile(&self, cx: &Context, _: &ObjectKey) -> Result<Next, Error> {

@@ -8,7 +8,9 @@ use crate::objects::edit;
 use quorate_kinds::PriorityClass;
 use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
-use quorate_resources::{Admission, Change, Claims, FieldError, Kind, Object, Objects, Operation};
+use quorate_resources::{
+    Admission, AdmissionRule, Change, Claims, FieldError, Kind, Object, Objects, Operation,
+};
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 
@@ -26,6 +28,10 @@ pub struct Priorities;
 impl Admission for Priorities {
     fn name(&self) -> &'static str {
         "Priority"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Create("Pod")])
     }
 
     async fn admit(

@@ -20,7 +20,8 @@ use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::pod::is_resized;
 use quorate_resources::{
-    Admission, Admitted, Change, Claims, Kind, Object, Objects, Operation, Registry, Selector,
+    Admission, AdmissionRule, Admitted, Change, Claims, Kind, Object, Objects, Operation, Registry,
+    Selector,
 };
 use quorate_types::{ObjectKey, Quantity};
 use scope::has_deadline;
@@ -38,6 +39,10 @@ pub struct Quotas;
 impl Admission for Quotas {
     fn name(&self) -> &'static str {
         "ResourceQuota"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Transaction])
     }
 
     async fn admit(
@@ -212,7 +217,12 @@ impl Reconciler for Usage {
             }
             quotas
         };
-        vec![Watch::own(ResourceQuota::group_kind()), Watch::any(of_object)]
+        let kind = ResourceQuota::group_kind();
+        let has_quota = move |snapshot: &Snapshot, change: &CacheChange| {
+            let namespace = change.key.namespace.as_ref().filter(|_| snapshot.has_any(&kind));
+            namespace.is_some_and(|name| snapshot.keys_in(&kind, name).next().is_some())
+        };
+        vec![Watch::own(ResourceQuota::group_kind()), Watch::any(of_object).only_if(has_quota)]
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {

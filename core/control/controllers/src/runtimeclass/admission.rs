@@ -11,7 +11,8 @@ use quorate_macros::async_impl;
 use quorate_resources::pod::security::PodView;
 use quorate_resources::pod::{RUNTIME_CLASS_ANNOTATION as ANNOTATION, quantity};
 use quorate_resources::{
-    Admission, Claims, Error, Kind, Object, Objects, Operation, PageRequest, decode_stored,
+    Admission, AdmissionRule, Claims, Error, Kind, Object, Objects, Operation, PageRequest,
+    decode_stored,
 };
 use quorate_store::{Consistency, KeyValue};
 use quorate_types::{ObjectKey, Quantity};
@@ -30,6 +31,10 @@ pub(crate) struct PodRuntimeClass;
 impl Admission for PodRuntimeClass {
     fn name(&self) -> &'static str {
         "RuntimeClass"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Create("Pod"), AdmissionRule::Update("Pod")])
     }
 
     async fn admit(

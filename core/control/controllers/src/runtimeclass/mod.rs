@@ -52,9 +52,7 @@ impl Reconciler for DefaultRuntimeClass {
             Watch::map(RuntimeClass::group_kind(), |_, _| {
                 [NODES, PODS].map(ObjectKey::cluster).into()
             }),
-            Watch::map(Pod::group_kind(), move |snapshot, change| {
-                keys(PODS, is_late(snapshot, change))
-            }),
+            Watch::map(Pod::group_kind(), move |_, _| keys(PODS, true)).only_if(is_late),
         ]
     }
 

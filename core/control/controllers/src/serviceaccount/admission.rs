@@ -7,7 +7,9 @@ use crate::legacy::AgentVersions;
 use crate::objects::{canonical, edit, field, pods};
 use quorate_kinds::{ConfigMap, Pod, ServiceAccount};
 use quorate_macros::async_impl;
-use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
+use quorate_resources::{
+    Admission, AdmissionRule, Claims, Error, Kind, Object, Objects, Operation,
+};
 use quorate_types::ObjectKey;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -28,6 +30,10 @@ pub struct PodAccounts;
 impl Admission for PodAccounts {
     fn name(&self) -> &'static str {
         "ServiceAccount"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Create("Pod")])
     }
 
     async fn admit(
@@ -55,6 +61,10 @@ pub(crate) struct ServiceAccountAdmission {
 impl Admission for ServiceAccountAdmission {
     fn name(&self) -> &'static str {
         "ServiceAccount"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Create("Pod")])
     }
 
     async fn admit(

@@ -6,7 +6,9 @@ use crate::admission::local_read;
 use crate::objects::{edit, field};
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, StorageClass, storage_class};
 use quorate_macros::async_impl;
-use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
+use quorate_resources::{
+    Admission, AdmissionRule, Claims, Error, Kind, Object, Objects, Operation,
+};
 use quorate_types::{ObjectKey, Quantity};
 use serde_json::json;
 
@@ -23,6 +25,10 @@ pub struct DefaultStorageClass;
 impl Admission for DefaultStorageClass {
     fn name(&self) -> &'static str {
         "DefaultStorageClass"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Create("PersistentVolumeClaim")])
     }
 
     async fn admit(
@@ -51,6 +57,13 @@ pub struct StorageObjectInUseProtection;
 impl Admission for StorageObjectInUseProtection {
     fn name(&self) -> &'static str {
         "StorageObjectInUseProtection"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![
+            AdmissionRule::Create("PersistentVolumeClaim"),
+            AdmissionRule::Create("PersistentVolume"),
+        ])
     }
 
     async fn admit(
@@ -83,6 +96,10 @@ pub struct PersistentVolumeClaimResize;
 impl Admission for PersistentVolumeClaimResize {
     fn name(&self) -> &'static str {
         "PersistentVolumeClaimResize"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![AdmissionRule::Update("PersistentVolumeClaim")])
     }
 
     async fn admit(

@@ -39,7 +39,8 @@ impl Reconciler for AttachDetach {
         vec![
             Watch::map(Pod::group_kind(), |all, change| {
                 versions(change).flat_map(|pod| of_pod(all, pod)).collect()
-            }),
+            })
+            .only_with(PersistentVolumeClaim::group_kind()),
             Watch::map(PersistentVolume::group_kind(), |all, change| {
                 wanting(all, &change.key.name)
             }),

@@ -25,10 +25,11 @@ impl Reconciler for EphemeralVolumes {
     }
 
     fn watches(&self) -> Vec<Watch> {
-        let of_pod = Watch::map(Pod::group_kind(), |_, change| {
-            let pod = change.new.as_deref().filter(|pod| ephemeral_claims(pod).next().is_some());
-            pod.map(Object::key).into_iter().collect()
-        });
+        let of_pod = Watch::map(Pod::group_kind(), |_, change| vec![change.key.clone()]).only_if(
+            |_, change| {
+                change.new.as_deref().is_some_and(|pod| ephemeral_claims(pod).next().is_some())
+            },
+        );
         let of_claim = Watch::map(PersistentVolumeClaim::group_kind(), |snapshot, change| {
             let gone = change.old.as_deref().filter(|_| change.new.is_none());
             let users = gone.into_iter().flat_map(|claim| users::of(snapshot, claim));

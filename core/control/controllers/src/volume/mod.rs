@@ -75,7 +75,8 @@ impl Reconciler for Volumes {
                 let mut claims = users::touched(snapshot, change);
                 claims.retain(|key| claim_at(snapshot, key).is_some_and(|claim| is_open(&claim)));
                 claims
-            }),
+            })
+            .only_with(PersistentVolumeClaim::group_kind()),
         ]
     }
 

@@ -31,7 +31,8 @@ impl Reconciler for Protection {
                 None => users::touched(snapshot, change),
                 Some(pod) if is_shut_down(pod) => users::claims(pod),
                 Some(_) => Vec::new(),
-            });
+            })
+            .only_with(PersistentVolumeClaim::group_kind());
         vec![Watch::own(claims), Watch::own(PersistentVolume::group_kind()), of_pod]
     }
 

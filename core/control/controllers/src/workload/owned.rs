@@ -6,7 +6,7 @@ use crate::workload::outdated::Outdated;
 use quorate_kinds::{LabelSelector, Pod};
 use quorate_reconcile::{CacheChange, Snapshot, Watch, index};
 use quorate_resources::{Change, Kind, Object, Typed};
-use quorate_types::{ObjectKey, Requirement, Selector};
+use quorate_types::{GroupKind, ObjectKey, Requirement, Selector};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -117,7 +117,16 @@ pub(crate) fn pod_watches(
         outdated.add(&all, [&change.key.name]);
         all
     };
-    [Watch::map(Pod::group_kind(), of_pod), nodes]
+    let group = if kind == "ReplicationController" { "" } else { "apps" };
+    [Watch::map(Pod::group_kind(), of_pod).only_if(may_concern(GroupKind::new(group, kind))), nodes]
+}
+
+/// A pod concerns a kind of workload only if there are any, or its controller was one.
+pub(crate) fn may_concern(kind: GroupKind) -> impl Fn(&Snapshot, &CacheChange) -> bool {
+    move |snapshot: &Snapshot, change: &CacheChange| {
+        change.versions().filter_map(|pod| pod.metadata.controller()).any(|it| it.kind == kind.kind)
+            || snapshot.has_any(&kind)
+    }
 }
 
 /// The workloads of a kind that a change affects: the object's controllers before and after it, and

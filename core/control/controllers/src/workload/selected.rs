@@ -26,7 +26,7 @@ pub(crate) fn pod_watches<K: Kind>(
         outdated.add(&keys, [&change.key.name]);
         keys
     };
-    [Watch::map(Pod::group_kind(), of_pod), nodes]
+    [Watch::map(Pod::group_kind(), of_pod).only_with(K::group_kind()), nodes]
 }
 
 /// The versions of a changed object with different labels: one, unless its labels have changed.

@@ -73,7 +73,8 @@ fn kind() -> GroupKind {
 }
 
 /// Updates the lines until the cache is gone.
-async fn follow(mut changes: Changes, state: Arc<Mutex<State>>) {
+async fn follow(changes: Changes, state: Arc<Mutex<State>>) {
+    let mut changes = changes.only_if(|change| change.kind.kind == "Node");
     let kind = kind();
     while let Some(update) = changes.next().await {
         for change in update.changes.iter().filter(|change| change.kind == kind) {

@@ -43,6 +43,14 @@ pub(super) async fn service_address(objects: &Objects) -> Result<String, Error> 
 /// Whether a change may affect the published objects.
 pub(super) fn concerns(change: &CacheChange) -> bool {
     let (kind, key) = (&change.kind, &change.key);
+    // Every write passes here.
+    if !matches!(
+        &*kind.kind,
+        "Namespace" | "ServiceAccount" | "Secret" | "Service" | "EndpointSlice"
+    ) && key.name != ROOT_CA_CONFIG_MAP
+    {
+        return false;
+    }
     let here = key.namespace.as_deref() == Some(NAMESPACE);
     if *kind == Namespace::group_kind() {
         return change.old.is_none();

@@ -15,7 +15,7 @@ use futures::future::try_join;
 use quorate_macros::async_impl;
 use quorate_pod_network::ClusterCidrs;
 use quorate_resources::{
-    Admission, Claims, Error, FieldError, FieldReason, Object, Objects, Operation,
+    Admission, AdmissionRule, Claims, Error, FieldError, FieldReason, Object, Objects, Operation,
 };
 use quorate_store::{Compare, Op, RangeRequest, SharedStore, Txn};
 use quorate_types::fnv;
@@ -153,6 +153,10 @@ fn checked(ranges: &ClusterCidrs, service: &Object, wanted: &str) -> Result<Ipv4
 impl Admission for ServiceAddresses {
     fn name(&self) -> &'static str {
         "ServiceAddresses"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(["Service", "ServiceCIDR"].map(AdmissionRule::all).concat())
     }
 
     async fn admit(

@@ -10,7 +10,7 @@ use quorate_kinds::gate::Gate;
 use quorate_macros::async_impl;
 use quorate_pod_network::{ClusterCidrs, Subnet};
 use quorate_resources::{
-    Admission, Claims, Error, GroupKind, Object, ObjectKey, Objects, Operation,
+    Admission, AdmissionRule, Claims, Error, GroupKind, Object, ObjectKey, Objects, Operation,
 };
 use quorate_store::{Compare, Op, RangeRequest};
 use serde_json::{Value, json};
@@ -145,6 +145,15 @@ impl NodeAddresses {
 impl Admission for NodeAddresses {
     fn name(&self) -> &'static str {
         "NodeAddresses"
+    }
+
+    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
+        Some(vec![
+            AdmissionRule::Create("Node"),
+            AdmissionRule::Delete("Node"),
+            AdmissionRule::Update("Namespace"),
+            AdmissionRule::Status("Pod"),
+        ])
     }
 
     async fn admit(

@@ -26,7 +26,7 @@ impl Reconciler for PolicyReporter {
     fn watches(&self) -> Vec<Watch> {
         vec![
             Watch::own(NetworkPolicy::group_kind()),
-            Watch::map(Pod::group_kind(), on_pod),
+            Watch::map(Pod::group_kind(), on_pod).only_with(NetworkPolicy::group_kind()),
             Watch::map(GroupKind::new("", "Node"), on_node),
         ]
     }

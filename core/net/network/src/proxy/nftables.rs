@@ -26,7 +26,7 @@ use crate::{ClusterRange, DeclaredCidrs};
 pub(crate) use desired::DesiredRules;
 use kernel::Kernel;
 use quorate_pod_network::{ClusterCidrs, PodNetwork, ServiceRules};
-use quorate_reconcile::{Cache, Changes};
+use quorate_reconcile::{Cache, Subscription};
 use quorate_seams::spawn_blocking;
 use std::sync::Arc;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -50,10 +50,10 @@ pub(crate) async fn follow(
         (Arc::clone(&shared.seams.clock), shared.dialer.policies.subscribe());
     let mut occupied = shared.listeners.occupied.subscribe();
     let (mut redirects, mut declarations) =
-        (shared.listeners.redirects.subscribe(), cache.changes());
+        (shared.listeners.redirects.subscribe(), cache.changes().only_if(DeclaredCidrs::concerns));
     let (mut kernel, mut desired, mut cleared) =
         (Kernel::new(shared), DesiredRules::default(), None);
-    desired.set_declared(DeclaredCidrs::read(declarations.seen()));
+    desired.set_declared(DeclaredCidrs::read(&declarations.catch_up()));
     let mut ports = desired.set_occupied(&occupied.borrow_and_update());
     loop {
         // In each round, so that no port gets an endpoint ahead of its policies.
@@ -93,7 +93,7 @@ pub(crate) async fn follow(
 }
 
 /// Waits until the declared ranges may have changed; for ever once the cache is gone. Cancel safe.
-async fn next_declared(changes: &mut Changes) -> DeclaredCidrs {
+async fn next_declared(changes: &mut Subscription) -> DeclaredCidrs {
     while let Some(update) = changes.next().await {
         if update.changes.iter().any(DeclaredCidrs::concerns) {
             return DeclaredCidrs::read(&update.snapshot);

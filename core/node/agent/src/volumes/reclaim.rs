@@ -31,7 +31,8 @@ fn kind() -> GroupKind {
 /// Runs until the future is dropped.
 pub(super) async fn reclaim(node: &NodeContext, filling: &Arc<Mutex<()>>) {
     let (clock, name) = (node.seams.clock.clone(), node.options.node_name.clone());
-    let (snapshot, mut changes) = node.cache.wait_for_sync().await.subscribe();
+    let (snapshot, changes) = node.cache.wait_for_sync().await.subscribe();
+    let mut changes = changes.only_if(|change| change.kind.kind == "PersistentVolume");
     let volumes = snapshot.objects(&kind()).filter(|volume| is_due(volume, &name));
     let mut due: BTreeSet<ObjectKey> = volumes.map(|volume| volume.key()).collect();
     drop(snapshot);

@@ -44,7 +44,8 @@ impl Reconciler for LocalProvisioner {
             Watch::own(PersistentVolumeClaim::group_kind()),
             Watch::own(PersistentVolume::group_kind()),
             Watch::map(nodes::kind(), abandoned),
-            Watch::map(GroupKind::new("", "Pod"), used::started),
+            Watch::map(GroupKind::new("", "Pod"), used::started)
+                .only_with(PersistentVolumeClaim::group_kind()),
         ]
     }
 
