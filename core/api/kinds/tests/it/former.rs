@@ -1,8 +1,11 @@
 //! Canonical forms and generations, and objects that earlier versions have stored without them.
 
 use super::{pod, put, set, shop};
-use quorate_resources::{Action, DeleteOptions, FieldReason, Object, Objects};
+use quorate_resources::{
+    Action, Admission, Claims, DeleteOptions, Error, FieldReason, Object, Objects, Operation,
+};
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 fn object(value: Value) -> Object {
     Object::from_value(value).unwrap()
@@ -51,6 +54,47 @@ async fn a_template_in_an_earlier_form_stays_until_it_is_changed() {
     let changed = objects.update(changed).await.unwrap();
     let limits = changed.pointer("/spec/template/spec/containers/0/resources/limits");
     assert_eq!(limits, Some(&json!({ "cpu": "500m", "memory": "1Gi" })));
+}
+
+/// Like a mutating webhook, after whose patch the defaults are set again.
+#[derive(Debug)]
+struct SetsDefaults;
+
+#[quorate_macros::async_impl]
+impl Admission for SetsDefaults {
+    fn name(&self) -> &'static str {
+        "SetsDefaults"
+    }
+
+    async fn admit(
+        &self,
+        objects: &Objects,
+        _: Operation,
+        pod: &mut Object,
+        _: Option<&Object>,
+    ) -> Result<Claims, Error> {
+        objects.registry().require(&pod.group_kind())?.fill(pod);
+        Ok(Claims::default())
+    }
+}
+
+#[tokio::test]
+async fn new_metadata_of_a_pod_is_checked_and_leaves_an_earlier_spec() {
+    for objects in [shop().await, shop().await.with_admission(Arc::new(SetsDefaults))] {
+        let mut given = json!(pod("old"));
+        given["spec"] = deployment()["spec"]["template"]["spec"].take();
+        let mut next = stored(&objects, given.clone()).await;
+        next.metadata.labels.insert("tier".into(), "front".into());
+        let next = objects.update(next).await.unwrap();
+        assert_eq!((&next.body["spec"], next.metadata.generation), (&given["spec"], Some(1)));
+
+        let (mut invalid, mut unknown) = (next.clone(), next);
+        invalid.metadata.labels.insert("a b".into(), String::new());
+        unknown.metadata.other.insert("lables".into(), json!({}));
+        for (pod, reason) in [(invalid, FieldReason::Invalid), (unknown, FieldReason::Unknown)] {
+            assert_eq!(objects.update(pod).await.unwrap_err().causes()[0].reason, reason);
+        }
+    }
 }
 
 #[tokio::test]

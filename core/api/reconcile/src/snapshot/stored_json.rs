@@ -73,6 +73,10 @@ mod tests {
         for (text, stored) in texts.iter().zip(&stored) {
             assert!(stored.is(text.as_bytes()) && !stored.is(b"[]"));
         }
-        assert!(matches!(&stored[0], StoredJson::Event(packed) if packed.len() < usual.len() / 3));
+        let [StoredJson::Event(first), StoredJson::Event(second), ..] = &stored else {
+            panic!("{stored:?}")
+        };
+        assert!(first.len() < usual.len() / 3);
+        assert_eq!(first.as_ptr_range().end, second.as_ptr(), "they share a block");
     }
 }
