@@ -6,7 +6,7 @@
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 
 use quorate::Cluster;
-use quorate::store::{RangeRequest, Txn};
+use quorate::store::{Certainty, RangeRequest, Txn};
 use std::error::Error;
 
 #[tokio::main]
@@ -21,8 +21,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
     cluster.kill_member(leader).await?;
     println!("killed the leader");
 
-    // The store waits for the next leader. If the outcome of this write were unknown, it would return an error.
-    store.txn(Txn::put("/key/after", "after")).await?;
+    // The store waits for the next leader. But a write may still go to the dead one, and then its outcome is unknown.
+    // Only the application knows whether it may be repeated, as this one may.
+    while let Err(error) = store.txn(Txn::put("/key/after", "after")).await {
+        if error.certainty() != Certainty::Unknown {
+            return Err(error.into());
+        }
+    }
     let found = store.range(RangeRequest::prefix("/key/")).await?;
     println!("{} keys, led by another member: {}", found.count, cluster.leader() != Some(leader));
 
