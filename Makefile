@@ -183,10 +183,10 @@ bench: prepare
 	$(CARGO) build $(BENCHES) --bins
 	@$(CARGO_TARGET_DIR)/release/quorate-bench $(or $(BENCH),--help)
 
-# The programs of `make dist`.
+# The programs of `make install`; with PGO=1 those of `make dist`.
 bench-peers: prepare
-	$(CARGO) build $(RELEASE)
-	@BIN=$(CARGO_TARGET_DIR)/release benches/peers/run $(PEERS)
+	$(if $(filter 1,$(PGO)),scripts/pgo,$(CARGO) build) $(RELEASE) --package in-process
+	@BIN=$(CARGO_TARGET_DIR)/$(if $(filter 1,$(PGO)),pgo/programs,release) benches/peers/run $(PEERS)
 
 bench-executors: prepare
 	$(CARGO) build $(RELEASE)
