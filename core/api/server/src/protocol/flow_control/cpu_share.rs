@@ -2,7 +2,8 @@
 //! many one user sends.
 //!
 //! It wraps the handling of a request and the production of its response. Both take a permit for each
-//! poll, except for the one after a watch event, and are polled only if something has [woken](crate::protocol::flow_control::wakeups) them.
+//! poll, except for the one after a watch event. A streamed response, and a request that has had to wait for a permit,
+//! are polled only if something has [woken](crate::protocol::flow_control::wakeups) them.
 //!
 //! Invariants: a permit is held only during a poll, never while a request waits for something; users do not wait for
 //! each other here.
