@@ -185,8 +185,13 @@ bench: prepare
 
 # The programs of `make install`; with PGO=1 those of `make dist`.
 bench-peers: prepare
-	$(if $(filter 1,$(PGO)),scripts/pgo,$(CARGO) build) $(RELEASE) --package in-process
-	@BIN=$(CARGO_TARGET_DIR)/$(if $(filter 1,$(PGO)),pgo/programs,release) benches/peers/run $(PEERS)
+ifeq ($(PGO),1)
+	scripts/pgo $(filter-out --bins,$(RELEASE)) --package in-process $(addprefix --bin=,$(filter-out mini-kube,$(PROGRAMS)) in-process)
+	@BIN=$(CARGO_TARGET_DIR)/pgo/programs benches/peers/run $(PEERS)
+else
+	$(CARGO) build $(RELEASE) --package in-process
+	@BIN=$(CARGO_TARGET_DIR)/release benches/peers/run $(PEERS)
+endif
 
 bench-executors: prepare
 	$(CARGO) build $(RELEASE)
