@@ -199,12 +199,16 @@ impl Follower {
     }
 
     /// Runs until the cache is dropped.
-    async fn run(mut self, cache: Weak<Cache>, mut changes: Changes) {
+    async fn run(mut self, cache: Weak<Cache>, changes: Changes) {
+        let mut changes = changes.only_if(|change| {
+            let kinds = ["Secret", "Node", "Service", "EndpointSlice", "Ingress", "IngressClass"];
+            kinds.contains(&change.kind.kind.as_str()) || ProxyGate::concerns(change)
+        });
         let clock = Arc::clone(&self.server.seams.clock);
         let (mut listening, mut policies) = (self.listening.subscribe(), self.policies.subscribe());
         let mut concerns = Affected { rules: true, ..Affected::default() };
         loop {
-            let snapshot = changes.seen().clone();
+            let snapshot = changes.seen();
             if concerns.rules {
                 self.read(&snapshot, &cache);
             } else if concerns.gate {
@@ -214,6 +218,7 @@ impl Follower {
                 let pods = self.refresh(&snapshot);
                 self.server.workers.keep(&pods);
             }
+            drop(snapshot);
             self.report_problems();
             let written = self.write_statuses().await;
             concerns = Affected::default();

@@ -27,7 +27,7 @@ use futures::FutureExt;
 use listeners::{Listeners, Port};
 use machine_ports::MachinePorts;
 use nftables::TableUpdate;
-use quorate_reconcile::{Cache, Changes, EventRecorder, EventType};
+use quorate_reconcile::{Cache, EventRecorder, EventType, Subscription};
 use quorate_resources::{Object, Objects};
 use quorate_seams::{Seams, Task, TaskSet, spawn, timeout};
 use refusals::{Cause, Refusals, report};
@@ -171,7 +171,8 @@ impl Proxy {
     fn run(mode: ProxyMode, cache: Arc<Cache>, policies: Arc<Cache>, shared: Shared) -> Self {
         let shared = Arc::new(shared);
         let _ports = spawn(machine_ports::follow(Arc::clone(&shared)));
-        let (declared, namespaces) = (Arc::clone(&policies), policies.changes());
+        let (declared, namespaces) =
+            (Arc::clone(&policies), policies.changes().only_if(Tenants::concerns));
         let mut policies = PolicyWatch::new(policies, Arc::clone(&shared.seams.clock));
         // Before any connection is accepted.
         shared.dialer.set_policies(policies.table());
@@ -344,16 +345,18 @@ struct Served {
 /// listener.
 async fn follow(
     cache: Arc<Cache>,
-    mut namespaces: Changes,
+    mut namespaces: Subscription,
     shared: Arc<Shared>,
     kernel: UnboundedSender<TableUpdate>,
 ) {
     let connections = Arc::new(TaskSet::new());
     let mut served: BTreeMap<Frontend, Served> = BTreeMap::new();
-    let (snapshot, mut changes) = cache.subscribe();
+    let mut changes = cache.changes().only_if(|_| true);
+    let snapshot = changes.seen();
     let (mut table, mut changed) =
-        LiveTable::read(&snapshot, Tenants::read(namespaces.seen()), is_local);
+        LiveTable::read(&snapshot, Tenants::read(&namespaces.seen()), is_local);
     let mut is_whole = is_listed(&snapshot);
+    drop(snapshot);
     // If the last kind to be listed has no objects, no change announces that the listing is
     // complete.
     let clock = Arc::clone(&shared.seams.clock);
@@ -386,6 +389,10 @@ async fn follow(
         // An error means that the receiver has ended, with the proxy or because it needs no more
         // updates.
         let _ = kernel.send(TableUpdate { changed, is_whole });
+        // Until then, any change may be the one that completes the listing.
+        if is_whole {
+            changes.select(|_, change| LiveTable::concerns(change));
+        }
         changed = loop {
             for (service, omission) in table.take_omissions() {
                 shared.refusals.record(Cause::Omitted(service, omission));
@@ -395,14 +402,14 @@ async fn follow(
                     Some(update) => table.update(&update.snapshot, &update.changes),
                     None => return std::future::pending().await,
                 },
-                tenants = next_tenants(&mut namespaces) => table.set_tenants(changes.seen(), tenants),
+                tenants = next_tenants(&mut namespaces) => table.set_tenants(&changes.seen(), tenants),
                 revision = &mut listing => {
                     listed = revision;
                     Changed::new()
                 }
                 () = clock.sleep_until(next_check), if table.has_external() => {
                     next_check = clock.now() + EXTERNAL_PERIOD;
-                    table.update_external(changes.seen())
+                    table.update_external(&changes.seen())
                 }
             };
             let was_whole = is_whole;
@@ -415,7 +422,7 @@ async fn follow(
 }
 
 /// Waits until what the namespaces say may have changed; for ever once the cache is gone. Cancel safe.
-async fn next_tenants(changes: &mut Changes) -> Tenants {
+async fn next_tenants(changes: &mut Subscription) -> Tenants {
     while let Some(update) = changes.next().await {
         if update.changes.iter().any(Tenants::concerns) {
             return Tenants::read(&update.snapshot);

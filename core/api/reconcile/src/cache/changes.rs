@@ -39,8 +39,11 @@ impl Changes {
     /// Leaves out later updates in which no change matters. The function runs on the cache's task, and must not panic.
     #[doc(hidden)]
     #[must_use]
-    pub fn only_if(self, matters: fn(&CacheChange) -> bool) -> Subscription {
+    pub fn only_if(
+        self,
+        matters: impl Fn(&CacheChange) -> bool + Send + Sync + 'static,
+    ) -> Subscription {
         self.subscription.select(move |_, change| matters(change));
-        self.subscription
+        self.subscription.after(self.seen)
     }
 }

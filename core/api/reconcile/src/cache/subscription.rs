@@ -1,5 +1,5 @@
 //! The changes that matter to one reader. A cluster has dozens of reconcilers, and most writes concern few of them: the others
-//! are not woken, and hold no snapshot meanwhile.
+//! are not woken, and hold no old snapshot meanwhile.
 
 use super::{CHANGES_CAPACITY, Update};
 use crate::{CacheChange, Snapshot};
@@ -41,6 +41,16 @@ struct State {
     updates: VecDeque<Update>,
     /// The snapshot after which updates were dropped, because there were too many.
     lags_since: Option<Snapshot>,
+    /// See [`Subscription::seen`]. It moves on with the updates that are left out, so it keeps no deleted object alive.
+    seen: Option<Snapshot>,
+}
+
+impl State {
+    fn pass(&mut self, snapshot: &Snapshot) {
+        if let Some(seen) = self.seen.as_mut().filter(|it| it.revision() < snapshot.revision()) {
+            seen.clone_from(snapshot);
+        }
+    }
 }
 
 impl Inbox {
@@ -53,7 +63,13 @@ impl Inbox {
         let mut state = self.state.lock();
         let concern =
             |matters: &Predicate| update.changes.iter().any(|it| matters(&update.snapshot, it));
-        if state.lags_since.is_some() || !state.matters.as_ref().is_none_or(concern) {
+        if state.lags_since.is_some() {
+            return;
+        }
+        if !state.matters.as_ref().is_none_or(concern) {
+            if state.updates.is_empty() {
+                state.pass(&update.snapshot);
+            }
             return;
         }
         if state.updates.len() < CHANGES_CAPACITY {
@@ -73,8 +89,21 @@ impl Subscription {
         Self { inbox: Arc::default(), latest, seen: Revision::NONE }
     }
 
+    /// Keeps track of [`Self::seen`], beginning with this snapshot.
+    pub(super) fn after(self, seen: Snapshot) -> Self {
+        self.inbox.state.lock().seen = Some(seen);
+        self
+    }
+
+    /// A snapshot that has the last update, and none of the later changes that matter.
+    #[must_use]
+    pub fn seen(&self) -> Snapshot {
+        let seen = self.inbox.state.lock().seen.clone();
+        seen.unwrap_or_else(|| self.latest.borrow().clone())
+    }
+
     /// From now on, only these changes matter.
-    pub(crate) fn select(
+    pub fn select(
         &self,
         matters: impl Fn(&Snapshot, &CacheChange) -> bool + Send + Sync + 'static,
     ) {
@@ -101,6 +130,7 @@ impl Subscription {
     pub(crate) fn skip_to(&mut self, snapshot: &Snapshot) {
         self.seen = self.seen.max(snapshot.revision());
         let mut state = self.inbox.state.lock();
+        state.pass(snapshot);
         state.updates.retain(|update| update.snapshot.revision() > self.seen);
         if state.lags_since.as_ref().is_some_and(|since| since.revision() < snapshot.revision()) {
             state.lags_since = Some(snapshot.clone());
@@ -130,10 +160,12 @@ impl Subscription {
     fn take(&self) -> Option<Update> {
         let mut state = self.inbox.state.lock();
         if let Some(update) = state.updates.pop_front() {
+            state.pass(&update.snapshot);
             return Some(update);
         }
         // A snapshot is published before its update, so this one has all that were dropped.
         let (since, snapshot) = (state.lags_since.take()?, self.latest.borrow().clone());
+        state.pass(&snapshot);
         drop(state);
         Some(Update { changes: since.changes_to(&snapshot).into(), snapshot })
     }
@@ -197,6 +229,19 @@ mod tests {
         }
         assert_eq!(received(&mut owned), [["b"], ["b"]], "adopted, then released");
         assert_eq!(received(&mut with), [["c"]]);
+    }
+
+    #[test]
+    fn the_seen_snapshot_moves_on_until_a_change_matters() {
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
+        let mut named = cache.changes().only_if(|change| change.key.name == "b");
+        ["a", "b", "c"].iter().for_each(|name| feeder.put(parent(name, 1)));
+        let count = |named: &Subscription| named.seen().objects(&parent_kind()).count();
+        assert_eq!(count(&named), 1);
+        assert_eq!(received(&mut named), [["b"]]);
+        assert_eq!(count(&named), 2);
+        feeder.put(parent("d", 1));
+        assert_eq!(count(&named), 4);
     }
 
     #[test]

@@ -21,6 +21,7 @@ mod pack;
 mod page;
 mod patch;
 mod plan;
+mod pod_update;
 mod position;
 mod prepare;
 mod read;

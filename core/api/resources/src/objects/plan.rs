@@ -3,7 +3,7 @@
 //! There are two steps, with admission in between: `create`, `update`, `status` and [`remove::delete`] build
 //! the new object; [`finish`] validates it and decides what is written.
 
-use super::{former, generation, remove};
+use super::{former, generation, pod_update, remove};
 use crate::codec::{self, Codec};
 use crate::{
     Error, FieldError, FieldReason, KindInfo, Metadata, Object, Operation, Uid, canonical, field,
@@ -44,7 +44,7 @@ pub(super) struct PlannedChange<'i> {
     pub(super) pinned: bool,
     /// Whether the name was generated, so that another name is tried if it exists.
     pub(super) generated: bool,
-    /// Whether the body was taken over from the stored object, in the form that it has there.
+    /// Whether the body, but for a pod's node, was taken over from the stored object, in the form that it has there.
     pub(super) keeps_body: bool,
 }
 
@@ -157,7 +157,8 @@ pub(super) fn update<'i>(
     if info.status {
         set_status(&mut object.body, old.body.get("status"));
     }
-    if is_metadata_of_pod(info, &mut object, &old) {
+    drop_transient(&mut object);
+    if pod_update::is_complete(info, &mut object, &old) {
         let planned = PlannedChange::new(info, Some(Operation::Update), Some(old), object, pinned);
         return Ok(PlannedChange { keeps_body: true, ..planned });
     }
@@ -165,13 +166,12 @@ pub(super) fn update<'i>(
     if object.body == old.body && is_refused() {
         // Labels and finalizers can be changed, so that the object can be deleted.
         object.api_version.clone_from(&old.api_version);
-        drop_transient(&mut object);
     } else {
         object = info.to_own_version(object, None)?;
         complete_after(info, &mut object, Some(&old))?;
         codec::refuse_ignored(info, &object, Some(&old))?;
     }
-    // Bindings are the most frequent updates, and nothing runs yet that a new form could disturb.
+    // Nothing runs yet that a new form could disturb.
     let is_binding = given_old && generation::is_binding(&object, &old);
     // The new body has today's form, and the metadata of a pod has no defaults.
     let is_current = object.kind == "Pod" && object.body == old.body;
@@ -182,19 +182,6 @@ pub(super) fn update<'i>(
         };
     let planned = PlannedChange::new(info, Some(Operation::Update), Some(old), object, pinned);
     Ok(PlannedChange { stored, ..planned })
-}
-
-/// Whether only the metadata of a pod changes, and is well-formed. No default of an existing pod depends on it, so the
-/// body, which was checked when it was stored, needs no second look.
-fn is_metadata_of_pod(info: &KindInfo, object: &mut Object, old: &Object) -> bool {
-    if info.kind != "Pod" || canonical::message(info, object).is_none() || object.body != old.body {
-        return false;
-    }
-    drop_transient(object);
-    let body = std::mem::take(&mut object.body);
-    let is_fine = (info.check)(object).is_ok();
-    object.body = body;
-    is_fine
 }
 
 pub(super) fn status<'i>(
@@ -374,7 +361,9 @@ fn read(info: &KindInfo, object: &mut Object, old: Option<&Object>) -> Option<Fi
 
 /// Validates the object and decides what is written.
 pub(super) fn finish(step: &mut PlannedChange<'_>) -> Result<Effect, Error> {
-    if let Some(old) = step.old.as_ref().filter(|old| step.keeps_body && old.body != step.next.body)
+    if let Some(old) = &step.old
+        && step.keeps_body
+        && !pod_update::keeps_body(&step.next, old)
     {
         // Admission has changed the body after all.
         step.keeps_body = false;

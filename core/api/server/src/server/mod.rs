@@ -15,7 +15,7 @@ use crate::handlers::streams::UpgradeSpawner;
 use crate::metrics::LongRunning;
 use crate::protocol::flow_control::{Client, ConnectionTable};
 use crate::protocol::leader::{Leader, LeaderMonitor, RequiresLeader};
-use crate::protocol::response::body_error::abort_on_error;
+use crate::protocol::response::body_error::into_sent;
 use crate::protocol::response::{Reply, SentBody, Streamed};
 use crate::protocol::subprotocol_token::read_token;
 use browser::Connection;
@@ -423,7 +423,7 @@ async fn answer(
     // The user may be known by now.
     let client = reply.extensions_mut().remove::<Client>().unwrap_or_else(|| client.clone());
     permit.touch(&client);
-    let reply = abort_on_error(reply.map(|body| client.sent(body, reserves)));
+    let reply = into_sent(reply.map(|body| client.sent(body, reserves)));
     Ok(reply.map(|body| match lasts && !body.is_end_stream() {
         true => until_aborted(body, signals.clone(), requires_leader),
         false => body,

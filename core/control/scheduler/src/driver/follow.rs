@@ -10,12 +10,25 @@ use crate::model::state::{bound_node, has_ended, text};
 use crate::planner::FitError;
 use crate::queue::Order;
 use crate::set_aside::working_on;
-use quorate_reconcile::Update;
+use quorate_reconcile::{CacheChange, Update};
 use quorate_resources::{Object, timestamp};
 use quorate_seams::bug;
 use quorate_types::ObjectKey;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// Whether a change matters to a scheduler whose profiles have these names.
+pub(super) fn concerns(change: &CacheChange, profiles: &[String]) -> bool {
+    let is_own = |pod: &Object| profiles.iter().any(|name| name == scheduler_name(pod));
+    match change.kind.kind.as_str() {
+        "Pod" => change.versions().any(|pod| bound_node(pod).is_some() || is_own(pod)),
+        kind => kind == "RuntimeClass" || Cluster::follows(&change.kind),
+    }
+}
+
+fn scheduler_name(pod: &Object) -> &str {
+    text(pod, "spec", "schedulerName").unwrap_or("default-scheduler")
+}
 
 impl SchedulerState {
     /// Applies an update of the cache to the scheduler's state.
@@ -104,7 +117,7 @@ impl SchedulerState {
         if object.metadata.is_deleting() {
             return self.leave(key);
         }
-        let name = text(&object, "spec", "schedulerName").unwrap_or("default-scheduler");
+        let name = scheduler_name(&object);
         let mut lanes = self.lanes.iter_mut();
         let lane = lanes.find(|lane| lane.planner.profile.name() == name)?;
         let again = self.last_decoded.as_ref().and_then(|last| last.again(&object));

@@ -133,7 +133,9 @@ impl Scheduler {
     /// Works on one model of the cluster for as long as that is known to be correct.
     async fn session(&self, events: &EventRecorder, aside: SetAside) -> Session {
         let clock = self.objects.seams().clock.clone();
-        let (snapshot, mut changes) = self.cache.subscribe();
+        let (snapshot, changes) = self.cache.subscribe();
+        let names: Vec<String> = self.profiles.iter().map(|it| it.name().to_owned()).collect();
+        let mut changes = changes.only_if(move |change| follow::concerns(change, &names));
         let mut state =
             SchedulerState::new(snapshot, &self.profiles, self.batch, clock.clone(), aside).await;
         let (mut writes, mut stalls_at) = (FuturesUnordered::new(), Monotonic::default());

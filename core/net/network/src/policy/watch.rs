@@ -1,7 +1,7 @@
 //! Watches the policies in a cache.
 
 use super::PolicyTable;
-use quorate_reconcile::{Cache, Changes};
+use quorate_reconcile::{Cache, Subscription};
 use quorate_seams::SharedClock;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ const DEBOUNCE: Duration = Duration::from_millis(20);
 pub struct PolicyWatch {
     cache: Arc<Cache>,
     clock: SharedClock,
-    changes: Changes,
+    changes: Subscription,
     table: Arc<PolicyTable>,
     /// Whether something has changed since the table was read.
     due: bool,
@@ -24,8 +24,7 @@ impl PolicyWatch {
     /// Reads the table.
     #[must_use]
     pub fn new(cache: Arc<Cache>, clock: SharedClock) -> Self {
-        let (snapshot, changes) = cache.subscribe();
-        let table = Arc::new(PolicyTable::read(&snapshot));
+        let (table, changes) = read(&cache, None);
         Self { cache, clock, changes, table, due: false }
     }
 
@@ -46,13 +45,20 @@ impl PolicyWatch {
                 self.due = update.changes.iter().any(|change| self.table.concerns(change));
             }
             self.clock.sleep(DEBOUNCE).await;
-            let (snapshot, changes) = self.cache.subscribe();
-            let table = PolicyTable::read(&snapshot);
+            let (table, changes) = read(&self.cache, Some(&self.table));
             (self.changes, self.due) = (changes, false);
-            if table != *self.table {
-                self.table = Arc::new(table);
+            if !Arc::ptr_eq(&table, &self.table) {
+                self.table = table;
                 return;
             }
         }
     }
+}
+
+/// The current table, which is the former one if they are equal, and the later changes that concern it.
+fn read(cache: &Cache, former: Option<&Arc<PolicyTable>>) -> (Arc<PolicyTable>, Subscription) {
+    let (snapshot, changes) = cache.subscribe();
+    let table = Arc::new(PolicyTable::read(&snapshot));
+    let table = former.filter(|former| **former == table).cloned().unwrap_or(table);
+    (Arc::clone(&table), changes.only_if(move |change| table.concerns(change)))
 }

@@ -103,6 +103,14 @@ impl LiveTable {
         first.map(|(_, claim)| &claim.backing)
     }
 
+    /// Whether [`Self::update`] has any use for a change.
+    pub(crate) fn concerns(change: &CacheChange) -> bool {
+        match change.kind.kind.as_str() {
+            "Pod" => change.versions().any(|pod| pod.pointer("/status/podIP").is_some()),
+            kind => matches!(kind, "Service" | "EndpointSlice" | "Node"),
+        }
+    }
+
     /// Applies the changes that led to this snapshot.
     pub(crate) fn update(&mut self, snapshot: &Snapshot, changes: &[CacheChange]) -> Changed {
         let (mut concerned, mut all, mut services) = (BTreeSet::new(), false, false);

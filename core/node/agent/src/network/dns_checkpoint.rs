@@ -35,7 +35,8 @@ pub(super) async fn load(node: &NodeContext) -> Option<Zone> {
 pub(crate) async fn keep(node: &NodeContext) {
     let (cache, mut has_failed) = (node.cache.wait_for_sync().await, false);
     loop {
-        let (snapshot, mut changes) = cache.subscribe();
+        let (snapshot, changes) = cache.subscribe();
+        let mut changes = changes.only_if(|change| Zone::depends_on(&change.kind));
         let (disk, path) = (Arc::clone(&node.seams.disk), node.options.dir.join(FILE));
         let written = spawn_blocking(move || write(&*disk, &path, &snapshot)).await;
         let error = written.and_then(Result::err);
@@ -44,10 +45,8 @@ pub(crate) async fn keep(node: &NodeContext) {
         }
         has_failed = error.is_some();
         let not_before = node.seams.clock.now() + PAUSE;
-        let mut is_due = has_failed;
-        while !is_due {
-            let Some(update) = changes.next().await else { return };
-            is_due = update.changes.iter().any(|change| Zone::depends_on(&change.kind));
+        if !has_failed && changes.next().await.is_none() {
+            return;
         }
         drop(changes);
         node.seams.clock.sleep_until(not_before).await;

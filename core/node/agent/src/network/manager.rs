@@ -15,7 +15,7 @@ use quorate_executor::SharedExecutor;
 use quorate_network::DeclaredCidrs;
 use quorate_network::policy::is_complete;
 use quorate_pod_network::PodNetwork;
-use quorate_reconcile::{Changes, Snapshot, SyncingCache};
+use quorate_reconcile::{CacheChange, Snapshot, Subscription, SyncingCache};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, spawn_blocking};
 use quorate_types::{ContextError, GroupKind, Uid};
@@ -215,8 +215,8 @@ impl NetworkManager {
     async fn maintain(&self, nodes: SyncingCache, machine: &Notify) {
         let (mut range, mut reported) = (self.range_changes(), None);
         loop {
-            let changes = nodes.get().map(|cache| cache.changes());
-            let outcome = self.repair(changes.as_ref().map(Changes::seen)).await;
+            let changes = nodes.get().map(|cache| cache.changes().only_if(concerns_routes));
+            let outcome = self.repair(changes.as_ref().map(Subscription::seen).as_ref()).await;
             let outcome = outcome.err().map(|error| error.to_string());
             if outcome != reported {
                 if let Some(error) = &outcome {
@@ -316,11 +316,15 @@ impl NetworkManager {
     }
 }
 
+fn concerns_routes(change: &CacheChange) -> bool {
+    changes_routes(change) || DeclaredCidrs::concerns(change)
+}
+
 /// Waits until the cluster's ranges change, or a Node object in a way that concerns routes; for ever if the cache has
 /// ended.
-async fn node_changed(mut changes: Changes, clock: &SharedClock) {
+async fn node_changed(mut changes: Subscription, clock: &SharedClock) {
     while let Some(update) = changes.next().await {
-        if update.changes.iter().any(|it| changes_routes(it) || DeclaredCidrs::concerns(it)) {
+        if update.changes.iter().any(concerns_routes) {
             let nodes = changes.seen().objects(&GroupKind::new("", "Node")).count();
             return clock.sleep(PAUSE_PER_NODE * u32::try_from(nodes).unwrap_or(u32::MAX)).await;
         }

@@ -19,7 +19,7 @@ use quorate_executor::{Event, SharedExecutor, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_kinds::restore::UNCONFIRMED;
 use quorate_kinds::runtime_class;
-use quorate_reconcile::{Backoff, CacheChange, Changes, SyncingCache, Update, index};
+use quorate_reconcile::{Backoff, Cache, CacheChange, Subscription, Update, index};
 use quorate_resources::Object;
 use quorate_seams::{Task, TaskSet, bug, spawn, timeout};
 use quorate_types::{GroupKind, ObjectKey, Uid};
@@ -93,7 +93,7 @@ pub(crate) struct Supervisor {
     node: Arc<NodeContext>,
     managers: Arc<Managers>,
     /// `None` until the cache has synced.
-    changes: Option<Changes>,
+    changes: Option<Subscription>,
     inbox: mpsc::Receiver<Message>,
     sender: mpsc::Sender<Message>,
     helpers: TaskSet,
@@ -130,7 +130,7 @@ impl Supervisor {
         }
         let records = records.into_iter().map(|entry| (entry.record.uid.clone(), entry)).collect();
         let supervisor = Self {
-            changes: node.cache.get().map(|cache| cache.changes()),
+            changes: node.cache.get().map(|cache| subscribe(cache, &node)),
             helpers: TaskSet::new(),
             workers: BTreeMap::new(),
             found: BTreeMap::new(),
@@ -191,7 +191,7 @@ impl Supervisor {
                     Message::StaticPods(pods) => self.update_static_pods(pods),
                     Message::Detach => return self.detach().await,
                 },
-                update = next_update(&self.node.cache, &mut self.changes) => match update {
+                update = next_update(&self.node, &mut self.changes) => match update {
                     Some(update) => update.changes.iter().for_each(|change| self.apply(change)),
                     None => self.synced(),
                 },
@@ -258,9 +258,8 @@ impl Supervisor {
 
     fn update_all(&mut self) {
         let name = &self.node.options.node_name;
-        let pods =
-            self.changes.as_ref().map(|changes| changes.seen().objects_by(index::NODE, name));
-        for object in pods.into_iter().flatten() {
+        let seen = self.changes.as_ref().map(Subscription::seen);
+        for object in seen.map(|seen| seen.objects_by(index::NODE, name)).into_iter().flatten() {
             self.update_pod(&object);
         }
         self.start_static_pods();
@@ -336,7 +335,7 @@ impl Supervisor {
     }
 
     fn is_here(&self, pod: &Object) -> bool {
-        pod.pointer("/spec/nodeName").and_then(Value::as_str) == Some(&self.node.options.node_name)
+        is_on(pod, &self.node.options.node_name)
     }
 
     /// Handles the deletion of a pod's object.
@@ -545,10 +544,25 @@ fn boot_id(options: &AgentOptions) -> String {
     std::fs::read_to_string(file).unwrap_or_default().trim().to_owned()
 }
 
+/// The changes for which [`Supervisor::apply`] has something to do.
+fn subscribe(cache: &Cache, node: &NodeContext) -> Subscription {
+    let name = node.options.node_name.clone();
+    cache.changes().only_if(move |change| match change.kind.kind.as_str() {
+        "Pod" => change.versions().any(|pod| is_on(pod, &name)),
+        "Node" => change.key.name == name,
+        "ConfigMap" | "Secret" | "PersistentVolumeClaim" | "PersistentVolume" => true,
+        _ => change.kind.group == "node.k8s.io",
+    })
+}
+
+fn is_on(pod: &Object, node: &str) -> bool {
+    pod.pointer("/spec/nodeName").and_then(Value::as_str) == Some(node)
+}
+
 /// Waits for the next update of the cache; `None` when it has just synced instead. Cancel safe.
-async fn next_update(cache: &SyncingCache, changes: &mut Option<Changes>) -> Option<Update> {
+async fn next_update(node: &NodeContext, changes: &mut Option<Subscription>) -> Option<Update> {
     let Some(following) = changes else {
-        *changes = Some(cache.wait_for_sync().await.changes());
+        *changes = Some(subscribe(&*node.cache.wait_for_sync().await, node));
         return None;
     };
     match following.next().await {

@@ -347,17 +347,17 @@ impl Client {
     /// Counts every piece of a response until the client has read it. A response that is produced while it is sent
     /// needs a permit of the user's share of the processors for each piece, and waits for memory unless its producer
     /// `reserves` that itself.
-    pub(crate) fn sent(self, body: ResponseBody, reserves: bool) -> ResponseBody {
+    pub(crate) fn sent(self, body: ResponseBody, reserves: bool) -> TrackedBody {
         let is_streamed = body.size_hint().exact().is_none();
         self.track(body, reserves, is_streamed)
     }
 
     /// The same for a response that already runs within the user's share of the processors.
     pub(crate) fn counted(self, body: ResponseBody) -> ResponseBody {
-        self.track(body, false, false)
+        self.track(body, false, false).boxed_unsync()
     }
 
-    fn track(self, body: ResponseBody, reserves: bool, is_streamed: bool) -> ResponseBody {
+    fn track(self, body: ResponseBody, reserves: bool, is_streamed: bool) -> TrackedBody {
         let (waits, permit_wait) = (None, PermitWait::default());
         let (is_begun, has_yielded, wakeups) = (false, false, is_streamed.then(Wakeups::default));
         TrackedBody {
@@ -370,7 +370,6 @@ impl Client {
             has_yielded,
             permit_wait,
         }
-        .boxed_unsync()
     }
 }
 
@@ -425,7 +424,7 @@ impl AsRef<[u8]> for TrackedBytes {
 }
 
 /// A response on its way to the client.
-struct TrackedBody {
+pub(crate) struct TrackedBody {
     body: ResponseBody,
     client: Client,
     /// The wait for memory before the next piece is produced.

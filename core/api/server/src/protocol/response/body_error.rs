@@ -9,7 +9,9 @@ use futures::stream::{Stream, StreamExt, once};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::Response;
+use hyper::body::Body;
 use quorate_seams::sync::Mutex;
+use std::convert::Infallible;
 use std::future::ready;
 use std::io;
 use std::sync::Arc;
@@ -24,6 +26,13 @@ pub(crate) type SentBody = UnsyncBoxBody<Bytes, io::Error>;
 pub fn abort_on_error(
     response: Response<ResponseBody>,
 ) -> Response<UnsyncBoxBody<Bytes, io::Error>> {
+    into_sent(response)
+}
+
+/// [`abort_on_error`] for a body that is not boxed yet.
+pub(crate) fn into_sent(
+    response: Response<impl Body<Data = Bytes, Error = Infallible> + Send + 'static>,
+) -> Response<SentBody> {
     let body_error = response.extensions().get::<BodyError>().cloned();
     response.map(|body| {
         let body = body.map_err(|never| match never {}).boxed_unsync();
