@@ -3,12 +3,13 @@
 //! Paths look like this: `spec.template.spec.containers[0].image`.
 
 mod causes;
+pub(crate) mod hint;
 
 pub use causes::Causes;
 pub(crate) use causes::is_summary;
 
 use crate::confusable;
-use crate::hint::closest;
+use hint::closest;
 use std::borrow::Cow;
 use std::fmt;
 

@@ -1,4 +1,13 @@
-//! Rust types of kinds.
+//! Kinds: their Rust types here, and what generic code knows of them in [`KindInfo`].
+
+pub(crate) mod codec;
+pub(crate) mod column;
+pub mod custom;
+pub(crate) mod evolution;
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
+pub(crate) mod registry;
+pub(crate) mod validate;
 
 use crate::{GroupKind, KindInfo};
 use serde::Serialize;

@@ -33,70 +33,45 @@
 //! # Ok::<(), quorate_resources::Error>(()) }).unwrap();
 //! ```
 
-mod admission;
 pub mod canonical;
-mod codec;
-mod column;
-mod configuration;
 pub mod confusable;
-pub mod custom;
-mod decode;
 #[doc(hidden)]
 pub mod derive;
-mod error;
-mod evolution;
 #[cfg(feature = "rules")]
 pub mod expression;
 pub mod field;
-mod guarded;
 mod has_schema;
-mod hint;
 pub mod incarnation;
 mod kind;
-#[cfg(feature = "kubernetes")]
-mod kubernetes;
-mod list_items;
+mod legacy;
 pub mod manifest;
 pub mod merge;
-mod metadata;
-mod nesting;
 mod object;
 mod objects;
 pub mod ownership;
 pub mod patch;
 pub mod pod;
 pub mod policy;
-mod range_watcher;
-mod registry;
-mod request;
 pub mod schema;
-mod storage;
 pub mod timestamp;
 mod typed;
-mod typed_admission;
-mod validate;
 
-pub use admission::{Admission, Admitted, Claims, Operation, PartRequest};
-pub use column::{Column, ScalePaths};
-pub use configuration::ApplyConfiguration;
-pub use error::Error;
 pub use field::{FieldError, FieldReason};
 pub use has_schema::HasSchema;
-pub use kind::Kind;
-pub use metadata::{Metadata, OwnerReference};
+pub use kind::column::{Column, ScalePaths};
+pub use kind::registry::{KindInfo, MergeKeys, Registry, check};
+pub use kind::{Kind, custom};
 pub use object::Object;
+pub use object::error::Error;
+pub use object::metadata::{Metadata, OwnerReference};
+pub use object::storage::{Excerpt, decode_excerpt, decode_stored, decode_unmanaged, write_stored};
+pub use objects::admission::{Admission, Admitted, Claims, Operation, PartRequest};
 pub use objects::{
-    Action, Applied, ApplyOptions, Change, Committed, DeleteOptions, Deleted, ObjectList,
-    ObjectPage, Objects, PageRequest, Propagation, StoredPage,
+    Action, Applied, ApplyConfiguration, ApplyOptions, Change, Committed, DeleteOptions, Deleted,
+    ObjectList, ObjectPage, Objects, PageRequest, Propagation, Request, StoredPage,
 };
+#[doc(hidden)]
+pub use objects::{RangeWatcher, WriteThrough, admission::AdmissionRule, admission::Guarded};
 pub use patch::Patch;
 pub use quorate_types::{GroupKind, ObjectKey, Revision, Selector, Term, Uid};
-pub use registry::{KindInfo, MergeKeys, Registry, check};
-pub use request::Request;
-pub use storage::{Excerpt, decode_excerpt, decode_stored, decode_unmanaged, write_stored};
-pub use typed::{Api, Typed};
-pub use typed_admission::{ForKind, TypedAdmission};
-#[doc(hidden)]
-pub use {
-    admission::AdmissionRule, guarded::Guarded, objects::WriteThrough, range_watcher::RangeWatcher,
-};
+pub use typed::{Api, ForKind, Typed, TypedAdmission};

@@ -1,8 +1,14 @@
 //! Objects of any kind: typed metadata, and everything else as JSON.
 
+pub(crate) mod decode;
+pub(crate) mod error;
+pub(crate) mod metadata;
+pub(crate) mod nesting;
+pub(crate) mod storage;
+
 use crate::{
     Error, FieldError, FieldReason, GroupKind, Kind, Metadata, ObjectKey, OwnerReference, Uid,
-    confusable, decode,
+    confusable,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -83,7 +89,7 @@ impl Object {
     /// [`Error::Malformed`] if the value is not serialized as an object with metadata. [`Error::Invalid`] with a field that
     /// would be read back as another value, such as `Some(f64::NAN)`.
     pub fn from_kind<K: Kind>(value: &K) -> Result<Self, Error> {
-        crate::codec::encode(value)
+        crate::kind::codec::encode(value)
     }
 
     /// Decodes the object into a Rust type. Unknown fields are ignored.

@@ -1,6 +1,10 @@
 //! Objects of one Rust type.
 
-use crate::codec::{self, Codec};
+mod admission;
+
+pub use admission::{ForKind, TypedAdmission};
+
+use crate::kind::codec::{self, Codec};
 use crate::{
     ApplyConfiguration, ApplyOptions, DeleteOptions, Deleted, Error, Kind, Metadata, Object,
     ObjectKey, Objects, Patch, Revision, Selector, canonical,

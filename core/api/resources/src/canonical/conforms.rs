@@ -4,8 +4,9 @@
 //! rare things that the table does not decide, such as numbers beyond 32 bits, are left to decoding, which also words errors.
 
 use super::table::{self, Field, FieldType, Message, Presence, Shape};
-use crate::object::split_api_version;
-use crate::{FieldError, Kind, Metadata, Object, decode, list_items};
+use crate::canonical::list_items;
+use crate::object::{decode, split_api_version};
+use crate::{FieldError, Kind, Metadata, Object};
 use serde_json::{Map, Value};
 
 /// [`crate::check`] for a type of `k8s-openapi`.

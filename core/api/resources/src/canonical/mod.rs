@@ -8,6 +8,7 @@
 //! of the wrong type stay, so that decoding reports them.
 
 mod conforms;
+pub(crate) mod list_items;
 mod quantity;
 #[doc(hidden)]
 pub mod table;

@@ -1,7 +1,7 @@
 //! Builds the [`KindInfo`] of a derived kind.
 
 use crate::custom::{CustomKind, PathColumn};
-use crate::evolution::Conversion;
+use crate::kind::evolution::Conversion;
 use crate::{FieldError, Kind, KindInfo, Object};
 use serde_json::Value;
 use std::sync::Arc;

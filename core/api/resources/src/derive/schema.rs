@@ -1,7 +1,7 @@
 //! Builds the schemas of structs and enums.
 
 use crate::HasSchema;
-use crate::evolution::{REMOVED, RENAMED_FROM};
+use crate::kind::evolution::{REMOVED, RENAMED_FROM};
 use crate::schema::UNION;
 use crate::schema::drop_nulls;
 use serde::Serialize;

@@ -2,7 +2,8 @@
 
 use super::writer::guard;
 use super::{Applied, Objects, last_applied, plan};
-use crate::{Error, FieldError, KindInfo, Object, codec, merge};
+use crate::kind::codec;
+use crate::{Error, FieldError, KindInfo, Object, merge};
 use serde_json::json;
 
 impl Objects {

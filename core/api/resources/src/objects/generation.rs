@@ -71,7 +71,7 @@ pub(super) fn is_binding(new: &Object, old: &Object) -> bool {
 }
 
 /// Whether two bodies differ at most in the status. With `serde_json`'s feature `preserve_order`, fields are in any order.
-pub(super) fn desires_same(info: &KindInfo, one: &Object, other: &Object) -> bool {
+pub(crate) fn desires_same(info: &KindInfo, one: &Object, other: &Object) -> bool {
     desired(info, one).count() == desired(info, other).count()
         && desired(info, one).all(|(name, value)| other.body.get(name) == Some(value))
 }

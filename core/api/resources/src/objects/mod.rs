@@ -5,12 +5,13 @@
 //! `settle` combines groups that fit into one transaction (`pack`), and `attempt` writes it.
 //! `refusal` finds the group that an error concerns.
 
+pub(crate) mod admission;
 mod admission_chain;
 mod apply;
 mod attempt;
 mod change;
+mod configuration;
 mod defined;
-mod former;
 mod generation;
 mod handle;
 mod inherited;
@@ -24,10 +25,12 @@ mod plan;
 mod pod_update;
 mod position;
 mod prepare;
+mod range_watcher;
 mod read;
 mod read_cache;
 mod refusal;
 mod remove;
+mod request;
 mod requested;
 mod server_side;
 mod settle;
@@ -38,8 +41,12 @@ mod writer;
 pub use change::{
     Action, Applied, Change, Committed, DeleteOptions, Deleted, ObjectList, Propagation,
 };
+pub use configuration::ApplyConfiguration;
+pub(crate) use generation::desires_same;
 pub use handle::Objects;
 pub use page::{ObjectPage, PageRequest, StoredPage};
 pub(crate) use plan::complete;
+pub use range_watcher::RangeWatcher;
+pub use request::Request;
 pub use server_side::ApplyOptions;
 pub use write_through::WriteThrough;

@@ -3,11 +3,14 @@
 //! There are two steps, with admission in between: `create`, `update`, `status` and [`remove::delete`] build
 //! the new object; [`finish`] validates it and decides what is written.
 
-use super::{former, generation, pod_update, remove};
-use crate::codec::{self, Codec};
+use super::{generation, pod_update, remove};
+use crate::canonical::list_items;
+use crate::kind::codec::{self, Codec};
+use crate::kind::validate;
+use crate::legacy::former;
+use crate::object::{metadata, nesting};
 use crate::{
     Error, FieldError, FieldReason, KindInfo, Metadata, Object, Operation, Uid, canonical, field,
-    list_items, metadata, nesting, validate,
 };
 use serde_json::{Map, Value};
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -5,9 +5,10 @@ use super::plan::{self, Effect, Generated, PlannedChange};
 use super::writer::guard;
 use super::{Change, DeleteOptions, Objects, Propagation, remove};
 use crate::custom::definition_kind;
+use crate::object::storage;
 use crate::{
     AdmissionRule, Claims, Error, KindInfo, Object, ObjectKey, Operation, PartRequest, Revision,
-    WriteThrough, storage, timestamp,
+    WriteThrough, timestamp,
 };
 use bytes::Bytes;
 use futures::future::try_join_all;

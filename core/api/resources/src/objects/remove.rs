@@ -1,7 +1,8 @@
 //! How objects are deleted: marks, grace periods and finalizers. Pure.
 
 use super::plan::{Effect, PlannedChange};
-use super::{DeleteOptions, Propagation, former};
+use super::{DeleteOptions, Propagation};
+use crate::legacy::former;
 use crate::{Error, KindInfo, Object, Operation, timestamp};
 use quorate_seams::WallTime;
 use std::sync::Arc;

@@ -2,7 +2,8 @@
 //! and only its JSON is kept, which takes one allocation where a copy takes hundreds.
 
 use super::Change;
-use crate::{Error, storage};
+use crate::Error;
+use crate::object::storage;
 
 #[derive(Debug)]
 pub(super) struct Requested {

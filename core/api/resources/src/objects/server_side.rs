@@ -1,9 +1,10 @@
 //! Server-side apply for writers in this process.
 
 use super::{Applied, Objects, plan};
-use crate::codec::{self, Codec};
+use crate::kind::codec::{self, Codec};
+use crate::object::nesting;
 use crate::ownership::{self, IN_PROCESS, Manager};
-use crate::{ApplyConfiguration, Error, FieldError, KindInfo, Metadata, Object, nesting};
+use crate::{ApplyConfiguration, Error, FieldError, KindInfo, Metadata, Object};
 use serde_json::{Map, Value};
 
 /// Who makes a server-side apply.

@@ -2,7 +2,7 @@
 
 use super::Objects;
 use super::plan::PlannedChange;
-use crate::codec::{self, Codec};
+use crate::kind::codec::{self, Codec};
 use crate::ownership::{self, IN_PROCESS, Manager};
 use crate::{Error, Kind, KindInfo, Object, timestamp};
 use quorate_guard::Call;

@@ -3,8 +3,8 @@
 use super::compare::compare;
 use super::extract::extract;
 use super::{FieldSet, Manager};
+use crate::kind::validate::MAX_ANNOTATION_BYTES;
 use crate::schema::Schema;
-use crate::validate::MAX_ANNOTATION_BYTES;
 use serde_json::{Map, Value};
 
 /// The annotation with the manifest of the last client-side apply.

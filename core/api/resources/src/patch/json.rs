@@ -7,7 +7,7 @@
 
 use super::PatchError;
 use crate::field::excerpt;
-use crate::nesting::is_within;
+use crate::object::nesting::is_within;
 use json_patch::jsonptr::Pointer;
 use json_patch::{CopyOperation, MoveOperation, PatchErrorKind, PatchOperation, patch_unsafe};
 use serde::Deserialize;

@@ -4,14 +4,14 @@
 //! spec, or to the pod template in it, leaves that as it is stored. Controllers and nodes, also those of earlier
 //! versions, would otherwise replace running pods.
 
-use super::generation::desires_same;
+use crate::objects::desires_same;
 use crate::{KindInfo, Object};
 use std::sync::Arc;
 
 const TEMPLATE: &str = "template";
 
 /// What a stored object would be today; `None` if it is that already.
-pub(super) fn renewed(info: &KindInfo, stored: &Object) -> Option<Arc<Object>> {
+pub(crate) fn renewed(info: &KindInfo, stored: &Object) -> Option<Arc<Object>> {
     crate::canonical::message(info, stored)?;
     let mut renewed = stored.with_body(stored.body.clone());
     let metadata = renewed.metadata.clone();
@@ -23,7 +23,7 @@ pub(super) fn renewed(info: &KindInfo, stored: &Object) -> Option<Arc<Object>> {
 }
 
 /// Gives `next` the stored form of the parts in which it does not differ from `renewed`.
-pub(super) fn restore(info: &KindInfo, next: &mut Object, renewed: &Object, stored: &Object) {
+pub(crate) fn restore(info: &KindInfo, next: &mut Object, renewed: &Object, stored: &Object) {
     if next == renewed {
         return next.clone_from(stored);
     }
@@ -41,7 +41,7 @@ pub(super) fn restore(info: &KindInfo, next: &mut Object, renewed: &Object, stor
 }
 
 /// Undoes what defaults have changed besides the status of a built-in kind.
-pub(super) fn restore_spec(info: &KindInfo, next: &mut Object, stored: &Object) {
+pub(crate) fn restore_spec(info: &KindInfo, next: &mut Object, stored: &Object) {
     if info.is_built_in() && !desires_same(info, next, stored) {
         let status = next.body.remove_entry("status");
         next.body.clone_from(&stored.body);

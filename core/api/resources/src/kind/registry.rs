@@ -1,13 +1,14 @@
 //! The kinds and their properties, as data for generic code.
 
-use crate::codec::Codec;
+use crate::canonical::list_items;
 use crate::custom::CustomKind;
-use crate::field::Causes;
-use crate::kind::api_version;
-use crate::object::split_api_version;
+use crate::field::{Causes, hint};
+use crate::kind::codec::Codec;
+use crate::kind::{api_version, validate};
+use crate::object::{decode, split_api_version, storage};
 use crate::{
     Column, Error, FieldError, GroupKind, Kind, Object, ObjectKey, ScalePaths, canonical,
-    confusable, decode, hint, list_items, storage, validate,
+    confusable,
 };
 use quorate_store::KeyValue;
 use quorate_types::name::{self, NameError};

@@ -15,7 +15,7 @@ const REASONS: [&str; 4] =
     ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];
 
 /// What is wrong with the rules of a schema, whose root has this path.
-pub(in crate::custom) fn malformed(schema: &Value, path: &str) -> Vec<FieldError> {
+pub(in crate::kind::custom) fn malformed(schema: &Value, path: &str) -> Vec<FieldError> {
     let mut check = Check::default();
     check.visit(&Place {
         schema,

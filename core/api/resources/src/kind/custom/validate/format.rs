@@ -52,7 +52,7 @@ fn find(name: &str) -> Option<&'static Format> {
 }
 
 /// Whether strings of this format are checked.
-pub(in crate::custom) fn is_format(name: &str) -> bool {
+pub(in crate::kind::custom) fn is_format(name: &str) -> bool {
     find(name).is_some()
 }
 

@@ -3,7 +3,7 @@
 //! Invariant: fields that the type does not have are kept; only what the plugin changes is applied to the
 //! object.
 
-use crate::codec::{self, Codec};
+use crate::kind::codec::{self, Codec};
 use crate::{Admission, AdmissionRule, Claims, Error, Kind, Object, Objects, Operation, merge};
 use async_trait::async_trait;
 use serde_json::json;
@@ -32,7 +32,7 @@ pub trait TypedAdmission<K: Kind>: Send + Sync + Debug + 'static {
 
     /// Like [`Admission::admit_timeout`].
     fn admit_timeout(&self) -> Option<Duration> {
-        Some(crate::admission::TIMEOUT)
+        Some(crate::objects::admission::TIMEOUT)
     }
 }
 

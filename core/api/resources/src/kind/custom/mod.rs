@@ -25,7 +25,7 @@ pub use define::define;
 pub use extend::{CLEANUP, definition_kind, extended, served_kind};
 pub use schema::{schema_faults, unknown_formats};
 
-use crate::evolution::Conversion;
+use crate::kind::evolution::Conversion;
 use crate::schema::Schemas;
 use crate::{FieldError, KindInfo, Object};
 use patterns::Patterns;
@@ -125,7 +125,7 @@ impl CustomKind {
             versions: conversions.iter().map(version).collect(),
             is_multiversion: !conversions.is_empty(),
             is_derived: true,
-            has_untyped_parts: crate::codec::has_field(
+            has_untyped_parts: crate::kind::codec::has_field(
                 &schema,
                 "x-kubernetes-preserve-unknown-fields",
             ),

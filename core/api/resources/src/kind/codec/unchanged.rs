@@ -1,7 +1,7 @@
 //! Keeps the stored JSON where a write only spells it differently, so that it makes no new generation.
 
 use super::{Codec, Fields};
-use crate::evolution::merge;
+use crate::kind::evolution::merge;
 use crate::{KindInfo, Object};
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Converts between two versions of a kind, each of which is a Rust type.
 
 use super::merge;
-use crate::codec::{self, Codec};
+use crate::kind::codec::{self, Codec};
 use crate::{Error, FieldError, FieldReason, Kind, KindInfo, Object, field};
 use quorate_guard::Call;
 use serde_json::{Map, Value};

@@ -3,7 +3,7 @@
 //! The type decides: a null is a value if the type accepts it, and reads something else without it. Items of lists always stay.
 
 use super::{Codec, Fields};
-use crate::evolution::difference;
+use crate::kind::evolution::difference;
 use crate::schema::drop_nulls;
 use crate::{FieldError, FieldReason, KindInfo, Object, field};
 use serde_json::Value;

@@ -191,7 +191,7 @@ fn take<T: serde::de::DeserializeOwned>(
 ) -> Result<Option<T>, FieldError> {
     match fields.remove(name) {
         None | Some(Value::Null) => Ok(None),
-        Some(value) => crate::decode::lenient(&value, name).map(Some).map_err(|error| {
+        Some(value) => crate::object::decode::lenient(&value, name).map(Some).map_err(|error| {
             // Every object has such fields, and hardly any an error.
             FieldError { path: format!("metadata.{}", error.path), ..error }
         }),

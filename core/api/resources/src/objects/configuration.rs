@@ -1,6 +1,6 @@
 //! What a server-side apply is given.
 
-use crate::codec::{self, Codec};
+use crate::kind::codec::{self, Codec};
 use crate::{Error, Kind, Object};
 use serde_json::Value;
 

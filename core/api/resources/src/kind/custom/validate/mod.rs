@@ -13,7 +13,7 @@ use super::patterns::Patterns;
 use super::schema::is_meta;
 use super::{CustomKind, default};
 use crate::field::{Causes, excerpt};
-use crate::validate::ratchet;
+use crate::kind::validate::ratchet;
 use crate::{FieldError, FieldReason, Object};
 use listed::Enums;
 use quorate_types::limits::MAX_OBJECT_BYTES;

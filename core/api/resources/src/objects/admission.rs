@@ -1,5 +1,9 @@
 //! Admission: plugins that check and change objects before they are written.
 
+mod guarded;
+
+pub use guarded::Guarded;
+
 use crate::{Change, Error, GroupKind, Object, ObjectKey, Objects};
 use async_trait::async_trait;
 use quorate_store::{Compare, Op};

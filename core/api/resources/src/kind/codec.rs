@@ -11,7 +11,8 @@ pub(crate) use ignored::{has_field, refuse_ignored};
 pub(crate) use nulls::{drop_meaningless_nulls, has_nulls, restore_nulls, retain_nulls};
 pub(crate) use unchanged::keep_numbers;
 
-use crate::{Error, FieldError, FieldReason, Kind, KindInfo, Object, decode};
+use crate::object::decode;
+use crate::{Error, FieldError, FieldReason, Kind, KindInfo, Object};
 use quorate_json::Tree;
 use quorate_seams::sync::Mutex;
 use serde::Serialize;

@@ -1,8 +1,8 @@
 //! Validates the metadata of all kinds, with the field paths of Kubernetes.
 
 use crate::field::Causes;
-use crate::object::split_api_version;
-use crate::{FieldError, FieldReason, KindInfo, Object, canonical, field, metadata, timestamp};
+use crate::object::{metadata, split_api_version};
+use crate::{FieldError, FieldReason, KindInfo, Object, canonical, field, timestamp};
 use quorate_types::name;
 use std::collections::BTreeSet;
 

@@ -1,0 +1,3 @@
+//! What exists only for earlier releases.
+
+pub(crate) mod former;
