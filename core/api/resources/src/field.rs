@@ -10,6 +10,7 @@ pub(crate) use causes::is_summary;
 
 use crate::confusable;
 use hint::closest;
+use serde_json::Value;
 use std::borrow::Cow;
 use std::fmt;
 
@@ -148,5 +149,14 @@ impl fmt::Display for Path<'_> {
             Self::Field(parent, name) => f.write_str(&child(&parent.to_string(), name)),
             Self::Item(parent, index) => write!(f, "{parent}[{index}]"),
         }
+    }
+}
+
+/// Whether a value has at most this many levels of objects and lists. It looks no deeper than that.
+pub(crate) fn is_within(value: &Value, levels: usize) -> bool {
+    match value {
+        Value::Object(fields) => levels > 0 && fields.values().all(|it| is_within(it, levels - 1)),
+        Value::Array(items) => levels > 0 && items.iter().all(|it| is_within(it, levels - 1)),
+        _ => true,
     }
 }

@@ -1,6 +1,7 @@
 //! The OpenAPI schemas of Rust types.
 
-use crate::{Metadata, derive};
+use crate::Metadata;
+use crate::schema::OPEN;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -51,7 +52,7 @@ schemas! {
     u64, usize => json!({ "type": "integer", "format": "uint64", "minimum": 0 });
     f32, f64 => json!({ "type": "number" });
     String, char, PathBuf, IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr => json!({ "type": "string" });
-    Value, Map<String, Value>, Metadata => derive::any();
+    Value, Map<String, Value>, Metadata => any();
 }
 
 macro_rules! generic_schemas {
@@ -81,6 +82,12 @@ impl<T: HasSchema> HasSchema for Option<T> {
     fn schema() -> Value {
         nullable(T::schema(), true)
     }
+}
+
+/// The schema that allows every value.
+#[must_use]
+pub fn any() -> Value {
+    json!({ OPEN: true, "nullable": true })
 }
 
 fn list<T: HasSchema>() -> Value {

@@ -2,16 +2,20 @@
 
 pub(crate) mod codec;
 pub(crate) mod column;
+pub(crate) mod complete;
 pub mod custom;
 pub(crate) mod evolution;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
+mod merging;
 pub(crate) mod registry;
 pub(crate) mod validate;
 
-use crate::{GroupKind, KindInfo};
+use crate::object::{decode, split_api_version};
+use crate::{Error, FieldError, GroupKind, KindInfo, Metadata, Object, ObjectKey};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Map;
 use std::fmt::Debug;
 
 /// A Rust type for the objects of one kind.
@@ -69,6 +73,36 @@ pub trait Kind: Serialize + DeserializeOwned + Clone + Debug + Send + Sync + 'st
     #[must_use]
     fn api_version() -> String {
         api_version(Self::GROUP, Self::VERSION)
+    }
+}
+
+impl Object {
+    /// An object without a body.
+    pub fn new<K: Kind>(key: ObjectKey) -> Self {
+        let metadata = Metadata { name: key.name, namespace: key.namespace, ..Metadata::default() };
+        Self { api_version: K::api_version(), kind: K::KIND.to_owned(), metadata, body: Map::new() }
+    }
+
+    /// Converts a typed value.
+    ///
+    /// # Errors
+    /// [`Error::Malformed`] if the value is not serialized as an object with metadata. [`Error::Invalid`] with a field that
+    /// would be read back as another value, such as `Some(f64::NAN)`.
+    pub fn from_kind<K: Kind>(value: &K) -> Result<Self, Error> {
+        codec::encode(value)
+    }
+
+    /// Decodes the object into a Rust type. Unknown fields are ignored.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] with the field that has another type.
+    pub fn decode<K: Kind>(&self) -> Result<K, Error> {
+        if K::OTHER_VERSIONS.iter().any(|other| *other == split_api_version(&self.api_version).1) {
+            let message = format!("{:?} was not converted to {}", self.api_version, K::VERSION);
+            return Err(Error::invalid(self, vec![FieldError::invalid("apiVersion", message)]));
+        }
+        decode::object(self, decode::Fields::AnyAllowed)
+            .map_err(|error| Error::invalid(self, vec![error]))
     }
 }
 

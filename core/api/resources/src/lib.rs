@@ -2,6 +2,24 @@
 //!
 //! Kinds are data in a [`Registry`]; the built-in ones come from `quorate-kinds`, and applications add their own.
 //!
+//! A part uses only those before it in this table:
+//!
+//! | part | job |
+//! |---|---|
+//! | `confusable`, `field` | say what is wrong with a field |
+//! | `timestamp`, `expression` | read times and CEL expressions |
+//! | `incarnation` | keeps a client from servers from before a restore |
+//! | `schema` | describes the fields of JSON documents |
+//! | `merge`, `patch`, `ownership` | change JSON documents, and record who has set each field |
+//! | `object` | is an object of any kind, with its stored bytes and its errors |
+//! | `canonical` | gives built-in objects the form that Kubernetes writes |
+//! | `pod` | says what a pod's specification means |
+//! | `kind` | decodes, completes, validates and converts objects by the rules of their kind |
+//! | `has_schema`, `derive` | make kinds from Rust types |
+//! | `policy` | checks the types in admission policies |
+//! | `objects` | reads objects from a store, and writes them through admission |
+//! | `typed`, `manifest` | do so for Rust values and for YAML files |
+//!
 //! Invariants: every stored object was checked against its kind, and has its defaults set. The resource
 //! version is the store's revision. Every change is one transaction with compares, so that no write is based
 //! on an outdated object. A write with an unknown outcome is reported and never repeated.
@@ -59,8 +77,9 @@ mod typed;
 pub use field::{FieldError, FieldReason};
 pub use has_schema::HasSchema;
 pub use kind::column::{Column, ScalePaths};
-pub use kind::registry::{KindInfo, MergeKeys, Registry, check};
+pub use kind::registry::{KindInfo, Registry, check, check_built_in};
 pub use kind::{Kind, custom};
+pub use merge::MergeKeys;
 pub use object::Object;
 pub use object::error::Error;
 pub use object::metadata::{Metadata, OwnerReference};

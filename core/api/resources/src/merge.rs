@@ -7,9 +7,13 @@
 //! Properties (checked by property tests): without a last applied manifest nothing is removed; a second merge
 //! changes nothing; the result contains every field of the new manifest.
 
-use crate::MergeKeys;
 use serde_json::{Map, Value};
 use std::collections::HashMap;
+
+/// How list items are identified when manifests are merged, by the name of the list.
+///
+/// The first field that every item has is used. Lists without an entry are replaced as a whole.
+pub type MergeKeys = &'static [(&'static str, &'static [&'static str])];
 
 /// Merges three values as the module describes.
 #[must_use]

@@ -7,8 +7,7 @@ pub(crate) mod nesting;
 pub(crate) mod storage;
 
 use crate::{
-    Error, FieldError, FieldReason, GroupKind, Kind, Metadata, ObjectKey, OwnerReference, Uid,
-    confusable,
+    FieldError, FieldReason, GroupKind, Metadata, ObjectKey, OwnerReference, Uid, confusable,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -29,12 +28,6 @@ pub struct Object {
 }
 
 impl Object {
-    /// An object without a body.
-    pub fn new<K: Kind>(key: ObjectKey) -> Self {
-        let metadata = Metadata { name: key.name, namespace: key.namespace, ..Metadata::default() };
-        Self { api_version: K::api_version(), kind: K::KIND.to_owned(), metadata, body: Map::new() }
-    }
-
     /// Group and kind.
     #[must_use]
     pub fn group_kind(&self) -> GroupKind {
@@ -81,28 +74,6 @@ impl Object {
         ];
         body.extend(head.map(|(name, value)| (name.to_owned(), value)));
         Value::Object(body)
-    }
-
-    /// Converts a typed value.
-    ///
-    /// # Errors
-    /// [`Error::Malformed`] if the value is not serialized as an object with metadata. [`Error::Invalid`] with a field that
-    /// would be read back as another value, such as `Some(f64::NAN)`.
-    pub fn from_kind<K: Kind>(value: &K) -> Result<Self, Error> {
-        crate::kind::codec::encode(value)
-    }
-
-    /// Decodes the object into a Rust type. Unknown fields are ignored.
-    ///
-    /// # Errors
-    /// [`Error::Invalid`] with the field that has another type.
-    pub fn decode<K: Kind>(&self) -> Result<K, Error> {
-        if K::OTHER_VERSIONS.iter().any(|other| *other == split_api_version(&self.api_version).1) {
-            let message = format!("{:?} was not converted to {}", self.api_version, K::VERSION);
-            return Err(Error::invalid(self, vec![FieldError::invalid("apiVersion", message)]));
-        }
-        decode::object(self, decode::Fields::AnyAllowed)
-            .map_err(|error| Error::invalid(self, vec![error]))
     }
 
     /// The value at a JSON pointer such as `/spec/replicas`. Metadata cannot be read this way.

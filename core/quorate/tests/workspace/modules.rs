@@ -5,9 +5,10 @@ use crate::here;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Those with more than 10,000 lines, but for `resources`, in which objects, kinds and schemas name each other.
-const CRATES: [&str; 10] = [
+/// Those with more than 10,000 lines.
+const CRATES: [&str; 11] = [
     "../api/kinds/src",
+    "../api/resources/src",
     "../api/server/src",
     "../control/controllers/src",
     "../control/scheduler/src",

@@ -4,21 +4,10 @@
 //! rare things that the table does not decide, such as numbers beyond 32 bits, are left to decoding, which also words errors.
 
 use super::table::{self, Field, FieldType, Message, Presence, Shape};
-use crate::canonical::list_items;
-use crate::object::{decode, split_api_version};
-use crate::{FieldError, Kind, Metadata, Object};
+use crate::{Metadata, Object};
 use serde_json::{Map, Value};
 
-/// [`crate::check`] for a type of `k8s-openapi`.
-#[doc(hidden)]
-pub fn check<K: Kind>(object: &Object) -> Result<(), FieldError> {
-    list_items::check(object)?;
-    let is_own =
-        object.kind == K::KIND && split_api_version(&object.api_version) == (K::GROUP, K::VERSION);
-    if is_own && conforms(object) { Ok(()) } else { decode::check::<K>(object) }
-}
-
-fn conforms(object: &Object) -> bool {
+pub(crate) fn conforms(object: &Object) -> bool {
     table::of_kind(&object.api_version, &object.kind)
         .is_some_and(|message| metadata(&object.metadata) && fields(message, &object.body))
 }

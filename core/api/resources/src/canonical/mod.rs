@@ -14,9 +14,10 @@ mod quantity;
 pub mod table;
 mod walk;
 
-pub use conforms::check;
+pub use crate::legacy::canonical_check as check;
+pub(crate) use conforms::conforms;
 
-use crate::{FieldError, KindInfo, Object};
+use crate::{FieldError, Object};
 use serde_json::Value;
 use table::Message;
 use walk::{Pass, Walk};
@@ -61,12 +62,6 @@ pub fn has_status(object: &Object, status: &Value) -> bool {
         status == *present
     };
     present == status || table::of_kind(&object.api_version, &object.kind).is_some_and(as_stored)
-}
-
-/// The type of a kind, if it is built in.
-pub(crate) fn message(info: &KindInfo, object: &Object) -> Option<&'static Message> {
-    let is_plain = info.custom.is_none();
-    is_plain.then(|| table::of_kind(&object.api_version, &object.kind)).flatten()
 }
 
 /// Prepares an object for its defaults: removes nulls and zeros that stand for missing fields, and respells values.

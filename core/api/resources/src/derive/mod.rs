@@ -3,6 +3,7 @@
 mod kind;
 mod schema;
 
+pub use crate::has_schema::any;
 pub use kind::{KindBuilder, validate};
-pub use schema::{Field, Struct, any, described, names, union, unless_recursive};
+pub use schema::{Field, Struct, described, names, union, unless_recursive};
 pub use serde_json::Value;

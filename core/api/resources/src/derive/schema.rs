@@ -1,20 +1,11 @@
 //! Builds the schemas of structs and enums.
 
-use crate::HasSchema;
+use crate::has_schema::{HasSchema, any};
 use crate::kind::evolution::{REMOVED, RENAMED_FROM};
-use crate::schema::UNION;
-use crate::schema::drop_nulls;
+use crate::schema::{OPEN, UNION, drop_nulls};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::cell::RefCell;
-
-const OPEN: &str = "x-kubernetes-preserve-unknown-fields";
-
-/// The schema that allows every value.
-#[must_use]
-pub fn any() -> Value {
-    json!({ OPEN: true, "nullable": true })
-}
 
 /// The schema of an enum with data. `tag` is that of `#[serde(tag)]`.
 #[must_use]

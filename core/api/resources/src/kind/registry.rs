@@ -1,25 +1,21 @@
 //! The kinds and their properties, as data for generic code.
 
 use crate::canonical::list_items;
+use crate::canonical::table::{self, Message};
 use crate::custom::CustomKind;
 use crate::field::{Causes, hint};
 use crate::kind::codec::Codec;
 use crate::kind::{api_version, validate};
 use crate::object::{decode, split_api_version, storage};
 use crate::{
-    Column, Error, FieldError, GroupKind, Kind, Object, ObjectKey, ScalePaths, canonical,
-    confusable,
+    Column, Error, FieldError, GroupKind, Kind, MergeKeys, Object, ObjectKey, ScalePaths,
+    canonical, confusable,
 };
 use quorate_store::KeyValue;
 use quorate_types::name::{self, NameError};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// How list items are identified when manifests are merged, by the name of the list.
-///
-/// The first field that every item has is used. Lists without an entry are replaced as a whole.
-pub type MergeKeys = &'static [(&'static str, &'static [&'static str])];
 
 /// Everything that generic code needs to know about a kind.
 #[derive(Clone, Debug)]
@@ -146,13 +142,19 @@ impl KindInfo {
     /// Gives an object the form and the defaults with which it would be stored now. It need not be valid.
     #[doc(hidden)]
     pub fn normalize(&self, object: &mut Object) {
-        if let Some(message) = canonical::message(self, object) {
+        if let Some(message) = self.message(object) {
             if list_items::check(object).is_err() {
                 return;
             }
             canonical::read(message, object);
         }
         self.fill_unchecked(object);
+    }
+
+    /// The type of its objects in Kubernetes, if the kind is built in.
+    pub(crate) fn message(&self, object: &Object) -> Option<&'static Message> {
+        let is_plain = self.custom.is_none();
+        is_plain.then(|| table::of_kind(&object.api_version, &object.kind)).flatten()
     }
 
     /// Whether the object is in another version than the one in which the kind is stored, and only the webhook
@@ -328,6 +330,15 @@ impl KindInfo {
 pub fn check<K: Kind>(object: &Object) -> Result<(), FieldError> {
     list_items::check(object)?;
     decode::check::<K>(object)
+}
+
+/// [`crate::check`] for a type of `k8s-openapi`.
+#[doc(hidden)]
+pub fn check_built_in<K: Kind>(object: &Object) -> Result<(), FieldError> {
+    list_items::check(object)?;
+    let is_own =
+        object.kind == K::KIND && split_api_version(&object.api_version) == (K::GROUP, K::VERSION);
+    if is_own && canonical::conforms(object) { Ok(()) } else { decode::check::<K>(object) }
 }
 
 /// The kinds of one control plane.

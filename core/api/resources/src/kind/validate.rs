@@ -2,12 +2,10 @@
 
 use crate::field::Causes;
 use crate::object::{metadata, split_api_version};
-use crate::{FieldError, FieldReason, KindInfo, Object, canonical, field, timestamp};
+use crate::ownership::MAX_ANNOTATION_BYTES;
+use crate::{FieldError, FieldReason, KindInfo, Object, field, timestamp};
 use quorate_types::name;
 use std::collections::BTreeSet;
-
-/// The limit of Kubernetes for the sum of all annotations, in bytes.
-pub(crate) const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
 /// The finalizers that need no domain.
 const STANDARD_FINALIZERS: [&str; 3] = ["kubernetes", "orphan", "foregroundDeletion"];
@@ -94,8 +92,8 @@ fn finalizers(info: &KindInfo, object: &Object, before: &[String], faults: &mut 
     if all == before {
         return;
     }
-    let needs_domain = canonical::message(info, object).is_some()
-        && !LENIENT_GROUPS.contains(&info.group.as_str());
+    let needs_domain =
+        info.message(object).is_some() && !LENIENT_GROUPS.contains(&info.group.as_str());
     let before: BTreeSet<&String> = before.iter().collect();
     for (index, name) in all.iter().enumerate().filter(|(_, name)| !before.contains(name)) {
         if let Err(error) = name::check_label_key(name) {

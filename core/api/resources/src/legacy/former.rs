@@ -12,7 +12,7 @@ const TEMPLATE: &str = "template";
 
 /// What a stored object would be today; `None` if it is that already.
 pub(crate) fn renewed(info: &KindInfo, stored: &Object) -> Option<Arc<Object>> {
-    crate::canonical::message(info, stored)?;
+    info.message(stored)?;
     let mut renewed = stored.with_body(stored.body.clone());
     let metadata = renewed.metadata.clone();
     info.normalize(&mut renewed);

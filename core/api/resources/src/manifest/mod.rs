@@ -18,6 +18,3 @@ pub use encoding::text;
 pub use error::{Fault, ManifestError};
 pub use files::{PathError, apply_path};
 pub use parse::{Document, lenient_value, parse, value};
-
-#[cfg(test)]
-mod tests;

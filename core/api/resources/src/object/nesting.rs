@@ -5,8 +5,8 @@
 //!
 //! Invariant: a stored object can be parsed, also with its `managedFields` and within a list, an event or a review.
 
+use crate::field::is_within;
 use crate::{Error, FieldError, Object};
-use serde_json::Value;
 
 /// The most levels of objects and lists in a field such as `spec`, the field itself included.
 const MAX_LEVELS: usize = 80;
@@ -25,14 +25,5 @@ pub(crate) fn check(object: &Object) -> Result<(), Error> {
             Err(Error::invalid(object, vec![FieldError::invalid(name, message)]))
         }
         None => Ok(()),
-    }
-}
-
-/// Whether a value has at most this many levels of objects and lists. It looks no deeper than that.
-pub(crate) fn is_within(value: &Value, levels: usize) -> bool {
-    match value {
-        Value::Object(fields) => levels > 0 && fields.values().all(|it| is_within(it, levels - 1)),
-        Value::Array(items) => levels > 0 && items.iter().all(|it| is_within(it, levels - 1)),
-        _ => true,
     }
 }

@@ -1,6 +1,7 @@
 //! Admission: plugins that check and change objects before they are written.
 
 mod guarded;
+mod pod_security;
 
 pub use guarded::Guarded;
 

@@ -2,7 +2,7 @@
 
 use super::writer::guard;
 use super::{Applied, Objects, last_applied, plan};
-use crate::kind::codec;
+use crate::kind::{codec, complete::complete};
 use crate::{Error, FieldError, KindInfo, Object, merge};
 use serde_json::json;
 
@@ -48,7 +48,7 @@ fn completed(info: &KindInfo, manifest: &Object) -> Result<Object, Error> {
         return Err(Error::invalid(manifest, vec![FieldError::required("metadata.name", message)]));
     }
     let mut object = info.to_own_version(manifest.clone(), None)?;
-    plan::complete(info, &mut object)?;
+    complete(info, &mut object)?;
     Ok(object)
 }
 

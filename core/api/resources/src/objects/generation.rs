@@ -1,6 +1,6 @@
 //! Which kinds have a `metadata.generation`, and what raises it. Pure.
 
-use crate::{KindInfo, Object, canonical};
+use crate::{KindInfo, Object};
 use serde_json::Value;
 
 /// The built-in kinds that have a generation in Kubernetes. All other kinds have one, too.
@@ -33,7 +33,7 @@ const COUNTED: &[&str] = &[
 
 /// The kind of an object, if it is built in.
 fn built_in<'o>(info: &KindInfo, object: &'o Object) -> Option<&'o str> {
-    canonical::message(info, object).map(|_| object.kind.as_str())
+    info.message(object).map(|_| object.kind.as_str())
 }
 
 /// The generation of a new object.

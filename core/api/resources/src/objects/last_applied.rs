@@ -3,8 +3,7 @@
 //! Users share kubectl's annotation, so that both can manage one object. Each reconciler has its own, or it would remove what
 //! others have applied. That has the fields without their values: tools hide only kubectl's annotation of a Secret.
 
-use crate::kind::validate::MAX_ANNOTATION_BYTES;
-use crate::ownership::LAST_APPLIED;
+use crate::ownership::{LAST_APPLIED, MAX_ANNOTATION_BYTES};
 use crate::{MergeKeys, Object};
 use quorate_types::{fnv, name};
 use serde_json::{Value, json};

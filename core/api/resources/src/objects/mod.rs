@@ -45,7 +45,6 @@ pub use configuration::ApplyConfiguration;
 pub(crate) use generation::desires_same;
 pub use handle::Objects;
 pub use page::{ObjectPage, PageRequest, StoredPage};
-pub(crate) use plan::complete;
 pub use range_watcher::RangeWatcher;
 pub use request::Request;
 pub use server_side::ApplyOptions;

@@ -1,13 +1,12 @@
 //! The most frequent updates of a pod: of its metadata, and its binding. No default of an existing pod depends on either,
 //! so the rest, which was checked when it was stored, needs no second look.
 
-use crate::{KindInfo, Object, canonical};
+use crate::{KindInfo, Object};
 use serde_json::Value;
 
 /// Whether this is such an update, and well-formed.
 pub(super) fn is_complete(info: &KindInfo, object: &mut Object, old: &Object) -> bool {
-    if info.kind != "Pod" || canonical::message(info, object).is_none() || !keeps_body(object, old)
-    {
+    if info.kind != "Pod" || info.message(object).is_none() || !keeps_body(object, old) {
         return false;
     }
     let body = std::mem::take(&mut object.body);

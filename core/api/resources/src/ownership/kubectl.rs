@@ -3,12 +3,13 @@
 use super::compare::compare;
 use super::extract::extract;
 use super::{FieldSet, Manager};
-use crate::kind::validate::MAX_ANNOTATION_BYTES;
 use crate::schema::Schema;
 use serde_json::{Map, Value};
 
 /// The annotation with the manifest of the last client-side apply.
 pub(crate) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// The limit of Kubernetes for the sum of all annotations, in bytes.
+pub(crate) const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
 fn annotation<'v>(object: &'v Value, manager: &Manager) -> Option<&'v str> {
     let is_kubectl = manager.name == "kubectl" && manager.subresource.is_empty();

@@ -25,7 +25,7 @@ pub use set::FieldSet;
 pub use write::{write, write_owned};
 
 pub(crate) use apply::{apply_over, is_applied};
-pub(crate) use kubectl::LAST_APPLIED;
+pub(crate) use kubectl::{LAST_APPLIED, MAX_ANNOTATION_BYTES};
 pub(crate) use write::{IN_PROCESS, adopt};
 
 #[cfg(test)]

@@ -6,8 +6,7 @@
 //! and the number of list items that the operations shift.
 
 use super::PatchError;
-use crate::field::excerpt;
-use crate::object::nesting::is_within;
+use crate::field::{excerpt, is_within};
 use json_patch::jsonptr::Pointer;
 use json_patch::{CopyOperation, MoveOperation, PatchErrorKind, PatchOperation, patch_unsafe};
 use serde::Deserialize;

@@ -8,7 +8,6 @@
 //! Invariant: what a schema does not describe may have any fields, and is replaced as a whole.
 
 mod lists;
-mod merging;
 mod node;
 mod prune;
 mod texts;
@@ -28,12 +27,12 @@ use std::sync::{Arc, OnceLock};
 pub const REFERENCE: &str = "#/components/schemas/";
 
 /// The name of the schema of all metadata.
-const METADATA: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
+pub(crate) const METADATA: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 
 /// The schemas of kinds, and those that they refer to. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Schemas {
-    components: BTreeMap<String, Arc<Value>>,
+    pub(crate) components: BTreeMap<String, Arc<Value>>,
     roots: BTreeMap<GroupKind, String>,
     compiled: Arc<OnceLock<Compiled>>,
 }
@@ -110,6 +109,8 @@ pub enum ListType {
     Map(Vec<String>),
 }
 
+/// Marks a value that may have any fields.
+pub(crate) const OPEN: &str = "x-kubernetes-preserve-unknown-fields";
 /// Marks an enum with data. Its value is the name of the field that holds the variant's name, or `true`.
 pub(crate) const UNION: &str = "x-quorate-union";
 

@@ -2,8 +2,8 @@
 
 use super::validate::Limits;
 use super::{CustomKind, CustomVersion, PathColumn};
+use crate::schema::{METADATA, REFERENCE};
 use crate::{FieldError, KindInfo, Object, ScalePaths};
-use quorate_types::name;
 use serde_json::{Map, Value, json};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -53,7 +53,6 @@ pub fn define(definition: &Object) -> Result<KindInfo, FieldError> {
         short_names: texts(definition, "/spec/names/shortNames"),
         namespaced: text("/spec/scope")? == "Namespaced",
         status: version.pointer("/subresources/status").is_some(),
-        name_rule: name::check_dns_subdomain,
         categories: texts(definition, "/spec/names/categories"),
         scale: scale(version),
         ..KindInfo::plain()
@@ -150,9 +149,7 @@ fn common(fields: &mut Map<String, Value>) {
     fields.entry("apiVersion").or_insert_with(|| text.clone());
     fields.entry("kind").or_insert(text);
     // A definition can restrict metadata, but not add fields to it.
-    let metadata = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
-    let reference = format!("{}{metadata}", crate::schema::REFERENCE);
-    fields.insert("metadata".to_owned(), json!({ "$ref": reference }));
+    fields.insert("metadata".to_owned(), json!({ "$ref": format!("{REFERENCE}{METADATA}") }));
 }
 
 fn columns(version: &Value) -> Vec<PathColumn> {

@@ -25,8 +25,9 @@ pub use define::define;
 pub use extend::{CLEANUP, definition_kind, extended, served_kind};
 pub use schema::{schema_faults, unknown_formats};
 
+use crate::kind::codec::has_field;
 use crate::kind::evolution::Conversion;
-use crate::schema::Schemas;
+use crate::schema::{OPEN, Schemas};
 use crate::{FieldError, KindInfo, Object};
 use patterns::Patterns;
 use serde_json::Value;
@@ -125,10 +126,7 @@ impl CustomKind {
             versions: conversions.iter().map(version).collect(),
             is_multiversion: !conversions.is_empty(),
             is_derived: true,
-            has_untyped_parts: crate::kind::codec::has_field(
-                &schema,
-                "x-kubernetes-preserve-unknown-fields",
-            ),
+            has_untyped_parts: has_field(&schema, OPEN),
             conversions,
             ..Self::of(info, schema)
         }

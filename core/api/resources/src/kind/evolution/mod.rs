@@ -16,8 +16,9 @@ pub(crate) mod merge;
 pub(crate) use conversion::{Conversion, difference};
 pub(crate) use fields::{REMOVED, RENAMED_FROM};
 
+use super::complete::complete;
 use crate::object::split_api_version;
-use crate::{Error, FieldReason, KindInfo, Object, objects};
+use crate::{Error, FieldReason, KindInfo, Object};
 use serde_json::Value;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -114,7 +115,7 @@ impl KindInfo {
             return Ok(object);
         };
         conversion.info.rename(&mut object);
-        objects::complete(&conversion.info, &mut object)?;
+        complete(&conversion.info, &mut object)?;
         let converted = conversion.up(&object)?;
         let keeping = |old| {
             let (down, up) = (|it: &_| conversion.down(it), |it: &_| conversion.up(it));

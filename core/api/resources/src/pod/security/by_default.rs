@@ -1,83 +1,17 @@
 //! The default standard of new namespaces.
 
 use super::Level;
-use super::policy::ENFORCE;
-use crate::{Admission, AdmissionRule, Claims, Error, Object, Objects, Operation};
-use quorate_macros::async_impl;
-
-/// The namespace of the cluster's own components.
-const SYSTEM: &str = "kube-system";
 
 /// An admission plugin that labels each new namespace with a standard to enforce, unless it has
 /// such a label already. Everybody who may change namespaces may change the label. Existing
 /// namespaces and `kube-system` are left as they are.
 #[derive(Clone, Copy, Debug)]
-pub struct EnforcedByDefault(Level);
+pub struct EnforcedByDefault(pub(crate) Level);
 
 impl EnforcedByDefault {
     /// Sets the level that new namespaces enforce.
     #[must_use]
     pub fn new(level: Level) -> Self {
         Self(level)
-    }
-}
-
-#[async_impl]
-impl Admission for EnforcedByDefault {
-    fn name(&self) -> &'static str {
-        "PodSecurityDefault"
-    }
-
-    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
-        Some(vec![AdmissionRule::Create("Namespace")])
-    }
-
-    async fn admit(
-        &self,
-        _: &Objects,
-        operation: Operation,
-        object: &mut Object,
-        _: Option<&Object>,
-    ) -> Result<Claims, Error> {
-        let is_namespace = object.api_version == "v1" && object.kind == "Namespace";
-        if operation == Operation::Create && is_namespace && object.metadata.name != SYSTEM {
-            let labels = &mut object.metadata.labels;
-            labels.entry(ENFORCE.to_owned()).or_insert_with(|| self.0.to_string());
-        }
-        Ok(Claims::default())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{KindInfo, Registry};
-    use quorate_seams::Seams;
-    use quorate_store::MemoryStore;
-    use serde_json::{Value, json};
-    use std::sync::Arc;
-
-    #[tokio::test]
-    async fn an_unlabelled_namespace_enforces_the_cluster_default() {
-        let mut registry = Registry::new();
-        let [version, kind, plural] = ["v1", "Namespace", "namespaces"].map(str::to_owned);
-        registry.register(KindInfo { version, kind, plural, ..KindInfo::plain() }).unwrap();
-        let seams = Seams::system();
-        let store = MemoryStore::new(seams.clock.clone());
-        let objects = Objects::new(store, Arc::new(registry), seams);
-        let objects =
-            objects.with_admission(Arc::new(EnforcedByDefault::new("baseline".parse().unwrap())));
-        let enforced = async |name: &str, labels: Value| {
-            let metadata = json!({ "name": name, "labels": labels });
-            let space = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
-            let created = objects.create(Object::from_value(space).unwrap()).await.unwrap();
-            created.metadata.labels.get(ENFORCE).cloned()
-        };
-        assert_eq!(enforced("shop", json!({})).await.as_deref(), Some("baseline"));
-        let own = json!({ ENFORCE: "privileged" });
-        assert_eq!(enforced("tools", own).await.as_deref(), Some("privileged"));
-        assert_eq!(enforced(SYSTEM, json!({})).await, None);
-        let unknown = "strict".parse::<Level>().unwrap_err();
-        assert!(unknown.contains("privileged, baseline or restricted"), "{unknown}");
     }
 }

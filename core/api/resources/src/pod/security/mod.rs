@@ -30,6 +30,7 @@ mod words;
 
 pub use baseline::SAFE_SYSCTLS;
 pub use by_default::EnforcedByDefault;
+pub(crate) use policy::ENFORCE;
 pub use policy::{Level, Policy, Standard, Version, invalid_labels};
 pub use view::PodView;
 

@@ -8,7 +8,7 @@ use std::str::FromStr;
 /// The prefix of the labels.
 const PREFIX: &str = "pod-security.kubernetes.io/";
 /// The label with the level that is enforced.
-pub(super) const ENFORCE: &str = "pod-security.kubernetes.io/enforce";
+pub(crate) const ENFORCE: &str = "pod-security.kubernetes.io/enforce";
 /// A label with its only value. It makes a namespace that enforces a standard accept pods that run
 /// as processes, if these have no rights on their node.
 const PROCESSES: &str = "quorate.dev/process-pods";

@@ -1,9 +1,9 @@
 //! Schemas that say only how objects are merged, for applies and patches in the process. The OpenAPI schemas of the built-in
 //! kinds take megabytes, so only programs with an API server have them.
 
-use super::{METADATA, REFERENCE, Schema, Schemas, annotate_lists};
 use crate::KindInfo;
 use crate::canonical::table::{self, Field, FieldType, Message, Shape};
+use crate::schema::{METADATA, REFERENCE, Schema, Schemas, annotate_lists};
 use serde_json::{Map, Value, json};
 use std::sync::LazyLock;
 
