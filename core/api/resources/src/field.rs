@@ -160,3 +160,8 @@ pub(crate) fn is_within(value: &Value, levels: usize) -> bool {
         _ => true,
     }
 }
+
+/// The items of a list; none for any other value.
+pub(crate) fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}

@@ -71,6 +71,8 @@ pub mod patch;
 pub mod pod;
 pub mod policy;
 pub mod schema;
+#[cfg(test)]
+mod tests;
 pub mod timestamp;
 mod typed;
 

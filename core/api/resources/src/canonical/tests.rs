@@ -1,10 +1,6 @@
 use super::*;
+use crate::tests::object;
 use serde_json::json;
-
-fn object(api_version: &str, kind: &str, mut body: Value) -> Object {
-    (body["apiVersion"], body["kind"]) = (json!(api_version), json!(kind));
-    Object::from_value(body).unwrap()
-}
 
 #[test]
 fn objects_get_the_form_that_kubernetes_writes() {

@@ -117,6 +117,7 @@ pub(crate) fn read(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::{object, site_definition};
     use crate::{Kind, ObjectKey};
     use serde::{Deserialize, Serialize};
     use serde_json::{Value, json};
@@ -179,17 +180,9 @@ mod tests {
         let fields = json!({ "free": text(true), "set": text(false), "values": values });
         let spec = json!({ "type": "object", "properties": fields });
         let schema = json!({ "type": "object", "properties": { "spec": spec } });
-        let version = json!({ "name": "v1", "served": true, "storage": true,
-            "schema": { "openAPIV3Schema": schema } });
-        let names = json!({ "plural": "releases", "kind": "Release" });
-        let definition = json!({ "apiVersion": "apiextensions.k8s.io/v1",
-            "kind": "CustomResourceDefinition", "metadata": { "name": "releases.example.com" },
-            "spec": { "group": "example.com", "scope": "Cluster", "names": names, "versions": [version] } });
-        let info = crate::custom::define(&Object::from_value(definition).unwrap()).unwrap();
+        let info = crate::custom::define(&site_definition(&["v1"], &schema)).unwrap();
         let spec = json!({ "free": null, "set": null, "values": { "limits": null } });
-        let mut release = Object::from_value(json!({ "apiVersion": "example.com/v1",
-            "kind": "Release", "metadata": { "name": "a" }, "spec": spec }))
-        .unwrap();
+        let mut release = object("example.com/v1", "Site", json!({ "spec": spec }));
         complete(&info, &mut release).unwrap();
         let expected = json!({ "free": null, "set": "a", "values": { "limits": null } });
         assert_eq!(release.body["spec"], expected);

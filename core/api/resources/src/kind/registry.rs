@@ -120,6 +120,11 @@ impl KindInfo {
         api_version(&self.group, &self.version)
     }
 
+    /// An object of the kind without metadata and body.
+    pub(crate) fn empty_object(&self) -> Object {
+        Object { api_version: self.api_version(), kind: self.kind.clone(), ..Object::default() }
+    }
+
     /// Adds a structural schema. It appears in the OpenAPI documents, its defaults are set, and objects that
     /// do not match it are rejected. It replaces a derived schema, with its columns, renames and versions.
     #[must_use]

@@ -1,6 +1,6 @@
 //! Writes the objects of a manifest, document by document.
 
-use super::parse::line_described;
+use super::parse::{line_described, refuse};
 use super::{Document, Fault, ManifestError, parse};
 use crate::{Action, Applied, Error, Object, Objects};
 
@@ -78,7 +78,7 @@ async fn each(
                 let written = write.run(objects, object).await;
                 written.map_err(|error| {
                     let line = line_described(text, index, &error.to_string()).unwrap_or(line);
-                    refused(file, index, line, item, error)
+                    refuse(file, index, line, Fault::Refused { item, error })
                 })
             }
             Err(error) => Err(error),
@@ -90,8 +90,7 @@ async fn each(
     }
     if applied.is_empty() {
         let action = if matches!(write, Write::Create) { "create" } else { "apply" };
-        let (file, fault) = (file.to_owned(), Box::new(Fault::NoObjects { action }));
-        return Err(ManifestError { file, document: 0, line: 0, fault, applied });
+        return Err(refuse(file, 0, 0, Fault::NoObjects { action }));
     }
     Ok(applied)
 }
@@ -104,15 +103,4 @@ fn within(objects: &Objects, namespace: &str, mut object: Object) -> Object {
         object.metadata.namespace = Some(namespace.to_owned());
     }
     object
-}
-
-fn refused(
-    file: &str,
-    document: usize,
-    line: usize,
-    item: Option<usize>,
-    error: Error,
-) -> ManifestError {
-    let fault = Box::new(Fault::Refused { item, error });
-    ManifestError { file: file.to_owned(), document, line, fault, applied: Vec::new() }
 }

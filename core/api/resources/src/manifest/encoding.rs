@@ -1,5 +1,6 @@
 //! Decodes the bytes of a file, in the encodings that YAML allows and editors write.
 
+use super::parse::refuse;
 use super::{Fault, ManifestError};
 
 /// The text of a manifest: UTF-8 or UTF-16, with or without a byte order mark.
@@ -7,10 +8,7 @@ use super::{Fault, ManifestError};
 /// # Errors
 /// Names the file and the line that is in another encoding.
 pub fn text(file: &str, bytes: Vec<u8>) -> Result<String, ManifestError> {
-    let refuse = |line, found: &str| {
-        let (file, fault) = (file.to_owned(), Box::new(Fault::Encoding(found.to_owned())));
-        ManifestError { file, document: 0, line, fault, applied: Vec::new() }
-    };
+    let refuse = |line, found: &str| refuse(file, 0, line, Fault::Encoding(found.to_owned()));
     // A manifest starts with a byte order mark or with ASCII, to which UTF-16 adds a zero byte.
     let decoded = match bytes.get(..2) {
         Some([0xff, 0xfe] | [1..=255, 0]) => utf16(&bytes, u16::from_le_bytes),

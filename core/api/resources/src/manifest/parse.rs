@@ -94,7 +94,7 @@ fn plain(text: &str) -> Cow<'_, str> {
     text
 }
 
-fn refuse(file: &str, document: usize, line: usize, fault: Fault) -> ManifestError {
+pub(super) fn refuse(file: &str, document: usize, line: usize, fault: Fault) -> ManifestError {
     let (file, fault) = (file.to_owned(), Box::new(fault));
     ManifestError { file, document, line, fault, applied: Vec::new() }
 }

@@ -94,46 +94,19 @@ fn is_served(info: &KindInfo, object: &Object) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{DeleteOptions, ObjectKey, PageRequest, Registry, Selector};
-    use quorate_seams::Seams;
-    use quorate_store::MemoryStore;
+    use crate::tests::{object, objects_of, site_definition};
+    use crate::{DeleteOptions, ObjectKey, PageRequest, Selector};
     use serde_json::{Value, json};
 
     /// A handle whose registry has only the kind CustomResourceDefinition.
     fn objects() -> Objects {
-        let mut registry = Registry::new();
-        let definitions = KindInfo {
-            group: "apiextensions.k8s.io".to_owned(),
-            version: "v1".to_owned(),
-            kind: "CustomResourceDefinition".to_owned(),
-            plural: "customresourcedefinitions".to_owned(),
-            ..KindInfo::plain()
-        };
-        registry.register(definitions).unwrap();
-        let seams = Seams::system();
-        Objects::new(MemoryStore::new(seams.clock.clone()), Arc::new(registry), seams)
-    }
-
-    fn object(value: Value) -> Object {
-        Object::from_value(value).unwrap()
+        objects_of("apiextensions.k8s.io/v1", &["CustomResourceDefinition"])
     }
 
     fn definition() -> Object {
         let size = json!({ "type": "integer", "default": 3 });
         let schema = json!({ "type": "object", "properties": { "size": size } });
-        let version = |name: &str, storage: bool| {
-            json!({ "name": name, "served": true, "storage": storage,
-                "schema": { "openAPIV3Schema": schema } })
-        };
-        object(json!({
-            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-            "metadata": { "name": "sites.example.com" },
-            "spec": {
-                "group": "example.com", "scope": "Cluster",
-                "names": { "plural": "sites", "kind": "Site" },
-                "versions": [version("v1", true), version("v1beta1", false)],
-            },
-        }))
+        site_definition(&["v1", "v1beta1"], &schema)
     }
 
     /// The same definition, with `v1beta1` as the version that is stored.
@@ -157,8 +130,7 @@ mod tests {
     }
 
     fn site(version: &str) -> Object {
-        let api_version = format!("example.com/{version}");
-        object(json!({ "apiVersion": api_version, "kind": "Site", "metadata": { "name": "a" } }))
+        object(&format!("example.com/{version}"), "Site", json!({ "metadata": { "name": "a" } }))
     }
 
     #[tokio::test]

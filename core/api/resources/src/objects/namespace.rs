@@ -218,34 +218,18 @@ fn created<'c>(change: &'c PlannedChange<'_>) -> Option<&'c str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{DeleteOptions, KindInfo, Registry};
+    use crate::DeleteOptions;
+    use crate::tests::{self, objects_of};
     use quorate_seams::Seams;
-    use quorate_store::MemoryStore;
     use serde_json::json;
-    use std::sync::Arc;
-
-    fn objects() -> Objects {
-        let mut registry = Registry::new();
-        for (kind, plural, namespaced) in
-            [("Namespace", "namespaces", false), ("Pod", "pods", true)]
-        {
-            let (version, kind, plural) = ("v1".to_owned(), kind.to_owned(), plural.to_owned());
-            let info = KindInfo { version, kind, plural, namespaced, ..KindInfo::plain() };
-            registry.register(info).unwrap();
-        }
-        let seams = Seams::system();
-        Objects::new(MemoryStore::new(seams.clock.clone()), Arc::new(registry), seams)
-    }
 
     fn object(kind: &str, metadata: Value, spec: Value) -> Object {
-        let object =
-            json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": spec });
-        Object::from_value(object).unwrap()
+        tests::object("v1", kind, json!({ "metadata": metadata, "spec": spec }))
     }
 
     #[tokio::test]
     async fn a_new_image_is_judged_and_other_updates_of_an_older_pod_are_not() {
-        let objects = objects();
+        let objects = objects_of("v1", &["Namespace", "Pod"]);
         let space = |labels: Value| {
             object("Namespace", json!({ "name": "shop", "labels": labels }), json!({}))
         };
@@ -280,7 +264,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_namespace_refuses_pods_that_do_not_keep_its_standard() {
-        let objects = objects();
+        let objects = objects_of("v1", &["Namespace", "Pod"]);
         let space = |level: &str| {
             let labels = json!({ "pod-security.kubernetes.io/enforce": level });
             object("Namespace", json!({ "name": "shop", "labels": labels }), json!({}))
@@ -308,14 +292,8 @@ mod tests {
         objects.create(pod("late")).await.unwrap();
         others.update(space("restricted")).await.unwrap();
         assert!(objects.create(pod("later")).await.is_err());
-        others
-            .delete(
-                &GroupKind::new("", "Namespace"),
-                &ObjectKey::cluster("shop"),
-                DeleteOptions::default(),
-            )
-            .await
-            .unwrap();
+        let shop = space("restricted");
+        others.delete(&shop.group_kind(), &shop.key(), DeleteOptions::default()).await.unwrap();
         let gone = objects.create(pod("last")).await.unwrap_err();
         assert!(matches!(gone, Error::NamespaceMissing { .. }), "{gone}");
     }

@@ -127,8 +127,5 @@ impl Objects {
 
 /// The next key after this one.
 fn following(key: &[u8]) -> Bytes {
-    let mut next = Vec::with_capacity(key.len() + 1);
-    next.extend_from_slice(key);
-    next.push(0);
-    next.into()
+    [key, &[0]].concat().into()
 }

@@ -35,13 +35,12 @@ fn adds_node(new: &Value, old: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::object;
     use serde_json::json;
 
     #[test]
     fn only_the_name_of_a_node_may_be_added() {
-        let pod = |spec: &Value| {
-            Object::from_value(json!({ "apiVersion": "v1", "kind": "Pod", "spec": spec })).unwrap()
-        };
+        let pod = |spec: &Value| object("v1", "Pod", json!({ "spec": spec }));
         for (old, new, is_kept) in [
             (json!({ "a": 1 }), json!({ "a": 1 }), true),
             (json!({ "a": 1 }), json!({ "a": 1, "nodeName": "n" }), true),

@@ -106,12 +106,7 @@ impl Objects {
                 resource_version: Some(kv.mod_revision),
                 ..Metadata::default()
             };
-            Object {
-                api_version: info.api_version(),
-                kind: info.kind.clone(),
-                metadata,
-                ..Object::default()
-            }
+            Object { metadata, ..info.empty_object() }
         }))
     }
 

@@ -124,12 +124,7 @@ fn drop_nulls(
     let with_values = |mut body: Map<String, Value>| {
         overlay(&mut body, config);
         body.retain(|name, _| !matches!(name.as_str(), "apiVersion" | "kind" | "metadata"));
-        let mut whole = Object {
-            api_version: info.api_version(),
-            kind: info.kind.clone(),
-            body,
-            ..Object::default()
-        };
+        let mut whole = Object { body, ..info.empty_object() };
         let codec = codec.filter(|_| nesting::check(&whole).is_ok());
         codec::drop_meaningless_nulls(codec, Some(info), &mut whole);
         Some(whole.body).filter(codec::has_nulls)

@@ -1,7 +1,7 @@
 //! Properties of server-side apply, for random managers and configurations.
 
 use super::extract::extract;
-use super::tests::{by, of, schemas};
+use super::tests::{by, schema};
 use super::*;
 use proptest::prelude::*;
 use serde_json::{Map, Value, json};
@@ -41,11 +41,10 @@ fn steps() -> impl Strategy<Value = Vec<(&'static str, Value)>> {
 type State = (Value, Vec<ManagedFields>);
 
 fn run(steps: &[(&'static str, Value)]) -> State {
-    let schemas = schemas();
     let mut state: State = (Value::Null, Vec::new());
     for (who, config) in steps {
         let (live, entries) = state;
-        let applied = apply(entries, &live, config, of(&schemas), &by(who), true);
+        let applied = apply(entries, &live, config, schema(), &by(who), true);
         state = applied.expect("what is forced has no conflicts");
     }
     state
@@ -54,9 +53,8 @@ fn run(steps: &[(&'static str, Value)]) -> State {
 proptest! {
     #[test]
     fn fields_v1_is_compared_and_extended_like_its_set(one in config(), other in config()) {
-        let schemas = schemas();
         let sets = [&one, &other, &json!({ "spec": {} })].map(|it| {
-            [extract, extract::whole].map(|f| write::ownable(f(it, of(&schemas))))
+            [extract, extract::whole].map(|f| write::ownable(f(it, schema())))
         });
         for one in sets.as_flattened() {
             for other in sets.as_flattened() {
@@ -70,12 +68,11 @@ proptest! {
 
     #[test]
     fn the_last_applied_fields_are_present(steps in steps()) {
-        let schemas = schemas();
         let (live, _) = run(&steps);
         let (_, last) = steps.last().expect("there is one");
-        let mut wanted = extract(last, of(&schemas));
+        let mut wanted = extract(last, schema());
         wanted.here = false;
-        let missing = wanted.difference(&extract(&live, of(&schemas)));
+        let missing = wanted.difference(&extract(&live, schema()));
         prop_assert!(missing.paths().is_empty(), "{live} lacks {:?}", missing.paths());
         if let Some(words) = last.pointer("/spec/words") {
             prop_assert_eq!(live.pointer("/spec/words"), Some(words));
@@ -91,9 +88,8 @@ proptest! {
 
     #[test]
     fn absent_fields_have_no_manager(steps in steps()) {
-        let schemas = schemas();
         let (live, entries) = run(&steps);
-        let there = extract(&live, of(&schemas));
+        let there = extract(&live, schema());
         for entry in entries {
             let dangling = entry.set().difference(&there);
             prop_assert!(dangling.is_empty(), "{}: {:?} in {live}", entry.manager, dangling.paths());
@@ -109,11 +105,10 @@ proptest! {
 
     #[test]
     fn updates_own_the_fields_they_set(old in config(), new in config()) {
-        let schemas = schemas();
-        let entries = write(Vec::new(), &Value::Null, &old, of(&schemas), &by("one"));
-        let entries = write(entries, &old, &new, of(&schemas), &by("two"));
+        let entries = write(Vec::new(), &Value::Null, &old, schema(), &by("one"));
+        let entries = write(entries, &old, &new, schema(), &by("two"));
         let all = entries.iter().fold(FieldSet::default(), |all, entry| all.union(&entry.set()));
-        let mut brought = extract(&new, of(&schemas));
+        let mut brought = extract(&new, schema());
         brought.here = false;
         let missing = brought.difference(&all);
         prop_assert!(missing.is_empty(), "{:?}", missing.paths());

@@ -2,8 +2,9 @@ use super::*;
 use crate::GroupKind;
 use crate::schema::{Schema, Schemas};
 use serde_json::{Value, json};
+use std::sync::LazyLock;
 
-pub(super) fn schemas() -> Schemas {
+fn schemas() -> Schemas {
     let mut schemas = Schemas::new();
     let text = json!({ "type": "string" });
     let handler = json!({ "type": "object", "properties": { "port": text, "path": text } });
@@ -32,46 +33,45 @@ pub(super) fn by(name: &str) -> Manager {
     }
 }
 
-pub(super) fn of(schemas: &Schemas) -> Option<Schema<'_>> {
-    schemas.of(&GroupKind::new("", "Box"))
+pub(super) fn schema() -> Option<Schema<'static>> {
+    static SCHEMAS: LazyLock<Schemas> = LazyLock::new(schemas);
+    SCHEMAS.of(&GroupKind::new("", "Box"))
+}
+
+fn created_by_one(config: &Value) -> (Value, Vec<ManagedFields>) {
+    apply(Vec::new(), &Value::Null, config, schema(), &by("one"), false).unwrap()
 }
 
 #[test]
 fn omitted_fields_are_removed_unless_co_owned() {
-    let schemas = schemas();
     let first =
         json!({ "spec": { "size": 1, "parts": [{ "name": "a", "image": "x" }, { "name": "b" }] } });
-    let (live, entries) =
-        apply(Vec::new(), &Value::Null, &first, of(&schemas), &by("one"), false).unwrap();
+    let (live, entries) = created_by_one(&first);
     let other = json!({ "spec": { "parts": [{ "name": "b" }] } });
-    let (live, entries) = apply(entries, &live, &other, of(&schemas), &by("two"), false).unwrap();
+    let (live, entries) = apply(entries, &live, &other, schema(), &by("two"), false).unwrap();
     let next = json!({ "spec": { "parts": [{ "name": "a" }] } });
-    let (live, entries) = apply(entries, &live, &next, of(&schemas), &by("one"), false).unwrap();
+    let (live, entries) = apply(entries, &live, &next, schema(), &by("one"), false).unwrap();
     assert_eq!(live, json!({ "spec": { "parts": [{ "name": "a" }, { "name": "b" }] } }));
     assert_eq!(entries.len(), 2);
 }
 
 #[test]
 fn a_changed_field_of_another_is_a_conflict_and_force_takes_it() {
-    let schemas = schemas();
     let config = |size: i64| json!({ "spec": { "size": size, "words": ["a"] } });
-    let (live, entries) =
-        apply(Vec::new(), &Value::Null, &config(1), of(&schemas), &by("one"), false).unwrap();
-    let same = apply(entries.clone(), &live, &config(1), of(&schemas), &by("two"), false);
+    let (live, entries) = created_by_one(&config(1));
+    let same = apply(entries.clone(), &live, &config(1), schema(), &by("two"), false);
     assert!(same.is_ok(), "the same value is shared");
     let conflicts =
-        apply(entries.clone(), &live, &config(2), of(&schemas), &by("two"), false).unwrap_err();
+        apply(entries.clone(), &live, &config(2), schema(), &by("two"), false).unwrap_err();
     assert_eq!(conflicts.len(), 1);
     assert_eq!((conflicts[0].manager.as_str(), conflicts[0].path.as_str()), ("one", ".spec.size"));
-    let (live, entries) =
-        apply(entries, &live, &config(2), of(&schemas), &by("two"), true).unwrap();
+    let (live, entries) = apply(entries, &live, &config(2), schema(), &by("two"), true).unwrap();
     assert_eq!(live["spec"]["size"], 2);
     assert_eq!(entries[0].set().paths(), [".spec.words"], "the first owner lost what was forced");
 }
 
 #[test]
 fn lists_have_the_order_of_the_configuration() {
-    let schemas = schemas();
     let tags = |text: &str| json!({ "spec": { "tags": text.split(' ').collect::<Vec<_>>() } });
     for (live, config, expected) in [
         ("a b", "a x b", "a x b"),
@@ -82,7 +82,7 @@ fn lists_have_the_order_of_the_configuration() {
         ("c d e f g h i j", "2 h 3 e 4 k", "c d f g 2 h i j 3 e 4 k"),
     ] {
         let (live, config) = (tags(live), tags(config));
-        let applied = apply(Vec::new(), &live, &config, of(&schemas), &by("one"), false).unwrap();
+        let applied = apply(Vec::new(), &live, &config, schema(), &by("one"), false).unwrap();
         assert_eq!(applied.0, tags(expected), "{live} {config}");
     }
     let parts = |images: [(&str, &str); 2]| {
@@ -90,42 +90,39 @@ fn lists_have_the_order_of_the_configuration() {
         json!({ "spec": { "parts": images.map(part) } })
     };
     let (live, config) = (parts([("a", "1"), ("b", "1")]), parts([("b", "2"), ("a", "1")]));
-    let applied = apply(Vec::new(), &live, &config, of(&schemas), &by("one"), false).unwrap();
+    let applied = apply(Vec::new(), &live, &config, schema(), &by("one"), false).unwrap();
     assert_eq!(applied.0, config);
 }
 
 #[test]
 fn defaults_go_with_the_field_that_they_belong_to() {
-    let schemas = schemas();
     let config = |handler: &str| json!({ "spec": { "probe": { handler: { "port": "80" } } } });
-    let (mut live, entries) =
-        apply(Vec::new(), &Value::Null, &config("http"), of(&schemas), &by("one"), false).unwrap();
+    let (mut live, entries) = created_by_one(&config("http"));
     live["spec"]["probe"]["http"]["path"] = json!("/");
     live["spec"]["size"] = json!(1);
     live["metadata"] = json!({ "name": "a" });
-    let next = apply(entries, &live, &config("tcp"), of(&schemas), &by("one"), false).unwrap();
+    let next = apply(entries, &live, &config("tcp"), schema(), &by("one"), false).unwrap();
     let (live, entries) = next;
     let expected = json!({ "spec": { "probe": { "tcp": { "port": "80" } }, "size": 1 },
         "metadata": { "name": "a" } });
     assert_eq!(live, expected, "defaults elsewhere stay");
-    let (live, _) = apply(entries, &live, &json!({}), of(&schemas), &by("one"), false).unwrap();
+    let (live, _) = apply(entries, &live, &json!({}), schema(), &by("one"), false).unwrap();
     assert_eq!(live, json!({ "metadata": { "name": "a" } }));
 }
 
 #[test]
 fn updates_take_changed_fields_and_release_removed_ones() {
-    let schemas = schemas();
     let old = json!({ "spec": { "size": 1, "tags": ["a", "b"] } });
-    let entries = write(Vec::new(), &Value::Null, &old, of(&schemas), &by("one"));
+    let entries = write(Vec::new(), &Value::Null, &old, schema(), &by("one"));
     assert_eq!(
         entries[0].set().paths(),
         [".spec", ".spec.size", ".spec.tags", ".spec.tags[=\"a\"]", ".spec.tags[=\"b\"]"]
     );
     let new = json!({ "spec": { "size": 2, "tags": ["b"] } });
-    let entries = write(entries, &old, &new, of(&schemas), &by("two"));
+    let entries = write(entries, &old, &new, schema(), &by("two"));
     assert_eq!(entries[0].set().paths(), [".spec", ".spec.tags", ".spec.tags[=\"b\"]"]);
     assert_eq!(entries[1].set().paths(), [".spec.size"]);
-    let again = write(entries.clone(), &new, &new, of(&schemas), &by("two"));
+    let again = write(entries.clone(), &new, &new, schema(), &by("two"));
     assert_eq!(again, entries, "a write that changes nothing changes no entry");
 }
 
@@ -139,23 +136,16 @@ fn the_stored_form_reads_back() {
 
 #[test]
 fn an_apply_owns_undeclared_objects_and_nulls_but_no_empty_list() {
-    let schemas = schemas();
     let config = json!({ "spec": { "size": null, "tags": [], "probe": { "own": { "a": 1 } } } });
-    let (_, entries) =
-        apply(Vec::new(), &Value::Null, &config, of(&schemas), &by("one"), false).unwrap();
+    let (_, entries) = created_by_one(&config);
     assert_eq!(entries[0].set().paths(), [".spec.probe.own", ".spec.probe.own.a", ".spec.size"]);
 }
 
 #[test]
 fn a_configuration_is_checked_for_duplicates_and_types() {
-    let schemas = schemas();
     let parts = json!([{ "name": "a" }, { "name": "a", "image": 1 }]);
     assert_eq!(
-        check(
-            &json!({ "spec": { "parts": parts, "words": ["a", "a"] } }),
-            of(&schemas).unwrap(),
-            true
-        ),
+        check(&json!({ "spec": { "parts": parts, "words": ["a", "a"] } }), schema().unwrap(), true),
         [
             r#".spec.parts[name="a"].image: expected string, got number"#,
             r#".spec.parts: duplicate entries for key [name="a"]"#
@@ -165,12 +155,12 @@ fn a_configuration_is_checked_for_duplicates_and_types() {
 
 #[test]
 fn kubectl_takes_over_what_it_has_applied_on_the_client() {
-    let (schemas, config) = (schemas(), json!({ "spec": { "size": 3 } }));
+    let config = json!({ "spec": { "size": 3 } });
     let applied = |size: i32, owner: &str, manager: &str| {
         let metadata = json!({ "annotations": { LAST_APPLIED: r#"{"spec":{"size":1}}"# } });
         let live = json!({ "metadata": metadata, "spec": { "size": size } });
-        let entries = write(Vec::new(), &json!({}), &live, of(&schemas), &by(owner));
-        apply(entries, &live, &config, of(&schemas), &by(manager), false)
+        let entries = write(Vec::new(), &json!({}), &live, schema(), &by(owner));
+        apply(entries, &live, &config, schema(), &by(manager), false)
     };
     let (live, _) = applied(1, "kubectl-client-side-apply", "kubectl").unwrap();
     assert_eq!(live["metadata"]["annotations"][LAST_APPLIED], format!("{config}\n"));
@@ -181,14 +171,11 @@ fn kubectl_takes_over_what_it_has_applied_on_the_client() {
 
 #[test]
 fn an_omitted_item_is_removed_although_another_has_updated_a_field_of_it() {
-    let schemas = schemas();
     let with =
         |image| json!({ "spec": { "parts": [{ "name": "a", "image": image }, { "name": "b" }] } });
-    let (live, entries) =
-        apply(Vec::new(), &Value::Null, &with("x"), of(&schemas), &by("one"), false).unwrap();
-    let entries = write(entries, &live, &with("y"), of(&schemas), &by("kubectl-set"));
+    let (live, entries) = created_by_one(&with("x"));
+    let entries = write(entries, &live, &with("y"), schema(), &by("kubectl-set"));
     let next = json!({ "spec": { "parts": [{ "name": "b" }] } });
-    let (live, entries) =
-        apply(entries, &with("y"), &next, of(&schemas), &by("one"), false).unwrap();
+    let (live, entries) = apply(entries, &with("y"), &next, schema(), &by("one"), false).unwrap();
     assert_eq!((live, entries.len()), (next, 1));
 }

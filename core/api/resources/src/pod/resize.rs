@@ -3,6 +3,7 @@
 
 use super::amounts::{Amounts, listed, raise, requests};
 use crate::Object;
+use crate::field::items;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -40,7 +41,7 @@ pub fn is_resized(old: &Object, new: &Object) -> bool {
 /// counts as deferred.
 #[must_use]
 pub fn pending_resize(pod: &Object) -> Option<PendingResize> {
-    let mut conditions = items(&part(pod, "status")["conditions"]);
+    let mut conditions = items(&part(pod, "status")["conditions"]).iter();
     let pending = conditions.find(|condition| condition["type"] == "PodResizePending")?;
     let observed = pending["observedGeneration"].as_i64();
     let is_current = observed.is_none() || observed == pod.metadata.generation;
@@ -60,7 +61,7 @@ pub fn allocated_spec(pod: &Object) -> Cow<'_, Value> {
         for status in items(&status[statuses]) {
             by_name.entry(status["name"].as_str()).or_insert(status);
         }
-        for (at, container) in items(&desired[list]).enumerate() {
+        for (at, container) in items(&desired[list]).iter().enumerate() {
             let reported = by_name.get(&container["name"].as_str()).copied();
             // Nodes that cannot resize report neither field.
             let reported = reported
@@ -98,10 +99,6 @@ pub fn reserved(pod: &Object, counts: impl Fn(&str) -> bool) -> Amounts<'_> {
 
 fn part<'p>(pod: &'p Object, name: &str) -> &'p Value {
     pod.body.get(name).unwrap_or(&Value::Null)
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 #[cfg(test)]

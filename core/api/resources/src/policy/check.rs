@@ -1,6 +1,7 @@
 //! Compiles the expressions of policies and webhooks, each with the variables that it may use.
 
 use super::types;
+use crate::field::items;
 use crate::schema::Schemas;
 use crate::{FieldError, KindInfo, Object, Registry};
 use quorate_cel::{Environment, Program, Type};
@@ -144,19 +145,15 @@ fn source(expression: &Value) -> Option<&str> {
     expression.as_str().filter(|source| !source.trim().is_empty())
 }
 
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::object;
     use serde_json::json;
 
-    fn paths(mut object: Value) -> Vec<String> {
-        object["apiVersion"] = json!("admissionregistration.k8s.io/v1");
-        object["kind"] = json!("Any");
-        faults(&Object::from_value(object).unwrap()).into_iter().map(|fault| fault.path).collect()
+    fn paths(body: Value) -> Vec<String> {
+        let object = object("admissionregistration.k8s.io/v1", "Any", body);
+        faults(&object).into_iter().map(|fault| fault.path).collect()
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Admission plugins that change, reject and count objects.
 
-use crate::world::{Widget, World, key, kind, widget};
+use crate::world::{Plugin, Widget, World, key, kind, widget};
 use async_trait::async_trait;
 use quorate_resources::{
     Admission, Admitted, Change, Claims, DeleteOptions, Error, ForKind, Object, Objects, Operation,
@@ -52,10 +52,7 @@ impl Admission for Quota {
 async fn claims_hold_a_quota_under_concurrency() {
     let world = World::new().await;
     let objects = world.objects.clone().with_admission(Arc::new(Quota(5)));
-    let create = |index: i32| {
-        let objects = objects.clone();
-        async move { objects.create(widget(&format!("w{index}"), json!({ "size": 1 }))).await }
-    };
+    let create = |index: i32| objects.create(widget(&format!("w{index}"), json!({ "size": 1 })));
     let results = futures::future::join_all((0..8).map(create)).await;
     let refused = |result: &&Result<Object, Error>| matches!(result, Err(Error::Denied { .. }));
     assert_eq!(results.iter().filter(|result| result.is_ok()).count(), 5);
@@ -106,33 +103,16 @@ async fn admission_reads_are_memoized_per_commit() {
 }
 
 /// Sets a default.
-#[derive(Debug)]
-struct Host;
-
-#[quorate_macros::async_impl]
-impl Admission for Host {
-    fn name(&self) -> &'static str {
-        "host"
-    }
-
-    async fn admit(
-        &self,
-        _objects: &Objects,
-        _operation: Operation,
-        object: &mut Object,
-        _old: Option<&Object>,
-    ) -> Result<Claims, Error> {
-        if let Some(spec) = object.body.get_mut("spec") {
-            spec["host"] = json!("n1");
-        }
-        Ok(Claims::default())
-    }
+fn host(object: &mut Object, _old: Option<&Object>) -> Result<(), Error> {
+    object.body["spec"]["host"] = json!("n1");
+    Ok(())
 }
 
 #[tokio::test]
 async fn a_plugin_completes_the_object() {
     let world = World::new().await;
-    let objects = world.objects.clone().with_admission(Arc::new(Host));
+    let plugin = Plugin { each: host, together: |_| Ok(()) };
+    let objects = world.objects.clone().with_admission(Arc::new(plugin));
     let made = objects.create(widget("a", json!({ "size": 1 }))).await.unwrap();
     assert_eq!(made.pointer("/spec/host"), Some(&json!("n1")));
     assert_eq!(world.read("a").await, Some(made));
@@ -232,10 +212,8 @@ async fn claims_of_a_plugin_are_part_of_the_transaction() {
     let created = objects.create(widget("c", json!({ "size": 1 }))).await.unwrap();
     assert_eq!(created.metadata.name, "c");
     // The slower one starts again: nothing is lost, and there is no conflict for the caller.
-    let create = |index: i64| {
-        let objects = objects.clone();
-        async move { objects.create(widget(&format!("w{index}"), json!({ "size": index }))).await }
-    };
+    let create =
+        |index: i64| objects.create(widget(&format!("w{index}"), json!({ "size": index })));
     let results = futures::future::join_all((0..6).map(create)).await;
     assert!(results.iter().all(Result::is_ok), "{results:?}");
     let total = world.read("total").await.unwrap();

@@ -129,10 +129,7 @@ async fn a_write_of_another_term_is_refused() {
 async fn unversioned_updates_in_parallel_all_succeed() {
     let world = World::new().await;
     world.widget("a").await;
-    let write = |size: i64| {
-        let objects = world.objects.clone();
-        async move { objects.update(widget("a", json!({ "size": size }))).await }
-    };
+    let write = |size: i64| world.objects.update(widget("a", json!({ "size": size })));
     let results = futures::future::join_all((2..10).map(write)).await;
     assert!(results.iter().all(Result::is_ok), "{results:?}");
     assert_eq!(world.read("a").await.unwrap().metadata.generation, Some(9));

@@ -1,46 +1,21 @@
 //! Many groups of changes, of which some are refused.
 
-use crate::world::{World, key, kind, widget, with_spec};
-use quorate_macros::async_impl;
-use quorate_resources::{
-    Admission, Admitted, Change, Claims, DeleteOptions, Error, Object, Objects, Operation,
-};
+use crate::world::{Plugin, World, key, kind, widget, with_spec};
+use quorate_resources::{Change, DeleteOptions, Error, Object};
 use quorate_seams::{Random, SeededRandom};
 use quorate_store::Txn;
 use serde_json::json;
 use std::sync::Arc;
 
 /// Refuses objects whose labels say so: each alone, or all changes together.
-#[derive(Debug)]
-struct RejectingAdmission;
+const PICKY: Plugin =
+    Plugin { each: |it, _| labelled(it, "alone"), together: |it| labelled(it, "together") };
 
 fn labelled(object: &Object, label: &str) -> Result<(), Error> {
     if !object.metadata.labels.contains_key(label) {
         return Ok(());
     }
     Err(Error::denied(object, label))
-}
-
-#[async_impl]
-impl Admission for RejectingAdmission {
-    fn name(&self) -> &'static str {
-        "picky"
-    }
-
-    async fn admit(
-        &self,
-        _: &Objects,
-        _: Operation,
-        object: &mut Object,
-        _: Option<&Object>,
-    ) -> Result<Claims, Error> {
-        labelled(object, "alone").map(|()| Claims::default())
-    }
-
-    async fn admit_all(&self, _: &Objects, all: &[Admitted<'_>]) -> Result<Vec<Change>, Error> {
-        all.iter().try_for_each(|change| labelled(change.object, "together"))?;
-        Ok(Vec::new())
-    }
 }
 
 /// Why a group is refused.
@@ -130,7 +105,7 @@ async fn exactly_the_acceptable_groups_are_stored_whatever_their_sizes() {
         let world = World::new().await;
         let stale = world.widget("there").await;
         world.objects.update(with_spec(stale.clone(), json!({ "size": 2 }))).await.unwrap();
-        let objects = world.objects.clone().with_admission(Arc::new(RejectingAdmission));
+        let objects = world.objects.clone().with_admission(Arc::new(PICKY));
         let count = usize::try_from(random.below(60)).unwrap();
         let mut wanted = Vec::new();
         let mut groups = Vec::new();
@@ -185,7 +160,7 @@ async fn groups_share_as_few_transactions_as_they_fit_into() {
 #[tokio::test]
 async fn groups_denied_by_admission_do_not_block_others() {
     let world = World::new().await;
-    let objects = world.objects.clone().with_admission(Arc::new(RejectingAdmission));
+    let objects = world.objects.clone().with_admission(Arc::new(PICKY));
     let refused = |at: usize| at >= 20 && at % 10 != 3;
     let create = |at| {
         let fault = refused(at).then_some("together");

@@ -1,10 +1,7 @@
 //! What a request can make the store and admission believe about other objects.
 
-use crate::world::{World, key, kind, widget};
-use quorate_macros::async_impl;
-use quorate_resources::{
-    Admission, Claims, Error, Object, ObjectKey, Objects, Operation, PageRequest,
-};
+use crate::world::{Plugin, World, key, kind, widget};
+use quorate_resources::{Error, Object, ObjectKey, PageRequest};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -40,26 +37,10 @@ async fn a_page_stays_in_its_namespace_wherever_it_is_told_to_begin() {
 }
 
 /// Refuses a change of labels.
-#[derive(Debug)]
-struct FixedLabels;
-
-#[async_impl]
-impl Admission for FixedLabels {
-    fn name(&self) -> &'static str {
-        "FixedLabels"
-    }
-
-    async fn admit(
-        &self,
-        _: &Objects,
-        _: Operation,
-        object: &mut Object,
-        old: Option<&Object>,
-    ) -> Result<Claims, Error> {
-        match old.is_some_and(|old| old.metadata.labels != object.metadata.labels) {
-            true => Err(Error::denied(object, "labels are fixed")),
-            false => Ok(Claims::default()),
-        }
+fn fixed_labels(object: &mut Object, old: Option<&Object>) -> Result<(), Error> {
+    match old.is_some_and(|old| old.metadata.labels != object.metadata.labels) {
+        true => Err(Error::denied(object, "labels are fixed")),
+        false => Ok(()),
     }
 }
 
@@ -68,7 +49,7 @@ async fn admission_sees_the_stored_object_without_the_update() {
     let world = World::new().await;
     let mut widget = world.widget("a").await;
     widget.metadata.labels.insert("team".to_owned(), "red".to_owned());
-    let error =
-        world.objects.with_admission(Arc::new(FixedLabels)).update(widget).await.unwrap_err();
+    let plugin = Arc::new(Plugin { each: fixed_labels, together: |_| Ok(()) });
+    let error = world.objects.with_admission(plugin).update(widget).await.unwrap_err();
     assert!(error.to_string().contains("labels are fixed"), "{error}");
 }

@@ -113,11 +113,10 @@ async fn maps_read_back_or_refuse() {
 
 #[tokio::test]
 async fn an_unknown_field_in_an_enum_is_refused() {
-    let objects = Release::first(KindInfo::of::<Sample>()).objects;
+    let release = Release::first(KindInfo::of::<Sample>());
+    let objects = &release.objects;
     let with = |name: &str| {
-        let spec = json!({ "internal": { "it": { "type": "Other", name: 1.5 } } });
-        let json = json!({ "apiVersion": "test.example/v1", "kind": "Sample", "metadata": { "name": "a" }, "spec": spec });
-        Object::from_value(json).unwrap()
+        release.manifest("a", json!({ "internal": { "it": { "type": "Other", name: 1.5 } } }))
     };
     let created = objects.create(with("ti")).await;
     let stored = objects.create(with("it")).await.unwrap();

@@ -2,7 +2,8 @@
 
 use crate::yielding::Yielding;
 use quorate_resources::{
-    GroupKind, Kind, KindInfo, Object, ObjectKey, Objects, Registry, Revision,
+    Admission, Admitted, Change, Claims, Error, GroupKind, Kind, KindInfo, Object, ObjectKey,
+    Objects, Operation, Registry, Revision,
 };
 use quorate_seams::{ManualClock, OsDisk, Seams, SeededRandom};
 use quorate_store::MemoryStore;
@@ -117,6 +118,36 @@ impl World {
     }
 }
 
+/// An admission plugin that calls functions.
+#[derive(Debug)]
+pub(crate) struct Plugin {
+    /// Gets each object by itself, with the one that it replaces.
+    pub(crate) each: fn(&mut Object, Option<&Object>) -> Result<(), Error>,
+    /// Gets the objects of a transaction.
+    pub(crate) together: fn(&Object) -> Result<(), Error>,
+}
+
+#[quorate_macros::async_impl]
+impl Admission for Plugin {
+    fn name(&self) -> &'static str {
+        "plugin"
+    }
+
+    async fn admit(
+        &self,
+        _: &Objects,
+        _: Operation,
+        object: &mut Object,
+        old: Option<&Object>,
+    ) -> Result<Claims, Error> {
+        (self.each)(object, old).map(|()| Claims::default())
+    }
+
+    async fn admit_all(&self, _: &Objects, all: &[Admitted<'_>]) -> Result<Vec<Change>, Error> {
+        all.iter().try_for_each(|change| (self.together)(change.object)).map(|()| Vec::new())
+    }
+}
+
 pub(crate) fn kind() -> GroupKind {
     Widget::group_kind()
 }
@@ -126,9 +157,7 @@ pub(crate) fn key(name: &str) -> ObjectKey {
 }
 
 pub(crate) fn widget(name: &str, spec: Value) -> Object {
-    let mut object = Object::new::<Widget>(key(name));
-    object.body.insert("spec".to_owned(), spec);
-    object
+    with_spec(Object::new::<Widget>(key(name)), spec)
 }
 
 pub(crate) fn with_status(mut object: Object, ready: bool) -> Object {

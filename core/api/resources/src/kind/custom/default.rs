@@ -70,15 +70,6 @@ pub(super) fn drop_nulls(schema: &Value, object: &mut Fields) {
     below(schema, object, drop_nulls);
 }
 
-/// Whether a schema has defaults.
-pub(super) fn are_in(schema: &Value) -> bool {
-    match schema {
-        Value::Object(fields) => fields.contains_key("default") || fields.values().any(are_in),
-        Value::Array(items) => items.iter().any(are_in),
-        _ => false,
-    }
-}
-
 /// The schema of a field, or of any entry of a map.
 fn of_field<'s>(schema: &'s Value, name: &str) -> Option<&'s Value> {
     let declared = schema.get("properties").and_then(|fields| fields.get(name));

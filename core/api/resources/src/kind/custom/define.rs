@@ -26,28 +26,23 @@ pub fn define(definition: &Object) -> Result<KindInfo, FieldError> {
     let (group, plural, kind) =
         (text("/spec/group")?, text("/spec/names/plural")?, text("/spec/names/kind")?);
     let schema = schema(version, &group, &kind);
-    let selectable = selectable(version);
-    let versions = further_versions(definition, &group, &kind);
-    let deprecations = deprecations(definition, &group, &kind);
-    let custom = CustomKind::new(schema, columns(version));
-    let is_multiversion = self::versions(definition).count() > 1;
     let is_webhook = definition.pointer("/spec/conversion/strategy") == Some(&json!("Webhook"));
     let conversion = definition.pointer("/spec/conversion/webhook").filter(|_| is_webhook).cloned();
     let mut custom = CustomKind {
-        selectable,
-        versions,
+        selectable: selectable(version),
+        versions: further_versions(definition, &group, &kind),
         conversion,
-        is_multiversion,
-        deprecations,
+        is_multiversion: versions(definition).count() > 1,
+        deprecations: deprecations(definition, &group, &kind),
         is_defined: true,
         singular: text("/spec/names/singular").ok(),
         list_kind: text("/spec/names/listKind").ok(),
         limits: limits(version),
-        ..custom
+        ..CustomKind::new(schema, columns(version))
     };
     let info = KindInfo {
         group,
-        version: version.get("name").and_then(Value::as_str).unwrap_or_default().to_owned(),
+        version: string(version, "name"),
         kind,
         plural,
         short_names: texts(definition, "/spec/names/shortNames"),
@@ -73,6 +68,11 @@ fn versions(definition: &Object) -> impl Iterator<Item = &Value> {
     definition.pointer("/spec/versions").and_then(Value::as_array).into_iter().flatten()
 }
 
+/// The text in a field; empty if there is none.
+fn string(parent: &Value, name: &str) -> String {
+    parent[name].as_str().unwrap_or_default().to_owned()
+}
+
 fn flag(version: &Value, name: &str) -> bool {
     version.get(name) == Some(&Value::Bool(true))
 }
@@ -82,7 +82,7 @@ fn further_versions(definition: &Object, group: &str, kind: &str) -> Vec<CustomV
     versions(definition)
         .filter(|version| flag(version, "served") && !flag(version, "storage"))
         .map(|version| CustomVersion {
-            name: version.get("name").and_then(Value::as_str).unwrap_or_default().to_owned(),
+            name: string(version, "name"),
             schema: schema(version, group, kind),
             selectable: selectable(version),
         })
@@ -90,9 +90,7 @@ fn further_versions(definition: &Object, group: &str, kind: &str) -> Vec<CustomV
 }
 
 fn deprecations(definition: &Object, group: &str, kind: &str) -> BTreeMap<String, String> {
-    let text = |version: &Value, name: &str| {
-        version.get(name).and_then(Value::as_str).filter(|text| !text.is_empty()).map(str::to_owned)
-    };
+    let text = |version, name| Some(string(version, name)).filter(|text| !text.is_empty());
     versions(definition)
         .filter(|version| flag(version, "deprecated"))
         .filter_map(|version| {
@@ -123,8 +121,7 @@ fn texts(definition: &Object, pointer: &str) -> Vec<String> {
 /// The schema of a version. Without one everything is allowed.
 fn schema(version: &Value, group: &str, kind: &str) -> Value {
     let schema = version.pointer("/schema/openAPIV3Schema").cloned().unwrap_or_else(open);
-    let name = version.get("name").and_then(Value::as_str).unwrap_or_default();
-    complete(schema, group, name, kind)
+    complete(schema, group, &string(version, "name"), kind)
 }
 
 /// The schema that allows every object.
@@ -154,16 +151,13 @@ fn common(fields: &mut Map<String, Value>) {
 
 fn columns(version: &Value) -> Vec<PathColumn> {
     let own = version.get("additionalPrinterColumns").and_then(Value::as_array);
-    let text = |column: &Value, name: &str| {
-        column.get(name).and_then(Value::as_str).unwrap_or_default().to_owned()
-    };
     let column = |column: &Value| PathColumn {
-        name: text(column, "name"),
-        kind: text(column, "type"),
-        format: text(column, "format"),
-        description: text(column, "description"),
+        name: string(column, "name"),
+        kind: string(column, "type"),
+        format: string(column, "format"),
+        description: string(column, "description"),
         priority: column.get("priority").and_then(Value::as_i64).unwrap_or(0),
-        path: text(column, "jsonPath"),
+        path: string(column, "jsonPath"),
     };
     let mut columns = vec![PathColumn::name()];
     match own {
@@ -190,10 +184,7 @@ fn limits(version: &Value) -> Limits {
 
 fn scale(version: &Value) -> Option<ScalePaths> {
     let scale = version.pointer("/subresources/scale")?;
-    let pointer = |name: &str| {
-        let path = scale.get(name).and_then(Value::as_str).unwrap_or_default();
-        Cow::Owned(path.replace('.', "/"))
-    };
+    let pointer = |name: &str| Cow::Owned(string(scale, name).replace('.', "/"));
     Some(ScalePaths {
         spec_replicas: pointer("specReplicasPath"),
         status_replicas: pointer("statusReplicasPath"),

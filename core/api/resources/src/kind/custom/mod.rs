@@ -134,7 +134,7 @@ impl CustomKind {
 
     fn new(schema: Value, columns: Vec<PathColumn>) -> Self {
         let (selectable, versions) = (Vec::new(), Vec::new());
-        let (deprecations, has_defaults) = (BTreeMap::new(), default::are_in(&schema));
+        let (deprecations, has_defaults) = (BTreeMap::new(), has_field(&schema, "default"));
         Self {
             schema,
             columns,

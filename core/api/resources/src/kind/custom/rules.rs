@@ -9,7 +9,7 @@ mod field_path;
 pub(super) use definition::malformed;
 
 use super::CustomKind;
-use crate::field::{Causes, excerpt};
+use crate::field::{Causes, excerpt, items};
 use crate::{FieldError, FieldReason, Object, field};
 use quorate_cel::{Activation, Budget, CompileError, Environment, Error, Program, Schema, Type};
 use serde_json::{Value, json};
@@ -281,10 +281,6 @@ fn join(path: &str, steps: &str) -> String {
     } else {
         format!("{path}{steps}")
     }
-}
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
 }
 
 /// A field of a rule, unless it is blank.

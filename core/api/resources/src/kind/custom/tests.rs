@@ -1,4 +1,5 @@
 use super::*;
+use crate::tests::object;
 use serde_json::json;
 
 fn definition() -> Object {
@@ -30,11 +31,13 @@ fn definition() -> Object {
     .unwrap()
 }
 
+/// The schemas of the top-level fields.
+fn fields_of(definition: &mut Object) -> &mut Value {
+    &mut definition.body["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]
+}
+
 fn site(spec: Value) -> Object {
-    Object::from_value(json!({
-        "apiVersion": "example.com/v1", "kind": "Site", "metadata": { "name": "s" }, "spec": spec,
-    }))
-    .unwrap()
+    object("example.com/v1", "Site", json!({ "metadata": { "name": "s" }, "spec": spec }))
 }
 
 #[test]
@@ -103,8 +106,7 @@ fn a_value_that_was_invalid_before_blocks_no_other_change() {
 #[test]
 fn nulls_are_pruned_unless_nullable() {
     let mut definition = definition();
-    let path = "/versions/0/schema/openAPIV3Schema/properties/spec/properties";
-    let fields = definition.body["spec"].pointer_mut(path).unwrap();
+    let fields = &mut fields_of(&mut definition)["spec"]["properties"];
     fields["note"] = json!({ "type": "string", "nullable": true });
     let custom = define(&definition).unwrap().custom.unwrap();
     let mut object = site(json!({ "domain": "a", "replicas": null, "mode": null, "note": null }));
@@ -117,8 +119,7 @@ fn nulls_are_pruned_unless_nullable() {
 fn invalid_patterns_are_found_in_the_definition() {
     let mut definition = definition();
     assert_eq!(schema_faults(&definition), []);
-    let version = &mut definition.body["spec"]["versions"][0];
-    version["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["mode"] =
+    fields_of(&mut definition)["spec"]["properties"]["mode"] =
         json!({ "type": "string", "pattern": "(" });
     let faults = schema_faults(&definition);
     let path = "spec.validation.openAPIV3Schema.properties[spec].properties[mode].pattern";
@@ -129,8 +130,7 @@ fn invalid_patterns_are_found_in_the_definition() {
 #[test]
 fn cel_rules_validate_across_fields_and_transitions() {
     let mut definition = definition();
-    let version = &mut definition.body["spec"]["versions"][0];
-    version["schema"]["openAPIV3Schema"]["properties"]["spec"]["x-kubernetes-validations"] = json!([
+    fields_of(&mut definition)["spec"]["x-kubernetes-validations"] = json!([
         { "rule": "self.mode != 'b' || self.replicas > 2", "message": "mode b needs three replicas" },
         { "rule": "self.domain == oldSelf.domain", "message": "a domain stays" },
     ]);
@@ -147,8 +147,7 @@ fn cel_rules_validate_across_fields_and_transitions() {
     let moved = json!({ "domain": "b", "mode": "a", "replicas": 2 });
     assert_eq!(messages(moved.clone(), None), []);
     assert_eq!(messages(moved, Some(&old)), of("a domain stays"));
-    let version = &mut definition.body["spec"]["versions"][0];
-    let spec = &mut version["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    let spec = &mut fields_of(&mut definition)["spec"];
     spec["x-kubernetes-validations"][0]["rule"] = json!("self.mode ==");
     let faults = schema_faults(&definition);
     assert!(faults.len() == 1 && faults[0].path.ends_with("[0].rule"), "{faults:?}");
@@ -160,7 +159,7 @@ fn the_name_can_have_rules() {
     let mut definition = definition();
     let rules = json!([{ "rule": "self == 'default'", "message": "is a singleton" }]);
     let name = json!({ "type": "string", "x-kubernetes-validations": rules });
-    definition.body["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["metadata"] =
+    fields_of(&mut definition)["metadata"] =
         json!({ "type": "object", "properties": { "name": name } });
     assert_eq!(schema_faults(&definition), []);
     let custom = define(&definition).unwrap().custom.unwrap();
@@ -178,8 +177,7 @@ fn rules_name_fields_as_in_kubernetes() {
     let fields = json!({ "min_size": { "type": "integer" }, "max-size": { "type": "integer" },
         "namespace": name });
     let mut definition = definition();
-    let version = &mut definition.body["spec"]["versions"][0];
-    let spec = &mut version["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    let spec = &mut fields_of(&mut definition)["spec"];
     spec["properties"]["room"] =
         json!({ "type": "object", "properties": fields, "x-kubernetes-validations": rules });
     assert_eq!(schema_faults(&definition), []);
@@ -198,8 +196,7 @@ fn rules_name_fields_as_in_kubernetes() {
 #[test]
 fn a_list_that_is_too_long_for_the_rules_is_refused_at_the_cost_limit() {
     let mut definition = definition();
-    let version = &mut definition.body["spec"]["versions"][0];
-    let spec = &mut version["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    let spec = &mut fields_of(&mut definition)["spec"];
     spec["properties"]["names"] = json!({ "type": "array", "items": { "type": "string" } });
     spec["x-kubernetes-validations"] = json!([
         { "rule": "self.names.all(a, self.names.exists_one(b, a == b))", "message": "names are unique" },

@@ -5,7 +5,8 @@ use crate::{FieldError, FieldReason};
 use std::fmt;
 
 /// Why a value cannot be decoded.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
 pub(crate) struct DecodeError {
     path: Option<String>,
     reason: FieldReason,
@@ -28,14 +29,6 @@ impl DecodeError {
         FieldError::new(self.path.unwrap_or_default(), self.reason, self.message)
     }
 }
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for DecodeError {}
 
 impl serde::de::Error for DecodeError {
     fn custom<T: fmt::Display>(message: T) -> Self {

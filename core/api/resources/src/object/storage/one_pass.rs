@@ -21,7 +21,7 @@ pub(super) fn parse(
     let mut json = serde_json::Deserializer::from_str(
         str::from_utf8(json).map_err(serde_json::Error::custom)?,
     );
-    let object = TopLevel { wanted, managed_fields }.deserialize(&mut json)?;
+    let object = json.deserialize_map(TopLevel { wanted, managed_fields })?;
     json.end()?;
     Ok(object)
 }
@@ -34,14 +34,6 @@ pub(super) struct Name<'n>(#[serde(borrow)] pub(super) Cow<'n, str>);
 struct TopLevel {
     wanted: Excerpt,
     managed_fields: bool,
-}
-
-impl<'de> DeserializeSeed<'de> for TopLevel {
-    type Value = Object;
-
-    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Object, D::Error> {
-        json.deserialize_map(self)
-    }
 }
 
 impl<'de> Visitor<'de> for TopLevel {

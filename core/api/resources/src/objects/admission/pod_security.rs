@@ -37,26 +37,19 @@ impl Admission for EnforcedByDefault {
 mod tests {
     use super::*;
     use crate::pod::security::Level;
-    use crate::{KindInfo, Registry};
-    use quorate_seams::Seams;
-    use quorate_store::MemoryStore;
+    use crate::tests::{object, objects_of};
     use serde_json::{Value, json};
     use std::sync::Arc;
 
     #[tokio::test]
     async fn an_unlabelled_namespace_enforces_the_cluster_default() {
-        let mut registry = Registry::new();
-        let [version, kind, plural] = ["v1", "Namespace", "namespaces"].map(str::to_owned);
-        registry.register(KindInfo { version, kind, plural, ..KindInfo::plain() }).unwrap();
-        let seams = Seams::system();
-        let store = MemoryStore::new(seams.clock.clone());
-        let objects = Objects::new(store, Arc::new(registry), seams);
+        let objects = objects_of("v1", &["Namespace"]);
         let objects =
             objects.with_admission(Arc::new(EnforcedByDefault::new("baseline".parse().unwrap())));
         let enforced = async |name: &str, labels: Value| {
             let metadata = json!({ "name": name, "labels": labels });
-            let space = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
-            let created = objects.create(Object::from_value(space).unwrap()).await.unwrap();
+            let space = object("v1", "Namespace", json!({ "metadata": metadata }));
+            let created = objects.create(space).await.unwrap();
             created.metadata.labels.get(ENFORCE).cloned()
         };
         assert_eq!(enforced("shop", json!({})).await.as_deref(), Some("baseline"));

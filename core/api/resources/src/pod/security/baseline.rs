@@ -1,6 +1,6 @@
 //! The rules of the baseline level. They forbid what is known to let a pod take over its node.
 
-use super::words::{Violation, containers, named, quoted, setters, texts, values, violation};
+use super::words::{Violation, containers, named, quoted, setters, texts, values, violation, who};
 use super::{Level, PodView, Rule};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -69,8 +69,7 @@ const SE_LINUX_TYPES: &[&str] =
     &["", "container_engine_t", "container_init_t", "container_kvm_t", "container_t"];
 
 fn app_armor(pod: &PodView<'_>) -> Option<Violation> {
-    let is_bad = |kind: &str| !matches!(kind, "RuntimeDefault" | "Localhost");
-    let by = setters(pod, |context| app_armor_type(context).as_str().is_some_and(is_bad));
+    let by = setters(pod, |context| app_armor_type(context).as_str().is_some_and(is_unconfined));
     let annotations = pod.annotations(APP_ARMOR).into_iter().filter(|(_, value)| {
         !value.is_empty() && *value != "runtime/default" && !value.starts_with("localhost/")
     });
@@ -85,7 +84,7 @@ fn app_armor(pod: &PodView<'_>) -> Option<Violation> {
     if by.is_empty() {
         return None;
     }
-    let fields = values(pod, app_armor_type).into_iter().filter(|kind| is_bad(kind));
+    let fields = values(pod, app_armor_type).into_iter().filter(|kind| is_unconfined(kind));
     let bad: Vec<&str> = fields.chain(annotations.iter().map(String::as_str)).collect();
     let reason = match bad.len() {
         1 => "forbidden AppArmor profile",
@@ -100,11 +99,7 @@ fn app_armor_type(context: &Value) -> &Value {
 }
 
 fn capabilities(pod: &PodView<'_>) -> Option<Violation> {
-    let names = containers(pod, |container| !foreign_capabilities(container.context).is_empty());
-    if names.is_empty() {
-        return None;
-    }
-    let who = named("container", &names);
+    let who = who(pod, |container| !foreign_capabilities(container.context).is_empty())?;
     let added = pod.containers.iter().flat_map(|container| foreign_capabilities(container.context));
     let added = quoted(added.collect::<BTreeSet<_>>());
     let detail = format!("{who} must not include {added} in securityContext.capabilities.add");
@@ -185,20 +180,12 @@ fn named_hosts(container: &Value) -> BTreeSet<&str> {
 }
 
 fn privileged(pod: &PodView<'_>) -> Option<Violation> {
-    let names = containers(pod, |container| container.context["privileged"] == true);
-    if names.is_empty() {
-        return None;
-    }
-    let who = named("container", &names);
+    let who = who(pod, |container| container.context["privileged"] == true)?;
     violation("privileged", format!("{who} must not set securityContext.privileged=true"))
 }
 
 fn proc_mount(pod: &PodView<'_>) -> Option<Violation> {
-    let names = containers(pod, |container| unmasked(container.context).is_some());
-    if names.is_empty() {
-        return None;
-    }
-    let who = named("container", &names);
+    let who = who(pod, |container| unmasked(container.context).is_some())?;
     let mounts = pod.containers.iter().filter_map(|container| unmasked(container.context));
     let mounts = quoted(mounts.collect::<BTreeSet<_>>());
     violation("procMount", format!("{who} must not set securityContext.procMount to {mounts}"))
@@ -289,7 +276,7 @@ fn names_identity(context: &Value, field: &str) -> bool {
     context["seLinuxOptions"][field].as_str().is_some_and(|text| !text.is_empty())
 }
 
-fn seccomp(pod: &PodView<'_>) -> Option<Violation> {
+pub(super) fn seccomp(pod: &PodView<'_>) -> Option<Violation> {
     let by = setters(pod, |context| seccomp_type(context).as_str().is_some_and(is_unconfined))?;
     let types = quoted(values(pod, seccomp_type).into_iter().filter(|kind| is_unconfined(kind)));
     let detail = format!("{by} must not set securityContext.seccompProfile.type to {types}");
@@ -300,7 +287,7 @@ pub(super) fn seccomp_type(context: &Value) -> &Value {
     &context["seccompProfile"]["type"]
 }
 
-pub(super) fn is_unconfined(kind: &str) -> bool {
+fn is_unconfined(kind: &str) -> bool {
     !matches!(kind, "RuntimeDefault" | "Localhost")
 }
 

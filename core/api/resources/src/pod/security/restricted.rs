@@ -1,7 +1,7 @@
 //! The rules of the restricted level: what is considered good practice.
 
-use super::baseline::{added_capabilities, is_unconfined, seccomp_type};
-use super::words::{Violation, containers, named, quoted, setters, texts, values, violation};
+use super::baseline::{self, added_capabilities, seccomp_type};
+use super::words::{Violation, named, quoted, setters, texts, violation, who};
 use super::{Level, PodView, Rule};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -33,11 +33,10 @@ const VOLUMES: &[&str] = &[
 ];
 
 fn privilege_escalation(pod: &PodView<'_>) -> Option<Violation> {
-    let names = containers(pod, |container| container.context["allowPrivilegeEscalation"] != false);
-    if names.is_empty() || pod.is_windows() {
+    if pod.is_windows() {
         return None;
     }
-    let who = named("container", &names);
+    let who = who(pod, |container| container.context["allowPrivilegeEscalation"] != false)?;
     let detail = format!("{who} must set securityContext.allowPrivilegeEscalation=false");
     violation("allowPrivilegeEscalation != false", detail)
 }
@@ -46,17 +45,15 @@ fn capabilities(pod: &PodView<'_>) -> Option<Violation> {
     if pod.is_windows() {
         return None;
     }
-    let keeps = containers(pod, |container| {
+    let keeps = who(pod, |container| {
         !texts(&container.context["capabilities"]["drop"]).any(|name| name == "ALL")
     });
-    let keeps = (!keeps.is_empty()).then(|| {
-        let who = named("container", &keeps);
-        format!("{who} must set securityContext.capabilities.drop=[\"ALL\"]")
-    });
-    let adds = containers(pod, |container| !added(container.context).is_empty());
-    let adds = (!adds.is_empty()).then(|| {
+    let keeps =
+        keeps.map(|who| format!("{who} must set securityContext.capabilities.drop=[\"ALL\"]"));
+    let adds = who(pod, |container| !added(container.context).is_empty());
+    let adds = adds.map(|who| {
         let all = pod.containers.iter().flat_map(|container| added(container.context));
-        let (who, all) = (named("container", &adds), quoted(all.collect::<BTreeSet<_>>()));
+        let all = quoted(all.collect::<BTreeSet<_>>());
         format!("{who} must not include {all} in securityContext.capabilities.add")
     });
     let details: Vec<String> = keeps.into_iter().chain(adds).collect();
@@ -101,11 +98,7 @@ fn non_root(pod: &PodView<'_>) -> Option<Violation> {
     if pod.context["runAsNonRoot"] == true {
         return None;
     }
-    let names = containers(pod, |container| container.context["runAsNonRoot"] != true);
-    if names.is_empty() {
-        return None;
-    }
-    let who = named("container", &names);
+    let who = who(pod, |container| container.context["runAsNonRoot"] != true)?;
     violation(REASON, format!("pod or {who} must set securityContext.runAsNonRoot=true"))
 }
 
@@ -115,28 +108,18 @@ fn root_user(pod: &PodView<'_>) -> Option<Violation> {
 }
 
 fn seccomp(pod: &PodView<'_>) -> Option<Violation> {
-    const REASON: &str = "seccompProfile";
     if pod.is_windows() {
         return None;
     }
-    if let Some(by) =
-        setters(pod, |context| seccomp_type(context).as_str().is_some_and(is_unconfined))
-    {
-        let types = values(pod, seccomp_type).into_iter().filter(|kind| is_unconfined(kind));
-        let types = quoted(types);
-        let detail = format!("{by} must not set securityContext.seccompProfile.type to {types}");
-        return violation(REASON, detail);
+    if let Some(unconfined) = baseline::seccomp(pod) {
+        return Some(unconfined);
     }
     if seccomp_type(pod.context).is_string() {
         return None;
     }
-    let names = containers(pod, |container| seccomp_type(container.context).is_null());
-    if names.is_empty() {
-        return None;
-    }
-    let who = named("container", &names);
+    let who = who(pod, |container| seccomp_type(container.context).is_null())?;
     let detail = format!(
         "pod or {who} must set securityContext.seccompProfile.type to \"RuntimeDefault\" or \"Localhost\""
     );
-    violation(REASON, detail)
+    violation("seccompProfile", detail)
 }

@@ -1,5 +1,6 @@
 use super::*;
 use crate::Object;
+use crate::tests::object;
 use serde_json::{Value, json};
 
 /// A pod that keeps every rule, with changes.
@@ -218,7 +219,7 @@ fn a_pod_without_a_runtime_class_may_be_a_process() {
 
 #[test]
 fn a_namespace_may_take_processes_that_have_no_rights_on_the_machine() {
-    let labels = [(policy::ENFORCE, "baseline"), ("quorate.dev/process-pods", "unprivileged")];
+    let labels = [(ENFORCE, "baseline"), ("quorate.dev/process-pods", "unprivileged")];
     let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let standard = Policy::of(&labels).enforce;
     let judged = |changes: &[(&str, Value)]| {
@@ -265,11 +266,7 @@ fn templates_are_judged_as_the_pods_that_they_make() {
         ("apps/v1", "Deployment", job.clone()),
         ("batch/v1", "CronJob", json!({ "spec": { "jobTemplate": job } })),
     ] {
-        let mut object = body;
-        object["apiVersion"] = json!(api_version);
-        object["kind"] = json!(kind);
-        object["metadata"] = json!({ "name": "web" });
-        let object = Object::from_value(object).unwrap();
+        let object = object(api_version, kind, body);
         let expected = format!(
             "forbidden AppArmor profile (annotation must not set AppArmor profile type to {:?})",
             format!("{annotation}=\"unconfined\"")

@@ -42,11 +42,16 @@ pub(super) fn containers<'p>(
     bad.map(|container| container.fields["name"].as_str().unwrap_or_default()).collect()
 }
 
+/// The same in words: `containers "a", "b"`; `None` if there are none.
+pub(super) fn who<'p>(pod: &PodView<'p>, is_bad: impl Fn(Container<'p>) -> bool) -> Option<String> {
+    let names = containers(pod, is_bad);
+    (!names.is_empty()).then(|| named("container", &names))
+}
+
 /// Who sets something in a security context: `pod and container "a"`; `None` if nobody does.
 pub(super) fn setters<'p>(pod: &PodView<'p>, is_bad: impl Fn(&'p Value) -> bool) -> Option<String> {
     let own = is_bad(pod.context).then(|| "pod".to_owned());
-    let names = containers(pod, |container| is_bad(container.context));
-    let others = (!names.is_empty()).then(|| named("container", &names));
+    let others = who(pod, |container| is_bad(container.context));
     let all: Vec<String> = own.into_iter().chain(others).collect();
     (!all.is_empty()).then(|| all.join(" and "))
 }

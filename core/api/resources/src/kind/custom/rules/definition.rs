@@ -1,7 +1,8 @@
 //! Checks the rules of a definition when it is stored: their fields, their types and their estimated cost.
 
 use super::{Node, OLD_SELF, RULES, environment, field_path, items, text};
-use crate::{FieldError, FieldReason};
+use crate::FieldError;
+use crate::FieldReason::{Forbidden, Invalid, NotSupported, Required};
 use quorate_cel::{Program, Schema, Type};
 use serde_json::Value;
 use std::cmp::Reverse;
@@ -194,8 +195,7 @@ impl Check {
         self.costs.sort_by_key(|(cost, _)| Reverse(*cost));
         let message = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema";
         let named = self.costs.iter().take(NAMED_CONTRIBUTORS);
-        self.faults
-            .extend(named.map(|(_, path)| FieldError::new(path, FieldReason::Forbidden, message)));
+        self.faults.extend(named.map(|(_, path)| FieldError::new(path, Forbidden, message)));
         self.faults.push(fault);
     }
 }
@@ -211,7 +211,7 @@ fn too_expensive(path: &str, name: &str, cost: u64, limit: u64) -> Option<FieldE
         "{name} exceeds budget by factor of {factor}x (try simplifying the rule, or adding maxItems, \
          maxProperties, and maxLength where arrays, maps, and strings are declared)"
     );
-    Some(FieldError::new(path, FieldReason::Forbidden, message))
+    Some(FieldError::new(path, Forbidden, message))
 }
 
 /// What is wrong with a rule besides its expressions, with paths within the rule.
@@ -220,33 +220,26 @@ fn field_faults(rule: &Value, schema: &Value) -> Vec<FieldError> {
     let is_blank = |name: &str| written(name).is_some() && text(rule, name).is_none();
     let has_lines = |name: &str| text(rule, name).is_some_and(|text| text.contains(['\n', '\r']));
     let mut faults = Vec::new();
+    let mut report =
+        |field: &str, reason, message: &str| faults.push(FieldError::new(field, reason, message));
     if text(rule, "rule").is_none() {
-        faults.push(FieldError::required("rule", "rule is not specified"));
+        report("rule", Required, "rule is not specified");
     } else if is_blank("message") {
-        faults.push(FieldError::invalid("message", "must be non-empty if specified"));
+        report("message", Invalid, "must be non-empty if specified");
     } else if has_lines("message") {
-        faults.push(FieldError::invalid("message", "must not contain line breaks"));
+        report("message", Invalid, "must not contain line breaks");
     } else if has_lines("rule") && written("message").is_none() {
-        faults.push(FieldError::required(
-            "message",
-            "message must be specified if rule contains line breaks",
-        ));
+        report("message", Required, "message must be specified if rule contains line breaks");
     }
     if is_blank("messageExpression") {
-        faults.push(FieldError::required(
-            "messageExpression",
-            "messageExpression must be non-empty if specified",
-        ));
+        report("messageExpression", Required, "messageExpression must be non-empty if specified");
     }
     if rule["reason"].as_str().is_some_and(|reason| !REASONS.contains(&reason)) {
         let message = format!("supported values: {}", REASONS.join(", "));
-        faults.push(FieldError::new("reason", FieldReason::NotSupported, message));
+        report("reason", NotSupported, &message);
     }
     if written("fieldPath").is_some_and(|path| field_path::resolve(path, schema).is_none()) {
-        faults.push(FieldError::invalid(
-            "fieldPath",
-            "must be a valid path, such as .a.b or ['a.b'], to a field",
-        ));
+        report("fieldPath", Invalid, "must be a valid path, such as .a.b or ['a.b'], to a field");
     }
     faults
 }

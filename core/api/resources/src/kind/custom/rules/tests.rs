@@ -1,5 +1,6 @@
 use super::*;
 use crate::FieldReason::{Forbidden, Invalid, NotSupported, Required};
+use crate::tests::object;
 
 /// A schema with these rules for its `spec`.
 fn schema(rules: Value) -> Value {
@@ -16,10 +17,7 @@ fn schema(rules: Value) -> Value {
 }
 
 fn violations(rules: Value, spec: Value, old: Option<Value>) -> Vec<String> {
-    let tool = |spec: Value| {
-        Object::from_value(json!({ "apiVersion": "example.com/v1", "kind": "Tool", "spec": spec }))
-            .unwrap()
-    };
+    let tool = |spec: Value| object("example.com/v1", "Tool", json!({ "spec": spec }));
     let faults =
         CustomKind::new(schema(rules), Vec::new()).faults(&tool(spec), old.map(tool).as_ref());
     faults.iter().map(ToString::to_string).collect()

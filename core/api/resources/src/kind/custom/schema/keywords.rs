@@ -2,6 +2,7 @@
 
 use super::{Faults, Node, is_meta};
 use crate::FieldReason;
+use crate::schema::OPEN;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -9,7 +10,6 @@ const LIST_TYPE: &str = "x-kubernetes-list-type";
 const LIST_KEYS: &str = "x-kubernetes-list-map-keys";
 const MAP_TYPE: &str = "x-kubernetes-map-type";
 const EMBEDDED: &str = "x-kubernetes-embedded-resource";
-const OPEN: &str = "x-kubernetes-preserve-unknown-fields";
 
 const UNSUPPORTED: &[&str] =
     &["$ref", "additionalItems", "definitions", "dependencies", "id", "patternProperties"];

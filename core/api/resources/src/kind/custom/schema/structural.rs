@@ -4,11 +4,11 @@
 use super::{Faults, Node};
 use crate::FieldReason;
 use crate::custom::patterns;
+use crate::schema::OPEN;
 use serde_json::{Value, json};
 
 const EMBEDDED: &str = "x-kubernetes-embedded-resource";
 const INT_OR_STRING: &str = "x-kubernetes-int-or-string";
-const OPEN: &str = "x-kubernetes-preserve-unknown-fields";
 
 /// The keywords that describe structure, besides Kubernetes' extensions.
 const STRUCTURE: &[&str] =
