@@ -66,7 +66,6 @@ impl Context {
 mod tests {
     use super::*;
     use crate::testing::{Parent, World, parent, parent_kind};
-    use quorate_resources::DeleteOptions;
     use quorate_store::Store;
     use quorate_types::ObjectKey;
 
@@ -100,7 +99,7 @@ mod tests {
             assert_eq!(kept.metadata().finalizers, [NAME]);
             assert_eq!(*kept.object, world.objects.get(&parent_kind(), &key).await.unwrap());
         }
-        world.objects.delete(&parent_kind(), &key, DeleteOptions::default()).await.unwrap();
+        world.delete_parent("a").await;
         assert!(matches!(call(&world, Err(Error::failed("not now"))).await, (true, Err(_))));
         assert!(matches!(call(&world, Ok(())).await, (true, Ok(None))));
         assert!(world.objects.get(&parent_kind(), &key).await.unwrap_err().is_not_found());
@@ -112,7 +111,7 @@ mod tests {
         let mut object = parent("a", 1);
         object.metadata.finalizers = vec![NAME.to_owned(), "test.example/other".to_owned()];
         let key = world.create(object).await.key();
-        world.objects.delete(&parent_kind(), &key, DeleteOptions::default()).await.unwrap();
+        world.delete_parent("a").await;
         assert!(matches!(call(&world, Ok(())).await, (true, Ok(None))));
         assert!(matches!(call(&world, Ok(())).await, (false, Ok(None))));
         let left = world.objects.get(&parent_kind(), &key).await.unwrap();

@@ -265,6 +265,10 @@ mod tests {
         Object::from_value(value).unwrap()
     }
 
+    fn names(cache: &Cache, index: &'static str, value: &str) -> Vec<String> {
+        cache.snapshot().objects_by(index, value).iter().map(|it| it.key().name).collect()
+    }
+
     #[test]
     fn selectors_are_found_by_pod_labels() {
         let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
@@ -283,11 +287,10 @@ mod tests {
         headless["spec"] = json!({});
         feeder.put(named(headless, "without-selector"));
         let labels = [("app", "web"), ("tier", "a")].map(|(k, v)| (k.to_owned(), v.to_owned()));
+        let labels = BTreeMap::from(labels);
         let found = |namespace: &str| -> Vec<String> {
-            let keys =
-                selector_keys(namespace, &BTreeMap::from(labels.clone())).collect::<Vec<_>>();
-            let found = keys.iter().flat_map(|key| cache.snapshot().objects_by(SELECTOR, key));
-            let mut names: Vec<String> = found.map(|object| object.metadata.name.clone()).collect();
+            let keys = selector_keys(namespace, &labels);
+            let mut names = Vec::from_iter(keys.flat_map(|key| names(&cache, SELECTOR, &key)));
             names.sort();
             names
         };
@@ -360,14 +363,10 @@ mod tests {
             pod["spec"] = json!({ "containers": [{ "ports": [port] }] });
             feeder.put(named(pod, name));
         }
-        let names = |index: &'static str, value: &str| -> Vec<String> {
-            let found = cache.snapshot().objects_by(index, value);
-            found.iter().map(|pod| pod.metadata.name.clone()).collect()
-        };
-        assert_eq!(names(NODE, "n1"), ["a", "b", "counted"]);
-        assert_eq!(names(ORPHAN, &label_key("shop", JOB_NAME, "sum")), ["b", "counted"]);
-        assert_eq!(names(JOB, &job_key("shop", "sum")), ["a", "b"]);
-        assert_eq!(names(HOST_PORT, ""), ["door"]);
+        assert_eq!(names(&cache, NODE, "n1"), ["a", "b", "counted"]);
+        assert_eq!(names(&cache, ORPHAN, &label_key("shop", JOB_NAME, "sum")), ["b", "counted"]);
+        assert_eq!(names(&cache, JOB, &job_key("shop", "sum")), ["a", "b"]);
+        assert_eq!(names(&cache, HOST_PORT, ""), ["door"]);
     }
 
     #[test]
@@ -399,10 +398,6 @@ mod tests {
         feeder.put(of("PersistentVolume", "free", near, json!({})));
         let taken = json!({ "claimRef": { "namespace": "shop", "name": "data" } });
         feeder.put(of("PersistentVolume", "taken", taken, json!({})));
-        let names = |index: &'static str, value: &str| -> Vec<String> {
-            let found = cache.snapshot().objects_by(index, value);
-            found.iter().map(|object| object.metadata.name.clone()).collect()
-        };
         let table: [(&'static str, String, &[&str]); 9] = [
             (CLAIM, claim_key("shop", "data"), &["web"]),
             (CLAIM, claim_key("shop", "log"), &["web"]),
@@ -415,7 +410,7 @@ mod tests {
             (VOLUME_HOST, "n1".to_owned(), &["free"]),
         ];
         for (index, value, expected) in table {
-            assert_eq!(names(index, &value), expected, "{index} {value}");
+            assert_eq!(names(&cache, index, &value), expected, "{index} {value}");
         }
     }
 }

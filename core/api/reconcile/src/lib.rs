@@ -56,7 +56,6 @@ mod event;
 mod event_recorder;
 mod finalizer;
 pub mod index;
-mod leading;
 mod legacy;
 mod own_writes;
 pub mod queue;
@@ -75,9 +74,9 @@ pub use context::Context;
 pub use error::Error;
 pub use event::{EventBuilder, EventType};
 pub use event_recorder::EventRecorder;
-pub use leading::while_leading;
 #[expect(deprecated, reason = "the former names stay usable")]
 pub use legacy::{News, Occurrence, Recorder};
+pub use quorate_coordination::while_leading;
 pub use quorate_seams::Backoff;
 pub use reconciler::{Next, Reconciler, Triggers};
 pub use runtime::{Running, Runtime, RuntimeBuilder, RuntimeMetrics};

@@ -33,7 +33,6 @@ const WORKERS: usize = 8;
 #[derive(Debug)]
 pub struct RuntimeBuilder {
     runtime: Runtime,
-    run_always: bool,
 }
 
 /// Reconcilers over one store. Cloning is cheap; [`Runtime::start`] starts them.
@@ -91,14 +90,14 @@ impl RuntimeBuilder {
     /// Runs the reconcilers whether or not this member leads, without fencing: for stores without leadership.
     #[must_use]
     pub fn run_always(mut self) -> Self {
-        self.run_always = true;
+        self.runtime.run_always = true;
         self
     }
 
     /// The runtime, not yet started.
     #[must_use]
     pub fn build(self) -> Runtime {
-        Runtime { run_always: self.run_always, ..self.runtime }
+        self.runtime
     }
 
     /// Starts the reconcilers.
@@ -120,7 +119,7 @@ impl Runtime {
             metrics: RuntimeMetrics::default(),
             active: watch::Sender::new(false),
         };
-        RuntimeBuilder { runtime, run_always: false }
+        RuntimeBuilder { runtime }
     }
 
     /// Runs the reconcilers whenever this member leads, until the result is dropped.

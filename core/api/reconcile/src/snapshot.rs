@@ -315,11 +315,11 @@ impl Snapshot {
         kv: &KeyValue,
         working_set: &WorkingSet,
     ) -> CacheChange {
-        let id = self.tables.shared(kind, key);
+        let entry = working_set.stored(self.tables.shared(kind, key), object, kv);
         if !working_set::is_event(kind) {
-            return self.enter(working_set.cached(id, object, kv));
+            working_set.track(&entry);
+            return self.enter(entry);
         }
-        let entry = working_set.stored(id, object, kv);
         let change = self.enter(Arc::clone(&entry));
         entry.pack_now();
         change

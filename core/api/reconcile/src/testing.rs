@@ -1,8 +1,9 @@
 //! Two kinds and an in-memory control plane, for the tests of this crate.
 
-use crate::{Cache, Runtime, RuntimeBuilder};
-use quorate_resources::{Kind, KindInfo, Metadata, Object, Objects, Registry};
-use quorate_seams::{ManualClock, OsDisk, Seams, SeededRandom, SharedClock, SystemClock};
+use crate::{Cache, Context, Error, Next, Reconciler, Runtime, RuntimeBuilder, Watch};
+use futures::future::BoxFuture;
+use quorate_resources::{Deleted, Kind, KindInfo, Metadata, Object, Objects, Registry};
+use quorate_seams::{ManualClock, OsDisk, Seams, SeededRandom, SharedClock, SystemClock, timeout};
 use quorate_store::{MemoryStore, SharedStore};
 use quorate_types::{GroupKind, ObjectKey};
 use serde::{Deserialize, Serialize};
@@ -92,6 +93,21 @@ impl World {
         self.objects.create(object).await.unwrap()
     }
 
+    pub(crate) async fn delete_parent(&self, name: &str) -> Deleted {
+        let key = ObjectKey::cluster(name);
+        self.objects.delete(&parent_kind(), &key, Default::default()).await.unwrap()
+    }
+
+    /// Lets other tasks run until the condition holds.
+    pub(crate) async fn run_until(&self, what: &str, mut holds: impl FnMut() -> bool) {
+        let held = async {
+            while !holds() {
+                tokio::task::yield_now().await;
+            }
+        };
+        timeout(&*self.real, LIMIT, held).await.expect(what);
+    }
+
     /// Waits until the function returns a value for a snapshot.
     pub(crate) async fn until<T>(
         &self,
@@ -100,6 +116,45 @@ impl World {
     ) -> T {
         let found = self.cache.until(&self.real, LIMIT, f).await;
         found.unwrap_or_else(|| panic!("{what}: never happened in {:?}", self.cache))
+    }
+}
+
+/// Gives other tasks this many turns.
+pub(crate) async fn yield_times(times: usize) {
+    for _ in 0..times {
+        tokio::task::yield_now().await;
+    }
+}
+
+/// A reconciler that calls a function.
+pub(crate) fn reconciler<F: Future<Output = Result<Next, Error>> + Send + 'static>(
+    name: &'static str,
+    watches: Vec<Watch>,
+    reconcile: impl Fn(Context, ObjectKey) -> F + Send + Sync + 'static,
+) -> Arc<dyn Reconciler> {
+    Arc::new(FromFn { name, watches, call: Box::new(move |cx, key| Box::pin(reconcile(cx, key))) })
+}
+
+type Call = BoxFuture<'static, Result<Next, Error>>;
+
+struct FromFn {
+    name: &'static str,
+    watches: Vec<Watch>,
+    call: Box<dyn Fn(Context, ObjectKey) -> Call + Send + Sync>,
+}
+
+#[quorate_macros::async_impl]
+impl Reconciler for FromFn {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn watches(&self) -> Vec<Watch> {
+        self.watches.clone()
+    }
+
+    async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
+        (self.call)(cx.clone(), key.clone()).await
     }
 }
 

@@ -3,7 +3,7 @@ use crate::CacheChange;
 use crate::testing::{LIMIT, Parent, World, child, child_kind, parent, parent_kind};
 use futures::StreamExt;
 use quorate_macros::async_impl;
-use quorate_resources::{Change, DeleteOptions, KindInfo};
+use quorate_resources::{Change, KindInfo};
 use quorate_seams::sync::Mutex;
 use quorate_seams::timeout;
 use quorate_store::{
@@ -79,11 +79,7 @@ async fn a_subscriber_gets_every_change_after_its_snapshot_once() {
     let (snapshot, mut changes) = world.cache.subscribe();
     let known = snapshot.len();
     let created = world.create(parent("after", 0)).await;
-    world
-        .objects
-        .delete(&parent_kind(), &ObjectKey::cluster("after"), Default::default())
-        .await
-        .unwrap();
+    world.delete_parent("after").await;
     let mut heard: Vec<CacheChange> = Vec::new();
     while heard.last().is_none_or(|change| change.new.is_some()) {
         let update = timeout(&*world.real, LIMIT, changes.next()).await.unwrap().unwrap();
@@ -109,11 +105,7 @@ async fn a_subscriber_that_lags_gets_the_difference() {
     let (snapshot, mut changes) = world.cache.subscribe();
     assert!(snapshot.is_empty());
     world.create(parent("gone", 0)).await;
-    world
-        .objects
-        .delete(&parent_kind(), &ObjectKey::cluster("gone"), Default::default())
-        .await
-        .unwrap();
+    world.delete_parent("gone").await;
     let mut last = Revision::NONE;
     for n in 0..CHANGES_CAPACITY + 10 {
         let created = world.create(parent(&format!("p{n:05}"), 0)).await;
@@ -133,9 +125,7 @@ async fn a_subscriber_that_lags_gets_the_difference() {
 
 #[tokio::test]
 async fn an_interrupted_watch_resumes_without_a_gap() {
-    let cuts = Arc::new(Cuts::default());
-    let wrapped = Arc::clone(&cuts);
-    let world = World::over(|store| Arc::new(Cut { inner: store, cuts: wrapped })).await;
+    let (world, cuts) = with_cuts().await;
     let (_, mut changes) = world.cache.subscribe();
     world.create(parent("a", 0)).await;
     cuts.cut().await;
@@ -143,16 +133,7 @@ async fn an_interrupted_watch_resumes_without_a_gap() {
     world.clock.advance(Duration::from_secs(5));
     let mut names = Vec::new();
     while names.len() < 2 {
-        let next = async {
-            loop {
-                // The pause before the next attempt is virtual time.
-                match timeout(&*world.real, Duration::from_millis(20), changes.next()).await {
-                    Some(update) => return update,
-                    None => world.clock.advance(Duration::from_secs(5)),
-                }
-            }
-        };
-        let update = timeout(&*world.real, LIMIT, next).await.unwrap().unwrap();
+        let update = next_after_pause(&world, &mut changes).await;
         names.extend(update.changes.iter().map(|change| change.key.name.clone()));
     }
     assert_eq!(names, ["a", "b"]);
@@ -160,9 +141,7 @@ async fn an_interrupted_watch_resumes_without_a_gap() {
 
 #[tokio::test]
 async fn a_cache_relists_after_compaction() {
-    let cuts = Arc::new(Cuts::default());
-    let wrapped = Arc::clone(&cuts);
-    let world = World::over(|store| Arc::new(Cut { inner: store, cuts: wrapped })).await;
+    let (world, cuts) = with_cuts().await;
     for name in ["kept", "changed", "deleted"] {
         world.create(parent(name, 1)).await;
     }
@@ -170,23 +149,18 @@ async fn a_cache_relists_after_compaction() {
     let (_, mut changes) = world.cache.subscribe();
     // While the cache is cut off, objects change and the history is compacted.
     let inner = World::over(|_| world.store.clone()).await;
-    cuts.hold();
+    cuts.held.send_replace(true);
     cuts.cut().await;
     inner.create(parent("created", 2)).await;
     let key = ObjectKey::cluster("changed");
     let mut changed = inner.objects.get(&parent_kind(), &key).await.unwrap();
     changed.body.insert("spec".into(), serde_json::json!({ "children": 9 }));
     inner.objects.update(changed).await.unwrap();
-    remove(&inner, "deleted").await;
+    assert!(inner.delete_parent("deleted").await.is_removed());
     let now = world.store.status().revision;
     world.store.compact(now).await.unwrap();
-    cuts.release();
-    let update = loop {
-        match timeout(&*world.real, Duration::from_millis(20), changes.next()).await {
-            Some(update) => break update.unwrap(),
-            None => world.clock.advance(Duration::from_secs(5)),
-        }
-    };
+    cuts.held.send_replace(false);
+    let update = next_after_pause(&world, &mut changes).await;
     let mut steps: Vec<_> = update
         .changes
         .iter()
@@ -218,7 +192,7 @@ async fn unused_objects_are_not_kept_decoded() {
     }
     assert!(whole.upgrade().is_none());
     let (_, mut changes) = world.cache.subscribe();
-    remove(&world, "quiet").await;
+    assert!(world.delete_parent("quiet").await.is_removed());
     let update = timeout(&*world.real, LIMIT, changes.next()).await.unwrap().unwrap();
     assert_eq!(update.changes[0].old.as_deref(), Some(&copy));
 }
@@ -234,17 +208,9 @@ async fn until_gives_up_after_its_limit() {
     assert_eq!(waiting.await, None);
 }
 
-async fn remove(world: &World, name: &str) {
-    let key = ObjectKey::cluster(name);
-    let deleted = world.objects.delete(&parent_kind(), &key, DeleteOptions::default()).await;
-    assert!(deleted.unwrap().is_removed());
-}
-
 #[tokio::test]
 async fn a_listing_reads_every_key_once() {
-    let cuts = Arc::new(Cuts::default());
-    let wrapped = Arc::clone(&cuts);
-    let world = World::over(|store| Arc::new(Cut { inner: store, cuts: wrapped })).await;
+    let (world, cuts) = with_cuts().await;
     assert!(world.cache.snapshot().is_empty());
     // A store counts all keys of a range, also those beyond the limit.
     assert_eq!(cuts.limited.load(Ordering::Relaxed), 0);
@@ -252,13 +218,7 @@ async fn a_listing_reads_every_key_once() {
 
 #[tokio::test]
 async fn a_paginated_list_is_kept_encoded() {
-    let cuts = Arc::new(Cuts::default());
-    cuts.page.store(2, Ordering::Relaxed);
-    let wrapped = Arc::clone(&cuts);
-    let world = World::over(|store| Arc::new(Cut { inner: store, cuts: wrapped })).await;
-    for name in ["a", "b", "c"] {
-        world.create(parent(name, 1)).await;
-    }
+    let (world, _) = with_two_pages().await;
     let cache = Cache::start(world.objects.clone()).await.unwrap();
     let snapshot = cache.snapshot();
     let look = || snapshot.scan(&parent_kind()).collect::<Vec<_>>();
@@ -269,13 +229,7 @@ async fn a_paginated_list_is_kept_encoded() {
 
 #[tokio::test]
 async fn a_first_listing_that_a_compaction_overtakes_begins_again() {
-    let cuts = Arc::new(Cuts::default());
-    cuts.page.store(2, Ordering::Relaxed);
-    let wrapped = Arc::clone(&cuts);
-    let world = World::over(|store| Arc::new(Cut { inner: store, cuts: wrapped })).await;
-    for name in ["a", "b", "c"] {
-        world.create(parent(name, 1)).await;
-    }
+    let (world, cuts) = with_two_pages().await;
     cuts.overtake.store(1, Ordering::Relaxed);
     let snapshot = Cache::start(world.objects.clone()).await.unwrap().snapshot();
     let names: Vec<_> = snapshot.scan(&parent_kind()).map(|it| it.metadata.name.clone()).collect();
@@ -303,6 +257,32 @@ async fn objects_have_the_defaults_that_were_added_to_their_kind_since() {
     }
 }
 
+async fn with_cuts() -> (World, Arc<Cuts>) {
+    let cuts = Arc::new(Cuts::default());
+    (World::over(|inner| Arc::new(Cut { inner, cuts: cuts.clone() })).await, cuts)
+}
+
+async fn with_two_pages() -> (World, Arc<Cuts>) {
+    let (world, cuts) = with_cuts().await;
+    cuts.page.store(2, Ordering::Relaxed);
+    for name in ["a", "b", "c"] {
+        world.create(parent(name, 1)).await;
+    }
+    (world, cuts)
+}
+
+/// The next update of a cache that was cut off. The pause before its next attempt is virtual time.
+async fn next_after_pause(world: &World, changes: &mut Changes) -> Update {
+    let deadline = world.real.now() + LIMIT;
+    while world.real.now() < deadline {
+        match timeout(&*world.real, Duration::from_millis(20), changes.next()).await {
+            Some(update) => return update.unwrap(),
+            None => world.clock.advance(Duration::from_secs(5)),
+        }
+    }
+    panic!("the cache does not resume")
+}
+
 /// Ends watch streams on request, and delays new ones.
 #[derive(Debug, Default)]
 struct Cuts {
@@ -322,14 +302,6 @@ impl Cuts {
             cut.notify_one();
         }
         tokio::task::yield_now().await;
-    }
-
-    fn hold(&self) {
-        self.held.send_replace(true);
-    }
-
-    fn release(&self) {
-        self.held.send_replace(false);
     }
 }
 

@@ -139,31 +139,20 @@ fn calls(all: &ByName, page: &mut Page) {
             page.value(name, &labels, count.load(Ordering::Relaxed));
         }
     }
-    let name = "controller_runtime_reconcile_errors_total";
-    page.head(name, Type::Counter, "Reconcile calls that failed.");
-    for (controller, counters) in all {
-        let errors = counters.results[FAILED].load(Ordering::Relaxed);
-        page.value(name, &[("controller", *controller)], errors);
-    }
-    let name = "controller_runtime_reconcile_panics_total";
-    page.head(name, Type::Counter, "Reconcile calls that panicked.");
-    for (controller, counters) in all {
-        page.value(name, &[("controller", *controller)], counters.panics.load(Ordering::Relaxed));
-    }
-    let name = "controller_runtime_reconcile_timeouts_total";
-    page.head(name, Type::Counter, "Reconcile calls that exceeded their time limit.");
-    for (controller, counters) in all {
-        page.value(name, &[("controller", *controller)], counters.timeouts.load(Ordering::Relaxed));
-    }
-    let name = "quorate_reconcile_loops_total";
-    page.head(
-        name,
-        Type::Counter,
-        "Times that a key was slowed down because it was reconciled in a tight loop.",
-    );
-    for (controller, counters) in all {
-        page.value(name, &[("controller", *controller)], counters.loops.load(Ordering::Relaxed));
-    }
+    let mut counter = |name: &str, help: &str, count: fn(&Counters) -> &AtomicU64| {
+        page.head(name, Type::Counter, help);
+        for (controller, it) in all {
+            page.value(name, &[("controller", *controller)], count(it).load(Ordering::Relaxed));
+        }
+    };
+    let help = "Reconcile calls that failed.";
+    counter("controller_runtime_reconcile_errors_total", help, |it| &it.results[FAILED]);
+    let help = "Reconcile calls that panicked.";
+    counter("controller_runtime_reconcile_panics_total", help, |it| &it.panics);
+    let help = "Reconcile calls that exceeded their time limit.";
+    counter("controller_runtime_reconcile_timeouts_total", help, |it| &it.timeouts);
+    let help = "Times that a key was slowed down because it was reconciled in a tight loop.";
+    counter("quorate_reconcile_loops_total", help, |it| &it.loops);
     let name = "controller_runtime_reconcile_time_seconds";
     page.head(name, Type::Histogram, "Duration of reconcile calls.");
     for (controller, counters) in all {

@@ -1,8 +1,10 @@
 use super::*;
-use crate::testing::{Child, LIMIT, Parent, World, child, child_kind, parent, parent_kind};
+use crate::testing::{
+    Child, LIMIT, Parent, World, child, child_kind, parent, parent_kind, reconciler, yield_times,
+};
 use crate::{Context, Error, Next, Watch};
 use quorate_macros::async_impl;
-use quorate_resources::{Change, Kind};
+use quorate_resources::Change;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Monotonic, timeout};
 use quorate_store::MemoryStore;
@@ -12,35 +14,26 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 /// Creates as many children as a parent wants. Their names are random, so a stale snapshot leads to too many.
-#[derive(Debug, Default)]
-struct ChildCreator {
-    passes: AtomicUsize,
+fn breeder(passes: Arc<AtomicUsize>) -> Arc<dyn Reconciler> {
+    let watches = vec![Watch::own(parent_kind()), Watch::owned(child_kind(), parent_kind())];
+    reconciler("breeder", watches, move |cx, key| {
+        passes.fetch_add(1, Ordering::SeqCst);
+        breed(cx, key)
+    })
 }
 
-#[async_impl]
-impl Reconciler for ChildCreator {
-    fn name(&self) -> &'static str {
-        "breeder"
+async fn breed(cx: Context, key: ObjectKey) -> Result<Next, Error> {
+    let Some(parent) = cx.snapshot().get::<Parent>(&key) else { return Ok(Next::Done) };
+    let uid = parent.object.metadata.uid.clone().unwrap();
+    let children = cx.snapshot().owned_by::<Child>(&uid);
+    let missing = parent.spec.children.saturating_sub(children.len());
+    // One at a time and without a transaction: each call must see the write of the one before.
+    if missing > 0 {
+        let name = format!("{}-{:016x}", key.name, cx.objects().seams().random.next_u64());
+        cx.objects().create(child(&name, Some(&parent.object))).await?;
+        return Ok(Next::After(Duration::ZERO));
     }
-
-    fn watches(&self) -> Vec<Watch> {
-        vec![Watch::own(parent_kind()), Watch::owned(child_kind(), parent_kind())]
-    }
-
-    async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
-        self.passes.fetch_add(1, Ordering::SeqCst);
-        let Some(parent) = cx.snapshot().get::<Parent>(key) else { return Ok(Next::Done) };
-        let uid = parent.object.metadata.uid.clone().unwrap();
-        let children = cx.snapshot().owned_by::<Child>(&uid);
-        let missing = parent.spec.children.saturating_sub(children.len());
-        // One at a time and without a transaction: each call must see the write of the one before.
-        if missing > 0 {
-            let name = format!("{}-{:016x}", key.name, cx.objects().seams().random.next_u64());
-            cx.objects().create(child(&name, Some(&parent.object))).await?;
-            return Ok(Next::After(Duration::ZERO));
-        }
-        Ok(Next::Done)
-    }
+    Ok(Next::Done)
 }
 
 fn children(snapshot: &crate::Snapshot) -> usize {
@@ -50,8 +43,8 @@ fn children(snapshot: &crate::Snapshot) -> usize {
 #[tokio::test]
 async fn a_reconciler_that_counts_its_children_never_makes_one_too_many() {
     let world = World::new().await;
-    let breeder = Arc::new(ChildCreator::default());
-    let running = world.runtime().reconciler(breeder.clone()).start();
+    let passes = Arc::new(AtomicUsize::new(0));
+    let running = world.runtime().reconciler(breeder(passes.clone())).start();
     for round in 0..5 {
         world.create(parent(&format!("p{round}"), 20)).await;
     }
@@ -59,7 +52,7 @@ async fn a_reconciler_that_counts_its_children_never_makes_one_too_many() {
     running.stop().await;
     let all = world.objects.list(&child_kind(), None, &Default::default()).await.unwrap();
     assert_eq!(all.items.len(), 100);
-    assert!(breeder.passes.load(Ordering::SeqCst) >= 105);
+    assert!(passes.load(Ordering::SeqCst) >= 105);
 }
 
 #[tokio::test]
@@ -69,15 +62,13 @@ async fn a_write_whose_answer_was_lost_is_seen_by_the_next_pass() {
     for _ in 0..4 {
         world.store.fail_next_after_applying(quorate_store::Error::Timeout);
     }
-    let running = world.runtime().reconciler(Arc::new(ChildCreator::default())).start();
-    let six = async {
-        while children(&world.cache.snapshot()) < 6 {
-            // The back-off after each lost response is virtual time.
-            world.clock.advance(Duration::from_millis(10));
-            tokio::task::yield_now().await;
-        }
+    let running = world.runtime().reconciler(breeder(Arc::default())).start();
+    let six = || {
+        // The back-off after each lost response is virtual time.
+        world.clock.advance(Duration::from_millis(10));
+        children(&world.cache.snapshot()) >= 6
     };
-    timeout(&*world.real, LIMIT, six).await.expect("six children");
+    world.run_until("six children", six).await;
     running.stop().await;
     let all = world.objects.list(&child_kind(), None, &Default::default()).await.unwrap();
     assert_eq!(all.items.len(), 6);
@@ -87,7 +78,7 @@ async fn a_write_whose_answer_was_lost_is_seen_by_the_next_pass() {
 async fn existing_objects_are_reconciled_on_gaining_leadership() {
     let world = World::new().await;
     world.create(parent("p", 2)).await;
-    let _running = world.runtime().reconciler(Arc::new(ChildCreator::default())).start();
+    let _running = world.runtime().reconciler(breeder(Arc::default())).start();
     world.until("two children", |snapshot| (children(snapshot) == 2).then_some(())).await;
 }
 
@@ -126,12 +117,7 @@ impl Busy {
     }
 
     async fn reach(&self, world: &World, steps: usize) -> Vec<&'static str> {
-        let reached = async {
-            while self.steps.lock().len() < steps {
-                tokio::task::yield_now().await;
-            }
-        };
-        timeout(&*world.real, LIMIT, reached).await.expect("it goes on");
+        world.run_until("it goes on", || self.steps.lock().len() >= steps).await;
         self.steps.lock().clone()
     }
 }
@@ -195,9 +181,7 @@ async fn without_reconcilers_a_runtime_is_active_all_the_same() {
         .await
         .expect("it leads")
         .unwrap();
-    for _ in 0..50 {
-        tokio::task::yield_now().await;
-    }
+    yield_times(50).await;
     assert!(*active.borrow());
     running.stop().await;
     assert!(!*active.borrow());
@@ -206,7 +190,7 @@ async fn without_reconcilers_a_runtime_is_active_all_the_same() {
 /// Records its calls. Each waits until the test gives it a result.
 #[derive(Debug, Default)]
 struct Probe {
-    active: Mutex<BTreeMap<ObjectKey, usize>>,
+    active: Mutex<BTreeSet<ObjectKey>>,
     overlaps: AtomicUsize,
     passes: Mutex<Vec<(ObjectKey, Monotonic)>>,
     answer: Mutex<Answer>,
@@ -236,13 +220,7 @@ impl Probe {
 
     /// Lets the runtime run until this number of calls has been made.
     async fn reach(&self, world: &World, passes: usize) {
-        let reached = async {
-            while self.passes() < passes {
-                tokio::task::yield_now().await;
-            }
-        };
-        let reached = timeout(&*world.real, LIMIT, reached).await;
-        assert!(reached.is_some(), "{} passes of {passes}", self.passes());
+        world.run_until(&format!("{passes} passes"), || self.passes() >= passes).await;
     }
 }
 
@@ -257,19 +235,11 @@ impl Reconciler for Probe {
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
-        let before = {
-            let mut active = self.active.lock();
-            let count = active.entry(key.clone()).or_default();
-            *count += 1;
-            *count
-        };
-        if before > 1 {
+        if !self.active.lock().insert(key.clone()) {
             self.overlaps.fetch_add(1, Ordering::SeqCst);
         }
-        for _ in 0..5 {
-            tokio::task::yield_now().await;
-        }
-        *self.active.lock().get_mut(key).unwrap() -= 1;
+        yield_times(5).await;
+        self.active.lock().remove(key);
         self.passes.lock().push((key.clone(), cx.clock().now()));
         let answer = *self.answer.lock();
         match answer {
@@ -301,27 +271,25 @@ async fn a_key_never_runs_twice_at_once() {
     assert_eq!(probe.overlaps.load(Ordering::SeqCst), 0);
 }
 
+/// Starts a probe that gives this answer, and creates a parent for it.
+async fn probed(name: &str, answer: Answer) -> (World, Arc<Probe>, Running) {
+    let world = World::new().await;
+    let probe = Arc::new(Probe::default());
+    probe.say(answer);
+    let running = world.runtime().reconciler(probe.clone()).start();
+    world.create(parent(name, 0)).await;
+    (world, probe, running)
+}
+
 /// Waits until something sleeps on the manual clock, then advances the clock to its deadline.
 async fn leap(world: &World, at_least: Monotonic) {
-    let wait = async {
-        loop {
-            match world.clock.next_deadline() {
-                Some(due) if due >= at_least => return due,
-                _ => tokio::task::yield_now().await,
-            }
-        }
-    };
-    let due = timeout(&*world.real, LIMIT, wait).await.expect("someone sleeps");
-    world.clock.advance(due - world.clock.now());
+    world.run_until("someone sleeps", || world.clock.next_deadline() >= Some(at_least)).await;
+    world.clock.advance(world.clock.next_deadline().unwrap() - world.clock.now());
 }
 
 #[tokio::test]
 async fn failures_are_retried_ever_more_slowly() {
-    let world = World::new().await;
-    let probe = Arc::new(Probe::default());
-    probe.say(Answer::Fail);
-    let _running = world.runtime().reconciler(probe.clone()).start();
-    world.create(parent("a", 0)).await;
+    let (world, probe, _running) = probed("a", Answer::Fail).await;
     for pass in 1..=8 {
         probe.reach(&world, pass).await;
         if pass < 8 {
@@ -337,11 +305,7 @@ async fn failures_are_retried_ever_more_slowly() {
 
 #[tokio::test]
 async fn a_change_does_not_wait_for_the_back_off() {
-    let world = World::new().await;
-    let probe = Arc::new(Probe::default());
-    probe.say(Answer::Fail);
-    let _running = world.runtime().reconciler(probe.clone()).start();
-    world.create(parent("a", 0)).await;
+    let (world, probe, _running) = probed("a", Answer::Fail).await;
     probe.reach(&world, 1).await;
     probe.say(Answer::Done);
     let mut object = parent("a", 1);
@@ -353,12 +317,8 @@ async fn a_change_does_not_wait_for_the_back_off() {
 
 #[tokio::test]
 async fn a_pass_is_repeated_after_the_time_it_asks_for() {
-    let world = World::new().await;
-    let probe = Arc::new(Probe::default());
     let day = Duration::from_secs(86_400);
-    probe.say(Answer::After(day));
-    let _running = world.runtime().reconciler(probe.clone()).start();
-    world.create(parent("a", 0)).await;
+    let (world, probe, _running) = probed("a", Answer::After(day)).await;
     for pass in 1..=3 {
         probe.reach(&world, pass).await;
         if pass < 3 {
@@ -371,11 +331,7 @@ async fn a_pass_is_repeated_after_the_time_it_asks_for() {
 
 #[tokio::test]
 async fn a_panic_ends_one_pass_and_no_more_and_is_counted() {
-    let world = World::new().await;
-    let probe = Arc::new(Probe::default());
-    probe.say(Answer::Panic);
-    let running = world.runtime().reconciler(probe.clone()).start();
-    world.create(parent("a", 0)).await;
+    let (world, probe, running) = probed("a", Answer::Panic).await;
     probe.reach(&world, 1).await;
     probe.say(Answer::Done);
     world.create(parent("b", 0)).await;
@@ -384,16 +340,9 @@ async fn a_panic_ends_one_pass_and_no_more_and_is_counted() {
     leap(&world, Monotonic::default()).await;
     probe.reach(&world, 3).await;
     assert_eq!(probe.passes.lock()[2].0, ObjectKey::cluster("a"), "it is tried again");
-    let counted = async {
-        loop {
-            let page = running.metrics().to_string();
-            if page.contains("time_seconds_count{controller=\"probe\"} 3\n") {
-                return page;
-            }
-            tokio::task::yield_now().await;
-        }
-    };
-    let page = timeout(&*world.real, LIMIT, counted).await.expect("three calls are counted");
+    let three = "time_seconds_count{controller=\"probe\"} 3\n";
+    world.run_until(three, || running.metrics().to_string().contains(three)).await;
+    let page = running.metrics().to_string();
     for line in [
         "controller_runtime_reconcile_total{controller=\"probe\",result=\"success\"} 2",
         "controller_runtime_reconcile_total{controller=\"probe\",result=\"error\"} 1",
@@ -409,18 +358,12 @@ async fn a_panic_ends_one_pass_and_no_more_and_is_counted() {
 
 #[tokio::test]
 async fn a_hot_loop_is_throttled_and_counted_without_delaying_other_keys() {
-    let world = World::new().await;
-    let probe = Arc::new(Probe::default());
-    probe.say(Answer::After(Duration::ZERO));
-    let running = world.runtime().reconciler(probe.clone()).start();
-    world.create(parent("busy", 0)).await;
+    let (world, probe, running) = probed("busy", Answer::After(Duration::ZERO)).await;
     // The clock stands still, so the loop would never end.
     let counted = async {
         let line = "quorate_reconcile_loops_total{controller=\"probe\"} 1";
         while !running.metrics().to_string().lines().any(|own| own == line) {
-            for _ in 0..100 {
-                tokio::task::yield_now().await;
-            }
+            yield_times(100).await;
         }
     };
     timeout(&*world.real, LIMIT, counted).await.expect("the loop is counted");
@@ -434,49 +377,35 @@ async fn a_hot_loop_is_throttled_and_counted_without_delaying_other_keys() {
     probe.reach(&world, before + 2).await;
 }
 
-/// Reconciles every parent, but its watch function panics for one of them.
-#[derive(Debug, Default)]
-struct PanickingWatch(Probe);
-
-#[async_impl]
-impl Reconciler for PanickingWatch {
-    fn name(&self) -> &'static str {
-        "squeamish"
-    }
-
-    fn watches(&self) -> Vec<Watch> {
-        vec![Watch::map(parent_kind(), |_, change| {
-            assert_ne!(change.key.name, "spider");
-            vec![change.key.clone()]
-        })]
-    }
-
-    async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
-        self.0.reconcile(cx, key).await
-    }
+/// A reconciler that sends the key and the context of each call to the test. Its calls never end.
+fn held(watch: Watch) -> (Arc<dyn Reconciler>, mpsc::UnboundedReceiver<(ObjectKey, Context)>) {
+    let (called, calls) = mpsc::unbounded_channel();
+    let reconcile = move |cx, key| {
+        called.send((key, cx)).unwrap();
+        std::future::pending()
+    };
+    (reconciler("held", vec![watch], reconcile), calls)
 }
 
 #[tokio::test]
 async fn a_watch_that_panics_skips_one_change() {
     let world = World::new().await;
     world.create(parent("spider", 0)).await;
-    let squeamish = Arc::new(PanickingWatch::default());
-    let _running = world.runtime().reconciler(squeamish.clone()).start();
+    let (squeamish, mut calls) = held(Watch::map(parent_kind(), |_, change| {
+        assert_ne!(change.key.name, "spider");
+        vec![change.key.clone()]
+    }));
+    let _running = world.runtime().reconciler(squeamish).start();
     world.create(parent("cat", 0)).await;
-    squeamish.0.reach(&world, 1).await;
-    assert_eq!(squeamish.0.passes.lock()[0].0, ObjectKey::cluster("cat"));
+    let (key, _) = timeout(&*world.real, LIMIT, calls.recv()).await.flatten().expect("a pass");
+    assert_eq!(key, ObjectKey::cluster("cat"));
 }
 
 #[tokio::test]
 async fn nothing_sleeps_or_runs_while_nothing_happens() {
-    let world = World::new().await;
-    let probe = Arc::new(Probe::default());
-    let running = world.runtime().reconciler(probe.clone()).start();
-    world.create(parent("a", 0)).await;
+    let (world, probe, running) = probed("a", Answer::Done).await;
     probe.reach(&world, 1).await;
-    for _ in 0..50 {
-        tokio::task::yield_now().await;
-    }
+    yield_times(50).await;
     assert_eq!(world.clock.next_deadline(), None, "no timer is set");
     assert_eq!(running.queue_depths(), BTreeMap::from([("probe", 0)]));
 }
@@ -484,62 +413,26 @@ async fn nothing_sleeps_or_runs_while_nothing_happens() {
 #[tokio::test]
 async fn a_reconciler_stops_where_leadership_is_lost_and_its_late_writes_are_refused() {
     let world = World::new().await;
-    let held = Arc::new(Held::default());
-    let running = world.runtime().reconciler(held.clone()).start();
+    let (held, mut calls) = held(Watch::own(parent_kind()));
+    let running = world.runtime().reconciler(held).start();
     world.create(parent("a", 0)).await;
-    let cx = timeout(&*world.real, LIMIT, held.context()).await.expect("a pass begins");
+    let (_, cx) = timeout(&*world.real, LIMIT, calls.recv()).await.expect("a pass begins").unwrap();
     // Another member is elected during the call.
     world.store.set_leadership(Some(quorate_types::MemberId(2)), Term(2));
     let late = cx.commit(vec![Change::Create(child("late", None))]).await;
     assert!(late.unwrap_err().is_fenced());
     world.create(parent("b", 0)).await;
-    for _ in 0..200 {
-        tokio::task::yield_now().await;
-    }
-    assert_eq!(held.begun.load(Ordering::SeqCst), 1, "nothing begins without leadership");
+    yield_times(200).await;
+    assert!(calls.is_empty(), "nothing begins without leadership");
     // After the next election every object is reconciled again, and writes are accepted in the new term.
     world.store.set_leadership(Some(MemoryStore::MEMBER), Term(3));
-    let cx = timeout(&*world.real, LIMIT, held.context()).await.expect("passes begin again");
+    let (_, cx) =
+        timeout(&*world.real, LIMIT, calls.recv()).await.expect("passes begin again").unwrap();
     cx.commit(vec![Change::Create(child("new", None))]).await.unwrap();
     running.stop().await;
     let all = world.objects.list(&child_kind(), None, &Default::default()).await.unwrap();
     let names: Vec<_> = all.items.iter().map(|object| object.metadata.name.as_str()).collect();
     assert_eq!(names, ["new"]);
-}
-
-/// Sends its context to the test and then never ends.
-#[derive(Debug, Default)]
-struct Held {
-    begun: AtomicUsize,
-    contexts: Mutex<Vec<Context>>,
-}
-
-impl Held {
-    async fn context(&self) -> Context {
-        loop {
-            if let Some(cx) = self.contexts.lock().pop() {
-                return cx;
-            }
-            tokio::task::yield_now().await;
-        }
-    }
-}
-
-#[async_impl]
-impl Reconciler for Held {
-    fn name(&self) -> &'static str {
-        "held"
-    }
-
-    fn watches(&self) -> Vec<Watch> {
-        vec![Watch::own(Parent::group_kind())]
-    }
-
-    async fn reconcile(&self, cx: &Context, _: &ObjectKey) -> Result<Next, Error> {
-        self.begun.fetch_add(1, Ordering::SeqCst);
-        self.contexts.lock().push(cx.clone());
-        std::future::pending().await
-    }
 }
 
 #[tokio::test]

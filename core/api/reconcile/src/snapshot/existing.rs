@@ -6,25 +6,14 @@ use super::{CacheChange, Snapshot};
 use quorate_resources::{Excerpt, Object};
 use quorate_types::GroupKind;
 use std::sync::Arc;
-use std::vec::IntoIter;
 
 /// Most objects in a portion.
 const BATCH_SIZE: usize = 512;
 
 /// Portions of objects, none of them decoded yet.
-struct Portions(IntoIter<Arc<CachedObject>>);
-
-impl Iterator for Portions {
-    type Item = Vec<Arc<CachedObject>>;
-
-    fn next(&mut self) -> Option<Vec<Arc<CachedObject>>> {
-        let portion: Vec<_> = self.0.by_ref().take(BATCH_SIZE).collect();
-        (!portion.is_empty()).then_some(portion)
-    }
-}
-
-fn portions<'c>(entries: impl Iterator<Item = &'c Arc<CachedObject>>) -> Portions {
-    Portions(entries.cloned().collect::<Vec<_>>().into_iter())
+fn portions(entries: Vec<Arc<CachedObject>>) -> impl Iterator<Item = Vec<Arc<CachedObject>>> {
+    let mut rest = entries.into_iter();
+    std::iter::from_fn(move || (rest.len() > 0).then(|| rest.by_ref().take(BATCH_SIZE).collect()))
 }
 
 impl Snapshot {
@@ -45,14 +34,14 @@ impl Snapshot {
         kind: &GroupKind,
         wanted: Excerpt,
     ) -> impl Iterator<Item = Vec<Arc<Object>>> + Send + use<> {
-        portions(self.tables.of_kind(kind))
+        portions(self.tables.of_kind(kind).cloned().collect())
             .map(move |portion| portion.iter().map(|entry| entry.excerpt(wanted)).collect())
     }
 
     /// All objects in portions, as if each had just been created.
     pub(crate) fn existing(&self) -> impl Iterator<Item = Vec<CacheChange>> + Send + use<> {
         let change = |entry: &Arc<CachedObject>| CacheChange::existing(entry.kind(), entry.once());
-        portions(self.kinds().flat_map(|kind| self.tables.of_kind(kind)))
+        portions(self.kinds().flat_map(|kind| self.tables.of_kind(kind)).cloned().collect())
             .map(move |portion| portion.iter().map(change).collect())
     }
 }

@@ -4,15 +4,13 @@ use proptest::prelude::*;
 use quorate_types::ObjectKey;
 use std::collections::BTreeMap;
 
-fn nick(object: &Object) -> Option<String> {
-    object.metadata.labels.get("nick").cloned()
+fn indexed_by(nick: fn(&Object) -> Option<String>) -> Snapshot {
+    let index = Definition { name: "nick", values: Values::One(nick) };
+    Snapshot::empty(Arc::new([index]), Arc::default())
 }
 
 fn empty() -> Snapshot {
-    Snapshot::empty(
-        Arc::new([Definition { name: "nick", values: Values::One(nick) }]),
-        Arc::default(),
-    )
+    indexed_by(|object| object.metadata.labels.get("nick").cloned())
 }
 
 fn stored(mut object: Object, uid: &str, revision: i64) -> Object {
@@ -36,9 +34,7 @@ fn an_older_snapshot_does_not_see_later_changes() {
 
 #[test]
 fn a_panic_in_an_index_leaves_out_only_its_object() {
-    let values = Values::One(|object| Some(object.metadata.labels["nick"].clone()));
-    let mut snapshot =
-        Snapshot::empty(Arc::new([Definition { name: "nick", values }]), Arc::default());
+    let mut snapshot = indexed_by(|object| Some(object.metadata.labels["nick"].clone()));
     let mut named = stored(parent("b", 1), "u2", 3);
     named.metadata.labels.insert("nick".to_owned(), "bee".to_owned());
     snapshot.put(&parent_kind(), ObjectKey::cluster("a"), stored(parent("a", 1), "u1", 2));

@@ -98,16 +98,9 @@ impl WorkingSet {
         Arc::new(CachedObject::new(kind, key, object).of_store(json, Arc::clone(&self.woken)))
     }
 
-    /// A decoded object, which is packed if it is not used.
-    pub(super) fn cached(
-        &self,
-        id: (Arc<GroupKind>, Arc<ObjectKey>),
-        object: Object,
-        kv: &KeyValue,
-    ) -> Arc<CachedObject> {
-        let entry = self.stored(id, object, kv);
-        self.woken.add(&entry, false);
-        entry
+    /// Has a decoded object packed if it is not used.
+    pub(super) fn track(&self, entry: &Arc<CachedObject>) {
+        self.woken.add(entry, false);
     }
 
     /// Packs objects that are not used. To be called after every change, and whenever

@@ -1,5 +1,5 @@
-use crate::testing::{LIMIT, Parent, parent, parent_kind};
-use crate::{Cache, Context, Error, Next, Reconciler, Runtime, Snapshot, Watch};
+use crate::testing::{LIMIT, Parent, parent, parent_kind, reconciler};
+use crate::{Cache, Error, Next, Reconciler, Runtime, Snapshot, Watch};
 use quorate_kinds::{Event, Namespace};
 use quorate_resources::{DeleteOptions, KindInfo, Object, Objects};
 use quorate_seams::Seams;
@@ -24,23 +24,12 @@ async fn until(calls: &mut mpsc::UnboundedReceiver<Call>, name: &str, children: 
 }
 
 /// Reports what it finds for each key, as a reconciler that uses [`Snapshot::get`].
-struct Observer(mpsc::UnboundedSender<Call>);
-
-#[quorate_macros::async_impl]
-impl Reconciler for Observer {
-    fn name(&self) -> &'static str {
-        "observer"
-    }
-
-    fn watches(&self) -> Vec<Watch> {
-        vec![Watch::own(parent_kind())]
-    }
-
-    async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
-        let children = cx.snapshot().get::<Parent>(key).map(|parent| parent.spec.children);
-        self.0.send((key.name.clone(), children)).map_err(Error::failed)?;
-        Ok(Next::Done)
-    }
+fn observer(found: mpsc::UnboundedSender<Call>) -> Arc<dyn Reconciler> {
+    reconciler("observer", vec![Watch::own(parent_kind())], move |cx, key| {
+        let children = cx.snapshot().get::<Parent>(&key).map(|parent| parent.spec.children);
+        let sent = found.send((key.name, children));
+        std::future::ready(sent.map(|()| Next::Done).map_err(Error::failed))
+    })
 }
 
 async fn objects(parents: KindInfo) -> Objects {
@@ -85,9 +74,8 @@ async fn a_reconciler_never_takes_an_undecodable_object_for_deleted() {
     store(&objects, "mistyped", with_spec("mistyped", &json!({ "children": "many" }))).await;
     let cache = Cache::start(objects.clone()).await.unwrap();
     let (sender, mut calls) = mpsc::unbounded_channel();
-    let _running = Runtime::builder(objects.clone(), Arc::clone(&cache))
-        .reconciler(Arc::new(Observer(sender)))
-        .start();
+    let _running =
+        Runtime::builder(objects.clone(), Arc::clone(&cache)).reconciler(observer(sender)).start();
 
     let event = |snapshot: &Snapshot| snapshot.list::<Event>().next();
     let event = cache.until(&objects.seams().clock, LIMIT, event).await.unwrap();

@@ -2,7 +2,9 @@
 
 use super::STALL_WARNING;
 use super::calls::STUCK_AFTER;
-use crate::testing::{LIMIT, World, child, child_kind, parent, parent_kind};
+use crate::testing::{
+    LIMIT, World, child, child_kind, parent, parent_kind, reconciler, yield_times,
+};
 use crate::{Context, Error, Next, Reconciler, Running, Triggers, Watch};
 use futures::{StreamExt, stream};
 use quorate_resources::{Objects, Patch};
@@ -72,15 +74,8 @@ fn start(world: &World, workers: usize, streams: Vec<Triggers>) -> Running {
 
 /// Waits until something sleeps, and returns for how long.
 async fn next_sleep(world: &World) -> Duration {
-    let asleep = async {
-        loop {
-            match world.clock.next_deadline() {
-                Some(deadline) => return deadline - world.clock.now(),
-                None => tokio::task::yield_now().await,
-            }
-        }
-    };
-    timeout(&*world.real, LIMIT, asleep).await.expect("a sleeper")
+    world.run_until("a sleeper", || world.clock.next_deadline().is_some()).await;
+    world.clock.next_deadline().unwrap() - world.clock.now()
 }
 
 fn key_then_error() -> Triggers {
@@ -138,47 +133,33 @@ async fn a_stall_is_logged_every_minute_while_keys_wait() {
     }
 }
 
-/// Reports its calls, and then does what the name of the parent says.
-struct Scripted {
-    called: mpsc::UnboundedSender<String>,
-    handle: Objects,
+/// Does what the name of the parent says.
+async fn follow_script(cx: Context, key: ObjectKey, handle: Objects) -> Result<Next, Error> {
+    let note = json!({ "failed": cx.snapshot().revision().to_string() });
+    let patch = Patch::Merge(json!({ "metadata": { "annotations": note }, "status": note }));
+    match key.name.split('-').next() {
+        Some("hang") => std::future::pending().await,
+        Some("status") => cx.objects().patch_status(&parent_kind(), &key, &patch).await?,
+        Some("handle") => handle.patch_status(&parent_kind(), &key, &patch).await?,
+        Some("annotation") => cx.objects().patch(&parent_kind(), &key, &patch).await?,
+        _ => return Ok(Next::Done),
+    };
+    if key.name.ends_with("-slowly") {
+        // Its write arrives while it still runs.
+        yield_times(20).await;
+    }
+    Err(Error::failed("over the rate limit"))
 }
 
-#[quorate_macros::async_impl]
-impl Reconciler for Scripted {
-    fn name(&self) -> &'static str {
-        "scripted"
-    }
-
-    fn watches(&self) -> Vec<Watch> {
-        vec![Watch::own(parent_kind()), Watch::owned(child_kind(), parent_kind())]
-    }
-
-    async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
-        self.called.send(key.name.clone()).unwrap();
-        let note = json!({ "failed": cx.snapshot().revision().to_string() });
-        let patch = Patch::Merge(json!({ "metadata": { "annotations": note }, "status": note }));
-        match key.name.split('-').next() {
-            Some("hang") => std::future::pending().await,
-            Some("status") => cx.objects().patch_status(&parent_kind(), key, &patch).await?,
-            Some("handle") => self.handle.patch_status(&parent_kind(), key, &patch).await?,
-            Some("annotation") => cx.objects().patch(&parent_kind(), key, &patch).await?,
-            _ => return Ok(Next::Done),
-        };
-        if key.name.ends_with("-slowly") {
-            // Its write arrives while it still runs.
-            for _ in 0..20 {
-                tokio::task::yield_now().await;
-            }
-        }
-        Err(Error::failed("over the rate limit"))
-    }
-}
-
-/// Starts the reconciler, and returns a function that waits for its next call.
+/// Starts a reconciler that does so, and returns a function that waits for its next call.
 fn scripted(world: &World) -> (Running, impl AsyncFnMut() -> String + '_) {
     let (called, mut calls) = mpsc::unbounded_channel();
-    let reconciler = Arc::new(Scripted { called, handle: world.objects.clone() });
+    let watches = vec![Watch::own(parent_kind()), Watch::owned(child_kind(), parent_kind())];
+    let handle = world.objects.clone();
+    let reconciler = reconciler("scripted", watches, move |cx, key| {
+        called.send(key.name.clone()).unwrap();
+        follow_script(cx, key, handle.clone())
+    });
     let next =
         async move || timeout(&*world.real, LIMIT, calls.recv()).await.flatten().expect("a call");
     (world.runtime().reconciler(reconciler).start(), next)
@@ -235,38 +216,29 @@ async fn a_child_wakes_all_its_owners() {
 }
 
 /// Applies an annotation to each parent, and reports how many that has then. Its mapping panics at first.
-struct Annotating(&'static str, mpsc::UnboundedSender<usize>);
-
-#[quorate_macros::async_impl]
-impl Reconciler for Annotating {
-    fn name(&self) -> &'static str {
-        "annotating"
-    }
-
-    fn watches(&self) -> Vec<Watch> {
-        let has_panicked = AtomicBool::new(false);
-        vec![Watch::map(parent_kind(), move |_, change| {
-            assert!(has_panicked.swap(true, Ordering::Relaxed), "not yet");
-            Vec::from_iter(change.old.is_none().then(|| change.key.clone()))
-        })]
-    }
-
-    async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
-        let mut object = parent(&key.name, 0);
-        object.metadata.annotations.insert(self.0.to_owned(), String::new());
-        cx.apply(object).await?;
-        self.1
-            .send(cx.objects().get(&parent_kind(), key).await?.metadata.annotations.len())
-            .unwrap();
-        Ok(Next::Done)
-    }
+fn annotating(name: &'static str, counted: mpsc::UnboundedSender<usize>) -> Arc<dyn Reconciler> {
+    let has_panicked = AtomicBool::new(false);
+    let watch = Watch::map(parent_kind(), move |_, change| {
+        assert!(has_panicked.swap(true, Ordering::Relaxed), "not yet");
+        Vec::from_iter(change.old.is_none().then(|| change.key.clone()))
+    });
+    reconciler("annotating", vec![watch], move |cx, key| {
+        let (counted, mut object) = (counted.clone(), parent(&key.name, 0));
+        object.metadata.annotations.insert(name.to_owned(), String::new());
+        async move {
+            cx.apply(object).await?;
+            let applied = cx.objects().get(&parent_kind(), &key).await?;
+            counted.send(applied.metadata.annotations.len()).unwrap();
+            Ok(Next::Done)
+        }
+    })
 }
 
 #[tokio::test]
 async fn mappings_that_panic_are_retried_and_namesakes_keep_their_fields() {
     let (world, (log, _guard)) = (World::new().await, Log::capture());
     let (counted, mut counts) = mpsc::unbounded_channel();
-    let [a, b] = ["a", "b"].map(|name| Arc::new(Annotating(name, counted.clone())));
+    let [a, b] = ["a", "b"].map(|name| annotating(name, counted.clone()));
     let _running = world.runtime().reconciler(a).reconciler(b).start();
     world.create(parent("shared", 0)).await;
     let both = async {
