@@ -1,6 +1,6 @@
 //! Sends requests to one of several servers, with failover.
 
-use crate::connection::{self, Connection, Connector, INCARNATION, Sender, Sent};
+use crate::connection::{self, Connection, Connector, INCARNATION, Sender};
 use crate::route::race;
 use crate::server::Server;
 use crate::upload::Upload;
@@ -216,14 +216,13 @@ impl Channel {
     #[quorate_macros::boxed]
     pub async fn ask(&self, call: &Call) -> Result<(StatusCode, Vec<u8>), Unanswered> {
         let (mut download, mut body) = (self.download(call).await?, Vec::new());
-        let reason = loop {
+        loop {
             match download.next().await {
                 Ok(Some(piece)) => body.extend_from_slice(&piece),
                 Ok(None) => return Ok((download.status(), body)),
-                Err(error) => break error.to_string(),
+                Err(error) => return Err(self.failed(error.to_string()).await),
             }
-        };
-        Err(Unanswered { server: self.name().await, reason, sent: true })
+        }
     }
 
     /// Upgrades a connection to another protocol. Only servers that speak HTTP/1.1 support that.
@@ -237,7 +236,7 @@ impl Channel {
     ) -> Result<TokioIo<Upgraded>, Unanswered> {
         match self.try_upgrade(call, protocol).await? {
             Ok(upgraded) => Ok(upgraded),
-            Err((_, reason)) => Err(Unanswered { server: self.name().await, reason, sent: true }),
+            Err((_, reason)) => Err(self.failed(reason).await),
         }
     }
 
@@ -257,10 +256,7 @@ impl Channel {
         if status == StatusCode::SWITCHING_PROTOCOLS {
             return match hyper::upgrade::on(response).await {
                 Ok(upgraded) => Ok(Ok(TokioIo::new(upgraded))),
-                Err(error) => {
-                    let (server, reason) = (self.name().await, error.to_string());
-                    Err(Unanswered { server, reason, sent: true })
-                }
+                Err(error) => Err(self.failed(error.to_string()).await),
             };
         }
         let body = Limited::new(response.into_body(), MAX_REFUSAL_BYTES).collect();
@@ -287,12 +283,11 @@ impl Channel {
 
     async fn once(&self, slot: Slot, call: &Call) -> Result<Answer, Unanswered> {
         let Slot { server, generation, mut sender, round_trip, guard } = slot;
-        let options = &self.shared.options;
         let incarnation = self.shared.fence.latest();
-        let sent = Sent { name: &options.name, token: options.token.as_ref(), incarnation };
         let (body, limit) =
             (Upload::new(call.body.clone()), call.timeout.saturating_add(allowance(round_trip)));
-        let asked = connection::send(&mut sender, &server, call, body.clone(), &sent);
+        let request = connection::request(call, body.clone(), &self.shared.options, incarnation);
+        let asked = connection::send(&mut sender, &server, call, request);
         let lost = |reason: String, sent| Unanswered { server: server.to_string(), reason, sent };
         let outcome = match body.response(&**self.clock(), limit, asked).await {
             Some(Ok(response)) => {
@@ -362,9 +357,10 @@ impl Channel {
         }
     }
 
-    async fn name(&self) -> String {
+    /// The error of a request that the current server has received.
+    async fn failed(&self, reason: String) -> Unanswered {
         let state = self.shared.state.lock().await;
-        state.servers[state.at].to_string()
+        Unanswered { server: state.servers[state.at].to_string(), reason, sent: true }
     }
 }
 
@@ -387,13 +383,8 @@ impl State {
             open.identity == identity && Arc::strong_count(&open.load) <= MAX_STREAMS
         };
         let open = self.pool.iter().find(has_room)?;
-        Some(Slot {
-            server: self.servers[self.at].clone(),
-            generation: self.generation,
-            sender: Sender::Http2(open.sender.clone()),
-            round_trip: open.round_trip,
-            guard: ConnectionGuard { _load: Some(Arc::clone(&open.load)), _runs: None },
-        })
+        let guard = ConnectionGuard { _load: Some(Arc::clone(&open.load)), _runs: None };
+        Some(self.slot(Sender::Http2(open.sender.clone()), open.round_trip, guard))
     }
 
     fn insert(&mut self, connection: Connection, identity: u64) -> Slot {
@@ -413,13 +404,12 @@ impl State {
                 guard
             }
         };
-        Slot {
-            server: self.servers[self.at].clone(),
-            generation: self.generation,
-            sender,
-            round_trip,
-            guard,
-        }
+        self.slot(sender, round_trip, guard)
+    }
+
+    fn slot(&self, sender: Sender, round_trip: Duration, guard: ConnectionGuard) -> Slot {
+        let server = self.servers[self.at].clone();
+        Slot { server, generation: self.generation, sender, round_trip, guard }
     }
 }
 

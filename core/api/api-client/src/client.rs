@@ -11,7 +11,7 @@ use quorate_resources::{
 use quorate_seams::SharedClock;
 use quorate_types::{GroupKind, ObjectKey, Revision};
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -125,13 +125,9 @@ impl Client {
     /// [`Error::UnknownKind`], or no server responds.
     pub async fn list(&self, selection: &Selection) -> Result<ObjectList, Error> {
         let info = self.registry.require(&selection.kind)?;
-        let all = selection.narrow(self.all(info, selection)).with("limit", PAGE);
-        let (mut items, mut next) = (Vec::new(), None::<String>);
+        let all = selected(info, selection).with("limit", PAGE);
+        let (mut items, mut call) = (Vec::new(), all.clone());
         loop {
-            let call = match &next {
-                Some(token) => all.clone().with("continue", token),
-                None => all.clone(),
-            };
             let page = self.answer(&call, &selection.kind, &ObjectKey::cluster("")).await?;
             let page: Value =
                 serde_json::from_slice(&page).map_err(|error| malformed(&info.plural, error))?;
@@ -140,12 +136,12 @@ impl Client {
             let revision = revision
                 .map(Revision)
                 .ok_or_else(|| malformed(&info.plural, "the list has no resourceVersion"))?;
-            next = text("/metadata/continue").filter(|text| !text.is_empty()).map(str::to_owned);
             for item in page.get("items").and_then(Value::as_array).into_iter().flatten() {
                 items.push(object(info, item.clone())?);
             }
-            if next.is_none() {
-                return Ok(ObjectList { revision, items });
+            match text("/metadata/continue") {
+                None | Some("") => return Ok(ObjectList { revision, items }),
+                Some(token) => call = all.clone().with("continue", token),
             }
         }
     }
@@ -157,17 +153,12 @@ impl Client {
     /// [`Error::UnknownKind`], or no server responds.
     pub async fn watch(&self, selection: &Selection, from: Revision) -> Result<Watch, Error> {
         let info = self.registry.require(&selection.kind)?;
-        let call = selection
-            .narrow(self.all(info, selection))
+        let call = selected(info, selection)
             .with("watch", "true")
             .with("allowWatchBookmarks", "true")
             .with("resourceVersion", &from.to_string());
         let answer = self.channel.send(&call).await.map_err(|lost| unanswered(&lost))?;
         Watch::new(info.clone(), answer, self.channel.clock().clone()).await
-    }
-
-    fn all(&self, info: &KindInfo, selection: &Selection) -> Call {
-        Call::get(path(info, selection.namespace.as_deref(), ""))
     }
 
     async fn object(&self, call: Call, kind: &GroupKind, key: &ObjectKey) -> Result<Object, Error> {
@@ -189,6 +180,10 @@ impl Client {
             Err(lost) => Err(unanswered(&lost)),
         }
     }
+}
+
+fn selected(info: &KindInfo, selection: &Selection) -> Call {
+    selection.narrow(Call::get(path(info, selection.namespace.as_deref(), "")))
 }
 
 /// Parses an object. In lists, `apiVersion` and `kind` may be missing.
@@ -242,15 +237,11 @@ fn deletion(options: &DeleteOptions) -> Value {
     if let Some(seconds) = options.grace_seconds {
         body["gracePeriodSeconds"] = json!(seconds);
     }
-    let mut conditions = Map::new();
     if let Some(uid) = &options.uid {
-        conditions.insert("uid".to_owned(), json!(uid));
+        body["preconditions"]["uid"] = json!(uid);
     }
     if let Some(version) = options.resource_version {
-        conditions.insert("resourceVersion".to_owned(), json!(version.to_string()));
-    }
-    if !conditions.is_empty() {
-        body["preconditions"] = Value::Object(conditions);
+        body["preconditions"]["resourceVersion"] = json!(version.to_string());
     }
     body
 }

@@ -3,7 +3,7 @@
 use crate::route::{Dialling, race};
 use crate::server::{NEEDS_TLS, Server, is_loopback};
 use crate::upload::Upload;
-use crate::{Call, Route};
+use crate::{Call, ClientOptions, Route};
 use futures::FutureExt;
 use hyper::body::Incoming;
 use hyper::header::{
@@ -27,13 +27,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// See [`crate::Channel::incarnation`].
 pub(crate) const INCARNATION: HeaderName = HeaderName::from_static("quorate-incarnation");
-
-/// The headers with which every request identifies its sender.
-pub(crate) struct Sent<'a> {
-    pub(crate) name: &'a HeaderValue,
-    pub(crate) token: Option<&'a HeaderValue>,
-    pub(crate) incarnation: Revision,
-}
 
 /// Opens connections.
 pub(crate) struct Connector {
@@ -97,16 +90,16 @@ pub(crate) async fn send(
     sender: &mut Sender,
     server: &Server,
     call: &Call,
-    body: Upload,
-    sent: &Sent<'_>,
+    mut request: Request<Upload>,
 ) -> hyper::Result<Response<Incoming>> {
+    // Paths are built from escaped parts. One that is invalid nevertheless becomes `/`.
     match sender {
         Sender::Http2(sender) => {
-            let uri = format!("{server}{}", call.path);
-            sender.send_request(request(&uri, call, body, sent)).await
+            *request.uri_mut() = format!("{server}{}", call.path).parse().unwrap_or_default();
+            sender.send_request(request).await
         }
         Sender::Http1(sender) => {
-            let mut request = request(&call.path, call, body, sent);
+            *request.uri_mut() = call.path.parse().unwrap_or_default();
             if let Ok(host) = HeaderValue::try_from(server.authority()) {
                 request.headers_mut().insert(HOST, host);
             }
@@ -115,19 +108,23 @@ pub(crate) async fn send(
     }
 }
 
-fn request(uri: &str, call: &Call, body: Upload, sent: &Sent<'_>) -> Request<Upload> {
+/// A request without its URI, with the headers that identify its sender.
+pub(crate) fn request(
+    call: &Call,
+    body: Upload,
+    options: &ClientOptions,
+    incarnation: Revision,
+) -> Request<Upload> {
     let mut request = Request::new(body);
     *request.method_mut() = call.method.clone();
-    // Paths are built from escaped parts. One that is invalid nevertheless becomes `/`.
-    *request.uri_mut() = uri.parse().unwrap_or_default();
     let headers = request.headers_mut();
     headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
-    headers.insert(USER_AGENT, sent.name.clone());
-    if let Some(token) = sent.token {
+    headers.insert(USER_AGENT, options.name.clone());
+    if let Some(token) = &options.token {
         headers.insert(AUTHORIZATION, token.clone());
     }
-    if sent.incarnation > Revision::NONE {
-        headers.insert(INCARNATION, sent.incarnation.0.into());
+    if incarnation > Revision::NONE {
+        headers.insert(INCARNATION, incarnation.0.into());
     }
     if let Some(protocol) = call.protocol {
         headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));

@@ -2,7 +2,7 @@
 
 use crate::Unanswered;
 use hyper::StatusCode;
-use quorate_resources::{Error, FieldError, FieldReason};
+use quorate_resources::{Error, FieldError};
 use quorate_store::Certainty;
 use quorate_types::{GroupKind, ObjectKey, Revision};
 use serde_json::Value;
@@ -46,17 +46,15 @@ pub(crate) fn of_status(code: u16, status: &Value, kind: &GroupKind, key: &Objec
             let (requested, compacted) = (Revision::NONE, Revision::NONE);
             Error::Store(quorate_store::Error::Compacted { requested, compacted })
         }
-        (400 | 422, _) => Error::Invalid { kind, key, causes: vec![cause(reason)] },
+        // The cause has no path, because the message names the fields.
+        (400 | 422, _) => {
+            Error::Invalid { kind, key, causes: vec![FieldError::invalid("", reason)] }
+        }
         (401 | 403, _) => Error::Denied { kind, key, reason },
         (429 | 502 | 503, _) => Error::Store(quorate_store::Error::unavailable(reason)),
         (504, _) => Error::Store(quorate_store::Error::Timeout),
         _ => malformed(&format!("{kind} {key}"), reason),
     }
-}
-
-/// An error without a path, because the message names the fields.
-fn cause(message: String) -> FieldError {
-    FieldError { path: String::new(), reason: FieldReason::Invalid, message }
 }
 
 #[cfg(test)]
