@@ -4,6 +4,7 @@
 //! budget is exhausted, a response of which the client takes nothing for a whole [`STALL`] is
 //! dropped, so such clients cannot keep others from reading.
 
+use super::body::Polled;
 use crate::calls::trailers;
 use bytes::{Buf, Bytes};
 use hyper::body::{Body as HttpBody, Frame};
@@ -153,8 +154,6 @@ impl HttpBody for Sending {
         ))))
     }
 }
-
-type Polled = Poll<Option<Result<Frame<Bytes>, Status>>>;
 
 impl Unsent {
     fn poll(&mut self, cx: &mut Context<'_>) -> Polled {

@@ -14,7 +14,7 @@ use tonic::body::Body;
 use tonic::codegen::http::HeaderMap;
 use tonic::{Code, Status};
 
-type Polled = Poll<Option<Result<Frame<Bytes>, Status>>>;
+pub(super) type Polled = Poll<Option<Result<Frame<Bytes>, Status>>>;
 
 /// The trailers of a failed stream.
 pub(crate) fn trailers(status: &Status) -> Result<Frame<Bytes>, Status> {
@@ -68,7 +68,7 @@ impl HttpBody for RequestBody {
 }
 
 /// The body of a response.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ResponseBody {
     inner: Body,
     /// The record of the call, until it has ended.
@@ -80,13 +80,7 @@ pub(crate) struct ResponseBody {
 
 impl ResponseBody {
     pub(super) fn unknown(inner: Body) -> Self {
-        Self {
-            inner,
-            entry: None,
-            leader_requirement: None,
-            frames: Frames::default(),
-            over: false,
-        }
+        Self { inner, ..Self::default() }
     }
 
     pub(super) fn counted(
@@ -94,23 +88,21 @@ impl ResponseBody {
         entry: Entry,
         leader_requirement: Option<LeaderRequirement>,
     ) -> Self {
-        Self {
-            inner,
-            entry: Some(entry),
-            leader_requirement,
-            frames: Frames::default(),
-            over: false,
-        }
+        Self { inner, entry: Some(entry), leader_requirement, ..Self::default() }
     }
 
     /// Ends the stream with this status.
     fn cut(&mut self, status: &Status) -> Polled {
         self.over = true;
         self.inner = Body::empty();
-        if let Some(entry) = self.entry.take() {
-            entry.end(status.code());
-        }
+        self.end(status.code());
         Poll::Ready(Some(trailers(status)))
+    }
+
+    fn end(&mut self, code: Code) {
+        if let Some(entry) = self.entry.take() {
+            entry.end(code);
+        }
     }
 
     fn count(&mut self, polled: &Polled) {
@@ -128,16 +120,8 @@ impl ResponseBody {
                     entry.end(status.map_or(Code::Ok, |status| status.code()));
                 }
             }
-            Poll::Ready(Some(Err(status))) => {
-                if let Some(entry) = self.entry.take() {
-                    entry.end(status.code());
-                }
-            }
-            Poll::Ready(None) => {
-                if let Some(entry) = self.entry.take() {
-                    entry.end(Code::Ok);
-                }
-            }
+            Poll::Ready(Some(Err(status))) => self.end(status.code()),
+            Poll::Ready(None) => self.end(Code::Ok),
         }
     }
 }

@@ -1,8 +1,10 @@
 //! Counters of calls, by method.
 
+use super::rules::number;
 use crate::descriptors::{Descriptors, Kind};
 use quorate_metrics::Histogram;
 use quorate_seams::sync::Mutex;
+use quorate_seams::{Monotonic, SharedClock};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -61,8 +63,7 @@ impl MethodCounts {
 
     /// Calls that ended with this status code.
     pub(crate) fn ended_with(&self, code: tonic::Code) -> u64 {
-        let at = usize::try_from(i32::from(code)).unwrap_or_default();
-        self.handled.get(at).map_or(0, |count| count.load(Ordering::Relaxed))
+        self.handled.get(number(code)).map_or(0, |count| count.load(Ordering::Relaxed))
     }
 }
 
@@ -75,16 +76,12 @@ pub(crate) struct CallMetrics {
     pub(crate) received_bytes: AtomicU64,
     pub(crate) sent_bytes: AtomicU64,
     clients: Mutex<BTreeMap<(bool, String), u64>>,
-    clock: quorate_seams::SharedClock,
+    clock: SharedClock,
 }
 
 impl CallMetrics {
     /// Creates counters for every described method; with `extensive`, all of them are timed.
-    pub(crate) fn new(
-        descriptors: &Descriptors,
-        clock: quorate_seams::SharedClock,
-        extensive: bool,
-    ) -> Self {
+    pub(crate) fn new(descriptors: &Descriptors, clock: SharedClock, extensive: bool) -> Self {
         let methods: Vec<_> = descriptors
             .methods()
             .map(|(service, method, kind)| MethodCounts {
@@ -125,9 +122,10 @@ impl CallMetrics {
         &self.methods
     }
 
-    /// The counters of a method in one of etcd's own services, by name.
-    pub(crate) fn named(&self, service: &str, method: &str) -> Option<&MethodCounts> {
-        self.find(&format!("/etcdserverpb.{service}/{method}")).map(|at| self.method(at))
+    /// The counts of a method of etcd's own services, among which its name is unique.
+    pub(crate) fn named(&self, method: &str) -> Option<&MethodCounts> {
+        let mut own = self.methods.iter().filter(|it| it.service.starts_with("etcdserverpb."));
+        own.find(|it| it.method == method)
     }
 
     /// Counts a call by a client with this version.
@@ -151,11 +149,11 @@ impl CallMetrics {
     }
 
     /// The start time of a call, if the method has a duration metric.
-    pub(super) fn begin(&self, at: usize) -> Option<quorate_seams::Monotonic> {
+    pub(super) fn begin(&self, at: usize) -> Option<Monotonic> {
         self.methods[at].took.is_some().then(|| self.clock.now())
     }
 
-    pub(super) fn took(&self, at: usize, begun: Option<quorate_seams::Monotonic>) {
+    pub(super) fn took(&self, at: usize, begun: Option<Monotonic>) {
         if let (Some(took), Some(begun)) = (&self.methods[at].took, begun) {
             let now = self.clock.now();
             took.observe(if now > begun { now - begun } else { Duration::ZERO });

@@ -8,7 +8,7 @@ use crate::context::{Context, Shared};
 use axum::Router;
 use axum::extract::RawQuery;
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{MethodRouter, get};
 use quorate_types::ContextError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -46,11 +46,7 @@ pub(super) fn routes(context: &Context, mut router: Router) -> Router {
     router
 }
 
-fn route(
-    context: &Context,
-    path: &'static str,
-    checks: &'static [Check],
-) -> axum::routing::MethodRouter {
+fn route(context: &Context, path: &'static str, checks: &'static [Check]) -> MethodRouter {
     let context = Arc::clone(context);
     only_get(get(move |RawQuery(query): RawQuery| {
         let context = Arc::clone(&context);

@@ -51,6 +51,11 @@ async fn addresses(url: &Url, clock: &SharedClock) -> BTreeSet<SocketAddr> {
     timeout(&**clock, RESOLVE_TIMEOUT, look).await.unwrap_or_default()
 }
 
+/// Joins URLs to the format of the membership.
+pub(crate) fn join(urls: &[Url]) -> String {
+    urls.iter().map(Url::to_string).collect::<Vec<_>>().join(",")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,7 +2,7 @@
 
 use super::LaunchError;
 use crate::config::Config;
-use crate::initial_cluster::addresses::{are_same, unmatched};
+use crate::initial_cluster::addresses::{are_same, join, unmatched};
 use crate::initial_cluster::identity::{cluster_id, member_id};
 use quorate_member::ClusterMember;
 use quorate_member::net::{ClientTls, KeepAlive, Url, describe};
@@ -20,11 +20,6 @@ pub(crate) struct Bootstrap {
     pub(crate) peers: BTreeMap<MemberId, String>,
     /// Whether the data directory belongs to a member that has run before.
     pub(crate) known: bool,
-}
-
-/// Joins URLs to the format of the membership.
-pub(crate) fn join(urls: &[Url]) -> String {
-    urls.iter().map(Url::to_string).collect::<Vec<_>>().join(",")
 }
 
 impl Bootstrap {
@@ -72,8 +67,7 @@ impl Bootstrap {
                 }
                 Err(reason) => {
                     tracing::warn!(member = %name, %reason, "failed to fetch members from a peer");
-                    let urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
-                    last = format!("{name}={}: {reason}", urls.join(","));
+                    last = format!("{name}={}: {reason}", join(urls));
                 }
             }
         }

@@ -15,17 +15,12 @@ pub(crate) async fn check_at_start(member: &Member, limit: Duration) -> Result<(
     }
     match member.verify().await {
         Ok(found) if !found.diverged(member.id()).is_empty() => {
-            Err(LaunchError::Inconsistent { member: member.id() })
+            return Err(LaunchError::Inconsistent { member: member.id() });
         }
-        Ok(_) => {
-            tracing::info!("initial corruption checking passed; no corruption");
-            Ok(())
-        }
-        Err(error) => {
-            tracing::warn!(%error, "corruption check failed to run");
-            Ok(())
-        }
+        Ok(_) => tracing::info!("initial corruption checking passed; no corruption"),
+        Err(error) => tracing::warn!(%error, "corruption check failed to run"),
     }
+    Ok(())
 }
 
 /// Repeats the comparison at an interval, while this member leads.

@@ -13,6 +13,7 @@ pub use error::LaunchError;
 
 use crate::config::Config;
 use crate::context::Shared;
+use crate::initial_cluster::addresses;
 use crate::version::cluster_version;
 use crate::{Listener, Server, ServerOptions, TokenKind};
 use bootstrap::Bootstrap;
@@ -67,7 +68,7 @@ impl Etcd {
         let options_of_member = member_options(config, bootstrap, peer);
         if known && config.force_new_cluster {
             tracing::warn!("forcing a new cluster of this member alone");
-            let addr = bootstrap::join(&config.advertise_peer);
+            let addr = addresses::join(&config.advertise_peer);
             force_new_cluster(options_of_member.clone(), addr, seams.clone()).await?;
         }
         let member = Member::start(options_of_member, seams).await?;

@@ -13,14 +13,9 @@ pub(crate) async fn publish(
     name: &str,
     client_urls: &[String],
 ) {
-    loop {
-        match member.core().publish(name, client_urls.to_vec()).await {
-            Ok(_) => break,
-            Err(error) => {
-                tracing::debug!(%error, "failed to publish local member to cluster through raft");
-                clock.sleep(RETRY_INTERVAL).await;
-            }
-        }
+    while let Err(error) = member.core().publish(name, client_urls.to_vec()).await {
+        tracing::debug!(%error, "failed to publish local member to cluster through raft");
+        clock.sleep(RETRY_INTERVAL).await;
     }
     tracing::info!(
         "published {{Name:{name} ClientURLs:[{}]}} to cluster {:x}",

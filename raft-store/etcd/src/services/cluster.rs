@@ -6,9 +6,11 @@
 
 use crate::context::{Context, Shared};
 use crate::errors::status as store_status;
+use crate::initial_cluster::addresses::join;
 use crate::initial_cluster::identity::member_id;
 use crate::proto::etcdserverpb as pb;
 use crate::proto::servers::cluster_server::Cluster;
+use crate::services::Reply;
 use quorate_member::net::{Url, UrlError};
 use quorate_member::{ClusterMember, MembershipError, Role};
 use quorate_types::MemberId;
@@ -79,10 +81,6 @@ fn peer_urls(urls: &[String]) -> Result<Vec<Url>, Status> {
     Ok(urls)
 }
 
-fn joined(urls: &[Url]) -> String {
-    urls.iter().map(Url::to_string).collect::<Vec<_>>().join(",")
-}
-
 /// Whether a voter may be added: a majority of the voters after that must have started. A cluster
 /// of one may always grow to two (etcd's rules).
 fn may_grow(members: &[ClusterMember]) -> bool {
@@ -90,14 +88,6 @@ fn may_grow(members: &[ClusterMember]) -> bool {
     let (all, started) =
         (voters().count() + 1, voters().filter(|member| !member.name.is_empty()).count());
     (all == 2 && started == 1) || started > all / 2
-}
-
-impl ClusterService {
-    /// Checks that the caller may change the membership.
-    async fn root<T: Sync>(&self, request: &Request<T>) -> Result<(), Status> {
-        let store = self.0.store(request.metadata(), request.extensions()).await?;
-        store.require_root().map_err(store_status)
-    }
 }
 
 impl Shared {
@@ -120,8 +110,8 @@ impl Cluster for ClusterService {
     async fn member_add(
         &self,
         request: Request<pb::MemberAddRequest>,
-    ) -> Result<Response<pb::MemberAddResponse>, Status> {
-        self.root(&request).await?;
+    ) -> Reply<pb::MemberAddResponse> {
+        self.0.require_root(&request).await?;
         let request = request.into_inner();
         let urls = peer_urls(&request.peer_ur_ls)?;
         let members = self.0.current_members(true).await?;
@@ -134,13 +124,11 @@ impl Cluster for ClusterService {
             return Err(not_enough_started());
         }
         let now = self.0.clock.wall().0.as_secs();
-        let (id, addr) = (member_id(&urls, "", Some(now)), joined(&urls));
+        let (id, addr) = (member_id(&urls, "", Some(now)), join(&urls));
         // An id is computed from the URLs and the current second, so a repeated request within the
         // same second would get the same id.
-        if members
-            .iter()
-            .any(|it| it.addr.split(',').any(|one| addr.split(',').any(|new| new == one)))
-        {
+        let is_new = |url: &str| addr.split(',').any(|new| new == url);
+        if members.iter().any(|it| it.addr.split(',').any(is_new)) {
             return Err(status(MembershipError::AddressInUse { id, addr }));
         }
         let core = self.0.member.core();
@@ -150,18 +138,15 @@ impl Cluster for ClusterService {
         };
         let members = all(changed.map_err(status)?);
         let member = members.iter().find(|member| member.id == id.0).cloned();
-        Ok(Response::new(pb::MemberAddResponse {
-            header: Some(self.0.header_now()),
-            member,
-            members,
-        }))
+        let header = Some(self.0.header_now());
+        Ok(Response::new(pb::MemberAddResponse { header, member, members }))
     }
 
     async fn member_remove(
         &self,
         request: Request<pb::MemberRemoveRequest>,
-    ) -> Result<Response<pb::MemberRemoveResponse>, Status> {
-        self.root(&request).await?;
+    ) -> Reply<pb::MemberRemoveResponse> {
+        self.0.require_root(&request).await?;
         let id = MemberId(request.into_inner().id);
         let core = self.0.member.core();
         let changed = match self.0.options.strict_reconfig {
@@ -176,12 +161,12 @@ impl Cluster for ClusterService {
     async fn member_update(
         &self,
         request: Request<pb::MemberUpdateRequest>,
-    ) -> Result<Response<pb::MemberUpdateResponse>, Status> {
-        self.root(&request).await?;
+    ) -> Reply<pb::MemberUpdateResponse> {
+        self.0.require_root(&request).await?;
         let request = request.into_inner();
         let urls = peer_urls(&request.peer_ur_ls)?;
         let core = self.0.member.core();
-        let changed = core.relocate(MemberId(request.id), joined(&urls)).await;
+        let changed = core.relocate(MemberId(request.id), join(&urls)).await;
         let members = all(changed.map_err(status)?);
         let header = Some(self.0.header_now());
         Ok(Response::new(pb::MemberUpdateResponse { header, members }))
@@ -190,9 +175,8 @@ impl Cluster for ClusterService {
     async fn member_list(
         &self,
         request: Request<pb::MemberListRequest>,
-    ) -> Result<Response<pb::MemberListResponse>, Status> {
-        let store = self.0.store(request.metadata(), request.extensions()).await?;
-        store.require_named().map_err(store_status)?;
+    ) -> Reply<pb::MemberListResponse> {
+        self.0.require_named(&request).await?;
         let linearizable = request.into_inner().linearizable;
         let members = all(self.0.current_members(linearizable).await?);
         Ok(Response::new(pb::MemberListResponse { header: Some(self.0.header_now()), members }))
@@ -201,8 +185,8 @@ impl Cluster for ClusterService {
     async fn member_promote(
         &self,
         request: Request<pb::MemberPromoteRequest>,
-    ) -> Result<Response<pb::MemberPromoteResponse>, Status> {
-        self.root(&request).await?;
+    ) -> Reply<pb::MemberPromoteResponse> {
+        self.0.require_root(&request).await?;
         let id = MemberId(request.into_inner().id);
         let known = self.0.current_members(true).await?.into_iter().find(|member| member.id == id);
         // A member that requests its own promotion is reported as a voter.

@@ -4,6 +4,7 @@ use crate::context::Context;
 use crate::proto::health::health_check_response::ServingStatus;
 use crate::proto::health::{HealthCheckRequest, HealthCheckResponse};
 use crate::proto::health_server::health_server::Health;
+use crate::services::Reply;
 use futures::stream::{self, BoxStream, StreamExt};
 use tonic::{Request, Response, Status};
 
@@ -34,10 +35,7 @@ impl HealthService {
 impl Health for HealthService {
     type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
 
-    async fn check(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<HealthCheckResponse>, Status> {
+    async fn check(&self, request: Request<HealthCheckRequest>) -> Reply<HealthCheckResponse> {
         if !self.knows(&request.into_inner().service) {
             return Err(Status::not_found("unknown service"));
         }
@@ -47,7 +45,7 @@ impl Health for HealthService {
     async fn watch(
         &self,
         request: Request<HealthCheckRequest>,
-    ) -> Result<Response<<Self as Health>::WatchStream>, Status> {
+    ) -> Reply<<Self as Health>::WatchStream> {
         if !self.knows(&request.into_inner().service) {
             // The service may become known later, so the stream stays open (required by the
             // protocol).

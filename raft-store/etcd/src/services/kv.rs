@@ -5,6 +5,7 @@ use crate::convert::{key_range, key_value, put_op, range_request, range_response
 use crate::errors::{EMPTY_KEY, KEY_NOT_FOUND, NOT_FOR_LEARNERS, status};
 use crate::proto::etcdserverpb as pb;
 use crate::proto::servers::kv_server::Kv;
+use crate::services::Reply;
 use crate::services::range_stream::{Chunks, range_stream};
 use prost::Message;
 use quorate_member::Authorized;
@@ -49,19 +50,13 @@ fn unexpected(response: &OpResponse) -> Status {
 impl Kv for KvService {
     type RangeStreamStream = Chunks;
 
-    async fn range_stream(
-        &self,
-        request: Request<pb::RangeRequest>,
-    ) -> Result<Response<Chunks>, Status> {
+    async fn range_stream(&self, request: Request<pb::RangeRequest>) -> Reply<Chunks> {
         let store = self.0.store(request.metadata(), request.extensions()).await?;
         let context = Arc::clone(&self.0);
         Ok(Response::new(range_stream(context, store, request.into_inner())?))
     }
 
-    async fn range(
-        &self,
-        request: Request<pb::RangeRequest>,
-    ) -> Result<Response<pb::RangeResponse>, Status> {
+    async fn range(&self, request: Request<pb::RangeRequest>) -> Reply<pb::RangeResponse> {
         let store = self.0.store(request.metadata(), request.extensions()).await?;
         let request = range_request(request.into_inner())?;
         if self.0.rules.is_learner() && request.consistency == Consistency::Linearizable {
@@ -72,10 +67,7 @@ impl Kv for KvService {
         Ok(self.0.backlog.respond(range_response(header, response)))
     }
 
-    async fn put(
-        &self,
-        request: Request<pb::PutRequest>,
-    ) -> Result<Response<pb::PutResponse>, Status> {
+    async fn put(&self, request: Request<pb::PutRequest>) -> Reply<pb::PutResponse> {
         let store = self.0.store(request.metadata(), request.extensions()).await?;
         self.fits(request.get_ref())?;
         let put = put_op(request.into_inner())?;
@@ -100,7 +92,7 @@ impl Kv for KvService {
     async fn delete_range(
         &self,
         request: Request<pb::DeleteRangeRequest>,
-    ) -> Result<Response<pb::DeleteRangeResponse>, Status> {
+    ) -> Reply<pb::DeleteRangeResponse> {
         let store = self.0.store(request.metadata(), request.extensions()).await?;
         self.fits(request.get_ref())?;
         let pb::DeleteRangeRequest { key, range_end, prev_kv } = request.into_inner();
@@ -119,10 +111,7 @@ impl Kv for KvService {
         }
     }
 
-    async fn txn(
-        &self,
-        request: Request<pb::TxnRequest>,
-    ) -> Result<Response<pb::TxnResponse>, Status> {
+    async fn txn(&self, request: Request<pb::TxnRequest>) -> Reply<pb::TxnResponse> {
         let store = self.0.store(request.metadata(), request.extensions()).await?;
         self.fits(request.get_ref())?;
         let txn = txn::txn(request.into_inner())?;
@@ -136,7 +125,7 @@ impl Kv for KvService {
     async fn compact(
         &self,
         request: Request<pb::CompactionRequest>,
-    ) -> Result<Response<pb::CompactionResponse>, Status> {
+    ) -> Reply<pb::CompactionResponse> {
         let store = self.0.store(request.metadata(), request.extensions()).await?;
         store.require_root().map_err(status)?;
         let revision = Revision(request.into_inner().revision);

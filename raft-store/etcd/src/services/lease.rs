@@ -5,6 +5,7 @@ use crate::context::{Context, Shared};
 use crate::errors::{TTL_TOO_LARGE, status};
 use crate::proto::etcdserverpb as pb;
 use crate::proto::servers::lease_server::Lease;
+use crate::services::Reply;
 use crate::services::auth::Credentials;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream, FuturesOrdered};
@@ -77,7 +78,7 @@ impl Lease for LeaseService {
     async fn lease_grant(
         &self,
         request: Request<pb::LeaseGrantRequest>,
-    ) -> Result<Response<pb::LeaseGrantResponse>, Status> {
+    ) -> Reply<pb::LeaseGrantResponse> {
         let store = self.0.store(request.metadata(), request.extensions()).await?;
         let pb::LeaseGrantRequest { ttl, id } = request.into_inner();
         if ttl > MAX_LEASE_TTL_SECONDS {
@@ -97,7 +98,7 @@ impl Lease for LeaseService {
     async fn lease_revoke(
         &self,
         request: Request<pb::LeaseRevokeRequest>,
-    ) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
+    ) -> Reply<pb::LeaseRevokeResponse> {
         let store = self.0.store(request.metadata(), request.extensions()).await?;
         store.lease_revoke(LeaseId(request.into_inner().id)).await.map_err(status)?;
         Ok(Response::new(pb::LeaseRevokeResponse { header: Some(self.0.header_now()) }))
@@ -106,7 +107,7 @@ impl Lease for LeaseService {
     async fn lease_keep_alive(
         &self,
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
-    ) -> Result<Response<<Self as Lease>::LeaseKeepAliveStream>, Status> {
+    ) -> Reply<<Self as Lease>::LeaseKeepAliveStream> {
         let context = Arc::clone(&self.0);
         let credentials = Arc::new(Credentials::of(request.metadata(), request.extensions()));
         let mut requests = request.into_inner().fuse();
@@ -136,7 +137,7 @@ impl Lease for LeaseService {
     async fn lease_time_to_live(
         &self,
         request: Request<pb::LeaseTimeToLiveRequest>,
-    ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
+    ) -> Reply<pb::LeaseTimeToLiveResponse> {
         let store = self.0.store(request.metadata(), request.extensions()).await?;
         let pb::LeaseTimeToLiveRequest { id, keys } = request.into_inner();
         let mut response = pb::LeaseTimeToLiveResponse { id, ttl: -1, ..Default::default() };
@@ -160,13 +161,11 @@ impl Lease for LeaseService {
     async fn lease_leases(
         &self,
         request: Request<pb::LeaseLeasesRequest>,
-    ) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
+    ) -> Reply<pb::LeaseLeasesResponse> {
         let store = self.0.store(request.metadata(), request.extensions()).await?;
         let leases = store.leases().await.map_err(status)?;
         let leases = leases.into_iter().map(|id| pb::LeaseStatus { id: id.0 }).collect();
-        Ok(self
-            .0
-            .backlog
-            .respond(pb::LeaseLeasesResponse { header: Some(self.0.header_now()), leases }))
+        let header = Some(self.0.header_now());
+        Ok(self.0.backlog.respond(pb::LeaseLeasesResponse { header, leases }))
     }
 }

@@ -5,6 +5,7 @@ use crate::convert::wire_alarm;
 use crate::errors::status;
 use crate::proto::etcdserverpb as pb;
 use crate::proto::servers::maintenance_server::Maintenance;
+use crate::services::Reply;
 use crate::snapshot;
 use crate::version::{cluster_version, minor};
 use futures::stream::BoxStream;
@@ -42,18 +43,6 @@ fn newer(context: &Context) -> pb::StatusResponse {
 }
 
 impl MaintenanceService {
-    /// Checks that the caller has the root role.
-    async fn root<T: Sync>(&self, request: &Request<T>) -> Result<(), Status> {
-        let store = self.0.store(request.metadata(), request.extensions()).await?;
-        store.require_root().map_err(status)
-    }
-
-    /// Checks that the caller is authenticated.
-    async fn named<T: Sync>(&self, request: &Request<T>) -> Result<(), Status> {
-        let store = self.0.store(request.metadata(), request.extensions()).await?;
-        store.require_named().map_err(status)
-    }
-
     /// Raises an alarm and returns it.
     async fn raise(&self, request: &pb::AlarmRequest) -> Result<Vec<Alarm>, Status> {
         let Some(alarm) = no_space(request) else {
@@ -66,13 +55,10 @@ impl MaintenanceService {
     /// Disarms an alarm and returns it; returns nothing if it was not raised.
     async fn disarm(&self, request: &pb::AlarmRequest) -> Result<Vec<Alarm>, Status> {
         let raised = self.0.member.alarms().await.map_err(status)?;
-        match no_space(request).filter(|alarm| raised.contains(alarm)) {
-            Some(alarm) => {
-                self.0.member.disarm(alarm).await.map_err(status)?;
-                Ok(vec![alarm])
-            }
-            None => Ok(Vec::new()),
-        }
+        let alarm = no_space(request).filter(|alarm| raised.contains(alarm));
+        let Some(alarm) = alarm else { return Ok(Vec::new()) };
+        self.0.member.disarm(alarm).await.map_err(status)?;
+        Ok(vec![alarm])
     }
 }
 
@@ -86,13 +72,10 @@ fn no_space(request: &pb::AlarmRequest) -> Option<Alarm> {
 impl Maintenance for MaintenanceService {
     type SnapshotStream = BoxStream<'static, Result<pb::SnapshotResponse, Status>>;
 
-    async fn alarm(
-        &self,
-        request: Request<pb::AlarmRequest>,
-    ) -> Result<Response<pb::AlarmResponse>, Status> {
+    async fn alarm(&self, request: Request<pb::AlarmRequest>) -> Reply<pb::AlarmResponse> {
         match request.get_ref().action == i32::from(AlarmAction::Get) {
-            true => self.named(&request).await?,
-            false => self.root(&request).await?,
+            true => self.0.require_named(&request).await?,
+            false => self.0.require_root(&request).await?,
         }
         let request = request.into_inner();
         let alarms = match AlarmAction::try_from(request.action) {
@@ -106,11 +89,8 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(pb::AlarmResponse { header: Some(self.0.header_now()), alarms }))
     }
 
-    async fn status(
-        &self,
-        request: Request<pb::StatusRequest>,
-    ) -> Result<Response<pb::StatusResponse>, Status> {
-        self.named(&request).await?;
+    async fn status(&self, request: Request<pb::StatusRequest>) -> Reply<pb::StatusResponse> {
+        self.0.require_named(&request).await?;
         let member = &self.0.member;
         let now = member.status();
         let size = i64::try_from(member.size().await.map_err(status)?).unwrap_or(i64::MAX);
@@ -137,17 +117,14 @@ impl Maintenance for MaintenanceService {
     async fn defragment(
         &self,
         request: Request<pb::DefragmentRequest>,
-    ) -> Result<Response<pb::DefragmentResponse>, Status> {
-        self.root(&request).await?;
+    ) -> Reply<pb::DefragmentResponse> {
+        self.0.require_root(&request).await?;
         self.0.member.defragment().await.map_err(status)?;
         Ok(Response::new(pb::DefragmentResponse { header: Some(self.0.header_now()) }))
     }
 
-    async fn hash(
-        &self,
-        request: Request<pb::HashRequest>,
-    ) -> Result<Response<pb::HashResponse>, Status> {
-        self.root(&request).await?;
+    async fn hash(&self, request: Request<pb::HashRequest>) -> Reply<pb::HashResponse> {
+        self.0.require_root(&request).await?;
         let store = self.0.store(request.metadata(), request.extensions()).await?;
         let kept = self.0.member.hash_kv(Revision::NONE).await.map_err(status)?;
         let leases = store.leases().await.map_err(status)?;
@@ -158,11 +135,8 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(pb::HashResponse { header, hash }))
     }
 
-    async fn hash_kv(
-        &self,
-        request: Request<pb::HashKvRequest>,
-    ) -> Result<Response<pb::HashKvResponse>, Status> {
-        self.root(&request).await?;
+    async fn hash_kv(&self, request: Request<pb::HashKvRequest>) -> Reply<pb::HashKvResponse> {
+        self.0.require_root(&request).await?;
         let revision = Revision(request.into_inner().revision);
         let hash = self.0.member.hash_kv(revision).await.map_err(status)?;
         Ok(Response::new(pb::HashKvResponse {
@@ -177,16 +151,16 @@ impl Maintenance for MaintenanceService {
     async fn snapshot(
         &self,
         request: Request<pb::SnapshotRequest>,
-    ) -> Result<Response<<Self as Maintenance>::SnapshotStream>, Status> {
-        self.root(&request).await?;
+    ) -> Reply<<Self as Maintenance>::SnapshotStream> {
+        self.0.require_root(&request).await?;
         Ok(Response::new(snapshot::stream(&self.0, self.0.members())))
     }
 
     async fn move_leader(
         &self,
         request: Request<pb::MoveLeaderRequest>,
-    ) -> Result<Response<pb::MoveLeaderResponse>, Status> {
-        self.root(&request).await?;
+    ) -> Reply<pb::MoveLeaderResponse> {
+        self.0.require_root(&request).await?;
         let target = MemberId(request.into_inner().target_id);
         let member = &self.0.member;
         if member.status().leading().is_none() {

@@ -11,3 +11,6 @@ pub(crate) mod maintenance;
 pub(crate) mod range_stream;
 pub(crate) mod reflection;
 pub(crate) mod watch;
+
+/// The result of a call.
+type Reply<T> = Result<tonic::Response<T>, tonic::Status>;

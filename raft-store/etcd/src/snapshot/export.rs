@@ -25,28 +25,8 @@ pub(super) enum ExportError {
 /// Whether there is still a reader.
 pub(super) type HasReader<'a> = &'a dyn Fn() -> bool;
 
-/// Determines the layout of the file that [`write`] writes.
-pub(super) fn measure(
-    history: &History<'_>,
-    members: &[pb::Member],
-    wanted: HasReader<'_>,
-) -> Result<Layout, ExportError> {
-    fill(Writer::measuring(PAGE_BYTES), history, members, wanted)
-}
-
-/// Writes a file with the measured layout.
-pub(super) fn write(
-    out: impl Write,
-    layout: Layout,
-    history: &History<'_>,
-    members: &[pb::Member],
-    wanted: HasReader<'_>,
-) -> Result<(), ExportError> {
-    fill(Writer::new(out, layout)?, history, members, wanted).map(drop)
-}
-
 /// Writes all buckets, sorted by name.
-fn fill<W: Write>(
+pub(super) fn fill<W: Write>(
     mut writer: Writer<W>,
     history: &History<'_>,
     members: &[pb::Member],

@@ -171,12 +171,7 @@ impl SnapshotFile {
         Error::Format { path: self.path.clone(), source }
     }
 
-    pub(super) fn content(
-        &self,
-        bucket: &'static str,
-        key: &[u8],
-        reason: impl Into<String>,
-    ) -> Error {
+    pub(super) fn content(&self, bucket: &'static str, key: &[u8], reason: &str) -> Error {
         let (path, key, reason) = (self.path.clone(), key.to_vec(), reason.into());
         Error::Content { path, bucket, key, reason }
     }

@@ -4,13 +4,13 @@
 //! it. So nothing is written to disk here, and the client knows how much remains. Only the thread
 //! that reads waits for the client, and it ends when the client disconnects.
 
-use super::export::{ExportError, measure, write};
+use super::export::{ExportError, PAGE_BYTES, fill};
 use crate::context::Context;
 use crate::errors::status;
 use crate::proto::etcdserverpb as pb;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt};
-use quorate_bolt::WriteError;
+use quorate_bolt::{WriteError, Writer};
 use quorate_member::History;
 use quorate_seams::spawn;
 use ring::digest::{Context as Digest, SHA256};
@@ -64,14 +64,14 @@ fn send(
     sender: &mpsc::Sender<Piece>,
 ) -> Result<(), ExportError> {
     let wanted = || !sender.is_closed();
-    let layout = measure(history, members, &wanted)?;
+    let layout = fill(Writer::measuring(PAGE_BYTES), history, members, &wanted)?;
     let mut pieces = Pieces {
         sender,
         digest: Digest::new(&SHA256),
         pending: Vec::with_capacity(PIECE_BYTES),
         remaining: layout.bytes(),
     };
-    write(&mut pieces, layout, history, members, &wanted)?;
+    fill(Writer::new(&mut pieces, layout)?, history, members, &wanted)?;
     pieces.end().map_err(|error| ExportError::Write(error.into()))
 }
 

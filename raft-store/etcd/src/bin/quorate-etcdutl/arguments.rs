@@ -1,7 +1,6 @@
 //! Parses the command line.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 pub(crate) type Failure = Box<dyn std::error::Error>;
 
@@ -20,16 +19,9 @@ const KNOWN: [&str; 8] = [
 const SWITCHES: [&str; 3] = ["skip-hash-check", "mark-compacted", "help"];
 
 /// The command line is syntactically valid, but its values are not usable.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub(crate) struct UsageError(pub(crate) String);
-
-impl fmt::Display for UsageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for UsageError {}
 
 /// The parsed command line.
 #[derive(Debug, Default)]

@@ -123,12 +123,7 @@ async fn restore(from: SnapshotFile, arguments: &Arguments) -> Result<String, Fa
     if let Some(wal_dir) = wal_dir {
         wal_dir::check(wal_dir)?;
     }
-    let as_member = Restore {
-        cluster: initial.cluster,
-        id,
-        members: initial.voters(),
-        log: Default::default(),
-    };
+    let as_member = Restore::new(initial.cluster, id, initial.voters());
     let Imported { loaded, users, roles, alarms_dropped, .. } =
         import_above(from, bump, data_dir, as_member, Seams::system()).await?;
     if let Some(wal_dir) = wal_dir {

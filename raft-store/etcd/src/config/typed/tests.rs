@@ -38,14 +38,10 @@ fn members_may_have_several_urls() {
 #[test]
 fn compaction_is_hours_a_time_or_revisions() {
     let of = |text: &str| config(text).unwrap().compaction;
-    assert_eq!(
-        of("--auto-compaction-retention 2"),
-        Compaction::Periodic(Duration::from_secs(7200))
-    );
-    assert_eq!(
-        of("--auto-compaction-retention 5m"),
-        Compaction::Periodic(Duration::from_secs(300))
-    );
+    for (retention, seconds) in [("2", 7200), ("5m", 300)] {
+        let periodic = Compaction::Periodic(Duration::from_secs(seconds));
+        assert_eq!(of(&format!("--auto-compaction-retention {retention}")), periodic);
+    }
     let revision = "--auto-compaction-mode revision --auto-compaction-retention";
     assert_eq!(of(&format!("{revision} 1000")), Compaction::Revision(1000));
     assert_eq!(of(&format!("{revision} 0")), Compaction::Off);

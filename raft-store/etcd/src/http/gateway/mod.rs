@@ -25,7 +25,7 @@ use call::{Caller, Messages};
 use failure::{broken, failed};
 use futures::stream::{self, BoxStream, StreamExt};
 use json::Values;
-use prost_reflect::MethodDescriptor;
+use prost_reflect::{MessageDescriptor, MethodDescriptor};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -141,7 +141,7 @@ impl Handler {
 /// The response messages as lines; an error is the last line.
 fn lines(
     answers: Messages,
-    output: prost_reflect::MessageDescriptor,
+    output: MessageDescriptor,
 ) -> BoxStream<'static, Result<Bytes, std::convert::Infallible>> {
     stream::unfold(Some((answers, output)), async |state| {
         let (mut answers, output) = state?;
@@ -154,7 +154,7 @@ fn lines(
     .boxed()
 }
 
-fn line(output: &prost_reflect::MessageDescriptor, answer: Bytes) -> Result<Bytes, Status> {
+fn line(output: &MessageDescriptor, answer: Bytes) -> Result<Bytes, Status> {
     let json = encode(answer.len(), || json::write(output, answer))?;
     Ok([&b"{\"result\":"[..], &json, b"}\n"].concat().into())
 }
@@ -186,10 +186,7 @@ impl BodyValues {
     }
 
     /// The remaining values as encoded messages; the stream ends at the first invalid one.
-    fn messages(
-        self,
-        input: prost_reflect::MessageDescriptor,
-    ) -> impl futures::Stream<Item = Vec<u8>> + Send {
+    fn messages(self, input: MessageDescriptor) -> impl futures::Stream<Item = Vec<u8>> + Send {
         stream::unfold((self, input), async |(mut sent, input)| {
             let value = sent.next().await.ok()??;
             let message = json::read(&input, &value).ok()?;

@@ -62,22 +62,19 @@ pub(super) fn server(page: &mut Page, context: &Context) {
         (
             "etcd_server_learner_promote_successes",
             "Learners promoted through this member.",
-            ended(context, "Cluster", "MemberPromote", Code::Ok),
+            ended(context, "MemberPromote", Code::Ok),
         ),
     ] {
         page.one(name, Type::Counter, help, value);
     }
 }
 
-fn ended(context: &Context, service: &str, method: &str, code: Code) -> u64 {
-    context.call_metrics.named(service, method).map_or(0, |counts| counts.ended_with(code))
+fn ended(context: &Context, method: &str, code: Code) -> u64 {
+    context.call_metrics.named(method).map_or(0, |counts| counts.ended_with(code))
 }
 
 fn failed_reads(context: &Context) -> u64 {
-    ["Range", "RangeStream"]
-        .iter()
-        .map(|method| ended(context, "KV", method, Code::Unavailable))
-        .sum()
+    ["Range", "RangeStream"].iter().map(|method| ended(context, method, Code::Unavailable)).sum()
 }
 
 /// Size of the member's data, and the operations on it.
@@ -117,8 +114,8 @@ pub(super) async fn storage(page: &mut Page, context: &Context) {
     ] {
         page.one(name, Type::Gauge, help, value);
     }
-    let granted = ended(context, "Lease", "LeaseGrant", Code::Ok);
-    let revoked = ended(context, "Lease", "LeaseRevoke", Code::Ok);
+    let granted = ended(context, "LeaseGrant", Code::Ok);
+    let revoked = ended(context, "LeaseRevoke", Code::Ok);
     for (name, help, value) in [
         ("etcd_mvcc_put_total", "Puts applied.", done.puts),
         ("etcd_mvcc_delete_total", "Deletes applied.", done.deletes),

@@ -77,35 +77,24 @@ fn by_method(page: &mut Page, context: &Context) {
 }
 
 fn durations(page: &mut Page, context: &Context) {
-    for (name, help, service, method) in [
-        ("etcd_mvcc_hash_duration_seconds", "Duration of hash requests.", "Maintenance", "Hash"),
-        (
-            "etcd_mvcc_hash_rev_duration_seconds",
-            "Duration of hash requests.",
-            "Maintenance",
-            "HashKV",
-        ),
+    for (name, help, method) in [
+        ("etcd_mvcc_hash_duration_seconds", "Duration of hash requests.", "Hash"),
+        ("etcd_mvcc_hash_rev_duration_seconds", "Duration of hash requests.", "HashKV"),
         (
             "etcd_disk_backend_defrag_duration_seconds",
             "Duration of defragmentations.",
-            "Maintenance",
             "Defragment",
         ),
-        (
-            "etcd_disk_backend_snapshot_duration_seconds",
-            "Duration of snapshots.",
-            "Maintenance",
-            "Snapshot",
-        ),
-        ("etcd_server_range_duration_seconds", "Duration of range requests.", "KV", "Range"),
+        ("etcd_disk_backend_snapshot_duration_seconds", "Duration of snapshots.", "Snapshot"),
+        ("etcd_server_range_duration_seconds", "Duration of range requests.", "Range"),
     ] {
-        let counts = context.call_metrics.named(service, method);
+        let counts = context.call_metrics.named(method);
         if let Some(took) = counts.and_then(|counts| counts.took.as_ref()) {
             page.histogram(name, help, &took.read());
         }
     }
     let name = "etcd_disk_defrag_inflight";
-    let inflight = context.call_metrics.named("Maintenance", "Defragment");
+    let inflight = context.call_metrics.named("Defragment");
     let inflight = inflight.map_or(0, MethodCounts::under_way);
     page.one(name, Type::Gauge, "Defragmentations in progress.", inflight);
 }

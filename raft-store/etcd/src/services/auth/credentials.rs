@@ -12,7 +12,7 @@ use quorate_member::net::Caller as Connection;
 use quorate_store::{AuthError, Error};
 use std::sync::Arc;
 use tonic::metadata::MetadataMap;
-use tonic::{Extensions, Status};
+use tonic::{Extensions, Request, Status};
 
 /// The common name of a client's verified certificate, as an extension of its requests. For servers
 /// that terminate TLS themselves; connections accepted by [`crate::Listener`] do not need it.
@@ -59,6 +59,18 @@ impl Shared {
         let credentials = Credentials::of(metadata, extensions);
         // Boxed, so that the future of most calls stays small.
         Box::pin(self.store_for(&credentials)).await.map_err(status)
+    }
+
+    /// Checks that the caller has the root role.
+    pub(crate) async fn require_root<T: Sync>(&self, request: &Request<T>) -> Result<(), Status> {
+        let store = self.store(request.metadata(), request.extensions()).await?;
+        store.require_root().map_err(status)
+    }
+
+    /// Checks that the caller is authenticated.
+    pub(crate) async fn require_named<T: Sync>(&self, request: &Request<T>) -> Result<(), Status> {
+        let store = self.store(request.metadata(), request.extensions()).await?;
+        store.require_named().map_err(status)
     }
 
     /// The store on behalf of the user with these credentials.

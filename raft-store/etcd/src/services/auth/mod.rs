@@ -19,12 +19,12 @@ use crate::errors::status;
 use crate::proto::authpb;
 use crate::proto::etcdserverpb as pb;
 use crate::proto::servers::auth_server::Auth;
+use crate::services::Reply;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use pb::ResponseHeader;
 use quorate_auth::{Access, AuthChange, AuthState, Caller, Permission, ROOT};
-use quorate_member::Authorized;
 use quorate_store::{AuthError, KeyRange};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -33,20 +33,13 @@ use tonic::{Request, Response, Status};
 pub(crate) struct AuthService(pub(crate) Context);
 
 impl AuthService {
-    async fn store<T>(&self, request: &Request<T>) -> Result<Authorized, Status>
-    where
-        T: Sync,
-    {
-        self.0.store(request.metadata(), request.extensions()).await
-    }
-
     /// Makes a change on behalf of the sender of a request.
     async fn change<T: Sync>(
         &self,
         request: &Request<T>,
         change: AuthChange,
     ) -> Result<Option<ResponseHeader>, Status> {
-        let store = self.store(request).await?;
+        let store = self.0.store(request.metadata(), request.extensions()).await?;
         let revision = store.change_auth(change).await.map_err(status)?;
         Ok(Some(self.0.header(revision)))
     }
@@ -57,7 +50,7 @@ impl AuthService {
         request: &Request<T>,
         check: impl FnOnce(&AuthState, &Caller) -> Result<(), AuthError> + Send,
     ) -> Result<(Arc<AuthState>, Option<ResponseHeader>), Status> {
-        let store = self.store(request).await?;
+        let store = self.0.store(request.metadata(), request.extensions()).await?;
         let auth = store.auth_about(check).await.map_err(status)?;
         Ok((auth, Some(self.0.header_now())))
     }
@@ -108,7 +101,7 @@ impl Auth for AuthService {
     async fn auth_enable(
         &self,
         request: Request<pb::AuthEnableRequest>,
-    ) -> Result<Response<pb::AuthEnableResponse>, Status> {
+    ) -> Reply<pb::AuthEnableResponse> {
         let header = self.change(&request, AuthChange::Enable).await?;
         Ok(Response::new(pb::AuthEnableResponse { header }))
     }
@@ -116,7 +109,7 @@ impl Auth for AuthService {
     async fn auth_disable(
         &self,
         request: Request<pb::AuthDisableRequest>,
-    ) -> Result<Response<pb::AuthDisableResponse>, Status> {
+    ) -> Reply<pb::AuthDisableResponse> {
         let header = self.change(&request, AuthChange::Disable).await?;
         Ok(Response::new(pb::AuthDisableResponse { header }))
     }
@@ -124,7 +117,7 @@ impl Auth for AuthService {
     async fn auth_status(
         &self,
         request: Request<pb::AuthStatusRequest>,
-    ) -> Result<Response<pb::AuthStatusResponse>, Status> {
+    ) -> Reply<pb::AuthStatusResponse> {
         // Available to everyone.
         let (auth, header) = self.about(&request, |_, _| Ok(())).await?;
         let (enabled, auth_revision) = (auth.is_enabled(), auth.revision());
@@ -134,7 +127,7 @@ impl Auth for AuthService {
     async fn authenticate(
         &self,
         request: Request<pb::AuthenticateRequest>,
-    ) -> Result<Response<pb::AuthenticateResponse>, Status> {
+    ) -> Reply<pb::AuthenticateResponse> {
         let pb::AuthenticateRequest { name, password } = request.into_inner();
         let token = self.0.sign_in(&name, &password).await?;
         let header = Some(self.0.header_now());
@@ -144,9 +137,9 @@ impl Auth for AuthService {
     async fn user_add(
         &self,
         request: Request<pb::AuthUserAddRequest>,
-    ) -> Result<Response<pb::AuthUserAddResponse>, Status> {
+    ) -> Reply<pb::AuthUserAddResponse> {
         // Checked first, so that only callers who may add users can make the server hash passwords.
-        self.store(&request).await?.require_root().map_err(status)?;
+        self.0.require_root(&request).await?;
         let asked = request.get_ref();
         let no_password = asked.options.as_ref().is_some_and(|options| options.no_password);
         let (name, password) = (asked.name.clone(), asked.password.clone());
@@ -162,7 +155,7 @@ impl Auth for AuthService {
     async fn user_get(
         &self,
         request: Request<pb::AuthUserGetRequest>,
-    ) -> Result<Response<pb::AuthUserGetResponse>, Status> {
+    ) -> Reply<pb::AuthUserGetResponse> {
         let name = &request.get_ref().name;
         let check = |auth: &AuthState, caller: &Caller| auth.check_about_user(caller, name);
         let (auth, header) = self.about(&request, check).await?;
@@ -173,7 +166,7 @@ impl Auth for AuthService {
     async fn user_list(
         &self,
         request: Request<pb::AuthUserListRequest>,
-    ) -> Result<Response<pb::AuthUserListResponse>, Status> {
+    ) -> Reply<pb::AuthUserListResponse> {
         let (auth, header) = self.about(&request, AuthState::check_root).await?;
         let users = auth.users().map(|(name, _)| name.to_owned()).collect();
         Ok(Response::new(pb::AuthUserListResponse { header, users }))
@@ -182,7 +175,7 @@ impl Auth for AuthService {
     async fn user_delete(
         &self,
         request: Request<pb::AuthUserDeleteRequest>,
-    ) -> Result<Response<pb::AuthUserDeleteResponse>, Status> {
+    ) -> Reply<pb::AuthUserDeleteResponse> {
         let change = AuthChange::UserDelete { name: request.get_ref().name.clone() };
         let header = self.change(&request, change).await?;
         Ok(Response::new(pb::AuthUserDeleteResponse { header }))
@@ -191,7 +184,7 @@ impl Auth for AuthService {
     async fn user_change_password(
         &self,
         request: Request<pb::AuthUserChangePasswordRequest>,
-    ) -> Result<Response<pb::AuthUserChangePasswordResponse>, Status> {
+    ) -> Reply<pb::AuthUserChangePasswordResponse> {
         let (auth, _) = self.about(&request, AuthState::check_root).await?;
         let name = request.get_ref().name.clone();
         let user = auth.user(&name).ok_or_else(|| refused(AuthError::UserNotFound))?;
@@ -210,7 +203,7 @@ impl Auth for AuthService {
     async fn user_grant_role(
         &self,
         request: Request<pb::AuthUserGrantRoleRequest>,
-    ) -> Result<Response<pb::AuthUserGrantRoleResponse>, Status> {
+    ) -> Reply<pb::AuthUserGrantRoleResponse> {
         let pb::AuthUserGrantRoleRequest { user, role } = request.get_ref().clone();
         let header = self.change(&request, AuthChange::UserGrantRole { user, role }).await?;
         Ok(Response::new(pb::AuthUserGrantRoleResponse { header }))
@@ -219,7 +212,7 @@ impl Auth for AuthService {
     async fn user_revoke_role(
         &self,
         request: Request<pb::AuthUserRevokeRoleRequest>,
-    ) -> Result<Response<pb::AuthUserRevokeRoleResponse>, Status> {
+    ) -> Reply<pb::AuthUserRevokeRoleResponse> {
         let pb::AuthUserRevokeRoleRequest { name: user, role } = request.get_ref().clone();
         let header = self.change(&request, AuthChange::UserRevokeRole { user, role }).await?;
         Ok(Response::new(pb::AuthUserRevokeRoleResponse { header }))
@@ -228,7 +221,7 @@ impl Auth for AuthService {
     async fn role_add(
         &self,
         request: Request<pb::AuthRoleAddRequest>,
-    ) -> Result<Response<pb::AuthRoleAddResponse>, Status> {
+    ) -> Reply<pb::AuthRoleAddResponse> {
         let change = AuthChange::RoleAdd { name: request.get_ref().name.clone() };
         let header = self.change(&request, change).await?;
         Ok(Response::new(pb::AuthRoleAddResponse { header }))
@@ -237,7 +230,7 @@ impl Auth for AuthService {
     async fn role_get(
         &self,
         request: Request<pb::AuthRoleGetRequest>,
-    ) -> Result<Response<pb::AuthRoleGetResponse>, Status> {
+    ) -> Reply<pb::AuthRoleGetResponse> {
         let name = &request.get_ref().role;
         let check = |auth: &AuthState, caller: &Caller| auth.check_about_role(caller, name);
         let (auth, header) = self.about(&request, check).await?;
@@ -253,7 +246,7 @@ impl Auth for AuthService {
     async fn role_list(
         &self,
         request: Request<pb::AuthRoleListRequest>,
-    ) -> Result<Response<pb::AuthRoleListResponse>, Status> {
+    ) -> Reply<pb::AuthRoleListResponse> {
         let (auth, header) = self.about(&request, AuthState::check_root).await?;
         let roles = auth.roles().map(|(name, _)| name.to_owned()).collect();
         Ok(Response::new(pb::AuthRoleListResponse { header, roles }))
@@ -262,7 +255,7 @@ impl Auth for AuthService {
     async fn role_delete(
         &self,
         request: Request<pb::AuthRoleDeleteRequest>,
-    ) -> Result<Response<pb::AuthRoleDeleteResponse>, Status> {
+    ) -> Reply<pb::AuthRoleDeleteResponse> {
         let change = AuthChange::RoleDelete { name: request.get_ref().role.clone() };
         let header = self.change(&request, change).await?;
         Ok(Response::new(pb::AuthRoleDeleteResponse { header }))
@@ -271,8 +264,8 @@ impl Auth for AuthService {
     async fn role_grant_permission(
         &self,
         request: Request<pb::AuthRoleGrantPermissionRequest>,
-    ) -> Result<Response<pb::AuthRoleGrantPermissionResponse>, Status> {
-        self.store(&request).await?.require_root().map_err(status)?;
+    ) -> Reply<pb::AuthRoleGrantPermissionResponse> {
+        self.0.require_root(&request).await?;
         let pb::AuthRoleGrantPermissionRequest { name: role, perm } = request.get_ref().clone();
         let perm = perm.ok_or_else(|| refused(AuthError::PermissionNotGiven))?;
         let change = AuthChange::RoleGrant { role, permission: permission(perm)? };
@@ -283,7 +276,7 @@ impl Auth for AuthService {
     async fn role_revoke_permission(
         &self,
         request: Request<pb::AuthRoleRevokePermissionRequest>,
-    ) -> Result<Response<pb::AuthRoleRevokePermissionResponse>, Status> {
+    ) -> Reply<pb::AuthRoleRevokePermissionResponse> {
         let pb::AuthRoleRevokePermissionRequest { role, key, range_end } =
             request.get_ref().clone();
         let change = AuthChange::RoleRevoke { role, range: key_range(key, range_end) };

@@ -35,20 +35,16 @@ impl Caller {
         Request::from_parts(self.metadata.clone(), self.extensions.clone(), message)
     }
 
+    fn kv(&self) -> KvClient<Routes> {
+        KvClient::new(self.routes.clone()).max_decoding_message_size(usize::MAX)
+    }
+
     pub(crate) async fn txn(&self, txn: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
-        let answer = KvClient::new(self.routes.clone())
-            .max_decoding_message_size(usize::MAX)
-            .txn(self.request(txn))
-            .await;
-        Ok(answer.map_err(unknown)?.into_inner())
+        Ok(self.kv().txn(self.request(txn)).await.map_err(unknown)?.into_inner())
     }
 
     pub(crate) async fn range(&self, range: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
-        let answer = KvClient::new(self.routes.clone())
-            .max_decoding_message_size(usize::MAX)
-            .range(self.request(range))
-            .await;
-        Ok(answer.map_err(unknown)?.into_inner())
+        Ok(self.kv().range(self.request(range)).await.map_err(unknown)?.into_inner())
     }
 
     pub(crate) async fn delete(&self, key: Bytes) -> Result<pb::DeleteRangeResponse, Status> {

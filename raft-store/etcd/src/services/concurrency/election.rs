@@ -5,6 +5,7 @@ use super::claim::{Claim, Withdrawal, prefix};
 use super::observe::observe;
 use crate::proto::election_server::election_server::Election;
 use crate::proto::{etcdserverpb as pb, v3electionpb as electionpb};
+use crate::services::Reply;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use pb::request_op::Request as Op;
@@ -47,7 +48,7 @@ impl Election for ElectionService {
     async fn campaign(
         &self,
         request: Request<electionpb::CampaignRequest>,
-    ) -> Result<Response<electionpb::CampaignResponse>, Status> {
+    ) -> Reply<electionpb::CampaignResponse> {
         let (caller, request) = Caller::of(&self.0, request);
         let electionpb::CampaignRequest { name, lease, value } = request;
         let lease = caller.session(lease).await?;
@@ -69,7 +70,7 @@ impl Election for ElectionService {
     async fn proclaim(
         &self,
         request: Request<electionpb::ProclaimRequest>,
-    ) -> Result<Response<electionpb::ProclaimResponse>, Status> {
+    ) -> Reply<electionpb::ProclaimResponse> {
         let (caller, request) = Caller::of(&self.0, request);
         let leader = given(request.leader)?;
         let lease = caller.session(leader.lease).await?;
@@ -80,7 +81,7 @@ impl Election for ElectionService {
     async fn leader(
         &self,
         request: Request<electionpb::LeaderRequest>,
-    ) -> Result<Response<electionpb::LeaderResponse>, Status> {
+    ) -> Reply<electionpb::LeaderResponse> {
         let (caller, electionpb::LeaderRequest { name }) = Caller::of(&self.0, request);
         let found = caller.range(first_created(&prefix(&name))).await?;
         let kv = found.kvs.into_iter().next().ok_or_else(|| Status::unknown(NO_LEADER))?;
@@ -90,7 +91,7 @@ impl Election for ElectionService {
     async fn observe(
         &self,
         request: Request<electionpb::LeaderRequest>,
-    ) -> Result<Response<<Self as Election>::ObserveStream>, Status> {
+    ) -> Reply<<Self as Election>::ObserveStream> {
         let (caller, electionpb::LeaderRequest { name }) = Caller::of(&self.0, request);
         Ok(Response::new(observe(caller, prefix(&name))))
     }
@@ -98,7 +99,7 @@ impl Election for ElectionService {
     async fn resign(
         &self,
         request: Request<electionpb::ResignRequest>,
-    ) -> Result<Response<electionpb::ResignResponse>, Status> {
+    ) -> Reply<electionpb::ResignResponse> {
         let (caller, request) = Caller::of(&self.0, request);
         let leader = given(request.leader)?;
         let claim = claim_of(&leader);

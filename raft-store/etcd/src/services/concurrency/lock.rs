@@ -4,6 +4,7 @@ use super::caller::Caller;
 use super::claim::{Withdrawal, prefix};
 use crate::proto::lock_server::lock_server::Lock;
 use crate::proto::{etcdserverpb as pb, v3lockpb as lockpb};
+use crate::services::Reply;
 use bytes::Bytes;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
@@ -13,10 +14,7 @@ pub(crate) struct LockService(pub(crate) Routes);
 
 #[quorate_macros::async_impl]
 impl Lock for LockService {
-    async fn lock(
-        &self,
-        request: Request<lockpb::LockRequest>,
-    ) -> Result<Response<lockpb::LockResponse>, Status> {
+    async fn lock(&self, request: Request<lockpb::LockRequest>) -> Reply<lockpb::LockResponse> {
         let (caller, lockpb::LockRequest { name, lease }) = Caller::of(&self.0, request);
         let lease = caller.session(lease).await?;
         let prefix = prefix(&name);
@@ -40,7 +38,7 @@ impl Lock for LockService {
     async fn unlock(
         &self,
         request: Request<lockpb::UnlockRequest>,
-    ) -> Result<Response<lockpb::UnlockResponse>, Status> {
+    ) -> Reply<lockpb::UnlockResponse> {
         let (caller, lockpb::UnlockRequest { key }) = Caller::of(&self.0, request);
         let deleted = caller.delete(key).await?;
         Ok(Response::new(lockpb::UnlockResponse { header: deleted.header }))

@@ -189,18 +189,13 @@ impl Session {
 
     async fn request(&mut self, request: pb::WatchRequest) -> Result<(), Status> {
         match request.request_union {
-            Some(RequestUnion::CreateRequest(create)) => self.create(create).await,
-            Some(RequestUnion::CancelRequest(cancel)) => {
-                self.cancel(cancel.watch_id);
-                Ok(())
-            }
-            Some(RequestUnion::ProgressRequest(_)) => {
-                self.deliveries.ask_all();
-                Ok(())
-            }
+            Some(RequestUnion::CreateRequest(create)) => self.create(create).await?,
+            Some(RequestUnion::CancelRequest(cancel)) => self.cancel(cancel.watch_id),
+            Some(RequestUnion::ProgressRequest(_)) => self.deliveries.ask_all(),
             // Unknown requests are ignored (etcd's rule).
-            None => Ok(()),
+            None => {}
         }
+        Ok(())
     }
 
     async fn create(&mut self, create: pb::WatchCreateRequest) -> Result<(), Status> {
@@ -208,11 +203,7 @@ impl Session {
         let range = watched(create.key, create.range_end);
         let store = match self.reader(&range).await {
             Ok(store) => store,
-            Err(Error::Auth(refusal)) => {
-                self.refuse(now, reason(refusal));
-                return Ok(());
-            }
-            Err(error) => return Err(status(error)),
+            Err(error) => return self.deny(now, error),
         };
         let id = match self.choose(create.watch_id, &range, create.start_revision) {
             Ok(id) => id,
@@ -229,13 +220,8 @@ impl Session {
             BTreeSet::from_iter(create.filters).into_iter().filter_map(left_out).collect();
         // Fragments are cut here, while they are sent. The store only keeps such watches apart.
         request.fragment = if fragment { usize::MAX } else { 0 };
-        match store.watch_in(&mut self.deliveries, id, request) {
-            Ok(()) => {}
-            Err(Error::Auth(refusal)) => {
-                self.refuse(now, reason(refusal));
-                return Ok(());
-            }
-            Err(error) => return Err(status(error)),
+        if let Err(error) = store.watch_in(&mut self.deliveries, id, request) {
+            return self.deny(now, error);
         }
         let notify = create.progress_notify;
         if notify && self.notified == 0 {
@@ -278,6 +264,13 @@ impl Session {
         }
         self.next_id += 1;
         Ok(self.next_id - 1)
+    }
+
+    /// Refuses a watch that is not authorized. Any other error ends the stream.
+    fn deny(&mut self, now: Revision, error: Error) -> Result<(), Status> {
+        let Error::Auth(refusal) = error else { return Err(status(error)) };
+        self.refuse(now, reason(refusal));
+        Ok(())
     }
 
     fn refuse(&mut self, now: Revision, reason: &str) {
@@ -323,15 +316,11 @@ impl Session {
 
     /// Handles the end of a watch that the client has not cancelled.
     fn end(&mut self, id: i64, error: Error) -> Result<(), Status> {
+        let mut head = pb::WatchResponse { watch_id: id, canceled: true, ..Default::default() };
         match error {
             Error::Compacted { compacted, .. } => {
                 self.close(id);
-                let head = pb::WatchResponse {
-                    watch_id: id,
-                    canceled: true,
-                    compact_revision: compacted.0,
-                    ..Default::default()
-                };
+                head.compact_revision = compacted.0;
                 // etcd returns no revision in this case.
                 self.respond(Revision::NONE, head);
             }
@@ -339,12 +328,7 @@ impl Session {
             Error::Auth(refusal) => {
                 self.close(id);
                 let now = self.context.member.core().revision();
-                let head = pb::WatchResponse {
-                    watch_id: id,
-                    canceled: true,
-                    cancel_reason: reason(refusal).to_owned(),
-                    ..Default::default()
-                };
+                head.cancel_reason = reason(refusal).to_owned();
                 self.respond(now, head);
             }
             error => return Err(status(error)),
