@@ -133,10 +133,6 @@ impl fmt::Debug for Service {
     }
 }
 
-fn failed(reason: String) -> Status {
-    Status::unavailable(reason)
-}
-
 #[quorate_macros::async_impl]
 impl Peer for Service {
     type AppendStream = BoxStream<'static, Result<Frame, Status>>;
@@ -152,7 +148,8 @@ impl Peer for Service {
             Err(_) if method == Method::Describe => Default::default(),
             checked => self.traffic.of_caller(checked?),
         };
-        let body = self.inbound.call(method, meter.received(body)).await.map_err(failed)?;
+        let body =
+            self.inbound.call(method, meter.received(body)).await.map_err(Status::unavailable)?;
         Ok(Response::new(Frame { body: meter.sent(body) }))
     }
 
@@ -174,7 +171,7 @@ impl Peer for Service {
         let replies = self.inbound.append(requests.map(move |it| incoming().received(it)).boxed());
         let frames = replies.map(move |reply| match reply {
             Ok(body) => Ok(Frame { body: meter().sent(body) }),
-            Err(reason) => Err(failed(reason)),
+            Err(reason) => Err(Status::unavailable(reason)),
         });
         Ok(Response::new(frames.boxed()))
     }
@@ -192,7 +189,7 @@ impl Peer for Service {
             Ok(frame) => Ok(incoming().received(frame.body)),
             Err(status) => Err(status.to_string()),
         });
-        let body = self.inbound.snapshot(frames.boxed()).await.map_err(failed)?;
+        let body = self.inbound.snapshot(frames.boxed()).await.map_err(Status::unavailable)?;
         Ok(Response::new(Frame { body: meter().sent(body) }))
     }
 }

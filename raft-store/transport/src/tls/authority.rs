@@ -3,6 +3,7 @@
 //! Every holder of its key is a full member, so certificates say nothing else: all have the same name, whatever the
 //! addresses of their members are. Calls name the member that they are meant for.
 
+use super::options::failed;
 use super::{ClientTls, ServerTls, TlsError};
 use quorate_seams::WallTime;
 use quorate_tls::{HTTP2, Verifier, client_builder, server_builder};
@@ -99,8 +100,4 @@ fn authority() -> CertificateParams {
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     params
-}
-
-fn failed(error: impl fmt::Display) -> TlsError {
-    TlsError::Config(error.to_string())
 }

@@ -4,34 +4,14 @@ use super::options::TlsError;
 use rustls::crypto::CryptoProvider;
 use rustls::{CipherSuite, ProtocolVersion, SupportedCipherSuite};
 
-/// The supported cipher suites of TLS 1.2, with their current and former names in Go.
-const SUPPORTED: [(&str, CipherSuite); 8] = [
-    (
-        "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
-        CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
-    ),
-    (
-        "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
-        CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
-    ),
-    (
-        "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305",
-        CipherSuite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
-    ),
-    (
-        "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
-        CipherSuite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
-    ),
-    ("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256),
-    ("TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", CipherSuite::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384),
-    (
-        "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305",
-        CipherSuite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
-    ),
-    (
-        "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
-        CipherSuite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
-    ),
+/// The supported cipher suites of TLS 1.2, which have the same names in Go.
+const SUPPORTED: [CipherSuite; 6] = [
+    CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
+    CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
+    CipherSuite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
+    CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+    CipherSuite::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+    CipherSuite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 ];
 
 /// Suites that etcd accepts and that cannot be selected here, because they are weak, or belong to
@@ -65,8 +45,10 @@ pub(crate) fn provider(names: &[String]) -> Result<CryptoProvider, TlsError> {
     }
     let mut chosen = Vec::new();
     for name in names {
-        match SUPPORTED.iter().find(|(known, _)| known == name) {
-            Some((_, suite)) => {
+        // Go's former names for ChaCha20 lack the hash.
+        let full = if name.ends_with("_POLY1305") { &format!("{name}_SHA256") } else { name };
+        match SUPPORTED.iter().find(|suite| suite.as_str() == Some(full.as_str())) {
+            Some(suite) => {
                 chosen.extend(
                     provider.cipher_suites.iter().find(|one| one.suite() == *suite).copied(),
                 );
@@ -93,6 +75,8 @@ mod tests {
         let one = ["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256".to_owned()];
         let chosen = provider(&one).unwrap().cipher_suites;
         assert_eq!((chosen.len(), all), (4, 9), "three of TLS 1.3 stay");
+        let former = ["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305".to_owned()];
+        assert_eq!(provider(&former).unwrap().cipher_suites.len(), 4);
         let error = provider(&["TLS_NONE".to_owned()]).unwrap_err();
         assert_eq!(error.to_string(), "unexpected TLS cipher suite \"TLS_NONE\"");
         let weak = ["TLS_RSA_WITH_RC4_128_SHA".to_owned()];

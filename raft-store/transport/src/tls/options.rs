@@ -92,7 +92,7 @@ pub enum TlsError {
     Config(String),
 }
 
-fn config(error: impl std::fmt::Display) -> TlsError {
+pub(super) fn failed(error: impl std::fmt::Display) -> TlsError {
     TlsError::Config(error.to_string())
 }
 
@@ -136,7 +136,7 @@ impl TlsOptions {
         let keys = self.keys()?;
         let builder = ServerConfig::builder_with_provider(keys.provider())
             .with_protocol_versions(&self.versions())
-            .map_err(config)?;
+            .map_err(failed)?;
         let clients = self.clients()?;
         let verifies_clients = clients.is_some();
         let builder = match clients {
@@ -164,7 +164,7 @@ impl TlsOptions {
     fn verifier(&self) -> Result<Verifier, TlsError> {
         match &self.trusted_ca_file {
             Some(path) => trusted(path),
-            None => Verifier::of_system().map_err(config),
+            None => Verifier::of_system().map_err(failed),
         }
     }
 
@@ -176,7 +176,7 @@ impl TlsOptions {
         let keys = self.client_keys()?;
         let builder = ClientConfig::builder_with_provider(keys.provider())
             .with_protocol_versions(&self.versions())
-            .map_err(config)?;
+            .map_err(failed)?;
         let verifier: Arc<dyn ServerCertVerifier> = if self.self_signed {
             // Members with generated certificates encrypt their connections but do not verify each
             // other, as with etcd's `--peer-auto-tls`.
