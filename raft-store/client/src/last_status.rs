@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use tokio::sync::watch;
 
 /// The latest status seen in any response. Revisions never decrease.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct LastStatus {
     revision: AtomicI64,
     compacted: AtomicI64,
@@ -20,12 +20,7 @@ pub(crate) struct LastStatus {
 impl LastStatus {
     pub(crate) fn new(member: MemberId) -> Self {
         let led = watch::Sender::new(Status { member, ..Status::default() });
-        Self {
-            revision: AtomicI64::new(0),
-            compacted: AtomicI64::new(0),
-            led,
-            leads_until: Mutex::default(),
-        }
+        Self { led, ..Self::default() }
     }
 
     pub(crate) fn saw(&self, revision: Revision) {

@@ -51,8 +51,8 @@ impl Inner {
     /// Campaigns for leadership or finds the leader, and waits until that leadership ends.
     async fn round(&self, lease: &mut Option<LeaseId>) -> Result<(), Error> {
         if self.options.campaign && lease.is_none() {
-            let granted = self.reserve(self.options.leader_ttl).await?;
-            *lease = Some(granted);
+            let (client, random) = (self.client.lease_client(), &*self.options.random);
+            *lease = Some(leases::grant_reserved(client, random, self.options.leader_ttl).await?);
         }
         let begun = self.options.clock.boot_time();
         let holder = match lease {
@@ -76,10 +76,6 @@ impl Inner {
                 Ok(())
             }
         }
-    }
-
-    async fn reserve(&self, ttl: Duration) -> Result<LeaseId, Error> {
-        leases::grant_reserved(self.client.lease_client(), &*self.options.random, ttl).await
     }
 
     /// Creates the key unless it exists.

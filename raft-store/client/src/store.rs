@@ -104,7 +104,8 @@ impl EtcdStore {
         drop(self.follower);
         let client = &self.inner.client;
         let mut keys = client.kv_client();
-        let held = self.inner.within_time_of(keys.get(self.inner.space.leader(), None)).await?;
+        let held = keys.get(self.inner.space.leader(), None);
+        let held = self.inner.in_time(async { Ok(held.await.map_err(refusal)?) }).await?;
         let own = self.inner.member.0.to_string();
         match held.kvs().first().filter(|kv| kv.value() == own.as_bytes()) {
             Some(kv) => leases::revoke(client.lease_client(), LeaseId(kv.lease())).await,
@@ -131,13 +132,6 @@ impl Inner {
     async fn in_time<T>(&self, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         let answer = timeout(&*self.options.clock, self.options.request_timeout, call).await;
         answer.unwrap_or(Err(Error::Timeout))
-    }
-
-    async fn within_time_of<T>(
-        &self,
-        call: impl Future<Output = Result<T, etcd_client::Error>>,
-    ) -> Result<T, Error> {
-        self.in_time(async { call.await.map_err(|error| refusal(error).into()) }).await
     }
 
     pub(crate) async fn read(&self, asked: &RangeRequest) -> Result<RangeResponse, Error> {
@@ -171,16 +165,16 @@ impl Inner {
     async fn current(&self) -> Result<Revision, Error> {
         let (key, options) = request::range(&self.space, &RangeRequest::key("now").count_only());
         let got = self.client.kv_client().get(key, Some(options)).await;
-        Ok(response::revision(got.map_err(|error| Error::from(refusal(error)))?.header()))
+        Ok(response::revision(got.map_err(refusal)?.header()))
     }
 
     /// The oldest revision that can be read, which etcd returns to a watch from the first revision.
     async fn compacted(&self) -> Result<Revision, Error> {
-        let fail = |error| Error::from(refusal(error));
         let from = etcd_client::WatchOptions::new().with_start_revision(1);
         let mut client = self.client.watch_client();
-        let mut answers = client.watch(self.space.key(b"now"), Some(from)).await.map_err(fail)?;
-        while let Some(message) = answers.message().await.map_err(fail)? {
+        let mut answers =
+            client.watch(self.space.key(b"now"), Some(from)).await.map_err(refusal)?;
+        while let Some(message) = answers.message().await.map_err(refusal)? {
             if message.canceled() {
                 let compacted = Revision(message.compact_revision());
                 self.last_status.saw_compacted(compacted);

@@ -35,7 +35,7 @@ pub(crate) async fn open(inner: Arc<Inner>, request: WatchRequest) -> Result<Wat
     let progress_requests = request.bell.as_ref().map(quorate_store::ProgressRequester::listen);
     let (from, stream, begun) = begin(&inner, &request).await?;
     let reached = from.prev();
-    let follow = ActiveWatch {
+    let mut follow = ActiveWatch {
         inner,
         request,
         stream,
@@ -45,7 +45,9 @@ pub(crate) async fn open(inner: Arc<Inner>, request: WatchRequest) -> Result<Wat
         ready: VecDeque::new(),
         over: false,
     };
-    Ok(unfold(follow.begun(&begun), ActiveWatch::next).boxed())
+    // The first response may already end the watch.
+    follow.take(&begun);
+    Ok(unfold(follow, ActiveWatch::next).boxed())
 }
 
 /// Returns the first revision that the watch covers, the watch, and its first response.
@@ -53,7 +55,6 @@ async fn begin(
     inner: &Inner,
     request: &WatchRequest,
 ) -> Result<(Revision, etcd::WatchStream, etcd::WatchResponse), Error> {
-    let fail = |error| Error::from(refusal(error));
     loop {
         let from = match request.from {
             Revision::NONE => {
@@ -64,8 +65,8 @@ async fn begin(
         let (key, options) = wire(inner, request, from);
         // A server may put a thousand revisions into one response.
         let mut client = inner.client.watch_client().max_decoding_message_size(usize::MAX);
-        let mut stream = client.watch(key, Some(options)).await.map_err(fail)?;
-        let begun = stream.message().await.map_err(fail)?.ok_or_else(lost)?;
+        let mut stream = client.watch(key, Some(options)).await.map_err(refusal)?;
+        let begun = stream.message().await.map_err(refusal)?.ok_or_else(lost)?;
         // The start revision was compacted after it was read: retry with a newer one.
         let outrun = request.from == Revision::NONE && begun.compact_revision() >= from.0;
         if !(begun.canceled() && outrun) {
@@ -114,12 +115,6 @@ struct ActiveWatch {
 type Item = Result<WatchBatch, Error>;
 
 impl ActiveWatch {
-    /// The first response may already end the watch.
-    fn begun(mut self, first: &etcd::WatchResponse) -> Self {
-        self.take(first);
-        self
-    }
-
     async fn next(mut self) -> Option<(Item, Self)> {
         loop {
             if let Some(item) = self.ready.pop_front() {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quorate_machine::Proposer;
 use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Monotonic, Seams, Task, spawn};
+use quorate_seams::{Seams, Task, spawn};
 use quorate_store::{
     Certainty, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore,
     Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
@@ -193,7 +193,10 @@ impl FailoverStore {
                 None => Error::unavailable("no member of the store runs in this process"),
             };
             self.check_open()?;
-            self.pause(give_up).await.ok_or_else(|| self.explain(error))?;
+            if self.seams.clock.now() >= give_up {
+                return Err(self.explain(error));
+            }
+            self.seams.clock.sleep(RETRY_INTERVAL).await;
         }
     }
 
@@ -229,15 +232,6 @@ impl FailoverStore {
                 settled => return settled,
             }
         }
-    }
-
-    /// Pauses before a retry; `None` once the time limit has passed.
-    async fn pause(&self, give_up: Monotonic) -> Option<()> {
-        if self.seams.clock.now() >= give_up {
-            return None;
-        }
-        self.seams.clock.sleep(RETRY_INTERVAL).await;
-        Some(())
     }
 }
 

@@ -23,7 +23,7 @@ use quorate_mvcc::{Command, Mvcc, Reply};
 use quorate_raft::Method;
 use quorate_store::{
     AuthError, Consistency, Error, KeyRange, LeaseGranted, LeaseTimeToLive, RangeRequest,
-    RangeResponse, Status, Store, Txn, TxnResponse, WatchBatch, WatchRequest, WatchStream,
+    RangeResponse, Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
 };
 use quorate_types::{LeaseId, Revision};
 use std::convert::Infallible;
@@ -372,10 +372,7 @@ impl WatchPermission {
             let batch = batches.next().await?;
             match permission.recheck() {
                 Ok(()) => Some((batch, (Some(permission), batches))),
-                Err(refusal) => {
-                    let refused: Result<WatchBatch, Error> = Err(refusal.into());
-                    Some((refused, (None, batches)))
-                }
+                Err(refusal) => Some((Err(refusal.into()), (None, batches))),
             }
         })
         .boxed()

@@ -2,12 +2,12 @@
 
 use crate::data_dir::DataDir;
 use crate::error::Error;
-use crate::member::{Member, open_state};
+use crate::member::{Member, blocking, open_state};
 use crate::platform::Platform;
 use quorate_log::{Identity, RaftLog};
 use quorate_mvcc::{Loader, Mvcc};
 use quorate_raft::{ClusterMember, Restored};
-use quorate_seams::{Seams, spawn_blocking};
+use quorate_seams::Seams;
 use quorate_types::{ClusterId, MemberId, Revision};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -134,7 +134,7 @@ pub async fn restore_on(
     as_member: Restore,
     seams: Seams,
 ) -> Result<Revision, Error> {
-    aside(move || {
+    blocking("restoring", move || {
         let failed = |source| Error::Backup { path: backup.clone(), source };
         // Opened before anything is created, so that a wrong file name leaves nothing behind.
         std::fs::File::open(&backup).map_err(failed)?;
@@ -166,7 +166,7 @@ pub async fn restore_with<T: Send + 'static>(
     seams: Seams,
 ) -> Result<T, Error> {
     let data_dir = data_dir.into();
-    aside(move || {
+    blocking("restoring", move || {
         fill(&data_dir, &as_member, &seams, None, |state, dir| {
             let failed = |source| Error::Load { path: data_dir.clone(), source };
             let empty = state.load().map_err(|error| failed(error.into()))?;
@@ -181,14 +181,6 @@ pub async fn restore_with<T: Send + 'static>(
 
 /// The error of a `load` function that could not fill a state.
 pub type LoadFailure = Box<dyn std::error::Error + Send + Sync>;
-
-async fn aside<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
-) -> Result<T, Error> {
-    spawn_blocking(work).await.unwrap_or_else(|| {
-        Err(Error::Options { reason: "restoring panicked; see the log".to_owned() })
-    })
-}
 
 fn fill<T>(
     data_dir: &Path,

@@ -88,7 +88,7 @@ impl DataDir {
             return Err(Error::Options { reason });
         }
         // Earlier releases did not record the log; there, a state shows that there was one.
-        let had_log = self.records_log() || disk.exists(&self.state());
+        let had_log = self.records(LOG_CREATED) || disk.exists(&self.state());
         if !had_log || has_files(log) {
             return Ok(());
         }
@@ -103,7 +103,7 @@ impl DataDir {
         if self.records(NOT_STARTED) {
             return self.write(disk, self.identity.replace(&format!("{NOT_STARTED}\n"), ""));
         }
-        if self.records_log() {
+        if self.records(LOG_CREATED) {
             return Ok(());
         }
         self.write(disk, format!("{}\n{LOG_CREATED}\n", self.identity.trim_end()))
@@ -119,10 +119,6 @@ impl DataDir {
         disk::replace(&**disk, &file, text.as_bytes()).map_err(Error::io(&file))?;
         self.identity = text;
         Ok(())
-    }
-
-    fn records_log(&self) -> bool {
-        self.records(LOG_CREATED)
     }
 
     /// Whether the member may form a cluster while its log is empty.

@@ -73,9 +73,7 @@ impl Member {
     pub async fn verify(&self) -> Result<Integrity, Error> {
         self.core().verify().await
     }
-}
 
-impl Member {
     /// As [`MemberStore::alarms`].
     ///
     /// # Errors
@@ -159,9 +157,7 @@ impl Member {
     ) -> Result<Executed, Error> {
         self.core().execute(machine, command).await
     }
-}
 
-impl Member {
     /// As [`MemberStore::on_behalf`].
     #[must_use]
     pub fn on_behalf(&self, caller: Caller) -> Authorized {

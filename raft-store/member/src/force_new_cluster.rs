@@ -3,10 +3,11 @@
 
 use crate::data_dir::DataDir;
 use crate::error::Error;
+use crate::member::blocking;
 use crate::options::MemberOptions;
 use quorate_log::{Identity, RaftLog};
 use quorate_raft::{ClusterMember, Role};
-use quorate_seams::{Seams, spawn_blocking};
+use quorate_seams::Seams;
 use std::sync::mpsc;
 
 /// Turns a stopped member into the only member of its cluster, which keeps its cluster id; start
@@ -21,10 +22,7 @@ pub async fn force_new_cluster(
     seams: Seams,
 ) -> Result<(), Error> {
     let addr = addr.into();
-    let done = spawn_blocking(move || force(&options, addr, &seams)).await;
-    done.unwrap_or_else(|| {
-        Err(Error::Options { reason: "forcing a new cluster panicked; see the log".to_owned() })
-    })
+    blocking("forcing a new cluster", move || force(&options, addr, &seams)).await
 }
 
 fn force(options: &MemberOptions, addr: String, seams: &Seams) -> Result<(), Error> {

@@ -24,6 +24,7 @@ use std::time::Duration;
 /// Bytes of state up to which a start verifies every checksum, which takes a fraction of a second.
 /// The watchdog reads larger states while the member serves.
 const VERIFIED_AT_START: u64 = 64 * 1024 * 1024;
+const OPENING: &str = "opening the data directory";
 
 /// One running member of a replicated store. Clones share it. It implements
 /// [`Store`](quorate_store::Store), and every member accepts every request, whichever member leads.
@@ -82,7 +83,7 @@ impl Member {
         options.check()?;
         let network = Bound::bind(&options, Arc::clone(&seams.clock)).await?;
         let (opened, within) = (options.clone(), seams.clone());
-        let (opened, found) = blocking(move || Opened::open(&opened, &within)).await?;
+        let (opened, found) = blocking(OPENING, move || Opened::open(&opened, &within)).await?;
         Self::assemble(options, seams, network, opened, found).await
     }
 
@@ -133,7 +134,7 @@ impl Member {
             may_retry &= replacement.is_none();
             let (with, timed) = (options.clone(), Arc::clone(&clock));
             let open = move || Ok((opened.state(&with, timed, replacement), opened));
-            match blocking(open).await? {
+            match blocking(OPENING, open).await? {
                 // Building the index reads more of a large state than the inspection did.
                 (
                     Err(Error::State { source: quorate_mvcc::Error::Corrupt { reason }, .. }),
@@ -346,13 +347,13 @@ fn raft_options(options: &MemberOptions, addr: SocketAddr, dir: &DataDir) -> quo
     }
 }
 
-/// Runs a step of opening the data directory on a thread that may block.
-async fn blocking<T: Send + 'static>(
+/// Runs a step on a blocking thread; `what` names it if it panics.
+pub(crate) async fn blocking<T: Send + 'static>(
+    what: &str,
     step: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
-    spawn_blocking(step).await.ok_or_else(|| Error::Options {
-        reason: "opening the data directory panicked; see the log".to_owned(),
-    })?
+    let panicked = || Error::Options { reason: format!("{what} panicked; see the log") };
+    spawn_blocking(step).await.ok_or_else(panicked)?
 }
 
 /// A locked data directory and its opened log.

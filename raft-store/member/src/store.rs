@@ -115,12 +115,6 @@ impl Inner {
         LeaseId(i64::try_from(bits).unwrap_or(i64::MAX).max(1))
     }
 
-    /// Renews a lease if that needs no waiting; otherwise returns `None`, without any effect.
-    pub(crate) fn renew_now(&self, id: LeaseId) -> Option<Result<Duration, Error>> {
-        let left = self.leases.renew_now(&self.consensus, id)?;
-        Some(left.ok_or(Error::LeaseNotFound(id)))
-    }
-
     /// Asks the leader to renew a lease, or for its remaining time. After the latter, this member
     /// has applied what the leader had.
     pub(crate) async fn ask_lease(&self, method: Method, id: LeaseId) -> Result<Duration, Error> {
@@ -156,11 +150,10 @@ impl MemberStore {
     /// once.
     #[must_use]
     pub fn renew_now(&self, id: LeaseId) -> Option<Result<Duration, Error>> {
-        self.inner.renew_now(id)
+        let left = self.inner.leases.renew_now(&self.inner.consensus, id)?;
+        Some(left.ok_or(Error::LeaseNotFound(id)))
     }
-}
 
-impl MemberStore {
     pub(crate) async fn lease_without_keys(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
         let remaining = self.inner.ask_lease(Method::LeaseTimeToLive, id).await?;
         let state = self.inner.state()?;

@@ -155,13 +155,8 @@ impl Peers {
             let scheme = if tls.is_some() { "https" } else { "http" };
             let url = format!("{scheme}://{address}").parse::<Url>();
             let url = url.map_err(|error| fault(error.to_string()))?;
-            match describe(
-                &[url],
-                tls.clone(),
-                KeepAlive { interval: DESCRIBE_TIMEOUT, timeout: DESCRIBE_TIMEOUT },
-            )
-            .await
-            {
+            let keep_alive = KeepAlive { interval: DESCRIBE_TIMEOUT, timeout: DESCRIBE_TIMEOUT };
+            match describe(&[url], tls.clone(), keep_alive).await {
                 Ok((cluster, members)) => {
                     let own = |id: &MemberId| Self::number_of(&self.own, *id).is_some();
                     if let Some(id) = members.iter().map(|one| one.id).find(own) {

@@ -19,7 +19,7 @@ const RENEW_AFTER: Duration = Duration::from_secs(30 * 86_400);
 pub(super) const EARLIEST: Duration = Duration::from_secs(1_767_225_600);
 
 /// The content of `server.json`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ServerIdentity {
     pub(super) format: u32,
     pub(super) name: String,
@@ -39,19 +39,7 @@ pub(super) struct ServerIdentity {
 
 impl ServerIdentity {
     pub(super) fn new(name: String, member: MemberId) -> Self {
-        let (cluster, authorities, incarnation) = Default::default();
-        let (joined, formed, plaintext) = (false, false, false);
-        Self {
-            format: FORMAT,
-            name,
-            member,
-            cluster,
-            joined,
-            formed,
-            plaintext,
-            authorities,
-            incarnation,
-        }
+        Self { format: FORMAT, name, member, ..Self::default() }
     }
 
     pub(super) fn read(settings: &MemberSettings) -> Result<Option<Self>, Error> {

@@ -298,11 +298,7 @@ impl MemberLauncher for ServerLauncher {
     }
 
     fn ids(&self) -> Vec<MemberId> {
-        self.server
-            .get()
-            .map(|server| server.0.credentials.lock().identity.member)
-            .into_iter()
-            .collect()
+        Vec::from_iter(self.server.get().map(|server| server.0.credentials.lock().identity.member))
     }
 
     async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
