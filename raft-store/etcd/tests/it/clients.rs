@@ -1,12 +1,12 @@
 //! Unmodified third-party clients perform their usual tasks.
 
+use crate::coordination::Peer;
 use crate::support::TestServer;
 use quorate_test_support::etcd::Etcdctl;
-use quorate_test_support::{Need, installed, require, soon};
+use quorate_test_support::{Need, installed, require};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Stdio;
-use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 /// Runs `etcdctl` to its end; returns its output.
@@ -59,20 +59,13 @@ async fn jobs(program: &Etcdctl) {
 }
 
 async fn watch(program: &Etcdctl, own: &TestServer) {
-    let mut watch = Command::from(program.command(own.addr))
-        .args(["watch", "w", "--prefix", "--prev-kv", "--rev", "1"])
-        .stdout(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
+    let arguments = ["watch", "w", "--prefix", "--prev-kv", "--rev", "1"];
+    let mut watch = Peer::start(program, own.addr, &arguments);
     own.put("w1", "one").await;
     own.put("w1", "two").await;
-    let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
-    let mut told = Vec::new();
-    for _ in 0..8 {
-        told.push(soon(lines.next_line()).await.unwrap().unwrap());
+    for expected in ["PUT", "w1", "one", "PUT", "w1", "one", "w1", "two"] {
+        assert_eq!(watch.line().await, expected);
     }
-    assert_eq!(told, ["PUT", "w1", "one", "PUT", "w1", "one", "w1", "two"]);
 }
 
 async fn txn(program: &Etcdctl, own: &TestServer) {
@@ -92,17 +85,9 @@ async fn txn(program: &Etcdctl, own: &TestServer) {
 }
 
 async fn elect(program: &Etcdctl, own: &TestServer) {
-    let mut leader = Command::from(program.command(own.addr))
-        .args(["elect", "jobs", "me"])
-        .stdout(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
-    let mut lines = BufReader::new(leader.stdout.take().unwrap()).lines();
-    let key = soon(lines.next_line()).await.unwrap().unwrap();
+    let (key, value) = Peer::start(program, own.addr, &["elect", "jobs", "me"]).printed().await;
     assert!(key.starts_with("jobs/"), "{key}");
-    assert_eq!(soon(lines.next_line()).await.unwrap().unwrap(), "me");
-    leader.kill().await.unwrap();
+    assert_eq!(value, "me");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// A method, its tests, and its differences from etcd.
 struct Row(&'static str, &'static [&'static str], &'static str);
@@ -151,10 +151,6 @@ const MISSING: &[(&str, &str)] = &[
     ("etcd_server_heartbeat_send_failures_total, etcd_server_slow_*", "not measured"),
 ];
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
-}
-
 /// Every method of the .proto files as `Service/Method`, in their order.
 fn methods() -> Vec<String> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("proto");
@@ -290,18 +286,13 @@ fn suite(text: &mut String) {
 #[test]
 fn the_page_is_fresh_and_names_tests_that_exist() {
     let (methods, tests) = (methods(), tests());
-    for Row(name, shown, _) in ROWS {
+    for Row(name, ..) in ROWS {
         assert!(methods.iter().any(|method| method == name), "{name} is no method");
-        for test in *shown {
-            assert!(tests.iter().any(|known| known == test), "{test} is no test");
-        }
     }
-    for Row(_, shown, _) in PATHS {
-        for test in *shown {
-            assert!(tests.iter().any(|known| known == test), "{test} is no test");
-        }
+    for test in ROWS.iter().chain(PATHS).flat_map(|row| row.1) {
+        assert!(tests.iter().any(|known| known == test), "{test} is no test");
     }
-    let file = root().join("COMPATIBILITY.md");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../COMPATIBILITY.md");
     let page = page();
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&file, &page).unwrap();

@@ -18,10 +18,10 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
 /// A running etcdctl.
-struct Peer(Child, Lines<BufReader<ChildStdout>>);
+pub(crate) struct Peer(Child, Lines<BufReader<ChildStdout>>);
 
 impl Peer {
-    fn start(etcdctl: &Etcdctl, server: SocketAddr, arguments: &[&str]) -> Self {
+    pub(crate) fn start(etcdctl: &Etcdctl, server: SocketAddr, arguments: &[&str]) -> Self {
         let mut command = Command::from(etcdctl.command(server));
         command.args(arguments).stdout(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().unwrap();
@@ -30,9 +30,12 @@ impl Peer {
     }
 
     /// The key and the value that it prints when it holds, or when it observes a leader.
-    async fn printed(&mut self) -> (String, String) {
-        let mut line = async || soon(self.1.next_line()).await.unwrap().unwrap();
-        (line().await, line().await)
+    pub(crate) async fn printed(&mut self) -> (String, String) {
+        (self.line().await, self.line().await)
+    }
+
+    pub(crate) async fn line(&mut self) -> String {
+        soon(self.1.next_line()).await.unwrap().unwrap()
     }
 
     /// Interrupts it, so that it releases what it holds.

@@ -1,21 +1,13 @@
 //! Errors have the codes and texts of etcd's table, because clients compare both.
 
-use crate::support::{TestServer, put};
+use crate::support::{TestServer, put, range, txn};
 use pb::request_op::Request as Op;
 use quorate_etcd::ServerOptions;
 use quorate_etcd::proto::etcdserverpb as pb;
 use tonic::{Code, Request, Status};
 
-fn op(op: Op) -> pb::RequestOp {
-    pb::RequestOp { request: Some(op) }
-}
-
-fn txn(success: Vec<pb::RequestOp>) -> pb::TxnRequest {
-    pb::TxnRequest { success, ..Default::default() }
-}
-
-fn puts(count: usize) -> Vec<pb::RequestOp> {
-    (0..count).map(|number| op(Op::RequestPut(put(&format!("p{number}"), "v")))).collect()
+fn puts(prefix: &str, count: usize) -> impl Iterator<Item = Op> {
+    (0..count).map(move |number| Op::RequestPut(put(&format!("{prefix}{number}"), "v")))
 }
 
 #[track_caller]
@@ -33,8 +25,7 @@ async fn key_errors_match_etcd() {
     own.put("k", "v").await;
     is(kv.put(put("", "v")).await, INVALID, "key is not provided");
     is(kv.range(pb::RangeRequest::default()).await, INVALID, "key is not provided");
-    let all = pb::RangeRequest { range_end: "\0".into(), ..Default::default() };
-    is(kv.range(all).await, INVALID, "key is not provided");
+    is(kv.range(range("", "\0")).await, INVALID, "key is not provided");
     is(kv.delete_range(pb::DeleteRangeRequest::default()).await, INVALID, "key is not provided");
     let keep = |request| pb::PutRequest { ignore_value: true, ..request };
     is(kv.put(keep(put("k", "v"))).await, INVALID, "value is provided");
@@ -44,13 +35,8 @@ async fn key_errors_match_etcd() {
     is(kv.put(keep(0, "none")).await, INVALID, "key not found");
     let leased = pb::PutRequest { lease: 99, ..put("k", "v") };
     is(kv.put(leased).await, Code::NotFound, "requested lease not found");
-    for (order, target) in [(3, 0), (0, 5), (-1, 0)] {
-        let range = pb::RangeRequest {
-            key: "k".into(),
-            sort_order: order,
-            sort_target: target,
-            ..Default::default()
-        };
+    for (sort_order, sort_target) in [(3, 0), (0, 5), (-1, 0)] {
+        let range = pb::RangeRequest { sort_order, sort_target, ..range("k", "") };
         is(kv.range(range).await, INVALID, "invalid sort option");
     }
     own.stop().await;
@@ -60,29 +46,23 @@ async fn key_errors_match_etcd() {
 async fn txn_errors_match_etcd() {
     let own = TestServer::start().await;
     let mut kv = own.kv();
-    is(kv.txn(txn(puts(129))).await, INVALID, "too many operations in txn request");
-    assert!(kv.txn(txn(puts(128))).await.is_ok());
+    is(kv.txn(txn(puts("p", 129))).await, INVALID, "too many operations in txn request");
+    assert!(kv.txn(txn(puts("p", 128))).await.is_ok());
     let compare = pb::Compare { key: "k".into(), ..Default::default() };
     let compares = pb::TxnRequest { compare: vec![compare; 129], ..Default::default() };
     is(kv.txn(compares).await, INVALID, "too many operations in txn request");
     // The operations of the enclosing transaction count towards the limit of a nested one.
-    let mut outer = puts(126);
-    let inner = |count| {
-        let puts = (0..count).map(|number| op(Op::RequestPut(put(&format!("i{number}"), "v"))));
-        op(Op::RequestTxn(txn(puts.collect())))
-    };
-    outer.push(inner(1));
-    assert!(kv.txn(txn(outer.clone())).await.is_ok());
-    outer.pop();
-    outer.push(inner(2));
-    is(kv.txn(txn(outer)).await, INVALID, "too many operations in txn request");
-    let twice = vec![op(Op::RequestPut(put("a", "1"))), op(Op::RequestPut(put("a", "2")))];
+    let nested = |count| txn(puts("p", 126).chain([Op::RequestTxn(txn(puts("i", count)))]));
+    assert!(kv.txn(nested(1)).await.is_ok());
+    is(kv.txn(nested(2)).await, INVALID, "too many operations in txn request");
+    let twice = [Op::RequestPut(put("a", "1")), Op::RequestPut(put("a", "2"))];
     is(kv.txn(txn(twice)).await, INVALID, "duplicate key given in txn request");
     let delete =
         pb::DeleteRangeRequest { key: "a".into(), range_end: "c".into(), ..Default::default() };
-    let overlap = vec![op(Op::RequestDeleteRange(delete)), op(Op::RequestPut(put("b", "2")))];
+    let overlap = [Op::RequestDeleteRange(delete), Op::RequestPut(put("b", "2"))];
     is(kv.txn(txn(overlap)).await, INVALID, "duplicate key given in txn request");
-    is(kv.txn(txn(vec![pb::RequestOp::default()])).await, INVALID, "key not found");
+    let empty = pb::TxnRequest { success: vec![pb::RequestOp::default()], ..Default::default() };
+    is(kv.txn(empty).await, INVALID, "key not found");
     let compare = pb::TxnRequest { compare: vec![pb::Compare::default()], ..Default::default() };
     is(kv.txn(compare).await, INVALID, "key is not provided");
     own.stop().await;
@@ -96,10 +76,8 @@ async fn revision_errors_match_etcd() {
         own.put("k", "v").await;
     }
     let compact = |revision| pb::CompactionRequest { revision, physical: true };
-    let (compacted, future) = (
-        "mvcc: required revision has been compacted",
-        "mvcc: required revision is a future revision",
-    );
+    let compacted = "mvcc: required revision has been compacted";
+    let future = "mvcc: required revision is a future revision";
     kv.compact(compact(4)).await.unwrap();
     is(kv.compact(compact(4)).await, Code::OutOfRange, compacted);
     is(kv.compact(compact(99)).await, Code::OutOfRange, future);
@@ -148,7 +126,7 @@ async fn a_raised_request_limit_is_enforced() {
     let large = |bytes: usize| put("k", vec![7; bytes]);
     assert!(kv.put(large(3_900_000)).await.is_ok());
     is(kv.put(large(4_000_001)).await, INVALID, "request is too large");
-    assert!(kv.txn(txn(vec![op(Op::RequestPut(large(3_900_000)))])).await.is_ok());
+    assert!(kv.txn(txn([Op::RequestPut(large(3_900_000))])).await.is_ok());
     let found = kv.range(pb::RangeRequest { key: "k".into(), ..Default::default() }).await;
     assert_eq!(found.unwrap().into_inner().kvs[0].value.len(), 3_900_000);
     own.stop().await;

@@ -141,10 +141,8 @@ async fn every_served_method_has_etcds_gateway_path() {
         let answer = post(own.addr, path, r#"{"key":"Zm9v","TTL":5}"#).await;
         assert!(answer.body.starts_with('{'), "{path}: {answer:?}");
     }
-    let listed = pb::cluster_client::ClusterClient::new(own.channel.clone())
-        .member_list(pb::MemberListRequest::default())
-        .await
-        .unwrap();
+    let mut cluster = pb::cluster_client::ClusterClient::new(own.channel.clone());
+    let listed = cluster.member_list(pb::MemberListRequest::default()).await.unwrap();
     assert_eq!(listed.into_inner().members.len(), 1);
     own.stop().await;
 }

@@ -1,8 +1,10 @@
 //! Health over gRPC and HTTP.
 
 use crate::http::{get, send};
-use crate::support::TestServer;
+use crate::support::{TestServer, put};
 use quorate_etcd::ServerOptions;
+use quorate_etcd::proto::etcdserverpb::alarm_request::AlarmAction;
+use quorate_etcd::proto::etcdserverpb::{AlarmRequest, AlarmType, StatusRequest};
 use quorate_etcd::proto::health::HealthCheckRequest;
 use quorate_etcd::proto::health::health_check_response::ServingStatus;
 use quorate_etcd::proto::health::health_client::HealthClient;
@@ -58,9 +60,7 @@ async fn health_endpoints_respond_like_etcd() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_alarm_fails_the_health_check_unless_excluded() {
     let own = TestServer::with(ServerOptions::default(), |options| options.quota(1)).await;
-    let put =
-        quorate_etcd::proto::etcdserverpb::PutRequest { key: "k".into(), ..Default::default() };
-    let refused = own.kv().put(put).await.unwrap_err();
+    let refused = own.kv().put(put("k", "")).await.unwrap_err();
     assert_eq!(refused.code(), Code::ResourceExhausted);
     assert_eq!(refused.message(), "etcdserver: mvcc: database space exceeded");
     let health = get(own.addr, "/health").await;
@@ -73,13 +73,10 @@ async fn an_alarm_fails_the_health_check_unless_excluded() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn alarm_requests_return_the_alarms_that_they_changed() {
-    use quorate_etcd::proto::etcdserverpb::alarm_request::AlarmAction;
-    use quorate_etcd::proto::etcdserverpb::maintenance_client::MaintenanceClient;
-    use quorate_etcd::proto::etcdserverpb::{AlarmRequest, AlarmType, StatusRequest};
     let own = TestServer::start().await;
     let ask = async |action: AlarmAction, alarm: AlarmType| {
         let request = AlarmRequest { action: action.into(), member_id: 9, alarm: alarm.into() };
-        let told = MaintenanceClient::new(own.channel.clone()).alarm(request).await.unwrap();
+        let told = own.maintenance().alarm(request).await.unwrap();
         let told = told.into_inner().alarms;
         told.iter().map(|alarm| (alarm.member_id, alarm.alarm())).collect::<Vec<_>>()
     };
@@ -87,7 +84,7 @@ async fn alarm_requests_return_the_alarms_that_they_changed() {
     assert_eq!(ask(AlarmAction::Deactivate, AlarmType::Nospace).await, []);
     assert_eq!(ask(AlarmAction::Activate, AlarmType::Nospace).await, raised);
     assert_eq!(get(own.addr, "/health").await.status, 503);
-    let status = MaintenanceClient::new(own.channel.clone()).status(StatusRequest {}).await;
+    let status = own.maintenance().status(StatusRequest {}).await;
     assert_eq!(status.unwrap().into_inner().errors, ["memberID:9 alarm:NOSPACE "]);
     assert_eq!(ask(AlarmAction::Deactivate, AlarmType::Corrupt).await, []);
     assert_eq!(ask(AlarmAction::Get, AlarmType::None).await, raised);
@@ -109,12 +106,7 @@ async fn all_endpoints_report_the_same_version() {
     assert!(metrics.contains(r#"etcd_server_version{server_version="3.4.23"} 1"#));
     assert!(metrics.contains(r#"etcd_cluster_version{cluster_version="3.4"} 1"#));
     assert!(metrics.contains("\nquorate_cluster_version "), "that of our own formats");
-    let status = quorate_etcd::proto::etcdserverpb::maintenance_client::MaintenanceClient::new(
-        own.channel.clone(),
-    )
-    .status(quorate_etcd::proto::etcdserverpb::StatusRequest::default())
-    .await
-    .unwrap();
+    let status = own.maintenance().status(StatusRequest {}).await.unwrap();
     assert_eq!(status.into_inner().version, "3.4.23");
     own.stop().await;
 }

@@ -1,7 +1,7 @@
 //! Calls that require a leader.
 
 use crate::http::get;
-use crate::support::{TIMEOUT, TestServer, start_member};
+use crate::support::{CLUSTER, TestServer, put, txn};
 use futures::StreamExt;
 use pb::watch_request::RequestUnion;
 use quorate_etcd::ServerOptions;
@@ -19,6 +19,13 @@ async fn leader_and_follower() -> (TestServer, TestServer) {
     let mut both = TestServer::cluster(2, ServerOptions::default(), Seams::system(), |it| it).await;
     let (second, first) = (both.remove(1), both.remove(0));
     if first.member.status().leading().is_some() { (first, second) } else { (second, first) }
+}
+
+/// Starts member 2, which has been added at this address.
+async fn join(addr: std::net::SocketAddr) -> TestServer {
+    let adapt =
+        |own: MemberOptions| MemberOptions::new(CLUSTER, MemberId(2), own.data_dir, addr).join();
+    TestServer::with(ServerOptions::default(), adapt).await
 }
 
 fn wanting<T>(message: T) -> Request<T> {
@@ -51,7 +58,7 @@ async fn require_leader_fails_calls_and_ends_streams_without_a_leader() {
         })
         .await;
     }
-    let mut client = pb::watch_client::WatchClient::new(follower.channel.clone());
+    let mut client = follower.watch();
     let mut wanting_stream = client.watch(wanting(watch())).await.unwrap().into_inner();
     let mut patient_stream = client.watch(watch()).await.unwrap().into_inner();
     assert!(soon(wanting_stream.message()).await.unwrap().unwrap().created);
@@ -62,17 +69,15 @@ async fn require_leader_fails_calls_and_ends_streams_without_a_leader() {
     assert_eq!((ended.code(), ended.message()), (Code::Unavailable, "etcdserver: no leader"));
     let refused = client.watch(wanting(watch())).await.unwrap_err();
     assert_eq!((refused.code(), refused.message()), (Code::Unavailable, "etcdserver: no leader"));
-    let mut kv = pb::kv_client::KvClient::new(follower.channel.clone());
+    let mut kv = follower.kv();
     let range = pb::RangeRequest { key: "k".into(), serializable: true, ..Default::default() };
     let refused = kv.range(wanting(range.clone())).await.unwrap_err();
     assert_eq!(refused.message(), "etcdserver: no leader");
-    let read =
-        pb::RequestOp { request: Some(pb::request_op::Request::RequestRange(range.clone())) };
-    let txn = pb::TxnRequest { success: vec![read], ..Default::default() };
+    let txn = txn([pb::request_op::Request::RequestRange(range.clone())]);
     assert!(kv.txn(txn).await.is_ok(), "a transaction that only reads needs no leader either");
     assert!(kv.range(range).await.is_ok(), "who does not ask for a leader is served what there is");
-    let mut maintenance = pb::maintenance_client::MaintenanceClient::new(follower.channel.clone());
-    let status = maintenance.status(pb::StatusRequest::default()).await.unwrap().into_inner();
+    let status =
+        follower.maintenance().status(pb::StatusRequest::default()).await.unwrap().into_inner();
     assert_eq!((status.leader, status.errors), (0, vec!["etcdserver: no leader".to_owned()]));
     let still = futures::poll!(Box::pin(patient_stream.message()));
     assert!(still.is_pending(), "and its stream goes on");
@@ -84,7 +89,7 @@ async fn leadership_has_moved_once_the_call_returns() {
     let (former, next) = leader_and_follower().await;
     let to = |id: MemberId| pb::MoveLeaderRequest { target_id: id.0 };
 
-    let mut client = pb::maintenance_client::MaintenanceClient::new(former.channel.clone());
+    let mut client = former.maintenance();
     let refused = client.move_leader(to(MemberId(9))).await.unwrap_err();
     let words = (Code::FailedPrecondition, "etcdserver: bad leader transferee");
     assert_eq!((refused.code(), refused.message()), words);
@@ -93,7 +98,7 @@ async fn leadership_has_moved_once_the_call_returns() {
 
     eventually("the next one leads", async || next.member.status().leading().is_some()).await;
     former.member.kill().await;
-    let mut client = pb::maintenance_client::MaintenanceClient::new(next.channel.clone());
+    let mut client = next.maintenance();
     let mut request = Request::new(to(former.member.id()));
     request.set_timeout(Duration::from_secs(1));
     assert!(client.move_leader(request).await.is_err(), "nobody is there to take it over");
@@ -105,31 +110,23 @@ async fn a_learner_serves_only_serializable_reads_and_status() {
     let first = TestServer::cluster(1, ServerOptions::default(), Seams::system(), |it| it).await;
     let (first, addr) = (&first[0], quorate_seams::unused_loopback(1).unwrap()[0]);
     first.member.add_learner(MemberId(2), addr.to_string()).await.unwrap();
-    let started = start_member(MemberId(2), addr, Seams::system(), MemberOptions::join).await;
-    started.0.wait_ready(TIMEOUT).await.unwrap();
-    let served = TestServer::serve(started, Seams::system(), ServerOptions::default()).await;
-    let (learner, channel) = (&served.member, served.channel.clone());
-    eventually("the learner's knowledge of itself", async || learner.members().len() == 2).await;
-    let mut kv = pb::kv_client::KvClient::new(channel.clone());
+    let learner = join(addr).await;
+    eventually("the learner's knowledge of itself", async || learner.member.members().len() == 2)
+        .await;
+    let mut kv = learner.kv();
     let range =
         |serializable| pb::RangeRequest { key: "k".into(), serializable, ..Default::default() };
-    eventually("a refusal", || {
-        let mut kv = kv.clone();
-        async move { kv.range(range(false)).await.is_err() }
-    })
-    .await;
+    eventually("a refusal", async || kv.range(range(false)).await.is_err()).await;
     let refused = kv.range(range(false)).await.unwrap_err();
     let words = (Code::FailedPrecondition, "etcdserver: rpc not supported for learner");
     assert_eq!((refused.code(), refused.message()), words);
-    let put = pb::PutRequest { key: "k".into(), ..Default::default() };
-    let refused = kv.put(put).await.unwrap_err();
+    let refused = kv.put(put("k", "")).await.unwrap_err();
     assert_eq!((refused.code(), refused.message()), words);
-    let mut client = pb::watch_client::WatchClient::new(channel.clone());
+    let mut client = learner.watch();
     assert_eq!(client.watch(watch()).await.unwrap_err().message(), words.1);
     assert!(kv.range(range(true)).await.is_ok());
-    let mut maintenance = pb::maintenance_client::MaintenanceClient::new(channel);
-    assert!(maintenance.status(pb::StatusRequest::default()).await.is_ok());
-    learner.kill().await;
+    assert!(learner.maintenance().status(pb::StatusRequest::default()).await.is_ok());
+    learner.member.kill().await;
     first.member.kill().await;
 }
 
@@ -138,17 +135,14 @@ async fn an_added_member_is_healthy_only_once_it_takes_writes() {
     let first = TestServer::cluster(1, ServerOptions::default(), Seams::system(), |it| it).await;
     let (first, addr) = (&first[0], quorate_seams::unused_loopback(1).unwrap()[0]);
     first.member.core().add_joining(MemberId(2), addr.to_string()).await.unwrap();
-    let started = start_member(MemberId(2), addr, Seams::system(), MemberOptions::join).await;
-    started.0.wait_ready(TIMEOUT).await.unwrap();
-    let added = TestServer::serve(started, Seams::system(), ServerOptions::default()).await;
+    let added = join(addr).await;
     let health = || get(added.addr, "/health");
     eventually("the reason", async || health().await.body.contains("RAFT NO VOTE YET")).await;
     assert_eq!(get(added.addr, "/health?serializable=true").await.status, 200);
 
     added.member.core().ask_for_vote().await;
     eventually("its health", async || health().await.status == 200).await;
-    let put = pb::PutRequest { key: "k".into(), ..Default::default() };
-    pb::kv_client::KvClient::new(added.channel.clone()).put(put).await.unwrap();
+    added.kv().put(put("k", "")).await.unwrap();
     added.member.kill().await;
     first.member.kill().await;
 }

@@ -2,11 +2,9 @@
 
 use crate::support::TestServer;
 use quorate_etcd::proto::etcdserverpb as pb;
-use quorate_etcd::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 
 async fn hash(own: &TestServer) -> u32 {
-    let mut client = MaintenanceClient::new(own.channel.clone());
-    client.hash(pb::HashRequest {}).await.unwrap().into_inner().hash
+    own.maintenance().hash(pb::HashRequest {}).await.unwrap().into_inner().hash
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,7 +4,7 @@ use crate::http::get;
 use crate::support::TIMEOUT;
 use quorate_etcd::config::{Command, Config};
 use quorate_etcd::proto::etcdserverpb as pb;
-use quorate_etcd::{Etcd, InitialCluster};
+use quorate_etcd::{Etcd, InitialCluster, LaunchError};
 use quorate_member::{Member, MemberOptions};
 use quorate_seams::Seams;
 use quorate_test_support::etcd::free_url;
@@ -18,11 +18,10 @@ use tonic::transport::{Channel, Endpoint};
 struct Started {
     etcd: Etcd,
     client: String,
-    peer: String,
 }
 
 async fn start(root: &Path, name: &str, peer: &str, cluster: &str, more: &[&str]) -> Started {
-    let started = start_without_leader(root, name, peer, cluster, more).await;
+    let started = start_without_leader(root, name, peer, cluster, more).await.unwrap();
     started.etcd.member().wait_ready(TIMEOUT).await.unwrap();
     started
 }
@@ -33,7 +32,7 @@ async fn start_without_leader(
     peer: &str,
     cluster: &str,
     more: &[&str],
-) -> Started {
+) -> Result<Started, LaunchError> {
     let client = free_url();
     let dir = root.join(name).display().to_string();
     let flags = [
@@ -50,8 +49,8 @@ async fn start_without_leader(
     let flags = flags.iter().flat_map(|(name, value)| [*name, *value]).chain(more.iter().copied());
     let loaded = Config::load(flags.map(str::to_owned), std::iter::empty()).unwrap();
     let Command::Serve(config) = loaded else { panic!("{loaded:?}") };
-    let etcd = Etcd::start(&config, Seams::system()).await.unwrap();
-    Started { etcd, client, peer: peer.to_owned() }
+    let etcd = Etcd::start(&config, Seams::system()).await?;
+    Ok(Started { etcd, client })
 }
 
 type Cluster = pb::cluster_client::ClusterClient<Channel>;
@@ -124,23 +123,14 @@ async fn a_learner_is_promoted_moved_and_removed_over_the_wire() {
     assert_eq!(second.message(), "etcdserver: too many learner members in cluster");
     let b = start(root.path(), "b", &at_b, &format!("a={at_a},b={at_b}"), &EXISTING).await;
     assert!(a.members().await.iter().any(|member| member.id == id && member.is_learner));
-    let promoted = || async {
-        let request = pb::MemberPromoteRequest { id };
-        match a.cluster().await.member_promote(request).await {
-            Ok(_) => true,
-            Err(early) => {
-                let wait =
-                    "etcdserver: can only promote a learner member which is in sync with leader";
-                assert_eq!(early.message(), wait);
-                false
-            }
-        }
-    };
+    let wait = "etcdserver: can only promote a learner member which is in sync with leader";
+    let promote = async || a.cluster().await.member_promote(pb::MemberPromoteRequest { id }).await;
+    let promoted = async || promote().await.inspect_err(|early| assert_eq!(early.message(), wait));
     eventually("the learner's vote", promoted).await;
-    let again = a.cluster().await.member_promote(pb::MemberPromoteRequest { id }).await;
+    let again = promote().await;
     assert_eq!(again.unwrap_err().message(), "etcdserver: can only promote a learner member");
 
-    let elsewhere = vec![b.peer.clone(), free_url()];
+    let elsewhere = vec![at_b, free_url()];
     let update = pb::MemberUpdateRequest { id, peer_ur_ls: elsewhere.clone() };
     a.cluster().await.member_update(update).await.unwrap();
     let moved = a.members().await.into_iter().find(|member| member.id == id).unwrap();
@@ -160,23 +150,12 @@ async fn a_learner_is_promoted_moved_and_removed_over_the_wire() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_etcds_directory_is_not_taken_for_an_empty_one() {
     let root = tempfile::tempdir().unwrap();
-    std::fs::create_dir_all(root.path().join("member/snap")).unwrap();
-    let dir = root.path().display().to_string();
-    let (at, client) = (free_url(), free_url());
-    let cluster = format!("default={at}");
-    let flags = [
-        ["--data-dir", &dir],
-        ["--initial-cluster", &cluster],
-        ["--initial-advertise-peer-urls", &at],
-        ["--listen-peer-urls", &at],
-        ["--listen-client-urls", &client],
-        ["--advertise-client-urls", &client],
-    ];
-    let flags = flags.iter().flatten().map(|flag| (*flag).to_owned());
-    let Command::Serve(config) = Config::load(flags, std::iter::empty()).unwrap() else { panic!() };
-    let refused = Etcd::start(&config, Seams::system()).await.unwrap_err().to_string();
+    let (dir, at) = (root.path().join("a"), free_url());
+    std::fs::create_dir_all(dir.join("member/snap")).unwrap();
+    let refused = start_without_leader(root.path(), "a", &at, &format!("a={at}"), &[]).await;
+    let refused = refused.err().unwrap().to_string();
     assert!(refused.contains("quorate-etcdutl"), "{refused}");
-    assert_eq!(std::fs::read_dir(root.path()).unwrap().count(), 1, "nothing was made");
+    assert_eq!(std::fs::read_dir(dir).unwrap().count(), 1, "nothing was made");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -198,7 +177,7 @@ async fn a_server_that_waits_for_the_others_answers_health_checks() {
     let (at, metrics) = (free_url(), free_url());
     let cluster = format!("a={at},b={}", free_url());
     let flags = ["--listen-metrics-urls", &metrics];
-    let waits = start_without_leader(root.path(), "a", &at, &cluster, &flags).await;
+    let waits = start_without_leader(root.path(), "a", &at, &cluster, &flags).await.unwrap();
     let addr = metrics.strip_prefix("http://").unwrap().parse().unwrap();
     assert_eq!(get(addr, "/livez").await.body, "ok\n");
     let health = get(addr, "/health").await;
@@ -213,12 +192,12 @@ async fn servers_that_were_stopped_before_they_met_form_their_cluster() {
     let places = ["a", "b", "c"].map(|name| (name, free_url()));
     let cluster = places.each_ref().map(|(name, at)| format!("{name}={at}")).join(",");
     for (name, at) in &places {
-        let alone = start_without_leader(root.path(), name, at, &cluster, &[]).await;
+        let alone = start_without_leader(root.path(), name, at, &cluster, &[]).await.unwrap();
         alone.etcd.stop().await.unwrap();
     }
     let mut servers = Vec::new();
     for (name, at) in &places {
-        servers.push(start_without_leader(root.path(), name, at, &cluster, &[]).await);
+        servers.push(start_without_leader(root.path(), name, at, &cluster, &[]).await.unwrap());
     }
     for server in &servers {
         server.etcd.member().wait_ready(TIMEOUT).await.unwrap();

@@ -21,6 +21,8 @@ async fn operations_and_calls_are_counted() {
     own.kv().put(pb::PutRequest::default()).await.unwrap_err();
     own.grant(5, 60).await;
     let page = get(own.addr, "/metrics").await.body;
+    let put = r#"grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary""#;
+    let watch = r#"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#;
     for (name, expected) in [
         ("etcd_mvcc_put_total", 2.0),
         ("etcd_mvcc_delete_total", 1.0),
@@ -37,32 +39,14 @@ async fn operations_and_calls_are_counted() {
         ("etcd_debugging_lease_granted_total", 1.0),
         ("etcd_server_range_duration_seconds_count", 1.0),
         ("etcd_server_client_requests_total{client_api_version=\"unknown\",type=\"unary\"}", 6.0),
-        (
-            "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"}",
-            2.0,
-        ),
-        (
-            "grpc_server_handled_total{grpc_code=\"InvalidArgument\",grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"}",
-            1.0,
-        ),
-        (
-            "grpc_server_msg_received_total{grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"}",
-            3.0,
-        ),
-        (
-            "grpc_server_msg_sent_total{grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"}",
-            2.0,
-        ),
-        (
-            "grpc_server_started_total{grpc_method=\"Watch\",grpc_service=\"etcdserverpb.Watch\",grpc_type=\"bidi_stream\"}",
-            0.0,
-        ),
+        (&format!("grpc_server_handled_total{{grpc_code=\"OK\",{put}}}"), 2.0),
+        (&format!("grpc_server_handled_total{{grpc_code=\"InvalidArgument\",{put}}}"), 1.0),
+        (&format!("grpc_server_msg_received_total{{{put}}}"), 3.0),
+        (&format!("grpc_server_msg_sent_total{{{put}}}"), 2.0),
+        (&format!("grpc_server_started_total{{{watch}}}"), 0.0),
     ] {
-        assert!(
-            (value(&page, name) - expected).abs() < f64::EPSILON,
-            "{name}: {}",
-            value(&page, name)
-        );
+        let found = value(&page, name);
+        assert!((found - expected).abs() < f64::EPSILON, "{name}: {found}");
     }
     for name in [
         "etcd_disk_wal_fsync_duration_seconds_count",

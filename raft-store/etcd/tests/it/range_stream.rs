@@ -1,7 +1,6 @@
 //! Ranges in chunks, as in etcd 3.7.
 
-use crate::support::put;
-use crate::support::{TestServer, prefixed};
+use crate::support::{TestServer, prefixed, put};
 use quorate_etcd::proto::etcdserverpb as pb;
 use tonic::{Code, Status};
 
@@ -63,12 +62,8 @@ async fn large_values_make_chunks_of_about_one_request() {
     for number in 0..48 {
         own.kv().put(put(&format!("k{number:02}"), vec![7; 200_000])).await.unwrap();
     }
-    let mut kv = own.kv();
-    let mut stream = kv.range_stream(prefixed("k")).await.unwrap().into_inner();
-    let mut sizes = Vec::new();
-    while let Some(chunk) = stream.message().await.unwrap() {
-        sizes.push(chunk.range_response.unwrap().kvs.len());
-    }
+    let told = chunks(&own, prefixed("k")).await.unwrap();
+    let sizes: Vec<_> = told.iter().map(|chunk| chunk.kvs.len()).collect();
     assert_eq!(sizes.iter().sum::<usize>(), 48);
     assert!(sizes.iter().all(|keys| *keys <= 16), "{sizes:?}");
     own.stop().await;

@@ -1,5 +1,6 @@
 //! A quorate-etcd member with its listener, and clients for it.
 
+use crate::auth::client::Client;
 use bytes::Bytes;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::{Listener, Server, ServerOptions};
@@ -86,11 +87,20 @@ impl TestServer {
     }
 
     pub(crate) fn kv(&self) -> pb::kv_client::KvClient<Channel> {
-        pb::kv_client::KvClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX)
+        self.client().kv()
     }
 
     pub(crate) fn lease(&self) -> pb::lease_client::LeaseClient<Channel> {
-        pb::lease_client::LeaseClient::new(self.channel.clone())
+        self.client().lease()
+    }
+
+    pub(crate) fn maintenance(&self) -> pb::maintenance_client::MaintenanceClient<Channel> {
+        pb::maintenance_client::MaintenanceClient::new(self.channel.clone())
+    }
+
+    /// An anonymous client.
+    pub(crate) fn client(&self) -> Client {
+        Client::new(self.channel.clone())
     }
 
     pub(crate) fn watch(&self) -> pb::watch_client::WatchClient<Channel> {
@@ -98,13 +108,11 @@ impl TestServer {
     }
 
     pub(crate) async fn put(&self, key: &str, value: &str) -> i64 {
-        let put = put(key, value);
-        self.kv().put(put).await.unwrap().into_inner().header.unwrap().revision
+        self.kv().put(put(key, value)).await.unwrap().into_inner().header.unwrap().revision
     }
 
     pub(crate) async fn keys(&self, prefix: &str) -> Vec<String> {
-        let range = prefixed(prefix);
-        let found = self.kv().range(range).await.unwrap().into_inner();
+        let found = self.kv().range(prefixed(prefix)).await.unwrap().into_inner();
         found.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned()).collect()
     }
 
@@ -128,6 +136,17 @@ pub(crate) async fn start_member(
 pub(crate) fn put(key: &str, value: impl AsRef<[u8]>) -> pb::PutRequest {
     let (key, value) = (key.to_owned().into(), Bytes::copy_from_slice(value.as_ref()));
     pb::PutRequest { key, value, ..Default::default() }
+}
+
+pub(crate) fn range(key: &str, end: &str) -> pb::RangeRequest {
+    let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
+    pb::RangeRequest { key, range_end, ..Default::default() }
+}
+
+/// A transaction without a condition.
+pub(crate) fn txn(ops: impl IntoIterator<Item = pb::request_op::Request>) -> pb::TxnRequest {
+    let success = ops.into_iter().map(|op| pb::RequestOp { request: Some(op) }).collect();
+    pb::TxnRequest { success, ..Default::default() }
 }
 
 /// A range request for all keys with a prefix of letters.

@@ -1,6 +1,7 @@
 //! Watches as seen by etcd clients.
 
-use crate::support::{MEMBER, TestServer, put, start_member};
+use crate::auth::client::Client;
+use crate::support::{MEMBER, TestServer, put, start_member, txn};
 use pb::watch_request::RequestUnion;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::mvccpb;
@@ -12,25 +13,33 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Streaming;
 
 /// One stream of the Watch service.
-struct Stream {
+pub(crate) struct Stream {
     requests: mpsc::UnboundedSender<pb::WatchRequest>,
-    answers: Streaming<pb::WatchResponse>,
+    pub(crate) answers: Streaming<pb::WatchResponse>,
 }
 
 impl Stream {
     async fn open(own: &TestServer) -> Self {
+        Self::with(&own.client(), None).await
+    }
+
+    /// Opens it with a first watch, without which a stock etcd does not respond.
+    pub(crate) async fn with(client: &Client, first: Option<pb::WatchCreateRequest>) -> Self {
         let (requests, sent) = mpsc::unbounded_channel();
-        let sent = UnboundedReceiverStream::new(sent);
-        let mut client = own.watch().max_decoding_message_size(usize::MAX);
-        let answers = client.watch(sent).await.unwrap().into_inner();
-        Self { requests, answers }
+        if let Some(first) = first.map(RequestUnion::CreateRequest) {
+            requests.send(pb::WatchRequest { request_union: Some(first) }).unwrap();
+        }
+        let sent = client.ask(UnboundedReceiverStream::new(sent));
+        let watch = pb::watch_client::WatchClient::new(client.channel());
+        let answers = watch.max_decoding_message_size(usize::MAX).watch(sent).await;
+        Self { requests, answers: answers.unwrap().into_inner() }
     }
 
     fn ask(&self, request: RequestUnion) {
         self.requests.send(pb::WatchRequest { request_union: Some(request) }).unwrap();
     }
 
-    async fn next(&mut self) -> pb::WatchResponse {
+    pub(crate) async fn next(&mut self) -> pb::WatchResponse {
         soon(self.answers.message()).await.unwrap().unwrap()
     }
 
@@ -41,7 +50,7 @@ impl Stream {
     }
 }
 
-fn on(key: &str) -> pb::WatchCreateRequest {
+pub(crate) fn on(key: &str) -> pb::WatchCreateRequest {
     pb::WatchCreateRequest { key: key.to_owned().into(), ..Default::default() }
 }
 
@@ -150,19 +159,15 @@ async fn a_revision_is_fragmented_only_on_request() {
     whole.create(all.clone()).await;
     parts.create(fragments).await;
     // Three revisions that together exceed one message, and then a single one that does.
-    let large = |count: usize| {
-        let put = |number: usize| put(&format!("k{number}"), vec![7; 700_000]);
-        let op = |put| pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) };
-        pb::TxnRequest { success: (0..count).map(put).map(op).collect(), ..Default::default() }
-    };
-    own.kv().txn(large(2)).await.unwrap();
+    let large = |number: usize| put(&format!("k{number}"), vec![7; 700_000]);
+    own.kv().txn(txn((0..2).map(large).map(pb::request_op::Request::RequestPut))).await.unwrap();
     let range = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
     let told = whole.next().await;
     assert_eq!((told.events.len(), told.fragment), (2, false));
     let told = parts.next().await;
     assert_eq!((told.events.len(), told.fragment), (2, false), "it fits into a message");
     for number in 2..4 {
-        own.kv().put(put(&format!("k{number}"), vec![7; 700_000])).await.unwrap();
+        own.kv().put(large(number)).await.unwrap();
         whole.next().await;
         parts.next().await;
     }
@@ -198,11 +203,8 @@ async fn filters_drop_events_and_an_empty_key_is_accepted() {
 async fn a_watch_that_is_behind_catches_up_in_few_messages() {
     const PUTS: i64 = 400;
     let own = TestServer::start().await;
-    let mut kv = own.kv();
     for number in 0..PUTS {
-        let put = pb::PutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
-        let answer = kv.put(put).await.unwrap().into_inner();
-        assert_eq!(answer.header.unwrap().revision, number + 2);
+        assert_eq!(own.put("k", "v").await, number + 2);
     }
     let mut stream = Stream::open(&own).await;
     stream.create(pb::WatchCreateRequest { start_revision: 2, ..on("k") }).await;

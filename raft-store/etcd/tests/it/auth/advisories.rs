@@ -1,40 +1,30 @@
 //! Regression tests for etcd's security advisories, and a check over the wire that no RPC lacks
 //! authorization.
 
-use super::client::{Client, denied, refusal, told};
-use super::cluster::Cluster;
-use crate::support::put;
-use futures::StreamExt;
+use super::client::{Client, Outcome, denied, refusal, told};
+use super::cluster::secured;
+use crate::support::{put, txn};
+use crate::watch::{Stream, on};
 use pb::request_op::Request as Op;
-use pb::watch_request::RequestUnion;
 use quorate_etcd::proto::authpb::permission::Type;
 use quorate_etcd::proto::etcdserverpb as pb;
-use quorate_seams::{Seams, timeout};
-use std::time::Duration;
 use tonic::Code;
 use tonic::Code::InvalidArgument;
-use tonic::transport::Channel;
 
 fn nested(op: Op) -> pb::TxnRequest {
-    let one = |request| pb::TxnRequest {
-        success: vec![pb::RequestOp { request: Some(request) }],
-        ..Default::default()
-    };
-    one(Op::RequestTxn(one(Op::RequestTxn(one(op)))))
+    txn([Op::RequestTxn(txn([Op::RequestTxn(txn([op]))]))])
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nested_transactions_previous_values_and_leases_are_no_way_around_permissions() {
-    let cluster = Cluster::one().await;
-    let client = cluster.client(0);
-    let (root, _) = client.secure().await;
+    let (own, root, _) = secured().await;
     root.grant("role", Type::Write, ("w", "")).await.unwrap();
-    let root = client.sign_in("root", "root-password").await;
-    let mut leases = pb::lease_client::LeaseClient::new(client.channel());
+    let root = own.client().sign_in("root", "root-password").await;
+    let mut leases = own.lease();
     let grant = pb::LeaseGrantRequest { ttl: 600, id: 5 };
     leases.lease_grant(root.ask(grant)).await.unwrap();
     root.kv().put(root.ask(pb::PutRequest { lease: 5, ..put("secret", "1") })).await.unwrap();
-    let alice = client.sign_in("alice", "alice-password").await;
+    let alice = own.client().sign_in("alice", "alice-password").await;
     let range = pb::RangeRequest { key: "secret".into(), ..Default::default() };
     let delete = pb::DeleteRangeRequest { key: "w".into(), prev_kv: true, ..Default::default() };
     for op in [
@@ -59,17 +49,15 @@ async fn nested_transactions_previous_values_and_leases_are_no_way_around_permis
     assert_eq!(revoked.map(|_| ()), denied());
     let listed = told(leases.lease_leases(alice.ask(pb::LeaseLeasesRequest {})).await);
     assert_eq!(listed.map(|_| ()), denied());
-    let renewals = futures::stream::iter([pb::LeaseKeepAliveRequest { id: 5 }]);
-    let mut renewed = leases.lease_keep_alive(alice.ask(renewals)).await.unwrap().into_inner();
-    assert_eq!(told(renewed.next().await.unwrap()).map(|_| ()), denied());
-    cluster.stop().await;
+    assert_eq!(told(alice.renew(5).await).map(|_| ()), denied());
+    own.stop().await;
 }
 
 /// Calls every RPC, except those for authentication, and returns the results.
-async fn every_rpc(client: &Client) -> Vec<(&'static str, Result<(), (Code, String)>)> {
+async fn every_rpc(client: &Client) -> Vec<(&'static str, Outcome)> {
     let channel = || client.channel();
     let mut kv = client.kv();
-    let mut lease = pb::lease_client::LeaseClient::new(channel());
+    let mut lease = client.lease();
     let mut members = pb::cluster_client::ClusterClient::new(channel());
     let mut maintenance = pb::maintenance_client::MaintenanceClient::new(channel());
     let mut auth = client.auth();
@@ -84,9 +72,7 @@ async fn every_rpc(client: &Client) -> Vec<(&'static str, Result<(), (Code, Stri
         action: action.into(),
         ..Default::default()
     };
-    let renewals = futures::stream::iter([pb::LeaseKeepAliveRequest { id: 5 }]);
-    let mut renewed = lease.lease_keep_alive(client.ask(renewals)).await.unwrap().into_inner();
-    let renewed = renewed.next().await.unwrap();
+    let renewed = client.renew(5).await;
     let snapshot = maintenance.snapshot(client.ask(pb::SnapshotRequest {})).await;
     vec![
         ask!(kv.range(pb::RangeRequest { key: key(), ..Default::default() })),
@@ -118,15 +104,8 @@ async fn every_rpc(client: &Client) -> Vec<(&'static str, Result<(), (Code, Stri
         ask!(auth.user_get(pb::AuthUserGetRequest { name: "root".into() })),
         ask!(auth.user_list(pb::AuthUserListRequest {})),
         ask!(auth.user_delete(pb::AuthUserDeleteRequest { name: "root".into() })),
-        ask!(auth.user_change_password(pb::AuthUserChangePasswordRequest {
-            name: "root".into(),
-            password: "mine".into(),
-            ..Default::default()
-        })),
-        ask!(auth.user_grant_role(pb::AuthUserGrantRoleRequest {
-            user: "alice".into(),
-            role: "root".into()
-        })),
+        ("user_change_password", client.change_password("root", "mine").await),
+        ("user_grant_role", client.grant_role("alice", "root").await),
         ask!(auth.user_revoke_role(pb::AuthUserRevokeRoleRequest {
             name: "root".into(),
             role: "root".into()
@@ -142,30 +121,26 @@ async fn every_rpc(client: &Client) -> Vec<(&'static str, Result<(), (Code, Stri
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_rpc_is_open_to_unauthenticated_callers() {
-    let cluster = Cluster::one().await;
-    let client = cluster.client(0);
-    client.secure().await;
-    let before = cluster.0[0].member.core().auth().await.unwrap();
-    for (rpc, outcome) in every_rpc(&client).await {
+    let (own, ..) = secured().await;
+    let before = own.member.core().auth().await.unwrap();
+    for (rpc, outcome) in every_rpc(&own.client()).await {
         assert_eq!(outcome, refusal(InvalidArgument, "user name is empty"), "{rpc}");
     }
-    for (rpc, outcome) in every_rpc(&client.with("nobody.1")).await {
+    for (rpc, outcome) in every_rpc(&own.client().with("nobody.1")).await {
         assert_eq!(outcome, refusal(Code::Unauthenticated, "invalid auth token"), "{rpc}");
     }
-    let after = cluster.0[0].member.core().auth().await.unwrap();
+    let after = own.member.core().auth().await.unwrap();
     assert_eq!(after, before, "nothing has changed");
-    cluster.stop().await;
+    own.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_user_without_the_role_root_administers_nothing() {
-    let cluster = Cluster::one().await;
-    let client = cluster.client(0);
-    let (root, alice) = client.secure().await;
-    let mut leases = pb::lease_client::LeaseClient::new(client.channel());
+    let (own, root, alice) = secured().await;
+    let mut leases = own.lease();
     leases.lease_grant(root.ask(pb::LeaseGrantRequest { ttl: 600, id: 5 })).await.unwrap();
     root.kv().put(root.ask(pb::PutRequest { lease: 5, ..put("secret", "1") })).await.unwrap();
-    let before = cluster.0[0].member.core().auth().await.unwrap();
+    let before = own.member.core().auth().await.unwrap();
     let first_alarm = |rpc: &str, seen: &mut usize| rpc == "alarm" && std::mem::take(seen) == 1;
     let mut gets = 1;
     for (rpc, outcome) in every_rpc(&alice).await {
@@ -177,69 +152,46 @@ async fn a_user_without_the_role_root_administers_nothing() {
             assert_eq!(outcome, denied(), "{rpc}");
         }
     }
-    let after = cluster.0[0].member.core().auth().await.unwrap();
+    let after = own.member.core().auth().await.unwrap();
     assert_eq!(after, before, "nothing has changed");
-    cluster.stop().await;
+    own.stop().await;
 }
 
 /// Opens a watch stream and creates one watch.
-async fn watch(client: &Client, create: pb::WatchCreateRequest) -> Watching {
-    let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    let open = futures::stream::iter([request]).chain(futures::stream::pending());
-    let mut watch = pb::watch_client::WatchClient::<Channel>::new(client.channel());
-    Watching(watch.watch(client.ask(open)).await.unwrap().into_inner())
-}
-
-struct Watching(tonic::Streaming<pb::WatchResponse>);
-
-impl Watching {
-    async fn next(&mut self) -> pb::WatchResponse {
-        let clock = Seams::system().clock;
-        let next = timeout(&*clock, Duration::from_secs(20), self.0.next()).await;
-        next.expect("an answer in time").expect("an answer").unwrap()
-    }
+async fn watch(client: &Client, key: &str, end: &str) -> Stream {
+    let create = pb::WatchCreateRequest { range_end: end.to_owned().into(), ..on(key) };
+    Stream::with(client, Some(create)).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_never_sees_more_than_its_permission() {
-    let cluster = Cluster::one().await;
-    let client = cluster.client(0);
-    let (root, _) = client.secure().await;
+    let (own, root, _) = secured().await;
     root.grant("role", Type::Read, ("one", "")).await.unwrap();
-    let alice = client.sign_in("alice", "alice-password").await;
-    let create = |key: &str, end: &str| pb::WatchCreateRequest {
-        key: key.to_owned().into(),
-        range_end: end.to_owned().into(),
-        ..Default::default()
-    };
+    let alice = own.client().sign_in("alice", "alice-password").await;
     // From a readable key to everything after it; an empty key; more than was granted.
     for (key, end) in [("one", "\0"), ("one", "one\0\0"), ("", ""), ("", "\0"), ("a/", "a1")] {
-        let answer = watch(&alice, create(key, end)).await.next().await;
+        let answer = watch(&alice, key, end).await.next().await;
         assert!(answer.created && answer.canceled && answer.watch_id == -1, "{key:?} {end:?}");
         let words = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
         assert_eq!(answer.cancel_reason, words, "{key:?} {end:?}");
     }
-    let nobody = watch(&client, create("one", "")).await.next().await;
+    let nobody = watch(&own.client(), "one", "").await.next().await;
     let words = "rpc error: code = InvalidArgument desc = etcdserver: user name is empty";
     assert_eq!(nobody.cancel_reason, words);
-    let mut one = watch(&alice, create("one", "")).await;
+    let mut one = watch(&alice, "one", "").await;
     assert!(one.next().await.created);
     root.put("one-more", "unseen").await.unwrap();
     root.put("one", "seen").await.unwrap();
     let seen = one.next().await;
     assert_eq!(seen.events.len(), 1);
     assert_eq!(seen.events[0].kv.as_ref().unwrap().value, "seen");
-    cluster.stop().await;
+    own.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_ends_when_its_read_permission_is_revoked() {
-    let cluster = Cluster::one().await;
-    let client = cluster.client(0);
-    let (root, alice) = client.secure().await;
-    let create =
-        pb::WatchCreateRequest { key: "a/".into(), range_end: "a0".into(), ..Default::default() };
-    let mut watching = watch(&alice, create).await;
+    let (own, root, alice) = secured().await;
+    let mut watching = watch(&alice, "a/", "a0").await;
     assert!(watching.next().await.created);
     root.put("a/1", "seen").await.unwrap();
     assert_eq!(watching.next().await.events.len(), 1);
@@ -253,5 +205,5 @@ async fn a_watch_ends_when_its_read_permission_is_revoked() {
     assert!(last.canceled && last.events.is_empty(), "{last:?}");
     let words = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
     assert_eq!(last.cancel_reason, words);
-    cluster.stop().await;
+    own.stop().await;
 }

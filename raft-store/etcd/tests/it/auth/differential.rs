@@ -4,16 +4,16 @@
 //! Not covered is what differs between releases of etcd: which keys nested transactions and puts in
 //! transactions may read, leases and compaction of anonymous callers, and ranges without a key.
 
-use super::client::{Client, told};
-use super::cluster::Cluster;
-use crate::support::{channel, put};
+use super::client::{Client, Outcome, told};
+use super::cluster::single;
+use crate::support::{channel, put, range};
 use prost::Message;
 use quorate_etcd::proto::authpb;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_seams::{Random, SeededRandom};
 use quorate_test_support::etcd::Etcd;
 use quorate_test_support::eventually;
-use tonic::{Code, Response, Status};
+use tonic::Status;
 
 const STEPS: usize = 700;
 const USERS: [&str; 4] = ["root", "a", "b", ""];
@@ -24,18 +24,7 @@ const KEYS: [&str; 5] = ["k1", "k2", "k3", "k4", "a1"];
 
 /// A response without the fields that differ between any two clusters: the encoded message, or the
 /// refusal.
-type Answer = Result<Vec<u8>, (Code, String)>;
-
-macro_rules! answer {
-    ($asked:expr) => {{
-        let mut answer = told($asked).map(Response::into_inner);
-        if let Ok(answer) = &mut answer {
-            let revision = answer.header.take().map_or(0, |header| header.revision);
-            answer.header = Some(pb::ResponseHeader { revision, ..Default::default() });
-        }
-        answer.map(|answer| answer.encode_to_vec())
-    }};
-}
+type Answer = Outcome<Vec<u8>>;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -89,13 +78,8 @@ fn draw(random: &dyn Random) -> Step {
         30 => Step::Range(below(5)),
         31 => Step::Delete(below(5), flag()),
         32 => Step::Txn(below(5), below(5)),
-        _ => {
-            if flag() {
-                Step::LeaseGrant
-            } else {
-                Step::LeaseRevoke
-            }
-        }
+        _ if flag() => Step::LeaseGrant,
+        _ => Step::LeaseRevoke,
     }
 }
 
@@ -107,23 +91,16 @@ fn password(user: usize, wrong: bool) -> String {
 fn txn(one: &str, other: &str) -> pb::TxnRequest {
     use pb::request_op::Request;
     let op = |request| pb::RequestOp { request: Some(request) };
-    let (one, other) = (bytes::Bytes::from(one.to_owned()), bytes::Bytes::from(other.to_owned()));
     pb::TxnRequest {
         compare: vec![pb::Compare {
-            key: one.clone(),
+            key: one.to_owned().into(),
             target: pb::compare::CompareTarget::Version.into(),
             result: pb::compare::CompareResult::Greater.into(),
             target_union: Some(pb::compare::TargetUnion::Version(0)),
             ..Default::default()
         }],
-        success: vec![op(Request::RequestPut(pb::PutRequest {
-            key: other.clone(),
-            ..Default::default()
-        }))],
-        failure: vec![op(Request::RequestRange(pb::RangeRequest {
-            key: other,
-            ..Default::default()
-        }))],
+        success: vec![op(Request::RequestPut(put(other, "")))],
+        failure: vec![op(Request::RequestRange(range(other, "")))],
     }
 }
 
@@ -131,9 +108,17 @@ fn txn(one: &str, other: &str) -> pb::TxnRequest {
 async fn ask(client: &Client, step: &Step) -> Answer {
     let mut auth = client.auth();
     let mut kv = client.kv();
-    let mut lease = pb::lease_client::LeaseClient::new(client.channel());
+    let mut lease = client.lease();
     let user = |at: &usize| USERS[*at].to_owned();
     let role = |at: &usize| ROLES[*at].to_owned();
+    macro_rules! ask {
+        ($service:ident . $rpc:ident ( $message:expr )) => {{
+            let mut answer = told($service.$rpc(client.ask($message)).await)?.into_inner();
+            let revision = answer.header.map_or(0, |header| header.revision);
+            answer.header = Some(pb::ResponseHeader { revision, ..Default::default() });
+            Ok(answer.encode_to_vec())
+        }};
+    }
     let range = |at: &usize| {
         let (key, end) = RANGES[*at];
         (bytes::Bytes::from(key), bytes::Bytes::from(end))
@@ -143,80 +128,66 @@ async fn ask(client: &Client, step: &Step) -> Answer {
             let token = client.token_for(USERS[*at], &password(*at, *wrong)).await;
             told(token).map(|_| Vec::new())
         }
-        Step::Enable => answer!(auth.auth_enable(client.ask(pb::AuthEnableRequest {})).await),
-        Step::Disable => answer!(auth.auth_disable(client.ask(pb::AuthDisableRequest {})).await),
+        Step::Enable => ask!(auth.auth_enable(pb::AuthEnableRequest {})),
+        Step::Disable => ask!(auth.auth_disable(pb::AuthDisableRequest {})),
         Step::UserAdd(at, no_password) => {
             let options = Some(authpb::UserAddOptions { no_password: *no_password });
             let (name, password) = (user(at), password(*at, false));
             let add = pb::AuthUserAddRequest { name, password, options, ..Default::default() };
-            answer!(auth.user_add(client.ask(add)).await)
+            ask!(auth.user_add(add))
         }
         Step::UserDelete(at) => {
-            answer!(
-                auth.user_delete(client.ask(pb::AuthUserDeleteRequest { name: user(at) })).await
-            )
+            ask!(auth.user_delete(pb::AuthUserDeleteRequest { name: user(at) }))
         }
         Step::Password(at) => {
             let (name, password) = (user(at), password(*at, false));
             let change = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
-            answer!(auth.user_change_password(client.ask(change)).await)
+            ask!(auth.user_change_password(change))
         }
         Step::GrantRole(at, of) => {
             let grant = pb::AuthUserGrantRoleRequest { user: user(at), role: role(of) };
-            answer!(auth.user_grant_role(client.ask(grant)).await)
+            ask!(auth.user_grant_role(grant))
         }
         Step::RevokeRole(at, of) => {
             let revoke = pb::AuthUserRevokeRoleRequest { name: user(at), role: role(of) };
-            answer!(auth.user_revoke_role(client.ask(revoke)).await)
+            ask!(auth.user_revoke_role(revoke))
         }
-        Step::UserGet(at) => {
-            answer!(auth.user_get(client.ask(pb::AuthUserGetRequest { name: user(at) })).await)
-        }
-        Step::UserList => answer!(auth.user_list(client.ask(pb::AuthUserListRequest {})).await),
-        Step::RoleAdd(at) => {
-            answer!(auth.role_add(client.ask(pb::AuthRoleAddRequest { name: role(at) })).await)
-        }
+        Step::UserGet(at) => ask!(auth.user_get(pb::AuthUserGetRequest { name: user(at) })),
+        Step::UserList => ask!(auth.user_list(pb::AuthUserListRequest {})),
+        Step::RoleAdd(at) => ask!(auth.role_add(pb::AuthRoleAddRequest { name: role(at) })),
         Step::RoleDelete(at) => {
-            answer!(
-                auth.role_delete(client.ask(pb::AuthRoleDeleteRequest { role: role(at) })).await
-            )
+            ask!(auth.role_delete(pb::AuthRoleDeleteRequest { role: role(at) }))
         }
         Step::Grant(at, of, access) => {
             let (key, range_end) = range(of);
             let perm = Some(authpb::Permission { perm_type: *access, key, range_end });
             let grant = pb::AuthRoleGrantPermissionRequest { name: role(at), perm };
-            answer!(auth.role_grant_permission(client.ask(grant)).await)
+            ask!(auth.role_grant_permission(grant))
         }
         Step::Revoke(at, of) => {
             let (key, range_end) = range(of);
             let revoke = pb::AuthRoleRevokePermissionRequest { role: role(at), key, range_end };
-            answer!(auth.role_revoke_permission(client.ask(revoke)).await)
+            ask!(auth.role_revoke_permission(revoke))
         }
-        Step::RoleGet(at) => {
-            answer!(auth.role_get(client.ask(pb::AuthRoleGetRequest { role: role(at) })).await)
-        }
-        Step::RoleList => answer!(auth.role_list(client.ask(pb::AuthRoleListRequest {})).await),
+        Step::RoleGet(at) => ask!(auth.role_get(pb::AuthRoleGetRequest { role: role(at) })),
+        Step::RoleList => ask!(auth.role_list(pb::AuthRoleListRequest {})),
         Step::Put(at, prev_kv, lease) => {
             let put = pb::PutRequest { prev_kv: *prev_kv, lease: *lease, ..put(KEYS[*at], "v") };
-            answer!(kv.put(client.ask(put)).await)
+            ask!(kv.put(put))
         }
         Step::Range(at) => {
             let (key, range_end) = range(at);
             let request = pb::RangeRequest { key, range_end, ..Default::default() };
-            answer!(kv.range(client.ask(request)).await)
+            ask!(kv.range(request))
         }
         Step::Delete(at, prev_kv) => {
             let (key, range_end) = range(at);
             let delete = pb::DeleteRangeRequest { key, range_end, prev_kv: *prev_kv };
-            answer!(kv.delete_range(client.ask(delete)).await)
+            ask!(kv.delete_range(delete))
         }
-        Step::Txn(one, other) => answer!(kv.txn(client.ask(txn(KEYS[*one], KEYS[*other]))).await),
-        Step::LeaseGrant => {
-            answer!(lease.lease_grant(client.ask(pb::LeaseGrantRequest { ttl: 600, id: 5 })).await)
-        }
-        Step::LeaseRevoke => {
-            answer!(lease.lease_revoke(client.ask(pb::LeaseRevokeRequest { id: 5 })).await)
-        }
+        Step::Txn(one, other) => ask!(kv.txn(txn(KEYS[*one], KEYS[*other]))),
+        Step::LeaseGrant => ask!(lease.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 5 })),
+        Step::LeaseRevoke => ask!(lease.lease_revoke(pb::LeaseRevokeRequest { id: 5 })),
     }
 }
 
@@ -228,10 +199,6 @@ struct Pair {
 }
 
 impl Pair {
-    async fn both(&self, step: &Step) -> (Answer, Answer) {
-        (ask(&self.ours, step).await, ask(&self.theirs, step).await)
-    }
-
     /// Authenticates on both servers; returns `None` if both refuse.
     async fn sign_in(&self, at: usize) -> Option<Self> {
         let token = |client: Client| async move {
@@ -255,8 +222,8 @@ async fn auth_responses_match_upstream_etcd() {
     let Some(etcd) = Etcd::start(&["--bcrypt-cost", "4"]).await else { return };
     let theirs = Client::new(channel(etcd.addr).await);
     eventually("a write to etcd", async || theirs.put("up", "1").await.is_ok()).await;
-    let cluster = Cluster::one().await;
-    let anonymous = Pair { ours: cluster.client(0), theirs };
+    let own = single().await;
+    let anonymous = Pair { ours: own.client(), theirs };
     // Writes the same number of keys as were written to the other server while waiting for it.
     let up = pb::RangeRequest { key: "up".into(), ..Default::default() };
     let up = anonymous.theirs.kv().range(up).await.unwrap().into_inner();
@@ -282,7 +249,8 @@ async fn auth_responses_match_upstream_etcd() {
             known[user] = pair;
             signed_in[user] = true;
         }
-        let (ours, theirs) = known[who].both(&step).await;
+        let pair = &known[who];
+        let (ours, theirs) = (ask(&pair.ours, &step).await, ask(&pair.theirs, &step).await);
         assert_eq!(ours, theirs, "seed {seed}, step {at}: {step:?} by {:?}", USERS[who]);
         if matches!(step, Step::Disable) && ours.is_ok() {
             // Old releases still check an invalid token while authentication is off.
@@ -293,5 +261,5 @@ async fn auth_responses_match_upstream_etcd() {
     }
     assert!(granted > STEPS / 10 && refused > STEPS / 10, "{granted} granted, {refused} refused");
     println!("{STEPS} steps alike, {refused} of them refused");
-    cluster.stop().await;
+    own.stop().await;
 }

@@ -1,6 +1,6 @@
 //! Administration with a stock etcdctl.
 
-use super::cluster::Cluster;
+use super::cluster::single;
 use quorate_seams::spawn_blocking;
 use quorate_test_support::etcd::Etcdctl;
 use std::net::SocketAddr;
@@ -89,9 +89,9 @@ fn administrate(etcdctl: &Admin) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcdctl_manages_users_and_roles() {
     let Some(etcdctl) = Etcdctl::find() else { return };
-    let cluster = Cluster::one().await;
-    let etcdctl = Admin(etcdctl, cluster.0[0].addr);
+    let own = single().await;
+    let etcdctl = Admin(etcdctl, own.addr);
     let done = spawn_blocking(move || administrate(&etcdctl)).await;
     assert!(done.is_some(), "see above");
-    cluster.stop().await;
+    own.stop().await;
 }

@@ -1,16 +1,14 @@
 //! Services that call others for their caller, and reads in chunks, grant nobody more than their
 //! permissions.
 
-use super::client::{Client, denied, refusal, told};
-use super::cluster::Cluster;
+use super::client::{Client, Outcome, denied, refusal, told};
+use super::cluster::single;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::v3electionpb::election_client::ElectionClient;
 use quorate_etcd::proto::v3electionpb::{CampaignRequest, LeaderRequest};
 use quorate_etcd::proto::v3lockpb::LockRequest;
 use quorate_etcd::proto::v3lockpb::lock_client::LockClient;
 use tonic::Code;
-
-type Outcome = Result<(), (Code, String)>;
 
 async fn chunks(client: &Client, key: &'static str) -> Outcome {
     let range = pb::RangeRequest { key: key.into(), ..Default::default() };
@@ -34,8 +32,8 @@ async fn campaign(client: &Client, name: &'static str) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn range_streams_locks_and_elections_use_the_callers_permissions() {
-    let cluster = Cluster::one().await;
-    let nobody = cluster.client(0);
+    let own = single().await;
+    let nobody = own.client();
     let (root, alice) = nobody.secure().await;
     root.put("b", "secret").await.unwrap();
     assert_eq!(chunks(&nobody, "b").await, refusal(Code::InvalidArgument, "user name is empty"));
@@ -54,5 +52,5 @@ async fn range_streams_locks_and_elections_use_the_callers_permissions() {
     let leader = LeaderRequest { name: "b".into() };
     let leader = told(election.leader(alice.ask(leader)).await).map(|_| ());
     assert_eq!(leader, refusal(Code::Unknown, "permission denied"));
-    cluster.stop().await;
+    own.stop().await;
 }

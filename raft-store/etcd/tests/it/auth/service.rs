@@ -1,7 +1,7 @@
 //! The rules and error texts of the Auth service.
 
 use super::client::{denied, refusal, told};
-use super::cluster::Cluster;
+use super::cluster::{secured, single};
 use quorate_etcd::proto::authpb;
 use quorate_etcd::proto::authpb::permission::Type;
 use quorate_etcd::proto::etcdserverpb as pb;
@@ -11,8 +11,8 @@ use tonic::Code::{
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn root_enables_and_disables_authentication() {
-    let cluster = Cluster::one().await;
-    let client = cluster.client(0);
+    let own = single().await;
+    let client = own.client();
     assert_eq!(client.enable().await, refusal(FailedPrecondition, "root user does not exist"));
     client.user_add("root", "secret").await.unwrap();
     let words = "root user does not have root role";
@@ -39,14 +39,12 @@ async fn root_enables_and_disables_authentication() {
     client.put("k", "v").await.unwrap();
     // Tokens are not checked while authentication is off.
     nobody.put("k", "v").await.unwrap();
-    cluster.stop().await;
+    own.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn auth_errors_have_etcds_messages() {
-    let cluster = Cluster::one().await;
-    let client = cluster.client(0);
-    let (root, alice) = client.secure().await;
+    let (own, root, alice) = secured().await;
     let failed = |words| refusal::<()>(FailedPrecondition, words);
     let invalid = |words| refusal::<()>(InvalidArgument, words);
     assert_eq!(root.user_add("", "x").await, invalid("user name is empty"));
@@ -81,38 +79,28 @@ async fn auth_errors_have_etcds_messages() {
 
     assert_eq!(alice.user_add("mallory", "x").await, denied());
     assert_eq!(alice.grant_role("alice", "root").await, denied());
-    assert_eq!(client.user_add("mallory", "x").await, invalid("user name is empty"));
-    let long = told(
-        root.auth()
-            .user_add(root.ask(pb::AuthUserAddRequest {
-                name: "long".into(),
-                password: "x".repeat(73),
-                ..Default::default()
-            }))
-            .await,
-    );
+    assert_eq!(own.client().user_add("mallory", "x").await, invalid("user name is empty"));
+    let long = root.user_add("long", &"x".repeat(73)).await;
     assert_eq!(long.unwrap_err(), (Unknown, "bcrypt: password length exceeds 72 bytes".to_owned()));
-    cluster.stop().await;
+    own.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_may_read_only_their_own_user_and_roles() {
-    let cluster = Cluster::one().await;
-    let client = cluster.client(0);
-    let (root, alice) = client.secure().await;
-    let mut auth = client.auth();
+    let (own, root, alice) = secured().await;
+    let mut auth = own.client().auth();
     let list = auth.user_list(root.ask(pb::AuthUserListRequest {})).await.unwrap().into_inner();
     assert_eq!(list.users, ["alice", "root"]);
     let list = auth.role_list(root.ask(pb::AuthRoleListRequest {})).await.unwrap().into_inner();
     assert_eq!(list.roles, ["role", "root"]);
     let user = |name: &str| pb::AuthUserGetRequest { name: name.into() };
-    let own = auth.user_get(alice.ask(user("alice"))).await.unwrap().into_inner();
-    assert_eq!(own.roles, ["role"]);
+    let hers = auth.user_get(alice.ask(user("alice"))).await.unwrap().into_inner();
+    assert_eq!(hers.roles, ["role"]);
     let role = |role: &str| pb::AuthRoleGetRequest { role: role.into() };
-    let own = auth.role_get(alice.ask(role("role"))).await.unwrap().into_inner();
+    let hers = auth.role_get(alice.ask(role("role"))).await.unwrap().into_inner();
     let both = Type::Readwrite.into();
     let granted = authpb::Permission { perm_type: both, key: "a/".into(), range_end: "a0".into() };
-    assert_eq!(own.perm, [granted]);
+    assert_eq!(hers.perm, [granted]);
     let all = auth.role_get(root.ask(role("root"))).await.unwrap().into_inner();
     let everything = authpb::Permission { perm_type: both, key: "".into(), range_end: "\0".into() };
     assert_eq!(all.perm, [everything]);
@@ -126,14 +114,12 @@ async fn users_may_read_only_their_own_user_and_roles() {
     }
     let missing = told(auth.user_get(root.ask(user("nobody"))).await).map(|_| ());
     assert_eq!(missing, refusal(FailedPrecondition, "user name not found"));
-    cluster.stop().await;
+    own.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_user_without_password_signs_in_with_none() {
-    let cluster = Cluster::one().await;
-    let client = cluster.client(0);
-    let (root, _) = client.secure().await;
+    let (own, root, _) = secured().await;
     let add = pb::AuthUserAddRequest {
         name: "certified".into(),
         password: "ignored".into(),
@@ -143,8 +129,8 @@ async fn a_user_without_password_signs_in_with_none() {
     root.auth().user_add(root.ask(add)).await.unwrap();
     let words = "auth: authentication failed, password was given for no password user".to_owned();
     for password in ["ignored", ""] {
-        let signed = told(client.token_for("certified", password).await);
+        let signed = told(own.client().token_for("certified", password).await);
         assert_eq!(signed, Err((Unknown, words.clone())));
     }
-    cluster.stop().await;
+    own.stop().await;
 }

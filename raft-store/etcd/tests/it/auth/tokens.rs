@@ -1,7 +1,7 @@
 //! Tokens are valid on every member, for a limited time, and until their user changes.
 
 use super::client::{denied, refusal, told};
-use super::cluster::{Cluster, cheap};
+use super::cluster::{cheap, cluster, secured};
 use futures::future::BoxFuture;
 use quorate_auth::jwt::{Algorithm, Jwt, KeyFiles};
 use quorate_etcd::TokenKind;
@@ -35,8 +35,8 @@ impl Clock for OffsetClock {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_is_valid_on_all_members_at_once() {
-    let cluster = Cluster::of(3, cheap(), Seams::system()).await;
-    let clients = [cluster.client(0), cluster.client(1), cluster.client(2)];
+    let servers = cluster(3, cheap(), Seams::system()).await;
+    let clients = [0, 1, 2].map(|at| servers[at].client());
     clients[0].secure().await;
     for (at, client) in clients.iter().enumerate() {
         // No member, not even the one that issued the token, may have applied the entry before
@@ -67,7 +67,9 @@ async fn a_token_is_valid_on_all_members_at_once() {
         let old = refusal::<()>(InvalidArgument, "revision of auth store is old").unwrap_err();
         assert!(put == denied::<()>().unwrap_err() || put == old, "{put:?}");
     }
-    cluster.stop().await;
+    for server in servers {
+        server.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -77,73 +79,61 @@ async fn an_unused_token_expires() {
     options.auth.tokens = TokenKind::Simple { ttl };
     let clock = Arc::new(OffsetClock { clock: SystemClock::shared(), by: Mutex::default() });
     let seams = Seams { clock: Arc::clone(&clock) as _, ..Seams::system() };
-    let cluster = Cluster::of(1, options, seams).await;
-    let client = cluster.client(0);
+    let own = cluster(1, options, seams).await.remove(0);
+    let client = own.client();
     let (_, alice) = client.secure().await;
     // Only time invalidates the token here, because every use would extend its life.
     *clock.by.lock().unwrap() = 2 * ttl;
     let invalid = refusal::<()>(Unauthenticated, "invalid auth token");
     assert_eq!(alice.put("a/1", "v").await, invalid);
-    cluster.stop().await;
+    own.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_is_revoked_with_its_password_or_user() {
-    let cluster = Cluster::one().await;
-    let client = cluster.client(0);
-    client.secure().await;
+    let (own, ..) = secured().await;
     let invalid = refusal::<()>(Unauthenticated, "invalid auth token");
-    let alice = client.sign_in("alice", "alice-password").await;
-    let root = client.sign_in("root", "root-password").await;
-    let change = pb::AuthUserChangePasswordRequest {
-        name: "alice".into(),
-        password: "another".into(),
-        ..Default::default()
-    };
-    root.auth().user_change_password(root.ask(change)).await.unwrap();
+    let alice = own.client().sign_in("alice", "alice-password").await;
+    let root = own.client().sign_in("root", "root-password").await;
+    root.change_password("alice", "another").await.unwrap();
     assert_eq!(alice.put("a/1", "v").await, invalid);
-    assert!(client.token_for("alice", "alice-password").await.is_err());
-    let alice = client.sign_in("alice", "another").await;
-    let root = client.sign_in("root", "root-password").await;
+    assert!(own.client().token_for("alice", "alice-password").await.is_err());
+    let alice = own.client().sign_in("alice", "another").await;
+    let root = own.client().sign_in("root", "root-password").await;
     let delete = pb::AuthUserDeleteRequest { name: "alice".into() };
     root.auth().user_delete(root.ask(delete)).await.unwrap();
     assert_eq!(alice.put("a/1", "v").await, invalid);
-    cluster.stop().await;
+    own.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_jwt_is_valid_until_the_auth_revision_changes() {
-    let files = KeyFiles { private: Some(b"a secret of some length"), public: None };
-    let jwt = Arc::new(Jwt::new(Algorithm::Hs256, files, Duration::from_secs(60)).unwrap());
+    let with_secret = |secret: &[u8]| {
+        let files = KeyFiles { private: Some(secret), public: None };
+        Jwt::new(Algorithm::Hs256, files, Duration::from_secs(60)).unwrap()
+    };
+    let jwt = Arc::new(with_secret(b"a secret of some length"));
     let mut options = cheap();
     options.auth.tokens = TokenKind::Jwt(Arc::clone(&jwt));
-    let cluster = Cluster::of(1, options, Seams::system()).await;
-    let client = cluster.client(0);
+    let own = cluster(1, options, Seams::system()).await.remove(0);
+    let client = own.client();
     let (root, alice) = client.secure().await;
     alice.put("a/1", "v").await.unwrap();
     assert_eq!(alice.put("b", "v").await, denied());
     let wall = Seams::system().clock.wall();
-    let other = Jwt::new(
-        Algorithm::Hs256,
-        KeyFiles { private: Some(b"x"), public: None },
-        Duration::from_secs(60),
-    );
-    let forged = client.with(other.unwrap().sign("root", 99, wall).unwrap());
+    let forged = client.with(with_secret(b"x").sign("root", 99, wall).unwrap());
     assert_eq!(forged.put("b", "v").await, refusal(Unauthenticated, "invalid auth token"));
 
     root.grant("role", Type::Readwrite, ("b", "")).await.unwrap();
     let old = refusal(InvalidArgument, "revision of auth store is old");
     assert_eq!(alice.put("b", "v").await, old);
-    assert_eq!(
-        alice.get("a/1", "").await,
-        refusal(InvalidArgument, "revision of auth store is old")
-    );
+    assert_eq!(alice.get("a/1", "").await.map(|_| ()), old);
     client.sign_in("alice", "alice-password").await.put("b", "v").await.unwrap();
     // A valid signature for a user that does not exist.
-    let revision = cluster.0[0].member.core().auth().await.unwrap().revision();
+    let revision = own.member.core().auth().await.unwrap().revision();
     let nobody = client.with(jwt.sign("nobody", revision, wall).unwrap());
     assert_eq!(nobody.put("b", "v").await, denied());
     let list = told(nobody.auth().user_list(nobody.ask(pb::AuthUserListRequest {})).await);
     assert!(list.is_err());
-    cluster.stop().await;
+    own.stop().await;
 }

@@ -2,19 +2,11 @@
 
 use super::draw::Operation;
 use super::mask::Mask;
-use pb::kv_client::KvClient;
-use pb::lease_client::LeaseClient;
+use crate::auth::client::Client;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::mvccpb::KeyValue;
 use std::fmt::Debug;
-use tonic::transport::Channel;
 use tonic::{Response, Status};
-
-/// One server with its clients.
-pub(crate) struct Target {
-    kv: KvClient<Channel>,
-    lease: LeaseClient<Channel>,
-}
 
 /// The response of a server.
 pub(crate) struct Reply {
@@ -51,40 +43,24 @@ fn settle(range: &mut pb::RangeResponse, target: i32) {
     }
 }
 
-impl Target {
-    pub(crate) fn new(channel: Channel) -> Self {
-        let kv = KvClient::new(channel.clone()).max_decoding_message_size(usize::MAX);
-        Self { kv, lease: LeaseClient::new(channel) }
-    }
-
-    pub(crate) async fn ask(&mut self, operation: Operation) -> Reply {
-        match operation {
-            Operation::Put(put) => said(self.kv.put(put).await),
-            Operation::Range(range) => {
-                let target = range.sort_target;
-                let mut answer = self.kv.range(range).await;
-                if let Ok(answer) = &mut answer {
-                    settle(answer.get_mut(), target);
-                }
-                said(answer)
+pub(crate) async fn ask(client: &Client, operation: Operation) -> Reply {
+    match operation {
+        Operation::Put(put) => said(client.kv().put(put).await),
+        Operation::Range(range) => {
+            let target = range.sort_target;
+            let mut answer = client.kv().range(range).await;
+            if let Ok(answer) = &mut answer {
+                settle(answer.get_mut(), target);
             }
-            Operation::Delete(delete) => said(self.kv.delete_range(delete).await),
-            Operation::Txn(txn) => said(self.kv.txn(txn).await),
-            Operation::Compact(compact) => said(self.kv.compact(compact).await),
-            Operation::Grant(grant) => said(self.lease.lease_grant(grant).await),
-            Operation::Revoke(revoke) => said(self.lease.lease_revoke(revoke).await),
-            Operation::TimeToLive(ask) => said(self.lease.lease_time_to_live(ask).await),
-            Operation::Leases => said(self.lease.lease_leases(pb::LeaseLeasesRequest {}).await),
-            Operation::KeepAlive(renew) => said(self.renew(renew).await),
+            said(answer)
         }
-    }
-
-    async fn renew(
-        &mut self,
-        renew: pb::LeaseKeepAliveRequest,
-    ) -> Result<Response<pb::LeaseKeepAliveResponse>, Status> {
-        let answers = self.lease.lease_keep_alive(tokio_stream::iter([renew])).await?;
-        let answer = answers.into_inner().message().await?;
-        answer.map(Response::new).ok_or_else(|| Status::unknown("no answer"))
+        Operation::Delete(delete) => said(client.kv().delete_range(delete).await),
+        Operation::Txn(txn) => said(client.kv().txn(txn).await),
+        Operation::Compact(compact) => said(client.kv().compact(compact).await),
+        Operation::Grant(grant) => said(client.lease().lease_grant(grant).await),
+        Operation::Revoke(revoke) => said(client.lease().lease_revoke(revoke).await),
+        Operation::TimeToLive(ask) => said(client.lease().lease_time_to_live(ask).await),
+        Operation::Leases => said(client.lease().lease_leases(pb::LeaseLeasesRequest {}).await),
+        Operation::KeepAlive(renew) => said(client.renew(renew.id).await.map(Response::new)),
     }
 }

@@ -40,10 +40,6 @@ impl Draw {
         Self { random: SeededRandom::new(seed), revision: 1, compacted: 0, watched: 0 }
     }
 
-    pub(crate) fn watches(&self) -> u64 {
-        self.watched
-    }
-
     /// Updates the current revision from a response header.
     pub(crate) fn learn(&mut self, revision: i64) {
         self.revision = self.revision.max(revision);

@@ -11,15 +11,14 @@ mod guarantees;
 mod mask;
 mod replay;
 
+use crate::auth::client::Client;
 use crate::support::{TestServer, channel};
-use ask::Target;
+use ask::ask;
 use draw::{Draw, Operation};
-use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_seams::Seams;
 use quorate_test_support::etcd::Etcd;
 use std::collections::VecDeque;
 use std::time::Duration;
-use tonic::transport::Channel;
 
 /// Number of operations between comparisons of hashes and watches.
 const INTERVAL: u64 = 250;
@@ -44,8 +43,7 @@ async fn responses_match_upstream_etcd() {
     let seed = number("SEED").unwrap_or(1);
     let clock = Seams::system().clock;
     let end = clock.now() + LIMIT;
-    let upstream = channel(etcd.addr).await;
-    let (mut ours, mut theirs) = (Target::new(own.channel.clone()), Target::new(upstream.clone()));
+    let (ours, theirs) = (own.client(), Client::new(channel(etcd.addr).await));
     let mut draw = Draw::new(seed);
     let mut recent: VecDeque<Operation> = VecDeque::new();
     let mut guarantees = guarantees::Guarantees::new(own.addr, etcd.addr).await;
@@ -57,7 +55,7 @@ async fn responses_match_upstream_etcd() {
         }
         recent.push_back(operation.clone());
         let (own_answer, etcd_answer) =
-            tokio::join!(ours.ask(operation.clone()), theirs.ask(operation));
+            tokio::join!(ask(&ours, operation.clone()), ask(&theirs, operation));
         assert!(
             own_answer.text == etcd_answer.text,
             "seed {seed}, operation {done}: after {recent:#?}\nours:   {}\ntheirs: {}",
@@ -68,29 +66,23 @@ async fn responses_match_upstream_etcd() {
         guarantees.step(&mut draw).await;
         done += 1;
         if done % PROGRESS_INTERVAL == 0 {
-            println!("{done} operations, {} watches", draw.watches());
+            println!("{done} operations, {} watches", draw.watched);
         }
         if done % INTERVAL == 0 {
-            same_hash(&own.channel, &upstream, seed, done).await;
+            same_hash(&ours, &theirs, seed, done).await;
             guarantees.settle(own.member.core().revision().0, &draw).await;
             replay::same_events(&own, &etcd, &mut draw, seed, done).await;
         }
     }
-    same_hash(&own.channel, &upstream, seed, done).await;
+    same_hash(&ours, &theirs, seed, done).await;
     println!(
         "{done} operations of seed {seed} were answered alike, {} watches told alike",
-        draw.watches()
+        draw.watched
     );
     own.stop().await;
 }
 
-async fn hash(channel: &Channel) -> (u32, i64, i64) {
-    let mut client = pb::maintenance_client::MaintenanceClient::new(channel.clone());
-    let hash = client.hash_kv(pb::HashKvRequest { revision: 0 }).await.unwrap().into_inner();
-    (hash.hash, hash.compact_revision, hash.header.unwrap().revision)
-}
-
-async fn same_hash(ours: &Channel, theirs: &Channel, seed: u64, done: u64) {
-    let (ours, theirs) = tokio::join!(hash(ours), hash(theirs));
+async fn same_hash(ours: &Client, theirs: &Client, seed: u64, done: u64) {
+    let (ours, theirs) = tokio::join!(ours.hash(0), theirs.hash(0));
     assert_eq!(ours, theirs, "hash, compaction and revision: seed {seed}, {done} operations");
 }

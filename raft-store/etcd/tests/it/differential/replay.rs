@@ -2,18 +2,15 @@
 //! in whole revisions.
 
 use super::draw::Draw;
+use crate::auth::client::Client;
 use crate::support::{TIMEOUT, TestServer, channel};
+use crate::watch::Stream;
 use bytes::Bytes;
-use futures::StreamExt;
-use pb::watch_client::WatchClient;
-use pb::watch_request::RequestUnion;
 use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::proto::mvccpb::Event;
 use quorate_seams::{SystemClock, timeout};
 use quorate_test_support::etcd::Etcd;
-use quorate_test_support::soon;
 use std::net::SocketAddr;
-use tokio::sync::oneshot;
 use tonic::transport::Channel;
 
 /// Number of watches compared at a time.
@@ -84,15 +81,8 @@ pub(super) async fn same_events(
 /// against the whole connection.
 async fn told(addr: SocketAddr, watch: pb::WatchCreateRequest) -> Delivered {
     let channel = &channel(addr).await;
-    let create =
-        pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch.clone())) };
-    // Ends the watch with this function; otherwise the watch and its connection would stay open.
-    let (_open, closed) = oneshot::channel::<()>();
-    let end = futures::stream::once(closed).filter_map(|_| std::future::ready(None));
-    let requests = futures::stream::iter([create]).chain(end);
-    let mut client = WatchClient::new(channel.clone()).max_decoding_message_size(usize::MAX);
-    let mut answers = client.watch(requests).await.unwrap().into_inner();
-    let created = soon(answers.message()).await.unwrap().unwrap();
+    let mut stream = Stream::with(&Client::new(channel.clone()), Some(watch.clone())).await;
+    let created = stream.next().await;
     assert!(created.created && created.watch_id <= 0);
     // Read concurrently: a client that leaves too many small frames unread loses its connection.
     let mut marked = std::pin::pin!(mark(channel, &watch));
@@ -113,7 +103,7 @@ async fn told(addr: SocketAddr, watch: pb::WatchCreateRequest) -> Delivered {
                 last = Some(at);
                 continue;
             }
-            answer = timeout(&*clock, TIMEOUT, answers.message()), if !told.canceled => {
+            answer = timeout(&*clock, TIMEOUT, stream.answers.message()), if !told.canceled => {
                 let silent = || panic!("{addr} is silent, {last:?} is to come: {watch:?}, {told:?}");
                 answer.unwrap_or_else(silent).unwrap().unwrap()
             }

@@ -2,10 +2,10 @@
 //!
 //! `SEED` sets the seed of the random chains.
 
-use quorate_seams::{SeededRandom, SystemClock};
+use quorate_seams::SeededRandom;
 use quorate_test_support::certificates::{CHAINS, Chain, HOSTS, draw, pem};
 use quorate_test_support::etcd::{Etcd, free_url};
-use quorate_test_support::installed;
+use quorate_test_support::{installed, until};
 use quorate_tls::{AnyServer, client_builder, provider};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -36,7 +36,7 @@ struct Server {
 
 impl Server {
     /// It trusts the roots of all these chains.
-    async fn start(program: &Path, chains: &[Chain], flags: &[&str]) -> Self {
+    fn start(program: &Path, chains: &[Chain], flags: &[&str]) -> Self {
         let (dir, peer) = (TempDir::new().unwrap(), free_url());
         let own = Chain::new(0, "server<server san=ip:127.0.0.1");
         let trusted = chains.iter().flat_map(|chain| &chain.trusted);
@@ -56,12 +56,10 @@ impl Server {
         command.args(["--client-cert-auth", "--enable-grpc-gateway=false"]);
         command.args(["--initial-cluster", &format!("default={peer}")]).args(flags);
         let mut etcd = Etcd::spawn_with_scheme("https", command, &dir.path().join("data"), &peer);
-        let clock = SystemClock::shared();
-        let deadline = clock.now() + TIMEOUT;
-        while TcpStream::connect(etcd.addr).is_err() {
-            assert!(etcd.ended().is_none() && clock.now() < deadline, "{program:?} does not start");
-            clock.sleep(Duration::from_millis(10)).await;
-        }
+        until("the server listens", || {
+            assert!(etcd.ended().is_none(), "{program:?} does not start");
+            TcpStream::connect(etcd.addr)
+        });
         Self { etcd, dir }
     }
 
@@ -105,15 +103,15 @@ fn go_version(etcd: &Path) -> u32 {
 }
 
 /// The verdicts of quorate-etcd and of etcd on each description.
-async fn verdicts(etcd: &Path, descriptions: &[String], flags: &[&str]) -> Vec<(bool, bool)> {
+fn verdicts(etcd: &Path, descriptions: &[String], flags: &[&str]) -> Vec<(bool, bool)> {
     let chains: Vec<_> = descriptions.iter().zip(1..).map(|(it, at)| Chain::new(at, it)).collect();
-    let ours = Server::start(OWN.as_ref(), &chains, flags).await;
-    let theirs = Server::start(etcd, &chains, flags).await;
+    let ours = Server::start(OWN.as_ref(), &chains, flags);
+    let theirs = Server::start(etcd, &chains, flags);
     chains.iter().map(|chain| (ours.admits(chain), theirs.admits(chain))).collect()
 }
 
-#[tokio::test]
-async fn chains_get_the_verdicts_of_upstream_etcd() {
+#[test]
+fn chains_get_the_verdicts_of_upstream_etcd() {
     let Some(etcd) = installed("etcd") else { return };
     let go = go_version(&etcd);
     let seed = std::env::var("SEED").map_or(1, |text| text.parse().unwrap());
@@ -124,7 +122,7 @@ async fn chains_get_the_verdicts_of_upstream_etcd() {
     // Older versions of Go apply name constraints to other certificates of a chain than recent ones.
     let is_named_ca = |part: &str| part.contains(" ca ") && part.contains("san=");
     all.retain(|chain| go >= 24 || !chain.split(';').any(is_named_ca));
-    let verdicts = verdicts(&etcd, &all, &[]).await;
+    let verdicts = verdicts(&etcd, &all, &[]);
     let differing = all.iter().zip(&verdicts).filter(|(_, (ours, theirs))| ours != theirs);
     let differing: Vec<_> = differing.map(|(chain, (ours, _))| (chain.as_str(), *ours)).collect();
     assert_eq!(differing, DIFFERENCES.map(|chain| (chain, false)), "seed {seed}, Go 1.{go}");
@@ -133,13 +131,13 @@ async fn chains_get_the_verdicts_of_upstream_etcd() {
     assert!((all.len() / 5..all.len() * 4 / 5).contains(&admitted), "{admitted}");
 }
 
-#[tokio::test]
-async fn host_names_get_the_verdicts_of_upstream_etcd() {
+#[test]
+fn host_names_get_the_verdicts_of_upstream_etcd() {
     let Some(etcd) = installed("etcd") else { return };
     for (host, cases) in HOSTS {
         let describe = |names| format!("leaf<root san={names}; root<root ca trusted");
         let all: Vec<String> = cases.iter().map(|(names, _)| describe(names)).collect();
-        let verdicts = verdicts(&etcd, &all, &["--client-cert-allowed-hostname", host]).await;
+        let verdicts = verdicts(&etcd, &all, &["--client-cert-allowed-hostname", host]);
         for ((names, is_valid), both) in cases.iter().zip(verdicts) {
             assert_eq!(both, (*is_valid, *is_valid), "{host} {names}");
         }
@@ -147,10 +145,10 @@ async fn host_names_get_the_verdicts_of_upstream_etcd() {
 }
 
 /// A resumed session would outlast the certificate.
-#[tokio::test]
-async fn a_client_shows_its_certificate_on_every_connection() {
+#[test]
+fn a_client_shows_its_certificate_on_every_connection() {
     let chains = [Chain::new(1, "leaf<root; root<root ca trusted")];
-    let server = Server::start(OWN.as_ref(), &chains, &["--client-crl-file="]).await;
+    let server = Server::start(OWN.as_ref(), &chains, &["--client-crl-file="]);
     let client = client(&chains[0]);
     for _ in 0..2 {
         assert_eq!(ask(&server.etcd, Arc::clone(&client)), Some(HandshakeKind::Full));

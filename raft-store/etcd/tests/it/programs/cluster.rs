@@ -1,10 +1,10 @@
 //! Three server processes, as an operator sees them when the leader is lost, a member is removed,
 //! or a disk is emptied or damaged.
 
-use super::etcd::start;
+use super::etcd::{everything_in, start};
 use quorate_seams::{Random, SeededRandom};
 use quorate_test_support::etcd::{Etcd, free_url};
-use quorate_test_support::eventually;
+use quorate_test_support::until;
 use serde_json::{Value, json};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -39,10 +39,10 @@ impl Cluster {
         start(&dir, &self.peers[at], flags.as_flattened())
     }
 
-    async fn start_all(&self) -> [Etcd; 3] {
+    fn start_all(&self) -> [Etcd; 3] {
         let servers = [0, 1, 2].map(|at| self.start(at));
         for server in &servers {
-            eventually("the server is healthy", async || is_healthy(server)).await;
+            until("the server is healthy", || is_healthy(server));
         }
         servers
     }
@@ -52,8 +52,8 @@ impl Cluster {
     }
 
     /// Waits until a server's log contains a text after this many bytes.
-    async fn tells(&self, at: usize, from: usize, text: &str) {
-        eventually(text, async || self.log(at)[from..].contains(text)).await;
+    fn tells(&self, at: usize, from: usize, text: &str) {
+        until(text, || self.log(at)[from..].contains(text));
     }
 }
 
@@ -75,76 +75,70 @@ fn status(server: &Etcd) -> Option<(String, String)> {
 }
 
 /// The index of the server that leads.
-async fn leader(servers: &[Etcd]) -> usize {
+fn leader(servers: &[Etcd]) -> usize {
     let leads = |server: &Etcd| status(server).is_some_and(|(own, leader)| own == leader);
-    eventually("one of them leads", async || servers.iter().position(leads)).await
+    until("one of them leads", || servers.iter().position(leads))
 }
 
-#[tokio::test]
-async fn a_lost_leader_is_in_the_logs_and_a_removed_member_ends() {
+#[test]
+fn a_lost_leader_is_in_the_logs_and_a_removed_member_ends() {
     let three = Cluster::new();
-    let mut servers = three.start_all().await;
-    let leader = leader(&servers).await;
+    let mut servers = three.start_all();
+    let leader = leader(&servers);
     let [stays, goes] = [1, 2].map(|after| (leader + after) % 3);
     let before = three.log(stays).len();
     servers[leader].kill();
-    three.tells(stays, before, "leader").await;
+    three.tells(stays, before, "leader");
     servers[leader] = three.start(leader);
 
-    let (id, _) = eventually("the member says who it is", async || status(&servers[goes])).await;
-    eventually("it is removed", async || {
+    let (id, _) = until("the member says who it is", || status(&servers[goes]));
+    until("it is removed", || {
         let answer = ask(&servers[stays], "/v3/cluster/member/remove", &json!({ "ID": id }))?;
         let gone = answer["message"].as_str().is_some_and(|text| text.contains("not found"));
         (gone || answer.get("members").is_some()).then_some(())
-    })
-    .await;
-    three.tells(stays, before, "removed member").await;
-    let ended = eventually("its process ends", async || servers[goes].ended()).await;
+    });
+    three.tells(stays, before, "removed member");
+    let ended = until("its process ends", || servers[goes].ended());
     assert!(ended.success(), "another start would not help: {ended}");
     assert!(three.log(goes).contains("permanently removed from the cluster"));
 }
 
-#[tokio::test]
-async fn alarms_and_unreachable_members_are_logged() {
+#[test]
+fn alarms_and_unreachable_members_are_logged() {
     let three = Cluster::new();
-    let mut servers = three.start_all().await;
-    let leader = leader(&servers).await;
+    let mut servers = three.start_all();
+    let leader = leader(&servers);
     let [first, second] = [1, 2].map(|after| (leader + after) % 3);
     let before = three.log(leader).len();
     for (action, told) in [("ACTIVATE", "alarm NOSPACE raised"), ("DEACTIVATE", "disarmed")] {
         let alarm = json!({ "action": action, "memberID": "7", "alarm": "NOSPACE" });
-        eventually(action, async || ask(&servers[leader], "/v3/maintenance/alarm", &alarm)).await;
-        three.tells(leader, before, told).await;
+        until(action, || ask(&servers[leader], "/v3/maintenance/alarm", &alarm));
+        three.tells(leader, before, told);
     }
     servers[first].kill();
-    three.tells(leader, before, "became inactive").await;
+    three.tells(leader, before, "became inactive");
     servers[second].kill();
-    three.tells(leader, before, "lost the quorum").await;
+    three.tells(leader, before, "lost the quorum");
     servers[second] = three.start(second);
     // The member that returns may also win an election before it hears from the leader.
-    let (leader, follower) =
-        eventually("the quorum is back, or another member leads", async || {
-            let told = three.log(leader).split_off(before);
-            if told.contains("became active") && told.contains("the quorum is back") {
-                return Some((leader, second));
-            }
-            let (own, leads) = status(&servers[second])?;
-            (own == leads).then_some((second, leader))
-        })
-        .await;
-    eventually("the follower is healthy", async || is_healthy(&servers[follower])).await;
+    let (leader, follower) = until("the quorum is back, or another member leads", || {
+        let told = three.log(leader).split_off(before);
+        if told.contains("became active") && told.contains("the quorum is back") {
+            return Some((leader, second));
+        }
+        let (own, leads) = status(&servers[second])?;
+        (own == leads).then_some((second, leader))
+    });
+    until("the follower is healthy", || is_healthy(&servers[follower]));
     let before = three.log(follower).len();
     servers[leader].kill();
-    three.tells(follower, before, "lost leader").await;
+    three.tells(follower, before, "lost leader");
 }
 
 /// Flips a bit in each large table file below a directory.
 fn flip(dir: &Path) {
-    for entry in std::fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            flip(&path);
-        } else if path.extension().is_some_and(|extension| extension == "sst")
+    for path in everything_in(dir) {
+        if path.extension().is_some_and(|extension| extension == "sst")
             && let Some(byte) = std::fs::read(&path).unwrap().get(100_000)
         {
             let file = std::fs::File::options().write(true).open(path).unwrap();
@@ -153,10 +147,10 @@ fn flip(dir: &Path) {
     }
 }
 
-#[tokio::test]
-async fn a_corrupt_member_exits_is_reported_by_name_and_restarts() {
+#[test]
+fn a_corrupt_member_exits_is_reported_by_name_and_restarts() {
     let three = Cluster::new();
-    let [_first, _second, mut third] = three.start_all().await;
+    let [_first, _second, mut third] = three.start_all();
     let random = SeededRandom::new(1);
     let value: String = (0..25_000).map(|_| format!("{:016x}", random.next_u64())).collect();
     let key = json!({ "key": "a2V5" });
@@ -164,37 +158,32 @@ async fn a_corrupt_member_exits_is_reported_by_name_and_restarts() {
         ("/v3/kv/put", json!({ "key": "a2V5", "value": value })),
         ("/v3/maintenance/defragment", json!({})),
     ] {
-        eventually(path, async || {
-            ask(&third, path, &body).filter(|it| it.get("message").is_none())
-        })
-        .await;
+        until(path, || ask(&third, path, &body).filter(|it| it.get("message").is_none()));
     }
     flip(&three.dir(2));
     ask(&third, "/v3/kv/range", &key);
-    assert!(!eventually("its process ends", async || third.ended()).await.success());
+    assert!(!until("its process ends", || third.ended()).success());
     let log = three.log(2);
     let last = log.lines().find(|line| line.contains("m2 exits: member ")).expect(&log);
     assert!(last.contains("no longer takes part") && last.contains(".sst"), "{log}");
 
     let others = || three.log(0) + &three.log(1);
-    eventually("it is missed", async || others().contains("(m2) have failed for")).await;
+    until("it is missed", || others().contains("(m2) have failed for"));
     assert!(!others().contains("openraft"), "{}", others());
 
     let third = three.start(2);
-    let found =
-        eventually("it serves", async || ask(&third, "/v3/kv/range", &key)?.get("kvs").cloned())
-            .await;
+    let found = until("it serves", || ask(&third, "/v3/kv/range", &key)?.get("kvs").cloned());
     assert!(found[0]["value"] == value);
 }
 
-#[tokio::test]
-async fn a_member_that_lost_its_data_exits_and_names_the_remedy() {
+#[test]
+fn a_member_that_lost_its_data_exits_and_names_the_remedy() {
     let three = Cluster::new();
-    let [_first, _second, third] = three.start_all().await;
+    let [_first, _second, third] = three.start_all();
     drop(third);
     std::fs::remove_dir_all(three.dir(2)).unwrap();
     let mut emptied = three.start(2);
-    let ended = eventually("its process ends", async || emptied.ended()).await;
+    let ended = until("its process ends", || emptied.ended());
     assert!(!ended.success());
     assert!(three.log(2).contains("remove the member and add a new one"), "{}", three.log(2));
 }

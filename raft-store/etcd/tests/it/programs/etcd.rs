@@ -29,7 +29,7 @@ fn listen(root: &Path) -> UnixDatagram {
     socket
 }
 
-fn everything_in(dir: &Path) -> Vec<PathBuf> {
+pub(crate) fn everything_in(dir: &Path) -> Vec<PathBuf> {
     let mut found = vec![dir.to_owned()];
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();

@@ -1,6 +1,6 @@
 //! quorate-etcdutl: its output, the directories that it creates, and what it refuses.
 
-use quorate_bolt::{Layout, Writer};
+use crate::snapshot::crafted;
 use quorate_etcd::InitialCluster;
 use quorate_member::{Member, MemberOptions};
 use quorate_seams::Seams;
@@ -11,18 +11,10 @@ use std::time::Duration;
 
 /// An etcd database with one put of `k` at revision 2.
 fn file(root: &Path) -> PathBuf {
-    fn fill<W: std::io::Write>(mut writer: Writer<W>) -> Layout {
-        let key = b"\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0";
-        writer.bucket(b"key").unwrap();
-        writer.pair(key, b"\x0a\x01k\x10\x02\x18\x02\x20\x01\x2a\x01v").unwrap();
-        writer.bucket(b"meta").unwrap();
-        writer.pair(b"consistent_index", &[0, 0, 0, 0, 0, 0, 0, 4]).unwrap();
-        writer.finish().unwrap()
-    }
-    let layout = fill(Writer::measuring(4096));
-    let path = root.join("db");
-    fill(Writer::new(std::fs::File::create(&path).unwrap(), layout).unwrap());
-    path
+    let key = b"\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0";
+    let value = b"\x0a\x01k\x10\x02\x18\x02\x20\x01\x2a\x01v";
+    let index = [0, 0, 0, 0, 0, 0, 0, 4];
+    crafted(root, &[("key", key, value), ("meta", b"consistent_index", &index)])
 }
 
 fn run(arguments: &[&str]) -> Output {

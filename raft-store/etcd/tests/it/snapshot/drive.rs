@@ -1,7 +1,8 @@
 //! Random requests: few keys, so that they interact; values that need several pages; leases,
 //! deletions and compactions.
 
-use super::client::Client;
+use crate::auth::client::Client;
+use crate::support::txn;
 use bytes::Bytes;
 use quorate_etcd::proto::etcdserverpb as pb;
 
@@ -63,37 +64,37 @@ impl Rng {
                     }),
                     _ => Request::RequestPut(put),
                 };
-                ops.push(pb::RequestOp { request: Some(request) });
+                ops.push(request);
             }
         }
-        pb::TxnRequest { success: ops, ..Default::default() }
+        txn(ops)
     }
 }
 
 /// Sends requests, some of which are refused; returns the status code of every response.
-pub(crate) async fn drive(client: &mut Client, seed: u64, requests: usize) -> Vec<tonic::Code> {
+pub(crate) async fn drive(client: &Client, seed: u64, requests: usize) -> Vec<tonic::Code> {
     let mut rng = Rng::new(seed);
     let mut codes = Vec::new();
     let mut revision = 1;
     for _ in 0..requests {
         let answer = match rng.roll(20) {
-            0..=8 => client.kv.put(rng.put()).await.map(|put| put.into_inner().header),
+            0..=8 => client.kv().put(rng.put()).await.map(|put| put.into_inner().header),
             9..=12 => {
-                client.kv.delete_range(rng.delete()).await.map(|gone| gone.into_inner().header)
+                client.kv().delete_range(rng.delete()).await.map(|gone| gone.into_inner().header)
             }
-            13..=15 => client.kv.txn(rng.txn()).await.map(|txn| txn.into_inner().header),
+            13..=15 => client.kv().txn(rng.txn()).await.map(|txn| txn.into_inner().header),
             16 => {
                 let request = pb::LeaseRevokeRequest { id: rng.lease() };
-                client.lease.lease_revoke(request).await.map(|lease| lease.into_inner().header)
+                client.lease().lease_revoke(request).await.map(|lease| lease.into_inner().header)
             }
             17 | 18 => {
                 let request = pb::LeaseGrantRequest { id: rng.lease(), ttl: 5000 };
-                client.lease.lease_grant(request).await.map(|lease| lease.into_inner().header)
+                client.lease().lease_grant(request).await.map(|lease| lease.into_inner().header)
             }
             _ => {
                 let back = i64::try_from(rng.roll(8)).unwrap();
                 let request = pb::CompactionRequest { revision: revision - back, physical: true };
-                client.kv.compact(request).await.map(|compaction| compaction.into_inner().header)
+                client.kv().compact(request).await.map(|compaction| compaction.into_inner().header)
             }
         };
         if let Ok(Some(header)) = &answer {

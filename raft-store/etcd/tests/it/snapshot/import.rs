@@ -1,21 +1,14 @@
 //! Import: a quorate-etcd created from a real etcd's snapshot or data directory is
 //! indistinguishable from the original.
 
-use super::client::{Client, assert_equal};
+use super::client::{assert_equal, assert_stay_equal};
 use super::drive::drive;
-use super::imported;
 use super::upstream::Upstream;
+use super::{imported, reason};
+use crate::auth::client::Client;
 use crate::support::TestServer;
 use quorate_etcd::snapshot::{Error, SnapshotFile};
 use quorate_types::Revision;
-
-/// The cause inside a member's error.
-fn reason(error: quorate_member::Error) -> Error {
-    match error {
-        quorate_member::Error::Load { source, .. } => *source.downcast::<Error>().unwrap(),
-        other => panic!("{other}"),
-    }
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_imported_snapshot_equals_its_etcd() {
@@ -23,21 +16,17 @@ async fn an_imported_snapshot_equals_its_etcd() {
     for seed in [3, 4] {
         let root = tempfile::tempdir().unwrap();
         let etcd = upstream.start(&root.path().join("theirs"), &[]).await;
-        let mut real = Client::connect(etcd.addr).await;
-        drive(&mut real, seed, 150).await;
+        let real = Client::connect(etcd.addr).await;
+        drive(&real, seed, 150).await;
         let file = root.path().join("snapshot");
-        upstream.save(etcd.addr, &file);
+        upstream.save(None, etcd.addr, &file);
 
         let dir = root.path().join("ours");
         let told = imported(SnapshotFile::open(&file).unwrap(), &dir).await.unwrap();
         assert!(told.loaded.revision > Revision(1) && told.loaded.changes > 0);
         let ours = TestServer::start_in(&dir).await;
-        let mut client = Client::connect(ours.addr).await;
-        assert_equal(&mut real, &mut client).await;
-
-        let answers = drive(&mut real, seed + 100, 60).await;
-        assert_eq!(answers, drive(&mut client, seed + 100, 60).await);
-        assert_equal(&mut real, &mut client).await;
+        let client = Client::connect(ours.addr).await;
+        assert_stay_equal(&real, &client, seed + 100).await;
         ours.stop().await;
     }
 }
@@ -48,7 +37,7 @@ async fn an_imported_data_directory_equals_its_etcd() {
     let root = tempfile::tempdir().unwrap();
     let theirs = root.path().join("theirs");
     let mut etcd = upstream.start(&theirs, &[]).await;
-    drive(&mut Client::connect(etcd.addr).await, 5, 100).await;
+    drive(&Client::connect(etcd.addr).await, 5, 100).await;
     let error = SnapshotFile::open_data_dir(&theirs).unwrap_err();
     assert!(matches!(error, Error::InUse { .. }), "{error}");
     etcd.terminate();
@@ -57,8 +46,7 @@ async fn an_imported_data_directory_equals_its_etcd() {
     imported(SnapshotFile::open_data_dir(&theirs).unwrap(), &dir).await.unwrap();
     let ours = TestServer::start_in(&dir).await;
     let etcd = upstream.start(&theirs, &[]).await;
-    assert_equal(&mut Client::connect(etcd.addr).await, &mut Client::connect(ours.addr).await)
-        .await;
+    assert_equal(&Client::connect(etcd.addr).await, &Client::connect(ours.addr).await).await;
     ours.stop().await;
 }
 
@@ -70,7 +58,7 @@ async fn a_data_directory_whose_database_lags_is_refused() {
     // The database is committed only once an hour.
     let lazily = ["--backend-batch-interval", "1h", "--backend-batch-limit", "1000000"];
     let mut etcd = upstream.start(&theirs, &lazily).await;
-    drive(&mut Client::connect(etcd.addr).await, 6, 50).await;
+    drive(&Client::connect(etcd.addr).await, 6, 50).await;
     etcd.kill();
     let database = SnapshotFile::open_data_dir(&theirs).unwrap();
     let error = imported(database, &root.path().join("ours")).await.unwrap_err();

@@ -1,40 +1,17 @@
 //! Invalid files: the error names the problem, and nothing is created from them.
 
-use super::client::Client;
 use super::drive::drive;
-use super::imported;
 use super::streaming::save;
+use super::{crafted, imported, reason};
+use crate::auth::client::Client;
 use crate::support::TestServer;
-use quorate_bolt::Writer;
 use quorate_etcd::snapshot::{Error, SnapshotFile};
-use std::path::{Path, PathBuf};
-
-fn refusal(error: quorate_member::Error) -> String {
-    match error {
-        quorate_member::Error::Load { source, .. } => source.to_string(),
-        other => panic!("{other}"),
-    }
-}
-
-/// A file with one bucket and one pair.
-fn crafted(root: &Path, bucket: &str, key: &[u8], value: &[u8]) -> PathBuf {
-    let mut measuring = Writer::measuring(4096);
-    measuring.bucket(bucket.as_bytes()).unwrap();
-    measuring.pair(key, value).unwrap();
-    let layout = measuring.finish().unwrap();
-    let path = root.join("crafted");
-    let mut writer = Writer::new(std::fs::File::create(&path).unwrap(), layout).unwrap();
-    writer.bucket(bucket.as_bytes()).unwrap();
-    writer.pair(key, value).unwrap();
-    writer.finish().unwrap();
-    path
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damaged_snapshots_are_refused() {
     let root = tempfile::tempdir().unwrap();
     let ours = TestServer::start_in(&root.path().join("ours")).await;
-    drive(&mut Client::connect(ours.addr).await, 7, 60).await;
+    drive(&Client::connect(ours.addr).await, 7, 60).await;
     let whole = save(&ours).await;
     ours.stop().await;
     let path = root.path().join("snapshot");
@@ -68,17 +45,17 @@ async fn invalid_database_contents_are_named() {
     ];
     for (bucket, key, value, expected) in cases {
         let root = tempfile::tempdir().unwrap();
-        let path = crafted(root.path(), bucket, key, value);
+        let path = crafted(root.path(), &[(bucket, key, value)]);
         let file = SnapshotFile::open_unchecked(path).unwrap();
-        let error = refusal(imported(file, &root.path().join("ours")).await.unwrap_err());
-        assert!(error.contains(expected), "{bucket} {key:?}: {error}");
+        let error = reason(imported(file, &root.path().join("ours")).await.unwrap_err());
+        assert!(error.to_string().contains(expected), "{bucket} {key:?}: {error}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_non_empty_directory_is_left_alone() {
     let root = tempfile::tempdir().unwrap();
-    let path = crafted(root.path(), "meta", b"other", b"");
+    let path = crafted(root.path(), &[("meta", b"other", b"")]);
     let dir = root.path().join("ours");
     std::fs::create_dir(&dir).unwrap();
     std::fs::write(dir.join("other"), "").unwrap();

@@ -1,18 +1,16 @@
 //! The snapshot stream itself, from quorate-etcd to quorate-etcd.
 
-use super::client::{Client, assert_equal};
+use super::client::assert_stay_equal;
 use super::drive::drive;
 use super::imported;
+use crate::auth::client::Client;
 use crate::support::{TestServer, put};
-use quorate_etcd::proto::etcdserverpb as pb;
 use quorate_etcd::snapshot::SnapshotFile;
 use quorate_store::Store;
 
 /// Receives a snapshot, and checks that the remaining bytes count down to zero.
 pub(crate) async fn save(ours: &TestServer) -> Vec<u8> {
-    let mut client = Client::connect(ours.addr).await;
-    let mut stream =
-        client.maintenance.snapshot(pb::SnapshotRequest {}).await.unwrap().into_inner();
+    let mut stream = Client::connect(ours.addr).await.snapshot().await;
     let mut file = Vec::new();
     let mut whole = None;
     while let Some(piece) = stream.message().await.unwrap() {
@@ -34,18 +32,15 @@ async fn an_exported_snapshot_imports_unchanged() {
     for seed in [8, 9] {
         let dir = root.path().join(format!("{seed}"));
         let ours = TestServer::start_in(&dir.join("first")).await;
-        let mut client = Client::connect(ours.addr).await;
-        drive(&mut client, seed, 150).await;
+        let client = Client::connect(ours.addr).await;
+        drive(&client, seed, 150).await;
         let file = dir.join("snapshot");
         std::fs::write(&file, save(&ours).await).unwrap();
         let copied = dir.join("second");
         imported(SnapshotFile::open(&file).unwrap(), &copied).await.unwrap();
         let copy = TestServer::start_in(&copied).await;
-        let mut other = Client::connect(copy.addr).await;
-        assert_equal(&mut client, &mut other).await;
-        let answers = drive(&mut client, seed + 100, 60).await;
-        assert_eq!(answers, drive(&mut other, seed + 100, 60).await);
-        assert_equal(&mut client, &mut other).await;
+        let other = Client::connect(copy.addr).await;
+        assert_stay_equal(&client, &other, seed + 100).await;
         ours.stop().await;
         copy.stop().await;
     }
@@ -55,22 +50,16 @@ async fn an_exported_snapshot_imports_unchanged() {
 async fn a_stalled_reader_blocks_nothing_and_sees_one_revision() {
     let root = tempfile::tempdir().unwrap();
     let ours = TestServer::start_in(&root.path().join("ours")).await;
-    let mut client = Client::connect(ours.addr).await;
+    let client = Client::connect(ours.addr).await;
     let put = |key: String| put(&key, vec![b'v'; 64 * 1024]);
     // More data than the flow-control windows of a connection hold.
     for number in 0..500 {
-        client.kv.put(put(format!("before/{number}"))).await.unwrap();
+        client.kv().put(put(format!("before/{number}"))).await.unwrap();
     }
-    let still = Client::connect(ours.addr)
-        .await
-        .maintenance
-        .snapshot(pb::SnapshotRequest {})
-        .await
-        .unwrap();
-    let mut still = still.into_inner();
+    let mut still = Client::connect(ours.addr).await.snapshot().await;
     let mut file = still.message().await.unwrap().unwrap().blob.to_vec();
     for number in 0..50 {
-        client.kv.put(put(format!("after/{number}"))).await.unwrap();
+        client.kv().put(put(format!("after/{number}"))).await.unwrap();
     }
     while let Some(piece) = still.message().await.unwrap() {
         file.extend_from_slice(&piece.blob);
@@ -81,13 +70,7 @@ async fn a_stalled_reader_blocks_nothing_and_sees_one_revision() {
     assert_eq!(status.revision.0, 501, "what came later is not in it");
 
     // A client that disconnects in the middle releases everything: the directory can be used again.
-    let gone = Client::connect(ours.addr)
-        .await
-        .maintenance
-        .snapshot(pb::SnapshotRequest {})
-        .await
-        .unwrap();
-    let mut gone = gone.into_inner();
+    let mut gone = Client::connect(ours.addr).await.snapshot().await;
     gone.message().await.unwrap().unwrap();
     drop(gone);
     ours.stop().await;
@@ -98,23 +81,20 @@ async fn a_stalled_reader_blocks_nothing_and_sees_one_revision() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_stalled_readers_block_nothing() {
-    let root = tempfile::tempdir().unwrap();
-    let ours = TestServer::start_in(&root.path().join("ours")).await;
-    let mut client = Client::connect(ours.addr).await;
+    let ours = TestServer::start().await;
+    let client = Client::connect(ours.addr).await;
     let put = put("k", vec![b'v'; 1024 * 1024]);
     for _ in 0..8 {
-        client.kv.put(put.clone()).await.unwrap();
+        client.kv().put(put.clone()).await.unwrap();
     }
     // More snapshots than there are blocking threads.
     let mut standing = Vec::new();
     for _ in 0..600 {
-        let asked = client.maintenance.snapshot(pb::SnapshotRequest {});
-        standing.push(asked.await.unwrap());
+        standing.push(client.snapshot().await);
     }
     // On another connection, because the windows of this one are full.
-    let mut other = Client::connect(ours.addr).await;
-    let hash = other.maintenance.hash_kv(pb::HashKvRequest { revision: 0 }).await.unwrap();
-    assert_eq!(hash.into_inner().header.unwrap().revision, 9);
+    let (.., revision) = Client::connect(ours.addr).await.hash(0).await;
+    assert_eq!(revision, 9);
     drop(standing);
     assert!(!save(&ours).await.is_empty(), "those that are gone make room");
     ours.stop().await;

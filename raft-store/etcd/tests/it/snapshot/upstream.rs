@@ -1,6 +1,6 @@
 //! Real etcd servers and their tools.
 
-use super::client::Client;
+use crate::auth::client::Client;
 use quorate_test_support::etcd::{Etcd, Etcdctl};
 use quorate_test_support::installed;
 use std::net::SocketAddr;
@@ -29,36 +29,29 @@ impl Upstream {
         command
     }
 
-    /// `snapshot save`.
-    pub(crate) fn save(&self, from: SocketAddr, file: &Path) {
-        self.save_as(None, from, file);
-    }
-
-    /// `snapshot save` as a user.
-    pub(crate) fn save_as(&self, login: Option<Login<'_>>, from: SocketAddr, file: &Path) {
+    /// `snapshot save`, perhaps as a user.
+    pub(crate) fn save(&self, login: Option<Login<'_>>, from: SocketAddr, file: &Path) {
         let mut save = self.etcdctl.command(from);
         if let Some((name, password)) = login {
             save.arg(format!("--user={name}:{password}"));
         }
-        save.args(["snapshot", "save"]).arg(file);
-        succeeded(save.output().unwrap());
+        succeeded(save.args(["snapshot", "save"]).arg(file));
     }
 
     /// `snapshot status`: hash, revision, keys, bytes.
     pub(crate) fn status(&self, file: &Path) -> [u64; 4] {
-        let mut status = self.tool();
-        status.args(["snapshot", "status"]).arg(file).args(["-w", "json"]);
-        let output = succeeded(status.output().unwrap());
+        let output =
+            succeeded(self.tool().args(["snapshot", "status"]).arg(file).args(["-w", "json"]));
         let json: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
         let field = |name: &str| json[name].as_u64().unwrap_or_else(|| panic!("{name}: {json}"));
         [field("hash"), field("revision"), field("totalKey"), field("totalSize")]
     }
 
-    /// `snapshot restore`.
-    pub(crate) fn restore(&self, file: &Path, dir: &Path) {
-        let mut restore = self.tool();
-        restore.args(["snapshot", "restore"]).arg(file).arg("--data-dir").arg(dir);
-        succeeded(restore.output().unwrap());
+    /// `snapshot restore` into a directory beside the file; starts a server there.
+    pub(crate) async fn restore(&self, file: &Path) -> Etcd {
+        let (mut restore, dir) = (self.tool(), file.with_file_name("theirs"));
+        succeeded(restore.args(["snapshot", "restore"]).arg(file).arg("--data-dir").arg(&dir));
+        self.start(&dir, &[]).await
     }
 
     /// Starts a server on a new or existing data directory, and waits until it responds.
@@ -69,7 +62,8 @@ impl Upstream {
     }
 }
 
-fn succeeded(output: Output) -> Output {
+fn succeeded(command: &mut Command) -> Output {
+    let output = command.output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let told = (text(&output.stdout), text(&output.stderr));
     assert!(output.status.success(), "{}\n{}", told.0, told.1);

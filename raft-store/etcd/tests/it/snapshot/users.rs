@@ -42,10 +42,8 @@ async fn users_and_roles_move_into_a_real_etcd() {
     create_users(ours.addr).await;
     assert_known(ours.addr).await;
     let file = root.path().join("snapshot");
-    upstream.save_as(Some(ROOT), ours.addr, &file);
-    let dir = root.path().join("theirs");
-    upstream.restore(&file, &dir);
-    let etcd = upstream.start(&dir, &[]).await;
+    upstream.save(Some(ROOT), ours.addr, &file);
+    let etcd = upstream.restore(&file).await;
     assert_known(etcd.addr).await;
     ours.stop().await;
 }
@@ -58,7 +56,7 @@ async fn users_and_roles_move_in_from_a_real_etcd() {
     create_users(etcd.addr).await;
     assert_known(etcd.addr).await;
     let file = root.path().join("snapshot");
-    upstream.save_as(Some(ROOT), etcd.addr, &file);
+    upstream.save(Some(ROOT), etcd.addr, &file);
     let dir = root.path().join("ours");
     let told = imported(SnapshotFile::open(&file).unwrap(), &dir).await.unwrap();
     assert_eq!((told.users, told.roles), (2, 2));
