@@ -4,7 +4,6 @@ use crate::servers::{Quorate, handle, upstream_etcd};
 use crate::suite;
 use quorate_macros::async_impl;
 use quorate_store::conformance::{ClockControl, Fixture, StoreFactory, Suite};
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// The server that each case starts.
@@ -31,23 +30,18 @@ struct Remote {
     campaign: bool,
 }
 
-impl Remote {
-    async fn fixture(&self, addr: SocketAddr) -> Fixture {
-        Fixture::new(Arc::new(handle(addr, self.campaign).await), ClockControl::Real)
-    }
-}
-
 #[async_impl]
 impl StoreFactory for Remote {
     async fn fresh(&self) -> Fixture {
+        let fixture = |store| Fixture::new(Arc::new(store), ClockControl::Real);
         match self.server {
             Server::Quorate => {
                 let own = Quorate::start().await;
-                self.fixture(own.addr).await.keeping(own)
+                fixture(handle(own.addr, self.campaign).await).keeping(own)
             }
             Server::Upstream => {
                 let etcd = upstream_etcd().await.expect("a stock etcd");
-                self.fixture(etcd.addr).await.keeping(etcd)
+                fixture(handle(etcd.addr, self.campaign).await).keeping(etcd)
             }
         }
     }

@@ -99,12 +99,9 @@ async fn watches(mut client: Client) -> Outcome {
     let mut events = Vec::new();
     while events.len() < 3 {
         let message = stream.message().await?.unwrap();
-        events.extend(
-            message
-                .events()
-                .iter()
-                .map(|event| (event.event_type(), event.prev_kv().map(|kv| kv.value().to_vec()))),
-        );
+        for event in message.events() {
+            events.push((event.event_type(), event.prev_kv().map(|kv| kv.value().to_vec())));
+        }
     }
     let want = [
         (EventType::Put, None),

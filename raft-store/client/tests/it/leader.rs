@@ -6,6 +6,7 @@ use quorate_client::etcd_client::Client;
 use quorate_client::{EtcdStore, Options};
 use quorate_seams::{Clock, Monotonic, SharedClock, SystemClock, WallTime};
 use quorate_store::{Certainty, Error, RangeRequest, Store, Txn};
+use quorate_test_support::{eventually, soon};
 use quorate_types::Term;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,9 +15,7 @@ use std::time::Duration;
 /// Waits until a handle leads; returns its term.
 async fn leads(store: &EtcdStore) -> Term {
     let mut followed = store.status_watch();
-    let waiting = followed.wait_for(|status| status.leading().is_some());
-    let status = tokio::time::timeout(Duration::from_secs(30), waiting).await;
-    status.expect("it leads in time").unwrap().leading().unwrap()
+    soon(followed.wait_for(|status| status.leading().is_some())).await.unwrap().leading().unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -45,13 +44,11 @@ async fn an_observer_sees_the_leader_and_never_campaigns() {
     let leader = handle(own.addr, true).await;
     let term = leads(&leader).await;
     let mut followed = looks.status_watch();
-    let waiting = followed.wait_for(|status| status.leader.is_some());
-    let seen = *tokio::time::timeout(Duration::from_secs(30), waiting).await.unwrap().unwrap();
+    let seen = *soon(followed.wait_for(|status| status.leader.is_some())).await.unwrap();
     assert_eq!((seen.leader, seen.term), (Some(leader.status().member), term));
     assert_eq!(seen.leading(), None);
     leader.close().await.unwrap();
-    let waiting = followed.wait_for(|status| status.leader.is_none());
-    tokio::time::timeout(Duration::from_secs(30), waiting).await.unwrap().unwrap();
+    soon(followed.wait_for(|status| status.leader.is_none())).await.unwrap();
 }
 
 /// A clock that can simulate a sleeping machine.
@@ -105,14 +102,11 @@ async fn a_server_that_cannot_be_reached_is_reported_as_no_effect() {
     let own = Quorate::start().await;
     let store = handle(own.addr, false).await;
     drop(own);
-    let until = tokio::time::Instant::now() + Duration::from_secs(30);
-    loop {
+    eventually("an error without effect", async || {
         let refused = store.txn(Txn::put("k", "v")).await.unwrap_err();
         assert!(matches!(refused, Error::Unavailable { .. } | Error::Timeout), "{refused}");
         // The connection may break during the first request; for later ones there is none.
-        if refused.certainty() == Certainty::DefinitelyNot {
-            return;
-        }
-        assert!(tokio::time::Instant::now() < until, "{refused}");
-    }
+        refused.certainty() == Certainty::DefinitelyNot
+    })
+    .await;
 }

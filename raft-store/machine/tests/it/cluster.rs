@@ -98,13 +98,7 @@ impl Cluster {
 
     pub(crate) async fn leader(&self) -> usize {
         let leader = || self.running.iter().find(|(_, it)| it.member.status().leading().is_some());
-        let mut found = None;
-        eventually("a member leads", async || {
-            found = leader().map(|(at, _)| *at);
-            found.is_some()
-        })
-        .await;
-        found.unwrap()
+        eventually("a member leads", async || leader().map(|(at, _)| *at)).await
     }
 
     /// The number of keys with a prefix.

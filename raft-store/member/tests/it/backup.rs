@@ -1,15 +1,13 @@
 //! Backups taken while the store serves, and new clusters restored from them.
 
-use crate::cluster::{TIMEOUT, free_addresses, options, peers, start, start_ready};
+use crate::cluster::{TIMEOUT, free_addresses, lone, options, peers, promote, start, start_ready};
 use futures::future::join;
 use quorate_auth::AuthChange;
 use quorate_member::{
-    ClusterMember, Error, Member, MemberOptions, MembershipError, Restore, Role, restore,
-    restore_above,
+    ClusterMember, Error, Member, MemberOptions, Restore, Role, restore, restore_above,
 };
 use quorate_seams::Seams;
 use quorate_store::{RangeRequest, Store, Txn};
-use quorate_test_support::eventually;
 use quorate_types::{ClusterId, LeaseId, MemberId, Revision};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,17 +17,18 @@ use std::time::Duration;
 const NEW: ClusterId = ClusterId(99);
 
 /// A store with some history and a lease, and a backup of it.
-async fn backed_up(root: &Path) -> (Member, PathBuf) {
-    let member = start_ready(options(root, 1, &free_addresses(1))).await;
+async fn backed_up() -> (tempfile::TempDir, Member, PathBuf) {
+    let (root, options) = lone();
+    let member = start_ready(options).await;
     for number in 0..200 {
         member.txn(Txn::put(format!("/{:03}", number % 100), format!("{number}"))).await.unwrap();
     }
     member.lease_grant(LeaseId(5), Duration::from_secs(3600)).await.unwrap();
     member.core().change_auth(AuthChange::add_user("root", "hash")).await.unwrap();
-    let file = root.join("backup");
+    let file = root.path().join("backup");
     let bytes = member.backup(file.clone()).await.unwrap();
     assert_eq!(bytes, std::fs::metadata(&file).unwrap().len());
-    (member, file)
+    (root, member, file)
 }
 
 /// Number of unfinished backups left in a directory.
@@ -48,6 +47,11 @@ fn as_member(id: u64, members: &[ClusterMember]) -> Restore {
     Restore { cluster: NEW, id: MemberId(id), members: members.to_vec(), log }
 }
 
+/// Restores a backup as the only member of a cluster.
+async fn restore_alone(backup: &Path, dir: &Path, addresses: &[SocketAddr]) -> Result<(), Error> {
+    restore(backup, dir, as_member(1, &voters(addresses)), Seams::system()).await
+}
+
 fn restored(root: &Path, id: u64, addresses: &[SocketAddr]) -> MemberOptions {
     let mut options = options(root, id, addresses);
     options.cluster = NEW;
@@ -56,8 +60,7 @@ fn restored(root: &Path, id: u64, addresses: &[SocketAddr]) -> MemberOptions {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_becomes_a_cluster_of_three_that_others_can_join() {
-    let old = tempfile::tempdir().unwrap();
-    let (member, file) = backed_up(old.path()).await;
+    let (_old, member, file) = backed_up().await;
     let revision = member.status().revision;
     let hash = member.hash_kv(revision).await.unwrap();
     member.txn(Txn::put("/later", "not in the backup")).await.unwrap();
@@ -88,20 +91,14 @@ async fn a_backup_becomes_a_cluster_of_three_that_others_can_join() {
     let joining = restored(root.path(), 4, &addresses).peers(BTreeMap::new()).join();
     let fourth = start(joining).await;
     running[0].add_learner(MemberId(4), addresses[3].to_string()).await.unwrap();
-    eventually("the fourth has caught up", async || match running[0].promote(MemberId(4)).await {
-        Ok(_) | Err(MembershipError::NotLearner { .. }) => true,
-        Err(MembershipError::NotReady { .. } | MembershipError::InProgress) => false,
-        Err(error) => panic!("{error}"),
-    })
-    .await;
+    promote(&running[0], MemberId(4)).await;
     fourth.wait_ready(TIMEOUT).await.unwrap();
     assert_eq!(fourth.hash_kv(revision).await.unwrap(), hash);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_in_a_directory_is_restored_whole_or_not_at_all() {
-    let root = tempfile::tempdir().unwrap();
-    let (member, _) = backed_up(root.path()).await;
+    let (root, member, _) = backed_up().await;
     let revision = member.status().revision;
     let hash = member.hash_kv(revision).await.unwrap();
     let backup = root.path().join("directory");
@@ -120,11 +117,8 @@ async fn a_backup_in_a_directory_is_restored_whole_or_not_at_all() {
     assert_eq!(partial(root.path()), 0);
 
     let addresses = free_addresses(1);
-    let members = voters(&addresses);
-    let attempt = async |name: &str| {
-        let dir = root.path().join(name);
-        restore(&backup, &dir, as_member(1, &members), Seams::system()).await
-    };
+    let attempt =
+        async |name: &str| restore_alone(&backup, &root.path().join(name), &addresses).await;
     let mut damaged: Vec<PathBuf> = files.clone();
     damaged.push(backup.join("BACKUP"));
     for (number, path) in damaged.iter().enumerate() {
@@ -154,12 +148,11 @@ async fn a_backup_in_a_directory_is_restored_whole_or_not_at_all() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_member_without_its_log_and_state_does_not_start_over() {
-    let root = tempfile::tempdir().unwrap();
-    let (_member, file) = backed_up(root.path()).await;
+    let (root, _member, file) = backed_up().await;
     let addresses = free_addresses(1);
     let options = restored(&root.path().join("new"), 1, &addresses);
     let dir = options.data_dir.clone();
-    restore(file, &dir, as_member(1, &voters(&addresses)), Seams::system()).await.unwrap();
+    restore_alone(&file, &dir, &addresses).await.unwrap();
     for part in ["log", "state"] {
         std::fs::remove_dir_all(dir.join(part)).unwrap();
     }
@@ -169,8 +162,7 @@ async fn a_restored_member_without_its_log_and_state_does_not_start_over() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revision_bump_prevents_reuse_of_revisions_after_a_restore() {
-    let root = tempfile::tempdir().unwrap();
-    let (member, file) = backed_up(root.path()).await;
+    let (root, member, file) = backed_up().await;
     let last = member.status().revision;
     let addresses = free_addresses(1);
     let options = restored(&root.path().join("new"), 1, &addresses);
@@ -192,8 +184,7 @@ async fn a_revision_bump_prevents_reuse_of_revisions_after_a_restore() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_of_one_name_at_once_leave_a_whole_one() {
-    let root = tempfile::tempdir().unwrap();
-    let (member, _) = backed_up(root.path()).await;
+    let (root, member, _) = backed_up().await;
     let (file, directory) = (root.path().join("file"), root.path().join("directory"));
     let files = join(member.backup(&file), member.backup(&file)).await;
     let directories =
@@ -207,27 +198,26 @@ async fn backups_of_one_name_at_once_leave_a_whole_one() {
     }
     assert_eq!(partial(root.path()), 0);
 
-    let members = voters(&free_addresses(1));
+    let addresses = free_addresses(1);
     for (backup, name) in [(file, "from-file"), (directory, "from-directory")] {
         let dir = root.path().join(name);
-        restore(backup, dir, as_member(1, &members), Seams::system()).await.unwrap();
+        restore_alone(&backup, &dir, &addresses).await.unwrap();
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_overwritten_and_nothing_damaged_is_restored() {
-    let root = tempfile::tempdir().unwrap();
-    let (member, file) = backed_up(root.path()).await;
+    let (root, member, file) = backed_up().await;
     let whole = std::fs::read(&file).unwrap();
     let again = member.backup(file.clone()).await.unwrap_err().to_string();
     assert!(again.contains("choose another name"), "{again}");
     assert_eq!(std::fs::read(&file).unwrap(), whole);
 
-    let members = voters(&free_addresses(1));
+    let addresses = free_addresses(1);
     let attempt = async |bytes: &[u8]| {
         let (damaged, dir) = (root.path().join("damaged"), root.path().join("restored"));
         std::fs::write(&damaged, bytes).unwrap();
-        let result = restore(&damaged, &dir, as_member(1, &members), Seams::system()).await;
+        let result = restore_alone(&damaged, &dir, &addresses).await;
         if dir.exists() {
             std::fs::remove_dir_all(&dir).unwrap();
         }
@@ -247,14 +237,10 @@ async fn nothing_is_overwritten_and_nothing_damaged_is_restored() {
     let occupied = root.path().join("occupied");
     std::fs::create_dir(&occupied).unwrap();
     std::fs::write(occupied.join("notes"), "mine").unwrap();
-    let error = restore(&file, occupied, as_member(1, &members), Seams::system()).await;
+    let error = restore_alone(&file, &occupied, &addresses).await;
     assert!(error.unwrap_err().to_string().contains("does not exist yet"));
-    let missing = restore(
-        root.path().join("none"),
-        root.path().join("new"),
-        as_member(1, &members),
-        Seams::system(),
-    );
-    assert!(missing.await.is_err());
+    let missing =
+        restore_alone(&root.path().join("none"), &root.path().join("new"), &addresses).await;
+    assert!(missing.is_err());
     assert!(!root.path().join("new").exists(), "a wrong name makes nothing");
 }

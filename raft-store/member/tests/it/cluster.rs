@@ -1,13 +1,15 @@
 //! Members in this process, for tests.
 
-use quorate_member::{Member, MemberOptions, Timing};
+use quorate_member::{Member, MemberOptions, MembershipError, Timing};
 use quorate_seams::{Seams, SystemClock, unused_loopback};
 use quorate_store::Store;
-use quorate_types::{ClusterId, MemberId};
+use quorate_test_support::eventually;
+use quorate_types::{ClusterId, MemberId, Revision};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
+use tempfile::TempDir;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -44,6 +46,13 @@ pub(crate) fn options(root: &Path, id: u64, addresses: &[SocketAddr]) -> MemberO
         .log(log)
 }
 
+/// Options of the only member of a cluster, and their directory.
+pub(crate) fn lone() -> (TempDir, MemberOptions) {
+    let root = tempfile::tempdir().unwrap();
+    let options = options(root.path(), 1, &free_addresses(1));
+    (root, options)
+}
+
 pub(crate) async fn start(options: MemberOptions) -> Member {
     Member::start(options, Seams::system()).await.unwrap()
 }
@@ -64,32 +73,37 @@ pub(crate) async fn all_ready(members: &[Member]) {
 
 /// Starts a member on each of the addresses, with ids from one.
 pub(crate) async fn start_all(root: &Path, addresses: &[SocketAddr]) -> Vec<Member> {
+    start_each(addresses.len(), |id| options(root, id, addresses)).await
+}
+
+/// Starts `count` members with the options for their ids.
+pub(crate) async fn start_each(
+    count: usize,
+    options: impl Fn(u64) -> MemberOptions,
+) -> Vec<Member> {
     let mut members = Vec::new();
-    for (id, _) in (1..).zip(addresses) {
-        members.push(start(options(root, id, addresses)).await);
+    for id in (1..).take(count) {
+        members.push(start(options(id)).await);
     }
     members
 }
 
-/// A ready cluster with `count` members.
-pub(crate) async fn cluster(root: PathBuf, count: u64) -> Vec<Member> {
-    let members = start_all(&root, &free_addresses(usize::try_from(count).unwrap())).await;
+/// A ready cluster with `count` members, the leader first, and its directory.
+pub(crate) async fn cluster(
+    count: usize,
+    adapt: fn(MemberOptions) -> MemberOptions,
+) -> (TempDir, Vec<Member>) {
+    let (root, addresses) = (tempfile::tempdir().unwrap(), free_addresses(count));
+    let members = start_each(count, |id| adapt(options(root.path(), id, &addresses))).await;
     all_ready(&members).await;
-    members
+    (root, leader_first(members).await)
 }
 
-/// A ready cluster of three, the leader first, in which requests fail early without a quorum.
-pub(crate) async fn impatient(root: &Path) -> Vec<Member> {
-    let addresses = free_addresses(3);
-    let mut members = Vec::new();
-    for id in 1..=3 {
-        let mut options = options(root, id, &addresses);
-        // Longer than an election, even if the machine is busy.
-        options.request_timeout = Some(Duration::from_secs(3));
-        members.push(start(options).await);
-    }
-    all_ready(&members).await;
-    leader_first(members).await
+/// Lets requests fail early without a quorum.
+pub(crate) fn impatient(mut options: MemberOptions) -> MemberOptions {
+    // Longer than an election, even if the machine is busy.
+    options.request_timeout = Some(Duration::from_secs(3));
+    options
 }
 
 /// Sorts the leader to the front.
@@ -102,4 +116,25 @@ pub(crate) async fn leader_first(mut members: Vec<Member>) -> Vec<Member> {
     }
     members.sort_by_key(|member| member.status().leading().is_none());
     members
+}
+
+pub(crate) fn joining(root: &Path, id: u64, addresses: &[SocketAddr]) -> MemberOptions {
+    options(root, id, addresses).peers(BTreeMap::new()).join()
+}
+
+/// Promotes a learner as soon as it has caught up.
+pub(crate) async fn promote(via: &Member, id: MemberId) {
+    eventually("the learner has caught up", async || match via.promote(id).await {
+        Ok(_) | Err(MembershipError::NotLearner { .. }) => true,
+        Err(MembershipError::NotReady { .. } | MembershipError::InProgress) => false,
+        Err(error) => panic!("{error}"),
+    })
+    .await;
+}
+
+/// Waits until the second member has reached a revision, and compares the hashes of both.
+pub(crate) async fn same(members: [&Member; 2], revision: Revision) {
+    eventually("it has caught up", async || members[1].status().revision >= revision).await;
+    let [one, other] = members;
+    assert_eq!(one.hash_kv(revision).await.unwrap(), other.hash_kv(revision).await.unwrap());
 }

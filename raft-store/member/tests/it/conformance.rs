@@ -1,6 +1,6 @@
 //! The store conformance suite, on a single member and on a follower in a cluster of three.
 
-use crate::cluster::{all_ready, free_addresses, leader_first, options, start, start_ready};
+use crate::cluster::{cluster, lone, start_ready};
 use crate::suite;
 use quorate_auth::{AuthChange, Caller};
 use quorate_macros::async_impl;
@@ -14,8 +14,8 @@ struct OneMember;
 #[async_impl]
 impl StoreFactory for OneMember {
     async fn fresh(&self) -> Fixture {
-        let root = tempfile::tempdir().unwrap();
-        let member = start_ready(options(root.path(), 1, &free_addresses(1))).await;
+        let (root, options) = lone();
+        let member = start_ready(options).await;
         Fixture::new(member.store(), ClockControl::Real).keeping(member).keeping(root)
     }
 }
@@ -32,14 +32,7 @@ const NO_ELECTIONS: Timing = Timing {
 #[async_impl]
 impl StoreFactory for FollowerOfThree {
     async fn fresh(&self) -> Fixture {
-        let root = tempfile::tempdir().unwrap();
-        let addresses = free_addresses(3);
-        let mut members = Vec::new();
-        for id in 1..=3 {
-            members.push(start(options(root.path(), id, &addresses).timing(NO_ELECTIONS)).await);
-        }
-        all_ready(&members).await;
-        let members = leader_first(members).await;
+        let (root, members) = cluster(3, |it| it.timing(NO_ELECTIONS)).await;
         let follower = members[2].store();
         Fixture::new(follower, ClockControl::Real).keeping(members).keeping(root)
     }
@@ -51,8 +44,8 @@ struct OnBehalfOfRoot;
 #[async_impl]
 impl StoreFactory for OnBehalfOfRoot {
     async fn fresh(&self) -> Fixture {
-        let root = tempfile::tempdir().unwrap();
-        let member = start_ready(options(root.path(), 1, &free_addresses(1))).await;
+        let (root, options) = lone();
+        let member = start_ready(options).await;
         for change in [
             AuthChange::add_user("root", "hash"),
             AuthChange::grant_role("root", "root"),

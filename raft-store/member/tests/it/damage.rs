@@ -1,11 +1,11 @@
 //! Damage in the files of a state: the member ends, and rebuilds the state when it starts.
 
-use crate::cluster::{TIMEOUT, free_addresses, leader_first, options, start};
+use crate::cluster::{TIMEOUT, free_addresses, leader_first, lone, options, start, start_each};
 use crate::refusals::content;
 use futures::StreamExt;
 use quorate_member::{Error, Member, MemberOptions};
 use quorate_seams::{Random, Seams, SeededRandom, SystemClock, timeout};
-use quorate_store::{Consistency, KeyRange, RangeRequest, Store, Txn, WatchRequest};
+use quorate_store::{KeyRange, RangeRequest, Store, Txn, WatchRequest};
 use quorate_test_support::eventually;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -80,10 +80,7 @@ async fn purge(member: &Member) {
 async fn three(root: &Path) -> (Vec<Member>, impl Fn(&Member) -> MemberOptions) {
     let addresses = free_addresses(3);
     let of = move |id| options(root, id, &addresses).snapshots(10, 4);
-    let mut members = Vec::new();
-    for id in 1..=3 {
-        members.push(start(of(id)).await);
-    }
+    let members = start_each(3, &of).await;
     fill(&members[0], 0..KEYS).await;
     for member in &members {
         purge(member).await;
@@ -96,7 +93,7 @@ async fn assert_whole(member: &Member) {
         .await;
 }
 
-async fn failure(member: &Member) -> String {
+pub(crate) async fn failure(member: &Member) -> String {
     let ended = timeout(&*SystemClock::shared(), TIMEOUT, member.ended()).await;
     ended.expect("it ends").unwrap_err().to_string()
 }
@@ -111,8 +108,7 @@ async fn lone_from_files(options: &MemberOptions) -> Member {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lone_member_rebuilds_its_state_from_its_log_and_keeps_the_latest_damage() {
-    let root = tempfile::tempdir().unwrap();
-    let options = options(root.path(), 1, &free_addresses(1));
+    let (_root, options) = lone();
     let mut member = lone_from_files(&options).await;
     let revision = member.status().revision;
     let hash = member.hash_kv(revision).await.unwrap();
@@ -201,8 +197,7 @@ async fn a_member_fetches_the_state_without_a_leader_and_keeps_its_log_tail() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corruption_found_by_any_reader_stops_the_member_and_names_the_file() {
     for finder in ["read", "compaction", "backup"] {
-        let root = tempfile::tempdir().unwrap();
-        let options = options(root.path(), 1, &free_addresses(1));
+        let (root, options) = lone();
         let member = lone_from_files(&options).await;
         let mut watch = member.watch(WatchRequest::new(KeyRange::prefix("/"))).await.unwrap();
         let mut files = content(&options.data_dir.join("state"));
@@ -224,8 +219,7 @@ async fn corruption_found_by_any_reader_stops_the_member_and_names_the_file() {
         assert!(files.keys().any(|file| reason.contains(name(file))), "{reason}");
         assert!(reason.contains("start the member again"), "{reason}");
         eventually("watches end", async || !matches!(watch.next().await, Some(Ok(_)))).await;
-        let mut local = RangeRequest::key("/health");
-        local.consistency = Consistency::Serializable;
+        let local = RangeRequest::key("/health").serializable();
         let refused = member.range(local).await.unwrap_err().to_string();
         assert!(refused.contains("state is damaged"), "{refused}");
         member.kill().await;

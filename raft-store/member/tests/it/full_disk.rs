@@ -1,9 +1,10 @@
 //! A disk that is really full, on a small tmpfs. Writes fail with the reason, nothing acknowledged
 //! is lost, and the member works again once there is space.
 
-use crate::cluster::{TIMEOUT, free_addresses, options, start_ready};
+use crate::cluster::{free_addresses, lone, options, start_ready};
+use crate::damage::failure;
 use quorate_member::{Member, MemberOptions};
-use quorate_seams::{Random, SeededRandom, SystemClock, timeout};
+use quorate_seams::{Random, SeededRandom};
 use quorate_store::{RangeRequest, Store, Txn};
 use quorate_test_support::{Need, require};
 use std::path::Path;
@@ -54,8 +55,7 @@ async fn a_full_disk_stops_writes_with_the_reason_and_loses_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_below_the_state_alone_stops_the_member_with_the_reason() {
-    let root = tempfile::tempdir().unwrap();
-    let options = options(root.path(), 1, &free_addresses(1));
+    let (root, options) = lone();
     let member = start_ready(options.clone()).await;
     member.kill().await;
     let (state, before) = (options.data_dir.join("state"), root.path().join("before"));
@@ -67,8 +67,7 @@ async fn a_full_disk_below_the_state_alone_stops_the_member_with_the_reason() {
     let member = start_ready(options.clone()).await;
     // After a write with an unknown outcome, the next write returns the reason.
     let (acknowledged, _) = fill(&member).await;
-    let ended = timeout(&*SystemClock::shared(), TIMEOUT, member.ended()).await;
-    let error = ended.expect("it ends").unwrap_err().to_string();
+    let error = failure(&member).await;
     assert!(acknowledged > 0 && error.contains("disk is full"), "{acknowledged}: {error}");
     member.kill().await;
 

@@ -1,16 +1,14 @@
 //! Membership changes while the cluster serves.
 
 use crate::cluster::{
-    TIMEOUT, all_ready, cluster, free_addresses, impatient, leader_first, options, start,
-    start_all, start_ready,
+    TIMEOUT, all_ready, cluster, free_addresses, impatient, joining, leader_first, lone, options,
+    promote, start, start_all, start_ready,
 };
-use quorate_member::{Member, MemberOptions, MembershipError, Role, force_new_cluster};
+use quorate_member::{Member, MembershipError, Role, force_new_cluster};
 use quorate_seams::{Seams, SystemClock, timeout};
 use quorate_store::{Error, RangeRequest, Store, Txn};
 use quorate_test_support::eventually;
 use quorate_types::{MemberId, Revision};
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::path::Path;
 
 async fn put_many(member: &Member, prefix: &str, count: u32) -> Revision {
@@ -20,20 +18,6 @@ async fn put_many(member: &Member, prefix: &str, count: u32) -> Revision {
         last = put.unwrap().revision;
     }
     last
-}
-
-fn joining(root: &Path, id: u64, addresses: &[SocketAddr]) -> MemberOptions {
-    options(root, id, addresses).peers(BTreeMap::new()).join()
-}
-
-/// Promotes a learner as soon as it has caught up.
-async fn promote(via: &Member, id: MemberId) {
-    eventually("the learner has caught up", async || match via.promote(id).await {
-        Ok(_) | Err(MembershipError::NotLearner { .. }) => true,
-        Err(MembershipError::NotReady { .. } | MembershipError::InProgress) => false,
-        Err(error) => panic!("{error}"),
-    })
-    .await;
 }
 
 async fn same_state(members: &[&Member], revision: Revision) {
@@ -90,8 +74,7 @@ async fn a_member_that_was_to_join_a_cluster_never_forms_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_membership_change_without_a_quorum_is_not_acknowledged() {
-    let root = tempfile::tempdir().unwrap();
-    let members = impatient(root.path()).await;
+    let (_root, members) = cluster(3, impatient).await;
     let [leader, second, third] = &members[..] else { panic!("three members") };
     leader.add_learner(MemberId(8), "localhost:8").await.unwrap();
     second.kill().await;
@@ -105,8 +88,7 @@ async fn a_membership_change_without_a_quorum_is_not_acknowledged() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_is_replaced_and_a_leader_takes_itself_out() {
-    let root = tempfile::tempdir().unwrap();
-    let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
+    let (root, members) = cluster(3, |it| it).await;
     let [leader, second, third] = &members[..] else { panic!("three members") };
     put_many(leader, "before", 20).await;
     third.kill().await;
@@ -135,8 +117,7 @@ async fn a_member_is_replaced_and_a_leader_takes_itself_out() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_moved_is_found_by_the_leader_that_led_before() {
-    let root = tempfile::tempdir().unwrap();
-    let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
+    let (root, members) = cluster(3, |it| it).await;
     let [leader, second, third] = &members[..] else { panic!("three members") };
     put_many(leader, "before", 20).await;
     let (term, id) = (leader.status().term, third.id());
@@ -256,8 +237,7 @@ fn copy_dir(from: &Path, to: &Path) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_membership_changes_are_refused_on_every_member() {
-    let root = tempfile::tempdir().unwrap();
-    let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
+    let (_root, members) = cluster(3, |it| it).await;
     let before = members[0].members();
     let addr = |id: MemberId| before.iter().find(|it| it.id == id).unwrap().addr.clone();
     for asked in &members {
@@ -293,8 +273,7 @@ async fn invalid_membership_changes_are_refused_on_every_member() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_was_removed_finds_out() {
-    let root = tempfile::tempdir().unwrap();
-    let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
+    let (_root, members) = cluster(3, |it| it).await;
     let [leader, second, third] = &members[..] else { panic!("three members") };
     let (stays, goes) = (second.core().removed(), third.core().removed());
     leader.remove(third.id()).await.unwrap();
@@ -317,10 +296,7 @@ async fn a_member_that_was_removed_finds_out() {
 async fn the_leader_of_two_members_is_removed_through_the_other() {
     // Whether the leader can still answer is a race.
     for _ in 0..6 {
-        let root = tempfile::tempdir().unwrap();
-        let members = start_all(root.path(), &free_addresses(2)).await;
-        all_ready(&members).await;
-        let members = leader_first(members).await;
+        let (_root, members) = cluster(2, |it| it).await;
         let [leader, other] = &members[..] else { panic!("two members") };
         let left = other.remove(leader.id()).await.unwrap();
         assert_eq!(left.iter().map(|member| member.id).collect::<Vec<_>>(), [other.id()]);
@@ -333,8 +309,8 @@ async fn the_leader_of_two_members_is_removed_through_the_other() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_voter_cannot_be_removed() {
-    let root = tempfile::tempdir().unwrap();
-    let member = start_ready(options(root.path(), 1, &free_addresses(1))).await;
+    let (_root, options) = lone();
+    let member = start_ready(options).await;
     let error = member.remove(MemberId(1)).await.unwrap_err();
     assert_eq!(error, MembershipError::LastVoter { id: MemberId(1) });
 }
@@ -393,8 +369,7 @@ async fn force_new_cluster_recovers_from_a_lost_quorum() {
 
 #[tokio::test]
 async fn force_new_cluster_refuses_a_wrong_directory() {
-    let root = tempfile::tempdir().unwrap();
-    let wrong = options(root.path(), 1, &free_addresses(1));
+    let (_root, wrong) = lone();
     let dir = wrong.data_dir.clone();
     let force = async || {
         let forced = force_new_cluster(wrong.clone(), "127.0.0.1:1", Seams::system());

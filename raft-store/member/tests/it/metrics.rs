@@ -1,14 +1,13 @@
 //! Metrics of a member.
 
-use crate::cluster::{cluster, leader_first};
+use crate::cluster::cluster;
 use futures::StreamExt;
 use quorate_store::{KeyRange, RangeRequest, Store, Txn, WatchRequest};
 use quorate_types::Revision;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_count_events_in_prometheus_format() {
-    let root = tempfile::tempdir().unwrap();
-    let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
+    let (_root, members) = cluster(3, |it| it).await;
     let leader = &members[0];
     let before = leader.metrics().await.unwrap();
     for number in 0..10 {

@@ -1,7 +1,7 @@
 //! Features that involve the whole cluster: the quota, commands defined by the application, leases
 //! that survive a change of leaders, and repeated requests.
 
-use crate::cluster::{cluster, free_addresses, leader_first, options, start, start_ready};
+use crate::cluster::{cluster, free_addresses, leader_first, options, same, start_ready};
 use bytes::Bytes;
 use futures::future::join_all;
 use quorate_auth::Caller;
@@ -89,19 +89,9 @@ impl Machine for Tickets {
     }
 }
 
-async fn with_tickets(root: &Path) -> Vec<Member> {
-    let addresses = free_addresses(3);
-    let mut members = Vec::new();
-    for id in 1..=3 {
-        members.push(start(options(root, id, &addresses).machine(Arc::new(Tickets))).await);
-    }
-    leader_first(members).await
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_of_the_application_run_once_each_whichever_member_takes_them() {
-    let root = tempfile::tempdir().unwrap();
-    let members = with_tickets(root.path()).await;
+    let (_root, members) = cluster(3, |it| it.machine(Arc::new(Tickets))).await;
     let draws = (0..60).map(|n| members[n % 3].execute("tickets", "a"));
     let mut drawn: Vec<u64> = join_all(draws)
         .await
@@ -121,30 +111,21 @@ async fn commands_of_the_application_run_once_each_whichever_member_takes_them()
 
     let revision = members[0].status().revision;
     for member in &members {
-        eventually("it has caught up", async || member.status().revision >= revision).await;
-        let hash = member.hash_kv(revision).await.unwrap();
-        assert_eq!(hash, members[0].hash_kv(revision).await.unwrap());
+        same([&members[0], member], revision).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_that_is_sent_twice_is_applied_once_also_by_another_leader() {
-    let root = tempfile::tempdir().unwrap();
-    let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
+    let (_root, members) = cluster(3, |it| it).await;
     let request = Txn::put("k", "v").identified(RequestId(0x1234));
     let first = members[1].txn(request.clone()).await.unwrap();
     assert_eq!(members[2].txn(request.clone()).await.unwrap(), first);
     members[0].kill().await;
     // The member that receives the request may not know yet that the leader is dead. The outcome is
     // unknown then, and the same request is sent again.
-    let mut again = Vec::new();
-    eventually("the outcome is known", async || {
-        let outcome = members[1].txn(request.clone()).await;
-        again.extend(outcome);
-        !again.is_empty()
-    })
-    .await;
-    assert_eq!(again, [first]);
+    let again = async || members[1].txn(request.clone()).await;
+    assert_eq!(eventually("the outcome is known", again).await, first);
     let found = members[2].range(RangeRequest::key("k")).await.unwrap();
     assert_eq!((found.revision, found.kvs[0].version), (Revision(2), 1));
 }
@@ -177,8 +158,7 @@ async fn with_clock(root: &Path, clock: &Arc<ManualClock>) -> Vec<Member> {
 
 async fn hand_over(members: &[Member]) -> &Member {
     let leading = || members.iter().find(|member| member.status().leading().is_some());
-    eventually("one of them leads", async || leading().is_some()).await;
-    let old = leading().unwrap().id();
+    let old = eventually("one of them leads", async || leading().map(Member::id)).await;
     let heir = members.iter().find(|member| member.id() != old).unwrap();
     eventually("the other one leads", async || {
         let leader = leading().filter(|leader| leader.id() != heir.id());
@@ -220,8 +200,7 @@ async fn the_remaining_ttl_is_handed_over_and_a_renewal_resets_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_only_voter_renews_leases_without_waiting() {
-    let root = tempfile::tempdir().unwrap();
-    let members = cluster(root.path().to_owned(), 1).await;
+    let (_root, members) = cluster(1, |it| it).await;
     let (member, ttl) = (&members[0], Duration::from_secs(60));
     let lease = member.lease_grant(LeaseId::NONE, ttl).await.unwrap().id;
     // The new leader has taken over the leases by then.

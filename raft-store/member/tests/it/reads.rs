@@ -1,6 +1,6 @@
 //! Reads that a member answers from its applied state.
 
-use crate::cluster::{TIMEOUT, cluster, impatient, leader_first};
+use crate::cluster::{TIMEOUT, cluster, impatient};
 use futures::StreamExt;
 use quorate_member::Member;
 use quorate_seams::{SystemClock, timeout};
@@ -9,8 +9,7 @@ use quorate_test_support::eventually;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_reads_its_own_acknowledged_writes() {
-    let root = tempfile::tempdir().unwrap();
-    let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
+    let (_root, members) = cluster(3, |it| it).await;
     let follower = &members[1];
     for number in 0..100 {
         let value = number.to_string();
@@ -26,8 +25,7 @@ async fn a_follower_reads_its_own_acknowledged_writes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transactions_that_only_read_need_no_entry_and_stale_ones_no_leader() {
-    let root = tempfile::tempdir().unwrap();
-    let members = impatient(root.path()).await;
+    let (_root, members) = cluster(3, impatient).await;
     let [leader, second, third] = &members[..] else { panic!("three members") };
     let revision = second.txn(Txn::put("k", "v")).await.unwrap().revision;
     let read = |request: RangeRequest| Txn::ops([Op::Range(request)]);

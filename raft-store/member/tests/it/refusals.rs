@@ -1,6 +1,6 @@
 //! Data directories on which a member refuses to start, and which it leaves unchanged.
 
-use crate::cluster::{TIMEOUT, free_addresses, options, start_ready};
+use crate::cluster::{TIMEOUT, free_addresses, lone, options, start_ready};
 use quorate_member::{Error, Member, MemberOptions};
 use quorate_seams::Seams;
 use quorate_store::{RangeRequest, Store, Txn};
@@ -33,18 +33,17 @@ pub(crate) fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 /// A data directory in which a member has run.
-async fn lived_in(root: &Path) -> MemberOptions {
-    let options = options(root, 1, &free_addresses(1));
+async fn lived_in() -> (tempfile::TempDir, MemberOptions) {
+    let (root, options) = lone();
     let member = start_ready(options.clone()).await;
     member.txn(Txn::put("key", "value")).await.unwrap();
     member.shutdown().await.unwrap();
-    options
+    (root, options)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_of_another_cluster_or_member_is_refused_untouched() {
-    let root = tempfile::tempdir().unwrap();
-    let options = lived_in(root.path()).await;
+    let (_root, options) = lived_in().await;
     let before = content(&options.data_dir);
     let mut other_cluster = options.clone();
     other_cluster.cluster = ClusterId(8);
@@ -62,14 +61,9 @@ async fn a_directory_of_another_cluster_or_member_is_refused_untouched() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_log_is_refused_untouched() {
-    let root = tempfile::tempdir().unwrap();
-    let options = lived_in(root.path()).await;
+    let (_root, options) = lived_in().await;
     let log = options.data_dir.join("log");
-    let mut segments: Vec<_> =
-        std::fs::read_dir(&log).unwrap().map(|entry| entry.unwrap().path()).collect();
-    segments.sort();
-    let segment = &segments[0];
-    let mut bytes = std::fs::read(segment).unwrap();
+    let (segment, mut bytes) = content(&log).pop_first().unwrap();
     // Within the first entry, well before the end that a crash may tear; bytes between entries do
     // not matter.
     let address = options.listen.to_string();
@@ -85,8 +79,7 @@ async fn a_damaged_log_is_refused_untouched() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_whose_log_and_state_are_gone_does_not_start_over() {
-    let root = tempfile::tempdir().unwrap();
-    let options = lived_in(root.path()).await;
+    let (_root, options) = lived_in().await;
     let dir = options.data_dir.clone();
     let log = dir.join("log");
     for part in [&log, &dir.join("state")] {
@@ -193,6 +186,5 @@ async fn a_state_that_is_gone_while_the_log_goes_on_without_it_is_refused() {
     let before = content(&options.data_dir.join("log"));
     let again = refused(options.clone()).await;
     assert_eq!(again.to_string(), error.to_string(), "and again");
-    let entries = |log: &BTreeMap<PathBuf, Vec<u8>>| log.len();
-    assert_eq!(entries(&content(&options.data_dir.join("log"))), entries(&before));
+    assert_eq!(content(&options.data_dir.join("log")).len(), before.len());
 }

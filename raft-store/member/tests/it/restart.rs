@@ -1,7 +1,8 @@
 //! Stopping, crashing and restarting members within one process.
 
 use crate::cluster::{
-    cluster, free_addresses, impatient, leader_first, options, start, start_all, start_ready,
+    cluster, free_addresses, impatient, leader_first, lone, options, same, start_all, start_each,
+    start_ready,
 };
 use futures::future::join_all;
 use quorate_member::Member;
@@ -21,8 +22,7 @@ async fn value(member: &Member, key: &str) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_member_comes_back_with_every_acknowledged_write() {
-    let root = tempfile::tempdir().unwrap();
-    let options = options(root.path(), 1, &free_addresses(1));
+    let (_root, options) = lone();
     let mut expected = Revision(1);
     for round in 0..5 {
         let member = start_ready(options.clone()).await;
@@ -45,8 +45,7 @@ async fn a_killed_member_comes_back_with_every_acknowledged_write() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_and_followers_serve_reads_and_writes() {
-    let root = tempfile::tempdir().unwrap();
-    let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
+    let (_root, members) = cluster(3, |it| it).await;
     for (number, writer) in members.iter().enumerate() {
         let key = format!("from-{number}");
         put(writer, &key, "v").await;
@@ -80,8 +79,7 @@ async fn two_of_three_go_on_when_the_leader_dies_and_it_rejoins() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_quorum_a_write_fails_and_reports_its_certainty() {
-    let root = tempfile::tempdir().unwrap();
-    let members = impatient(root.path()).await;
+    let (_root, members) = cluster(3, impatient).await;
     put(&members[0], "key", "v").await;
     assert_eq!(value(&members[2], "key").await.as_deref(), Some("v"));
     members[0].kill().await;
@@ -98,11 +96,7 @@ async fn a_member_behind_the_purged_log_gets_a_snapshot() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(3);
     let small = |id| options(root.path(), id, &addresses).snapshots(50, 20);
-    let mut members = Vec::new();
-    for id in 1..=3 {
-        members.push(start(small(id)).await);
-    }
-    let mut members = leader_first(members).await;
+    let mut members = leader_first(start_each(3, small).await).await;
     put(&members[0], "first", "v").await;
     let away = members.pop().unwrap();
     away.shutdown().await.unwrap();
@@ -111,18 +105,14 @@ async fn a_member_behind_the_purged_log_gets_a_snapshot() {
     }
     let back = start_ready(small(away.id().0)).await;
     assert!(back.log_stats().entries < 200, "most of it came as state, not as log entries");
-    let revision = members[0].status().revision;
-    eventually("it has caught up", async || back.status().revision >= revision).await;
-    let hash = members[0].hash_kv(revision).await.unwrap();
-    assert_eq!(back.hash_kv(revision).await.unwrap(), hash);
+    same([&members[0], &back], members[0].status().revision).await;
     put(&back, "last", "v").await;
     assert_eq!(value(&members[0], "last").await.as_deref(), Some("v"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_clean_shutdown_hands_leadership_over() {
-    let root = tempfile::tempdir().unwrap();
-    let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
+    let (_root, members) = cluster(3, |it| it).await;
     let term = members[0].status().term;
     members[0].shutdown().await.unwrap();
     eventually("another leads", async || {
@@ -134,8 +124,7 @@ async fn a_clean_shutdown_hands_leadership_over() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lease_outlives_its_leader_and_ends_when_nobody_renews_it() {
-    let root = tempfile::tempdir().unwrap();
-    let members = leader_first(cluster(root.path().to_owned(), 3).await).await;
+    let (_root, members) = cluster(3, |it| it).await;
     let ttl = Duration::from_secs(2);
     let lease = members[1].lease_grant(LeaseId::NONE, ttl).await.unwrap().id;
     let op = PutOp { key: "key".into(), value: "v".into(), lease, ..PutOp::default() };

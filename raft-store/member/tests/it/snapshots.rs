@@ -1,13 +1,12 @@
 //! Snapshots between members: only what the receiver lacks is sent, and a broken connection costs
 //! only the data in flight.
 
-use crate::cluster::{free_addresses, options, start, start_ready};
+use crate::cluster::{free_addresses, joining, options, same, start, start_ready};
 use quorate_member::{Member, MemberOptions, SnapshotTraffic};
 use quorate_seams::{Task, spawn};
 use quorate_store::{Store, Txn};
 use quorate_test_support::eventually;
 use quorate_types::{MemberId, Revision};
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -18,10 +17,6 @@ use tokio::net::{TcpListener, TcpStream};
 /// Options with frequent snapshots and a short log.
 fn hasty(options: MemberOptions) -> MemberOptions {
     options.snapshots(50, 20)
-}
-
-fn joining(root: &Path, addresses: &[SocketAddr]) -> MemberOptions {
-    hasty(options(root, 2, addresses).peers(BTreeMap::new()).join())
 }
 
 /// Bytes that cannot be compressed.
@@ -48,18 +43,12 @@ async fn large(root: &Path, addresses: &[SocketAddr]) -> (Member, Revision) {
     (member, revision)
 }
 
-async fn same(members: [&Member; 2], revision: Revision) {
-    eventually("it has caught up", async || members[1].status().revision >= revision).await;
-    let [one, other] = members;
-    assert_eq!(one.hash_kv(revision).await.unwrap(), other.hash_kv(revision).await.unwrap());
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_was_away_gets_only_the_files_that_it_lacks() {
     let root = tempfile::tempdir().unwrap();
     let addresses = free_addresses(2);
     let (leader, revision) = large(root.path(), &addresses).await;
-    let learner = start(joining(root.path(), &addresses)).await;
+    let learner = start(hasty(joining(root.path(), 2, &addresses))).await;
     leader.add_learner(MemberId(2), addresses[1].to_string()).await.unwrap();
     same([&leader, &learner], revision).await;
     // The leader counts a snapshot once the answer to it has arrived.
@@ -72,7 +61,7 @@ async fn a_member_that_was_away_gets_only_the_files_that_it_lacks() {
     while received.received == 0 {
         learner.shutdown().await.unwrap();
         let revision = put(&leader, "small", 100, 100).await;
-        learner = start(joining(root.path(), &addresses)).await;
+        learner = start(hasty(joining(root.path(), 2, &addresses))).await;
         same([&leader, &learner], revision).await;
         received = learner.metrics().await.unwrap().snapshots;
     }
@@ -85,7 +74,7 @@ async fn a_member_that_was_away_gets_only_the_files_that_it_lacks() {
     // compactions.
     learner.defragment().await.unwrap();
     learner.kill().await;
-    let learner = start(joining(root.path(), &addresses)).await;
+    let learner = start(hasty(joining(root.path(), 2, &addresses))).await;
     let revision = put(&leader, "last", 1, 100).await;
     same([&leader, &learner], revision).await;
 }
@@ -152,7 +141,7 @@ async fn a_snapshot_transfer_resumes_after_a_broken_connection() {
     let addresses = free_addresses(2);
     let (leader, revision) = large(root.path(), &addresses).await;
     let proxy = Proxy::before(addresses[1], BYTES_BEFORE_BREAK).await;
-    let learner = start(joining(root.path(), &addresses)).await;
+    let learner = start(hasty(joining(root.path(), 2, &addresses))).await;
     leader.add_learner(MemberId(2), proxy.addr.to_string()).await.unwrap();
     same([&leader, &learner], revision).await;
     assert!(proxy.cut.load(Ordering::SeqCst), "the connection was cut");

@@ -5,7 +5,7 @@
 
 use crate::cluster::free_addresses;
 use crate::process::{Answer, Process, Tuning};
-use quorate_seams::{Task, spawn};
+use quorate_seams::{SystemClock, Task, spawn};
 use quorate_test_support::eventually;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -97,9 +97,7 @@ impl Trial {
             count += 1;
             if self.count() == 1 {
                 // Without a pause, a dead member would refuse requests in a tight loop.
-                quorate_seams::SystemClock::shared()
-                    .sleep(std::time::Duration::from_millis(1))
-                    .await;
+                SystemClock::shared().sleep(std::time::Duration::from_millis(1)).await;
             }
         }
     }
@@ -114,21 +112,18 @@ impl Trial {
 
     /// The member that a running member considers the leader.
     pub(crate) async fn leader(&self) -> usize {
-        let mut found = None;
         eventually("somebody knows the leader", async || {
             for at in 0..self.count() {
                 if let Answer::Done(status) = self.member(at).ask("status").await {
                     let leader: usize = status.split(' ').next().unwrap().parse().unwrap();
                     if leader > 0 {
-                        found = Some(leader - 1);
-                        return true;
+                        return Some(leader - 1);
                     }
                 }
             }
-            false
+            None
         })
-        .await;
-        found.unwrap()
+        .await
     }
 
     /// Waits until `more` further writes are acknowledged.
@@ -140,15 +135,11 @@ impl Trial {
     /// Checks that all members have the same data at the current revision; returns that revision.
     pub(crate) async fn agree(&self) -> i64 {
         // A last write through the log marks the end of the history.
-        let mut last = 0_i64;
-        eventually("a last write is acknowledged", async || {
-            let Answer::Done(revision) = self.member(0).ask("put last last").await else {
-                return false;
-            };
-            last = revision.parse().unwrap();
-            true
-        })
-        .await;
+        let put = async || match self.member(0).ask("put last last").await {
+            Answer::Done(revision) => Some(revision),
+            _ => None,
+        };
+        let last: i64 = eventually("a last write is acknowledged", put).await.parse().unwrap();
         let mut hashes = Vec::new();
         for at in 0..self.count() {
             let member = self.member(at);

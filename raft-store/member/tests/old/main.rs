@@ -7,8 +7,9 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use quorate_member::{ClusterMember, Member, MemberOptions, Restore, Role, owner, restore};
-use quorate_seams::{Seams, SystemClock, timeout};
+use quorate_seams::Seams;
 use quorate_store::{KeyRange, RangeRequest, Store, Txn};
+use quorate_test_support::eventually;
 use quorate_types::{ClusterId, LeaseId, MemberId, Revision};
 use std::path::Path;
 use std::process::Command;
@@ -57,17 +58,6 @@ async fn check(member: &Member) {
     assert_eq!((leased.kvs[0].lease, &*leased.kvs[0].value), (LeaseId(77), &b"kept"[..]));
 }
 
-/// Waits until the cluster uses the formats of this release.
-async fn upgraded(member: &Member) {
-    let clock = SystemClock::shared();
-    let newer = async {
-        while member.core().cluster_version() < 5 {
-            clock.sleep(Duration::from_millis(5)).await;
-        }
-    };
-    assert!(timeout(&*clock, LIMIT, newer).await.is_some(), "it stays with the first release");
-}
-
 #[tokio::test]
 async fn the_directory_of_the_first_release_is_read_whole_and_written_on() {
     let dir = unpacked();
@@ -86,7 +76,8 @@ async fn the_directory_of_the_first_release_is_read_whole_and_written_on() {
         member.txn(Txn::put(key, "written on")).await.unwrap();
         let new = member.range(RangeRequest::new(KeyRange::prefix("/new/"))).await.unwrap();
         assert_eq!(new.count, round + 1);
-        upgraded(&member).await;
+        let upgraded = async || member.core().cluster_version() >= 5;
+        eventually("the cluster uses the formats of this release", upgraded).await;
         member.shutdown().await.unwrap();
     }
 }
