@@ -16,17 +16,18 @@
 //! ```
 
 mod histogram;
+mod legacy;
 mod page;
 mod process;
 mod progress;
 mod terminal;
 
 pub use histogram::{Buckets, Histogram};
+#[allow(deprecated, reason = "they are released")]
+pub use legacy::{ShownProgress, show_progress};
 pub use page::{FORMAT, Labels, Page, Type};
 pub use process::Process;
 pub use progress::{Progress, ProgressStatus};
 pub use terminal::ProgressDisplay;
 #[cfg(feature = "terminal")]
 pub use terminal::bar::draw_progress;
-#[allow(deprecated, reason = "they are released")]
-pub use terminal::{ShownProgress, show_progress};

@@ -18,28 +18,9 @@ const DELAY: Duration = Duration::from_millis(500);
 #[must_use = "it is shown until this is dropped"]
 pub struct ProgressDisplay(Option<(Sender<()>, JoinHandle<()>)>);
 
-/// The former name of [`ProgressDisplay`].
-#[deprecated(note = "renamed to `ProgressDisplay`")]
-pub type ShownProgress = ProgressDisplay;
-
-/// Shows the work of this process in the last line of the terminal that standard error goes to, as
-/// plain text. If it goes to a file or a pipe, nothing is written.
-#[deprecated(note = "use `draw_progress` of the feature `terminal`, or `Progress::running`")]
-pub fn show_progress() -> ProgressDisplay {
-    ProgressDisplay::start(|status| {
-        let line = status.map(|ProgressStatus { name, done, total, elapsed }| {
-            let percent = done.saturating_mul(100).checked_div(total);
-            let percent = percent.map(|it| format!(": {} %", it.min(100))).unwrap_or_default();
-            format!("{name:.60}{percent}, {} s", elapsed.as_secs())
-        });
-        // If the line cannot be written, nothing is lost.
-        let _ = write!(io::stderr(), "\x1b[K{}", line.unwrap_or_default());
-    })
-}
-
 impl ProgressDisplay {
     /// Calls `draw` with the work to show, or with `None` to clear the line.
-    fn start(mut draw: impl FnMut(Option<ProgressStatus>) + Send + 'static) -> Self {
+    pub(crate) fn start(mut draw: impl FnMut(Option<ProgressStatus>) + Send + 'static) -> Self {
         let (stop, stopped) = mpsc::channel();
         let refresh = move || {
             let (mut running, mut shown) = (true, false);
