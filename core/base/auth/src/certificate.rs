@@ -80,11 +80,12 @@ mod tests {
         for (kind, text) in names {
             params.distinguished_name.push(kind.clone(), *text);
         }
-        params
-            .self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
-            .unwrap()
-            .der()
-            .to_vec()
+        self_signed(&params)
+    }
+
+    fn self_signed(params: &CertificateParams) -> Vec<u8> {
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        params.self_signed(&key).unwrap().der().to_vec()
     }
 
     #[test]
@@ -106,10 +107,7 @@ mod tests {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         let name = DnValue::BmpString("röot".try_into().unwrap());
         params.distinguished_name.push(DnType::CommonName, name);
-        let certificate = params
-            .self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
-            .unwrap();
-        assert_eq!(subject(certificate.der()).unwrap().common_name, "röot");
+        assert_eq!(subject(&self_signed(&params)).unwrap().common_name, "röot");
     }
 
     #[test]

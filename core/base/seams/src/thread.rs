@@ -142,17 +142,17 @@ mod tests {
     use crate::{Host, World};
     use std::sync::mpsc;
 
-    async fn echo(asked: tokio::sync::oneshot::Receiver<u32>, answer: mpsc::Sender<u32>) {
-        if let Ok(number) = asked.await {
-            answer.send(number + 1).unwrap();
-        }
+    /// A thread that answers one number with the next.
+    fn echo() -> (Thread, tokio::sync::oneshot::Sender<u32>, mpsc::Receiver<u32>) {
+        let (ask, asked) = tokio::sync::oneshot::channel::<u32>();
+        let (answer, answers) = mpsc::channel();
+        let work = async move { answer.send(asked.await.unwrap() + 1).unwrap() };
+        (Thread::start("echo", work).unwrap(), ask, answers)
     }
 
     #[test]
     fn a_system_thread_waits_for_its_future_and_can_be_joined() {
-        let (ask, asked) = tokio::sync::oneshot::channel();
-        let (answer, answers) = mpsc::channel();
-        let thread = Thread::start("echo", echo(asked, answer)).unwrap();
+        let (thread, ask, answers) = echo();
         ask.send(6).unwrap();
         thread.join();
         assert_eq!(answers.try_recv(), Ok(7));
@@ -171,17 +171,13 @@ mod tests {
         let world = World::new(1);
         let clock = world.clock(Host::HARNESS);
         let ran = world.block_on(async {
-            let (ask, asked) = tokio::sync::oneshot::channel();
-            let (answer, answers) = mpsc::channel();
-            let _thread = Thread::start("echo", echo(asked, answer)).unwrap();
+            let (_thread, ask, answers) = echo();
             clock.sleep(Duration::from_secs(1)).await;
             ask.send(6).unwrap();
             assert!(answers.try_recv().is_err());
             clock.sleep(Duration::from_secs(1)).await;
             assert_eq!(answers.try_recv(), Ok(7));
-            let (ask, asked) = tokio::sync::oneshot::channel();
-            let (answer, answers) = mpsc::channel();
-            let thread = Thread::start("echo", echo(asked, answer)).unwrap();
+            let (thread, ask, answers) = echo();
             ask.send(1).unwrap();
             thread.join();
             assert_eq!(answers.try_recv(), Ok(2));

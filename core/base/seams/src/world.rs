@@ -92,8 +92,7 @@ impl World {
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        let current = Current { scheduler: Arc::clone(&self.scheduler), host };
-        crate::task::spawn_in_world(&current, future)
+        self.control().spawn_on(host, future)
     }
 
     /// A handle for code inside the world that crashes, pauses and starts hosts.
@@ -105,7 +104,7 @@ impl World {
     /// The clock of a host.
     #[must_use]
     pub fn clock(&self, host: Host) -> SharedClock {
-        Arc::new(clock::WorldClock::new(&self.scheduler, host))
+        self.control().clock(host)
     }
 
     /// A stream of random numbers that is determined by seed and name.

@@ -101,19 +101,19 @@ impl SimDisk {
     /// Lets `count` more changes (writes, syncs, names) succeed. The next one takes effect but
     /// returns an error, and everything later fails; [`SimDisk::crash`] then returns what is left.
     pub fn power_off_after(&self, count: u64) {
-        self.lock().faults.power_off_after(count);
+        self.lock().faults.changes_left = Some(count);
     }
 
     /// Lets `count` further syncs (of files or directories) succeed and the one after them fail once.
     /// The bytes it should have saved stay readable, and no later sync saves them.
     pub fn fail_sync_after(&self, count: u64) {
-        self.lock().faults.fail_sync_after(count);
+        self.lock().faults.syncs_left = Some(count);
     }
 
     /// Limits the total length of all files in bytes. Calls that would exceed it fail with
     /// `StorageFull`.
     pub fn set_capacity(&self, bytes: u64) {
-        self.lock().faults.set_capacity(bytes);
+        self.lock().faults.capacity = Some(bytes);
     }
 
     /// Whether the power is off.
@@ -155,7 +155,7 @@ impl SimDisk {
     /// Syncs of file bytes so far, the failed ones included.
     #[must_use]
     pub fn data_syncs(&self) -> u64 {
-        self.lock().faults.data_syncs()
+        self.lock().faults.data_syncs
     }
 
     fn lock(&self) -> MutexGuard<'_, SimFileSystem> {
@@ -175,15 +175,15 @@ impl SimDisk {
 
     fn wait_at_gate(&self) {
         let mut fs = self.lock();
-        fs.faults.arrive();
-        if fs.faults.held() {
+        fs.faults.at_gate += 1;
+        if fs.faults.held {
             // Only when syncs are held, because notifying is a system call.
             self.inner.gate.notify_all();
         }
-        while fs.faults.held() {
+        while fs.faults.held {
             fs = self.inner.gate.wait(fs);
         }
-        fs.faults.leave();
+        fs.faults.at_gate -= 1;
     }
 }
 
@@ -305,7 +305,7 @@ impl DiskFile for SimFile {
     fn sync_data(&self) -> io::Result<()> {
         self.disk.wait_at_gate();
         self.change(|fs| {
-            fs.faults.count_data_sync();
+            fs.faults.data_syncs += 1;
             if let Err(error) = fs.faults.admit_sync() {
                 fs.image(self.id)?.lose_pending();
                 return Err(error);

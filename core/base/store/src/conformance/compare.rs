@@ -30,10 +30,6 @@ fn condition(range: KeyRange, op: CompareOp, target: CompareTarget) -> Compare {
     Compare { range, op, target }
 }
 
-fn on_key(key: &str, op: CompareOp, target: CompareTarget) -> Compare {
-    condition(KeyRange::Key(key.to_owned().into()), op, target)
-}
-
 /// Checks which of the operators hold: equal, not equal, greater, less.
 async fn check_operators(
     fixture: &Fixture,
@@ -42,7 +38,8 @@ async fn check_operators(
     want: [bool; 4],
 ) -> CaseResult {
     for (op, want) in [Equal, NotEqual, Greater, Less].into_iter().zip(want) {
-        let got = holds(fixture, on_key(key, op, target.clone())).await?;
+        let range = KeyRange::Key(key.to_owned().into());
+        let got = holds(fixture, condition(range, op, target.clone())).await?;
         ensure_eq!(got, want, "whether key {key:?} is {op:?} {target:?}");
     }
     Ok(())

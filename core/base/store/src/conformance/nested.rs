@@ -24,10 +24,6 @@ cases!("nested":
     a_fence_inside_is_held,
 );
 
-fn nested(txn: Txn) -> Op {
-    Op::Txn(txn)
-}
-
 fn inner(response: &TxnResponse, at: usize) -> Result<&TxnResponse, CaseError> {
     match response.responses.get(at) {
         Some(OpResponse::Txn(inner)) => Ok(inner),
@@ -39,7 +35,7 @@ async fn the_branch_that_its_own_conditions_choose_runs(fixture: &Fixture) -> Ca
     fixture.put("there", "1").await?;
     let choose = |key: &'static str, then: &'static str, other: &'static str| {
         let txn = Txn::put(then, "1").when(Compare::present(key));
-        nested(txn.otherwise([Op::put(other, "1")]))
+        Op::Txn(txn.otherwise([Op::put(other, "1")]))
     };
     let txn = Txn::ops([choose("there", "a", "b"), choose("missing", "c", "d")]);
     let answer = fixture.txn(txn.otherwise([choose("there", "e", "f")])).await?;
@@ -51,7 +47,7 @@ async fn the_branch_that_its_own_conditions_choose_runs(fixture: &Fixture) -> Ca
 
 async fn its_conditions_look_at_the_state_before_the_outermost(fixture: &Fixture) -> CaseResult {
     let seen = Txn::put("seen", "1").when(Compare::present("k")).otherwise([Op::put("not", "1")]);
-    let answer = fixture.txn(Txn::ops([Op::put("k", "1"), nested(seen)])).await?;
+    let answer = fixture.txn(Txn::ops([Op::put("k", "1"), Op::Txn(seen)])).await?;
     ensure!(!inner(&answer, 1)?.succeeded, "a condition saw a put of its own transaction");
     ensure_eq!(keys(&fixture.all().await?.kvs), ["k", "not"], "keys written");
     Ok(())
@@ -59,8 +55,8 @@ async fn its_conditions_look_at_the_state_before_the_outermost(fixture: &Fixture
 
 async fn everything_shares_one_revision(fixture: &Fixture) -> CaseResult {
     let before = fixture.put("old", "1").await?;
-    let deep = nested(Txn::ops([Op::put("b", "1"), nested(Txn::put("c", "1"))]));
-    let ops = [Op::put("a", "1"), deep, nested(Txn::delete("old"))];
+    let deep = Op::Txn(Txn::ops([Op::put("b", "1"), Op::Txn(Txn::put("c", "1"))]));
+    let ops = [Op::put("a", "1"), deep, Op::Txn(Txn::delete("old"))];
     let revision = fixture.txn(Txn::ops(ops)).await?.revision;
     ensure_eq!(revision, before.next(), "revision of the transaction");
     let found = fixture.all().await?;
@@ -75,7 +71,7 @@ async fn everything_shares_one_revision(fixture: &Fixture) -> CaseResult {
 async fn a_nested_read_sees_earlier_operations(fixture: &Fixture) -> CaseResult {
     fixture.put("gone", "1").await?;
     let read = || Op::Range(RangeRequest::new(KeyRange::all()));
-    let inside = nested(Txn::ops([read(), nested(Txn::delete("gone")), read()]));
+    let inside = Op::Txn(Txn::ops([read(), Op::Txn(Txn::delete("gone")), read()]));
     let answer = fixture.txn(Txn::ops([Op::put("a", "1"), inside])).await?;
     let seen: Vec<Vec<String>> = inner(&answer, 1)?
         .responses
@@ -93,7 +89,7 @@ async fn an_answer_tells_the_revision_and_the_branch_of_each_level(
     fixture: &Fixture,
 ) -> CaseResult {
     let before = fixture.put("k", "1").await?;
-    let ops = [nested(Txn::default()), Op::put("k", "2"), nested(Txn::default())];
+    let ops = [Op::Txn(Txn::default()), Op::put("k", "2"), Op::Txn(Txn::default())];
     let answer = fixture.txn(Txn::ops(ops)).await?;
     let idle = |revision| TxnResponse { revision, succeeded: true, responses: Vec::new() };
     ensure_eq!(inner(&answer, 0)?, &idle(before), "before the put");
@@ -102,8 +98,8 @@ async fn an_answer_tells_the_revision_and_the_branch_of_each_level(
 }
 
 async fn a_branch_that_does_not_run_has_no_say(fixture: &Fixture) -> CaseResult {
-    let doomed = nested(Txn::ops([put_leased("k", "1", LeaseId(987_654_321))]));
-    let never = nested(Txn::ops([doomed]).when(Compare::present("missing")));
+    let doomed = Op::Txn(Txn::ops([put_leased("k", "1", LeaseId(987_654_321))]));
+    let never = Op::Txn(Txn::ops([doomed]).when(Compare::present("missing")));
     fixture.txn(Txn::ops([Op::put("a", "1"), never])).await?;
     ensure_eq!(keys(&fixture.all().await?.kvs), ["a"], "keys written");
     Ok(())
@@ -112,7 +108,7 @@ async fn a_branch_that_does_not_run_has_no_say(fixture: &Fixture) -> CaseResult 
 async fn an_unknown_lease_deep_inside_refuses_everything(fixture: &Fixture) -> CaseResult {
     fixture.put("b", "0").await?;
     let lease = LeaseId(987_654_321);
-    let deep = nested(Txn::ops([nested(Txn::ops([put_leased("c", "1", lease)]))]));
+    let deep = Op::Txn(Txn::ops([Op::Txn(Txn::ops([put_leased("c", "1", lease)]))]));
     let error = fixture.refused(Txn::ops([Op::put("a", "1"), Op::delete("b"), deep])).await?;
     ensure_eq!(error, Error::LeaseNotFound(lease), "a put with an unknown lease");
     Ok(())
@@ -121,8 +117,8 @@ async fn an_unknown_lease_deep_inside_refuses_everything(fixture: &Fixture) -> C
 async fn writing_a_key_twice_is_refused_across_levels(fixture: &Fixture) -> CaseResult {
     fixture.put("k", "0").await?;
     let put = || Op::put("k", "1");
-    let then = |op| nested(Txn::ops([op]));
-    let other = |op| nested(Txn::default().otherwise([op]));
+    let then = |op| Op::Txn(Txn::ops([op]));
+    let other = |op| Op::Txn(Txn::default().otherwise([op]));
     let span = || KeyRange::Span("a".into(), "z".into());
     let delete_all = || Op::Delete { range: span(), prev_kv: false };
     let refused = [
@@ -132,7 +128,7 @@ async fn writing_a_key_twice_is_refused_across_levels(fixture: &Fixture) -> Case
         [delete_all(), then(put())],
         [then(put()), delete_all()],
         [other(delete_all()), then(put())],
-        [then(nested(Txn::ops([put()]))), put()],
+        [then(Op::Txn(Txn::ops([put()]))), put()],
     ];
     for ops in refused {
         let error = fixture.refused(Txn::ops(ops.clone())).await?;
@@ -143,7 +139,7 @@ async fn writing_a_key_twice_is_refused_across_levels(fixture: &Fixture) -> Case
 
 async fn branches_that_exclude_each_other_may_write_the_same_key(fixture: &Fixture) -> CaseResult {
     let either = Txn::put("k", "then").when(Compare::absent("k"));
-    let either = nested(either.otherwise([Op::put("k", "else")]));
+    let either = Op::Txn(either.otherwise([Op::put("k", "else")]));
     for want in ["then", "else"] {
         fixture.txn(Txn::ops([either.clone()])).await?;
         ensure_eq!(&*fixture.existing("k").await?.value, want.as_bytes(), "value");
@@ -153,7 +149,7 @@ async fn branches_that_exclude_each_other_may_write_the_same_key(fixture: &Fixtu
 
 /// etcd's rule, however odd: the other order is refused.
 async fn a_later_transaction_may_delete_what_an_earlier_one_puts(fixture: &Fixture) -> CaseResult {
-    let ops = [nested(Txn::put("k", "1")), nested(Txn::delete("k"))];
+    let ops = [Op::Txn(Txn::put("k", "1")), Op::Txn(Txn::delete("k"))];
     let before = fixture.put("k", "0").await?;
     let old = fixture.existing("k").await?;
     let answer = fixture.txn(Txn::ops(ops)).await?;
@@ -178,7 +174,7 @@ async fn a_later_transaction_may_delete_what_an_earlier_one_puts(fixture: &Fixtu
 
 async fn operations_of_all_levels_are_bounded_together(fixture: &Fixture) -> CaseResult {
     let puts = |count: usize| (0..count).map(|number| Op::put(format!("k{number}"), "v"));
-    let around = |inner: usize| Txn::ops([Op::delete("a"), nested(Txn::ops(puts(inner)))]);
+    let around = |inner: usize| Txn::ops([Op::delete("a"), Op::Txn(Txn::ops(puts(inner)))]);
     let error = fixture.refused(around(MAX_TXN_OPS - 1)).await?;
     let want = Error::TooManyOps { given: MAX_TXN_OPS - 1, limit: MAX_TXN_OPS - 2 };
     ensure_eq!(error, want, "one operation too many inside");
@@ -187,7 +183,8 @@ async fn operations_of_all_levels_are_bounded_together(fixture: &Fixture) -> Cas
 }
 
 async fn nesting_too_deep_is_refused(fixture: &Fixture) -> CaseResult {
-    let deep = |depth: usize| (1..depth).fold(Txn::put("k", "v"), |txn, _| Txn::ops([nested(txn)]));
+    let deep =
+        |depth: usize| (1..depth).fold(Txn::put("k", "v"), |txn, _| Txn::ops([Op::Txn(txn)]));
     for depth in [MAX_TXN_DEPTH + 1, MAX_TXN_DEPTH + 100] {
         let error = fixture.refused(deep(depth)).await?;
         ensure!(matches!(error, Error::Invalid { .. }), "{depth} levels: {error}");
@@ -199,7 +196,7 @@ async fn nesting_too_deep_is_refused(fixture: &Fixture) -> CaseResult {
 
 async fn a_fence_inside_is_held(fixture: &Fixture) -> CaseResult {
     let written = Term(u64::MAX);
-    let fenced = nested(Txn::put("k", "1").fenced(Some(written)));
+    let fenced = Op::Txn(Txn::put("k", "1").fenced(Some(written)));
     let error = fixture.refused(Txn::ops([Op::put("a", "1"), fenced])).await?;
     let held = matches!(&error, Error::Fenced { written: found, .. } if *found == written);
     ensure!(held, "a nested write fenced with term {written}: got {error}");
@@ -211,7 +208,7 @@ async fn a_key_that_exists_only_within_a_revision_was_nothing_before(
 ) -> CaseResult {
     let begin = fixture.put("other", "1").await?;
     let mut early = fixture.watch_all(begin.next()).await?;
-    let ops = [nested(Txn::put("k", "1")), nested(Txn::delete("k"))];
+    let ops = [Op::Txn(Txn::put("k", "1")), Op::Txn(Txn::delete("k"))];
     let revision = fixture.txn(Txn::ops(ops)).await?.revision;
     let mut late = fixture.watch_all(revision).await?;
     for watch in [&mut early, &mut late] {

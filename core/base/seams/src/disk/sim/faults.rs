@@ -5,27 +5,15 @@ use std::io;
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     dead: bool,
-    changes_left: Option<u64>,
-    syncs_left: Option<u64>,
-    capacity: Option<u64>,
-    held: bool,
-    at_gate: u64,
-    data_syncs: u64,
+    pub(super) changes_left: Option<u64>,
+    pub(super) syncs_left: Option<u64>,
+    pub(super) capacity: Option<u64>,
+    pub(super) held: bool,
+    pub(super) at_gate: u64,
+    pub(super) data_syncs: u64,
 }
 
 impl Faults {
-    pub(super) fn power_off_after(&mut self, count: u64) {
-        self.changes_left = Some(count);
-    }
-
-    pub(super) fn fail_sync_after(&mut self, count: u64) {
-        self.syncs_left = Some(count);
-    }
-
-    pub(super) fn set_capacity(&mut self, bytes: u64) {
-        self.capacity = Some(bytes);
-    }
-
     /// Makes every later call fail; returns the error of the current one.
     pub(super) fn kill(&mut self) -> io::Error {
         self.dead = true;
@@ -77,28 +65,8 @@ impl Faults {
         self.held = held && !self.dead;
     }
 
-    pub(super) fn held(&self) -> bool {
-        self.held
-    }
-
-    pub(super) fn arrive(&mut self) {
-        self.at_gate += 1;
-    }
-
-    pub(super) fn leave(&mut self) {
-        self.at_gate -= 1;
-    }
-
     pub(super) fn someone_held(&self) -> bool {
         self.held && self.at_gate > 0
-    }
-
-    pub(super) fn count_data_sync(&mut self) {
-        self.data_syncs += 1;
-    }
-
-    pub(super) fn data_syncs(&self) -> u64 {
-        self.data_syncs
     }
 }
 

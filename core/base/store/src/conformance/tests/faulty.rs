@@ -2,10 +2,9 @@
 
 use super::catalogue::Fault;
 use crate::{
-    CompareTarget, Error, Event, EventKind, KeyRange, LeaseGranted, LeaseTimeToLive, MemoryStore,
-    Op, OpResponse, ProgressRequester, PutOp, RangeRequest, RangeResponse, RequestId,
-    RevisionFilter, Sort, SortTarget, Status, Store, Txn, TxnResponse, WatchBatch, WatchRequest,
-    WatchStream,
+    CompareTarget, Error, Event, EventKind, KeyRange, LeaseGranted, MemoryStore, Op, OpResponse,
+    ProgressRequester, PutOp, RangeRequest, RangeResponse, RequestId, RevisionFilter, Sort,
+    SortTarget, Status, Store, Txn, TxnResponse, WatchBatch, WatchRequest, WatchStream,
 };
 use futures::{StreamExt, stream};
 use quorate_macros::async_impl;
@@ -14,7 +13,6 @@ use quorate_types::{LeaseId, Revision};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 
 use Fault as F;
 
@@ -100,13 +98,7 @@ impl FaultyStore {
     async fn nested_afterwards(&self, txn: Txn) -> Result<TxnResponse, Error> {
         let is_nested = |op: &Op| matches!(op, Op::Txn(_));
         let (nested, flat) = txn.success.into_iter().partition::<Vec<_>, _>(is_nested);
-        let mut answer = self.inner.txn(Txn { success: flat, ..txn }).await?;
-        for op in nested.into_iter().filter(|_| answer.succeeded) {
-            let one = self.inner.txn(Txn::ops([op])).await?;
-            answer.revision = one.revision;
-            answer.responses.extend(one.responses);
-        }
-        Ok(answer)
+        self.then_each_alone(Txn { success: flat, ..txn }, nested).await
     }
 
     async fn nested_reads_early(&self, txn: Txn) -> Result<TxnResponse, Error> {
@@ -179,10 +171,11 @@ impl FaultyStore {
         Ok(())
     }
 
-    async fn each_alone(&self, txn: &Txn) -> Result<TxnResponse, Error> {
-        let mut answer = self.inner.txn(Txn { success: Vec::new(), ..txn.clone() }).await?;
-        for op in txn.success.iter().filter(|_| answer.succeeded) {
-            let one = self.inner.txn(Txn::ops([op.clone()])).await?;
+    /// Runs a transaction and, if it succeeds, each of these operations in one of its own.
+    async fn then_each_alone(&self, txn: Txn, ops: Vec<Op>) -> Result<TxnResponse, Error> {
+        let mut answer = self.inner.txn(txn).await?;
+        for op in ops.into_iter().filter(|_| answer.succeeded) {
+            let one = self.inner.txn(Txn::ops([op])).await?;
             answer.revision = one.revision;
             answer.responses.extend(one.responses);
         }
@@ -211,7 +204,9 @@ impl FaultyStore {
 
     async fn run(&self, txn: Txn) -> Result<TxnResponse, Error> {
         match self.fault {
-            Some(F::SplitsTxnIntoRevisions) => self.each_alone(&txn).await,
+            Some(F::SplitsTxnIntoRevisions) => {
+                self.then_each_alone(Txn { success: Vec::new(), ..txn }, txn.success).await
+            }
             Some(F::ComparesAfterOperating) => self.compare_late(txn).await,
             Some(F::TxnReadsBeforeOperating) => self.read_early(txn).await,
             Some(F::AppliesHalfOfARefusedTxn) => {
@@ -269,7 +264,7 @@ impl FaultyStore {
 
     fn spoil_order(&self, request: &mut RangeRequest) {
         match self.fault {
-            Some(F::SortsUpOnly) => {
+            Some(F::SortsUpOnly | F::ReversesTies) => {
                 request.sort = request.sort.map(|sort| Sort { descending: false, ..sort });
             }
             Some(F::LimitsBeforeSorting) => request.sort = None,
@@ -278,9 +273,6 @@ impl FaultyStore {
             }
             Some(F::SortsOnlyThePresent) if request.revision > Revision::NONE => {
                 request.sort = None;
-            }
-            Some(F::ReversesTies) => {
-                request.sort = request.sort.map(|sort| Sort { descending: false, ..sort });
             }
             Some(F::FilterIgnoresCreation) => {
                 request.filter.min_create = Revision::NONE;
@@ -364,7 +356,11 @@ fn drop_duplicates(ops: &mut Vec<Op>) {
 }
 
 #[async_impl]
-impl Store for FaultyStore {
+impl crate::wrapper::StoreWrapper for FaultyStore {
+    fn inner(&self) -> &dyn Store {
+        &*self.inner
+    }
+
     async fn range(&self, mut request: RangeRequest) -> Result<RangeResponse, Error> {
         let asked = request.clone();
         match self.fault {
@@ -473,21 +469,9 @@ impl Store for FaultyStore {
         }
     }
 
-    async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
-        self.inner.lease_time_to_live(id).await
-    }
-
-    async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        self.inner.leases().await
-    }
-
     fn status(&self) -> Status {
         let status = self.inner.status();
         let still = self.has(F::StatusStandsStill);
         Status { revision: if still { Revision(1) } else { status.revision }, ..status }
-    }
-
-    fn status_watch(&self) -> watch::Receiver<Status> {
-        self.inner.status_watch()
     }
 }
