@@ -1,11 +1,8 @@
 //! Finds out whether the kernel has what pod networks need, by using it in a namespace that vanishes afterwards.
 
-use crate::kernel::{
-    AF_INET, NFT_MSG_NEWCHAIN, NFT_MSG_NEWRULE, NFT_MSG_NEWTABLE, NLM_F_ACK, NLM_F_CREATE,
-};
+use crate::kernel::{NFT_MSG_NEWCHAIN, NFT_MSG_NEWRULE, NFT_MSG_NEWTABLE, NLM_F_ACK, NLM_F_CREATE};
 use crate::nftables::{
-    CHAIN, CHAIN_HOOK, CHAIN_NAME, CHAIN_TYPE, RULE_EXPRESSIONS, TABLE, big, expression, head,
-    transaction,
+    CHAIN, POSTROUTING, RULE_EXPRESSIONS, SOURCE_NAT, TableId, base_chain, expression, transaction,
 };
 use crate::socket::Socket;
 use crate::{Error, Namespace, link};
@@ -14,9 +11,6 @@ use std::io;
 
 /// The name of whatever is created.
 const NAME: &str = "trial";
-/// The hook after routing, and the priority of source NAT.
-const POSTROUTING: u32 = 4;
-const SOURCE_NAT: u32 = 100;
 
 /// A part of the kernel that may be missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,23 +56,15 @@ impl KernelFeature {
 }
 
 fn masquerade() -> io::Result<()> {
-    let (made, family) = (NLM_F_CREATE | NLM_F_ACK, head(AF_INET, 0));
+    let (table, made) = (TableId::ipv4(NAME), NLM_F_CREATE | NLM_F_ACK);
     Socket::filter()?.execute(&transaction(|batch| {
-        batch
-            .add(NFT_MSG_NEWTABLE, made, &family, |of| of.text(TABLE, NAME))
-            .add(NFT_MSG_NEWCHAIN, made, &family, |of| {
-                of.text(TABLE, NAME);
-                of.text(CHAIN_NAME, NAME);
-                of.text(CHAIN_TYPE, "nat");
-                of.nest(CHAIN_HOOK, |of| {
-                    big(of, 1, POSTROUTING);
-                    big(of, 2, SOURCE_NAT);
-                });
-            })
-            .add(NFT_MSG_NEWRULE, made, &family, |of| {
-                of.text(TABLE, NAME);
-                of.text(CHAIN, NAME);
-                of.nest(RULE_EXPRESSIONS, |of| expression(of, "masq", |_| {}));
-            })
+        let batch = table.message(batch, NFT_MSG_NEWTABLE, made, |_| {});
+        let batch = table.message(batch, NFT_MSG_NEWCHAIN, made, |of| {
+            base_chain(of, NAME, ("nat", POSTROUTING, SOURCE_NAT));
+        });
+        table.message(batch, NFT_MSG_NEWRULE, made, |of| {
+            of.text(CHAIN, NAME);
+            of.nest(RULE_EXPRESSIONS, |of| expression(of, "masq", |_| {}));
+        })
     }))
 }

@@ -3,16 +3,13 @@
 
 use crate::message::Attributes;
 use crate::nftables::{
-    DESTINATION, Is, NETWORK, PROTOCOL_OF_TRANSPORT, SOURCE, TRANSPORT, big, compare, expression,
-    load, load_meta, mask,
+    DESTINATION, FORWARD, Is, NETWORK, POSTROUTING, PROTOCOL_OF_TRANSPORT, SOURCE, SOURCE_NAT,
+    TRANSPORT, compare, compare_meta, expression, load, mask, numbers, numeric,
 };
-use crate::own_table::{FORWARD, OwnTable};
+use crate::own_table::OwnTable;
 use crate::{ClusterCidrs, Subnet};
 use std::io;
 
-/// The hook after routing, and the priority of source NAT.
-const POSTROUTING: u32 = 4;
-const SOURCE_NAT: i32 = 100;
 /// The priority of rules that change packets.
 const MANGLE: i32 = -150;
 
@@ -46,16 +43,12 @@ pub(crate) fn translate(name: &str, cidrs: &ClusterCidrs) -> io::Result<()> {
 /// may have a smaller MTU than the pods, and the ICMP messages that would tell the other side are often lost. This is
 /// `tcp flags syn tcp option maxseg size set rt mtu`.
 fn clamp_segments(of: &mut Attributes<'_>) {
-    load_meta(of, 1, PROTOCOL_OF_TRANSPORT);
-    compare(of, Is::Equal, &[TCP]);
+    compare_meta(of, PROTOCOL_OF_TRANSPORT, Is::Equal, &[TCP]);
     load(of, 1, TRANSPORT, (FLAGS, 1));
     mask(of, [SYN]);
     compare(of, Is::Other, &[0]);
-    let numbers = |of: &mut Attributes<'_>, all: &[(u16, u32)]| {
-        all.iter().for_each(|(kind, value)| big(of, *kind, *value));
-    };
-    expression(of, "rt", |of| numbers(of, &[(1, 1), (2, 3)]));
-    expression(of, "byteorder", |of| numbers(of, &[(1, 1), (2, 1), (3, 1), (4, 2), (5, 2)]));
+    numeric(of, "rt", &[(1, 1), (2, 3)]);
+    numeric(of, "byteorder", &[(1, 1), (2, 1), (3, 1), (4, 2), (5, 2)]);
     expression(of, "exthdr", |of| {
         of.put(2, &[2]);
         numbers(of, &[(3, 2), (4, 2), (6, 1), (7, 1)]);

@@ -8,8 +8,11 @@
 
 use crate::link::Link;
 use crate::network::BRIDGE;
-use crate::nftables::{Is, Verdict, compare, load_meta, tracked, verdict};
-use crate::own_table::{self, FORWARD, INPUT_NAME, OUTPUT_NAME, OwnTable, is_named};
+use crate::nftables::{
+    ESTABLISHED_OR_RELATED, FORWARD, INPUT_NAME, IPS_DST_NAT, Is, OUTPUT_NAME, STATE, STATUS,
+    Verdict, compare_meta, is_named, tracked, verdict,
+};
+use crate::own_table::{self, OwnTable};
 use crate::route::Route;
 use crate::{sysctl, uplink};
 use std::collections::BTreeSet;
@@ -21,11 +24,6 @@ const TABLE: &str = "quorate-forwarding";
 const OFF: &str = "0";
 const ON: &str = "1";
 const FOR_PODS: &str = "81";
-
-/// Keys of connection tracking, each with bits: the connection is established or related to one; its destination was
-/// translated, as for a Service.
-const KNOWN: (u32, u32) = (0, 2 | 4);
-const TRANSLATED: (u32, u32) = (2, 1 << 5);
 
 /// Enables forwarding on the interfaces that have a route, which includes those with an address.
 pub(crate) fn enable(links: &[Link], routes: &[Route]) -> io::Result<()> {
@@ -55,15 +53,15 @@ fn restrict(links: &[&Link]) -> io::Result<()> {
     }
     let mut table = OwnTable::new(TABLE);
     table.chain("forward", "filter", FORWARD, 0);
-    for (key, bits) in [KNOWN, TRANSLATED] {
+    // Known connections, and those whose destination was translated, as for a Service.
+    for (key, bits) in [(STATE, ESTABLISHED_OR_RELATED), (STATUS, IPS_DST_NAT)] {
         table.rule(|of| {
             tracked(of, key, bits);
             verdict(of, Verdict::Accept);
         });
     }
     table.rule(|of| {
-        load_meta(of, 1, OUTPUT_NAME);
-        compare(of, Is::Equal, BRIDGE.as_bytes());
+        compare_meta(of, OUTPUT_NAME, Is::Equal, BRIDGE.as_bytes());
         verdict(of, Verdict::Accept);
     });
     for link in links {

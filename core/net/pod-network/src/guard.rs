@@ -2,8 +2,8 @@
 
 use crate::ClusterCidrs;
 use crate::filter::is_in;
-use crate::nftables::{Is, SOURCE, Verdict, verdict};
-use crate::own_table::{self, INPUT_NAME, OwnTable, PREROUTING, is_named};
+use crate::nftables::{INPUT_NAME, Is, PREROUTING, SOURCE, Verdict, is_named, verdict};
+use crate::own_table::OwnTable;
 use std::collections::BTreeSet;
 use std::io;
 
@@ -22,9 +22,4 @@ pub(crate) fn set(name: &str, cidrs: &ClusterCidrs, interfaces: &BTreeSet<&str>)
         });
     }
     table.set()
-}
-
-/// Accepts these packets on all interfaces again.
-pub(crate) fn remove(name: &str) -> io::Result<()> {
-    own_table::remove(|table| table == name)
 }

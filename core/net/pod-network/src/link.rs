@@ -15,7 +15,7 @@ use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, BorrowedFd};
 
 /// Length of `struct ifinfomsg`.
-const HEAD: usize = 16;
+pub(crate) const HEAD: usize = 16;
 /// Constants of `linux/if_link.h`: the MTU, the other end of a pair and its namespace, the description, and the numbers of
 /// queues.
 const IFLA_MTU: u16 = 4;
@@ -77,7 +77,7 @@ pub(crate) fn port(address: Ipv4Addr) -> String {
 }
 
 /// `struct ifinfomsg`: the index of an interface, and the flags to set.
-fn head(index: u32, flags: u32) -> [u8; HEAD] {
+pub(crate) fn head(index: u32, flags: u32) -> [u8; HEAD] {
     let mut head = [0; HEAD];
     head[4..8].copy_from_slice(&index.to_ne_bytes());
     head[8..12].copy_from_slice(&flags.to_ne_bytes());

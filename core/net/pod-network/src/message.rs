@@ -15,13 +15,7 @@ pub(crate) struct Batch(Vec<u8>);
 
 impl Batch {
     /// Adds a message: its type and flags, the structure after its header, and its attributes.
-    pub(crate) fn add(
-        mut self,
-        kind: u16,
-        flags: u16,
-        head: &[u8],
-        fill: impl FnOnce(&mut Attributes<'_>),
-    ) -> Self {
+    pub(crate) fn add(mut self, kind: u16, flags: u16, head: &[u8], fill: impl Fill) -> Self {
         let start = self.0.len();
         self.0.extend([0; 4]);
         self.0.extend(kind.to_ne_bytes());
@@ -51,6 +45,11 @@ impl Batch {
 #[derive(Debug)]
 pub(crate) struct Attributes<'b>(&'b mut Vec<u8>);
 
+/// A function that writes attributes.
+pub(crate) trait Fill: FnOnce(&mut Attributes<'_>) {}
+
+impl<F: FnOnce(&mut Attributes<'_>)> Fill for F {}
+
 impl Attributes<'_> {
     /// Adds an attribute.
     pub(crate) fn put(&mut self, kind: u16, value: &[u8]) {
@@ -68,17 +67,12 @@ impl Attributes<'_> {
     }
 
     /// Adds an attribute that contains attributes.
-    pub(crate) fn nest(&mut self, kind: u16, fill: impl FnOnce(&mut Attributes<'_>)) {
+    pub(crate) fn nest(&mut self, kind: u16, fill: impl Fill) {
         self.nest_after(kind, &[], fill);
     }
 
     /// The same, with a structure before the attributes.
-    pub(crate) fn nest_after(
-        &mut self,
-        kind: u16,
-        head: &[u8],
-        fill: impl FnOnce(&mut Attributes<'_>),
-    ) {
+    pub(crate) fn nest_after(&mut self, kind: u16, head: &[u8], fill: impl Fill) {
         self.write(kind | NLA_F_NESTED, |bytes| {
             bytes.extend(head);
             fill(&mut Attributes(bytes));

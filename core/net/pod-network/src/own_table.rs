@@ -1,15 +1,12 @@
 //! A small table of nftables that this crate owns. It is replaced as a whole, and only if it differs.
 
 use crate::kernel::{
-    AF_INET, NFT_MSG_DELTABLE, NFT_MSG_GETRULE, NFT_MSG_NEWCHAIN, NFT_MSG_NEWRULE, NFT_MSG_NEWSET,
-    NFT_MSG_NEWSETELEM, NFT_MSG_NEWTABLE, NFTA_SET_ELEM_KEY, NFTA_SET_ELEM_LIST_ELEMENTS,
-    NFTA_SET_ELEM_LIST_SET, NFTA_SET_ID, NFTA_SET_KEY_LEN, NFTA_SET_KEY_TYPE, NFTA_SET_NAME,
-    NLM_F_APPEND, NLM_F_CREATE, NLM_F_DUMP,
+    AF_INET, NFT_MSG_GETRULE, NFT_MSG_NEWRULE, NFT_MSG_NEWSETELEM, NFTA_SET_ELEM_KEY, NLM_F_APPEND,
+    NLM_F_CREATE, NLM_F_DUMP,
 };
-use crate::message::{Attributes, Batch, part, text};
+use crate::message::{Attributes, Batch, Fill, part, text};
 use crate::nftables::{
-    CHAIN, CHAIN_HOOK, CHAIN_NAME, CHAIN_TYPE, Is, LIST_ELEMENT, RULE_EXPRESSIONS, RULE_USERDATA,
-    TABLE, big, compare, head, load_meta, transaction,
+    CHAIN, LIST_ELEMENT, RULE_EXPRESSIONS, RULE_USERDATA, TABLE, TableId, head, transaction,
 };
 use crate::socket::{Socket, unless};
 use rustix::io::Errno;
@@ -23,16 +20,6 @@ pub(crate) const BRIDGES: u8 = 7;
 /// Limit on the elements of a set in one message, which holds at most 64 KiB.
 pub(crate) const MAX_ELEMENTS: usize = 1000;
 
-/// Hooks.
-pub(crate) const PREROUTING: u32 = 0;
-pub(crate) const INPUT: u32 = 1;
-pub(crate) const FORWARD: u32 = 2;
-pub(crate) const OUTPUT: u32 = 3;
-
-/// The keys of the names of the interfaces by which a packet has arrived, and will leave.
-pub(crate) const INPUT_NAME: u32 = 6;
-pub(crate) const OUTPUT_NAME: u32 = 7;
-
 /// Requests for lists.
 pub(crate) const GET_TABLES: u16 = 0xa01;
 pub(crate) const GET_CHAINS: u16 = 0xa04;
@@ -40,8 +27,7 @@ pub(crate) const GET_CHAINS: u16 = 0xa04;
 /// The content of a table.
 #[derive(Debug)]
 pub(crate) struct OwnTable<'n> {
-    family: u8,
-    name: &'n str,
+    id: TableId<'n>,
     content: Batch,
     /// The chain to which rules are added.
     chain: &'static str,
@@ -56,7 +42,8 @@ impl<'n> OwnTable<'n> {
     }
 
     pub(crate) fn in_family(family: u8, name: &'n str) -> Self {
-        Self { family, name, content: Batch::default(), chain: "", comments: Vec::new() }
+        let id = TableId { family, name };
+        Self { id, content: Batch::default(), chain: "", comments: Vec::new() }
     }
 
     /// Adds a set with keys of a data type; `more` adds attributes. Only rules are compared with those in the kernel,
@@ -66,27 +53,16 @@ impl<'n> OwnTable<'n> {
         name: &str,
         kind: u32,
         keys: impl Iterator<Item = [u8; N]>,
-        more: impl FnOnce(&mut Attributes<'_>),
+        more: impl Fill,
     ) {
-        let (content, family) = (std::mem::take(&mut self.content), head(self.family, 0));
-        let content = content.add(NFT_MSG_NEWSET, NLM_F_CREATE, &family, |of| {
-            of.text(TABLE, self.name);
-            of.text(NFTA_SET_NAME, name);
-            big(of, NFTA_SET_KEY_TYPE, kind);
-            big(of, NFTA_SET_KEY_LEN, u32::try_from(N).unwrap_or(u32::MAX));
-            big(of, NFTA_SET_ID, 1);
-            more(of);
-        });
+        let key = (kind, u32::try_from(N).unwrap_or(u32::MAX));
+        let content = self.id.set(std::mem::take(&mut self.content), (1, name), key, more);
         let keys: Vec<[u8; N]> = keys.collect();
         self.content = keys.chunks(MAX_ELEMENTS).fold(content, |content, keys| {
-            content.add(NFT_MSG_NEWSETELEM, NLM_F_CREATE, &family, |of| {
-                of.text(TABLE, self.name);
-                of.text(NFTA_SET_ELEM_LIST_SET, name);
-                of.nest(NFTA_SET_ELEM_LIST_ELEMENTS, |of| {
-                    for key in keys {
-                        of.nest(LIST_ELEMENT, |of| of.nest(NFTA_SET_ELEM_KEY, |of| of.put(1, key)));
-                    }
-                });
+            self.id.elements(content, (NFT_MSG_NEWSETELEM, NLM_F_CREATE), name, |of| {
+                for key in keys {
+                    of.nest(LIST_ELEMENT, |of| of.nest(NFTA_SET_ELEM_KEY, |of| of.put(1, key)));
+                }
             })
         });
     }
@@ -94,16 +70,8 @@ impl<'n> OwnTable<'n> {
     /// Begins a base chain of a type, such as `filter`.
     pub(crate) fn chain(&mut self, name: &'static str, kind: &str, hook: u32, priority: i32) {
         self.chain = name;
-        let content = std::mem::take(&mut self.content);
-        self.content = content.add(NFT_MSG_NEWCHAIN, NLM_F_CREATE, &head(self.family, 0), |of| {
-            of.text(TABLE, self.name);
-            of.text(CHAIN_NAME, name);
-            of.text(CHAIN_TYPE, kind);
-            of.nest(CHAIN_HOOK, |of| {
-                big(of, 1, hook);
-                of.put(2, &priority.to_be_bytes());
-            });
-        });
+        self.content =
+            self.id.base(std::mem::take(&mut self.content), name, (kind, hook, priority));
     }
 
     /// Appends a rule to the last chain.
@@ -113,8 +81,7 @@ impl<'n> OwnTable<'n> {
         let step = |sum: u32, byte: &u8| (sum ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
         let checksum = format!("{:08x}", alone.bytes().iter().fold(0x811c_9dc5, step));
         let (content, flags) = (std::mem::take(&mut self.content), NLM_F_CREATE | NLM_F_APPEND);
-        self.content = content.add(NFT_MSG_NEWRULE, flags, &head(self.family, 0), |of| {
-            of.text(TABLE, self.name);
+        self.content = self.id.message(content, NFT_MSG_NEWRULE, flags, |of| {
             of.text(CHAIN, self.chain);
             of.nest(RULE_EXPRESSIONS, expressions);
             of.put(RULE_USERDATA, &comment(&checksum));
@@ -125,16 +92,11 @@ impl<'n> OwnTable<'n> {
     /// Makes the kernel's table the same as this one, without a gap.
     pub(crate) fn set(self) -> io::Result<()> {
         let socket = Socket::filter()?;
-        let present = dump(&socket, NFT_MSG_GETRULE, self.family, &[(TABLE, self.name)])?;
+        let present = dump(&socket, NFT_MSG_GETRULE, self.id.family, &[(TABLE, self.id.name)])?;
         if present.iter().map(|(_, rule)| comment_of(rule)).eq(self.comments) {
             return Ok(());
         }
-        let of_table = |batch: Batch, kind| {
-            batch.add(kind, NLM_F_CREATE, &head(self.family, 0), |of| of.text(TABLE, self.name))
-        };
-        // Deleting a table that does not exist fails: create it first.
-        let steps = [NFT_MSG_NEWTABLE, NFT_MSG_DELTABLE, NFT_MSG_NEWTABLE];
-        socket.execute(&transaction(|it| steps.into_iter().fold(it, of_table).join(&self.content)))
+        socket.execute(&transaction(|it| self.id.create(self.id.discard(it)).join(&self.content)))
     }
 }
 
@@ -144,10 +106,7 @@ pub(crate) fn remove(is_meant: impl Fn(&str) -> bool) -> io::Result<()> {
     for (family, table) in dump(&socket, GET_TABLES, 0, &[])? {
         let name = text(&table, TABLE);
         if is_meant(&name) {
-            let gone = transaction(|batch| {
-                batch.add(NFT_MSG_DELTABLE, 0, &head(family, 0), |of| of.text(TABLE, &name))
-            });
-            unless(Errno::NOENT, socket.execute(&gone))?;
+            TableId { family, name: &name }.remove(&socket)?;
         }
     }
     Ok(())
@@ -170,12 +129,6 @@ pub(crate) fn dump(
         _ => {}
     });
     unless(Errno::NOENT, heard).map(|()| found)
-}
-
-/// Continues a rule if an interface of the packet (`key`) has this name, or if it has not.
-pub(crate) fn is_named(of: &mut Attributes<'_>, key: u32, is: Is, name: &str) {
-    load_meta(of, 1, key);
-    compare(of, is, format!("{name}\0").as_bytes());
 }
 
 /// A comment in the format of `nft` and `iptables`: its type, its length and its text.

@@ -13,26 +13,24 @@
 pub(crate) mod raw;
 
 use crate::kernel::{
-    AF_INET, NFPROTO_INET, NFT_MSG_DELTABLE, NFT_MSG_NEWCHAIN, NFT_MSG_NEWRULE, NFT_MSG_NEWSET,
-    NFT_MSG_NEWSETELEM, NFT_MSG_NEWTABLE, NFT_SET_CONSTANT, NFT_SET_ELEM_INTERVAL_END,
-    NFT_SET_INTERVAL, NFTA_SET_ELEM_FLAGS, NFTA_SET_ELEM_KEY, NFTA_SET_ELEM_LIST_ELEMENTS,
-    NFTA_SET_ELEM_LIST_SET, NFTA_SET_FLAGS, NFTA_SET_ID, NFTA_SET_KEY_LEN, NFTA_SET_KEY_TYPE,
-    NFTA_SET_NAME, NLM_F_APPEND, NLM_F_CREATE,
+    AF_INET, NFPROTO_INET, NFT_MSG_NEWCHAIN, NFT_MSG_NEWSET, NFT_MSG_NEWSETELEM, NFT_SET_CONSTANT,
+    NFT_SET_ELEM_INTERVAL_END, NFT_SET_INTERVAL, NFTA_SET_ELEM_FLAGS, NFTA_SET_ELEM_KEY,
+    NFTA_SET_FLAGS, NFTA_SET_ID, NFTA_SET_KEY_LEN, NFTA_SET_KEY_TYPE, NFTA_SET_NAME, NLM_F_CREATE,
 };
 use crate::link::LOOPBACK;
-use crate::message::{Attributes, Batch};
+use crate::message::{Attributes, Batch, Fill};
 use crate::network::POD_INTERFACE;
 use crate::nftables::{
-    ADDRESS, CHAIN, CHAIN_HOOK, CHAIN_NAME, CHAIN_POLICY, CHAIN_TYPE, Is, LIST_ELEMENT, NETWORK,
-    PROTOCOL_OF_NETWORK, PROTOCOL_OF_TRANSPORT, RULE_EXPRESSIONS, TABLE, TRANSPORT, Verdict, big,
-    compare, head, load, load_meta, look_up, tracked, transaction, verdict,
+    ADDRESS, CHAIN_HOOK, CHAIN_NAME, CHAIN_POLICY, CHAIN_TYPE, ESTABLISHED_OR_RELATED, IPV4, Is,
+    LIST_ELEMENT, NETWORK, PROTOCOL_OF_NETWORK, PROTOCOL_OF_TRANSPORT, STATE, TRANSPORT, TableId,
+    Verdict, big, compare, compare_meta, load, look_up, tracked, transaction, verdict,
 };
 use crate::own_table::MAX_ELEMENTS;
 use crate::socket::Socket;
 use std::io;
 use std::net::Ipv4Addr;
 
-const NAME: &str = "quorate";
+const POD_TABLE: TableId<'_> = TableId { family: NFPROTO_INET, name: "quorate" };
 
 /// What a pod may receive and send.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,8 +54,7 @@ pub struct Exception {
 /// What differs between received and sent packets.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Side<'a> {
-    family: u8,
-    table: &'a str,
+    table: TableId<'a>,
     chain: &'a str,
     /// The netfilter hook.
     hook: u32,
@@ -68,13 +65,13 @@ pub(crate) struct Side<'a> {
 }
 
 const INGRESS: Side<'_> =
-    Side { family: NFPROTO_INET, table: NAME, chain: "ingress", hook: 1, interface: 4, peer: 12 };
+    Side { table: POD_TABLE, chain: "ingress", hook: 1, interface: 4, peer: 12 };
 const EGRESS: Side<'_> = Side { chain: "egress", hook: 3, interface: 5, peer: 16, ..INGRESS };
 
 impl<'a> Side<'a> {
     /// A regular chain of one of the machine's tables for IPv4.
-    pub(crate) fn in_chain(table: &'a str, chain: &'a str, peer: u32) -> Self {
-        Self { family: AF_INET, table, chain, peer, ..INGRESS }
+    pub(crate) fn in_chain(table: TableId<'a>, chain: &'a str, peer: u32) -> Self {
+        Self { table, chain, peer, ..INGRESS }
     }
 
     /// The name of the set with the peers of an exception.
@@ -83,17 +80,11 @@ impl<'a> Side<'a> {
     }
 }
 
-/// The number of IPv4 among the network protocols.
-const IPV4: u8 = 2;
-/// The key of a connection's state, and the bits for established and related connections.
-const STATE: u32 = 0;
-const ESTABLISHED_OR_RELATED: u32 = 2 | 4;
-
 /// Replaces all rules in the namespace of the calling thread at once. Open connections stay.
 pub(crate) fn set(rules: &Restrictions) -> io::Result<()> {
     let sides = [(INGRESS, &rules.ingress), (EGRESS, &rules.egress)];
     let all = sides.into_iter().filter_map(|(side, all)| Some((side, all.as_ref()?)));
-    replace(NFPROTO_INET, |batch| {
+    replace(POD_TABLE, |batch| {
         all.fold(batch, |batch, (side, exceptions)| {
             let batch = rule(chain(batch, side), side, |of| is_loopback(of, side, Is::Equal));
             let batch = rule(batch, side, |of| {
@@ -105,30 +96,20 @@ pub(crate) fn set(rules: &Restrictions) -> io::Result<()> {
     })
 }
 
-/// Deletes the table of a family, and adds other content in the same transaction.
-fn replace(family: u8, content: impl FnOnce(Batch) -> Batch) -> io::Result<()> {
-    Socket::filter()?.execute(&transaction(|batch| {
-        // Deleting a table that does not exist fails: create it first.
-        let batch = table(batch, family, NFT_MSG_NEWTABLE);
-        content(table(batch, family, NFT_MSG_DELTABLE))
-    }))
-}
-
-fn table(batch: Batch, family: u8, message: u16) -> Batch {
-    batch.add(message, NLM_F_CREATE, &head(family, 0), |of| of.text(TABLE, NAME))
+/// Deletes a table, and adds other content in the same transaction.
+fn replace(table: TableId<'_>, content: impl FnOnce(Batch) -> Batch) -> io::Result<()> {
+    Socket::filter()?.execute(&transaction(|batch| content(table.discard(batch))))
 }
 
 /// A chain that drops what no rule accepts, and its table.
 fn chain(batch: Batch, side: Side<'_>) -> Batch {
-    let batch = table(batch, side.family, NFT_MSG_NEWTABLE);
-    batch.add(NFT_MSG_NEWCHAIN, NLM_F_CREATE, &head(side.family, 0), |of| {
-        of.text(TABLE, NAME);
+    side.table.message(side.table.create(batch), NFT_MSG_NEWCHAIN, NLM_F_CREATE, |of| {
         of.text(CHAIN_NAME, side.chain);
         of.text(CHAIN_TYPE, "filter");
         of.nest(CHAIN_HOOK, |of| {
             big(of, 1, side.hook);
             big(of, 2, 0);
-            if side.family == raw::NETDEV {
+            if side.table.family == raw::NETDEV {
                 of.text(3, POD_INTERFACE);
             }
         });
@@ -137,8 +118,7 @@ fn chain(batch: Batch, side: Side<'_>) -> Batch {
 }
 
 fn is_loopback(of: &mut Attributes<'_>, side: Side<'_>, is: Is) {
-    load_meta(of, 1, side.interface);
-    compare(of, is, &LOOPBACK.to_ne_bytes());
+    compare_meta(of, side.interface, is, &LOOPBACK.to_ne_bytes());
 }
 
 pub(crate) fn allow_all(batch: Batch, side: Side<'_>, exceptions: &[Exception]) -> Batch {
@@ -149,15 +129,10 @@ pub(crate) fn allow_all(batch: Batch, side: Side<'_>, exceptions: &[Exception]) 
 }
 
 /// A rule that accepts the packets for which all expressions hold.
-fn rule(batch: Batch, side: Side<'_>, steps: impl FnOnce(&mut Attributes<'_>)) -> Batch {
-    let flags = NLM_F_CREATE | NLM_F_APPEND;
-    batch.add(NFT_MSG_NEWRULE, flags, &head(side.family, 0), |of| {
-        of.text(TABLE, side.table);
-        of.text(CHAIN, side.chain);
-        of.nest(RULE_EXPRESSIONS, |of| {
-            steps(of);
-            verdict(of, Verdict::Accept);
-        });
+fn rule(batch: Batch, side: Side<'_>, steps: impl Fill) -> Batch {
+    side.table.rule(batch, side.chain, |of| {
+        steps(of);
+        verdict(of, Verdict::Accept);
     })
 }
 
@@ -171,19 +146,17 @@ fn allow(batch: Batch, side: Side<'_>, set: &str, exception: &Exception) -> Batc
     let ports: Vec<Option<(u8, u16, u16)>> = ports.unwrap_or_else(|| vec![None]);
     ports.into_iter().fold(batch, |batch, port| {
         rule(batch, side, |of| {
-            if side.family == raw::NETDEV {
-                raw::is_ipv4(of);
-            } else if side.family == NFPROTO_INET && exception.peers.is_some() {
-                load_meta(of, 1, PROTOCOL_OF_NETWORK);
-                compare(of, Is::Equal, &[IPV4]);
+            if side.table.family == raw::NETDEV {
+                raw::has_type(of, IPV4);
+            } else if side.table.family == NFPROTO_INET && exception.peers.is_some() {
+                compare_meta(of, PROTOCOL_OF_NETWORK, Is::Equal, &[AF_INET]);
             }
             if exception.peers.is_some() {
                 load(of, 1, NETWORK, (side.peer, 4));
                 look_up(of, set, 1, None);
             }
             if let Some((protocol, first, last)) = port {
-                load_meta(of, 1, PROTOCOL_OF_TRANSPORT);
-                compare(of, Is::Equal, &[protocol]);
+                compare_meta(of, PROTOCOL_OF_TRANSPORT, Is::Equal, &[protocol]);
                 // The destination port is the second number of the header.
                 load(of, 1, TRANSPORT, (2, 2));
                 compare(of, Is::AtLeast, &first.to_be_bytes());
@@ -200,9 +173,7 @@ pub(crate) fn addresses(
     name: &str,
     ranges: &[(Ipv4Addr, Ipv4Addr)],
 ) -> Batch {
-    let of_family = head(side.family, 0);
-    let batch = batch.add(NFT_MSG_NEWSET, NLM_F_CREATE, &of_family, |of| {
-        of.text(TABLE, side.table);
+    let batch = side.table.message(batch, NFT_MSG_NEWSET, NLM_F_CREATE, |of| {
         of.text(NFTA_SET_NAME, name);
         big(of, NFTA_SET_FLAGS, NFT_SET_CONSTANT | NFT_SET_INTERVAL);
         big(of, NFTA_SET_KEY_TYPE, ADDRESS);
@@ -210,18 +181,14 @@ pub(crate) fn addresses(
         big(of, NFTA_SET_ID, 1);
     });
     ranges.chunks(MAX_ELEMENTS).fold(batch, |batch, ranges| {
-        batch.add(NFT_MSG_NEWSETELEM, NLM_F_CREATE, &of_family, |of| {
-            of.text(TABLE, side.table);
-            of.text(NFTA_SET_ELEM_LIST_SET, name);
-            of.nest(NFTA_SET_ELEM_LIST_ELEMENTS, |of| {
-                for (first, last) in ranges {
-                    element(of, *first, false);
-                    // A range ends with the first address after it. There is none after the last of all addresses.
-                    if let Some(end) = last.to_bits().checked_add(1) {
-                        element(of, Ipv4Addr::from_bits(end), true);
-                    }
+        side.table.elements(batch, (NFT_MSG_NEWSETELEM, NLM_F_CREATE), name, |of| {
+            for (first, last) in ranges {
+                element(of, *first, false);
+                // A range ends with the first address after it. There is none after the last of all addresses.
+                if let Some(end) = last.to_bits().checked_add(1) {
+                    element(of, Ipv4Addr::from_bits(end), true);
                 }
-            });
+            }
         })
     })
 }

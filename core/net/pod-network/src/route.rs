@@ -199,10 +199,7 @@ fn devices(mut hops: &[u8]) -> impl Iterator<Item = u32> {
 /// The route in a message.
 pub(crate) fn read(body: &[u8]) -> Option<Route> {
     let [_, prefix, _, _, _, protocol, _, kind] = array::<8>(body, 0)?;
-    let value = |wanted| {
-        let mut parts = attributes(body.get(ROUTE..).unwrap_or_default());
-        parts.find(|(kind, _)| *kind == wanted).and_then(|(_, value)| array::<4>(value, 0))
-    };
+    let value = |wanted| array::<4>(part(body.get(ROUTE..)?, wanted)?, 0);
     let first = value(RTA_DST).map_or(Ipv4Addr::UNSPECIFIED, Ipv4Addr::from);
     let via = || array::<16>(part(body.get(ROUTE..)?, RTA_VIA)?, 2).map(IpAddr::from);
     Some(Route {

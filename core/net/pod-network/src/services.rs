@@ -40,14 +40,13 @@ mod rules;
 mod sets;
 mod shield;
 
-use crate::kernel::AF_INET;
 use crate::message::Batch;
 use crate::network::BRIDGE;
-use crate::nftables::transaction;
+use crate::nftables::{TableId, transaction};
 use crate::own_table::BRIDGES;
 use crate::socket::{Socket, unless};
 use crate::{ClusterCidrs, Error, Subnet};
-use claim::{Claim, remove};
+use claim::Claim;
 use detour::Detour;
 pub use dns::DnsRedirect;
 use filters::Filters;
@@ -149,7 +148,7 @@ impl ServiceRules {
             let mut machine = Machine::default();
             machine.hardware = machine::hardware(&links, index)?;
             let (socket, table) = (Socket::filter()?, name(&bridge));
-            let claim = Claim::take(&socket, AF_INET, &table)?;
+            let claim = Claim::take(&socket, TableId::ipv4(&table))?;
             let detour = Detour::open(&socket, &bridge, cidrs.pods(), machine.hardware);
             Ok(Some(Self {
                 socket,
@@ -198,11 +197,9 @@ impl ServiceRules {
     }
 
     fn remove_tables(&self) -> io::Result<()> {
-        remove(&self.socket, AF_INET, &self.layout.table)?;
-        match self.detour {
-            Some(_) => remove(&self.socket, BRIDGES, &detour::name(&self.layout.bridge)),
-            None => Ok(()),
-        }
+        self.layout.table().remove(&self.socket)?;
+        let detour = TableId { family: BRIDGES, name: &detour::name(&self.layout.bridge) };
+        if self.detour.is_some() { detour.remove(&self.socket) } else { Ok(()) }
     }
 
     /// Like [`Self::remove_abandoned_in`], for a cluster with the default ranges in this /16.
@@ -251,7 +248,7 @@ impl ServiceRules {
     /// Removes the rules after an error, because nobody would keep them up to date. Connections then reach whoever
     /// listens on the addresses of Services.
     fn give_up(&self, doing: &str, error: io::Error) -> Error {
-        match remove(&self.socket, AF_INET, &self.layout.table) {
+        match self.layout.table().remove(&self.socket) {
             Ok(()) => Error::doing(doing)(error),
             Err(_) => Error::Outdated { source: error },
         }
@@ -283,7 +280,7 @@ impl ServiceRules {
         if !self.is_synced {
             return Ok(BTreeMap::new());
         }
-        let counted = sets::connections(&self.socket, &self.layout.table, sets);
+        let counted = sets::connections(&self.socket, self.layout.table(), sets);
         counted.map_err(|error| self.give_up("reading the counters of Services", error))
     }
 
@@ -305,7 +302,7 @@ impl ServiceRules {
             [(&self.passed_over - passed_over, false), (passed_over - &self.passed_over, true)]
         {
             for pod in pods {
-                batch = rules::pass_over(batch, &self.layout.table, pod, there);
+                batch = rules::pass_over(batch, self.layout.table(), pod, there);
                 batch = self.carry_out(batch, least.max(TRANSACTION_BYTES))?;
             }
         }
@@ -318,7 +315,7 @@ impl ServiceRules {
             let differs =
                 if rejects { self.rejected.insert(*port) } else { self.rejected.remove(port) };
             if differs {
-                batch = rules::refuse(batch, &self.layout.table, *port, rejects);
+                batch = rules::refuse(batch, self.layout.table(), *port, rejects);
             }
             let endpoints =
                 if endpoints.only_for_pods && !self.keeps_sources() { &nobody } else { endpoints };
@@ -329,13 +326,13 @@ impl ServiceRules {
                 {
                     lost.insert((*port, pod));
                 }
-                batch = rules::write(batch, &self.layout.table, change);
+                batch = rules::write(batch, self.layout.table(), change);
                 batch = self.carry_out(batch, least.max(2 * TRANSACTION_BYTES))?;
             }
             batch = self.carry_out(batch, least.max(TRANSACTION_BYTES))?;
         }
         for change in self.installed.prune() {
-            batch = rules::write(batch, &self.layout.table, change);
+            batch = rules::write(batch, self.layout.table(), change);
         }
         batch = self.carry_out(batch, 0)?;
         for part in filters.delete {
@@ -369,7 +366,7 @@ impl ServiceRules {
                     let former = if there { port.port } else { *to };
                     lost.insert((*port, SocketAddrV4::new(port.address, former)));
                 }
-                batch = redirects::write(batch, &self.layout.table, (*port, *to), there);
+                batch = redirects::write(batch, self.layout.table(), (*port, *to), there);
                 batch = self.carry_out(batch, most)?;
             }
         }
@@ -423,14 +420,15 @@ pub(crate) fn clear(bridge: &str) -> io::Result<()> {
     unless(Errno::PERM, clear_services(bridge))?;
     let (socket, dns) = (Socket::filter()?, dns::prefix(bridge));
     for table in claim::tables(&socket)?.iter().filter(|table| table.starts_with(&dns)) {
-        unless(Errno::PERM, claim::clear(AF_INET, table))?;
+        unless(Errno::PERM, claim::clear(TableId::ipv4(table)))?;
     }
-    remove(&socket, AF_INET, &shield::name(bridge))
+    TableId::ipv4(&shield::name(bridge)).remove(&socket)
 }
 
 fn clear_services(bridge: &str) -> io::Result<()> {
-    claim::clear(AF_INET, &name(bridge))?;
-    unless(Errno::OPNOTSUPP, claim::clear(BRIDGES, &detour::name(bridge)))
+    claim::clear(TableId::ipv4(&name(bridge)))?;
+    let detour = TableId { family: BRIDGES, name: &detour::name(bridge) };
+    unless(Errno::OPNOTSUPP, claim::clear(detour))
 }
 
 /// The name of a cluster's bridge.

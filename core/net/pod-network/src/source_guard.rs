@@ -16,10 +16,10 @@ use crate::Subnet;
 use crate::kernel::NFTA_SET_USERDATA;
 use crate::link::{hardware, port};
 use crate::nftables::{
-    ADDRESS, Is, NETWORK, SOURCE, Verdict, compare, interface_name, load, load_meta, look_up,
-    verdict,
+    ADDRESS, ARP, ETHER_TYPE, INPUT_NAME, IPV4, Is, NETWORK, PREROUTING, SOURCE, Verdict,
+    compare_meta, interface_name, load, load_meta, look_up, verdict,
 };
-use crate::own_table::{BRIDGES, INPUT_NAME, OwnTable, PREROUTING};
+use crate::own_table::{BRIDGES, OwnTable};
 use std::io;
 use std::net::Ipv4Addr;
 
@@ -31,9 +31,8 @@ const PRIORITY: i32 = -400;
 /// Data types as `nft` shows them.
 const INTERFACE: u32 = 41;
 const MAC_ADDRESS: u32 = 9;
-/// The key of a frame's protocol, and each protocol with the offset of the sender's IP address in its header.
-const ETHER_TYPE: u32 = 1;
-const PROTOCOLS: [(u16, u32); 2] = [(0x0800, SOURCE), (0x0806, 14)];
+/// Each protocol with the offset of the sender's IP address in its header.
+const PROTOCOLS: [(u16, u32); 2] = [(IPV4, SOURCE), (ARP, 14)];
 /// The header of the link layer, and the offset and length of the sender's MAC address in it.
 const LINK: u32 = 0;
 const SENDER: (u32, u32) = (6, 6);
@@ -55,8 +54,7 @@ pub(crate) fn set(bridge: &str, pods: Subnet) -> io::Result<()> {
     table.chain("in", "filter", PREROUTING, PRIORITY);
     for (protocol, offset) in PROTOCOLS {
         table.rule(|of| {
-            load_meta(of, 1, ETHER_TYPE);
-            compare(of, Is::Equal, &protocol.to_be_bytes());
+            compare_meta(of, ETHER_TYPE, Is::Equal, &protocol.to_be_bytes());
             load_meta(of, KEY, INPUT_NAME);
             load(of, KEY + 4, LINK, SENDER);
             load(of, KEY + 6, NETWORK, (offset, 4));

@@ -2,6 +2,7 @@
 #![allow(unsafe_code, reason = "attaching to such an interface is a plain ioctl")]
 
 use crate::message::Batch;
+use crate::nftables::interface_name;
 use crate::socket::{Socket, unless};
 use crate::{Error, Subnet, link};
 use rustix::io::{Errno, ioctl_fionbio};
@@ -91,9 +92,7 @@ fn switch_on(name: &str) -> io::Result<()> {
 
 /// Attaches a device without an interface to the interface of this name, which is created if there is none.
 fn attach(device: &File, name: &str) -> io::Result<()> {
-    let mut request = Request { name: [0; 16], flags: FLAGS, rest: [0; 22] };
-    // The name is null-terminated.
-    request.name.iter_mut().zip(name.bytes().take(15)).for_each(|(at, byte)| *at = byte);
+    let mut request = Request { name: interface_name(name), flags: FLAGS, rest: [0; 22] };
     // SAFETY: the kernel reads and writes a `struct ifreq`, which is no longer than this.
     let update = unsafe { Updater::<ATTACH, Request>::new(&mut request) };
     // SAFETY: the descriptor is the device that this request is for.

@@ -6,7 +6,7 @@
 //! with the same identity.
 
 use crate::kernel::{AF_INET, NLM_F_ACK, NLM_F_DUMP};
-use crate::message::{Attributes, Batch, array, attributes};
+use crate::message::{Attributes, Batch, Fill, array, attributes, part};
 use crate::socket::{Socket, unless};
 use crate::{Error, Subnet, link, route};
 use rustix::io::Errno;
@@ -296,9 +296,8 @@ fn socket() -> io::Result<(Socket, u16)> {
     });
     socket.query(&wanted, |kind, body| {
         if kind == CONTROL {
-            let mut parts = attributes(body.get(4..).unwrap_or_default());
-            let id = parts.find(|(kind, _)| *kind == FAMILY_ID);
-            family = id.and_then(|(_, value)| array(value, 0)).map(u16::from_ne_bytes);
+            let id = part(body.get(4..).unwrap_or_default(), FAMILY_ID);
+            family = id.and_then(|value| array(value, 0)).map(u16::from_ne_bytes);
         }
     })?;
     Ok((socket, family.ok_or(Errno::OPNOTSUPP)?))
@@ -309,7 +308,7 @@ fn head(command: u8) -> [u8; 4] {
     [command, 1, 0, 0]
 }
 
-fn set(batch: Batch, family: u16, name: &str, fill: impl FnOnce(&mut Attributes<'_>)) -> Batch {
+fn set(batch: Batch, family: u16, name: &str, fill: impl Fill) -> Batch {
     batch.add(family, NLM_F_ACK, &head(SET_DEVICE), |of| {
         of.text(DEVICE_NAME, name);
         fill(of);
@@ -317,13 +316,7 @@ fn set(batch: Batch, family: u16, name: &str, fill: impl FnOnce(&mut Attributes<
 }
 
 /// Changes one peer. Each peer has a message of its own: together they could be too long for one.
-fn with_peer(
-    batch: Batch,
-    family: u16,
-    name: &str,
-    key: &Key,
-    fill: impl FnOnce(&mut Attributes<'_>),
-) -> Batch {
+fn with_peer(batch: Batch, family: u16, name: &str, key: &Key, fill: impl Fill) -> Batch {
     set(batch, family, name, |of| {
         of.nest(DEVICE_PEERS, |of| {
             of.nest(ENTRY, |of| {
@@ -362,19 +355,15 @@ impl Device {
     }
 
     fn take_peer(&mut self, peer: &[u8]) {
-        let key = attributes(peer).find(|(kind, _)| *kind == PEER_KEY);
-        let Some(key) = key.and_then(|(_, value)| array(value, 0)) else { return };
+        let Some(key) = part(peer, PEER_KEY).and_then(|value| array(value, 0)) else { return };
         // `struct __kernel_timespec`, which only the first message about a peer has.
-        let time = attributes(peer).find(|(kind, _)| *kind == PEER_HANDSHAKE);
-        let seconds = time.and_then(|(_, value)| array(value, 0)).map(i64::from_ne_bytes);
+        let seconds =
+            part(peer, PEER_HANDSHAKE).and_then(|it| array(it, 0)).map(i64::from_ne_bytes);
         self.handshakes.extend(seconds.map(|seconds| (key, seconds)));
         let lists = attributes(peer).filter(|(kind, _)| *kind == PEER_ADDRESSES);
         let ranges = lists.flat_map(|(_, list)| attributes(list)).filter_map(|(_, entry)| {
-            let part = |wanted| {
-                attributes(entry).find(|(kind, _)| *kind == wanted).map(|(_, value)| value)
-            };
-            let first = Ipv4Addr::from(array::<4>(part(ADDRESS)?, 0)?);
-            Some(Subnet::new(first, *part(ADDRESS_PREFIX)?.first()?))
+            let first = Ipv4Addr::from(array::<4>(part(entry, ADDRESS)?, 0)?);
+            Some(Subnet::new(first, *part(entry, ADDRESS_PREFIX)?.first()?))
         });
         self.peers.entry(key).or_default().extend(ranges);
     }

@@ -10,11 +10,11 @@ use crate::kernel::{
 };
 use crate::message::{array, attributes, part, text};
 use crate::nftables::{
-    CHAIN, CHAIN_HOOK, CHAIN_NAME, CHAIN_POLICY, CHAIN_TYPE, DESTINATION, NETWORK,
-    PROTOCOL_OF_NETWORK, PROTOCOL_OF_TRANSPORT, RULE_EXPRESSIONS, RULE_HANDLE, SOURCE, TABLE,
-    TRANSPORT,
+    CHAIN, CHAIN_HOOK, CHAIN_NAME, CHAIN_POLICY, CHAIN_TYPE, DESTINATION, FORWARD, INPUT, NETWORK,
+    OUTPUT, PROTOCOL_OF_NETWORK, PROTOCOL_OF_TRANSPORT, RULE_EXPRESSIONS, RULE_HANDLE, SOURCE,
+    TABLE, TRANSPORT,
 };
-use crate::own_table::{self, FORWARD, GET_CHAINS, INPUT, OUTPUT, PREFIX, dump};
+use crate::own_table::{self, GET_CHAINS, PREFIX, dump};
 use crate::socket::Socket;
 use rustix::io::Errno;
 use std::collections::BTreeMap;

@@ -6,8 +6,10 @@ use crate::Subnet;
 use crate::filter::is_in;
 use crate::kernel::{AF_INET, NFPROTO_INET};
 use crate::message::Attributes;
-use crate::nftables::{self, DESTINATION, Is, PROTOCOL_OF_NETWORK, SOURCE, compare, load_meta};
-use crate::own_table::{INPUT_NAME, is_named};
+use crate::nftables::{
+    DESTINATION, INPUT_NAME, Is, PROTOCOL_OF_NETWORK, SOURCE, Verdict, compare_meta, is_named,
+    verdict,
+};
 
 /// A kind of packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,8 +130,7 @@ impl<'b> Opening<'b> {
     /// have written itself.
     pub(super) fn write(&self, of: &mut Attributes<'_>, family: u8) {
         if family == NFPROTO_INET {
-            load_meta(of, 1, PROTOCOL_OF_NETWORK);
-            compare(of, Is::Equal, &[AF_INET]);
+            compare_meta(of, PROTOCOL_OF_NETWORK, Is::Equal, &[AF_INET]);
         }
         if self.traffic == Traffic::ToMachine {
             is_named(of, INPUT_NAME, Is::Equal, &self.bridge.name);
@@ -140,6 +141,6 @@ impl<'b> Opening<'b> {
                 is_in(of, side, Is::Equal, range);
             }
         }
-        nftables::verdict(of, nftables::Verdict::Accept);
+        verdict(of, Verdict::Accept);
     }
 }

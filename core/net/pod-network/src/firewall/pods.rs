@@ -4,9 +4,7 @@ use super::opening::{Opening, Traffic};
 use super::ruleset::{Backend, BaseChain, Interface, Packet, Rule, Table};
 use super::{Missing, Protocol, firewalld, legacy, tables};
 use crate::kernel::{NFT_MSG_DELRULE, NFT_MSG_NEWRULE, NLM_F_APPEND, NLM_F_CREATE};
-use crate::nftables::{
-    CHAIN, RULE_EXPRESSIONS, RULE_HANDLE, RULE_USERDATA, TABLE, head, transaction,
-};
+use crate::nftables::{CHAIN, RULE_EXPRESSIONS, RULE_HANDLE, RULE_USERDATA, TableId, transaction};
 use crate::socket::Socket;
 use crate::{Subnet, own_table};
 use std::io;
@@ -133,19 +131,18 @@ fn replace(
     let Backend::Nftables { family } = table.backend else {
         return legacy::replace(chain, before.iter().filter(stays).count(), new, former);
     };
+    let id = TableId { family, name: &table.name };
     let next = after.iter().find(stays);
     let flags = NLM_F_CREATE | if next.is_some() { 0 } else { NLM_F_APPEND };
     Socket::filter()?.execute(&transaction(|mut batch| {
         for rule in former {
-            batch = batch.add(NFT_MSG_DELRULE, 0, &head(family, 0), |of| {
-                of.text(TABLE, &table.name);
+            batch = id.message(batch, NFT_MSG_DELRULE, 0, |of| {
                 of.text(CHAIN, chain);
                 of.put(RULE_HANDLE, &rule.handle.to_be_bytes());
             });
         }
         for opening in new {
-            batch = batch.add(NFT_MSG_NEWRULE, flags, &head(family, 0), |of| {
-                of.text(TABLE, &table.name);
+            batch = id.message(batch, NFT_MSG_NEWRULE, flags, |of| {
                 of.text(CHAIN, chain);
                 if let Some(next) = next {
                     of.put(RULE_POSITION, &next.handle.to_be_bytes());

@@ -4,7 +4,7 @@ use super::PodNetwork;
 use crate::message::Batch;
 use crate::route::Hop;
 use crate::socket::{Socket, unless};
-use crate::{Error, NextHop, Subnet, forwarding, guard, link, route};
+use crate::{Error, NextHop, Subnet, forwarding, guard, link, own_table, route};
 use rustix::io::Errno;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -163,7 +163,7 @@ impl PodNetwork {
         let cidrs = self.cidrs();
         let is_all = |to: &Subnet| cidrs.pods().iter().any(|range| to.covers(*range));
         if !others.iter().any(|(to, way)| *way == NextHop::Nowhere && is_all(to)) {
-            return guard::remove(&self.guard_table());
+            return own_table::remove(|table| table == self.guard_table());
         }
         let interfaces = others.values().filter_map(|way| match way {
             NextHop::Interface(name) => Some(name.as_str()),

@@ -13,30 +13,25 @@
 //!
 //! The frames of an `AF_XDP` socket pass no hook of the pod's namespace at all.
 
-use super::{
-    EGRESS, Exception, INGRESS, STATE, Side, allow_all, chain, is_loopback, replace, rule,
-};
+use super::{EGRESS, Exception, INGRESS, Side, allow_all, chain, is_loopback, replace, rule};
 use crate::message::Attributes;
 use crate::nftables::{
-    Is, Verdict, big, compare, expression, load, load_meta, mask, tracked, verdict,
+    ARP, ETHER_TYPE, INPUT, IS_NEW, Is, POSTROUTING, STATE, TableId, Verdict, compare,
+    compare_meta, constant, load, mask, numeric, tracked, verdict,
 };
-use crate::own_table::{self, INPUT, OwnTable};
+use crate::own_table::{self, OwnTable};
 use rustix::io::Errno;
 use std::io;
 
 /// The family of tables for single interfaces. Its hook for egress came with Linux 5.16.
 pub(super) const NETDEV: u8 = 5;
-const FRAMES: Side<'_> = Side { family: NETDEV, hook: 1, ..EGRESS };
+const FRAMES: Side<'_> =
+    Side { table: TableId { family: NETDEV, ..EGRESS.table }, hook: 1, ..EGRESS };
 const LOOPBACK_TABLE: &str = "quorate-loopback";
-const POSTROUTING: u32 = 4;
 
-/// Keys of metadata: the protocol that the sender has named, and the realm of the packet's route.
-const PROTOCOL: u32 = 1;
+/// The key of the realm of a packet's route.
 const REALM: u32 = 13;
-const IPV4: u16 = 0x0800;
-const ARP: u16 = 0x0806;
-/// The state of a new connection; the key of its labels, and one of these.
-const NEW: u32 = 8;
+/// The key of a connection's labels, and one of these.
 const LABELS: u32 = 13;
 const LABEL: [u8; 16] = (1_u128 << 81).to_ne_bytes();
 
@@ -50,25 +45,19 @@ pub(crate) fn set(egress: Option<&[Exception]>) -> io::Result<bool> {
 }
 
 fn filter_frames(egress: Option<&[Exception]>) -> io::Result<()> {
-    replace(NETDEV, |batch| {
+    replace(FRAMES.table, |batch| {
         let Some(exceptions) = egress else { return batch };
         // Only a packet with a route has a realm. A mark would prove nothing: `CAP_NET_RAW` may set it.
         let batch = rule(chain(batch, FRAMES), FRAMES, |of| {
-            load_meta(of, 1, REALM);
-            compare(of, Is::AtLeast, &[0; 4]);
+            compare_meta(of, REALM, Is::AtLeast, &[0; 4]);
         });
         allow_all(rule(batch, FRAMES, |of| has_type(of, ARP)), FRAMES, exceptions)
     })
 }
 
-pub(super) fn is_ipv4(of: &mut Attributes<'_>) {
-    has_type(of, IPV4);
-}
-
 /// The rules parse a frame as its sender names it, and the receiver as its header says, so both have to agree.
-fn has_type(of: &mut Attributes<'_>, ether_type: u16) {
-    load_meta(of, 1, PROTOCOL);
-    compare(of, Is::Equal, &ether_type.to_be_bytes());
+pub(super) fn has_type(of: &mut Attributes<'_>, ether_type: u16) {
+    compare_meta(of, ETHER_TYPE, Is::Equal, &ether_type.to_be_bytes());
     load(of, 1, 0, (12, 2));
     compare(of, Is::Equal, &ether_type.to_be_bytes());
 }
@@ -80,19 +69,13 @@ fn confine_loopback(is_wanted: bool) -> io::Result<()> {
     }
     // Attribute 1 names a register to load the labels into, and 4 one to set them from.
     let labels = |of: &mut Attributes<'_>, attribute| {
-        expression(of, "ct", |of| {
-            big(of, attribute, 1);
-            big(of, 2, LABELS);
-        });
+        numeric(of, "ct", &[(attribute, 1), (2, LABELS)]);
     };
     let mut table = OwnTable::new(LOOPBACK_TABLE);
     let label = |of: &mut Attributes<'_>, side| {
         is_loopback(of, side, Is::Equal);
-        tracked(of, STATE, NEW);
-        expression(of, "immediate", |of| {
-            big(of, 1, 1);
-            of.nest(2, |of| of.put(1, &LABEL));
-        });
+        tracked(of, STATE, IS_NEW);
+        constant(of, &LABEL);
         labels(of, 4);
     };
     table.chain("in", "filter", INPUT, 0);

@@ -6,9 +6,9 @@
 
 use crate::kernel::{AF_INET, NFT_MSG_DELTABLE, NFT_MSG_NEWTABLE, NLM_F_CREATE, NLM_F_EXCL};
 use crate::message::{Batch, text};
-use crate::nftables::{TABLE, big, head, transaction};
+use crate::nftables::{TABLE, TableId, big, transaction};
 use crate::own_table::{GET_TABLES, dump};
-use crate::socket::{Socket, unless};
+use crate::socket::Socket;
 use rustix::io::Errno;
 use std::io::{self, ErrorKind};
 use std::os::linux::net::SocketAddrExt;
@@ -21,7 +21,6 @@ const PERSIST: u32 = 4;
 /// Ownership of a table. Dropping this gives it up.
 #[derive(Debug)]
 pub(super) struct Claim {
-    family: u8,
     flags: u32,
     /// Whether the table existed before, because an earlier process has left it.
     pub(super) was_there: bool,
@@ -31,38 +30,28 @@ pub(super) struct Claim {
 
 impl Claim {
     /// Creates a table that nobody else can own, or takes over one without an owner, with everything in it.
-    pub(super) fn take(socket: &Socket, family: u8, table: &str) -> io::Result<Self> {
+    pub(super) fn take(socket: &Socket, table: TableId<'_>) -> io::Result<Self> {
         let flags = OWNED | PERSIST;
-        match make(socket, family, table, flags) {
+        match make(socket, table, flags) {
             Err(error) if is(&error, Errno::OPNOTSUPP) => {
                 let name = Some(hold(table)?);
-                Ok(Self {
-                    family,
-                    flags: 0,
-                    was_there: make(socket, family, table, 0)?,
-                    _name: name,
-                })
+                Ok(Self { flags: 0, was_there: make(socket, table, 0)?, _name: name })
             }
-            made => Ok(Self { family, flags, was_there: made?, _name: None }),
+            made => Ok(Self { flags, was_there: made?, _name: None }),
         }
     }
 
     /// Replaces the table by an empty one.
-    pub(super) fn renew(&self, batch: Batch, table: &str) -> Batch {
-        let batch = delete(batch, self.family, table);
-        new(batch, self.family, table, NLM_F_CREATE | NLM_F_EXCL, self.flags)
+    pub(super) fn renew(&self, batch: Batch, table: TableId<'_>) -> Batch {
+        let batch = table.message(batch, NFT_MSG_DELTABLE, 0, |_| {});
+        new(batch, table, NLM_F_CREATE | NLM_F_EXCL, self.flags)
     }
 }
 
-/// Removes a table if it exists. The kernel refuses if another socket owns it.
-pub(super) fn remove(socket: &Socket, family: u8, table: &str) -> io::Result<()> {
-    unless(Errno::NOENT, socket.execute(&transaction(|batch| delete(batch, family, table))))
-}
-
 /// Removes a table that an earlier process has left, if it exists and has no owner.
-pub(super) fn clear(family: u8, table: &str) -> io::Result<()> {
+pub(super) fn clear(table: TableId<'_>) -> io::Result<()> {
     let _name = hold(table)?;
-    remove(&Socket::filter()?, family, table)
+    table.remove(&Socket::filter()?)
 }
 
 /// The names of all tables for IPv4.
@@ -72,29 +61,22 @@ pub(super) fn tables(socket: &Socket) -> io::Result<Vec<String>> {
 }
 
 /// Creates a table, or takes over one that has the same flags or has outlived its owner. Returns whether it existed.
-fn make(socket: &Socket, family: u8, table: &str, flags: u32) -> io::Result<bool> {
-    let execute = |how| socket.execute(&transaction(|batch| new(batch, family, table, how, flags)));
+fn make(socket: &Socket, table: TableId<'_>, flags: u32) -> io::Result<bool> {
+    let execute = |how| socket.execute(&transaction(|batch| new(batch, table, how, flags)));
     match execute(NLM_F_CREATE | NLM_F_EXCL) {
         Err(error) if is(&error, Errno::EXIST) => execute(NLM_F_CREATE).map(|()| true),
         made => made.map(|()| false),
     }
 }
 
-fn new(batch: Batch, family: u8, table: &str, how: u16, flags: u32) -> Batch {
-    batch.add(NFT_MSG_NEWTABLE, how, &head(family, 0), |of| {
-        of.text(TABLE, table);
-        big(of, 2, flags);
-    })
-}
-
-fn delete(batch: Batch, family: u8, table: &str) -> Batch {
-    batch.add(NFT_MSG_DELTABLE, 0, &head(family, 0), |of| of.text(TABLE, table))
+fn new(batch: Batch, table: TableId<'_>, how: u16, flags: u32) -> Batch {
+    table.message(batch, NFT_MSG_NEWTABLE, how, |of| big(of, 2, flags))
 }
 
 /// Binds the name of a table. Like the kernel's own check of an owner, this fails with `EPERM` while another process
 /// has it.
-fn hold(table: &str) -> io::Result<UnixDatagram> {
-    let name = SocketAddr::from_abstract_name(table)?;
+fn hold(table: TableId<'_>) -> io::Result<UnixDatagram> {
+    let name = SocketAddr::from_abstract_name(table.name)?;
     UnixDatagram::bind_addr(&name).map_err(|error| match error.kind() {
         ErrorKind::AddrInUse => Errno::PERM.into(),
         _ => error,

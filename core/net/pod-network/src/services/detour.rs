@@ -9,15 +9,16 @@
 //!   chain routed   from a pod, for another pod: becomes a frame for the bridge itself
 //! ```
 
-use super::chains::{constant, rule_in};
-use super::claim::{Claim, remove};
-use super::rules::base_in;
+use super::claim::Claim;
 use crate::Subnet;
 use crate::filter::is_in;
 use crate::link::PORT;
 use crate::message::{Attributes, Batch};
-use crate::nftables::{DESTINATION, Is, big, compare, expression, load_meta, transaction};
-use crate::own_table::{BRIDGES, INPUT_NAME, PREROUTING};
+use crate::nftables::{
+    DESTINATION, ETHER_TYPE, INPUT_NAME, IPV4, Is, PREROUTING, TableId, compare_meta, constant,
+    numeric, transaction,
+};
+use crate::own_table::BRIDGES;
 use crate::socket::Socket;
 use std::io;
 
@@ -25,9 +26,7 @@ const CHAIN: &str = "routed";
 /// The priority of destination NAT in this family, which is before `br_netfilter`.
 const PRIORITY: i32 = -300;
 
-/// Keys of a frame's metadata, and their values.
-const ETHER_TYPE: u32 = 1;
-const IPV4: u16 = 0x0800;
+/// A key of a frame's metadata, and its values.
 const PACKET_TYPE: u32 = 19;
 const FOR_THIS_HOST: u8 = 0;
 const FOR_OTHER_HOST: u8 = 3;
@@ -47,10 +46,11 @@ impl Detour {
         pods: &[Subnet],
         to: [u8; 6],
     ) -> Option<Self> {
-        let detour = Self { claim: Claim::take(socket, BRIDGES, &name(bridge)).ok()? };
+        let table = TableId { family: BRIDGES, name: &name(bridge) };
+        let detour = Self { claim: Claim::take(socket, table).ok()? };
         if detour.set(socket, bridge, pods, to).is_err() {
             // An empty table does no harm.
-            let _ = remove(socket, BRIDGES, &name(bridge));
+            let _ = table.remove(socket);
             return None;
         }
         Some(detour)
@@ -64,24 +64,19 @@ impl Detour {
         pods: &[Subnet],
         to: [u8; 6],
     ) -> io::Result<()> {
-        let table = name(bridge);
+        let table = TableId { family: BRIDGES, name: &name(bridge) };
         let divert = |batch: Batch, range: &Subnet| {
-            rule_in(BRIDGES, batch, &table, CHAIN, |of| {
-                for (key, value) in [
-                    (PACKET_TYPE, &[FOR_OTHER_HOST][..]),
-                    (INPUT_NAME, PORT.as_bytes()),
-                    (ETHER_TYPE, &IPV4.to_be_bytes()[..]),
-                ] {
-                    load_meta(of, 1, key);
-                    compare(of, Is::Equal, value);
-                }
+            table.rule(batch, CHAIN, |of| {
+                compare_meta(of, PACKET_TYPE, Is::Equal, &[FOR_OTHER_HOST]);
+                compare_meta(of, INPUT_NAME, Is::Equal, PORT.as_bytes());
+                compare_meta(of, ETHER_TYPE, Is::Equal, &IPV4.to_be_bytes());
                 is_in(of, DESTINATION, Is::Equal, *range);
                 readdress(of, to);
             })
         };
         socket.execute(&transaction(|batch| {
-            let batch = self.claim.renew(batch, &table);
-            let batch = base_in(BRIDGES, batch, &table, CHAIN, ("filter", PREROUTING, PRIORITY));
+            let batch = self.claim.renew(batch, table);
+            let batch = table.base(batch, CHAIN, ("filter", PREROUTING, PRIORITY));
             pods.iter().fold(batch, divert)
         }))
     }
@@ -90,17 +85,10 @@ impl Detour {
 /// Makes a frame one for this machine, which has the MAC address.
 fn readdress(of: &mut Attributes<'_>, to: [u8; 6]) {
     constant(of, &[FOR_THIS_HOST]);
-    expression(of, "meta", |of| {
-        big(of, 2, PACKET_TYPE);
-        big(of, 3, 1);
-    });
+    numeric(of, "meta", &[(2, PACKET_TYPE), (3, 1)]);
     constant(of, &to);
-    expression(of, "payload", |of| {
-        // From register 1 to the first six bytes of the link layer's header.
-        for (kind, value) in [(5, 1), (2, 0), (3, 0), (4, 6)] {
-            big(of, kind, value);
-        }
-    });
+    // From register 1 to the first six bytes of the link layer's header.
+    numeric(of, "payload", &[(5, 1), (2, 0), (3, 0), (4, 6)]);
 }
 
 /// The name of a cluster's table.

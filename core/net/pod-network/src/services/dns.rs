@@ -1,17 +1,14 @@
 //! The rules by which a node's DNS server answers on port 53 without listening there.
 
-use super::chains::rule;
-use super::claim::{self, Claim, remove};
-use super::rules::{BEFORE_NAT, DESTINATION_NAT, IS_NEW, STATE, base};
+use super::claim::{self, Claim};
+use super::rules::{BEFORE_NAT, DESTINATION_NAT};
 use super::{ServicePort, TCP, UDP, flows, redirects};
 use crate::filter::is_in;
-use crate::kernel::AF_INET;
 use crate::message::Batch;
 use crate::nftables::{
-    DESTINATION, Is, PROTOCOL_OF_TRANSPORT, TRANSPORT, Verdict, compare, load, load_meta, tracked,
-    transaction, verdict,
+    DESTINATION, INPUT_NAME, IS_NEW, Is, PREROUTING, PROTOCOL_OF_TRANSPORT, STATE, TRANSPORT,
+    TableId, Verdict, compare, compare_meta, is_named, load, tracked, transaction, verdict,
 };
-use crate::own_table::{INPUT_NAME, PREROUTING, is_named};
 use crate::socket::Socket;
 use crate::{Error, Subnet, route};
 use std::io;
@@ -39,32 +36,30 @@ impl DnsRedirect {
     /// # Errors
     /// The kernel refuses: it has no NAT by nftables, or another process owns the rules.
     pub fn open(bridge: &str, server: SocketAddrV4) -> Result<Self, Error> {
-        let table = format!("{}{}", prefix(bridge), server.ip());
+        let name = format!("{}{}", prefix(bridge), server.ip());
+        let table = TableId::ipv4(&name);
         let open = || -> io::Result<Self> {
             let socket = Socket::filter()?;
-            let claim = Claim::take(&socket, AF_INET, &table)?;
+            let claim = Claim::take(&socket, table)?;
             let ports = [TCP, UDP].map(|protocol| ServicePort {
                 protocol,
                 address: *server.ip(),
                 port: PORT,
             });
+            let batch = claim.renew(Batch::default(), table);
             // Before a Service or a host port that wants the same address.
-            let batch = redirects::create(
-                claim.renew(Batch::default(), &table),
-                &table,
-                DESTINATION_NAT - 1,
-            );
+            let batch = redirects::create(batch, table, DESTINATION_NAT - 1);
             let batch = ports.into_iter().fold(batch, |batch, port| {
-                redirects::write(batch, &table, (port, server.port()), true)
+                redirects::write(batch, table, (port, server.port()), true)
             });
-            let batch = hide_port(batch, &table, bridge, server);
+            let batch = hide_port(batch, table, bridge, server);
             if let Err(error) = socket.execute(&transaction(|bounds| bounds.join(&batch))) {
                 // Former rules would keep queries from a server that listens on the port itself.
-                return remove(&socket, AF_INET, &table).and(Err(error));
+                return table.remove(&socket).and(Err(error));
             }
             // A client that keeps its socket would go on sending to the former server.
             flows::forget(|(port, to)| ports.contains(port) && *to != server)?;
-            Ok(Self { socket, table: table.clone(), server, _claim: claim })
+            Ok(Self { socket, table: name.clone(), server, _claim: claim })
         };
         open().map_err(Error::doing("creating nftables rules for DNS"))
     }
@@ -82,21 +77,20 @@ impl Drop for DnsRedirect {
         let holder = Socket::route().and_then(|socket| route::holder(&socket, *self.server.ip()));
         if matches!(holder, Ok(None)) {
             // If this fails, the rules match nothing.
-            let _ = remove(&self.socket, AF_INET, &self.table);
+            let _ = TableId::ipv4(&self.table).remove(&self.socket);
         }
     }
 }
 
 /// Keeps pods from the port on which the server really listens, since their policies speak of port 53.
-fn hide_port(batch: Batch, table: &str, bridge: &str, server: SocketAddrV4) -> Batch {
-    let batch = base(batch, table, "direct", ("filter", PREROUTING, BEFORE_NAT));
+fn hide_port(batch: Batch, table: TableId<'_>, bridge: &str, server: SocketAddrV4) -> Batch {
+    let batch = table.base(batch, "direct", ("filter", PREROUTING, BEFORE_NAT));
     [TCP, UDP].into_iter().filter(|_| server.port() != PORT).fold(batch, |batch, protocol| {
-        rule(batch, table, "direct", |of| {
+        table.rule(batch, "direct", |of| {
             tracked(of, STATE, IS_NEW);
             is_named(of, INPUT_NAME, Is::Equal, bridge);
             is_in(of, DESTINATION, Is::Equal, Subnet::new(*server.ip(), 32));
-            load_meta(of, 1, PROTOCOL_OF_TRANSPORT);
-            compare(of, Is::Equal, &[protocol]);
+            compare_meta(of, PROTOCOL_OF_TRANSPORT, Is::Equal, &[protocol]);
             load(of, 1, TRANSPORT, (2, 2));
             compare(of, Is::Equal, &server.port().to_be_bytes());
             verdict(of, Verdict::Drop);

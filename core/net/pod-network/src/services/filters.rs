@@ -13,21 +13,19 @@
 //! no packet passes between them.
 
 use super::ServicePort;
-use super::chains::{SERVICE, load_service, rule};
-use super::rules::{
-    BEFORE_NAT, IPS_DST_NAT, IS_NEW, Layout, OUTPUT, STATE, STATUS, base, go_to, on_hairpin,
-};
+use super::chains::{SERVICE, load_service};
+use super::rules::{BEFORE_NAT, Layout, go_to, on_hairpin};
 use super::sets::{self, key};
 use crate::Exception;
 use crate::kernel::{
-    AF_INET, NFT_MSG_DELCHAIN, NFT_MSG_DELSET, NFT_MSG_DELSETELEM, NFT_MSG_NEWCHAIN, NFTA_SET_NAME,
+    NFT_MSG_DELCHAIN, NFT_MSG_DELSET, NFT_MSG_DELSETELEM, NFT_MSG_NEWCHAIN, NFTA_SET_NAME,
 };
 use crate::message::{Attributes, Batch};
 use crate::nftables::{
-    CHAIN_NAME, DESTINATION, Is, NETWORK, SOURCE, TABLE, Verdict, big, expression, head, load,
-    look_up, tracked, verdict,
+    CHAIN_NAME, DESTINATION, FORWARD, INPUT_NAME, IPS_DST_NAT, IS_NEW, Is, NETWORK, OUTPUT,
+    PREROUTING, SOURCE, STATE, STATUS, TableId, Verdict, big, expression, is_named, load, look_up,
+    tracked, verdict,
 };
-use crate::own_table::{FORWARD, INPUT_NAME, PREROUTING, is_named};
 use crate::restrict::{Side, addresses, allow_all};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -164,7 +162,7 @@ struct Builder<'a> {
 
 impl<'a> Builder<'a> {
     fn new(layout: &'a Layout, stage: Stage, generation: u64) -> Self {
-        let (table, name) = (&layout.table, format!("{}-{generation}", stage.place().0));
+        let (table, name) = (layout.table(), format!("{}-{generation}", stage.place().0));
         let create = vec![sets::verdict_map(table, &name, stage == Stage::SourceRanges)];
         // The map is emptied first: older kernels release its chains only some time after its deletion.
         let delete = [NFT_MSG_DELCHAIN, NFT_MSG_DELSETELEM, NFT_MSG_DELSET];
@@ -178,7 +176,7 @@ impl<'a> Builder<'a> {
         }
         let (ranges, exceptions) = &filter.unknown;
         let unknown = (!ranges.is_empty()).then(|| {
-            let (table, chain) = (&self.layout.table, self.chain(exceptions));
+            let (table, chain) = (self.layout.table(), self.chain(exceptions));
             let side = Side::in_chain(table, &chain, SOURCE);
             self.messages.create.push(addresses(Batch::default(), side, &chain, ranges));
             self.messages.delete.push(message(NFT_MSG_DELSET, table, &chain));
@@ -202,7 +200,7 @@ impl<'a> Builder<'a> {
         keys: impl Iterator<Item = [u8; N]>,
         allowed: &[Exception],
     ) {
-        let (table, chain) = (&self.layout.table, self.chain(allowed));
+        let (table, chain) = (self.layout.table(), self.chain(allowed));
         self.messages.create.extend(keys.map(|key| {
             sets::element(Batch::default(), table, true, (&self.name, &key), |of| go_to(of, &chain))
         }));
@@ -210,10 +208,10 @@ impl<'a> Builder<'a> {
 
     /// Adds a chain that accepts only these connections, and returns its name.
     fn chain(&mut self, allowed: &[Exception]) -> String {
-        let (table, chain) = (&self.layout.table, format!("{}-{}", self.name, self.groups));
+        let (table, chain) = (self.layout.table(), format!("{}-{}", self.name, self.groups));
         let side = Side::in_chain(table, &chain, self.stage.place().3);
         let batch = allow_all(message(NFT_MSG_NEWCHAIN, table, &chain), side, allowed);
-        self.messages.create.push(rule(batch, table, &chain, |of| verdict(of, Verdict::Drop)));
+        self.messages.create.push(table.rule(batch, &chain, |of| verdict(of, Verdict::Drop)));
         self.messages.delete.push(message(NFT_MSG_DELCHAIN, table, &chain));
         let sets = (0..allowed.len()).filter(|number| allowed[*number].peers.is_some());
         self.messages.delete.extend(sets.map(|it| message(NFT_MSG_DELSET, table, &side.set(it))));
@@ -227,17 +225,17 @@ impl<'a> Builder<'a> {
         if groups == 0 {
             return Messages::default();
         }
-        let (table, (_, hook, priority, _)) = (&layout.table, stage.place());
-        let mut batch = base(Batch::default(), table, &name, ("filter", hook, priority));
+        let (table, (_, hook, priority, _)) = (layout.table(), stage.place());
+        let mut batch = table.base(Batch::default(), &name, ("filter", hook, priority));
         if hook == FORWARD {
             batch = on_hairpin(batch, layout, &name, |of| verdict(of, Verdict::Accept));
         }
-        batch = rule(batch, table, &name, |of| {
+        batch = table.rule(batch, &name, |of| {
             stage.select(of);
             look_up(of, &name, SERVICE, Some(0));
         });
         if let Some(unknown) = unknown {
-            batch = rule(batch, table, &name, |of| {
+            batch = table.rule(batch, &name, |of| {
                 stage.select(of);
                 look_up(of, &unknown, SERVICE, None);
                 expression(of, "immediate", |of| {
@@ -252,10 +250,9 @@ impl<'a> Builder<'a> {
 }
 
 /// A message that only names a chain or a set.
-fn message(kind: u16, table: &str, name: &str) -> Batch {
+fn message(kind: u16, table: TableId<'_>, name: &str) -> Batch {
     let is_chain = matches!(kind, NFT_MSG_NEWCHAIN | NFT_MSG_DELCHAIN);
-    Batch::default().add(kind, 0, &head(AF_INET, 0), |of| {
-        of.text(TABLE, table);
+    table.message(Batch::default(), kind, 0, |of| {
         of.text(if is_chain { CHAIN_NAME } else { NFTA_SET_NAME }, name);
     })
 }

@@ -3,6 +3,7 @@
 use crate::kernel::{
     IFLA_ADDRESS, IFLA_LINKINFO, IFLA_MASTER, NLM_F_ACK, NLM_F_DUMP, RTM_GETLINK, RTM_NEWLINK,
 };
+use crate::link::{HEAD, head};
 use crate::message::{Batch, array, part};
 use crate::socket::{Socket, unless};
 use crate::{Subnet, route, sysctl};
@@ -15,8 +16,7 @@ use std::net::Ipv4Addr;
 /// The setting by which the rules for IP also see the packets that a bridge carries from one pod to another.
 const FILTERS_BRIDGES: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
 
-/// Length of `struct ifinfomsg`, and constants of `linux/if_link.h` for the ports of bridges.
-const LINK: usize = 16;
+/// Constants of `linux/if_link.h` for the ports of bridges.
 const IFLA_INFO_SLAVE_KIND: u16 = 4;
 const IFLA_INFO_SLAVE_DATA: u16 = 5;
 const IFLA_BRPORT_MODE: u16 = 4;
@@ -75,11 +75,10 @@ fn forwards(interface: &str) -> bool {
 
 /// The MAC address of an interface.
 pub(super) fn hardware(socket: &Socket, index: u32) -> io::Result<[u8; 6]> {
-    let (mut head, mut found) = ([0; LINK], None);
-    head[4..8].copy_from_slice(&index.to_ne_bytes());
-    socket.query(&Batch::default().add(RTM_GETLINK, 0, &head, |_| {}), |_, body| {
+    let mut found = None;
+    socket.query(&Batch::default().add(RTM_GETLINK, 0, &head(index, 0), |_| {}), |_, body| {
         found =
-            part(body.get(LINK..).unwrap_or_default(), IFLA_ADDRESS).and_then(|it| array(it, 0));
+            part(body.get(HEAD..).unwrap_or_default(), IFLA_ADDRESS).and_then(|it| array(it, 0));
     })?;
     found.ok_or_else(|| Errno::NODEV.into())
 }
@@ -89,17 +88,15 @@ pub(super) fn hardware(socket: &Socket, index: u32) -> io::Result<[u8; 6]> {
 /// port by which it came.
 fn reflect(socket: &Socket, bridge: u32, done: &BTreeSet<u32>) -> io::Result<BTreeSet<u32>> {
     let mut ports = BTreeSet::new();
-    let all = Batch::default().add(RTM_GETLINK, NLM_F_DUMP, &[0; LINK], |_| {});
+    let all = Batch::default().add(RTM_GETLINK, NLM_F_DUMP, &head(0, 0), |_| {});
     socket.query(&all, |_, body| {
-        let master = part(body.get(LINK..).unwrap_or_default(), IFLA_MASTER);
+        let master = part(body.get(HEAD..).unwrap_or_default(), IFLA_MASTER);
         if master.and_then(|it| array(it, 0)).map(u32::from_ne_bytes) == Some(bridge) {
             ports.extend(array(body, 4).map(u32::from_ne_bytes));
         }
     })?;
     for port in ports.difference(done) {
-        let mut head = [0; LINK];
-        head[4..8].copy_from_slice(&port.to_ne_bytes());
-        let reflects = Batch::default().add(RTM_NEWLINK, NLM_F_ACK, &head, |of| {
+        let reflects = Batch::default().add(RTM_NEWLINK, NLM_F_ACK, &head(*port, 0), |of| {
             of.nest(IFLA_LINKINFO, |of| {
                 of.text(IFLA_INFO_SLAVE_KIND, "bridge");
                 of.nest(IFLA_INFO_SLAVE_DATA, |of| of.put(IFLA_BRPORT_MODE, &[1]));

@@ -3,19 +3,17 @@
 //! A program that listens behind them leaves the first port to others, who never get these connections.
 
 use super::ServicePort;
-use super::chains::{POD, SERVICE, destination_nat, load_service, rule};
-use super::rules::{OUTPUT, base};
+use super::chains::{POD, SERVICE, destination_nat, load_service};
 use super::sets::{self, REDIRECTS, element, end, key};
 use crate::message::Batch;
-use crate::nftables::look_up;
-use crate::own_table::PREROUTING;
+use crate::nftables::{OUTPUT, PREROUTING, TableId, look_up};
 use std::net::SocketAddrV4;
 
 /// Adds an empty map of redirections to a table, and the chains of this priority that apply it.
-pub(super) fn create(batch: Batch, table: &str, priority: i32) -> Batch {
+pub(super) fn create(batch: Batch, table: TableId<'_>, priority: i32) -> Batch {
     let chains = [("redirect-others", PREROUTING), ("redirect-machine", OUTPUT)];
     chains.into_iter().fold(sets::create_redirects(batch, table), |batch, (chain, hook)| {
-        rule(base(batch, table, chain, ("nat", hook, priority)), table, chain, |of| {
+        table.rule(table.base(batch, chain, ("nat", hook, priority)), chain, |of| {
             load_service(of, SERVICE);
             look_up(of, REDIRECTS, SERVICE, Some(POD));
             destination_nat(of);
@@ -26,7 +24,7 @@ pub(super) fn create(batch: Batch, table: &str, priority: i32) -> Batch {
 /// Adds or removes a redirection.
 pub(super) fn write(
     batch: Batch,
-    table: &str,
+    table: TableId<'_>,
     (from, to): (ServicePort, u16),
     there: bool,
 ) -> Batch {

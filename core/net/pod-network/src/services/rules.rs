@@ -1,6 +1,6 @@
 //! The table of Services and its base chains, as netlink messages. The chains that choose a pod are in `chains`.
 
-use super::chains::{SERVICE, UPDATE, choose, constant, load_service, rule};
+use super::chains::{SERVICE, UPDATE, choose, load_service};
 use super::claim::Claim;
 use super::installed::Change;
 use super::machine::Machine;
@@ -12,13 +12,14 @@ use super::shield::reject;
 use super::{ServicePort, redirects};
 use crate::ClusterCidrs;
 use crate::filter::is_in;
-use crate::kernel::{AF_INET, NFT_MSG_DELCHAIN, NFT_MSG_DELRULE, NFT_MSG_NEWCHAIN, NLM_F_CREATE};
-use crate::message::{Attributes, Batch};
+use crate::kernel::{AF_INET, NFT_MSG_DELCHAIN, NFT_MSG_DELRULE};
+use crate::message::{Attributes, Batch, Fill};
 use crate::nftables::{
-    CHAIN, CHAIN_HOOK, CHAIN_NAME, CHAIN_TYPE, DESTINATION, Is, NETWORK, SOURCE, TABLE, Verdict,
-    big, expression, head, interface_name, load, load_meta, look_up, tracked, verdict,
+    CHAIN, CHAIN_NAME, DESTINATION, FORWARD, INPUT, INPUT_NAME, IPS_DST_NAT, IS_INVALID, IS_NEW,
+    Is, NETWORK, OUTPUT, OUTPUT_NAME, POSTROUTING, PREROUTING, SOURCE, SOURCE_NAT, STATE, STATUS,
+    TableId, Verdict, big, constant, expression, interface_name, is_named, load, load_meta,
+    look_up, numeric, tracked, verdict,
 };
-use crate::own_table::{FORWARD, INPUT, INPUT_NAME, OUTPUT_NAME, PREROUTING, is_named};
 use std::net::Ipv4Addr;
 
 /// The base chains, which packets enter at a hook.
@@ -28,22 +29,10 @@ const WAY_BACK: &str = "way-back";
 const FORWARDED: &str = "forwarded";
 const RECEIVED: &str = "received";
 
-/// The hooks for what the machine sends, and after routing.
-pub(super) const OUTPUT: u32 = 3;
-const POSTROUTING: u32 = 4;
-
 /// The priorities of NAT. Destinations are translated before the usual -100, where Docker takes the ports that it
 /// publishes on all local addresses.
 pub(super) const DESTINATION_NAT: i32 = -110;
 pub(super) const BEFORE_NAT: i32 = DESTINATION_NAT - 10;
-const SOURCE_NAT: i32 = 100;
-
-/// Keys and flags of a packet's connection.
-pub(super) const STATE: u32 = 0;
-const IS_INVALID: u32 = 1;
-pub(super) const IS_NEW: u32 = 8;
-pub(super) const STATUS: u32 = 2;
-pub(super) const IPS_DST_NAT: u32 = 0x20;
 
 /// How long a caller stays in the set by which hairpins are found, in milliseconds.
 const HAIRPIN_MILLIS: u64 = 1000;
@@ -58,9 +47,15 @@ pub(super) struct Layout {
     pub(super) has_detour: bool,
 }
 
+impl Layout {
+    pub(super) fn table(&self) -> TableId<'_> {
+        TableId::ipv4(&self.table)
+    }
+}
+
 /// Replaces the table by a new one.
 pub(super) fn create(batch: Batch, layout: &Layout, claim: &Claim) -> Batch {
-    let Layout { table, cidrs, .. } = layout;
+    let (table, cidrs) = (layout.table(), &layout.cidrs);
     let batch = sets::create(claim.renew(batch, table), table);
     let serve = |of: &mut Attributes<'_>, services: &str| {
         load_service(of, SERVICE);
@@ -68,8 +63,8 @@ pub(super) fn create(batch: Batch, layout: &Layout, claim: &Claim) -> Batch {
         look_up(of, services, SERVICE, Some(0));
     };
 
-    let batch = base(batch, table, FROM_OTHERS, ("nat", PREROUTING, DESTINATION_NAT));
-    let batch = rule(batch, table, FROM_OTHERS, |of| {
+    let batch = table.base(batch, FROM_OTHERS, ("nat", PREROUTING, DESTINATION_NAT));
+    let batch = table.rule(batch, FROM_OTHERS, |of| {
         load_meta(of, 1, INPUT_NAME);
         expression(of, "lookup", |of| {
             of.text(1, FORWARDING);
@@ -79,28 +74,28 @@ pub(super) fn create(batch: Batch, layout: &Layout, claim: &Claim) -> Batch {
         });
         verdict(of, Verdict::Accept);
     });
-    let batch = rule(batch, table, FROM_OTHERS, |of| {
+    let batch = table.rule(batch, FROM_OTHERS, |of| {
         load(of, 1, NETWORK, (SOURCE, 4));
         look_up(of, PASSED_OVER, 1, None);
         verdict(of, Verdict::Accept);
     });
-    let batch = rule(batch, table, FROM_OTHERS, |of| serve(of, SERVICES));
+    let batch = table.rule(batch, FROM_OTHERS, |of| serve(of, SERVICES));
     let batch = cidrs.pods().iter().fold(batch, |batch, pods| {
-        rule(batch, table, FROM_OTHERS, |of| {
+        table.rule(batch, FROM_OTHERS, |of| {
             is_in(of, SOURCE, Is::Equal, *pods);
             serve(of, SERVICES_FOR_PODS);
         })
     });
-    let batch = base(batch, table, FROM_MACHINE, ("nat", OUTPUT, DESTINATION_NAT));
-    let batch = rule(batch, table, FROM_MACHINE, |of| serve(of, SERVICES));
+    let batch = table.base(batch, FROM_MACHINE, ("nat", OUTPUT, DESTINATION_NAT));
+    let batch = table.rule(batch, FROM_MACHINE, |of| serve(of, SERVICES));
     // The kernel passes only what is still untranslated to the next chain.
     let batch = redirects::create(batch, table, DESTINATION_NAT + 1);
-    let mut batch = base(batch, table, WAY_BACK, ("nat", POSTROUTING, SOURCE_NAT));
+    let mut batch = table.base(batch, WAY_BACK, ("nat", POSTROUTING, SOURCE_NAT));
 
     for (chain, hook) in [("reject-others", PREROUTING), ("reject-machine", OUTPUT)] {
-        batch = base(batch, table, chain, ("filter", hook, BEFORE_NAT));
+        batch = table.base(batch, chain, ("filter", hook, BEFORE_NAT));
         // TCP is only counted. The proxy's socket refuses it, and can serve a first pod before these rules know it.
-        batch = rule(batch, table, chain, |of| {
+        batch = table.rule(batch, chain, |of| {
             tracked(of, STATE, IS_NEW);
             // The machine's own packets pass both hooks.
             if hook == PREROUTING {
@@ -114,8 +109,8 @@ pub(super) fn create(batch: Batch, layout: &Layout, claim: &Claim) -> Batch {
 
     // Drops responses of pods that are not translated back, because they do not fit the state of their connection.
     [(FORWARDED, FORWARD), (RECEIVED, INPUT)].into_iter().fold(batch, |batch, (chain, hook)| {
-        cidrs.all().fold(base(batch, table, chain, ("filter", hook, 0)), |batch, range| {
-            rule(batch, table, chain, |of| {
+        cidrs.all().fold(table.base(batch, chain, ("filter", hook, 0)), |batch, range| {
+            table.rule(batch, chain, |of| {
                 tracked(of, STATE, IS_INVALID);
                 is_in(of, SOURCE, Is::Equal, range);
                 verdict(of, Verdict::Drop);
@@ -132,7 +127,7 @@ pub(super) fn follow(
     now: &Machine,
 ) -> Batch {
     let (table, former) =
-        (&layout.table, before.map(|it| it.forwarding.clone()).unwrap_or_default());
+        (layout.table(), before.map(|it| it.forwarding.clone()).unwrap_or_default());
     for (forwarding, there) in
         [(&former - &now.forwarding, false), (&now.forwarding - &former, true)]
     {
@@ -143,18 +138,16 @@ pub(super) fn follow(
     if before.is_some_and(|before| before.node == now.node) {
         return batch;
     }
-    let batch = batch.add(NFT_MSG_DELRULE, 0, &head(AF_INET, 0), |of| {
-        of.text(TABLE, table);
-        of.text(CHAIN, WAY_BACK);
-    });
+    let batch = table.message(batch, NFT_MSG_DELRULE, 0, |of| of.text(CHAIN, WAY_BACK));
     hide_sources(keep_sources(batch, layout), layout, now.node)
 }
 
 /// The rules for clients that keep their address, because responses come back through this machine anyway.
 fn keep_sources(batch: Batch, layout: &Layout) -> Batch {
-    let Layout { table, bridge, cidrs, has_detour } = layout;
+    let Layout { bridge, cidrs, has_detour, .. } = layout;
+    let table = layout.table();
     // Clients outside the cluster, with a pod of this machine.
-    let batch = rule(batch, table, WAY_BACK, |of| {
+    let batch = table.rule(batch, WAY_BACK, |of| {
         is_named(of, OUTPUT_NAME, Is::Equal, bridge);
         cidrs.all().for_each(|range| is_in(of, SOURCE, Is::Other, range));
         verdict(of, Verdict::Accept);
@@ -163,7 +156,7 @@ fn keep_sources(batch: Batch, layout: &Layout) -> Batch {
     let batch = on_hairpin(batch, layout, WAY_BACK, |of| expression(of, "masq", |_| {}));
     // Clients that are pods. Without the detour, a pod on the same bridge would respond to them directly.
     cidrs.pods().iter().fold(batch, |batch, pods| {
-        rule(batch, table, WAY_BACK, |of| {
+        table.rule(batch, WAY_BACK, |of| {
             if !has_detour {
                 is_named(of, OUTPUT_NAME, Is::Other, bridge);
             }
@@ -175,12 +168,8 @@ fn keep_sources(batch: Batch, layout: &Layout) -> Batch {
 
 /// The rules that take an action if a pod gets its own call. No rule can compare two fields of a packet: the first one
 /// notes the pair that such a call would have, and the second one looks for the pair of this call.
-pub(super) fn on_hairpin(
-    batch: Batch,
-    Layout { table, bridge, .. }: &Layout,
-    chain: &str,
-    action: impl FnOnce(&mut Attributes<'_>),
-) -> Batch {
+pub(super) fn on_hairpin(batch: Batch, layout: &Layout, chain: &str, action: impl Fill) -> Batch {
+    let (table, bridge) = (layout.table(), &layout.bridge);
     let pair = |of: &mut Attributes<'_>, second: u32| {
         tracked(of, STATE, IS_NEW);
         tracked(of, STATUS, IPS_DST_NAT);
@@ -193,7 +182,7 @@ pub(super) fn on_hairpin(
         load(of, SERVICE, NETWORK, (SOURCE, 4));
         load(of, SERVICE + 1, NETWORK, (second, 4));
     };
-    let batch = rule(batch, table, chain, |of| {
+    let batch = table.rule(batch, chain, |of| {
         pair(of, SOURCE);
         expression(of, "dynset", |of| {
             of.text(1, HAIRPINS);
@@ -202,7 +191,7 @@ pub(super) fn on_hairpin(
             of.put(6, &HAIRPIN_MILLIS.to_be_bytes());
         });
     });
-    rule(batch, table, chain, |of| {
+    table.rule(batch, chain, |of| {
         pair(of, DESTINATION);
         look_up(of, HAIRPINS, SERVICE, None);
         action(of);
@@ -216,31 +205,27 @@ fn hide_sources(batch: Batch, layout: &Layout, node: Option<Ipv4Addr>) -> Batch 
             tracked(of, STATUS, IPS_DST_NAT);
             is_in(of, DESTINATION, Is::Equal, *pods);
         };
-        let batch = rule(batch, &layout.table, WAY_BACK, |of| {
+        let batch = layout.table().rule(batch, WAY_BACK, |of| {
             is_ours(of);
             is_named(of, OUTPUT_NAME, Is::Equal, &layout.bridge);
             expression(of, "masq", |_| {});
         });
         let Some(node) = node else { return batch };
-        rule(batch, &layout.table, WAY_BACK, |of| {
+        layout.table().rule(batch, WAY_BACK, |of| {
             is_ours(of);
             constant(of, &node.octets());
-            expression(of, "nat", |of| {
-                for (kind, value) in [(1, 0), (2, u32::from(AF_INET)), (3, 1)] {
-                    big(of, kind, value);
-                }
-            });
+            numeric(of, "nat", &[(1, 0), (2, u32::from(AF_INET)), (3, 1)]);
         })
     })
 }
 
 /// Excludes the connections of a pod from these rules, or includes them again.
-pub(super) fn pass_over(batch: Batch, table: &str, pod: Ipv4Addr, there: bool) -> Batch {
+pub(super) fn pass_over(batch: Batch, table: TableId<'_>, pod: Ipv4Addr, there: bool) -> Batch {
     element(batch, table, there, (PASSED_OVER, &pod.octets()), |_| {})
 }
 
 /// Adds a port to those without endpoints, or removes it.
-pub(super) fn refuse(batch: Batch, table: &str, port: ServicePort, there: bool) -> Batch {
+pub(super) fn refuse(batch: Batch, table: TableId<'_>, port: ServicePort, there: bool) -> Batch {
     element(batch, table, there, (NO_ENDPOINTS, &key(port)), |_| {})
 }
 
@@ -253,14 +238,11 @@ pub(super) fn go_to(of: &mut Attributes<'_>, chain: &str) {
 }
 
 /// The messages for a change of a Service.
-pub(super) fn write(batch: Batch, table: &str, change: Change) -> Batch {
+pub(super) fn write(batch: Batch, table: TableId<'_>, change: Change) -> Batch {
     match change {
         Change::Chain { choice, there: true } => choose(batch, table, choice),
         Change::Chain { choice, there: false } => {
-            batch.add(NFT_MSG_DELCHAIN, 0, &head(AF_INET, 0), |of| {
-                of.text(TABLE, table);
-                of.text(CHAIN_NAME, &choice.name());
-            })
+            table.message(batch, NFT_MSG_DELCHAIN, 0, |of| of.text(CHAIN_NAME, &choice.name()))
         }
         Change::Pod { port, number, pod, there } => {
             let key = [&key(port)[..], &number.to_ne_bytes()].concat();
@@ -275,28 +257,4 @@ pub(super) fn write(batch: Batch, table: &str, change: Change) -> Batch {
             element(batch, table, there, (services, &key(port)), |of| go_to(of, &choice.name()))
         }
     }
-}
-
-/// A chain for IPv4 that packets enter at a hook, in the order of the chains' priorities.
-pub(super) fn base(batch: Batch, table: &str, chain: &str, place: (&str, u32, i32)) -> Batch {
-    base_in(AF_INET, batch, table, chain, place)
-}
-
-/// The same for any family of tables.
-pub(super) fn base_in(
-    family: u8,
-    batch: Batch,
-    table: &str,
-    chain: &str,
-    (kind, hook, priority): (&str, u32, i32),
-) -> Batch {
-    batch.add(NFT_MSG_NEWCHAIN, NLM_F_CREATE, &head(family, 0), |of| {
-        of.text(TABLE, table);
-        of.text(CHAIN_NAME, chain);
-        of.text(CHAIN_TYPE, kind);
-        of.nest(CHAIN_HOOK, |of| {
-            big(of, 1, hook);
-            big(of, 2, priority.cast_unsigned());
-        });
-    })
 }

@@ -2,15 +2,14 @@
 
 use super::ServicePort;
 use crate::kernel::{
-    AF_INET, NFT_DATA_VERDICT, NFT_MSG_DELSETELEM, NFT_MSG_GETSETELEM, NFT_MSG_NEWSET,
-    NFT_MSG_NEWSETELEM, NFT_SET_EVAL, NFT_SET_MAP, NFT_SET_TIMEOUT, NFTA_SET_DATA_LEN,
-    NFTA_SET_DATA_TYPE, NFTA_SET_DESC, NFTA_SET_ELEM_DATA, NFTA_SET_ELEM_EXPR, NFTA_SET_ELEM_KEY,
-    NFTA_SET_ELEM_LIST_ELEMENTS, NFTA_SET_ELEM_LIST_SET, NFTA_SET_EXPR, NFTA_SET_FLAGS,
-    NFTA_SET_ID, NFTA_SET_KEY_LEN, NFTA_SET_KEY_TYPE, NFTA_SET_NAME, NFTA_SET_USERDATA,
-    NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL,
+    NFT_DATA_VERDICT, NFT_MSG_DELSETELEM, NFT_MSG_GETSETELEM, NFT_MSG_NEWSETELEM, NFT_SET_EVAL,
+    NFT_SET_MAP, NFT_SET_TIMEOUT, NFTA_SET_DATA_LEN, NFTA_SET_DATA_TYPE, NFTA_SET_DESC,
+    NFTA_SET_ELEM_DATA, NFTA_SET_ELEM_EXPR, NFTA_SET_ELEM_KEY, NFTA_SET_ELEM_LIST_ELEMENTS,
+    NFTA_SET_ELEM_LIST_SET, NFTA_SET_EXPR, NFTA_SET_FLAGS, NFTA_SET_USERDATA, NLM_F_CREATE,
+    NLM_F_DUMP, NLM_F_EXCL,
 };
-use crate::message::{Attributes, Batch, array, attributes, part};
-use crate::nftables::{ADDRESS, LIST_ELEMENT, TABLE, big, head};
+use crate::message::{Attributes, Batch, Fill, array, attributes, part};
+use crate::nftables::{ADDRESS, LIST_ELEMENT, TableId, big};
 use crate::socket::Socket;
 use std::collections::BTreeMap;
 use std::io;
@@ -38,7 +37,7 @@ const INTERFACE: u32 = 41;
 const MAX_CLIENTS: u32 = 65_536;
 
 /// Creates the sets and maps for forwarding to pods.
-pub(super) fn create(batch: Batch, table: &str) -> Batch {
+pub(super) fn create(batch: Batch, table: TableId<'_>) -> Batch {
     let port = [PROTOCOL, ADDRESS, PORT];
     let pod = [ADDRESS, PORT];
     let numbered = [PROTOCOL, ADDRESS, PORT, NUMBER];
@@ -76,14 +75,14 @@ pub(super) fn create(batch: Batch, table: &str) -> Batch {
 }
 
 /// Creates the map of redirections.
-pub(super) fn create_redirects(batch: Batch, table: &str) -> Batch {
+pub(super) fn create_redirects(batch: Batch, table: TableId<'_>) -> Batch {
     set(batch, table, (9, REDIRECTS), &[PROTOCOL, ADDRESS, PORT], |of| {
         data(of, NFT_SET_MAP, &[ADDRESS, PORT]);
     })
 }
 
 /// Creates a map from ports, or else from addresses, to chains.
-pub(super) fn verdict_map(table: &str, name: &str, of_ports: bool) -> Batch {
+pub(super) fn verdict_map(table: TableId<'_>, name: &str, of_ports: bool) -> Batch {
     let key = if of_ports { &[PROTOCOL, ADDRESS, PORT][..] } else { &[ADDRESS] };
     set(Batch::default(), table, (11, name), key, to_verdicts)
 }
@@ -100,22 +99,9 @@ fn data(of: &mut Attributes<'_>, flags: u32, parts: &[u32]) {
     big(of, NFTA_SET_DATA_LEN, size(parts));
 }
 
-/// Creates a set, with its ID in this transaction. `more` adds attributes, such as those of a map.
-fn set(
-    batch: Batch,
-    table: &str,
-    (number, name): (u32, &str),
-    key: &[u32],
-    more: impl FnOnce(&mut Attributes<'_>),
-) -> Batch {
-    batch.add(NFT_MSG_NEWSET, NLM_F_CREATE, &head(AF_INET, 0), |of| {
-        of.text(TABLE, table);
-        of.text(NFTA_SET_NAME, name);
-        big(of, NFTA_SET_KEY_TYPE, kind(key));
-        big(of, NFTA_SET_KEY_LEN, size(key));
-        big(of, NFTA_SET_ID, number);
-        more(of);
-    })
+/// As [`TableId::set`], with a key of these parts.
+fn set(batch: Batch, table: TableId<'_>, id: (u32, &str), key: &[u32], more: impl Fill) -> Batch {
+    table.set(batch, id, (kind(key), size(key)), more)
 }
 
 /// The type of a concatenation of values, as `nft` computes it.
@@ -130,26 +116,22 @@ fn size(parts: &[u32]) -> u32 {
 /// Adds or removes an element of a set. `data` writes the value of a map's element.
 pub(super) fn element(
     batch: Batch,
-    table: &str,
+    table: TableId<'_>,
     there: bool,
     (set, key): (&str, &[u8]),
-    data: impl FnOnce(&mut Attributes<'_>),
+    data: impl Fill,
 ) -> Batch {
-    let (message, flags) = match there {
+    let message = match there {
         true => (NFT_MSG_NEWSETELEM, NLM_F_CREATE | NLM_F_EXCL),
         false => (NFT_MSG_DELSETELEM, 0),
     };
     let is_map = !matches!(set, FORWARDING | PASSED_OVER | NO_ENDPOINTS);
-    batch.add(message, flags, &head(AF_INET, 0), |of| {
-        of.text(TABLE, table);
-        of.text(NFTA_SET_ELEM_LIST_SET, set);
-        of.nest(NFTA_SET_ELEM_LIST_ELEMENTS, |of| {
-            of.nest(LIST_ELEMENT, |of| {
-                of.nest(NFTA_SET_ELEM_KEY, |of| of.put(1, key));
-                if is_map && there {
-                    of.nest(NFTA_SET_ELEM_DATA, data);
-                }
-            });
+    table.elements(batch, message, set, |of| {
+        of.nest(LIST_ELEMENT, |of| {
+            of.nest(NFTA_SET_ELEM_KEY, |of| of.put(1, key));
+            if is_map && there {
+                of.nest(NFTA_SET_ELEM_DATA, data);
+            }
         });
     })
 }
@@ -170,13 +152,12 @@ pub(super) fn end(pod: SocketAddrV4) -> [u8; 8] {
 /// How many connections each port in these sets has had.
 pub(super) fn connections(
     socket: &Socket,
-    table: &str,
+    table: TableId<'_>,
     sets: &[&str],
 ) -> io::Result<BTreeMap<ServicePort, u64>> {
     let mut found = BTreeMap::new();
     for set in sets {
-        let all = Batch::default().add(NFT_MSG_GETSETELEM, NLM_F_DUMP, &head(AF_INET, 0), |of| {
-            of.text(TABLE, table);
+        let all = table.message(Batch::default(), NFT_MSG_GETSETELEM, NLM_F_DUMP, |of| {
             of.text(NFTA_SET_ELEM_LIST_SET, set);
         });
         socket.query(&all, |kind, body| {

@@ -10,14 +10,14 @@
 //! ```
 
 use super::TCP;
-use super::rules::{IS_NEW, STATE};
 use crate::Subnet;
 use crate::filter::is_in;
 use crate::message::Attributes;
 use crate::nftables::{
-    DESTINATION, Is, PROTOCOL_OF_TRANSPORT, big, compare, expression, load_meta, tracked,
+    DESTINATION, INPUT, IS_NEW, Is, PROTOCOL_OF_TRANSPORT, STATE, big, compare, compare_meta,
+    expression, numeric, tracked,
 };
-use crate::own_table::{INPUT, OwnTable};
+use crate::own_table::OwnTable;
 use std::io;
 
 /// The key of a socket that says whether it is bound to all addresses.
@@ -45,8 +45,7 @@ pub(crate) fn shield(bridge: &str, ranges: &[Subnet]) -> io::Result<()> {
 
 /// Ends a rule for TCP, or for all other protocols: answers as a closed port does.
 pub(super) fn reject(of: &mut Attributes<'_>, is_tcp: bool) {
-    load_meta(of, 1, PROTOCOL_OF_TRANSPORT);
-    compare(of, if is_tcp { Is::Equal } else { Is::Other }, &[TCP]);
+    compare_meta(of, PROTOCOL_OF_TRANSPORT, if is_tcp { Is::Equal } else { Is::Other }, &[TCP]);
     expression(of, "reject", |of| {
         big(of, 1, if is_tcp { BY_RESET } else { BY_ICMP });
         of.put(2, &[PORT_UNREACHABLE]);
@@ -57,10 +56,7 @@ pub(super) fn reject(of: &mut Attributes<'_>, is_tcp: bool) {
 fn match_wildcard_socket(of: &mut Attributes<'_>, range: Subnet) {
     is_in(of, DESTINATION, Is::Equal, range);
     tracked(of, STATE, IS_NEW);
-    expression(of, "socket", |of| {
-        big(of, 1, WILDCARD);
-        big(of, 2, 1);
-    });
+    numeric(of, "socket", &[(1, WILDCARD), (2, 1)]);
     compare(of, Is::Equal, &[1]);
 }
 
