@@ -113,12 +113,9 @@ pub(crate) fn respond(zone: &Zone, own: IpAddr, packet: &[u8], transport: Transp
 
 /// Whether a header announces exactly one question, and no more additional records than a query may have.
 fn is_question(header: &[u8; 12]) -> bool {
-    let [_, _, _, _, q1, q0, a1, a0, n1, n0, x1, x0] = *header;
-    let count = |high, low| u16::from_be_bytes([high, low]);
-    count(q1, q0) == 1
-        && count(a1, a0) == 0
-        && count(n1, n0) == 0
-        && count(x1, x0) <= MAX_ADDITIONAL_RECORDS
+    let count = |at: usize| u16::from_be_bytes([header[at], header[at + 1]]);
+    let [questions, answers, authorities, additionals] = [4, 6, 8, 10].map(count);
+    questions == 1 && answers == 0 && authorities == 0 && additionals <= MAX_ADDITIONAL_RECORDS
 }
 
 /// A response that consists of a header only.

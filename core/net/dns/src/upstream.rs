@@ -83,11 +83,8 @@ impl Forwarder {
         let (servers, clock) = (self.servers(), &*self.seams.clock);
         for &server in &servers {
             // With nobody else to ask, a late answer is better than none.
-            let limit = self.upstream_timeout.saturating_mul(if servers.last() == Some(&server) {
-                2
-            } else {
-                1
-            });
+            let is_last = servers.last() == Some(&server);
+            let limit = self.upstream_timeout.saturating_mul(if is_last { 2 } else { 1 });
             let answer = async {
                 match transport {
                     Transport::Udp => over_udp(server, request, clock).await,
@@ -151,10 +148,7 @@ impl Forwarder {
         if answer.as_ref().is_some_and(|answer| answer[2] & TRUNCATED != 0) {
             answer = self.ask(&request, Transport::Tcp).await;
         }
-        let Some(answer) = answer else { return failed };
-        if !is_small(&answer) {
-            return failed;
-        }
+        let Some(answer) = answer.filter(|answer| is_small(answer)) else { return failed };
         match Message::from_vec(&answer) {
             Ok(answer) => (answer.metadata.response_code, answer.answers),
             Err(_) => failed,

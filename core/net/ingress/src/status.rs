@@ -74,39 +74,26 @@ mod tests {
         let ips = |ips: &[&str]| ips.iter().map(|ip| json!({ "ip": ip })).collect::<Value>();
         let open = BTreeSet::from(["10.0.0.2".parse().unwrap()]);
         let here = |ip: IpAddr| ip.to_string().starts_with("10.");
-        let after = |balancer: Value, open: &BTreeSet<IpAddr>| match update(
-            &ingress(balancer),
-            open,
-            &here,
-        ) {
-            Some(Change::UpdateStatus { object, .. }) => {
-                Some(object.pointer("/status/loadBalancer").unwrap().clone())
-            }
-            _ => None,
+        let written = |change: Option<Change>| {
+            let Change::UpdateStatus { object, .. } = change? else { return None };
+            Some(object.pointer("/status/loadBalancer").unwrap().clone())
         };
+        let after = |balancer, open: &BTreeSet<_>| written(update(&ingress(balancer), open, &here));
         let both = json!({ "ingress": ips(&["10.0.0.2", "192.168.7.1"]) });
         let former = json!({ "ingress": ips(&["192.168.7.1", "10.0.0.1"]) });
         assert_eq!(after(former, &open), Some(both.clone()));
         assert_eq!(after(both, &open), None);
         assert_eq!(after(json!({}), &BTreeSet::new()), None);
         let own = json!({ "ingress": ips(&["10.0.0.2"]) });
-        assert_eq!(after(own, &BTreeSet::new()), Some(json!({})));
+        assert_eq!(after(own.clone(), &BTreeSet::new()), Some(json!({})));
 
         let ports = json!([{ "port": 80, "protocol": "TCP" }]);
         let node = json!({ "ingress": [{ "ip": "10.0.0.9", "ports": ports }] });
         assert_eq!(after(node.clone(), &BTreeSet::new()), None, "a node of its own is there");
-        assert!(
-            update_nodes(&ingress(node.clone()), &["10.0.0.9".parse().unwrap()].into(), &[80])
-                .is_none()
-        );
-        let Some(Change::UpdateStatus { object, .. }) = update_nodes(
-            &ingress(json!({ "ingress": ips(&["10.0.0.2"]) })),
-            &["10.0.0.9".parse().unwrap()].into(),
-            &[80],
-        ) else {
-            panic!("the node is not named")
-        };
+        let nodes = BTreeSet::from(["10.0.0.9".parse().unwrap()]);
+        assert!(update_nodes(&ingress(node.clone()), &nodes, &[80]).is_none());
+        let named = written(update_nodes(&ingress(own), &nodes, &[80])).expect("the node is named");
         let both = json!([{ "ip": "10.0.0.2" }, node["ingress"][0]]);
-        assert_eq!(object.pointer("/status/loadBalancer/ingress"), Some(&both));
+        assert_eq!(named["ingress"], both);
     }
 }

@@ -113,8 +113,7 @@ mod tests {
         let names: Vec<&str> = seen.iter().map(|object| object.metadata.name.as_str()).collect();
         assert_eq!(names, ["web-1", "web", "own", "quorate", "web"]);
         assert!(!seen[2].body["data"].to_string().contains("password"));
-        let (_cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), []);
-        seen.into_iter().for_each(|object| feeder.put(object));
+        let (_cache, feeder) = Cache::builder().synced(Arc::new(quorate_kinds::registry()), seen);
         let (whole, part) = (Config::read(&all), Config::read(&feeder.snapshot()));
         assert_eq!((whole.routes, whole.secrets), (part.routes, part.secrets));
         assert_eq!(part.ingresses.len(), 1);

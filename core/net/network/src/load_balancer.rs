@@ -147,9 +147,8 @@ fn on_node(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
 
 /// The Service whose pods may have moved to other nodes, if its addresses depend on that.
 fn on_slice(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
-    let states = [&change.old, &change.new].into_iter().flatten();
     let names: BTreeSet<&String> =
-        states.filter_map(|slice| slice.metadata.labels.get(SERVICE_LABEL)).collect();
+        change.versions().filter_map(|slice| slice.metadata.labels.get(SERVICE_LABEL)).collect();
     let keys = names
         .into_iter()
         .map(|name| ObjectKey { namespace: change.key.namespace.clone(), name: name.clone() });
@@ -206,7 +205,7 @@ fn address(node: &Node, object: &Object) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::cached;
+    use crate::tests::{cached, with_spec};
 
     #[test]
     fn nodes_that_are_ready_are_load_balancers_by_their_addresses() {
@@ -238,10 +237,8 @@ mod tests {
             ] });
         feeder.put(Object::from_value(slice).unwrap());
         for (policy, expected) in [("Cluster", expected), ("Local", json!([at("192.168.7.2")]))] {
-            let service = json!({ "apiVersion": "v1", "kind": "Service",
-                "metadata": { "name": "web", "namespace": "shop" },
-                "spec": { "type": "LoadBalancer", "externalTrafficPolicy": policy } });
-            feeder.put(Object::from_value(service).unwrap());
+            let spec = json!({ "type": "LoadBalancer", "externalTrafficPolicy": policy });
+            feeder.put(with_spec("Service", "shop/web", spec));
             let snapshot = feeder.snapshot();
             let service = snapshot.get::<Service>(&ObjectKey::namespaced("shop", "web")).unwrap();
             let told = addresses(&snapshot, serving(&snapshot, &service).as_ref());

@@ -27,7 +27,7 @@ use futures::FutureExt;
 use listeners::{Listeners, Port};
 use machine_ports::MachinePorts;
 use nftables::TableUpdate;
-use quorate_reconcile::{Cache, EventRecorder, EventType, Subscription};
+use quorate_reconcile::{Cache, CacheChange, EventRecorder, EventType, Snapshot, Subscription};
 use quorate_resources::{Object, Objects};
 use quorate_seams::{Seams, Task, TaskSet, spawn, timeout};
 use refusals::{Cause, Refusals, report};
@@ -402,7 +402,9 @@ async fn follow(
                     Some(update) => table.update(&update.snapshot, &update.changes),
                     None => return std::future::pending().await,
                 },
-                tenants = next_tenants(&mut namespaces) => table.set_tenants(&changes.seen(), tenants),
+                all = next_snapshot(&mut namespaces, Tenants::concerns) => {
+                    table.set_tenants(&changes.seen(), Tenants::read(&all))
+                }
                 revision = &mut listing => {
                     listed = revision;
                     Changed::new()
@@ -421,11 +423,11 @@ async fn follow(
     }
 }
 
-/// Waits until what the namespaces say may have changed; for ever once the cache is gone. Cancel safe.
-async fn next_tenants(changes: &mut Subscription) -> Tenants {
+/// Waits for a change that is of concern, and returns the objects after it; for ever once the cache is gone. Cancel safe.
+async fn next_snapshot(changes: &mut Subscription, concerns: fn(&CacheChange) -> bool) -> Snapshot {
     while let Some(update) = changes.next().await {
-        if update.changes.iter().any(Tenants::concerns) {
-            return Tenants::read(&update.snapshot);
+        if update.changes.iter().any(concerns) {
+            return update.snapshot;
         }
     }
     std::future::pending().await
@@ -451,7 +453,9 @@ async fn serve_frontend(
                 (Some(port), Protocol::Tcp) => {
                     tcp::accept(address, port, backends, shared, connections).await;
                 }
-                (Some(port), Protocol::Udp) => udp::serve(address, port, backends, shared).await,
+                (Some(port), Protocol::Udp) => {
+                    udp::serve(udp::MAX_SESSIONS, address, port, backends, shared).await;
+                }
             }
         };
         tokio::select! {

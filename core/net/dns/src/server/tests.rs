@@ -7,8 +7,7 @@ use quorate_reconcile::{Cache, Feeder};
 
 /// A server for a cluster that forwards only to the given upstream servers.
 async fn server(upstreams: Vec<SocketAddr>) -> (DnsServer, Feeder, Arc<Cache>) {
-    let (cache, feeder) = Cache::builder().synced(quorate_kinds::registry().into(), []);
-    shop().into_iter().for_each(|object| feeder.put(object));
+    let (cache, feeder) = Cache::builder().synced(quorate_kinds::registry().into(), shop());
     let options = DnsOptions::default().upstreams(Upstreams::Given(upstreams));
     let options = options.upstream_timeout(Duration::from_secs(20));
     let (address, zone) = ("127.0.0.1:0".parse().unwrap(), LiveZone::follow(&cache));

@@ -1,7 +1,7 @@
 //! The records of each name, as in Kubernetes' DNS specification.
 
 use super::{DOMAIN, Entry, Named, Port, Published, Slice, Zone, service_name};
-use hickory_proto::rr::rdata::{A, AAAA, CNAME, NS, PTR, SOA, SRV, TXT};
+use hickory_proto::rr::rdata::{CNAME, NS, PTR, SOA, SRV, TXT};
 use hickory_proto::rr::{Name, RData};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -33,7 +33,7 @@ impl Found {
         let Some(name) = full_name(name) else { return };
         let (priority, weight) = SRV_PRIORITY_WEIGHT;
         self.records.push(RData::SRV(SRV::new(priority, weight, number, name.clone())));
-        self.additionals.extend(addresses.iter().map(|it| (name.clone(), address(*it))));
+        self.additionals.extend(addresses.iter().map(|it| (name.clone(), RData::from(*it))));
     }
 }
 
@@ -46,7 +46,7 @@ impl Zone {
                 let server = full_name(SERVER).map(|name| RData::NS(NS(name)));
                 Some(Found::of(server.into_iter().chain(authority())))
             }
-            ["ns", "dns"] => Some(Found::of([address(own)])),
+            ["ns", "dns"] => Some(Found::of([RData::from(own)])),
             ["dns-version"] => Some(Found::of(TXT::try_from(VERSION.to_owned()).map(RData::TXT))),
             ["dns" | "pod" | "svc"] => Some(Found::default()),
             [namespace, "pod" | "svc"] => {
@@ -54,14 +54,14 @@ impl Zone {
             }
             [dashed, _, "pod"] => {
                 let ip: Ipv4Addr = dashed.replace('-', ".").parse().ok()?;
-                Some(Found::of([address(ip.into())]))
+                Some(Found::of([RData::from(ip)]))
             }
             [service, namespace, "svc"] => self.entry_of(namespace, service)?.found(),
             [part, service, namespace, "svc"] => {
                 let entry = self.entry_of(namespace, service)?;
                 match *part {
                     "_tcp" | "_udp" | "_sctp" => Some(Found::default()),
-                    name => entry.endpoint(name),
+                    name => entry.addresses(|endpoint| endpoint.name == name),
                 }
             }
             [port, protocol, service, namespace, "svc"] => {
@@ -94,7 +94,7 @@ impl Entry {
     fn found(&self) -> Option<Found> {
         match self.service.as_ref()? {
             Published::Addressed { addresses, .. } => {
-                Some(Found::of(addresses.iter().map(|it| address(*it))))
+                Some(Found::of(addresses.iter().map(|it| RData::from(*it))))
             }
             Published::External(name) => {
                 Some(Found::of([RData::CNAME(CNAME(name_of(name.split('.'))?))]))
@@ -103,16 +103,12 @@ impl Entry {
         }
     }
 
-    fn endpoint(&self, name: &str) -> Option<Found> {
-        self.addresses(|endpoint| endpoint.name == name)
-    }
-
     /// The addresses of endpoints, each once; `None` if there are none.
     fn addresses(&self, wanted: impl Fn(&Named) -> bool) -> Option<Found> {
         let endpoints = self.slices.values().flat_map(|slice| &slice.endpoints);
         let addresses = endpoints.filter(|it| wanted(it)).flat_map(|it| &it.addresses);
         let addresses: BTreeSet<IpAddr> = addresses.copied().collect();
-        (!addresses.is_empty()).then(|| Found::of(addresses.into_iter().map(address)))
+        (!addresses.is_empty()).then(|| Found::of(addresses.into_iter().map(RData::from)))
     }
 
     /// The SRV records of a named port; `None` if there is no such port. `service` is the Service's name below the
@@ -148,13 +144,6 @@ pub(crate) fn authority() -> Option<RData> {
     let (server, person) = (full_name(SERVER)?, full_name("hostmaster")?);
     let (refresh, retry, expire) = (7200, 1800, 86400);
     Some(RData::SOA(SOA::new(server, person, 1, refresh, retry, expire, TTL)))
-}
-
-fn address(ip: IpAddr) -> RData {
-    match ip {
-        IpAddr::V4(ip) => RData::A(A(ip)),
-        IpAddr::V6(ip) => RData::AAAA(AAAA(ip)),
-    }
 }
 
 /// The fully qualified name of something below the domain; `None` if it is too long.

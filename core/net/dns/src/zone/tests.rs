@@ -15,8 +15,7 @@ pub(crate) fn slice_of(service: &str, name: &str, ports: Value, endpoints: Value
     object("discovery.k8s.io/v1", "EndpointSlice", name, json!({ SERVICE_NAME: service }), body)
 }
 
-fn object(api_version: &str, kind: &str, name: &str, labels: Value, body: Value) -> Object {
-    let mut object = body;
+fn object(api_version: &str, kind: &str, name: &str, labels: Value, mut object: Value) -> Object {
     (object["apiVersion"], object["kind"]) = (api_version.into(), kind.into());
     object["metadata"] =
         json!({ "name": name, "namespace": "shop", "labels": labels, "resourceVersion": "1" });
@@ -25,8 +24,7 @@ fn object(api_version: &str, kind: &str, name: &str, labels: Value, body: Value)
 
 /// The zone of a cluster with these objects.
 pub(crate) fn zone(objects: Vec<Object>) -> Zone {
-    let (_cache, feeder) = Cache::builder().synced(quorate_kinds::registry().into(), []);
-    objects.into_iter().for_each(|object| feeder.put(object));
+    let (_cache, feeder) = Cache::builder().synced(quorate_kinds::registry().into(), objects);
     Zone::read(&feeder.snapshot())
 }
 
@@ -130,7 +128,7 @@ fn change(random: &SeededRandom, feeder: &Feeder) -> (GroupKind, ObjectKey) {
     let pick = |count| random.below(count);
     let address = format!("10.1.0.{}", pick(4));
     let (number, owner) = (pick(3), ["a", "b"][usize::from(pick(2) == 0)]);
-    let object = if pick(2) == 0 {
+    let mut object = if pick(2) == 0 {
         let spec = match pick(3) {
             0 => json!({ "clusterIP": address, "ports": [{ "name": "p", "port": 80 }] }),
             1 => json!({ "clusterIP": "None" }),
@@ -146,7 +144,6 @@ fn change(random: &SeededRandom, feeder: &Feeder) -> (GroupKind, ObjectKey) {
     if pick(3) == 0 {
         feeder.remove(&place.0, place.1.clone());
     } else {
-        let mut object = object;
         object.metadata.resource_version = Some(feeder.snapshot().revision().next());
         feeder.put(object);
     }

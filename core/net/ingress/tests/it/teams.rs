@@ -46,14 +46,8 @@ async fn an_ingress_that_gets_an_allow_list_is_closed_but_a_stored_one_serves() 
     for reason in ["Closed", "NotRestricted"] {
         assert!(event(&world, reason).await.contains("whitelist-source-range"));
     }
-    world
-        .put(
-            INGRESS,
-            "Ingress",
-            "old",
-            ingress("moved.test", &["whitelist-source-range", "auth-type"]),
-        )
-        .await;
+    let stricter = ingress("moved.test", &["whitelist-source-range", "auth-type"]);
+    world.put(INGRESS, "Ingress", "old", stricter).await;
     until(world.http, "moved.test", "/", "503").await;
 }
 
@@ -106,15 +100,15 @@ async fn a_confined_namespace_does_not_reach_the_loopback_of_the_machine() {
     assert!(event(&world, "EndpointRefused").await.contains("127.0.0.1"));
 }
 
-/// Sends bytes to the proxy, and returns what the pod receives up to `end`.
-async fn forwarded(request: &str, end: &str) -> String {
+/// Sends bytes to the proxy, and returns what the pod receives up to the end of the head.
+async fn forwarded(request: &str) -> String {
     let (world, pod) = (World::start().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
     world.service("web", &[pod.local_addr().unwrap()]).await;
     world.ingress("shop", rules("shop.test")).await;
     let mut client = connect(world.http).await;
     client.write_all(request.as_bytes()).await.unwrap();
     let (mut stream, mut heard) = (pod.accept().await.unwrap().0, Vec::new());
-    while !heard.ends_with(end.as_bytes()) {
+    while !heard.ends_with(b"\r\n\r\n") {
         heard.push(stream.read_u8().await.unwrap());
     }
     String::from_utf8(heard).unwrap().to_ascii_lowercase()
@@ -124,7 +118,7 @@ async fn forwarded(request: &str, end: &str) -> String {
 async fn a_pod_never_gets_two_lengths_for_one_body() {
     let request = "POST / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n\
                    9\r\nxxGET /a \r\n0\r\n\r\n";
-    let head = forwarded(request, "\r\n\r\n").await;
+    let head = forwarded(request).await;
     assert!(
         head.contains("transfer-encoding: chunked") && !head.contains("content-length"),
         "{head}"
@@ -135,7 +129,7 @@ async fn a_pod_never_gets_two_lengths_for_one_body() {
 async fn a_client_gets_no_tunnel_for_requests_that_no_rule_has_seen() {
     let request = "GET /%0d%0aX-Admin:%201 HTTP/1.1\r\nHost: shop.test\r\nConnection: upgrade, http2-settings\r\n\
                    Upgrade: websocket, H2C\r\nHTTP2-Settings: AA\r\n\r\n";
-    let head = forwarded(request, "\r\n\r\n").await;
+    let head = forwarded(request).await;
     assert!(!head.contains("upgrade") && !head.contains("\nx-admin"), "{head}");
 }
 

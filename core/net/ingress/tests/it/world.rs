@@ -51,8 +51,7 @@ impl World {
     }
 
     /// Creates or replaces an object of the namespace `shop`.
-    pub(crate) async fn put(&self, version: &str, kind: &str, name: &str, fields: Value) {
-        let mut object = fields;
+    pub(crate) async fn put(&self, version: &str, kind: &str, name: &str, mut object: Value) {
         (object["apiVersion"], object["kind"]) = (version.into(), kind.into());
         object["metadata"]["name"] = name.into();
         if !matches!(kind, "Namespace" | "IngressClass") {
@@ -81,8 +80,7 @@ impl World {
     }
 
     /// Creates or replaces an Ingress, and waits until it is served.
-    pub(crate) async fn ingress(&self, name: &str, spec: Value) {
-        let mut spec = spec;
+    pub(crate) async fn ingress(&self, name: &str, mut spec: Value) {
         spec["ingressClassName"] = "ours".into();
         self.put("networking.k8s.io/v1", "Ingress", name, json!({ "spec": spec })).await;
         let key = quorate_types::ObjectKey::namespaced("shop", name);

@@ -141,17 +141,16 @@ fn parse(key: &str, value: &[u8]) -> Result<ClusterRange, quorate_store::Error> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::in_memory;
-    use quorate_resources::{GroupKind, Object, ObjectKey};
+    use crate::tests::{in_memory, with_spec};
+    use quorate_resources::{GroupKind, ObjectKey};
     use serde_json::{Value, json};
 
     #[tokio::test]
     async fn pods_and_services_move_to_private_addresses_and_back() {
         let objects = in_memory();
         let store = objects.store().clone();
-        let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "a" },
-            "spec": { "podCIDR": "127.20.1.0/24" } });
-        objects.create(Object::from_value(node).unwrap()).await.unwrap();
+        let node = with_spec("Node", "a", json!({ "podCIDR": "127.20.1.0/24" }));
+        objects.create(node).await.unwrap();
         let subnet = async || {
             let node = objects.get(&GroupKind::new("", "Node"), &ObjectKey::cluster("a")).await;
             node.unwrap().pointer("/spec/podCIDR").and_then(Value::as_str).unwrap().to_owned()

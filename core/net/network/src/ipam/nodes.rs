@@ -294,16 +294,14 @@ fn already_allocated(node: &Object, owner: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::in_memory;
+    use crate::tests::{in_memory, with_spec};
     use quorate_resources::DeleteOptions;
     use quorate_seams::spawn;
     use std::collections::BTreeMap;
     use std::sync::Arc;
 
     async fn add(objects: &Objects, name: &str, range: Option<&str>) -> Result<String, Error> {
-        let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": name },
-            "spec": { "podCIDR": range } });
-        let node = objects.create(Object::from_value(node).unwrap()).await?;
+        let node = objects.create(with_spec("Node", name, json!({ "podCIDR": range }))).await?;
         Ok(node.pointer("/spec/podCIDR").and_then(Value::as_str).unwrap_or("none").to_owned())
     }
 
@@ -311,9 +309,8 @@ mod tests {
     async fn a_malformed_range_is_refused_and_not_replaced() {
         let refused = add(&world(), "a", Some("other")).await.unwrap_err();
         assert_eq!(refused.causes()[0].path, "spec.podCIDRs[0]");
-        let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "b" },
-            "spec": { "podCIDRs": ["", "2001:db8::/64"] } });
-        let refused = world().create(Object::from_value(node).unwrap()).await.unwrap_err();
+        let node = with_spec("Node", "b", json!({ "podCIDRs": ["", "2001:db8::/64"] }));
+        let refused = world().create(node).await.unwrap_err();
         assert_eq!(refused.causes()[0].path, "spec.podCIDRs[0]");
     }
 

@@ -84,10 +84,9 @@ impl ClusterRange {
     /// The range that contains an address; `None` if no cluster can have that range.
     #[must_use]
     pub fn containing(address: Ipv4Addr) -> Option<Self> {
-        let [net, octet, _, _] = address.octets();
-        let range = Self { net, octet };
+        let range = Self::of(address);
         let possible = range.is_loopback() || range.is_private();
-        (possible && (FIRST..=LAST).contains(&octet)).then_some(range)
+        (possible && (FIRST..=LAST).contains(&range.octet)).then_some(range)
     }
 
     /// The range with the first two octets of an address.
@@ -143,8 +142,7 @@ impl ClusterRange {
     }
 
     fn contains(self, address: Ipv4Addr) -> bool {
-        let [net, octet, _, _] = address.octets();
-        (net, octet) == (self.net, self.octet)
+        Self::of(address) == self
     }
 
     /// All addresses for Services, each once, starting at one that the seed determines, so that a

@@ -115,18 +115,13 @@ fn renumbered(text: &str, from: ClusterRange, to: ClusterRange) -> Option<String
 mod tests {
     use super::*;
     use crate::ServiceAddresses;
-    use crate::tests::with_namespace;
+    use crate::tests::{object, with_namespace, with_spec};
     use quorate_resources::{DeleteOptions, ObjectKey};
     use serde_json::json;
     use std::sync::Arc;
 
-    async fn create(objects: &Objects, value: Value) -> Object {
-        objects.create(Object::from_value(value).unwrap()).await.unwrap()
-    }
-
-    fn service(name: &str) -> Value {
-        json!({ "apiVersion": "v1", "kind": "Service",
-            "metadata": { "name": name, "namespace": "default" }, "spec": { "ports": [{ "port": 80 }] } })
+    fn service(name: &str) -> Object {
+        with_spec("Service", &format!("default/{name}"), json!({ "ports": [{ "port": 80 }] }))
     }
 
     #[tokio::test]
@@ -135,16 +130,13 @@ mod tests {
         let objects = |range| plain.clone().with_admission(Arc::new(ServiceAddresses::new(range)));
         let (old, new) = (ClusterRange::new(16), ClusterRange::new(20));
         let before = objects(old);
-        let web = create(&before, service("web")).await;
-        let node = |name: &str, range: &str| {
-            json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": name },
-                "spec": { "podCIDR": range } })
-        };
-        create(&before, node("own", "127.16.1.0/24")).await;
-        create(&before, node("elsewhere", "127.9.1.0/24")).await;
-        create(&before, json!({ "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
-            "metadata": { "name": "web-1", "namespace": "default", "annotations": { "seen": "127.16.1.2" } },
-            "addressType": "IPv4", "endpoints": [{ "addresses": ["127.16.1.2"] }] })).await;
+        let web = before.create(service("web")).await.unwrap();
+        for (name, range) in [("own", "127.16.1.0/24"), ("elsewhere", "127.9.1.0/24")] {
+            before.create(with_spec("Node", name, json!({ "podCIDR": range }))).await.unwrap();
+        }
+        let slice = json!({ "metadata": { "annotations": { "seen": "127.16.1.2" } },
+            "addressType": "IPv4", "endpoints": [{ "addresses": ["127.16.1.2"] }] });
+        before.create(object("EndpointSlice", "default/web-1", slice)).await.unwrap();
 
         let after = objects(new);
         for _ in 0..2 {
@@ -173,8 +165,7 @@ mod tests {
         // The address still belongs to the Service: it is taken while the Service exists, and free
         // afterwards.
         let mut other = service("other");
-        other["spec"]["clusterIP"] = json!(address(&moved).to_string());
-        let other = Object::from_value(other).unwrap();
+        other.body["spec"]["clusterIP"] = json!(address(&moved).to_string());
         assert!(after.create(other.clone()).await.is_err());
         let kind = GroupKind::new("", "Service");
         let deleted = after.delete(&kind, &moved.key(), DeleteOptions::default()).await.unwrap();

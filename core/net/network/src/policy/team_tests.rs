@@ -2,6 +2,7 @@
 
 use super::tests::table;
 use super::*;
+use crate::tests::node;
 use serde_json::{Value, json};
 
 const CLOSED: [u8; 4] = [10, 20, 1, 2];
@@ -10,13 +11,6 @@ fn pod(namespace: &str, name: &str, node: &str, ip: &str) -> Value {
     json!({ "apiVersion": "v1", "kind": "Pod", "status": { "podIP": ip },
         "metadata": { "name": name, "namespace": namespace, "labels": { "app": name } },
         "spec": { "nodeName": node, "containers": [] } })
-}
-
-fn node(name: &str, subnet: &str, addresses: &[&str]) -> Value {
-    let addresses: Value =
-        addresses.iter().map(|it| json!({ "type": "InternalIP", "address": it })).collect();
-    json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": name },
-        "spec": { "podCIDR": subnet }, "status": { "addresses": addresses } })
 }
 
 /// A policy for all pods of a namespace.

@@ -2,9 +2,8 @@
 //! connections.
 
 use super::*;
-use crate::tests::cached;
+use crate::tests::{cached, cases, manifest, node};
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use quorate_resources::Object;
 use quorate_types::GroupKind;
 use serde_json::{Value, json};
@@ -211,25 +210,24 @@ fn policies() -> impl Strategy<Value = Vec<APolicy>> {
     prop::collection::vec(policy, 0..4)
 }
 
+/// The pods come first.
+fn manifests(pods: &[APod], policies: &[APolicy]) -> Vec<Value> {
+    let team = |it| manifest("Namespace", it, json!({ "metadata": { "labels": { "team": it } } }));
+    let policies = policies.iter().enumerate().map(|(at, policy)| policy.object(at));
+    pods.iter().map(APod::object).chain(policies).chain(NAMESPACES.map(team)).collect()
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig {
-        cases: 400,
-        rng_seed: RngSeed::Fixed(20),
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    })]
+    #![proptest_config(cases(400))]
 
     #[test]
     fn a_node_decides_the_same_with_the_pods_of_its_scope(pods in pods(), policies in policies()) {
-        let namespaces = NAMESPACES.map(|name| json!({ "apiVersion": "v1", "kind": "Namespace",
-            "metadata": { "name": name, "labels": { "team": name } } }));
         let (own, endpoint) = (&pods[0], &pods[pods.len() - 1]);
         let slice = json!({ "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
             "metadata": { "name": "web", "namespace": "red" }, "endpoints": [{ "addresses": [endpoint.ip] }] });
-        let mut objects: Vec<Value> = pods.iter().map(APod::object).collect();
+        let mut objects = manifests(&pods, &policies);
         objects[0]["spec"]["nodeName"] = "a".into();
-        objects.extend(policies.iter().enumerate().map(|(at, policy)| policy.object(at)));
-        let feeder = cached(objects.into_iter().chain(namespaces).chain([slice]));
+        let feeder = cached(objects.into_iter().chain([slice]));
         let (all, nodes) = (feeder.snapshot(), BTreeSet::from(["a".to_owned()]));
         let (scopes, kind) = (NodeScopes::read(&all), GroupKind::new("", "Pod"));
         let needed: BTreeSet<_> = scopes.own("a").chain(scopes.others(&nodes)).collect();
@@ -248,11 +246,7 @@ proptest! {
 
     #[test]
     fn a_connection_is_allowed_if_both_ends_allow_it(pods in pods(), policies in policies()) {
-        let namespaces = NAMESPACES.map(|name| json!({ "apiVersion": "v1", "kind": "Namespace",
-            "metadata": { "name": name, "labels": { "team": name } } }));
-        let objects = pods.iter().map(APod::object);
-        let objects = objects.chain(policies.iter().enumerate().map(|(at, policy)| policy.object(at)));
-        let table = table(objects.chain(namespaces));
+        let table = table(manifests(&pods, &policies));
         let outside = Ipv4Addr::new(192, 0, 2, 7);
         let all: Vec<(Ipv4Addr, Option<&APod>)> =
             pods.iter().map(|pod| (pod.ip, Some(pod))).chain([(outside, None)]).collect();
@@ -276,9 +270,7 @@ fn nodes_reach_their_pods_regardless_of_policies() {
     let pod = APod { namespace: "red", app: "x", ip: Ipv4Addr::new(10, 20, 1, 2), web: 80 };
     let closed =
         APolicy { namespace: "red", app: None, ingress: Some(vec![]), egress: Some(vec![]) };
-    let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "a" },
-        "spec": { "podCIDR": "10.20.1.0/24" },
-        "status": { "addresses": [{ "type": "InternalIP", "address": "192.168.7.1" }] } });
+    let node = node("a", "10.20.1.0/24", &["192.168.7.1"]);
     let table = table([pod.object(), closed.object(0), node]);
     let may =
         |from: [u8; 4], to: [u8; 4]| table.allows(from.into(), (to, 80).into(), Protocol::Tcp);
@@ -327,10 +319,7 @@ fn an_unknown_pod_address_may_be_restricted() {
 
 #[test]
 fn the_unknown_addresses_of_this_machine_are_restricted_however_large_the_cluster_is() {
-    let node = |number: u8| {
-        json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": format!("n{number}") },
-            "spec": { "podCIDR": format!("10.{number}.0.0/17") } })
-    };
+    let node = |number: u8| node(&format!("n{number}"), &format!("10.{number}.0.0/17"), &[]);
     let policy = APolicy { namespace: "blue", app: None, ingress: None, egress: Some(vec![]) };
     let table = table((1..=4).map(node).chain([policy.object(0)]));
     let restricted = unknown_clients(&table, &BTreeSet::from([[10, 4, 0, 1].into()]));
@@ -344,8 +333,7 @@ fn the_unknown_addresses_of_this_machine_are_restricted_however_large_the_cluste
 #[test]
 fn an_endpoint_on_another_machine_is_avoided_until_its_pod_is_known() {
     use crate::table::{Backing, Frontend};
-    let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "far" },
-        "spec": { "podCIDR": "10.20.37.0/24" } });
+    let node = node("far", "10.20.37.0/24", &[]);
     let pod = APod { namespace: "blue", app: "x", ip: Ipv4Addr::new(10, 20, 37, 2), web: 80 };
     let policy = APolicy { namespace: "red", app: None, ingress: Some(vec![]), egress: None };
     let endpoint = SocketAddr::from((pod.ip, 80));

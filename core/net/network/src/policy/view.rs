@@ -71,24 +71,20 @@ fn seen(pod: &Object) -> Value {
 mod tests {
     use super::*;
     use quorate_reconcile::Cache;
-    use quorate_resources::Objects;
-    use quorate_seams::Seams;
-    use quorate_store::{MemoryStore, Op, Store, Txn};
+    use quorate_store::{Op, Txn};
     use std::sync::Arc;
 
     #[tokio::test]
     async fn without_policies_no_pod_is_decoded() {
-        let (store, registry) =
-            (MemoryStore::new(Seams::system().clock), Arc::new(quorate_kinds::registry()));
+        let objects = crate::tests::in_memory();
         // Of so many objects, a new cache keeps only the text.
         let pods = (0..1000).map(|name| {
             let metadata = json!({ "name": name.to_string(), "namespace": "shop" });
             let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata });
             Op::put(format!("/registry/core/pods/shop/{name}"), pod.to_string())
         });
-        store.txn(Txn::ops(pods)).await.unwrap();
-        let snapshot =
-            Cache::start(Objects::new(store, registry, Seams::system())).await.unwrap().snapshot();
+        objects.store().txn(Txn::ops(pods)).await.unwrap();
+        let snapshot = Cache::start(objects).await.unwrap().snapshot();
         let decoded =
             || snapshot.scan(&Pod::group_kind()).filter(|pod| Arc::strong_count(pod) > 1).count();
         assert_eq!((view(&snapshot).len(), decoded()), (0, 0));

@@ -20,13 +20,13 @@
 mod desired;
 mod kernel;
 
-use crate::proxy::Shared;
+use crate::proxy::{Shared, next_snapshot};
 use crate::table::Changed;
 use crate::{ClusterRange, DeclaredCidrs};
 pub(crate) use desired::DesiredRules;
 use kernel::Kernel;
 use quorate_pod_network::{ClusterCidrs, PodNetwork, ServiceRules};
-use quorate_reconcile::{Cache, Subscription};
+use quorate_reconcile::Cache;
 use quorate_seams::spawn_blocking;
 use std::sync::Arc;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -86,20 +86,12 @@ pub(crate) async fn follow(
                 ports.extend(desired.set_occupied(&occupied.borrow_and_update()));
             }
             _ = redirects.changed() => kernel.redirect(&redirects.borrow_and_update()),
-            declared = next_declared(&mut declarations) => desired.set_declared(declared),
+            all = next_snapshot(&mut declarations, DeclaredCidrs::concerns) => {
+                desired.set_declared(DeclaredCidrs::read(&all));
+            }
             () = resync => {}
         }
     }
-}
-
-/// Waits until the declared ranges may have changed; for ever once the cache is gone. Cancel safe.
-async fn next_declared(changes: &mut Subscription) -> DeclaredCidrs {
-    while let Some(update) = changes.next().await {
-        if update.changes.iter().any(DeclaredCidrs::concerns) {
-            return DeclaredCidrs::read(&update.snapshot);
-        }
-    }
-    std::future::pending().await
 }
 
 /// Removes the rules that earlier processes have left for a cluster that now only uses the proxy.
@@ -118,10 +110,9 @@ pub(crate) async fn yield_to_proxy(cache: Arc<Cache>, mut updates: UnboundedRece
 
 /// The other private ranges that a cluster with default ranges may have had before.
 fn former_ranges(cidrs: &ClusterCidrs) -> Vec<ClusterCidrs> {
-    let around = |range: ClusterRange| ClusterCidrs::around(range.node_subnet(0));
     let own = cidrs.pods().first().and_then(|pods| ClusterRange::containing(pods.first()));
-    let own = own.filter(|range| around(*range).id() == cidrs.id());
-    let all = own.into_iter().flat_map(ClusterRange::private).map(around);
+    let own = own.filter(|range| range.cidrs().id() == cidrs.id());
+    let all = own.into_iter().flat_map(ClusterRange::private).map(ClusterRange::cidrs);
     all.filter(|other| other.id() != cidrs.id()).collect()
 }
 

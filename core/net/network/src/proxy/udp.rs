@@ -26,7 +26,7 @@ use tokio::task::coop::consume_budget;
 
 /// The most clients of one address at the same time. One more takes the place of the one that has
 /// sent nothing for the longest time.
-const MAX_SESSIONS: usize = 4096;
+pub(crate) const MAX_SESSIONS: usize = 4096;
 /// How long a client keeps its pod while no datagrams are sent.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 /// Larger than any datagram.
@@ -34,18 +34,8 @@ const BUFFER_BYTES: usize = 1 << 16;
 /// The most datagrams that are forwarded before other tasks may run.
 const BATCH_SIZE: usize = 64;
 
-/// Serves an address until the future is dropped.
+/// Serves an address, for at most so many clients at a time, until the future is dropped.
 pub(crate) async fn serve(
-    address: SocketAddr,
-    port: Port,
-    backends: Arc<Backends>,
-    shared: Arc<Shared>,
-) {
-    serve_at_most(MAX_SESSIONS, address, port, backends, shared).await;
-}
-
-/// The same with another limit on the number of clients.
-async fn serve_at_most(
     most: usize,
     address: SocketAddr,
     port: Port,
@@ -240,7 +230,7 @@ impl Replies {
 mod tests {
     use super::*;
     use crate::table::Backing;
-    use quorate_seams::{Seams, spawn, unused_loopback};
+    use quorate_seams::{Seams, Task, spawn, unused_loopback};
     use std::net::Ipv4Addr;
 
     async fn connect(service: SocketAddr) -> io::Result<UdpSocket> {
@@ -248,7 +238,7 @@ mod tests {
     }
 
     /// A pod that answers with its name and the datagram.
-    async fn pod(name: &'static str) -> (SocketAddr, quorate_seams::Task<()>) {
+    async fn pod(name: &'static str) -> (SocketAddr, Task<()>) {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = socket.local_addr().unwrap();
         let answering = spawn(async move {
@@ -284,14 +274,23 @@ mod tests {
         client
     }
 
+    fn backing(pods: &[SocketAddr]) -> Backing {
+        Backing { pods: pods.iter().copied().collect(), ..Backing::default() }
+    }
+
+    /// Serves a new address with this pod.
+    fn start(most: usize, pod: SocketAddr) -> (SocketAddr, Arc<Backends>, Arc<Shared>, Task<()>) {
+        let (service, backends) = (unused_loopback(1).unwrap()[0], Arc::new(Backends::default()));
+        backends.replace(&backing(&[pod]));
+        let shared = Arc::new(Shared::new(Seams::system(), Default::default()));
+        let serving = spawn(serve(most, service, Port::Own, backends.clone(), shared.clone()));
+        (service, backends, shared, serving)
+    }
+
     #[tokio::test]
     async fn a_full_session_table_evicts_the_oldest() {
         let (a, _a) = pod("a").await;
-        let backends = Arc::new(Backends::default());
-        backends.replace(&Backing { pods: BTreeSet::from([a]), ..Backing::default() });
-        let service = unused_loopback(1).unwrap()[0];
-        let shared = Arc::new(Shared::new(Seams::system(), Default::default()));
-        let _serving = spawn(serve_at_most(2, service, Port::Own, backends, shared.clone()));
+        let (service, _, shared, _serving) = start(2, a);
         let oldest = first(service, &shared).await;
         let kept = connect(service).await.unwrap();
         assert_eq!(asked(&kept, "1").await, "a1");
@@ -308,13 +307,7 @@ mod tests {
     #[tokio::test]
     async fn a_client_without_a_backend_evicts_no_session() {
         let (a, _a) = pod("a").await;
-        let backing = Backing { pods: BTreeSet::from([a]), ..Backing::default() };
-        let backends = Arc::new(Backends::default());
-        backends.replace(&backing);
-        let service = unused_loopback(1).unwrap()[0];
-        let shared = Arc::new(Shared::new(Seams::system(), Default::default()));
-        let _serving =
-            spawn(serve_at_most(1, service, Port::Own, backends.clone(), shared.clone()));
+        let (service, backends, shared, _serving) = start(1, a);
         let client = first(service, &shared).await;
         assert_eq!(asked(&client, "1").await, "a1");
         backends.replace(&Backing::default());
@@ -322,7 +315,7 @@ mod tests {
         while shared.counters.refused.load(Ordering::Relaxed) == 0 {
             tokio::task::yield_now().await;
         }
-        backends.replace(&backing);
+        backends.replace(&backing(&[a]));
         assert_eq!(asked(&client, "2").await, "a2");
         assert_eq!(shared.counters.forwarded.load(Ordering::Relaxed), 1, "it goes on");
     }
@@ -330,20 +323,12 @@ mod tests {
     #[tokio::test]
     async fn a_session_lasts_as_long_as_its_pod() {
         let ((a, _a), (b, _b)) = (pod("a").await, pod("b").await);
-        let backends = Arc::new(Backends::default());
-        let replace = |pods: &[SocketAddr]| {
-            let pods = pods.iter().copied().collect::<BTreeSet<_>>();
-            backends.replace(&Backing { pods, ..Backing::default() });
-        };
-        replace(&[a]);
-        let service = unused_loopback(1).unwrap()[0];
-        let shared = Arc::new(Shared::new(Seams::system(), Default::default()));
-        let _serving = spawn(serve(service, Port::Own, backends.clone(), shared.clone()));
+        let (service, backends, shared, _serving) = start(MAX_SESSIONS, a);
         let client = first(service, &shared).await;
         assert_eq!(asked(&client, "1").await, "a1");
-        replace(&[a, b]);
+        backends.replace(&backing(&[a, b]));
         assert_eq!(asked(&client, "2").await, "a2");
-        replace(&[b]);
+        backends.replace(&backing(&[b]));
         assert_eq!(asked(&client, "3").await, "b3");
         assert_eq!(shared.counters.forwarded.load(Ordering::Relaxed), 2);
     }

@@ -51,9 +51,8 @@ impl ServicePods {
         snapshot: &Snapshot,
         change: &CacheChange,
     ) -> BTreeSet<ObjectKey> {
-        let states = [&change.old, &change.new].into_iter().flatten();
         let services: BTreeSet<ObjectKey> =
-            states.filter_map(|slice| service_of(&slice.metadata)).collect();
+            change.versions().filter_map(|slice| service_of(&slice.metadata)).collect();
         for service in &services {
             if let Some(slices) = self.0.get_mut(service) {
                 slices.retain(|slice| slice.object.key() != change.key);

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::table::gate::Tenants;
-use crate::tests::cached;
+use crate::tests::{cached, manifest, node};
 use quorate_reconcile::Feeder;
 use quorate_resources::Object;
 use quorate_types::ObjectKey;
@@ -16,31 +16,16 @@ fn here(ip: IpAddr) -> bool {
         || ["10.20.1.1", "192.168.7.1"].contains(&&*text)
 }
 
-fn object(kind: &str, key: &str, mut object: Value) -> Value {
-    let version = if kind == "EndpointSlice" { "discovery.k8s.io/v1" } else { "v1" };
-    (object["apiVersion"], object["kind"]) = (version.into(), kind.into());
-    let (namespace, name) = key.split_once('/').map_or((None, key), |(a, b)| (Some(a), b));
-    object["metadata"]["name"] = name.into();
-    object["metadata"]["namespace"] = json!(namespace);
-    object
-}
-
 fn namespace(name: &str, level: &str) -> Value {
     let labels = json!({ "pod-security.kubernetes.io/enforce": level });
-    object("Namespace", name, json!({ "metadata": { "labels": labels } }))
-}
-
-fn node(name: &str, number: u8, ip: &str) -> Value {
-    let node = json!({ "spec": { "podCIDR": format!("10.20.{number}.0/24") },
-        "status": { "addresses": [{ "type": "InternalIP", "address": ip }] } });
-    object("Node", name, node)
+    manifest("Namespace", name, json!({ "metadata": { "labels": labels } }))
 }
 
 /// A Service at `10.20.130.number`, with an endpoint at `10.20.1.number`. A lower number is an older one.
 fn service(key: &str, number: u8, mut spec: Value) -> [Value; 2] {
     spec["clusterIP"] = format!("10.20.130.{number}").into();
     let metadata = json!({ "creationTimestamp": format!("2026-01-01T00:00:0{number}Z") });
-    let service = object("Service", key, json!({ "metadata": metadata, "spec": spec }));
+    let service = manifest("Service", key, json!({ "metadata": metadata, "spec": spec }));
     [service, slice(key, json!([{ "addresses": [format!("10.20.1.{number}")] }]))]
 }
 
@@ -48,19 +33,19 @@ fn slice(key: &str, endpoints: Value) -> Value {
     let labels = json!({ SERVICE_LABEL: key.split_once('/').unwrap().1 });
     let slice = json!({ "metadata": { "labels": labels }, "addressType": "IPv4",
         "ports": [{ "name": "", "port": 8080 }], "endpoints": endpoints });
-    object("EndpointSlice", key, slice)
+    manifest("EndpointSlice", key, slice)
 }
 
 fn pod(node: &str, ip: &str, port: Value) -> Value {
     let spec = json!({ "nodeName": node, "containers": [{ "name": "c", "ports": [port] }] });
-    object("Pod", "tools/pod", json!({ "spec": spec, "status": { "podIP": ip } }))
+    manifest("Pod", "tools/pod", json!({ "spec": spec, "status": { "podIP": ip } }))
 }
 
 fn cluster(more: impl IntoIterator<Item = Value>) -> Feeder {
     let usual = [
         namespace("red", "restricted"),
         namespace("blue", "baseline"),
-        node("a", 1, "192.168.7.1"),
+        node("a", "10.20.1.0/24", &["192.168.7.1"]),
     ];
     cached(usual.into_iter().chain(more))
 }
@@ -130,8 +115,7 @@ fn what_another_node_writes_opens_no_port_here() {
         ("192.168.7.0/24", "192.168.7.1", "192.168.7.254"),
         ("10.20.130.0/24", "127.0.0.1", "10.20.130.3"),
     ] {
-        let mut other = node("b", 2, address);
-        other["spec"]["podCIDR"] = subnet.into();
+        let other = node("b", subnet, &[address]);
         let served = served(web.clone().into_iter().chain([other, pod("b", target, port.clone())]));
         assert_eq!(served, ["10.20.130.3:80 10.20.1.3", "192.168.7.1:30080 10.20.1.3"], "{subnet}");
     }

@@ -1,9 +1,8 @@
 use super::*;
 use crate::table::gate::Tenants;
-use crate::tests::cached;
+use crate::tests::{cached, cases, manifest};
 use futures::FutureExt;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use quorate_reconcile::Cache;
 use quorate_resources::Object;
 use serde_json::{Value, json};
@@ -26,8 +25,7 @@ fn table(objects: &[Value]) -> ProxyTable {
     ProxyTable::read(&feeder.snapshot(), &|ip| here.contains(&ip))
 }
 
-fn service(spec: Value) -> Value {
-    let mut spec = spec;
+fn service(mut spec: Value) -> Value {
     spec["clusterIP"] = json!("10.20.130.1");
     json!({ "apiVersion": "v1", "kind": "Service", "spec": spec,
         "metadata": { "name": "web", "namespace": "shop", "uid": "1" } })
@@ -248,12 +246,7 @@ fn some_ports() -> impl Strategy<Value = Vec<Port>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig {
-        cases: 500,
-        rng_seed: RngSeed::Fixed(20),
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    })]
+    #![proptest_config(cases(500))]
 
     #[test]
     fn each_port_leads_to_its_pods_for_arbitrary_services(
@@ -263,8 +256,6 @@ proptest! {
             0..6,
         ),
     ) {
-        let named = |kind: &str, version: &str, name: String| json!({ "apiVersion": version, "kind": kind,
-            "metadata": { "name": name, "namespace": "shop" } });
         let (mut objects, mut expected) = (Vec::new(), BTreeMap::new());
         for (at, own) in services.iter().enumerate() {
             let ip = format!("10.20.130.{}", at + 1);
@@ -274,9 +265,8 @@ proptest! {
                 let place = format!("{protocol} {ip}:{}", port.2);
                 expected.entry(place).or_insert_with(|| behind(at, *port, &slices));
             }
-            let mut object = named("Service", "v1", format!("web-{at}"));
-            object["spec"] = json!({ "clusterIP": ip, "ports": ports(own) });
-            objects.push(object);
+            let spec = json!({ "clusterIP": ip, "ports": ports(own) });
+            objects.push(manifest("Service", &format!("shop/web-{at}"), json!({ "spec": spec })));
         }
         for (at, (service, own, endpoints)) in slices.iter().enumerate() {
             let endpoint = |(ip, state): &(u8, usize)| {
@@ -284,12 +274,10 @@ proptest! {
                 json!({ "addresses": [format!("10.20.1.{ip}")],
                     "conditions": { "ready": ready, "serving": serving } })
             };
-            let mut object = named("EndpointSlice", "discovery.k8s.io/v1", format!("slice-{at}"));
-            object["metadata"]["labels"] = json!({ SERVICE_LABEL: format!("web-{service}") });
-            object["addressType"] = json!("IPv4");
-            object["ports"] = ports(own);
-            object["endpoints"] = endpoints.iter().map(endpoint).collect();
-            objects.push(object);
+            let endpoints: Value = endpoints.iter().map(endpoint).collect();
+            let slice = json!({ "metadata": { "labels": { SERVICE_LABEL: format!("web-{service}") } },
+                "addressType": "IPv4", "ports": ports(own), "endpoints": endpoints });
+            objects.push(manifest("EndpointSlice", &format!("shop/slice-{at}"), slice));
         }
         prop_assert_eq!(served(&objects), expected);
     }
@@ -334,38 +322,21 @@ fn take(served: &mut BTreeMap<Frontend, Backing>, changed: Changed) {
 fn some_object(kind: usize, name: u8, like: u8) -> Value {
     let (one, other, local) = (like % 3, like / 3 % 3, (like / 9).is_multiple_of(2));
     let policy = if local { "Local" } else { "Cluster" };
-    let (version, kind, status, spec) = match kind {
-        0 => (
-            "v1",
-            "Service",
-            Value::Null,
-            json!({ "type": "NodePort", "clusterIP": format!("10.20.130.{one}"),
-            "ports": [{ "port": 80, "nodePort": 30_080 + u16::from(other) }], "externalTrafficPolicy": policy }),
-        ),
-        1 => (
-            "v1",
-            "Node",
-            json!({ "addresses": [{ "type": "InternalIP", "address": format!("192.168.7.{one}") }] }),
-            json!({ "podCIDR": format!("10.20.{other}.0/24") }),
-        ),
-        2 => (
-            "v1",
-            "Pod",
-            json!({ "podIP": format!("10.20.1.{one}") }),
-            json!({ "nodeName": format!("web-{other}"),
-            "containers": [{ "name": "a", "ports": [{ "containerPort": 80, "hostPort": 30_080 }] }] }),
-        ),
-        _ => ("discovery.k8s.io/v1", "EndpointSlice", Value::Null, Value::Null),
+    let kind = ["Service", "Node", "Pod"].get(kind).copied().unwrap_or("EndpointSlice");
+    let mut fields = match kind {
+        "Service" => json!({ "spec": { "type": "NodePort", "clusterIP": format!("10.20.130.{one}"),
+            "ports": [{ "port": 80, "nodePort": 30_080 + u16::from(other) }], "externalTrafficPolicy": policy } }),
+        "Node" => json!({ "spec": { "podCIDR": format!("10.20.{other}.0/24") },
+            "status": { "addresses": [{ "type": "InternalIP", "address": format!("192.168.7.{one}") }] } }),
+        "Pod" => json!({ "status": { "podIP": format!("10.20.1.{one}") },
+            "spec": { "nodeName": format!("web-{other}"),
+                "containers": [{ "name": "a", "ports": [{ "containerPort": 80, "hostPort": 30_080 }] }] } }),
+        _ => json!({ "addressType": "IPv4", "ports": [{ "name": "", "port": 8080 }],
+            "endpoints": [{ "addresses": [format!("10.20.1.{like}")], "nodeName": format!("web-{other}"),
+                "conditions": { "ready": local, "serving": true } }] }),
     };
-    let metadata = json!({ "name": format!("web-{name}"), "namespace": (kind != "Node").then_some("shop"),
-        "creationTimestamp": format!("2026-01-01T00:00:0{other}Z"),
+    fields["metadata"] = json!({ "creationTimestamp": format!("2026-01-01T00:00:0{other}Z"),
         "labels": { SERVICE_LABEL: format!("web-{one}") } });
-    let mut object = json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec, "status": status });
-    if kind == "EndpointSlice" {
-        object["addressType"] = json!("IPv4");
-        object["ports"] = json!([{ "name": "", "port": 8080 }]);
-        object["endpoints"] = json!([{ "addresses": [format!("10.20.1.{like}")], "nodeName": format!("web-{other}"),
-            "conditions": { "ready": local, "serving": true } }]);
-    }
-    object
+    let namespace = if kind == "Node" { "" } else { "shop/" };
+    manifest(kind, &format!("{namespace}web-{name}"), fields)
 }

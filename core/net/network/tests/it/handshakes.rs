@@ -1,36 +1,26 @@
 //! No handshake succeeds unless a pod would serve the client.
 
-use super::machine::{on_machine, run};
-use super::pod::{Call, client, handshake, visit};
-use super::services::{in_all_setups, neighbour, node};
-use super::world::{WEB, World, address, answer};
+use super::machine::{inside, on_machine, run};
+use super::pod::{Call, client, handshake};
+use super::world::{MACHINE, NODE_PORT, WEB, World, address, answer, in_all_setups, neighbour};
 use quorate_network::ProxyMode;
 use quorate_test_support::until;
 use serde_json::{Value, json};
 use std::io::ErrorKind::{ConnectionRefused, TimedOut};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
 
-const MACHINE: Ipv4Addr = Ipv4Addr::new(192, 168, 77, 1);
 const NEIGHBOUR: Ipv4Addr = Ipv4Addr::new(192, 168, 77, 2);
-const NODE_PORT: SocketAddrV4 = SocketAddrV4::new(MACHINE, 30080);
-
-/// Publishes the node and the pods, each with its name as a label.
-fn publish(world: &World) {
-    world.put(node("here", &MACHINE.to_string()));
-    world.put(json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }));
-    for name in world.pods.keys() {
-        world.put(json!({ "apiVersion": "v1", "kind": "Pod", "spec": { "containers": [] },
-            "metadata": { "name": name, "namespace": "shop", "labels": { "name": name } },
-            "status": { "podIP": address(*name) } }));
-    }
-}
 
 /// Gives a pod this one rule for `Ingress` or `Egress`.
 fn restrict(world: &World, pod: &str, direction: &str, rule: Value) {
-    world.put(json!({ "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy",
-        "metadata": { "name": pod, "namespace": "shop" },
-        "spec": { "podSelector": { "matchLabels": { "name": pod } }, "policyTypes": [direction],
-            direction.to_lowercase(): [rule] } }));
+    let spec = json!({ "podSelector": { "matchLabels": { "name": pod } },
+        "policyTypes": [direction], direction.to_lowercase(): [rule] });
+    world.policy(pod, spec);
+}
+
+/// Lets only these clients reach the pod `a`.
+fn admit_only(world: &World, cidr: &str) {
+    restrict(world, "a", "Ingress", json!({ "from": [{ "ipBlock": { "cidr": cidr } }] }));
 }
 
 fn until_dropped(address: SocketAddrV4) {
@@ -46,21 +36,21 @@ fn seen_as(address: SocketAddrV4) -> Ipv4Addr {
 #[test]
 fn a_service_without_endpoints_refuses_connections_and_keeps_its_ports() {
     in_all_setups(|setup| {
-        let (far, _stay) = neighbour();
+        let far = neighbour();
         let world = World::new(setup, &["a"]);
-        publish(&world);
+        world.publish();
         world.serve(json!({ "type": "NodePort" }));
         let refuses = |address| until("a refusal", || handshake(address) == Err(ConnectionRefused));
         for _ in 0..2 {
             world.behind("a");
             world.settled(3);
             answer(WEB, "a");
-            visit(&far.namespace, || answer(NODE_PORT, "a"));
+            inside(&far, || answer(NODE_PORT, "a"));
             world.behind("");
             world.settled(0);
             refuses(WEB);
             world.pods[&'a'].visit(|| refuses(WEB));
-            visit(&far.namespace, || refuses(NODE_PORT));
+            inside(&far, || refuses(NODE_PORT));
         }
         assert!(TcpListener::bind((Ipv4Addr::UNSPECIFIED, NODE_PORT.port())).is_err());
         if setup.0 == ProxyMode::Nftables {
@@ -69,7 +59,7 @@ fn a_service_without_endpoints_refuses_connections_and_keeps_its_ports() {
             until("datagrams are refused", || {
                 ask().is_err_and(|it| it.kind() == ConnectionRefused)
             });
-            until("refusals are counted", || world.refused() >= 3);
+            until("refusals are counted", || world.proxy.stats().refused >= 3);
         }
     });
 }
@@ -77,9 +67,9 @@ fn a_service_without_endpoints_refuses_connections_and_keeps_its_ports() {
 #[test]
 fn source_ranges_decide_before_the_handshake() {
     in_all_setups(|setup| {
-        let (far, _stay) = neighbour();
+        let far = neighbour();
         let (world, balancer) = (World::new(setup, &["a"]), SocketAddrV4::new(MACHINE, WEB.port()));
-        publish(&world);
+        world.publish();
         world.behind("a");
         let admit = |range| {
             world.serve(json!({ "type": "LoadBalancer", "loadBalancerSourceRanges": [range] }));
@@ -87,11 +77,11 @@ fn source_ranges_decide_before_the_handshake() {
         for _ in 0..2 {
             admit("192.0.2.0/24");
             world.settled(5);
-            visit(&far.namespace, || until_dropped(balancer));
-            visit(&far.namespace, || answer(NODE_PORT, "a"));
+            inside(&far, || until_dropped(balancer));
+            inside(&far, || answer(NODE_PORT, "a"));
             answer(balancer, "a");
             admit("192.168.77.2/32");
-            let is_kept = visit(&far.namespace, || seen_as(balancer)) == NEIGHBOUR;
+            let is_kept = inside(&far, || seen_as(balancer)) == NEIGHBOUR;
             assert_eq!(is_kept, setup.0 == ProxyMode::Nftables);
         }
     });
@@ -100,10 +90,10 @@ fn source_ranges_decide_before_the_handshake() {
 #[test]
 fn policies_decide_before_the_handshake_and_clients_keep_their_addresses() {
     in_all_setups(|setup| {
-        let (far, _stay) = neighbour();
+        let far = neighbour();
         let world = World::new(setup, &["a", "b"]);
         let (client, in_kernel) = (&world.pods[&'b'], setup.0 == ProxyMode::Nftables);
-        publish(&world);
+        world.publish();
         world.serve(json!({ "type": "NodePort" }));
         world.behind("a");
         world.settled(3);
@@ -118,13 +108,10 @@ fn policies_decide_before_the_handshake_and_clients_keep_their_addresses() {
         );
         assert_eq!(client.visit(|| seen_as(WEB)) == address('b'), in_kernel);
 
-        let admit = |cidr| {
-            restrict(&world, "a", "Ingress", json!({ "from": [{ "ipBlock": { "cidr": cidr } }] }));
-        };
-        admit("192.0.2.0/24");
-        visit(&far.namespace, || until_dropped(NODE_PORT));
-        admit("192.168.77.2/32");
-        assert_eq!(visit(&far.namespace, || seen_as(NODE_PORT)) == NEIGHBOUR, in_kernel);
+        admit_only(&world, "192.0.2.0/24");
+        inside(&far, || until_dropped(NODE_PORT));
+        admit_only(&world, "192.168.77.2/32");
+        assert_eq!(inside(&far, || seen_as(NODE_PORT)) == NEIGHBOUR, in_kernel);
         until("former filters are gone", || {
             let rules = run("nft list ruleset");
             // A base chain and one for the pod; for egress also one for unknown pods.
@@ -137,17 +124,12 @@ fn policies_decide_before_the_handshake_and_clients_keep_their_addresses() {
 #[test]
 fn the_address_of_another_controller_is_served_despite_source_ranges_and_policies() {
     on_machine(|| {
-        let (far, _stay) = neighbour();
+        let far = neighbour();
         let world = World::new((ProxyMode::Nftables, false), &["a"]);
         let balancer = SocketAddrV4::new([192, 168, 77, 9].into(), 80);
-        visit(&far.namespace, || run("ip route add 192.168.77.9 via 192.168.77.1"));
-        publish(&world);
-        restrict(
-            &world,
-            "a",
-            "Ingress",
-            json!({ "from": [{ "ipBlock": { "cidr": "192.168.77.0/24" } }] }),
-        );
+        inside(&far, || run("ip route add 192.168.77.9 via 192.168.77.1"));
+        world.publish();
+        admit_only(&world, "192.168.77.0/24");
         let admit = |range| {
             world.put(json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": "web", "namespace": "shop" },
                 "spec": { "type": "LoadBalancer", "loadBalancerClass": "example.test/lb", "clusterIP": WEB.ip(),
@@ -156,8 +138,8 @@ fn the_address_of_another_controller_is_served_despite_source_ranges_and_policie
         };
         world.behind("a");
         admit("192.168.77.2/32");
-        assert_eq!(visit(&far.namespace, || seen_as(balancer)), NEIGHBOUR);
+        assert_eq!(inside(&far, || seen_as(balancer)), NEIGHBOUR);
         admit("192.0.2.0/24");
-        visit(&far.namespace, || until_dropped(balancer));
+        inside(&far, || until_dropped(balancer));
     });
 }

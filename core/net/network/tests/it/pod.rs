@@ -1,11 +1,10 @@
 //! Pods that answer with their names.
 
-use super::machine::Host;
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use super::machine::{Host, inside};
+use quorate_test_support::until;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream, UdpSocket};
-use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
@@ -64,7 +63,7 @@ impl Pod {
 
     /// Runs a function in the pod's network namespace.
     pub(crate) fn visit<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
-        visit(self.namespace(), work)
+        inside(self.namespace(), work)
     }
 }
 
@@ -81,18 +80,6 @@ impl Drop for Pod {
             host.ended();
         }
     }
-}
-
-/// Runs a function in another network namespace.
-pub(crate) fn visit<T: Send>(namespace: &File, work: impl FnOnce() -> T + Send) -> T {
-    std::thread::scope(|scope| {
-        let visit = scope.spawn(|| {
-            let namespace = namespace.as_fd();
-            move_into_link_name_space(namespace, Some(LinkNameSpaceType::Network)).unwrap();
-            work()
-        });
-        visit.join().unwrap()
-    })
 }
 
 fn echo(mut client: TcpStream, name: &str) -> io::Result<()> {
@@ -124,6 +111,11 @@ pub(crate) fn ask(client: &UdpSocket) -> Option<String> {
     // A refused datagram is reported by the next call.
     let length = client.send(b"?").and_then(|_| client.recv(&mut answer));
     length.ok().map(|length| String::from_utf8_lossy(&answer[..length]).into_owned())
+}
+
+/// Waits until this pod answers the datagrams of a client.
+pub(crate) fn hear(client: &UdpSocket, pod: char) {
+    until(&format!("{pod} answers"), || ask(client) == Some(format!("{pod}?")));
 }
 
 /// How a handshake fails, if it does. One whose first packet is dropped times out.

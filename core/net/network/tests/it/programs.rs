@@ -1,10 +1,10 @@
 //! Services and DNS beside programs of the machine that listen on the same ports.
 
 use super::machine::{on_machine, run};
-use super::pod::{Call, PORT, Pod, ask, client};
-use super::world::{WEB, World, address, answer};
+use super::pod::{Call, PORT, Pod, client, hear};
+use super::world::{WEB, World, address, answer, network};
 use quorate_network::{ProxyMode, is_local};
-use quorate_pod_network::{DnsRedirect, PodNetwork, ServiceRules, Subnet};
+use quorate_pod_network::{DnsRedirect, ServiceRules, Subnet};
 use quorate_test_support::until;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -34,11 +34,6 @@ impl Program {
 fn is_refused(address: SocketAddrV4) -> bool {
     let _ = client(address).send(b"?");
     TcpStream::connect(address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
-}
-
-/// Waits until the proxy accepts connections to the Service.
-fn until_accepted() {
-    until("the proxy listens", || TcpStream::connect(WEB).is_ok());
 }
 
 /// Waits until the kernel has this many redirections to the proxy at an address.
@@ -72,16 +67,15 @@ fn no_program_of_the_machine_answers_for_a_service_whichever_starts_first() {
             world.behind("a");
             everybody(&world, || answer(WEB, "a"));
             let client = world.pods[&'b'].visit(|| client(WEB));
-            until("a answers", || ask(&client).as_deref() == Some("a?"));
+            hear(&client, 'a');
 
             world.restart(|| assert!(is_refused(WEB)));
-            world.put(
-                json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),
-            );
+            world.namespace("shop");
             world.serve(json!({}));
             world.behind("b");
             world.listed();
-            until("the flow leaves the former proxy", || ask(&client).as_deref() == Some("b?"));
+            // The flow leaves the former proxy.
+            hear(&client, 'b');
             assert!(!web.was_called() && !login.was_called());
         });
     }
@@ -106,7 +100,7 @@ fn a_program_of_the_machine_can_be_the_endpoint_of_a_service_with_its_port() {
         };
         let _call = world.pods[&'a'].visit(|| TcpStream::connect(WEB).unwrap());
         assert_eq!(called(), address('a'));
-        until_accepted();
+        until("the proxy listens", || TcpStream::connect(WEB).is_ok());
         called();
     });
 }
@@ -137,9 +131,7 @@ fn a_second_proxy_takes_over_when_the_first_one_ends() {
     on_machine(|| {
         let world = World::new((ProxyMode::Nftables, false), &["a"]);
         let first = ServiceRules::open(Subnet::new(*WEB.ip(), 16)).unwrap().unwrap();
-        world.put(
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),
-        );
+        world.namespace("shop");
         run("ip address add 192.168.77.1/32 dev lo");
         world.serve(json!({ "externalIPs": ["192.168.77.1"] }));
         world.behind("a");
@@ -155,7 +147,7 @@ fn a_second_proxy_takes_over_when_the_first_one_ends() {
 fn dns_queries_reach_the_current_server_of_the_node_and_never_that_of_the_machine() {
     on_machine(|| {
         let machines = Program::on(53);
-        let network = PodNetwork::open(Subnet::new([10, 77, 1, 0].into(), 24)).unwrap();
+        let network = network(1);
         let (pod, dns) = (Pod::start("a"), SocketAddrV4::new([10, 77, 1, 1].into(), 53));
         network.connect(pod.namespace(), address('a')).unwrap();
         // These keep their sockets from one server to the next.

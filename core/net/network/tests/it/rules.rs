@@ -1,10 +1,10 @@
 //! The kernel's rules for Services on their own.
 
 use super::machine::{on_machine, run};
-use super::pod::{Call, PORT, Pod, ask, client};
-use super::world::{WEB, address};
+use super::pod::{Call, PORT, Pod, client, hear};
+use super::world::{WEB, address, network};
 use quorate_pod_network::{Endpoints, Error, PodNetwork, ServicePort, ServiceRules, Subnet};
-use quorate_test_support::{Need, require, until};
+use quorate_test_support::{Need, require};
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -22,8 +22,7 @@ fn open() -> Result<Option<ServiceRules>, Error> {
 fn one_process_owns_the_rules_which_end_with_the_pod_network() {
     on_machine(|| {
         assert!(open().unwrap().is_none(), "pods have no network here");
-        let network = || PodNetwork::open(Subnet::new([10, 77, 1, 0].into(), 24)).unwrap();
-        let pods = network();
+        let pods = network(1);
         let first = open().unwrap().unwrap();
         let denied = |error: &Error| matches!(error, Error::Kernel { source, .. } if source.kind() == ErrorKind::PermissionDenied);
         assert!(open().is_err_and(|error| denied(&error)));
@@ -43,12 +42,12 @@ fn one_process_owns_the_rules_which_end_with_the_pod_network() {
         pods.close().unwrap();
         drop(next);
         assert!(!run("nft list ruleset").contains(table));
-        let pods = network();
+        let pods = network(1);
         drop(open().unwrap().unwrap());
         pods.close().unwrap();
         assert!(!run("nft list ruleset").contains(table));
         // A table that the kernel does not protect still belongs to one process only.
-        let _pods = network();
+        let _pods = network(1);
         run(&format!("nft add table ip {table}"));
         let _first = open().unwrap().unwrap();
         assert!(open().is_err_and(|error| denied(&error)));
@@ -64,9 +63,16 @@ fn are_protected() -> bool {
     [numbers.next().unwrap(), numbers.next().unwrap()] >= [6, 9]
 }
 
+/// The Service `web` for a protocol, with these pods.
+fn web(protocol: u8, pods: &[char]) -> BTreeMap<ServicePort, Endpoints> {
+    let port = ServicePort { protocol, address: *WEB.ip(), port: WEB.port() };
+    let pods = pods.iter().map(|name| SocketAddrV4::new(address(*name), PORT));
+    [(port, Endpoints::new(pods.collect(), None))].into()
+}
+
 /// The pods `a` and `b` on a network that exists until it is dropped.
 fn two_pods() -> ([Pod; 2], PodNetwork) {
-    let network = PodNetwork::open(Subnet::new([10, 77, 1, 0].into(), 24)).unwrap();
+    let network = network(1);
     let pods = [Pod::start("a"), Pod::start("b")];
     for (name, pod) in ['a', 'b'].into_iter().zip(&pods) {
         network.connect(pod.namespace(), address(name)).unwrap();
@@ -85,9 +91,7 @@ fn the_rules_of_a_process_serve_until_those_of_the_next_one_replace_them() {
             }
             // One Service among many others.
             let mut all = services(500, 4);
-            let port = ServicePort { protocol: 6, address: *WEB.ip(), port: WEB.port() };
-            let pods = BTreeSet::from([SocketAddrV4::new(address(name), PORT)]);
-            all.insert(port, Endpoints::new(pods, None));
+            all.extend(web(6, &[name]));
             rules.update(&all, &BTreeSet::new()).unwrap();
             assert_eq!(Call::to(WEB).unwrap().name, name);
         };
@@ -116,13 +120,10 @@ fn the_rules_of_a_process_serve_until_those_of_the_next_one_replace_them() {
 #[test]
 fn rules_that_cannot_be_updated_are_removed_or_reported() {
     on_machine(|| {
-        let network = PodNetwork::open(Subnet::new([10, 77, 1, 0].into(), 24)).unwrap();
+        let network = network(1);
         let (pod, none) = (Pod::start("a"), BTreeSet::new());
         network.connect(pod.namespace(), address('a')).unwrap();
-        let port = ServicePort { protocol: 6, address: *WEB.ip(), port: WEB.port() };
-        let pods = BTreeSet::from([SocketAddrV4::new(address('a'), PORT)]);
-        let served = BTreeMap::from([(port, Endpoints::new(pods, None))]);
-        let nobody = BTreeMap::from([(port, Endpoints::default())]);
+        let (served, nobody) = (web(6, &['a']), web(6, &[]));
         let mut rules = open().unwrap().unwrap();
         rules.update(&served, &none).unwrap();
         let mut rights = capabilities(None).unwrap();
@@ -160,7 +161,7 @@ fn services(count: u16, taste: u8) -> BTreeMap<ServicePort, Endpoints> {
 #[test]
 fn thousands_of_services_are_installed_changed_and_removed() {
     on_machine(|| {
-        PodNetwork::open(Subnet::new([10, 77, 1, 0].into(), 24)).unwrap();
+        network(1);
         let mut rules = open().unwrap().unwrap();
         let told = |rules: &ServiceRules| -> BTreeSet<ServicePort> {
             rules.connections().unwrap().into_keys().collect()
@@ -171,17 +172,11 @@ fn thousands_of_services_are_installed_changed_and_removed() {
             assert_eq!(told(&rules), services(5000, taste).into_keys().collect());
         }
         // A large Service, and many pods restricted by policies.
-        let pods = (0..3000_u16).map(|pod| {
-            let [high, low] = pod.to_be_bytes();
-            SocketAddrV4::new([10, 77, 1 + high, low].into(), 8080)
-        });
+        let pod = |number: u32| Ipv4Addr::from(u32::from_be_bytes([10, 77, 1, 0]) + number);
+        let pods = (0..3000).map(|number| SocketAddrV4::new(pod(number), 8080));
         let port = ServicePort { protocol: 17, address: [10, 77, 200, 1].into(), port: 53 };
         let large = BTreeMap::from([(port, Endpoints::new(pods.collect(), None))]);
-        let restricted = (0..5000_u16).map(|pod| {
-            let [high, low] = pod.to_be_bytes();
-            Ipv4Addr::new(10, 77, 1 + high, low)
-        });
-        rules.update(&large, &restricted.collect()).unwrap();
+        rules.update(&large, &(0..5000).map(pod).collect()).unwrap();
         assert_eq!(rules.ports(), 5001);
         let mut gone = services(5000, 0);
         gone.values_mut().for_each(|endpoints| *endpoints = Endpoints::default());
@@ -195,19 +190,16 @@ fn stale_udp_flows_are_cleared_after_a_takeover() {
     on_machine(|| {
         let _connected = two_pods();
         let lead_to = |name| {
-            let port = ServicePort { protocol: 17, address: *WEB.ip(), port: WEB.port() };
-            let pods = BTreeSet::from([SocketAddrV4::new(address(name), PORT)]);
             let mut rules = open().unwrap().unwrap();
-            let all = BTreeMap::from([(port, Endpoints::new(pods, None))]);
-            rules.update(&all, &BTreeSet::new()).unwrap();
+            rules.update(&web(17, &[name]), &BTreeSet::new()).unwrap();
             rules
         };
         let client = client(WEB);
         let before = lead_to('a');
-        until("a answers", || ask(&client).as_deref() == Some("a?"));
+        hear(&client, 'a');
         drop(before);
         // The client continues from the same port.
         let _after = lead_to('b');
-        until("b answers", || ask(&client).as_deref() == Some("b?"));
+        hear(&client, 'b');
     });
 }

@@ -1,25 +1,16 @@
 //! The guarantees of Services, whether the kernel or the proxy serves them.
 
-use super::machine::{Host, on_machine, run};
-use super::pod::{Call, PORT, Pod, ask, client, handshake, visit};
+use super::machine::{inside, on_machine, run};
+use super::pod::{Call, PORT, Pod, ask, client, handshake, hear};
 use super::segment::{self, resets};
-use super::world::{SETUPS, Setup, WEB, World, address, answer};
+use super::world::{
+    MACHINE, NODE_PORT, SETUPS, WEB, World, address, answer, in_all_setups, neighbour, network,
+};
 use quorate_network::ProxyMode;
-use quorate_pod_network::{PodNetwork, Subnet};
 use quorate_test_support::until;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, TcpStream};
-use std::os::fd::AsRawFd;
-use std::sync::mpsc::{Sender, channel};
-
-/// Runs a test in each way, on a machine of its own.
-pub(crate) fn in_all_setups(test: fn(Setup)) {
-    for setup in SETUPS {
-        println!("{setup:?}");
-        on_machine(move || test(setup));
-    }
-}
 
 #[test]
 fn ready_pods_serve_all_clients_and_open_connections_persist() {
@@ -52,7 +43,7 @@ fn ready_pods_serve_all_clients_and_open_connections_persist() {
         world.behind("bc");
         answer(WEB, "bc");
         assert!(calls.iter_mut().all(Call::answers));
-        until("connections are counted", || world.forwarded() > 0);
+        until("connections are counted", || world.proxy.stats().forwarded > 0);
     });
 }
 
@@ -65,10 +56,11 @@ fn services_answer_while_their_proxy_is_gone_and_while_the_next_one_learns_of_th
                 run("nft add table ip quorate-10-77-services");
             }
             let mut world = World::new((ProxyMode::Nftables, false), &["a", "b"]);
-            let namespace =
-                json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } });
-            let others = [namespace, node("here", "10.77.1.1")];
-            others.iter().for_each(|object| world.put(object.clone()));
+            let publish = |world: &World| {
+                world.namespace("shop");
+                world.node("here", "10.77.1.1");
+            };
+            publish(&world);
             world.serve(json!({}));
             world.listed();
             world.behind("a");
@@ -77,7 +69,7 @@ fn services_answer_while_their_proxy_is_gone_and_while_the_next_one_learns_of_th
             let who = || Call::to(WEB).unwrap().name;
             world.restart(|| assert!((0..100).all(|_| who() == 'a')));
             // All objects are sent before the listing is marked as complete.
-            others.iter().for_each(|object| world.put(object.clone()));
+            publish(&world);
             let ports = json!([{ "containerPort": PORT, "hostPort": 30081 }]);
             world.put(json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "b", "namespace": "shop" },
                 "spec": { "nodeName": "here", "containers": [{ "name": "b", "ports": ports }] },
@@ -113,7 +105,7 @@ fn a_pod_keeps_its_address_unless_it_calls_itself() {
             let node = Ipv4Addr::new(10, 77, 1, 1);
             assert_eq!(calls.each_mut().map(Call::seen_as), [address('b'), address('b'), node]);
             let client = world.pods[&'b'].visit(|| client(WEB));
-            until("a answers", || ask(&client).as_deref() == Some("a?"));
+            hear(&client, 'a');
             assert!(before.answers(), "it is older than the rules");
             world.restart(|| assert!(calls.iter_mut().all(Call::answers)));
         });
@@ -152,14 +144,13 @@ fn a_udp_flow_lasts_as_long_as_its_pod() {
         world.behind("a");
         world.settled(2);
         let client = client(WEB);
-        let hear = |expected: &str| until(expected, || ask(&client).as_deref() == Some(expected));
-        hear("a?");
+        hear(&client, 'a');
         world.behind("ab");
         world.settled(2);
         assert!((0..20).filter_map(|_| ask(&client)).all(|heard| heard == "a?"));
         // The client continues from the same port.
         world.behind("b");
-        hear("b?");
+        hear(&client, 'b');
         world.pods[&'a'].visit(|| answer(WEB, "b"));
     });
 }
@@ -209,76 +200,48 @@ fn the_proxy_sets_keepalive_on_both_ends() {
     });
 }
 
-/// A machine linked to the current one. It exists until the sender is dropped.
-pub(crate) fn neighbour() -> (Host, Sender<()>) {
-    let (stay, stays) = channel();
-    let wait = move || {
-        let _ = stays.recv();
-    };
-    let host = Host::run(wait).unwrap();
-    let there = format!("/proc/{}/fd/{}", std::process::id(), host.namespace.as_raw_fd());
-    run(&format!("ip link add far type veth peer name near netns {there}"));
-    run("ip address add 192.168.77.1/24 dev far");
-    run("ip link set far up");
-    visit(&host.namespace, || {
-        run("ip address add 192.168.77.2/24 dev near");
-        run("ip link set near up");
-    });
-    (host, stay)
-}
-
-/// A node object.
-pub(crate) fn node(name: &str, address: &str) -> Value {
-    let subnet = if name == "here" { "10.77.1.0/24" } else { "10.77.2.0/24" };
-    json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": name }, "spec": { "podCIDR": subnet },
-        "status": { "addresses": [{ "type": "InternalIP", "address": address }] } })
-}
-
 #[test]
 fn node_ports_lead_to_pods_of_all_machines() {
     in_all_setups(|setup| {
-        let (far, _stay) = neighbour();
+        let far = neighbour();
         let world = World::new(setup, &["a", "b"]);
         // The second machine has a pod, too.
         let pod = Pod::start("z");
-        visit(&far.namespace, || {
-            let network = PodNetwork::open(Subnet::new([10, 77, 2, 0].into(), 24)).unwrap();
+        inside(&far, || {
+            let network = network(2);
             network.connect(pod.namespace(), address('z')).unwrap();
             run("ip route add 10.77.1.0/24 via 192.168.77.1");
-            fs::write("/proc/sys/net/ipv4/conf/near/forwarding", "1").unwrap();
+            fs::write("/proc/sys/net/ipv4/conf/eth0/forwarding", "1").unwrap();
         });
         run("ip route add 10.77.2.0/24 via 192.168.77.2");
         fs::write("/proc/sys/net/ipv4/conf/far/forwarding", "1").unwrap();
         answer(SocketAddrV4::new(address('z'), PORT), "z");
 
-        world.put(node("here", "192.168.77.1"));
-        world.put(node("there", "192.168.77.2"));
+        world.node("here", "192.168.77.1");
+        world.node("there", "192.168.77.2");
         world.serve(json!({ "type": "NodePort" }));
         world.behind("abz");
         world.settled(3);
-        let opened = SocketAddrV4::new([192, 168, 77, 1].into(), 30080);
-        for address in [WEB, opened] {
+        for address in [WEB, NODE_PORT] {
             answer(address, "abz");
             world.pods[&'a'].visit(|| answer(address, "abz"));
         }
-        visit(&far.namespace, || answer(opened, "abz"));
+        inside(&far, || answer(NODE_PORT, "abz"));
         // Only those of the machine itself.
-        let local = json!({ "type": "NodePort", "externalTrafficPolicy": "Local" });
-        world.serve(local);
-        answer(opened, "ab");
-        visit(&far.namespace, || answer(opened, "ab"));
+        world.serve(json!({ "type": "NodePort", "externalTrafficPolicy": "Local" }));
+        answer(NODE_PORT, "ab");
+        inside(&far, || answer(NODE_PORT, "ab"));
         answer(WEB, "abz");
-        let local = json!({ "type": "NodePort", "internalTrafficPolicy": "Local" });
-        world.serve(local);
+        world.serve(json!({ "type": "NodePort", "internalTrafficPolicy": "Local" }));
         answer(WEB, "ab");
-        answer(opened, "abz");
+        answer(NODE_PORT, "abz");
     });
 }
 
 #[test]
 fn an_external_address_may_move_to_this_machine() {
     in_all_setups(|setup| {
-        let (_far, _stay) = neighbour();
+        let _far = neighbour();
         let world = World::new(setup, &["a"]);
         world.serve(json!({ "externalIPs": ["192.168.77.9"] }));
         world.behind("a");
@@ -291,18 +254,18 @@ fn an_external_address_may_move_to_this_machine() {
 #[test]
 fn a_program_of_the_machine_keeps_its_port() {
     in_all_setups(|setup| {
-        let (far, _stay) = neighbour();
+        let far = neighbour();
         let login = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 22)).unwrap();
         login.set_nonblocking(true).unwrap();
         let world = World::new(setup, &["a"]);
-        world.put(node("here", "192.168.77.1"));
+        world.node("here", "192.168.77.1");
         let port = json!([{ "name": "tcp", "port": 22 }]);
         world.serve(json!({ "type": "LoadBalancer", "ports": port }));
         world.behind("a");
         // The port at the address of the Service is not the machine's.
         world.settled(1);
-        let opened = SocketAddrV4::new([192, 168, 77, 1].into(), 22);
-        let _client = visit(&far.namespace, || TcpStream::connect(opened).unwrap());
+        let opened = SocketAddrV4::new(MACHINE, 22);
+        let _client = inside(&far, || TcpStream::connect(opened).unwrap());
         until("the program has the connection", || login.accept().is_ok());
     });
 }
@@ -310,31 +273,18 @@ fn a_program_of_the_machine_keeps_its_port() {
 #[test]
 fn policies_apply_to_connections_through_services() {
     in_all_setups(|setup| {
-        let (far, _stay) = neighbour();
+        let far = neighbour();
         let world = World::new(setup, &["a", "b", "c", "d"]);
         fs::write("/proc/sys/net/ipv4/conf/far/forwarding", "1").unwrap();
-        world.put(node("here", "192.168.77.1"));
-        world.put(
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),
-        );
-        for name in world.pods.keys() {
-            world.put(json!({ "apiVersion": "v1", "kind": "Pod", "spec": { "containers": [] },
-                "metadata": { "name": name.to_string(), "namespace": "shop",
-                    "labels": { "name": name.to_string() } },
-                "status": { "phase": "Running", "podIP": address(*name).to_string() } }));
-        }
+        world.publish();
         world.serve(json!({}));
         world.behind("ab");
         world.settled(2);
         world.pods[&'c'].visit(|| answer(WEB, "ab"));
-        let policy = |name: &str, spec: Value| {
-            json!({ "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "spec": spec,
-                "metadata": { "name": name, "namespace": "shop" } })
-        };
         let selector = |name: &str| json!({ "matchLabels": { "name": name } });
         // `d` may not connect to any pod.
         let closed = json!({ "podSelector": selector("d"), "policyTypes": ["Egress"] });
-        world.put(policy("closed", closed));
+        world.policy("closed", closed);
         world.pods[&'d'].visit(|| answer(WEB, ""));
         world.settled(2);
         world.pods[&'c'].visit(|| answer(WEB, "ab"));
@@ -342,10 +292,9 @@ fn policies_apply_to_connections_through_services() {
         let from = json!([{ "from": [{ "podSelector": selector("c") }] }]);
         let guarded =
             json!({ "podSelector": selector("a"), "policyTypes": ["Ingress"], "ingress": from });
-        world.put(policy("guarded", guarded));
+        world.policy("guarded", guarded);
         world.serve(json!({ "type": "NodePort" }));
-        let opened = SocketAddrV4::new([192, 168, 77, 1].into(), 30080);
-        visit(&far.namespace, || answer(opened, "b"));
+        inside(&far, || answer(NODE_PORT, "b"));
         world.pods[&'c'].visit(|| answer(WEB, "ab"));
         answer(WEB, "ab");
         world.settled(3);
@@ -357,26 +306,16 @@ fn policies_apply_to_connections_through_services() {
 fn a_pod_that_has_just_started_waits_for_its_policies() {
     in_all_setups(|setup| {
         let world = World::new(setup, &["a", "b", "c", "d"]);
-        for name in ["shop", "free"] {
-            world.put(
-                json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } }),
-            );
-        }
-        world.put(node("here", "10.77.1.1"));
-        let publish = |name: char, namespace: &str| {
-            world.put(json!({ "apiVersion": "v1", "kind": "Pod", "spec": { "containers": [] },
-                "metadata": { "name": name.to_string(), "namespace": namespace },
-                "status": { "phase": "Running", "podIP": address(name).to_string() } }));
-        };
-        world.put(json!({ "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy",
-            "metadata": { "name": "closed", "namespace": "shop" },
-            "spec": { "podSelector": {}, "policyTypes": ["Egress"] } }));
+        world.namespace("shop");
+        world.namespace("free");
+        world.node("here", "10.77.1.1");
+        world.policy("closed", json!({ "podSelector": {}, "policyTypes": ["Egress"] }));
         world.serve(json!({}));
         world.behind("a");
         world.settled(2);
         answer(WEB, "a");
-        publish('a', "shop");
-        publish('b', "shop");
+        world.pod('a', "shop");
+        world.pod('b', "shop");
         world.pods[&'b'].visit(|| answer(WEB, ""));
         // A restricted pod may call itself.
         world.pods[&'a'].visit(|| answer(WEB, "a"));
@@ -389,7 +328,7 @@ fn a_pod_that_has_just_started_waits_for_its_policies() {
                 let limit = std::time::Duration::from_secs(if is_free { 60 } else { 2 });
                 let call = scope.spawn(move || pod.visit(|| Call::within(WEB, limit).is_ok()));
                 assert!(pod.visit(|| handshake(WEB).is_err()));
-                publish(name, namespace);
+                world.pod(name, namespace);
                 assert_eq!(call.join().unwrap(), is_free, "{name}");
             });
         }

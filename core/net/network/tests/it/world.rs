@@ -1,5 +1,6 @@
 //! A machine with pods, and a proxy that serves what the test configures.
 
+use super::machine::{self, on_machine};
 use super::pod::{Call, DROPPED, PORT, Pod};
 use quorate_network::{Proxy, ProxyMode};
 use quorate_pod_network::{PodNetwork, Subnet};
@@ -10,6 +11,7 @@ use quorate_test_support::{Need, require, until};
 use quorate_types::GroupKind;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::Path;
 use std::sync::Arc;
@@ -18,6 +20,10 @@ use tokio::runtime::Runtime;
 /// The address of the Service `web`.
 pub(crate) const WEB: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(10, 77, 130, 1), 80);
 
+/// The address at which a [`neighbour`] reaches this machine, and the Service's node port there.
+pub(crate) const MACHINE: Ipv4Addr = Ipv4Addr::new(192, 168, 77, 1);
+pub(crate) const NODE_PORT: SocketAddrV4 = SocketAddrV4::new(MACHINE, 30080);
+
 /// The mode of the proxy, and whether IP rules also apply to bridged packets, which they do not on
 /// most machines.
 pub(crate) type Setup = (ProxyMode, bool);
@@ -25,9 +31,27 @@ pub(crate) type Setup = (ProxyMode, bool);
 pub(crate) const SETUPS: [Setup; 3] =
     [(ProxyMode::Nftables, false), (ProxyMode::Nftables, true), (ProxyMode::Userspace, false)];
 
+/// Runs a test in each way, on a machine of its own.
+pub(crate) fn in_all_setups(test: fn(Setup)) {
+    for setup in SETUPS {
+        println!("{setup:?}");
+        on_machine(move || test(setup));
+    }
+}
+
+/// A machine behind the interface `far` of the current one.
+pub(crate) fn neighbour() -> File {
+    machine::neighbour("far", "192.168.77")
+}
+
+/// The pod network of the first or the second node.
+pub(crate) fn network(node: u8) -> PodNetwork {
+    PodNetwork::open(Subnet::new([10, 77, node, 0].into(), 24)).unwrap()
+}
+
 pub(crate) struct World {
     mode: ProxyMode,
-    proxy: Proxy,
+    pub(crate) proxy: Proxy,
     feeder: Feeder,
     /// By name, which is one letter.
     pub(crate) pods: BTreeMap<char, Pod>,
@@ -57,7 +81,7 @@ impl World {
         if is_set && require(Need::Platform("br_netfilter"), filtered.exists()).is_some() {
             std::fs::write(filtered, u8::from(filters_bridges).to_string()).unwrap();
         }
-        let network = PodNetwork::open(Subnet::new([10, 77, 1, 0].into(), 24)).unwrap();
+        let network = network(1);
         let connected = pods.iter().map(|&name| {
             let (pod, name) = (Pod::start(name), name.chars().next().unwrap());
             network.connect(pod.namespace(), address(name)).unwrap();
@@ -79,6 +103,35 @@ impl World {
 
     pub(crate) fn put(&self, object: Value) {
         self.feeder.put(Object::from_value(object).unwrap());
+    }
+
+    pub(crate) fn namespace(&self, name: &str) {
+        self.put(json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } }));
+    }
+
+    pub(crate) fn node(&self, name: &str, address: &str) {
+        let subnet = if name == "here" { "10.77.1.0/24" } else { "10.77.2.0/24" };
+        self.put(json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": name }, "spec": { "podCIDR": subnet },
+            "status": { "addresses": [{ "type": "InternalIP", "address": address }] } }));
+    }
+
+    /// Publishes a pod, with its name as a label.
+    pub(crate) fn pod(&self, name: char, namespace: &str) {
+        self.put(json!({ "apiVersion": "v1", "kind": "Pod", "spec": { "containers": [] },
+            "metadata": { "name": name, "namespace": namespace, "labels": { "name": name } },
+            "status": { "phase": "Running", "podIP": address(name) } }));
+    }
+
+    /// Publishes the node, and its pods in the namespace `shop`.
+    pub(crate) fn publish(&self) {
+        self.node("here", &MACHINE.to_string());
+        self.namespace("shop");
+        self.pods.keys().for_each(|name| self.pod(*name, "shop"));
+    }
+
+    pub(crate) fn policy(&self, name: &str, spec: Value) {
+        self.put(json!({ "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy",
+            "metadata": { "name": name, "namespace": "shop" }, "spec": spec }));
     }
 
     /// Marks the listing of all objects as complete.
@@ -123,15 +176,6 @@ impl World {
     pub(crate) fn settled(&self, in_kernel: usize) {
         let expected = if self.mode == ProxyMode::Nftables { in_kernel } else { 0 };
         until(&format!("{expected} in the kernel"), || self.proxy.in_kernel() == expected);
-    }
-
-    pub(crate) fn refused(&self) -> u64 {
-        self.proxy.stats().refused
-    }
-
-    /// The number of forwarded connections, by kernel and proxy.
-    pub(crate) fn forwarded(&self) -> u64 {
-        self.proxy.stats().forwarded
     }
 }
 

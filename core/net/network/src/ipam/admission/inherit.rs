@@ -157,17 +157,12 @@ fn leave_ports(spec: &mut Fields, before: &Fields) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::with_spec;
     use serde_json::json;
 
-    fn service(spec: Value) -> Object {
-        let service = json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": "web" },
-            "spec": spec });
-        Object::from_value(service).unwrap()
-    }
-
     fn inherited(spec: Value, before: Value) -> Value {
-        let mut next = service(spec);
-        inherit(&mut next, &service(before));
+        let mut next = with_spec("Service", "web", spec);
+        inherit(&mut next, &with_spec("Service", "web", before));
         next.body["spec"].clone()
     }
 

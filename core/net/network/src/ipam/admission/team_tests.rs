@@ -2,23 +2,17 @@
 
 use super::*;
 use crate::NodeAddresses;
-use crate::tests::in_memory;
+use crate::tests::{in_memory, object, with_spec};
 use quorate_resources::DeleteOptions;
 use std::sync::Arc;
 
-fn object(kind: &str, namespace: Option<&str>, name: &str, mut object: Value) -> Object {
-    (object["apiVersion"], object["kind"]) = ("v1".into(), kind.into());
-    (object["metadata"]["name"], object["metadata"]["namespace"]) = (name.into(), json!(namespace));
-    Object::from_value(object).unwrap()
-}
-
 fn service(namespace: &str, port: u16, mut spec: Value) -> Object {
     spec["ports"] = json!([{ "port": port }]);
-    object("Service", Some(namespace), "web", json!({ "spec": spec }))
+    with_spec("Service", &format!("{namespace}/web"), spec)
 }
 
 fn node(name: &str, subnet: &str) -> Object {
-    object("Node", None, name, json!({ "spec": { "podCIDR": subnet } }))
+    object("Node", name, json!({ "spec": { "podCIDR": subnet } }))
 }
 
 /// A cluster in `10.20.0.0/16` with the node `a`, and the confined namespaces `red` and `blue`.
@@ -29,8 +23,7 @@ async fn cluster() -> Objects {
         .with_admission(Arc::new(NodeAddresses::new(range)));
     let labels = json!({ "pod-security.kubernetes.io/enforce": "restricted" });
     for name in ["red", "blue"] {
-        let namespace =
-            object("Namespace", None, name, json!({ "metadata": { "labels": labels } }));
+        let namespace = object("Namespace", name, json!({ "metadata": { "labels": labels } }));
         objects.create(namespace).await.unwrap();
     }
     let mut node = objects.create(node("a", "10.20.1.0/24")).await.unwrap();
@@ -88,7 +81,7 @@ async fn the_status_of_a_pod_cannot_name_an_address_of_others() {
     let (objects, plugin) = (cluster().await, NodeAddresses::new("10.20.0.0/16".parse().unwrap()));
     let pod = |ip: &str| {
         let status = json!({ "podIP": ip, "podIPs": [{ "ip": ip }] });
-        object("Pod", Some("red"), "p", json!({ "spec": { "nodeName": "a" }, "status": status }))
+        object("Pod", "red/p", json!({ "spec": { "nodeName": "a" }, "status": status }))
     };
     for (ip, is_own) in [
         ("10.20.1.7", true),

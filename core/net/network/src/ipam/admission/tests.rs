@@ -1,5 +1,5 @@
 use super::*;
-use crate::tests::with_namespace;
+use crate::tests::{with_namespace, with_spec};
 use quorate_resources::{DeleteOptions, GroupKind, ObjectKey};
 use std::sync::Arc;
 
@@ -9,10 +9,7 @@ async fn objects() -> Objects {
 }
 
 fn service(name: &str, spec: Value) -> Object {
-    let metadata = json!({ "name": name, "namespace": "shop" });
-    let service =
-        json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec });
-    Object::from_value(service).unwrap()
+    with_spec("Service", &format!("shop/{name}"), spec)
 }
 
 fn port(service: &Object) -> Option<u64> {

@@ -1,8 +1,7 @@
 use super::*;
-use crate::tests::in_memory;
+use crate::tests::{in_memory, object, with_spec};
 use crate::{AgreedRange, NodeAddresses, ServiceAddresses, renumber};
 use quorate_resources::DeleteOptions;
-use serde_json::Value;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -31,7 +30,7 @@ impl World {
             .with_admission(Arc::new(ServiceAddresses::new(LOOPBACK)))
             .with_admission(Arc::new(NodeAddresses::new(LOOPBACK)));
         let world = Self(objects);
-        world.create("v1", "Namespace", json!({ "name": "default" }), json!({})).await.unwrap();
+        world.create(with_spec("Namespace", "default", json!({}))).await.unwrap();
         AgreedRange::settle_on(&world.0, default).await.unwrap();
         world
     }
@@ -44,16 +43,8 @@ impl World {
         world
     }
 
-    async fn create(
-        &self,
-        version: &str,
-        kind: &str,
-        metadata: Value,
-        spec: Value,
-    ) -> Result<Object, String> {
-        let object =
-            json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec });
-        self.0.create(Object::from_value(object).unwrap()).await.map_err(|it| it.to_string())
+    async fn create(&self, object: Object) -> Result<Object, String> {
+        self.0.create(object).await.map_err(|it| it.to_string())
     }
 
     async fn delete(&self, object: &Object) -> Result<(), String> {
@@ -64,19 +55,17 @@ impl World {
 
     /// Registers a node as an agent does.
     async fn node(&self, name: &str) -> Result<Object, String> {
-        let annotations = json!({ (NodeAddresses::REQUIRED): "true" });
-        self.create("v1", "Node", json!({ "name": name, "annotations": annotations }), json!({}))
-            .await
+        let metadata = json!({ "annotations": { (NodeAddresses::REQUIRED): "true" } });
+        self.create(object("Node", name, json!({ "metadata": metadata, "spec": {} }))).await
     }
 
     async fn service(&self, name: &str, address: &str) -> Result<Object, String> {
         let spec = json!({ "clusterIP": address, "ports": [{ "port": 80 }] });
-        self.create("v1", "Service", json!({ "name": name, "namespace": "default" }), spec).await
+        self.create(with_spec("Service", &format!("default/{name}"), spec)).await
     }
 
     async fn service_cidr(&self, name: &str, range: &str) -> Result<Object, String> {
-        let (metadata, spec) = (json!({ "name": name }), json!({ "cidrs": [range] }));
-        self.create("networking.k8s.io/v1", "ServiceCIDR", metadata, spec).await
+        self.create(with_spec("ServiceCIDR", name, json!({ "cidrs": [range] }))).await
     }
 
     /// Replaces all annotations of the namespace `default`.
@@ -150,7 +139,7 @@ async fn chosen_ranges_are_used_up_without_a_duplicate() {
     assert!(!CidrOptions::is_new(&world.0).await.unwrap());
     refused(world.node("more").await, "all 288 subnets");
     let spec = json!({ "podCIDR": subnet(&nodes[7]).to_string() });
-    refused(world.create("v1", "Node", json!({ "name": "copy" }), spec).await, "to node n7");
+    refused(world.create(with_spec("Node", "copy", spec)).await, "to node n7");
     world.delete(&nodes[7]).await.unwrap();
     assert_eq!(subnet(&world.node("more").await.unwrap()), subnet(&nodes[7]));
 }
