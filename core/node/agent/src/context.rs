@@ -14,6 +14,7 @@ use crate::lifecycle::env::Facts;
 use crate::{AgentOptions, AgentStatus, ControlPlane, NodeResources};
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_reconcile::SyncingCache;
+use quorate_resources::Object;
 use quorate_seams::Seams;
 use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey, Quantity, Uid};
@@ -48,7 +49,7 @@ pub(crate) struct NodeContext {
 
 impl NodeContext {
     pub(crate) fn new(
-        options: AgentOptions,
+        mut options: AgentOptions,
         resources: &NodeResources,
         objects: Arc<dyn ControlPlane>,
         cache: SyncingCache,
@@ -56,14 +57,12 @@ impl NodeContext {
     ) -> Arc<Self> {
         let guard = Guard::new(objects.seams().clock.clone());
         let counters = Arc::new(Counters::new(objects.seams().clock.clone()));
-        let executors = options
-            .executors
-            .iter()
-            .map(|executor| Guarded::wrap(executor, &guard, &counters))
-            .collect();
+        for executor in &mut options.executors {
+            *executor = Guarded::wrap(executor, &guard, &counters);
+        }
         let (capacity, allocatable) = amounts(&options, resources);
         Arc::new(Self {
-            options: AgentOptions { executors, ..options },
+            options,
             seams: objects.seams().clone(),
             status: watch::Sender::default(),
             conditions: Mutex::default(),
@@ -82,6 +81,12 @@ impl NodeContext {
     /// The kind and the key of the Node object.
     pub(crate) fn identity(&self) -> (GroupKind, ObjectKey) {
         (GroupKind::new("", "Node"), ObjectKey::cluster(&self.options.node_name))
+    }
+
+    /// The Node object, if the cache has it.
+    pub(crate) fn cached_object(&self) -> Option<Arc<Object>> {
+        let (kind, key) = self.identity();
+        self.cache.snapshot()?.object(&kind, &key)
     }
 
     /// Sets the condition for a task that the node performs. `fault` says why it fails.

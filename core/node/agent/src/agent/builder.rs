@@ -310,17 +310,8 @@ impl AgentBuilder {
         upkeep.extend(self.kubelet_dir.map(|root| {
             let (node, pods, drivers, devices) =
                 (node.clone(), pods.clone(), drivers.clone(), devices.clone());
-            spawn(
-                crate::plugins::Plugins {
-                    root,
-                    node,
-                    pods,
-                    drivers,
-                    devices,
-                    watches: Mutex::default(),
-                }
-                .run(),
-            )
+            let watches = Mutex::default();
+            spawn(crate::plugins::Plugins { root, node, pods, drivers, devices, watches }.run())
         }));
         let managers = Arc::new(Managers {
             pods: pods.clone(),

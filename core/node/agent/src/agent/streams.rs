@@ -96,8 +96,7 @@ async fn is_port_of_another(node: &NodeContext, pod: &Uid, runs: &Runs, port: u1
         return true;
     };
     let mut tasks = Vec::new();
-    for (name, attempt) in &runs.attempts {
-        let task = TaskId { pod: pod.clone(), name: name.clone(), attempt: *attempt };
+    for task in runs.tasks(pod) {
         match executor.observe(&task).await {
             Observed::Running(started) => tasks.push(started.pid),
             Observed::Unreachable(_) => tasks.push(None),

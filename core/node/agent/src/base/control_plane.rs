@@ -127,3 +127,11 @@ impl ControlPlane for Objects {
         Self::delete(self, kind, key, options).await.map(drop)
     }
 }
+
+/// `None` for a missing object.
+pub(crate) fn if_found<T>(outcome: Result<T, Error>) -> Result<Option<T>, Error> {
+    match outcome {
+        Err(error) if error.is_not_found() => Ok(None),
+        outcome => outcome.map(Some),
+    }
+}

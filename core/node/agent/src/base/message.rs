@@ -18,7 +18,7 @@ const MAX_SECRETS: usize = 4096;
 /// Cuts a message to at most this many bytes.
 pub(crate) fn truncate(message: &mut String, limit: usize) {
     if message.len() > limit {
-        let end = boundary(message, limit.saturating_sub(ELLIPSIS.len()));
+        let end = message.floor_char_boundary(limit.saturating_sub(ELLIPSIS.len()));
         *message = format!("{}{ELLIPSIS}", &message[..end]);
     }
 }
@@ -37,7 +37,7 @@ pub(crate) fn redact(message: &str, secrets: &[String]) -> String {
     if secrets.len() > MAX_SECRETS {
         return REDACTED.to_owned();
     }
-    let message = &message[..boundary(message, MAX_BYTES + SECRET_PREFIX_BYTES)];
+    let message = &message[..message.floor_char_boundary(MAX_BYTES + SECRET_PREFIX_BYTES)];
     let mut hidden = vec![false; message.len()];
     let (plain, places) = skeleton(message);
     for secret in secrets.iter().map(|it| it.trim()).filter(|it| it.len() >= MIN_SECRET_BYTES) {
@@ -88,17 +88,12 @@ fn skeleton(text: &str) -> (String, Vec<usize>) {
 
 /// Reports the start and end of each part of a message that is a value, or the beginning of one.
 fn find(message: &str, secret: &str, mut found: impl FnMut(usize, usize)) {
-    let (prefix, mut from) = (&secret[..boundary(secret, SECRET_PREFIX_BYTES)], 0);
+    let (prefix, mut from) = (&secret[..secret.floor_char_boundary(SECRET_PREFIX_BYTES)], 0);
     while let Some(start) = message[from..].find(prefix).map(|at| from + at) {
         let same = message[start..].chars().zip(secret.chars()).take_while(|(a, b)| a == b);
         from = start + same.map(|(c, _)| c.len_utf8()).sum::<usize>();
         found(start, from);
     }
-}
-
-/// The last position up to `at` that is not inside a character.
-fn boundary(text: &str, at: usize) -> usize {
-    (0..=at.min(text.len())).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ pub(crate) mod grpc;
 pub(crate) mod guard;
 pub(crate) mod message;
 pub(crate) mod mount_table;
+pub(crate) mod object;
 pub(crate) mod pod_logs;
 pub(crate) mod pod_resources;
 pub(crate) mod pod_spec;

@@ -55,8 +55,7 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn named(spec: Value) -> Result<Option<String>, ContextError> {
-        let mut spec = spec;
+    fn named(mut spec: Value) -> Result<Option<String>, ContextError> {
         spec["containers"] = json!([]);
         let metadata = json!({ "name": "web-0", "namespace": "shop" });
         host_name(&serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap())

@@ -6,12 +6,12 @@
 
 use crate::ControlPlane;
 use crate::base::message::printable;
+use crate::base::object::new_object;
 use crate::lifecycle::machine::PodRecord;
 use crate::lifecycle::status::ContainerEvent;
 use quorate_reconcile::EventBuilder;
-use quorate_resources::{Error, Metadata, Object, timestamp};
+use quorate_resources::{Error, Object, timestamp};
 use quorate_types::{GroupKind, ObjectKey, Uid};
-use serde_json::Map;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -36,20 +36,19 @@ impl EventQueue {
 
     /// Records an event about a container of a pod.
     pub(crate) fn record(&self, pod: &PodRecord, event: ContainerEvent) {
-        let key = ObjectKey::namespaced(&pod.namespace, &pod.name);
-        self.record_of(&key, &pod.uid, event);
+        self.record_of(&pod.key(), &pod.uid, event);
     }
 
     /// Like [`EventQueue::record`], for a pod that may have no record.
     pub(crate) fn record_of(&self, pod: &ObjectKey, uid: &Uid, event: ContainerEvent) {
-        self.record_about(reference(pod, uid), event);
+        self.record_about(reference("Pod", pod.clone(), uid.clone()), event);
     }
 
     /// Like [`EventQueue::record`], for a node. Its name stands for its UID, as in the events of a
     /// kubelet.
     pub(crate) fn record_of_node(&self, name: &str, event: ContainerEvent) {
-        let node = reference(&ObjectKey::cluster(name), &Uid::from_stored(name));
-        self.record_about(Object { kind: "Node".to_owned(), ..node }, event);
+        let node = reference("Node", ObjectKey::cluster(name), Uid::from_stored(name));
+        self.record_about(node, event);
     }
 
     /// Like [`EventQueue::record`], for any object.
@@ -61,19 +60,11 @@ impl EventQueue {
     }
 }
 
-/// The fields of a pod that an event refers to.
-fn reference(pod: &ObjectKey, uid: &Uid) -> Object {
-    Object {
-        api_version: "v1".to_owned(),
-        kind: "Pod".to_owned(),
-        metadata: Metadata {
-            name: pod.name.clone(),
-            namespace: pod.namespace.clone(),
-            uid: Some(uid.clone()),
-            ..Metadata::default()
-        },
-        body: Map::new(),
-    }
+/// The fields of an object that an event refers to.
+fn reference(kind: &str, key: ObjectKey, uid: Uid) -> Object {
+    let mut object = new_object("v1", kind, key);
+    object.metadata.uid = Some(uid);
+    object
 }
 
 impl EventBroadcaster {

@@ -58,10 +58,11 @@ pub(crate) fn read_hooks(container: &Container) -> Result<Hooks, ContextError> {
 }
 
 fn read_hook(container: &Container, handler: &LifecycleHandler) -> Result<Hook, ContextError> {
-    if let Some(action) = read_handler(container, handler)? {
+    let LifecycleHandler { exec, http_get, tcp_socket, sleep } = handler;
+    if let Some(action) = read_handler(container, exec, http_get, tcp_socket)? {
         return Ok(Hook::Act(action));
     }
-    let sleep = handler.sleep.as_ref().ok_or("has no action, use exec, httpGet or sleep")?;
+    let sleep = sleep.as_ref().ok_or("has no action, use exec, httpGet or sleep")?;
     Ok(Hook::Sleep(Duration::from_secs(u64::try_from(sleep.seconds).unwrap_or(0))))
 }
 

@@ -18,7 +18,7 @@
 //! agent does not start on a record of another format: it would take the pod for lost.
 
 use crate::Error;
-use crate::base::error::ignore_not_found;
+use crate::base::error::{if_exists, ignore_not_found};
 use crate::lifecycle::machine::{Notes, PodRecord};
 use quorate_executor::record;
 use quorate_seams::disk::{self, Open};
@@ -67,11 +67,7 @@ pub(crate) struct Journal {
 impl Journal {
     /// Opens the journal in a directory, creating it if need be.
     pub(crate) fn open(disk: SharedDisk, dir: PathBuf) -> Result<Self, Error> {
-        disk.create_dir_all(&dir).map_err(|source| Error::Io {
-            what: "cannot create the journal's directory",
-            path: dir.clone(),
-            source,
-        })?;
+        disk.create_dir_all(&dir).map_err(failed("cannot create the journal's directory", &dir))?;
         Ok(Self { disk, dir })
     }
 
@@ -97,10 +93,8 @@ impl Journal {
     }
 
     fn load_file(&self, path: &Path) -> Result<Option<Entry>, Error> {
-        let bytes = match disk::read(&*self.disk, path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            read => read.map_err(failed("cannot read", path))?,
-        };
+        let read = if_exists(disk::read(&*self.disk, path)).map_err(failed("cannot read", path))?;
+        let Some(bytes) = read else { return Ok(None) };
         check_format(&bytes).map_err(failed("cannot read", path))?;
         match record::decode(&bytes) {
             Ok(entry) => Ok(Some(entry)),
@@ -150,13 +144,7 @@ impl Journal {
                 _ => Err(error),
             })
         });
-        match read
-            .await
-            .unwrap_or_else(|| Err(io::Error::other("the thread that read it panicked")))
-        {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            read => read.map(Some),
-        }
+        if_exists(read.await.ok_or_else(|| io::Error::other("the thread that read it panicked"))?)
     }
 
     /// Removes the files of a pod, including damaged ones.
@@ -210,14 +198,9 @@ mod tests {
     fn entry(uid: &str) -> Entry {
         let record = PodRecord {
             uid: Uid::from_stored(uid),
-            namespace: "shop".into(),
-            name: "web-0".into(),
-            executor: "process".into(),
             pod_ip: Some([127, 10, 1, 2].into()),
-            grace_seconds: 30,
-            accepted_ms: 1,
             containers: BTreeMap::from([("main".into(), Default::default())]),
-            eviction: None,
+            ..crate::machine::world::record()
         };
         let mut notes = Notes::default();
         notes.note_boot("b-1", &record);

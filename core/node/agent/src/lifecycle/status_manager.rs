@@ -10,16 +10,18 @@
 //! pod is gone. A status that the API rejects does not hold up the others. The status of a
 //! terminating pod is dropped if a restore has undone the deletion: the pod is going to run again.
 
+use crate::base::control_plane::if_found;
+use crate::base::object::part_of;
 use crate::lifecycle::machine::PodRecord;
 use crate::lifecycle::status::{is_terminal, merge_conditions};
 use crate::{ControlPlane, StatusChange};
+use quorate_kinds::Pod;
 use quorate_kinds::k8s_openapi::api::core::v1::PodStatus;
 use quorate_reconcile::{Backoff, SyncingCache};
-use quorate_resources::{Error, Object};
+use quorate_resources::{Error, Kind, Object};
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
-use quorate_types::{GroupKind, ObjectKey, Uid};
-use serde_json::Value;
+use quorate_types::{ObjectKey, Uid};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,16 +65,15 @@ impl StatusManager {
         status: PodStatus,
         is_terminating: bool,
     ) {
-        let key = ObjectKey::namespaced(&record.namespace, &record.name);
         let (refusals, not_before) = (0, Monotonic::default());
-        let pending = Pending { key, status, is_terminating, refusals, not_before };
-        self.pending().insert(record.uid.clone(), pending);
+        let pending = Pending { key: record.key(), status, is_terminating, refusals, not_before };
+        self.pending.lock().insert(record.uid.clone(), pending);
         self.wake.notify_one();
     }
 
     /// Drops the queued status of a pod that is gone.
     pub(crate) fn remove_pod(&self, pod: &Uid) {
-        self.pending().remove(pod);
+        self.pending.lock().remove(pod);
     }
 
     /// Waits until all statuses are written.
@@ -89,21 +90,17 @@ impl StatusManager {
     async fn until(&self, holds: impl Fn(&BTreeMap<Uid, Pending>) -> bool) {
         loop {
             let settled = self.settled.notified();
-            if holds(&self.pending()) {
+            if holds(&self.pending.lock()) {
                 return;
             }
             settled.await;
         }
     }
 
-    fn pending(&self) -> std::sync::MutexGuard<'_, BTreeMap<Uid, Pending>> {
-        self.pending.lock()
-    }
-
     /// The next statuses to write, and when the next rejected one is due. They stay in the queue
     /// until they are written.
     fn next_batch(&self, now: Monotonic) -> (Vec<(Uid, Pending)>, Option<Monotonic>) {
-        let pending = self.pending();
+        let pending = self.pending.lock();
         let due = pending.iter().filter(|(_, waiting)| waiting.not_before <= now).take(BATCH);
         let due = due.map(|(uid, waiting)| (uid.clone(), waiting.clone())).collect();
         let later = pending.values().map(|waiting| waiting.not_before).filter(|at| *at > now).min();
@@ -112,7 +109,7 @@ impl StatusManager {
 
     /// Removes a written status from the queue, unless a newer one has replaced it meanwhile.
     fn done(&self, uid: &Uid, written: &PodStatus) {
-        let mut pending = self.pending();
+        let mut pending = self.pending.lock();
         if pending.get(uid).is_some_and(|waiting| waiting.status == *written) {
             pending.remove(uid);
         }
@@ -123,7 +120,7 @@ impl StatusManager {
         if refused.refusals == 0 && !error.is_conflict() {
             tracing::warn!(pod = %refused.key, %error, "the API rejects the status of a pod, trying again");
         }
-        let mut pending = self.pending();
+        let mut pending = self.pending.lock();
         if let Some(waiting) = pending.get_mut(uid).filter(|it| it.status == refused.status) {
             waiting.refusals = waiting.refusals.saturating_add(1);
             waiting.not_before = now + REFUSED.ceiling(waiting.refusals);
@@ -179,7 +176,8 @@ impl StatusManager {
         let (mut changes, mut together, mut alone) = (Vec::new(), Vec::new(), Vec::new());
         for entry in batch {
             let (uid, pending) = entry;
-            let current = snapshot.as_ref().and_then(|all| all.object(&pod_kind(), &pending.key));
+            let current =
+                snapshot.as_ref().and_then(|all| all.object(&Pod::group_kind(), &pending.key));
             if let Some(old) = current
                 && let Some(object) = with_status(&old, uid, pending)
             {
@@ -198,7 +196,7 @@ impl StatusManager {
             Err(_) => alone.extend(together),
         }
         for (uid, pending) in alone {
-            match self.write_one(objects, uid, pending).await {
+            match Self::write_one(objects, uid, pending).await {
                 Ok(()) => self.done(uid, &pending.status),
                 Err(error @ Error::Store(_)) => return Err(error),
                 Err(error) => self.set_aside(uid, pending, &error, objects.seams().clock.now()),
@@ -209,29 +207,17 @@ impl StatusManager {
 
     /// Writes one status to the current version of the pod in the store.
     async fn write_one(
-        &self,
         objects: &dyn ControlPlane,
         uid: &Uid,
         pending: &Pending,
     ) -> Result<(), Error> {
-        match objects.get(&pod_kind(), &pending.key).await {
-            Ok(current) => {
-                if let Some(object) = with_status(&current, uid, pending) {
-                    match objects.update_status(object).await {
-                        Err(error) if !error.is_not_found() => return Err(error),
-                        _ => {}
-                    }
-                }
-            }
-            Err(error) if error.is_not_found() => {}
-            Err(error) => return Err(error),
+        if let Some(current) = if_found(objects.get(&Pod::group_kind(), &pending.key).await)?
+            && let Some(object) = with_status(&current, uid, pending)
+        {
+            if_found(objects.update_status(object).await)?;
         }
         Ok(())
     }
-}
-
-fn pod_kind() -> GroupKind {
-    GroupKind::new("", "Pod")
 }
 
 /// The pod with its new status; `None` if this is another pod, if it already has that status, if it
@@ -245,8 +231,7 @@ fn with_status(current: &Object, uid: &Uid, pending: &Pending) -> Option<Object>
     if current.metadata.uid.as_ref() != Some(uid) && mirrors() != Some(uid.as_str()) {
         return None;
     }
-    let shown = current.body.get("status").cloned().unwrap_or(Value::Null);
-    let before: PodStatus = serde_json::from_value(shown).unwrap_or_default();
+    let before: PodStatus = part_of(current, "status");
     // A static pod may run again under the same mirror pod.
     if is_terminal(&before) && before.phase != status.phase && mirrors().is_none() {
         return None;

@@ -6,6 +6,7 @@
 
 use crate::PodAddresses;
 use crate::base::guard::Guard;
+use crate::base::object::endpoint_of;
 use crate::network::backend::{HostGateway, NetworkBackend, PeerNode, Tls};
 use crate::network::ports;
 use quorate_guard::Call;
@@ -300,9 +301,7 @@ fn others(
 ) -> Vec<RemoteNode> {
     let other = |node: &Arc<Object>| {
         let pods = node.pointer("/spec/podCIDR")?.as_str()?.parse::<PodAddresses>().ok()?;
-        let addresses = node.pointer("/status/addresses")?.as_array()?;
-        let internal = addresses.iter().find(|address| address["type"] == "InternalIP")?;
-        let address = internal["address"].as_str()?.parse::<IpAddr>().ok()?;
+        let address = endpoint_of(node)?.0.parse::<IpAddr>().ok()?;
         // Machines behind different NATs often have the same address. Only a relay leads from one to the other.
         let has_tls = node.metadata.annotations.contains_key(&format!("{BACKEND_DATA}tls"));
         // A node that has published no real address of its machine can only be reached locally.

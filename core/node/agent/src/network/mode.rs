@@ -1,7 +1,7 @@
 //! Whether pods have network namespaces of their own, or share the node's network.
 
 use crate::PodAddresses;
-use quorate_network::{ClusterRange, DeclaredCidrs, RangeRegistry};
+use quorate_network::{ClusterRange, DeclaredCidrs, RangeRegistry, is_local};
 use quorate_pod_network::{ClusterCidrs, Error, PodNetwork};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ impl NetworkMode {
             }
             // The address range was assigned to this machine deliberately, so pods can use it in
             // the node's network.
-            Err(Error::Routed { .. }) if is_here(range.host()) => (range, Self::Shared),
+            Err(Error::Routed { .. }) if is_local(range.host().into()) => (range, Self::Shared),
             Err(error) => {
                 tracing::warn!(%error, "cannot create pod networks, pods share the node's network");
                 (range.on_loopback(), Self::Refused(error.to_string().into()))
@@ -54,9 +54,4 @@ fn remove_abandoned(own: &ClusterCidrs) {
     if let Err(error) = PodNetwork::remove_abandoned(is_owned) {
         tracing::debug!(%error, "cannot remove abandoned pod networks");
     }
-}
-
-/// Whether an address belongs to this machine.
-fn is_here(address: Ipv4Addr) -> bool {
-    quorate_network::is_local(address.into())
 }

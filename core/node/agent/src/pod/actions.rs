@@ -12,11 +12,10 @@ use crate::lifecycle::machine::{Action, StopRequest};
 use crate::lifecycle::probe::{ProbeReport, Subject, Verdict};
 use crate::lifecycle::status::ContainerEvent;
 use crate::volumes::remains::{self, Logs};
-use quorate_executor::{Capabilities, Observed, Stop, TaskId};
+use quorate_executor::{Capabilities, Stop, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
-use quorate_reconcile::EventType;
 use quorate_resources::DeleteOptions;
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::GroupKind;
 use std::borrow::Cow;
 use std::net::Ipv4Addr;
 use tracing::Instrument;
@@ -147,9 +146,7 @@ impl PodWorker {
     /// As with a kubelet, the hooks of all containers run together, and only the signals to sidecars wait.
     fn begin_hooks_of_sidecars(&mut self, how: Stop) {
         for sidecar in self.desired.plan.sidecars().filter(|it| it.hooks.pre_stop.is_some()) {
-            let runs = |task: &TaskId| {
-                matches!(self.statuses.tasks().get(task), Some(Observed::Running(_)))
-            };
+            let runs = |task: &TaskId| self.statuses.is_running(task);
             let task = self.history.record.task(&sidecar.name).filter(runs);
             if let Some(stop) = task.and_then(|task| self.graceful_stop(&task, how)) {
                 self.operations.begin_hook(&stop);
@@ -221,8 +218,7 @@ impl PodWorker {
         } else {
             format!("Stopping container {container}")
         };
-        let (container, kind) = (container.to_owned(), EventType::Normal);
-        let event = ContainerEvent { container, kind, reason: "Killing".into(), message };
+        let event = ContainerEvent::normal(container, "Killing", message);
         self.node.events.record(&self.history.record, event);
     }
 
@@ -285,7 +281,7 @@ impl PodWorker {
 
     async fn confirm_deletion(&mut self) -> Result<(), BoxError> {
         let record = &self.history.record;
-        let key = ObjectKey::namespaced(&record.namespace, &record.name);
+        let key = record.key();
         let options = DeleteOptions {
             grace_seconds: Some(0),
             uid: Some(record.uid.clone()),

@@ -13,7 +13,7 @@ use std::time::Duration;
 ///
 /// Containers that are being started are left out: their tasks are in transition, and the start
 /// itself reports its outcome.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct ContainerStatuses {
     tasks: BTreeMap<TaskId, Observed>,
     starting: BTreeSet<String>,
@@ -30,15 +30,9 @@ impl ContainerStatuses {
     /// The state of the tasks that the executor holds is still unknown.
     pub(super) fn new(found: Vec<TaskId>, relist_period: Duration, now: Monotonic) -> Self {
         let unknown = |task| (task, Observed::Unreachable("not observed yet".to_owned()));
-        Self {
-            tasks: found.into_iter().map(unknown).collect(),
-            starting: BTreeSet::new(),
-            started: BTreeSet::new(),
-            outdated: true,
-            relist_after_start: false,
-            relist_period,
-            next_relist: now + relist_period,
-        }
+        let tasks = found.into_iter().map(unknown).collect();
+        let next_relist = now + relist_period;
+        Self { tasks, outdated: true, relist_period, next_relist, ..Self::default() }
     }
 
     /// All tasks that the executor may hold.
@@ -115,11 +109,7 @@ impl ContainerStatuses {
             return None;
         }
         self.relist_after_start |= !self.starting.is_empty();
-        let current = record
-            .containers
-            .iter()
-            .filter(|(_, container)| container.ended.is_none())
-            .filter_map(|(name, _)| record.task(name));
+        let current = record.current_tasks();
         let known = self.tasks.keys().cloned();
         let tasks: BTreeSet<TaskId> =
             current.chain(known).filter(|task| !self.starting.contains(&task.name)).collect();
@@ -165,10 +155,7 @@ impl ContainerStatuses {
     /// listed, as absent.
     pub(super) fn removed(&mut self, task: TaskId, record: &PodRecord) {
         self.tasks.insert(task, Observed::Absent);
-        let current = |task: &TaskId| {
-            let container = record.containers.get(&task.name);
-            container.is_some_and(|c| c.attempt == task.attempt && c.ended.is_none())
-        };
-        self.tasks.retain(|task, observed| *observed != Observed::Absent || current(task));
+        self.tasks
+            .retain(|task, observed| *observed != Observed::Absent || record.is_current(task));
     }
 }

@@ -3,7 +3,6 @@
 use super::PodWorker;
 use crate::lifecycle::machine::{Eviction, is_over};
 use crate::lifecycle::status::{ContainerEvent, DEADLINE_EXCEEDED};
-use quorate_reconcile::EventType;
 use quorate_seams::Monotonic;
 use std::time::Duration;
 
@@ -24,12 +23,7 @@ impl PodWorker {
         }
         let message = "Pod was active on the node longer than the specified deadline".to_owned();
         let (reason, grace_seconds) = (DEADLINE_EXCEEDED, record.grace_seconds);
-        let event = ContainerEvent {
-            container: String::new(),
-            kind: EventType::Normal,
-            reason: reason.into(),
-            message: message.clone(),
-        };
+        let event = ContainerEvent::normal("", reason, message.clone());
         self.node.events.record(record, event);
         let eviction = Eviction { reason: reason.to_owned(), message, grace_seconds };
         self.history.record.eviction = Some(eviction);

@@ -20,7 +20,7 @@ use quorate_kinds::failover::CONDITION;
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodCondition, PodStatus};
 use quorate_kinds::restore::HELD;
 use quorate_seams::{Clock, Monotonic, Task, bug, spawn, timeout};
-use quorate_types::{GroupKind, ObjectKey, Uid};
+use quorate_types::{GroupKind, Uid};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -230,12 +230,11 @@ impl Extender {
 
     /// Whether the store has this pod, and has marked it neither as deleted nor as held.
     async fn is_wanted(&self) -> bool {
-        let PodRecord { namespace, name, uid, .. } = &self.record;
-        let (kind, key) = (GroupKind::new("", "Pod"), ObjectKey::namespaced(namespace, name));
+        let (kind, key) = (GroupKind::new("", "Pod"), self.record.key());
         let read = self.node.objects.get(&kind, &key);
         let pod = timeout(&*self.node.seams.clock, self.after / RENEWALS, read).await;
         pod.and_then(Result::ok).is_some_and(|pod| {
-            pod.metadata.uid.as_ref() == Some(uid)
+            pod.metadata.uid.as_ref() == Some(&self.record.uid)
                 && !pod.metadata.is_deleting()
                 && !pod.metadata.annotations.contains_key(HELD)
         })

@@ -21,7 +21,6 @@ use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodStatus};
 use quorate_resources::{Object, Registry};
 use quorate_seams::Monotonic;
 use quorate_types::{ContextError, GroupKind, Quantity, Uid};
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::LazyLock;
@@ -54,15 +53,10 @@ pub fn tasks(data: &[u8]) {
     let (plan, ephemeral) = (read_plan(&pod, Ok(capabilities)), read_ephemeral(&pod));
     assert!(plan.refused.as_ref().is_none_or(|reason| reason.len() <= MAX_BYTES));
     let mut history = History::new(PodRecord {
-        uid: Uid::from_stored("pod"),
         namespace: "shop".to_owned(),
         name: "web".to_owned(),
-        executor: "process".to_owned(),
-        pod_ip: None,
         grace_seconds: grace_seconds(&pod),
-        accepted_ms: 0,
-        containers: BTreeMap::new(),
-        eviction: None,
+        ..PodRecord::new(Uid::from_stored("pod"), "process".to_owned())
     });
     history.restarts = read_restarts(&pod);
     let (back_off, now) = (RestartBackOff::default(), Monotonic(Duration::from_secs(100)));
@@ -82,8 +76,7 @@ pub fn tasks(data: &[u8]) {
                 history.note_start_failure(&task.name, failure, &back_off, now);
                 continue;
             }
-            let started = Started { started_ms: 1, pid: None, external_id: String::new() };
-            seen.tasks.insert(task, Observed::Running(started));
+            seen.tasks.insert(task, Observed::Running(Started::new(1, "")));
         }
         let (pod_ip, host_ip, before) = (Some(ADDRESS), ADDRESS, PodStatus::default());
         let view = View {

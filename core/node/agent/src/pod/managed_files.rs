@@ -79,7 +79,7 @@ impl Run<'_> {
             // Otherwise all of /run would have to be mounted anew, and files that appear there
             // later would be missing.
             let _ = OsDisk::create_public_dir(Path::new(API_ACCESS)); // The agent's own path.
-            own.mounts.push(mount(directory, Path::new(API_ACCESS), true));
+            own.mounts.push(TaskMount::new(directory, API_ACCESS).with_read_only(true));
         }
         Ok(own)
     }
@@ -134,12 +134,8 @@ impl Run<'_> {
         }
         let file = self.pod_dir.join(name);
         keep(&file, text)?;
-        Ok(Some(mount(file, Path::new(path), false)))
+        Ok(Some(TaskMount::new(file, path)))
     }
-}
-
-fn mount(host_path: PathBuf, task_path: &Path, read_only: bool) -> TaskMount {
-    TaskMount::new(host_path, task_path).with_read_only(read_only)
 }
 
 /// Writes a file unless it has this content already, because others may be reading it. Containers

@@ -25,22 +25,18 @@ pub(crate) fn read_plan(pod: &Pod, executor: Result<Capabilities, ContextError>)
     };
     let runs_commands = executor.as_ref().is_ok_and(|capabilities| capabilities.exec);
     let mut refused = executor.and_then(|capabilities| acceptable(spec, capabilities)).err();
-    let mut read = |containers: &mut dyn Iterator<Item = &Container>| {
-        containers
-            .map(|container| {
-                let plan = read_container(container, runs_commands);
-                plan.unwrap_or_else(|reason| {
-                    refused.get_or_insert(reason);
-                    bare(container)
-                })
-            })
-            .collect()
+    let mut read = |container: &Container| {
+        read_container(container, runs_commands).unwrap_or_else(|reason| {
+            refused.get_or_insert(reason);
+            bare(container)
+        })
     };
-    let mut init: Vec<ContainerPlan> = read(&mut spec.init_containers.iter().flatten());
-    for (plan, container) in init.iter_mut().zip(spec.init_containers.iter().flatten()) {
-        plan.sidecar = container.restart_policy.as_deref() == Some("Always");
-    }
-    let main = read(&mut spec.containers.iter());
+    let init = spec.init_containers.iter().flatten().map(|container| ContainerPlan {
+        sidecar: container.restart_policy.as_deref() == Some("Always"),
+        ..read(container)
+    });
+    let init = init.collect();
+    let main = spec.containers.iter().map(read).collect();
     let restart = spec.restart_policy.as_deref().and_then(read_policy).unwrap_or_default();
     let refused = refused.map(|error| printable(error.message()));
     PodPlan { restart, init, main, grace: Duration::from_secs(grace_seconds(pod)), refused }

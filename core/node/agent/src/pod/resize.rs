@@ -12,14 +12,12 @@ use super::containers::find;
 use super::resources::{cpu_request, limits_in};
 use crate::base::error::BoxError;
 use crate::base::pod_resources::{has_resources, pod_resources};
-use crate::base::time::time;
 use crate::lifecycle::machine::{History, Requirements, is_over};
 use crate::lifecycle::status::{
-    ContainerEvent, RESIZE_IN_PROGRESS, RESIZE_PENDING, View, keep_times,
+    ContainerEvent, RESIZE_IN_PROGRESS, RESIZE_PENDING, View, keep_times, true_condition,
 };
 use quorate_executor::{Error, Observed, PodResources, Resources, TaskId, TaskResources};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodCondition, PodStatus};
-use quorate_reconcile::EventType;
 use quorate_resources::Object;
 use quorate_resources::pod::PendingResize;
 use quorate_seams::Monotonic;
@@ -67,17 +65,10 @@ impl Resize {
         view: View<'_>,
         before: &PodStatus,
     ) {
-        let condition = |type_: &str, cause: Option<(&str, &String)>| PodCondition {
-            type_: type_.to_owned(),
-            status: "True".to_owned(),
-            reason: cause.map(|(reason, _)| reason.to_owned()),
-            message: cause.map(|(_, message)| message.clone()),
-            last_transition_time: Some(time(view.seen.wall_ms)),
-            ..PodCondition::default()
-        };
-        let pending = self.pending.as_ref().map(|(why, message)| (reason(*why), message));
+        let condition = |type_, cause| true_condition(type_, cause, view.seen.wall_ms);
+        let pending = self.pending.as_ref().map(|(why, message)| (reason(*why), message.as_str()));
         let pending = pending.map(|cause| condition(RESIZE_PENDING, Some(cause)));
-        let failure = self.failure.as_ref().map(|(message, _)| ("Error", message));
+        let failure = self.failure.as_ref().map(|(message, _)| ("Error", message.as_str()));
         let in_progress = self.is_in_progress(view.history).then(|| PodCondition {
             observed_generation: self.applying,
             ..condition(RESIZE_IN_PROGRESS, failure)
@@ -209,12 +200,8 @@ impl PodWorker {
         // After any progress, the next call lowers the pod's limits.
         let is_done = !progress && !self.resize.is_in_progress(&self.history);
         if is_done && self.resize.applying.take().is_some() {
-            let event = ContainerEvent {
-                container: String::new(),
-                kind: EventType::Normal,
-                reason: "ResizeCompleted".into(),
-                message: "Pod resize completed".to_owned(),
-            };
+            let event =
+                ContainerEvent::normal("", "ResizeCompleted", "Pod resize completed".to_owned());
             self.node.events.record(&self.history.record, event);
         }
         progress

@@ -13,13 +13,8 @@ fn limits(container: &Container) -> Result<Resources, ContextError> {
     let resources = container.resources.as_ref();
     let limits = resources.and_then(|resources| resources.limits.as_ref());
     let limit = |name: &str| {
-        let text = limits.and_then(|limits| limits.get(name));
-        text.map(|text| {
-            text.0
-                .parse::<Quantity>()
-                .with_context(|| format!("container {:?}: limits.{name}", container.name))
-        })
-        .transpose()
+        let amount = limits.and_then(|limits| limits.get(name)).map(|it| it.0.parse::<Quantity>());
+        amount.transpose().with_context(|| format!("container {:?}: limits.{name}", container.name))
     };
     let positive = |value: i128| u64::try_from(value).ok();
     let limits = Resources {

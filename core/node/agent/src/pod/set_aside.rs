@@ -2,11 +2,10 @@
 //! started without harm.
 
 use super::PodWorker;
-use crate::base::time::time;
 use crate::lifecycle::crash_guard::SET_ASIDE;
 use crate::lifecycle::machine::is_over;
-use crate::lifecycle::status::{SET_ASIDE_CONDITION, keep_times};
-use quorate_kinds::k8s_openapi::api::core::v1::{PodCondition, PodStatus};
+use crate::lifecycle::status::{SET_ASIDE_CONDITION, keep_times, true_condition};
+use quorate_kinds::k8s_openapi::api::core::v1::PodStatus;
 
 impl PodWorker {
     /// Follows the verdict of the pod's guard.
@@ -38,13 +37,6 @@ impl PodWorker {
 
 /// Adds the condition of a pod that is set aside. It is all that shows while its containers run.
 pub(super) fn add_condition(status: &mut PodStatus, why: &str, before: &PodStatus, now_ms: i64) {
-    let condition = PodCondition {
-        type_: SET_ASIDE_CONDITION.to_owned(),
-        status: "True".to_owned(),
-        reason: Some(SET_ASIDE.to_owned()),
-        message: Some(why.to_owned()),
-        last_transition_time: Some(time(now_ms)),
-        ..PodCondition::default()
-    };
+    let condition = true_condition(SET_ASIDE_CONDITION, Some((SET_ASIDE, why)), now_ms);
     status.conditions.get_or_insert_default().extend(keep_times(vec![condition], before));
 }

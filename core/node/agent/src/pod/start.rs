@@ -221,10 +221,7 @@ impl ContainerStart {
     /// Controllers replace a pod in a terminal phase without waiting for its node.
     fn check_not_terminal(&self) -> Result<(), StartOutcome> {
         if self.pod.status.as_ref().is_some_and(is_terminal) {
-            return Err(StartOutcome::failed(
-                "PodTerminated",
-                "the pod is in a terminal phase".to_owned(),
-            ));
+            return Err(StartOutcome::failed("PodTerminated", "the pod is in a terminal phase"));
         }
         Ok(())
     }
@@ -327,7 +324,8 @@ impl ContainerStart {
         if capabilities.mount_propagation {
             let mut mounts = std::mem::take(&mut task.mounts);
             set_propagation(spec, container, &mut mounts, |why| {
-                self.warn_without_effect(&task, why);
+                let event = ContainerEvent::warning(&task.id.name, "FieldsWithoutEffect", why);
+                self.record(&task, event);
             })?;
             task.mounts = mounts;
         }
@@ -387,10 +385,6 @@ impl ContainerStart {
 
     fn report(&self, task: &TaskConfig, reason: &'static str, message: String) {
         self.record(task, ContainerEvent::normal(&task.id.name, reason, message));
-    }
-
-    fn warn_without_effect(&self, task: &TaskConfig, message: String) {
-        self.record(task, ContainerEvent::warning(&task.id.name, "FieldsWithoutEffect", message));
     }
 
     fn record(&self, task: &TaskConfig, event: ContainerEvent) {

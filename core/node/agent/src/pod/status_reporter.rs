@@ -19,7 +19,7 @@ const AFTER_NEW_IMAGE: Duration = Duration::from_millis(250);
 
 /// Finds the statuses of a pod that the node's status manager has to write, and records the events that follow
 /// from them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct StatusReporter {
     hold_until: Monotonic,
     /// Set from a change of an image until the next report.
@@ -32,12 +32,7 @@ pub(super) struct StatusReporter {
 
 impl StatusReporter {
     pub(super) fn new(now: Monotonic) -> Self {
-        Self {
-            hold_until: now + FIRST_REPORT,
-            replacing_until: None,
-            reported: None,
-            object_changed: false,
-        }
+        Self { hold_until: now + FIRST_REPORT, ..Self::default() }
     }
 
     /// Records that the pod's object, and perhaps its status, has changed.

@@ -26,15 +26,8 @@ pub(super) fn unsupported_fields(
         ("dnsConfig", spec.dns_config.is_some() && !known),
         ("terminationMessagePath", !matches!(path, "" | TERMINATION_LOG) && !files),
     ];
-    let names: Vec<&str> =
-        asked.iter().filter(|(_, missed)| *missed).map(|(name, _)| *name).collect();
-    (!names.is_empty()).then(|| {
-        format!(
-            "This node cannot mount files into container {}: {} has no effect",
-            container.name,
-            names.join(", ")
-        )
-    })
+    let (name, fields) = (&container.name, missed(&asked)?);
+    Some(format!("This node cannot mount files into container {name}: {fields} has no effect"))
 }
 
 /// A message about namespaces and mounts that this container's executor cannot share.
@@ -53,15 +46,15 @@ pub(super) fn unsupported_sharing(
         ("hostUsers: false", spec.host_users == Some(false) && !capabilities.user_namespaces),
         ("mountPropagation", propagates && !capabilities.mount_propagation),
     ];
-    let names: Vec<&str> =
-        asked.iter().filter(|(_, missed)| *missed).map(|(name, _)| *name).collect();
-    (!names.is_empty()).then(|| {
-        format!(
-            "The executor of container {} does not support {}",
-            container.name,
-            names.join(", ")
-        )
-    })
+    let (name, fields) = (&container.name, missed(&asked)?);
+    Some(format!("The executor of container {name} does not support {fields}"))
+}
+
+/// Lists the fields that are marked, if any is.
+fn missed(fields: &[(&str, bool)]) -> Option<String> {
+    let names: Vec<_> =
+        fields.iter().filter_map(|&(name, missed)| missed.then_some(name)).collect();
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 /// A message about a host port that does not lead to this container. Without a network of its own,
@@ -98,17 +91,12 @@ mod tests {
         let spec = json!({"containers": [{"name": "main", "ports": ports}], "hostPID": true});
         let spec: PodSpec = serde_json::from_value(spec).unwrap();
         let (main, mut capabilities) = (&spec.containers[0], Capabilities::default());
-        assert!(
-            unsupported_sharing(&spec, main, capabilities).unwrap().ends_with("support hostPID")
-        );
+        let told = |spec: &PodSpec, capabilities| unsupported_sharing(spec, main, capabilities);
+        assert!(told(&spec, capabilities).unwrap().ends_with("support hostPID"));
         capabilities.namespaces = true;
-        assert_eq!(unsupported_sharing(&spec, main, capabilities), None);
+        assert_eq!(told(&spec, capabilities), None);
         let own_users = PodSpec { host_users: Some(false), ..spec.clone() };
-        assert!(
-            unsupported_sharing(&own_users, main, capabilities)
-                .unwrap()
-                .ends_with("hostUsers: false")
-        );
+        assert!(told(&own_users, capabilities).unwrap().ends_with("hostUsers: false"));
         assert!(unforwarded_ports(&spec, main, false).unwrap().starts_with("hostPort 80 is not"));
         assert_eq!(unforwarded_ports(&spec, main, true), None);
     }

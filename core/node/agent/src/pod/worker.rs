@@ -109,19 +109,7 @@ pub(crate) struct PodWorker {
 
 impl PodWorker {
     pub(crate) fn new(config: WorkerConfig) -> Self {
-        let WorkerConfig {
-            node,
-            managers,
-            executor,
-            record,
-            notes,
-            journalled,
-            admitted,
-            is_static,
-            found,
-            updates,
-            signal,
-        } = config;
+        let WorkerConfig { node, managers, executor, record, notes, .. } = config;
         let (clock, now) = (node.seams.clock.clone(), node.seams.clock.now());
         let (wall, back_off) = (clock.wall().as_millis(), &node.options.restart_back_off);
         let volumes =
@@ -132,11 +120,11 @@ impl PodWorker {
         let mut history = History::from_record(entry.record.clone(), back_off, now, wall);
         history.notes.clone_from(&entry.notes);
         Self {
-            journalled: journalled.then_some(entry),
+            journalled: config.journalled.then_some(entry),
             volume_updates: VolumeUpdater::new(volumes.clone()),
             volumes,
             history,
-            statuses: ContainerStatuses::new(found, node.options.resync, now),
+            statuses: ContainerStatuses::new(config.found, node.options.resync, now),
             probes: ProbeManager::new(&node, executor.clone()),
             failover: None,
             resize: Resize::default(),
@@ -147,15 +135,15 @@ impl PodWorker {
             volume_work: None,
             set_aside: None,
             guard,
-            is_static,
+            is_static: config.is_static,
             retry: RetryBackoff::default(),
             stopping: None,
             node,
             managers,
             executor,
-            updates,
-            signal,
-            admitted,
+            updates: config.updates,
+            signal: config.signal,
+            admitted: config.admitted,
         }
     }
 
@@ -239,8 +227,7 @@ impl PodWorker {
 
     /// Repeats the current step after an increasing wait.
     pub(super) fn retry_later(&mut self) {
-        let now = self.now();
-        self.retry.failed(now);
+        self.retry.failed(self.now());
     }
 
     /// Processes the changes. Returns whether the worker has to end.
@@ -259,8 +246,7 @@ impl PodWorker {
             }
         }
         if changed.sources {
-            let now = self.now();
-            self.history.retry_failed_starts(now);
+            self.history.retry_failed_starts(self.now());
         }
         if !self.updates.has_changed().unwrap_or(false) {
             return false;
@@ -334,8 +320,7 @@ impl PodWorker {
     fn update_volumes(&mut self, work: Arc<Work>) {
         let Some(pod) = self.allocated_pod().filter(|_| self.has_volumes_in_use()) else { return };
         self.volume_work = Some(work);
-        let pod_ip = self.pod_ip();
-        self.volume_updates.update(pod, pod_ip);
+        self.volume_updates.update(pod, self.pod_ip());
     }
 
     async fn relist(&mut self) {
@@ -513,28 +498,20 @@ impl PodWorker {
 
     fn operation_finished(&mut self, finished: Finished) {
         match finished {
-            Finished::Start(task, outcome) => self.start_finished(task, outcome),
+            Finished::Start(task, StartOutcome::Started(started, image_id)) => {
+                self.history.notes.note_image_id(&task.name, image_id);
+                self.statuses.start_succeeded(task, started);
+            }
+            Finished::Start(task, StartOutcome::Cancelled) => self.statuses.start_failed(&task),
+            Finished::Start(task, StartOutcome::Failed(why)) => self.start_failed(&task, why),
             Finished::Stop(task, outcome) => self.stop_finished(&task, outcome),
             Finished::VolumeTurn(work) => self.update_volumes(work),
             Finished::Settled | Finished::EarlyHook => {}
         }
     }
 
-    fn start_finished(&mut self, task: TaskId, outcome: StartOutcome) {
-        match outcome {
-            StartOutcome::Started(started, image_id) => {
-                self.history.notes.note_image_id(&task.name, image_id);
-                self.statuses.start_succeeded(task, started);
-            }
-            StartOutcome::Cancelled => self.statuses.start_failed(&task),
-            StartOutcome::Failed(start_failure) => {
-                self.statuses.start_failed(&task);
-                self.start_failed(&task, start_failure);
-            }
-        }
-    }
-
     fn start_failed(&mut self, task: &TaskId, mut start_failure: StartFailure) {
+        self.statuses.start_failed(task);
         start_failure.message = match start_failure.reason {
             // The name of an image is not expanded, and may well be the value of a Secret, too.
             PULL_FAILED => printable(&start_failure.message),

@@ -39,8 +39,7 @@ fn record(node: &NodeContext, executor: &'static str, fault: Option<String>) {
 
 /// Whether the Node object has the condition, perhaps from an earlier agent.
 fn is_shown(node: &NodeContext) -> bool {
-    let (kind, key) = node.identity();
-    let object = node.cache.snapshot().and_then(|snapshot| snapshot.object(&kind, &key));
+    let object = node.cached_object();
     let conditions = object.as_ref().and_then(|it| it.pointer("/status/conditions")?.as_array());
     conditions.is_some_and(|all| all.iter().any(|it| it["type"] == CONDITION))
 }

@@ -9,6 +9,7 @@
 //! nothing.
 
 use super::Message;
+use crate::base::control_plane::if_found;
 use crate::context::NodeContext;
 use crate::lifecycle::status_manager::MIRROR;
 use quorate_reconcile::{Snapshot, index};
@@ -154,10 +155,7 @@ async fn sync_mirrors(node: &NodeContext, pods: &StaticPods) -> Result<(), Error
             uid: mirror.metadata.uid.clone(),
             ..DeleteOptions::default()
         };
-        match node.objects.delete(&kind, &mirror.key(), options).await {
-            Err(error) if !error.is_not_found() => return Err(error),
-            _ => {}
-        }
+        if_found(node.objects.delete(&kind, &mirror.key(), options).await)?;
     }
     for (uid, pod) in pods.iter().filter(|(uid, _)| !mirrors.contains_key(*uid)) {
         let mut mirror = Object::clone(pod);

@@ -223,8 +223,7 @@ impl Supervisor {
 
     /// Begins to confirm the node if a restored cluster waits for that.
     fn check_restore(&mut self) {
-        let (kind, key) = self.node.identity();
-        let own = self.node.cache.snapshot().and_then(|snapshot| snapshot.object(&kind, &key));
+        let own = self.node.cached_object();
         let is_due = own.is_some_and(|node| node.metadata.annotations.contains_key(UNCONFIRMED));
         self.confirmation = is_due.then(|| spawn(confirm(self.node.clone(), self.sender.clone())));
     }
@@ -324,18 +323,12 @@ impl Supervisor {
             let mirrored = mirrored(object).and_then(|uid| self.static_pods.get(&uid).cloned());
             self.update_pod(&mirrored.unwrap_or_else(|| object.clone()));
         }
-        if change.old.as_deref().is_some_and(|pod| self.is_here(pod)) {
+        if change.old.as_deref().is_some_and(|pod| is_on(pod, &self.node.options.node_name)) {
             // It may have freed resources.
-            self.managers
-                .admission
-                .deferred()
-                .iter()
-                .for_each(|pod| self.managers.pods.notify(pod));
+            for pod in self.managers.admission.deferred() {
+                self.managers.pods.notify(&pod);
+            }
         }
-    }
-
-    fn is_here(&self, pod: &Object) -> bool {
-        is_on(pod, &self.node.options.node_name)
     }
 
     /// Handles the deletion of a pod's object.
@@ -352,7 +345,7 @@ impl Supervisor {
     /// Sends the pod's object to its worker, and starts a worker if there is none. Ignores pods of
     /// other nodes and mirror pods.
     fn update_pod(&mut self, object: &Arc<Object>) {
-        if !self.is_here(object) || mirrored(object).is_some() {
+        if !is_on(object, &self.node.options.node_name) || mirrored(object).is_some() {
             return;
         }
         let Some(uid) = object.metadata.uid.clone() else { return };
@@ -422,15 +415,11 @@ impl Supervisor {
         let pod = object.decode::<Pod>().ok();
         let key = object.key();
         let mut record = PodRecord {
-            uid: uid.clone(),
             namespace: key.namespace.unwrap_or_default(),
             name: key.name,
-            executor,
-            pod_ip: None,
             grace_seconds: pod.as_ref().map_or(0, grace_seconds),
             accepted_ms: self.node.seams.clock.wall().as_millis(),
-            containers: BTreeMap::new(),
-            eviction: None,
+            ..PodRecord::new(uid.clone(), executor)
         };
         if let Some(pod) = &pod {
             record_from_status(&mut record, pod);
@@ -450,7 +439,7 @@ impl Supervisor {
     ) {
         let uid = record.uid.clone();
         self.left.remove(&uid);
-        let key = ObjectKey::namespaced(&record.namespace, &record.name);
+        let key = record.key();
         let signal = Arc::new(PodSignal::default());
         self.managers.pods.register_worker(&uid, &record.namespace, signal.clone());
         self.managers.pods.list_runs(&record, &notes, false);
@@ -529,7 +518,8 @@ impl Supervisor {
             }
             let found = self.found.remove(&uid).map(|(_, tasks)| tasks).unwrap_or_default();
             let entry = self.records.remove(&uid);
-            let mut entry = entry.unwrap_or_else(|| new_entry(unknown(&uid, kind)));
+            let mut entry =
+                entry.unwrap_or_else(|| new_entry(PodRecord::new(uid.clone(), kind.to_owned())));
             let name = &entry.record.name;
             tracing::info!(pod = %uid, name, "the pod was deleted, stopping its containers");
             entry.record.raise_attempts(&found);
@@ -576,21 +566,6 @@ async fn next_update(node: &NodeContext, changes: &mut Option<Subscription>) -> 
 fn claim_of(volume: &Object) -> Option<ObjectKey> {
     let text = |pointer: &str| volume.pointer(pointer).and_then(Value::as_str);
     Some(ObjectKey::namespaced(text("/spec/claimRef/namespace")?, text("/spec/claimRef/name")?))
-}
-
-/// The record of a pod of which only tasks are left.
-fn unknown(uid: &Uid, kind: &str) -> PodRecord {
-    PodRecord {
-        uid: uid.clone(),
-        namespace: String::new(),
-        name: String::new(),
-        executor: kind.to_owned(),
-        pod_ip: None,
-        grace_seconds: 0,
-        accepted_ms: 0,
-        containers: BTreeMap::new(),
-        eviction: None,
-    }
 }
 
 /// A journal entry without notes.

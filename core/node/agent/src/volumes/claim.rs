@@ -53,7 +53,8 @@ impl Claims for CachedSources<'_> {
         if claim.metadata.is_deleting() && !has_started(pod) {
             return Err(format!("PersistentVolumeClaim {name:?} is being deleted").into());
         }
-        let volume = text(&claim, "/spec/volumeName").filter(|_| is_bound(&claim));
+        let is_bound = text(&claim, "/status/phase") == Some("Bound");
+        let volume = text(&claim, "/spec/volumeName").filter(|_| is_bound);
         let volume = volume.ok_or_else(|| {
             format!(
                 "PersistentVolumeClaim {name:?} is not bound, kubectl describe pvc {name} says why"
@@ -132,10 +133,6 @@ pub(super) fn has_started(pod: &Pod) -> bool {
     })
 }
 
-fn is_bound(claim: &Object) -> bool {
-    text(claim, "/status/phase") == Some("Bound")
-}
-
 /// Checks that the volume is accessible from this node, so that a pod does not write to the disk of
 /// the wrong node.
 fn check_node_affinity(
@@ -172,7 +169,7 @@ fn volume_source(volume: &Object, claim: &Object) -> Result<VolumeSource, Contex
     HostPath::of_volume(path, Some("Directory")).map(VolumeSource::Disk)
 }
 
-fn text<'a>(object: &'a Object, pointer: &str) -> Option<&'a str> {
+pub(super) fn text<'a>(object: &'a Object, pointer: &str) -> Option<&'a str> {
     object.pointer(pointer).and_then(Value::as_str)
 }
 

@@ -9,7 +9,7 @@ use super::claim::{ClaimedVolume, VolumeSource};
 use super::drivers::DriverVolume;
 use super::fill::{make_empty, own_dir, remove};
 use super::{is_set_up, path_of, read};
-use crate::base::error::ignore_not_found;
+use crate::base::error::{if_exists, ignore_not_found};
 use quorate_executor::share_tree;
 use quorate_resources::Object;
 use quorate_seams::{Disk, OsDisk};
@@ -86,11 +86,8 @@ impl LocalPath {
     }
 
     fn was_made(&self, node_dir: &Path) -> io::Result<bool> {
-        match fs::read(self.made(node_dir)) {
-            Ok(uid) => Ok(uid == self.volume.as_str().as_bytes()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-            Err(error) => Err(error),
-        }
+        let uid = if_exists(fs::read(self.made(node_dir)))?;
+        Ok(uid.is_some_and(|uid| uid == self.volume.as_str().as_bytes()))
     }
 
     fn note(&self, node_dir: &Path) -> io::Result<()> {
@@ -197,11 +194,8 @@ fn is_mounted(node_dir: &Path, volume: &Path) -> io::Result<bool> {
 
 /// The paths in a directory; none if it does not exist.
 pub(super) fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    match fs::read_dir(directory) {
-        Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect(),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(error),
-    }
+    let entries = if_exists(fs::read_dir(directory))?.into_iter().flatten();
+    entries.map(|entry| Ok(entry?.path())).collect()
 }
 
 #[cfg(test)]

@@ -229,38 +229,25 @@ mod tests {
         symlink("real", volume.join("near")).unwrap();
         symlink("/etc", volume.join("far")).unwrap();
         let scratch = || json!({"name": "v", "emptyDir": {}});
-        let at = |sub_path: &str| {
-            let mounted = json!({"name": "v", "mountPath": "/data", "subPath": sub_path});
+        let with = |field: &str, value: &str| {
+            let mounted = json!({"name": "v", "mountPath": "/data", field: value});
             mount(dir.path(), scratch(), mounted).map(|mount| mount.unchecked_path().to_owned())
         };
+        let at = |sub_path| with("subPath", sub_path);
         assert_eq!(at(""), Ok(volume.clone()));
         assert_eq!(at("near"), Ok(volume.join("real")));
         assert_eq!(at("new/deep"), Ok(volume.join("new/deep")));
         let mode = fs::metadata(volume.join("new/deep")).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o777, "whoever may write to the volume may write there");
         for path in ["far", "far/passwd", "near/../../../x"] {
-            let error = at(path).unwrap_err();
-            assert!(
-                error.message().contains("leads out") || error.message().contains("leaves"),
-                "{path}: {error}"
-            );
+            let error = at(path).unwrap_err().message().to_owned();
+            assert!(error.contains("leads out") || error.contains("leaves"), "{path}: {error}");
         }
-        let expressed = |expression: &str| {
-            let mounted = json!({"name": "v", "mountPath": "/data", "subPathExpr": expression});
-            mount(dir.path(), scratch(), mounted).map(|mount| mount.unchecked_path().to_owned())
-        };
-        assert_eq!(expressed("logs/$(POD)"), Ok(volume.join("logs/web-0")));
-        assert!(expressed("$(NODE)").unwrap_err().message().contains("names a variable"));
-        assert!(
-            expressed(&"$(POD)".repeat(1000))
-                .unwrap_err()
-                .message()
-                .contains("limit of 4096 bytes")
-        );
-        assert!(
-            !expressed("far/$(POD)").unwrap_err().message().contains("web-0"),
-            "it may be a secret"
-        );
+        assert_eq!(with("subPathExpr", "logs/$(POD)"), Ok(volume.join("logs/web-0")));
+        let refusal = |text: &str| with("subPathExpr", text).unwrap_err().message().to_owned();
+        assert!(refusal("$(NODE)").contains("names a variable"));
+        assert!(refusal(&"$(POD)".repeat(1000)).contains("limit of 4096 bytes"));
+        assert!(!refusal("far/$(POD)").contains("web-0"), "it may be a secret");
         let other = mount(dir.path(), scratch(), json!({"name": "w", "mountPath": "/data"}));
         assert!(other.unwrap_err().message().contains("\"w\" names no volume"));
     }

@@ -104,15 +104,6 @@ fn sole_user(pod: &Pod) -> Option<u32> {
 
 type Files = BTreeMap<PathBuf, File>;
 
-/// The keys of a ConfigMap or Secret that become files.
-struct Selected<'a> {
-    kind: &'static str,
-    name: &'a str,
-    items: Option<&'a [KeyToPath]>,
-    optional: Option<bool>,
-    mode: u32,
-}
-
 impl VolumeContext<'_> {
     fn content(&self, volume: &Volume) -> Result<Content, ContextError> {
         if let Some(host) = &volume.host_path {
@@ -134,13 +125,12 @@ impl VolumeContext<'_> {
             return self.claims.volume(&claim, self.pod, &self.facts.node).map(Content::Claim);
         }
         let files = if let Some(map) = &volume.config_map {
-            let (name, items) = (map.name.as_str(), map.items.as_deref());
             let mode = mode(map.default_mode, 0o644);
-            self.data(&Selected { kind: CONFIG_MAP, name, items, optional: map.optional, mode })?
+            self.data(CONFIG_MAP, &map.name, map.items.as_deref(), map.optional, mode)?
         } else if let Some(secret) = &volume.secret {
             let name = secret.secret_name.as_deref().unwrap_or_default();
-            let (items, mode) = (secret.items.as_deref(), mode(secret.default_mode, 0o600));
-            self.data(&Selected { kind: SECRET, name, items, optional: secret.optional, mode })?
+            let mode = mode(secret.default_mode, 0o600);
+            self.data(SECRET, name, secret.items.as_deref(), secret.optional, mode)?
         } else if let Some(downward) = &volume.downward_api {
             self.fields(downward.items.as_deref(), mode(downward.default_mode, 0o644))?
         } else if let Some(projected) = &volume.projected {
@@ -191,14 +181,10 @@ impl VolumeContext<'_> {
             return self.token(volume, &token.path, mode);
         }
         if let Some(map) = &source.config_map {
-            let (name, items) = (map.name.as_str(), map.items.as_deref());
-            let optional = map.optional;
-            return self.data(&Selected { kind: CONFIG_MAP, name, items, optional, mode });
+            return self.data(CONFIG_MAP, &map.name, map.items.as_deref(), map.optional, mode);
         }
         if let Some(secret) = &source.secret {
-            let (name, items) = (secret.name.as_str(), secret.items.as_deref());
-            let optional = secret.optional;
-            return self.data(&Selected { kind: SECRET, name, items, optional, mode });
+            return self.data(SECRET, &secret.name, secret.items.as_deref(), secret.optional, mode);
         }
         let downward = source.downward_api.as_ref();
         self.fields(downward.and_then(|downward| downward.items.as_deref()), mode)
@@ -217,11 +203,17 @@ impl VolumeContext<'_> {
     }
 
     /// The files of a ConfigMap or Secret.
-    fn data(&self, selected: &Selected<'_>) -> Result<Files, ContextError> {
-        let Selected { kind, name, items, mode: default, .. } = *selected;
+    fn data(
+        &self,
+        kind: &str,
+        name: &str,
+        items: Option<&[KeyToPath]>,
+        is_optional: Option<bool>,
+        default: u32,
+    ) -> Result<Files, ContextError> {
         // A pod that has spent its budget causes no further copies.
         self.budget.charge_source(0)?;
-        let data: Data = optional(self.sources, selected.optional, kind, name)?.unwrap_or_default();
+        let data: Data = optional(self.sources, is_optional, kind, name)?.unwrap_or_default();
         self.budget.charge_source(data.iter().map(|(key, bytes)| key.len() + bytes.len()).sum())?;
         let Some(items) = items else {
             return data.into_iter().map(|(key, bytes)| self.file(&key, bytes, default)).collect();
@@ -229,7 +221,7 @@ impl VolumeContext<'_> {
         let mut files = Files::new();
         for item in items {
             let Some(bytes) = data.get(&item.key).cloned() else {
-                if selected.optional == Some(true) {
+                if is_optional == Some(true) {
                     continue;
                 }
                 return Err(format!("{kind} {name:?} has no key {:?}", item.key).into());
@@ -340,14 +332,7 @@ mod tests {
         let metadata = json!({"name": "web", "labels": {"app": "web", "tier": "a\"b"}});
         let spec = json!({"containers": [{"name": "main"}], "volumes": [volume], "securityContext": context});
         let pod: Pod = serde_json::from_value(json!({"metadata": metadata, "spec": spec})).unwrap();
-        let address = std::net::IpAddr::V4([127, 0, 0, 1].into());
-        let facts = Facts {
-            node: "node-1".into(),
-            host_ip: address,
-            pod_ip: address,
-            cpu: "2".parse().unwrap(),
-            memory: "1Gi".parse().unwrap(),
-        };
+        let facts = Facts { cpu: Quantity::from_units(2), ..crate::env::tests::facts() };
         let given = [PathBuf::from("/srv")];
         let at = VolumeContext {
             pod: &pod,

@@ -5,6 +5,7 @@
 //! finalizer that only this module removes.
 
 use super::local::LocalPath;
+use crate::base::control_plane::if_found;
 use crate::base::error::BoxError;
 use crate::context::NodeContext;
 use quorate_kinds::{NodeSelector, selects_node};
@@ -78,10 +79,7 @@ async fn remove(
     key: &ObjectKey,
 ) -> Result<(), BoxError> {
     // The cache may be stale: the reclaim policy may have changed.
-    let mut volume = match node.objects.get(&kind(), key).await {
-        Err(error) if error.is_not_found() => return Ok(()),
-        found => found?,
-    };
+    let Some(mut volume) = if_found(node.objects.get(&kind(), key).await)? else { return Ok(()) };
     if !is_due(&volume, &node.options.node_name) {
         return Ok(());
     }
@@ -98,8 +96,6 @@ async fn remove(
         removed.await.ok_or("removing its directory failed, see the agent's log")??;
     }
     volume.metadata.finalizers.retain(|name| name != ON_NODE);
-    match node.objects.update(volume).await {
-        Err(error) if !error.is_not_found() => Err(error.into()),
-        _ => Ok(()),
-    }
+    if_found(node.objects.update(volume).await)?;
+    Ok(())
 }

@@ -1,6 +1,8 @@
 //! A new agent adopts the tasks of the previous one.
 
-use crate::world::{World, condition, key, ready, restarts, run_once, task, with_fields};
+use crate::world::{
+    World, condition, key, ready, restarts, run_once, task, with_fields, with_main,
+};
 use quorate_agent::{PodAddresses, StopMode};
 use quorate_executor::{Executor, Observed, Resources, TaskId, record};
 use quorate_seams::spawn;
@@ -132,9 +134,7 @@ async fn a_pod_in_a_terminal_phase_does_not_start() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tasks_of_pods_that_are_gone_are_stopped_and_removed() {
     let (world, agent) = World::with_agent().await;
-    let (gone, kept) = (world.simple_pod("gone").await, world.simple_pod("kept").await);
-    world.running("gone").await;
-    world.running("kept").await;
+    let [gone, kept] = world.run_pods(["gone", "kept"], with_main(json!({}))).await;
     let pod_dir = world.pod_dir(&gone);
     agent.kill();
     world.force_delete_pod(&key("gone")).await;
@@ -147,12 +147,8 @@ async fn tasks_of_pods_that_are_gone_are_stopped_and_removed() {
     world.executor.start(&spec.id).await.unwrap();
     world.gone("gone").await;
     let _agent = world.agent().await;
-    world
-        .eventually("orphans are freed", || {
-            let state = world.executor.state();
-            state.freed.contains(&gone) && state.freed.contains(&foreign)
-        })
-        .await;
+    let is_freed = |pod| world.executor.state().freed.contains(pod);
+    world.eventually("orphans are freed", || is_freed(&gone) && is_freed(&foreign)).await;
     world.eventually("their directory is gone", || !pod_dir.exists()).await;
     let state = world.executor.state();
     assert_eq!(state.tasks.keys().collect::<Vec<_>>(), [&task(&kept, 0)]);
@@ -270,10 +266,7 @@ async fn a_new_agent_leaves_the_conditions_of_others_to_them() {
         conditions.push(json!({"type": GATE, "status": value}));
         match world.objects.update_status(pod).await {
             Err(error) if error.is_conflict() => {}
-            updated => {
-                updated.unwrap();
-                return;
-            }
+            updated => return updated.unwrap(),
         }
     };
     let runs = |status: &quorate_kinds::PodStatus, attempt| {
@@ -282,11 +275,7 @@ async fn a_new_agent_leaves_the_conditions_of_others_to_them() {
     };
     world.status("web", "running", |status| runs(status, 0)).await;
     set_gate("False").await;
-    let is_closed = |snapshot: &quorate_reconcile::Snapshot| {
-        let pod = snapshot.get::<quorate_kinds::Pod>(&key("web"))?;
-        condition(pod.value.status.as_ref()?, GATE).map(drop)
-    };
-    world.until("the gate is known", is_closed).await;
+    world.status("web", "known to have its gate", |status| condition(status, GATE)).await;
     agent.stop(StopMode::LeaveTasks).await.unwrap();
     world.executor.exit(&task(&uid, 0), Some(1), None);
     let _agent = world.agent().await;

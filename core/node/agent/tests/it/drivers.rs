@@ -1,5 +1,6 @@
 //! Volumes of a CSI driver: the calls that it receives, and what pods see.
 
+use crate::volumes::with_claim;
 use crate::world::{NODE, World, object, task};
 use quorate_agent::Agent;
 use quorate_agent::csi::{
@@ -9,7 +10,7 @@ use quorate_agent::csi::{
 use quorate_reconcile::Snapshot;
 use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
@@ -114,28 +115,23 @@ async fn claimed(world: &World, driver: &str, name: &str) {
     world.objects.update_status(claim).await.unwrap();
 }
 
-/// Creates the Secret that the driver needs to stage a volume.
-async fn create_secret(world: &World) {
-    world.create(object("Secret", "owner", json!({"data": {"owner": "bWU="}}))).await;
-}
-
-fn with_claim(name: &str) -> Value {
-    let mounts = json!([{"name": "data", "mountPath": "/data"}]);
-    let volumes = json!([{"name": "data", "persistentVolumeClaim": {"claimName": name}}]);
-    json!({"containers": [{"name": "main", "image": "app", "volumeMounts": mounts}], "volumes": volumes})
-}
-
 async fn agent(world: &World, driver: &Arc<SharedStorage>) -> Agent {
     world.builder(world.options()).volume_driver(driver.clone()).start().await.unwrap()
+}
+
+/// Also creates the claim `one`, and the Secret that the driver needs to stage a volume.
+async fn agent_with_claim(world: &World, driver: &Arc<SharedStorage>) -> Agent {
+    let agent = agent(world, driver).await;
+    world.create(object("Secret", "owner", json!({"data": {"owner": "bWU="}}))).await;
+    claimed(world, "shared.example.com", "one").await;
+    agent
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_volume_is_staged_once_and_unstaged_after_its_last_pod() {
     let (world, driver) = (World::new().await, SharedStorage::new());
     let root_path = driver.root.path().canonicalize().unwrap();
-    let first = agent(&world, &driver).await;
-    create_secret(&world).await;
-    claimed(&world, "shared.example.com", "one").await;
+    let first = agent_with_claim(&world, &driver).await;
     let calls = || std::mem::take(&mut *driver.calls.lock());
 
     for pod in ["a", "b"] {
@@ -208,9 +204,7 @@ async fn a_pod_waits_for_a_driver_that_is_not_there() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failing_unpublish_is_reported_and_backs_off() {
     let (world, driver) = (World::new().await, SharedStorage::new());
-    let _agent = agent(&world, &driver).await;
-    create_secret(&world).await;
-    claimed(&world, "shared.example.com", "one").await;
+    let _agent = agent_with_claim(&world, &driver).await;
     world.run_pod("web", with_claim("one")).await;
     driver.stuck.store(true, Ordering::Relaxed);
     world.delete_pod("web").await;
@@ -230,10 +224,8 @@ async fn a_failing_unpublish_is_reported_and_backs_off() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failing_unpublish_blocks_no_other_volume_and_leaves_nothing() {
     let (world, driver) = (World::new().await, SharedStorage::new());
-    let first = agent(&world, &driver).await;
-    create_secret(&world).await;
+    let first = agent_with_claim(&world, &driver).await;
     let mut spec = with_claim("one");
-    claimed(&world, "shared.example.com", "one").await;
     claimed(&world, "shared.example.com", "two").await;
     let second = json!({"name": "more", "persistentVolumeClaim": {"claimName": "two"}});
     spec["volumes"].as_array_mut().unwrap().push(second);
@@ -273,9 +265,7 @@ async fn a_late_driver_still_publishes_its_topology() {
 async fn a_driver_that_panics_keeps_a_pod_waiting_until_it_does_not() {
     let (world, driver) = (World::new().await, SharedStorage::new());
     driver.buggy.store(true, Ordering::Relaxed);
-    let agent = agent(&world, &driver).await;
-    create_secret(&world).await;
-    claimed(&world, "shared.example.com", "one").await;
+    let agent = agent_with_claim(&world, &driver).await;
     world.pod("web", with_claim("one")).await;
     let why = world.waiting("web", "CreateContainerConfigError").await;
     assert!(why.contains("panicked in NodePublishVolume: the driver has a bug"), "{why}");

@@ -17,15 +17,19 @@ fn runs(world: &World, pod: &str) -> bool {
     })
 }
 
+/// Waits until the pod `greedy` is evicted because the node is low on a resource.
+async fn evicts_greedy(world: &World, resource: &str) {
+    let why = world.passing(world.evicted("greedy")).await.message.unwrap();
+    assert!(why.contains(&format!("low on resource: {resource}")), "{why}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_low_on_memory_evicts_the_pod_that_exceeds_its_request() {
     let (world, _agent) = World::with_agent().await;
     let container =
         |memory: &str| with_main(json!({"resources": {"requests": {"memory": memory}}}));
-    let (modest, greedy) =
-        (world.pod("modest", container("1Gi")).await, world.pod("greedy", container("1Mi")).await);
-    world.running("modest").await;
-    world.running("greedy").await;
+    let modest = world.run_pod("modest", container("1Gi")).await;
+    let greedy = world.run_pod("greedy", container("1Mi")).await;
     for pod in [&modest, &greedy] {
         let used = Usage { cpu_us: 1, memory_bytes: 100 << 20, pids: 1 };
         world.executor.state().usage.insert(pod.clone(), used);
@@ -47,11 +51,8 @@ async fn a_node_that_is_low_on_memory_evicts_the_pod_that_exceeds_its_request() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_shutdown_ends_ordinary_pods_and_then_critical_ones() {
     let (world, agent) = World::with_agent().await;
-    let web = world.simple_pod("web").await;
-    let vital = with_fields(json!({"priority": 2_000_000_000}));
-    let dns = world.pod("dns", vital).await;
-    world.running("web").await;
-    world.running("dns").await;
+    let web = world.run_simple_pod("web").await;
+    let dns = world.run_pod("dns", with_fields(json!({"priority": 2_000_000_000}))).await;
     // The tasks do not end immediately.
     world.executor.state().stubborn = true;
     let (grace, critical_grace) = (Duration::from_secs(20), Duration::from_secs(10));
@@ -69,11 +70,7 @@ async fn node_shutdown_ends_ordinary_pods_and_then_critical_ones() {
     world.executor.exit(&task(&dns, 0), Some(0), None);
     world.passing(stopping.join()).await.unwrap().unwrap();
     for pod in ["web", "dns"] {
-        let ended = |status: &quorate_kinds::PodStatus| {
-            let told = (status.phase.as_deref()?, status.reason.as_deref()?);
-            (told == ("Failed", "Terminated")).then_some(())
-        };
-        world.status(pod, "ended for good", ended).await;
+        assert_eq!(world.in_phase(pod, "Failed").await.reason.as_deref(), Some("Terminated"));
     }
 }
 
@@ -168,14 +165,12 @@ impl Drop for SmallDisk {
 async fn disk_pressure_evicts_the_largest_writer() {
     let Some(disk) = SmallDisk::new() else { return };
     let (world, _agent) = World::with_options(|it| it.dir = disk.0.path().to_owned()).await;
-    let spec = || with_fields(json!({"volumes": [{"name": "data", "emptyDir": {}}]}));
-    let (greedy, modest) = (world.pod("greedy", spec()).await, world.pod("modest", spec()).await);
-    for (name, pod, bytes) in [("greedy", greedy, 60 << 20), ("modest", modest, 1000)] {
-        world.running(name).await;
+    let spec = with_fields(json!({"volumes": [{"name": "data", "emptyDir": {}}]}));
+    let [greedy, modest] = world.run_pods(["greedy", "modest"], spec).await;
+    for (pod, bytes) in [(greedy, 60 << 20), (modest, 1000)] {
         std::fs::write(world.pod_dir(&pod).join("volumes/data/file"), vec![1; bytes]).unwrap();
     }
-    let why = world.passing(world.evicted("greedy")).await.message.unwrap();
-    assert!(why.contains("low on resource: ephemeral-storage"), "{why}");
+    evicts_greedy(&world, "ephemeral-storage").await;
     world.pass(Duration::from_secs(60)).await;
     assert!(runs(&world, "modest"));
 }
@@ -185,15 +180,12 @@ async fn a_lack_of_inodes_evicts_the_pod_with_most_files() {
     let Some(disk) = SmallDisk::new() else { return };
     let (world, _agent) = World::with_options(|it| it.dir = disk.0.path().to_owned()).await;
     let spec = with_fields(json!({"volumes": [{"name": "data", "emptyDir": {}}]}));
-    let (greedy, _) = (world.pod("greedy", spec.clone()).await, world.pod("modest", spec).await);
-    world.running("greedy").await;
-    world.running("modest").await;
+    let [greedy, _] = world.run_pods(["greedy", "modest"], spec).await;
     let volume = world.pod_dir(&greedy).join("volumes/data");
     for file in 0..rustix::fs::statvfs(&volume).unwrap().f_favail - 50 {
         std::fs::write(volume.join(file.to_string()), "").unwrap();
     }
-    let why = world.passing(world.evicted("greedy")).await.message.unwrap();
-    assert!(why.contains("low on resource: inodes. Threshold quantity: 100,"), "{why}");
+    evicts_greedy(&world, "inodes. Threshold quantity: 100,").await;
     world.passing(world.node_condition("DiskPressure", "True")).await;
     world.pass(Duration::from_secs(60)).await;
     assert!(runs(&world, "modest"));
@@ -214,9 +206,7 @@ async fn images_are_collected_before_their_disk_is_under_pressure() {
 async fn a_full_image_filesystem_loses_unused_images_and_then_the_largest_layer() {
     let (world, _agent) = World::with_agent().await;
     let Some(disk) = SmallDisk::new() else { return };
-    let (greedy, _) = (world.simple_pod("greedy").await, world.simple_pod("modest").await);
-    world.running("greedy").await;
-    world.running("modest").await;
+    let [greedy, _] = world.run_pods(["greedy", "modest"], with_main(json!({}))).await;
     let file = disk.0.path().join("file");
     std::fs::write(&file, vec![1; 60 << 20]).unwrap();
     {
@@ -230,8 +220,7 @@ async fn a_full_image_filesystem_loses_unused_images_and_then_the_largest_layer(
     world.pass(Duration::from_secs(30)).await;
     assert!(runs(&world, "greedy"), "removing the image was enough");
     std::fs::write(&file, vec![1; 60 << 20]).unwrap();
-    let why = world.passing(world.evicted("greedy")).await.message.unwrap();
-    assert!(why.contains("low on resource: ephemeral-storage"), "{why}");
+    evicts_greedy(&world, "ephemeral-storage").await;
     world.pass(Duration::from_secs(60)).await;
     assert!(runs(&world, "modest"));
 }
@@ -244,11 +233,7 @@ async fn a_lack_of_process_ids_evicts_only_a_pod_that_has_many() {
         world.executor.state().usage.insert(pod, Usage { cpu_us: 1, memory_bytes: 1, pids });
     }
     world.threads(9900);
-    let why = world.passing(world.evicted("greedy")).await.message.unwrap();
-    assert!(
-        why.contains("low on resource: pids. Threshold quantity: 500, available: 100."),
-        "{why}"
-    );
+    evicts_greedy(&world, "pids. Threshold quantity: 500, available: 100.").await;
     world.passing(world.node_condition("PIDPressure", "True")).await;
     world.pass(Duration::from_secs(60)).await;
     assert!(runs(&world, "modest"));
@@ -258,11 +243,9 @@ async fn a_lack_of_process_ids_evicts_only_a_pod_that_has_many() {
 async fn a_reboot_terminates_only_pods_that_a_controller_replaces() {
     let (world, agent) = World::with_agent().await;
     let web = world.pod_with("web", owned_by("ReplicaSet", "web"), with_main(json!({}))).await;
-    let bare = world.pod("bare", with_fields(json!({"restartPolicy": "OnFailure"}))).await;
-    let dns = world.pod("dns", with_fields(json!({"priority": 2_000_000_000}))).await;
-    for name in ["web", "bare", "dns"] {
-        world.running(name).await;
-    }
+    world.running("web").await;
+    let bare = world.run_pod("bare", with_fields(json!({"restartPolicy": "OnFailure"}))).await;
+    let dns = world.run_pod("dns", with_fields(json!({"priority": 2_000_000_000}))).await;
     world.executor.state().stubborn = true;
     let (grace, critical_grace) = (Duration::from_secs(20), Duration::from_secs(10));
     let stopping =
@@ -292,13 +275,9 @@ async fn a_long_grace_period_shields_no_pod_from_its_limits() {
         "containers": [{"name": "main", "image": "app"}], "terminationGracePeriodSeconds": 999_999_999,
         "volumes": [{"name": "cache", "emptyDir": {"sizeLimit": "1Ki"}}],
     });
-    let (deleted, forced) =
-        (world.pod("deleted", spec.clone()).await, world.pod("forced", spec.clone()).await);
+    let [deleted, forced] = world.run_pods(["deleted", "forced"], spec.clone()).await;
     spec["activeDeadlineSeconds"] = json!(30);
-    let late = world.pod("late", spec).await;
-    for name in ["deleted", "forced", "late"] {
-        world.running(name).await;
-    }
+    let late = world.run_pod("late", spec).await;
     world.delete_pod("deleted").await;
     world.force_delete_pod(&key("forced")).await;
     world.pass_until("all terminate", || world.executor.state().stops.len() == 3).await;
@@ -370,8 +349,7 @@ async fn disk_pressure_frees_the_large_files_of_ended_pods() {
     let (world, _agent) = World::with_options(|it| it.dir = disk.0.path().to_owned()).await;
     let mut logs = Vec::new();
     for (name, bytes) in [("modest", 1000), ("greedy", 60 << 20)] {
-        let task = task(&world.pod(name, run_once()).await, 0);
-        world.running(name).await;
+        let task = task(&world.run_pod(name, run_once()).await, 0);
         let log = world.executor.state().specs[&task].log_path.clone();
         world.executor.exit(&task, Some(0), None);
         world.in_phase(name, "Succeeded").await;

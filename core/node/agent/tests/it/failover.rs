@@ -1,6 +1,5 @@
 //! A node that loses the control plane: its pods run on, unless they ask for failover.
 
-use crate::faulty_control_plane::FaultyControlPlane;
 use crate::world::{NODE, World, condition, object, owned_by, task};
 use quorate_agent::{Agent, LeaseState};
 use quorate_executor::TaskId;
@@ -14,17 +13,15 @@ use std::time::Duration;
 
 const AFTER: Duration = Duration::from_secs(20);
 
-async fn node(has_deadlines: bool) -> (World, FaultyControlPlane, Agent) {
+async fn node(has_deadlines: bool) -> (World, Agent) {
     let world = World::new().await;
     world.executor.state().has_deadlines = has_deadlines;
-    let control_plane = FaultyControlPlane::new(world.objects.clone());
-    let agent = start(&world, &control_plane, world.cache.clone()).await;
-    (world, control_plane, agent)
+    let agent = start(&world, &world.cache).await;
+    (world, agent)
 }
 
-async fn start(world: &World, control_plane: &FaultyControlPlane, cache: Arc<Cache>) -> Agent {
-    let agent =
-        Agent::builder(control_plane.clone(), cache, world.options()).start().await.unwrap();
+async fn start(world: &World, cache: &Arc<Cache>) -> Agent {
+    let agent = world.faulty_agent(cache, world.options()).await;
     world.eventually("the lease is held", || agent.status().lease == LeaseState::Held).await;
     agent
 }
@@ -47,8 +44,8 @@ fn promise(status: &PodStatus) -> Option<String> {
     condition(status, failover::CONDITION)
 }
 
-async fn lose_lease(world: &World, control_plane: &FaultyControlPlane, agent: &Agent) {
-    control_plane.cut(true);
+async fn lose_lease(world: &World, agent: &Agent) {
+    world.control_plane.cut(true);
     let is_lost = || agent.status().lease == LeaseState::Lost;
     world.pass_until("the lease is lost", is_lost).await;
 }
@@ -63,10 +60,10 @@ async fn extensions(world: &World, task: &TaskId, count: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_pod_of_a_stateful_set_runs_on_without_a_control_plane() {
-    let (world, control_plane, agent) = node(true).await;
+    let (world, agent) = node(true).await;
     let pod = database(&world, false, "app", json!([])).await;
     assert_eq!(promise(&world.running("db-0").await), None);
-    lose_lease(&world, &control_plane, &agent).await;
+    lose_lease(&world, &agent).await;
     world.pass(Duration::from_secs(3600)).await;
     assert!(world.runs(&task(&pod, 0)));
     let state = world.executor.state();
@@ -75,21 +72,21 @@ async fn the_pod_of_a_stateful_set_runs_on_without_a_control_plane() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_deadline_follows_the_lease_and_a_killed_pod_runs_again_once_that_is_renewed() {
-    let (world, control_plane, agent) = node(true).await;
+    let (world, agent) = node(true).await;
     let pod = database(&world, true, "app", json!([])).await;
     let (first, second) = (task(&pod, 0), task(&pod, 1));
     assert_eq!(promise(&world.passing(world.running("db-0")).await).as_deref(), Some("True"));
     extensions(&world, &first, 3).await;
-    control_plane.cut(true);
+    world.control_plane.cut(true);
     let cut_at = world.clock.boot_time();
-    lose_lease(&world, &control_plane, &agent).await;
+    lose_lease(&world, &agent).await;
     assert!(deadline(&world, &first) <= (cut_at + AFTER).0);
     world.executor.exit(&first, None, Some(9));
     let is_created = || world.executor.state().tasks.contains_key(&second);
     world.pass_until("the next run is prepared", is_created).await;
     world.pass(AFTER).await;
     assert!(!world.runs(&second), "it may have a successor by now");
-    control_plane.cut(false);
+    world.control_plane.cut(false);
     world.pass_until("it runs again", || world.runs(&second)).await;
     assert!(deadline(&world, &second) > (cut_at + AFTER).0);
 }
@@ -103,16 +100,15 @@ async fn a_late_renewal_does_not_start_a_pod_whose_deletion_the_node_has_not_see
     // numbers give it the same uid.
     let stale = World::new().await;
     assert_eq!(database(&stale, true, "app", json!([])).await, pod);
-    let control_plane = FaultyControlPlane::new(world.objects.clone());
-    let agent = start(&world, &control_plane, stale.cache.clone()).await;
+    let agent = start(&world, &stale.cache).await;
     let (first, second) = (task(&pod, 0), task(&pod, 1));
     world.pass_until("it runs", || world.runs(&first)).await;
-    lose_lease(&world, &control_plane, &agent).await;
+    lose_lease(&world, &agent).await;
     world.executor.exit(&first, None, Some(9));
     let is_created = || world.executor.state().tasks.contains_key(&second);
     world.pass_until("the next run is prepared", is_created).await;
     world.delete_pod("db-0").await;
-    control_plane.cut(false);
+    world.control_plane.cut(false);
     let is_held = || agent.status().lease == LeaseState::Held;
     world.pass_until("the lease is held", is_held).await;
     world.pass(AFTER).await;
@@ -121,32 +117,32 @@ async fn a_late_renewal_does_not_start_a_pod_whose_deletion_the_node_has_not_see
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_does_not_begin_after_its_deadline() {
-    let (world, control_plane, agent) = node(true).await;
+    let (world, agent) = node(true).await;
     world.executor.state().held = true;
     database(&world, true, "held", json!([])).await;
     world.passing(world.waiting("db-0", "ContainerCreating")).await;
-    lose_lease(&world, &control_plane, &agent).await;
+    lose_lease(&world, &agent).await;
     // The image arrives too late.
     world.executor.state().held = false;
     world.eventually("its task is created", || !world.executor.state().tasks.is_empty()).await;
     world.pass(Duration::from_secs(10)).await;
     assert!(world.executor.state().starts.is_empty());
-    control_plane.cut(false);
+    world.control_plane.cut(false);
     world.passing(world.running("db-0")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_deadline_is_extended_while_other_requests_fail_or_get_no_answer() {
-    let (world, control_plane, _agent) = node(true).await;
+    let (world, _agent) = node(true).await;
     let token = json!({"serviceAccountToken": {"path": "token"}});
     let settings = json!({"configMap": {"name": "new", "optional": true}});
     let volume = json!({"name": "all", "projected": {"sources": [token, settings]}});
     let pod = database(&world, true, "app", json!([volume])).await;
     world.passing(world.running("db-0")).await;
-    control_plane.mute();
+    world.control_plane.mute();
     // This updates the volumes, and thereby the token.
     world.create(object("ConfigMap", "new", json!({}))).await;
-    control_plane.refuse(Some(("Node", NODE)));
+    world.control_plane.refuse(Some(("Node", NODE)));
     let node = GroupKind::new("", "Node");
     let mut doubted = world.objects.get(&node, &ObjectKey::cluster(NODE)).await.unwrap();
     doubted.body["status"]["conditions"][0]["status"] = "Unknown".into();
@@ -156,24 +152,24 @@ async fn the_deadline_is_extended_while_other_requests_fail_or_get_no_answer() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_agent_goes_on_extending_the_deadline() {
-    let (world, control_plane, agent) = node(true).await;
+    let (world, agent) = node(true).await;
     let pod = database(&world, true, "app", json!([])).await;
     world.passing(world.running("db-0")).await;
     agent.kill();
-    let _agent = start(&world, &control_plane, world.cache.clone()).await;
+    let _agent = start(&world, &world.cache).await;
     extensions(&world, &task(&pod, 0), 2).await;
     assert_eq!(world.executor.state().starts.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_deadlines_a_pod_starts_only_after_it_says_that_it_does_not_fail_over() {
-    let (world, control_plane, _agent) = node(false).await;
-    control_plane.refuse(Some(("Pod", "db-0")));
+    let (world, _agent) = node(false).await;
+    world.control_plane.refuse(Some(("Pod", "db-0")));
     database(&world, true, "app", json!([])).await;
     world.eventually("its task is created", || !world.executor.state().tasks.is_empty()).await;
     world.pass(Duration::from_secs(2)).await;
     assert!(world.executor.state().starts.is_empty());
-    control_plane.refuse(None);
+    world.control_plane.refuse(None);
     let status = world.passing(world.running("db-0")).await;
     let said =
         status.conditions.iter().flatten().find(|it| it.type_ == failover::CONDITION).unwrap();

@@ -3,7 +3,7 @@
 use crate::world::{
     NODE, World, message, object, restarts, run_once, task, with_fields, with_main,
 };
-use quorate_agent::{LeaseState, StopMode};
+use quorate_agent::{AgentOptions, LeaseState, StopMode};
 use quorate_executor::{Observed, TaskConfig, Usage};
 use quorate_kinds::NodeUsage;
 use quorate_seams::timeout;
@@ -96,9 +96,7 @@ async fn an_executor_that_panics_is_an_event_of_its_pods_and_is_asked_again() {
         world.passing(told).await;
     };
     is_buggy(&["adopt", "events"]);
-    let mut options = world.options();
-    options.measure_every = secs(1);
-    let agent = world.agent_with(options).await;
+    let agent = world.agent_with(AgentOptions { measure_every: secs(1), ..world.options() }).await;
     let uid = world.simple_pod("web").await;
     told("FailedSync", "adopt").await;
     is_buggy(&["usage"]);
@@ -123,19 +121,19 @@ async fn an_executor_that_panics_is_an_event_of_its_pods_and_is_asked_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_outlives_a_panic_of_its_control_plane() {
-    let (world, control_plane, _agent) = World::with_faults().await;
+    let (world, _agent) = World::with_faults().await;
     world.run_simple_pod("web").await;
-    control_plane.break_deletion();
+    world.control_plane.break_deletion();
     world.delete_pod("web").await;
     world.passing(world.gone("web")).await;
-    assert!(control_plane.has_panicked());
+    assert!(world.control_plane.has_panicked());
     assert!(world.executor.state().tasks.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_whose_status_is_refused_holds_up_no_other() {
-    let (world, control_plane, _agent) = World::with_faults().await;
-    control_plane.refuse(Some(("Pod", "refused")));
+    let (world, _agent) = World::with_faults().await;
+    world.control_plane.refuse(Some(("Pod", "refused")));
     world.simple_pod("refused").await;
     let runs = || !world.executor.state().starts.is_empty();
     world.eventually("it runs, and nobody hears of that", runs).await;
@@ -146,7 +144,7 @@ async fn a_pod_whose_status_is_refused_holds_up_no_other() {
     for name in names {
         world.passing(world.running(name)).await;
     }
-    control_plane.refuse(None);
+    world.control_plane.refuse(None);
     world.passing(world.running("refused")).await;
 }
 
@@ -200,8 +198,7 @@ async fn pods_that_cannot_start_report_why_while_others_run() {
     world.pod("no-image", json!({"containers": [{"name": "main", "image": "missing"}]})).await;
     world.pod("no-command", with_main(json!({"command": ["/bin/none"]}))).await;
     let far = json!([{"name": "far", "cinder": {"volumeID": "a"}}]);
-    let main = json!({"name": "main", "image": "app"});
-    world.pod("no-volume", json!({"containers": [main], "volumes": far})).await;
+    world.pod("no-volume", with_fields(json!({"volumes": far}))).await;
     let spec = with_fields(json!({"runtimeClassName": "docker"}));
     world.pod("no-docker", spec).await;
     let message = world.waiting("no-image", "ErrImagePull").await;
@@ -249,24 +246,19 @@ async fn pods_run_while_the_store_is_away_and_are_reported_afterwards() {
         world.store.fail_next(quorate_store::Error::Timeout);
     }
     world.executor.exit(&task(&uid, 0), Some(1), None);
-    world
-        .eventually("removed", || !world.executor.state().tasks.contains_key(&task(&uid, 0)))
-        .await;
+    let exists = |attempt| world.executor.state().tasks.contains_key(&task(&uid, attempt));
+    world.eventually("removed", || !exists(0)).await;
     world.pass(secs(2)).await;
-    world
-        .eventually("restarted", || world.executor.state().tasks.contains_key(&task(&uid, 1)))
-        .await;
+    world.eventually("restarted", || exists(1)).await;
     world.pass(secs(10)).await;
     world.restarted("web", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_go_on_for_an_hour_without_a_control_plane() {
-    let (world, control_plane, agent) = World::with_faults().await;
-    let (kept, gone) = (world.simple_pod("kept").await, world.simple_pod("gone").await);
-    world.running("kept").await;
-    world.running("gone").await;
-    control_plane.cut(true);
+    let (world, agent) = World::with_faults().await;
+    let [kept, gone] = world.run_pods(["kept", "gone"], with_main(json!({}))).await;
+    world.control_plane.cut(true);
     for attempt in 0..3 {
         world.executor.exit(&task(&kept, attempt), Some(1), None);
         let again = || world.executor.state().tasks.contains_key(&task(&kept, attempt + 1));
@@ -281,7 +273,7 @@ async fn pods_go_on_for_an_hour_without_a_control_plane() {
     assert_eq!(agent.status().lease, LeaseState::Lost);
     let state = world.executor.state().tasks[&task(&kept, 3)].clone();
     assert!(matches!(state, Observed::Running(_)), "{state:?}");
-    control_plane.cut(false);
+    world.control_plane.cut(false);
     world.passing(world.restarted("kept", 3)).await;
     world.passing(world.gone("gone")).await;
 }

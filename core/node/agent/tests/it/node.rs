@@ -7,6 +7,7 @@ use quorate_agent::{Agent, AgentOptions, Error, LeaseState, NodeResources};
 use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use quorate_kinds::{Lease, Node};
 use quorate_network::{ClusterRange, NodeAddresses};
+use quorate_reconcile::Snapshot;
 use quorate_resources::Object;
 use quorate_types::{GroupKind, ObjectKey, Quantity};
 use serde_json::json;
@@ -91,23 +92,19 @@ async fn a_node_reports_extended_and_reserved_resources() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_was_declared_dead_declares_itself_ready_again() {
     let (world, _agent) = World::with_agent().await;
-    let key = ObjectKey::cluster(NODE);
-    let ready = |snapshot: &quorate_reconcile::Snapshot| {
-        let node = snapshot.get::<Node>(&key)?;
-        let status = node.value.status.as_ref()?.conditions.as_ref()?[0].status.clone();
-        Some((status, node))
+    let with_readiness = async |wanted: &str| {
+        let found = |all: &Snapshot| {
+            all.object(&GroupKind::new("", "Node"), &ObjectKey::cluster(NODE))
+                .filter(|it| it.pointer("/status/conditions/0/status") == Some(&json!(wanted)))
+        };
+        world.until(&format!("Ready is {wanted}"), found).await
     };
-    let is = |wanted: &'static str| {
-        move |found: &(String, quorate_resources::Typed<Node>)| found.0 == wanted
-    };
-    let (_, node) = world.until("ready", |snapshot| ready(snapshot).filter(is("True"))).await;
-    let mut dead = (*node.object).clone();
+    let mut dead = Arc::unwrap_or_clone(with_readiness("True").await);
     dead.body["status"]["conditions"][0]["status"] = "Unknown".into();
     dead.metadata.resource_version = None;
     world.objects.update_status(dead).await.unwrap();
-    world.until("dead", |snapshot| ready(snapshot).filter(is("Unknown"))).await;
-    let again = world.until("ready again", |snapshot| ready(snapshot).filter(is("True")));
-    world.passing(again).await;
+    with_readiness("Unknown").await;
+    world.passing(with_readiness("True")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -122,7 +119,7 @@ async fn a_deleted_node_keeps_its_range_if_that_is_free_and_gets_another_if_not(
         builder.assigned_pod_addresses().start().await.unwrap()
     };
     let (kind, key) = (GroupKind::new("", "Node"), ObjectKey::cluster(NODE));
-    let range = |snapshot: &quorate_reconcile::Snapshot| {
+    let range = |snapshot: &Snapshot| {
         let node = snapshot.get::<Node>(&key).filter(|node| node.value.status.is_some())?;
         node.value.spec.as_ref()?.pod_cidr.clone()
     };
@@ -166,7 +163,7 @@ async fn a_node_names_the_largest_images_that_it_has() {
     let world = World::new().await;
     world.executor.state().images = (1..60).map(|at| (format!("image:{at}"), at)).collect();
     let _agent = world.agent().await;
-    let images = |snapshot: &quorate_reconcile::Snapshot| {
+    let images = |snapshot: &Snapshot| {
         snapshot.get::<Node>(&ObjectKey::cluster(NODE))?.value.status.clone()?.images
     };
     let shown = world.passing(world.until("its images are shown", images)).await;
@@ -177,13 +174,13 @@ async fn a_node_names_the_largest_images_that_it_has() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_update_of_node_conditions_is_retried() {
-    let (world, control_plane, _agent) = World::with_faults().await;
+    let (world, _agent) = World::with_faults().await;
     world.node_condition("MemoryPressure", "False").await;
-    control_plane.refuse(Some(("Node", NODE)));
+    world.control_plane.refuse(Some(("Node", NODE)));
     world.available(50_000);
     // The agent checks every ten seconds.
     world.pass(Duration::from_secs(30)).await;
-    control_plane.refuse(None);
+    world.control_plane.refuse(None);
     world.passing(world.node_condition("MemoryPressure", "True")).await;
 }
 

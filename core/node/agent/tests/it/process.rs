@@ -17,17 +17,18 @@ use quorate_store::MemoryStore;
 use quorate_test_support::{Need, built, require};
 use quorate_types::GroupKind;
 use serde_json::{Value, json};
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Whether this process has `CAP_SYS_ADMIN`.
-fn may_mount() -> bool {
+/// Requires `CAP_SYS_ADMIN`.
+fn may_mount() -> Option<()> {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:")).unwrap();
-    u64::from_str_radix(effective.trim(), 16).unwrap() >> 21 & 1 == 1
+    let has_it = u64::from_str_radix(effective.trim(), 16).unwrap() >> 21 & 1 == 1;
+    require(Need::Privilege("CAP_SYS_ADMIN, for mounts"), has_it)
 }
 
 struct Machine {
@@ -35,28 +36,31 @@ struct Machine {
     cache: Arc<Cache>,
     clock: SharedClock,
     dir: tempfile::TempDir,
+    shim: PathBuf,
 }
 
 impl Machine {
-    async fn new() -> Self {
+    /// Requires the shim.
+    async fn new() -> Option<Self> {
+        let shim = built("quorate-shim")?;
         let seams = Seams::system();
         let clock = seams.clock.clone();
         let store = MemoryStore::new(clock.clone());
         let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), seams);
         let cache = Cache::start(objects.clone()).await.unwrap();
         let dir = tempfile::tempdir().unwrap();
-        let machine = Self { objects, cache, clock, dir };
+        let machine = Self { objects, cache, clock, dir, shim };
         machine.create(object("Namespace", "shop", json!({}))).await;
-        machine
+        Some(machine)
     }
 
     async fn create(&self, object: Value) {
         self.objects.create(serde_json::from_value(object).unwrap()).await.unwrap();
     }
 
-    fn options(&self, shim: &Path) -> AgentOptions {
+    fn options(&self) -> AgentOptions {
         let mut options = ProcessOptions::new(self.dir.path().join("run"));
-        options.shim = ShimCommand::Program(shim.to_owned());
+        options.shim = ShimCommand::Program(self.shim.clone());
         let executor = ProcessExecutor::new(options, self.objects.seams().clone()).unwrap();
         AgentOptions::new(NODE, self.dir.path()).executor(executor as SharedExecutor)
     }
@@ -66,8 +70,8 @@ impl Machine {
         pod.object.metadata.uid.as_ref().unwrap().to_string()
     }
 
-    async fn agent(&self, shim: &Path) -> Agent {
-        let options = self.options(shim);
+    async fn agent(&self) -> Agent {
+        let options = self.options();
         Agent::builder(self.objects.clone(), self.cache.clone(), options).start().await.unwrap()
     }
 
@@ -117,9 +121,8 @@ impl Machine {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_processes_start_outlive_the_agent_are_reported_and_leave_nothing() {
-    let Some(shim) = built("quorate-shim") else { return };
-    let machine = Machine::new().await;
-    let agent = machine.agent(&shim).await;
+    let Some(machine) = Machine::new().await else { return };
+    let agent = machine.agent().await;
     machine.pod("warm", "exec sleep 600").await;
     let before = machine.ready("warm").await;
     let mut took = Vec::new();
@@ -142,7 +145,7 @@ async fn real_processes_start_outlive_the_agent_are_reported_and_leave_nothing()
     let text = agent.logs(&key("web-0"), None, LogOptions::default()).await.unwrap();
     assert_eq!(text, "hello\n");
     agent.kill();
-    let agent = machine.agent(&shim).await;
+    let agent = machine.agent().await;
     machine.pod("late", "exec sleep 600").await;
     machine.ready("late").await;
     let after = machine.ready("warm").await;
@@ -167,9 +170,8 @@ fn end(status: &PodStatus) -> Option<(String, String)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn processes_get_termination_messages_and_host_aliases() {
-    let Some(shim) = built("quorate-shim") else { return };
-    let machine = Machine::new().await;
-    let agent = machine.agent(&shim).await;
+    let Some(machine) = Machine::new().await else { return };
+    let agent = machine.agent().await;
     let once = || json!({"restartPolicy": "Never"});
     let quotes = json!({"terminationMessagePolicy": "FallbackToLogsOnError"});
     machine.pod_with("quoted", "printf 'disk is full'; exit 4", quotes, once()).await;
@@ -177,7 +179,7 @@ async fn processes_get_termination_messages_and_host_aliases() {
     assert_eq!(said, ("Error".to_owned(), "disk is full".to_owned()));
     let text = agent.logs(&key("quoted"), None, LogOptions::default()).await.unwrap();
     assert_eq!(text, "disk is full", "its last line has no end");
-    if require(Need::Privilege("CAP_SYS_ADMIN, for mounts"), may_mount()).is_some() {
+    if may_mount().is_some() {
         let script = "echo no disk >/dev/termination-log; exit 4";
         machine.pod_with("writes", script, json!({}), once()).await;
         let said = machine.status("writes", end).await;

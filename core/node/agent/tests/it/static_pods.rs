@@ -1,12 +1,12 @@
 //! Static pods.
 
-use crate::faulty_control_plane::FaultyControlPlane;
 use crate::world::{World, object, ready, restarts};
-use quorate_agent::Agent;
+use quorate_agent::AgentOptions;
 use quorate_executor::Observed;
 use quorate_kinds::Pod;
 use quorate_reconcile::Snapshot;
 use quorate_types::{GroupKind, ObjectKey};
+use std::path::PathBuf;
 
 const MANIFEST: &str = "apiVersion: v1\nkind: Pod\nmetadata: {name: dns}\n\
     spec: {containers: [{name: main, image: app}]}\n";
@@ -22,20 +22,22 @@ fn image(world: &World) -> Option<String> {
     running.map(|(task, _)| state.specs[task].image.clone())
 }
 
+/// Writes the manifest. Returns its file, and options with which an agent finds it.
+fn with_manifest(world: &World) -> (PathBuf, AgentOptions) {
+    let dir = world.dir.path().join("manifests");
+    std::fs::create_dir(&dir).unwrap();
+    std::fs::write(dir.join("dns.yaml"), MANIFEST).unwrap();
+    (dir.join("dns.yaml"), AgentOptions { manifests: Some(dir), ..world.options() })
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_static_pod_runs_without_a_control_plane_and_has_a_mirror_pod() {
     let world = World::new().await;
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("dns.yaml");
-    std::fs::write(&file, MANIFEST).unwrap();
-    let mut options = world.options();
-    options.manifests = Some(dir.path().to_owned());
-    let control_plane = FaultyControlPlane::new(world.objects.clone());
-    control_plane.cut(true);
-    let builder = Agent::builder(control_plane.clone(), world.cache.clone(), options);
-    let _agent = builder.start().await.unwrap();
+    let (file, options) = with_manifest(&world);
+    world.control_plane.cut(true);
+    let _agent = world.faulty_agent(&world.cache, options).await;
     world.eventually("it runs", || image(&world).is_some()).await;
-    control_plane.cut(false);
+    world.control_plane.cut(false);
     world.create(object("Namespace", "default", serde_json::json!({}))).await;
     let mirror = async |but: Option<&quorate_types::Uid>| {
         let read = |snapshot: &Snapshot| {
@@ -65,14 +67,10 @@ async fn a_static_pod_runs_without_a_control_plane_and_has_a_mirror_pod() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_manifest_that_is_taken_away_and_put_back_runs_again() {
     let world = World::new().await;
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("dns.yaml");
-    std::fs::write(&file, MANIFEST).unwrap();
-    let mut options = world.options();
-    options.manifests = Some(dir.path().to_owned());
+    let (file, options) = with_manifest(&world);
     let _agent = world.agent_with(options).await;
     world.eventually("it runs", || image(&world).is_some()).await;
-    let away = dir.path().join("dns.yaml.away");
+    let away = file.with_added_extension("away");
     std::fs::rename(&file, &away).unwrap();
     let is_gone = || world.executor.state().tasks.is_empty();
     world.pass_until("it is gone", is_gone).await;

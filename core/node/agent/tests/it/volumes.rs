@@ -6,7 +6,7 @@ use quorate_executor::TaskMount;
 use quorate_reconcile::Snapshot;
 use quorate_resources::{DeleteOptions, Object};
 use quorate_seams::timeout;
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::{GroupKind, ObjectKey, Uid};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -48,9 +48,15 @@ async fn with_host_path() -> (World, tempfile::TempDir, Agent) {
     (world, given, agent)
 }
 
-fn mounted(mounts: &[TaskMount], at: &str) -> PathBuf {
-    let at = Path::new("/in").join(at);
-    mounts.iter().find(|mount| mount.task_path == at).unwrap().unchecked_path().to_owned()
+/// How the latest run of a pod has a volume mounted.
+fn mount(world: &World, pod: &Uid, volume: &str) -> TaskMount {
+    let (state, at) = (world.executor.state(), Path::new("/in").join(volume));
+    let latest = state.specs.values().rfind(|spec| spec.id.pod == *pod).unwrap();
+    latest.mounts.iter().find(|mount| mount.task_path == at).unwrap().clone()
+}
+
+fn mounted(world: &World, pod: &Uid, volume: &str) -> PathBuf {
+    mount(world, pod, volume).unchecked_path().to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -75,10 +81,9 @@ async fn a_claim_is_waited_for_and_a_running_container_sees_a_config_map_change(
     world.create(object("PersistentVolume", "disk", json!({"spec": volume}))).await;
     bind(&world, "data", "disk").await;
     world.running("web").await;
-    let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
-    assert_eq!(mounted(&mounts, "data"), disk.path().canonicalize().unwrap());
+    assert_eq!(mounted(&world, &uid, "data"), disk.path().canonicalize().unwrap());
 
-    let text = mounted(&mounts, "settings").join("text");
+    let text = mounted(&world, &uid, "settings").join("text");
     assert_eq!(fs::read_to_string(&text).unwrap(), "one");
     settings.body["data"]["text"] = "two".into();
     world.objects.update(settings).await.unwrap();
@@ -107,8 +112,7 @@ async fn an_ephemeral_volume_is_the_claim_that_its_pod_owns() {
     claim.metadata.owner_references = serde_json::from_value(owner).unwrap();
     world.objects.update(claim).await.unwrap();
     world.running("web").await;
-    let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
-    assert_eq!(mounted(&mounts, "data"), disk.path().canonicalize().unwrap());
+    assert_eq!(mounted(&world, &uid, "data"), disk.path().canonicalize().unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -118,8 +122,7 @@ async fn volumes_are_updated_after_an_agent_restart() {
     let mut settings = world.create(settings).await;
     let volumes = json!([{"name": "settings", "configMap": {"name": "settings"}}]);
     let uid = world.run_pod("web", pod(volumes)).await;
-    let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
-    let text = mounted(&mounts, "settings").join("text");
+    let text = mounted(&world, &uid, "settings").join("text");
     agent.stop(StopMode::LeaveTasks).await.unwrap();
     settings.body["data"]["text"] = "two".into();
     world.objects.update(settings).await.unwrap();
@@ -151,8 +154,8 @@ async fn a_container_runs_again_although_its_config_map_is_gone() {
     world.objects.update(kept).await.unwrap();
     world.executor.exit(&task(&uid, 0), Some(1), None);
     world.passing(world.restarted("web", 1)).await;
-    let mounts = world.executor.state().specs[&task(&uid, 1)].mounts.clone();
-    let text = |name| fs::read_to_string(mounted(&mounts, name).join("text")).unwrap_or_default();
+    let text =
+        |name| fs::read_to_string(mounted(&world, &uid, name).join("text")).unwrap_or_default();
     assert_eq!(text("gone"), "one");
     world.eventually("the other one is updated", || text("kept") == "two").await;
 }
@@ -161,11 +164,9 @@ async fn a_container_runs_again_although_its_config_map_is_gone() {
 async fn a_running_container_sees_new_labels_of_its_pod() {
     let (world, _agent) = World::with_agent().await;
     let labels = json!({"path": "labels", "fieldRef": {"fieldPath": "metadata.labels"}});
-    let uid = world.pod("web", pod(json!([{"name": "info", "downwardAPI": {"items": [labels]}}])));
-    let uid = uid.await;
-    world.running("web").await;
-    let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
-    let file = mounted(&mounts, "info").join("labels");
+    let volumes = json!([{"name": "info", "downwardAPI": {"items": [labels]}}]);
+    let uid = world.run_pod("web", pod(volumes)).await;
+    let file = mounted(&world, &uid, "info").join("labels");
     assert_eq!(fs::read_to_string(&file).unwrap(), "app=\"web\"\n");
     add_label(&world, "web").await;
     let is_shown = || fs::read_to_string(&file).is_ok_and(|text| text.contains("tier=\"gold\""));
@@ -180,8 +181,8 @@ async fn pods_mount_only_allowed_host_paths() {
     let why = world.waiting("other", "CreateContainerConfigError").await;
     assert!(why.contains("this node allows only"), "{why}");
     let uid = world.run_pod("web", pod(host(&given.path().join("new")))).await;
-    let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
-    assert!(mounted(&mounts, "host").ends_with("new") && !mounts[0].read_only);
+    assert!(mounted(&world, &uid, "host").ends_with("new"));
+    assert!(!mount(&world, &uid, "host").read_only);
 }
 
 /// Creates a pipe. Opening it takes until somebody reads from it, like a path on an NFS server that
@@ -244,11 +245,7 @@ async fn a_path_that_does_not_respond_keeps_no_pod_from_going_and_no_agent_from_
 
 /// Creates a volume as the local provisioner does, and a claim that is bound to it.
 async fn provisioned(world: &World, node: &str) {
-    world
-        .until("the node is registered", |snapshot| {
-            snapshot.object(&GroupKind::new("", "Node"), &ObjectKey::cluster(NODE))
-        })
-        .await;
+    world.node_condition("Ready", "True").await;
     let size = json!({"storage": "1Gi"});
     let claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": size}});
     world.create(object("PersistentVolumeClaim", "data", json!({"spec": claim}))).await;
@@ -268,19 +265,18 @@ async fn provisioned(world: &World, node: &str) {
     bind(world, "data", "pvc-1").await;
 }
 
-fn with_claim() -> Value {
-    pod(json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]))
+pub(crate) fn with_claim(name: &str) -> Value {
+    pod(json!([{"name": "data", "persistentVolumeClaim": {"claimName": name}}]))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_local_volume_is_made_for_its_first_pod_and_removed_with_its_object() {
     let (world, _agent) = World::with_agent().await;
     provisioned(&world, NODE).await;
-    let uid = world.run_pod("web", with_claim()).await;
-    let mounts = world.executor.state().specs[&task(&uid, 0)].mounts.clone();
+    let uid = world.run_pod("web", with_claim("data")).await;
     let directory = world.dir.path().join("volumes/pvc-1");
-    assert_eq!(mounted(&mounts, "data"), directory.canonicalize().unwrap());
-    assert!(!mounts[0].read_only);
+    assert_eq!(mounted(&world, &uid, "data"), directory.canonicalize().unwrap());
+    assert!(!mount(&world, &uid, "data").read_only);
     fs::write(directory.join("file"), "x").unwrap();
     world.remove_pod("web").await;
     assert!(directory.join("file").exists(), "it outlives the pod");
@@ -296,7 +292,7 @@ async fn a_local_volume_is_made_for_its_first_pod_and_removed_with_its_object() 
 async fn a_pod_does_not_start_where_its_volume_is_not() {
     let (world, _agent) = World::with_agent().await;
     provisioned(&world, "node-2").await;
-    world.pod("web", with_claim()).await;
+    world.pod("web", with_claim("data")).await;
     let why = world.waiting("web", "CreateContainerConfigError").await;
     assert!(why.contains("cannot be reached from node \"node-1\""), "{why}");
     world.event_that("says so", |it| message(it).contains("NodeAffinity check failed")).await;

@@ -29,6 +29,8 @@ pub(crate) struct World {
     pub(crate) objects: Objects,
     pub(crate) cache: Arc<Cache>,
     pub(crate) executor: Arc<FakeExecutor>,
+    /// For agents that are started with [`World::faulty_agent`].
+    pub(crate) control_plane: FaultyControlPlane,
     pub(crate) dir: tempfile::TempDir,
     /// The kernel's statistics as the node sees them, so that the real memory of this machine does
     /// not matter.
@@ -51,6 +53,7 @@ impl World {
             clock,
             real: SystemClock::shared(),
             store,
+            control_plane: FaultyControlPlane::new(objects.clone()),
             objects,
             cache,
             executor: FakeExecutor::new(),
@@ -76,11 +79,14 @@ impl World {
     }
 
     /// A world with an agent whose control plane can be made to fail.
-    pub(crate) async fn with_faults() -> (Self, FaultyControlPlane, Agent) {
+    pub(crate) async fn with_faults() -> (Self, Agent) {
         let world = Self::new().await;
-        let control_plane = FaultyControlPlane::new(world.objects.clone());
-        let builder = Agent::builder(control_plane.clone(), world.cache.clone(), world.options());
-        (world, control_plane, builder.start().await.unwrap())
+        let agent = world.faulty_agent(&world.cache, world.options()).await;
+        (world, agent)
+    }
+
+    pub(crate) async fn faulty_agent(&self, cache: &Arc<Cache>, options: AgentOptions) -> Agent {
+        Agent::builder(self.control_plane.clone(), cache.clone(), options).start().await.unwrap()
     }
 
     pub(crate) async fn create(&self, object: Value) -> Object {
@@ -162,6 +168,18 @@ impl World {
 
     pub(crate) async fn run_simple_pod(&self, name: &str) -> Uid {
         self.run_pod(name, with_main(json!({}))).await
+    }
+
+    /// Creates pods with one spec, and then waits until all are ready.
+    pub(crate) async fn run_pods<const N: usize>(&self, names: [&str; N], spec: Value) -> [Uid; N] {
+        let mut uids = Vec::new();
+        for name in names {
+            uids.push(self.pod(name, spec.clone()).await);
+        }
+        for name in names {
+            self.running(name).await;
+        }
+        uids.try_into().unwrap()
     }
 
     pub(crate) async fn stored_pod(&self, name: &str) -> Object {

@@ -36,6 +36,14 @@ pub(crate) struct Runs {
     pub(crate) running: Arc<[RunningContainer]>,
 }
 
+impl Runs {
+    /// The latest run of each container.
+    pub(crate) fn tasks(&self, pod: &Uid) -> Vec<TaskId> {
+        let attempts = self.attempts.clone().into_iter();
+        attempts.map(|(name, attempt)| TaskId { pod: pod.clone(), name, attempt }).collect()
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RunningContainer {
     pub(crate) task: TaskId,
@@ -91,10 +99,7 @@ impl PodManager {
     pub(crate) fn tasks(&self) -> Vec<(ObjectKey, String, TaskId)> {
         let runs = self.runs.lock();
         let tasks = runs.iter().flat_map(|(pod, runs)| {
-            runs.attempts.iter().map(|(name, attempt)| {
-                let task = TaskId { pod: pod.clone(), name: name.clone(), attempt: *attempt };
-                (runs.key.clone(), runs.executor.clone(), task)
-            })
+            runs.tasks(pod).into_iter().map(|task| (runs.key.clone(), runs.executor.clone(), task))
         });
         tasks.collect()
     }
@@ -188,21 +193,17 @@ impl PodManager {
                 image,
             })
         });
-        let (running, accepted_ms) = (running.collect(), record.accepted_ms);
         let attempts = record.containers.iter().map(|(name, c)| (name.clone(), c.attempt));
-        let key = ObjectKey::namespaced(&record.namespace, &record.name);
-        let executor = record.executor.clone();
-        let address = record.pod_ip.map(IpAddr::V4);
         let ended = record.containers.iter().filter(|(_, run)| run.ended.is_some());
         let runs = Runs {
-            key,
-            executor,
+            key: record.key(),
+            executor: record.executor.clone(),
             attempts: attempts.collect(),
-            address,
+            address: record.pod_ip.map(IpAddr::V4),
             over,
             ended: ended.map(|(name, _)| name.clone()).collect(),
-            accepted_ms,
-            running,
+            accepted_ms: record.accepted_ms,
+            running: running.collect(),
         };
         self.runs.lock().insert(record.uid.clone(), runs);
     }

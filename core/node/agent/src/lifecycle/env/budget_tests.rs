@@ -1,10 +1,9 @@
 //! The budget of variables, commands and arguments.
 
+use super::tests::resolve_first;
 use super::*;
-use quorate_types::Quantity;
 use serde_json::{Value, json};
 use std::cell::Cell;
-use std::net::Ipv4Addr;
 
 /// Every ConfigMap and Secret has one value of 1 MiB. There are 1,000 variables of Services.
 #[derive(Default)]
@@ -34,11 +33,7 @@ fn resolved(mut container: Value, count: usize, sources: &Large) -> Result<Resol
     let others = (1..count).map(|at| json!({"name": format!("c{at}")}));
     let containers: Vec<Value> = [container].into_iter().chain(others).collect();
     let metadata = json!({"annotations": {"long": "x".repeat(200_000)}});
-    let pod = json!({"metadata": metadata, "spec": {"containers": containers}});
-    let pod: Pod = serde_json::from_value(pod).unwrap();
-    let (ip, amount) = (Ipv4Addr::LOCALHOST.into(), Quantity::from_units(1));
-    let facts = Facts { node: "n".into(), host_ip: ip, pod_ip: ip, cpu: amount, memory: amount };
-    resolve(&pod, &pod.spec.as_ref().unwrap().containers[0], &facts, sources)
+    resolve_first(json!({"metadata": metadata, "spec": {"containers": containers}}), sources)
 }
 
 fn big() -> Value {

@@ -24,6 +24,9 @@ pub struct Facts {
 pub(crate) fn field(path: &str, pod: &Pod, facts: &Facts) -> Result<String, ContextError> {
     let metadata = &pod.metadata;
     let spec = pod.spec.as_ref();
+    let entry = |map: &Option<BTreeMap<String, String>>, key: &str| {
+        map.as_ref().and_then(|map| map.get(key)).cloned().unwrap_or_default()
+    };
     Ok(match path {
         "metadata.name" => metadata.name.clone().unwrap_or_default(),
         "metadata.namespace" => metadata.namespace.clone().unwrap_or_default(),
@@ -34,18 +37,11 @@ pub(crate) fn field(path: &str, pod: &Pod, facts: &Facts) -> Result<String, Cont
         }
         "status.podIP" | "status.podIPs" => facts.pod_ip.to_string(),
         "status.hostIP" | "status.hostIPs" => facts.host_ip.to_string(),
-        _ => {
-            let labelled = subscript(path, "metadata.labels");
-            let annotated = subscript(path, "metadata.annotations");
-            let of = |map: &Option<BTreeMap<String, String>>, key: &str| {
-                map.as_ref().and_then(|map| map.get(key)).cloned().unwrap_or_default()
-            };
-            match (labelled, annotated) {
-                (Some(key), _) => of(&metadata.labels, key),
-                (_, Some(key)) => of(&metadata.annotations, key),
-                _ => return Err(unknown(path).into()),
-            }
+        _ if let Some(key) = subscript(path, "metadata.labels") => entry(&metadata.labels, key),
+        _ if let Some(key) = subscript(path, "metadata.annotations") => {
+            entry(&metadata.annotations, key)
         }
+        _ => return Err(unknown(path).into()),
     })
 }
 

@@ -17,7 +17,7 @@ mod source;
 #[cfg(test)]
 mod budget_tests;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub(crate) use budget::CONTAINER_BYTES;
 pub(crate) use cached::CachedSources;
@@ -30,9 +30,7 @@ pub(crate) use source::{check_synced, optional};
 
 use budget::{Budget, ENTRY_BYTES};
 use expand::expand_within;
-use quorate_kinds::k8s_openapi::api::core::v1::{
-    Container, EnvFromSource, EnvVar, EnvVarSource, Pod,
-};
+use quorate_kinds::k8s_openapi::api::core::v1::{Container, EnvFromSource, EnvVar, Pod};
 use quorate_types::ContextError;
 use std::collections::HashMap;
 use thiserror::Error;
@@ -194,12 +192,10 @@ fn from_source(
     budget: &mut Budget,
 ) -> Result<Vec<(String, String)>, ContextError> {
     let prefix = from.prefix.as_deref().unwrap_or_default();
-    let found = if let Some(reference) = &from.config_map_ref {
-        let name = reference.name.as_str();
-        optional(sources, reference.optional, "ConfigMap", name)?
-    } else if let Some(reference) = &from.secret_ref {
-        let name = reference.name.as_str();
-        optional(sources, reference.optional, "Secret", name)?
+    let found = if let Some(map) = &from.config_map_ref {
+        optional(sources, map.optional, "ConfigMap", &map.name)?
+    } else if let Some(secret) = &from.secret_ref {
+        optional(sources, secret.optional, "Secret", &secret.name)?
     } else {
         return Err("needs configMapRef or secretRef".into());
     };
@@ -229,31 +225,18 @@ fn value_of(
         return expand_within(text, |name| env.value(name), budget).map(Some);
     };
     // It is no longer than the object that it comes from.
-    let value = referenced(from, pod, container, facts, sources)?;
+    let value = if let Some(field) = &from.field_ref {
+        Some(field::field(&field.field_path, pod, facts)?)
+    } else if let Some(resource) = &from.resource_field_ref {
+        Some(field::resource(resource, pod, container, facts, sources.storage())?)
+    } else if let Some(key) = &from.config_map_key_ref {
+        source::key(sources, key.optional, "ConfigMap", &key.name, &key.key)?
+    } else if let Some(key) = &from.secret_key_ref {
+        source::key(sources, key.optional, "Secret", &key.name, &key.key)?
+    } else {
+        let reason = "valueFrom needs fieldRef, resourceFieldRef, configMapKeyRef or secretKeyRef";
+        return Err(reason.into());
+    };
     budget.charge(value.as_ref().map_or(0, String::len))?;
     Ok(value)
-}
-
-fn referenced(
-    from: &EnvVarSource,
-    pod: &Pod,
-    container: &Container,
-    facts: &Facts,
-    sources: &dyn Sources,
-) -> Result<Option<String>, ContextError> {
-    if let Some(field) = &from.field_ref {
-        return field::field(&field.field_path, pod, facts).map(Some);
-    }
-    if let Some(resource) = &from.resource_field_ref {
-        return field::resource(resource, pod, container, facts, sources.storage()).map(Some);
-    }
-    if let Some(key) = &from.config_map_key_ref {
-        let name = key.name.as_str();
-        return source::key(sources, key.optional, "ConfigMap", name, &key.key);
-    }
-    if let Some(key) = &from.secret_key_ref {
-        let name = key.name.as_str();
-        return source::key(sources, key.optional, "Secret", name, &key.key);
-    }
-    Err("valueFrom needs fieldRef, resourceFieldRef, configMapKeyRef or secretKeyRef".into())
 }

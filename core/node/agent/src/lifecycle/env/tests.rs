@@ -4,7 +4,9 @@ use quorate_types::Quantity;
 use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv4Addr};
 
-struct Fixed;
+struct Fixed {
+    has_services: bool,
+}
 
 impl Sources for Fixed {
     fn config_map(&self, name: &str) -> Option<Data> {
@@ -21,28 +23,15 @@ impl Sources for Fixed {
     fn storage(&self) -> Quantity {
         Quantity::from_units(5 << 30)
     }
-}
-
-/// With Services, too.
-struct WithServices;
-
-impl Sources for WithServices {
-    fn config_map(&self, name: &str) -> Option<Data> {
-        Fixed.config_map(name)
-    }
-
-    fn secret(&self, name: &str) -> Option<Data> {
-        Fixed.secret(name)
-    }
 
     fn service_variables(&self, links: bool) -> Vec<(String, String)> {
         let all = [("KUBERNETES_SERVICE_HOST", "10.0.0.1"), ("WEB_SERVICE_HOST", "10.0.0.7")];
-        let shown = all.iter().take(if links { 2 } else { 1 });
+        let shown = all.iter().filter(|_| self.has_services).take(if links { 2 } else { 1 });
         shown.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 }
 
-fn facts() -> Facts {
+pub(crate) fn facts() -> Facts {
     Facts {
         node: "node-1".into(),
         host_ip: IpAddr::V4(Ipv4Addr::new(127, 10, 1, 1)),
@@ -50,6 +39,12 @@ fn facts() -> Facts {
         cpu: Quantity::from_units(4),
         memory: Quantity::from_units(1 << 30),
     }
+}
+
+/// Resolves the first container of a pod.
+pub(super) fn resolve_first(pod: Value, sources: &dyn Sources) -> Result<Resolved, EnvError> {
+    let pod: Pod = serde_json::from_value(pod).unwrap();
+    resolve(&pod, &pod.spec.as_ref().unwrap().containers[0], &facts(), sources)
 }
 
 fn resolved(container: Value) -> Result<Resolved, EnvError> {
@@ -60,9 +55,7 @@ fn resolved(container: Value) -> Result<Resolved, EnvError> {
         },
         "spec": {"containers": [container]},
     });
-    let pod: Pod = serde_json::from_value(pod).unwrap();
-    let container = pod.spec.as_ref().unwrap().containers[0].clone();
-    resolve(&pod, &container, &facts(), &Fixed)
+    resolve_first(pod, &Fixed { has_services: false })
 }
 
 fn env_of(env: Value) -> Result<Vec<(String, String)>, EnvError> {
@@ -143,16 +136,14 @@ fn missing_sources_are_errors_unless_optional() {
 
 #[test]
 fn variables_of_services_come_first_and_can_be_referred_to_and_replaced() {
-    let env = |pod_fields: Value| {
+    let env = |mut spec: Value| {
         let variables = json!([
             {"name": "URL", "value": "http://$(WEB_SERVICE_HOST)"},
             {"name": "KUBERNETES_SERVICE_HOST", "value": "other"},
         ]);
-        let mut spec = json!({"containers": [{"name": "main", "env": variables}]});
-        spec.as_object_mut().unwrap().extend(pod_fields.as_object().unwrap().clone());
-        let pod: Pod = serde_json::from_value(json!({"metadata": {}, "spec": spec})).unwrap();
-        let container = pod.spec.as_ref().unwrap().containers[0].clone();
-        let env = resolve(&pod, &container, &facts(), &WithServices).unwrap().env;
+        spec["containers"] = json!([{"name": "main", "env": variables}]);
+        let pod = json!({"metadata": {}, "spec": spec});
+        let env = resolve_first(pod, &Fixed { has_services: true }).unwrap().env;
         env.into_iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>()
     };
     let host = "KUBERNETES_SERVICE_HOST=other";

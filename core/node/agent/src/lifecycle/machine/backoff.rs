@@ -46,7 +46,6 @@ impl RestartBackOff {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_executor::ExitCause;
 
     #[test]
     fn the_wait_doubles_up_to_its_bound_and_never_overflows() {
@@ -59,13 +58,7 @@ mod tests {
     #[test]
     fn only_a_long_run_resets_the_back_off() {
         let back_off = RestartBackOff::default();
-        let ran = |ms: i64| ExitRecord {
-            code: Some(1),
-            signal: None,
-            cause: ExitCause::Normal,
-            started_ms: 1,
-            finished_ms: 1 + ms,
-        };
+        let ran = |ms: i64| ExitRecord::exited(1, 1, 1 + ms);
         assert_eq!(back_off.level_after(3, &ran(599_999)), 3);
         assert_eq!(back_off.level_after(3, &ran(600_000)), 0);
         let never_ran = ExitRecord { started_ms: 0, ..ran(10_000_000) };

@@ -81,7 +81,10 @@ pub fn decide(
         // A pod chooses its own grace period, which must not shield it from an eviction.
         let evicted = history.record.eviction.as_ref();
         let grace = evicted.map_or(grace, |it| grace.min(Duration::from_secs(it.grace_seconds)));
-        wind_down(&mut decision, plan, seen, grace, now);
+        end_all(&mut decision, plan, seen, grace, now);
+        if nothing_left(&decision, seen) || bug("agent-confirms-a-deletion-at-once") {
+            decision.actions.push(Action::Release);
+        }
     } else if let Some(eviction) = &history.record.eviction {
         let grace = Duration::from_secs(eviction.grace_seconds);
         end_all(&mut decision, plan, seen, grace, now);
@@ -114,7 +117,8 @@ fn note(history: &mut History, seen: &Observation, back_off: &RestartBackOff, no
             Some(Observed::Exited(exit)) => history.note_ended(name, exit, back_off, now),
             Some(Observed::Absent) if bug("agent-forgets-a-lost-container") => {}
             Some(Observed::Absent) if let Some(started) = &record.started => {
-                let lost = lost(started.started_ms, seen.wall_ms);
+                let lost =
+                    ExitRecord::ended(ExitCause::ExecutorLost, started.started_ms, seen.wall_ms);
                 history.note_ended(name, &lost, back_off, now);
             }
             _ => {}
@@ -122,21 +126,10 @@ fn note(history: &mut History, seen: &Observation, back_off: &RestartBackOff, no
     }
 }
 
-/// The exit record of a task that was running and that the executor no longer knows.
-fn lost(started_ms: i64, finished_ms: i64) -> ExitRecord {
-    ExitRecord { code: None, signal: None, cause: ExitCause::ExecutorLost, started_ms, finished_ms }
-}
-
-/// Whether a task is the latest run of its container and has not ended yet.
-fn is_current(history: &History, task: &TaskId) -> bool {
-    let record = history.record.containers.get(&task.name);
-    record.is_some_and(|record| record.attempt == task.attempt && record.ended.is_none())
-}
-
 /// Removes tasks that have ended, and kills tasks that should no longer exist.
 fn clear_leftovers(decision: &mut Decision, seen: &Observation, now: Monotonic) {
     for (task, observed) in &seen.tasks {
-        if seen.busy.contains(&task.name) || is_current(&decision.history, task) {
+        if seen.busy.contains(&task.name) || decision.history.record.is_current(task) {
             continue;
         }
         end(decision, task, observed, Stop::Kill, now);
@@ -156,27 +149,10 @@ fn end(decision: &mut Decision, task: &TaskId, observed: &Observed, how: Stop, n
 
 fn ask_to_stop(decision: &mut Decision, task: &TaskId, how: Stop, now: Monotonic) {
     let issued = decision.history.stops.get(task);
-    match next_stop(how, issued, now) {
-        Some(how) => decision.actions.push(Action::Stop(task.clone(), how)),
-        None => {
-            if let Some(at) = issued.map(super::StopRequest::overdue_at) {
-                decision.wake_at(at);
-            }
-        }
-    }
-}
-
-/// Stops everything, then releases the pod.
-fn wind_down(
-    decision: &mut Decision,
-    plan: &PodPlan,
-    seen: &Observation,
-    grace: Duration,
-    now: Monotonic,
-) {
-    end_all(decision, plan, seen, grace, now);
-    if nothing_left(decision, seen) || bug("agent-confirms-a-deletion-at-once") {
-        decision.actions.push(Action::Release);
+    if let Some(how) = next_stop(how, issued, now) {
+        decision.actions.push(Action::Stop(task.clone(), how));
+    } else if let Some(at) = issued.map(super::StopRequest::overdue_at) {
+        decision.wake_at(at);
     }
 }
 
@@ -201,7 +177,7 @@ fn free_if_empty(decision: &mut Decision, seen: &Observation) {
 /// Records that the running containers have to stop, although the pod will run again.
 fn interrupt_all(history: &mut History, seen: &Observation) {
     for (task, observed) in &seen.tasks {
-        if matches!(observed, Observed::Running(_)) && is_current(history, task) {
+        if matches!(observed, Observed::Running(_)) && history.record.is_current(task) {
             history.notes.interrupt(&task.name);
         }
     }
@@ -318,7 +294,7 @@ pub(super) fn retire(
     now: Monotonic,
 ) {
     let task = decision.history.record.task(name);
-    let task = task.filter(|task| is_current(&decision.history, task));
+    let task = task.filter(|task| decision.history.record.is_current(task));
     let observed = task.as_ref().and_then(|task| seen.tasks.get(task));
     if let (Some(task), Some(observed)) = (&task, observed)
         && !seen.busy.contains(&task.name)
@@ -374,7 +350,7 @@ fn other_runs_left(decision: &Decision, name: &str, seen: &Observation) -> bool 
     let pod = &decision.history.record.uid;
     let run = |attempt| TaskId { pod: pod.clone(), name: name.to_owned(), attempt };
     seen.tasks.range(run(0)..=run(u32::MAX)).any(|(task, observed)| {
-        !is_current(&decision.history, task)
+        !decision.history.record.is_current(task)
             && !matches!(observed, Observed::Absent | Observed::Exited(_))
     })
 }

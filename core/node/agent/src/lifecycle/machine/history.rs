@@ -4,7 +4,7 @@ use super::{ContainerRestartPolicies, Notes, RestartBackOff, RestartPolicy, Stop
 use crate::base::message::printable;
 use quorate_executor::{ExitRecord, Started, TaskId};
 use quorate_seams::Monotonic;
-use quorate_types::Uid;
+use quorate_types::{ObjectKey, Uid};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -83,6 +83,37 @@ pub struct Eviction {
 }
 
 impl PodRecord {
+    /// The record of a pod of which only the uid and the executor are known.
+    pub(crate) fn new(uid: Uid, executor: String) -> Self {
+        Self {
+            uid,
+            namespace: String::new(),
+            name: String::new(),
+            executor,
+            pod_ip: None,
+            grace_seconds: 0,
+            accepted_ms: 0,
+            containers: BTreeMap::new(),
+            eviction: None,
+        }
+    }
+
+    pub(crate) fn key(&self) -> ObjectKey {
+        ObjectKey::namespaced(&self.namespace, &self.name)
+    }
+
+    /// Whether a task is the latest run of its container, and has not ended.
+    pub(crate) fn is_current(&self, task: &TaskId) -> bool {
+        let run = self.containers.get(&task.name);
+        run.is_some_and(|run| run.attempt == task.attempt && run.ended.is_none())
+    }
+
+    /// All such tasks.
+    pub(crate) fn current_tasks(&self) -> impl Iterator<Item = TaskId> {
+        let current = self.containers.iter().filter(|(_, run)| run.ended.is_none());
+        current.filter_map(|(name, _)| self.task(name))
+    }
+
     /// Raises the attempt numbers to those of the tasks that the executor holds.
     pub(crate) fn raise_attempts(&mut self, found: &[TaskId]) {
         for TaskId { name, attempt, .. } in found {
@@ -299,8 +330,8 @@ impl History {
         self.memory.insert(container.to_owned(), memory);
     }
 
-    /// Begins a new run and returns its number.
-    pub(super) fn begin(&mut self, container: &str) -> u32 {
+    /// Begins a new run.
+    pub(super) fn begin(&mut self, container: &str) {
         let fresh = match self.record.containers.get_mut(container) {
             None => ContainerRecord::default(),
             Some(before) => {
@@ -313,10 +344,8 @@ impl History {
                 }
             }
         };
-        let attempt = fresh.attempt;
         self.record.containers.insert(container.to_owned(), fresh);
         self.notes.begin(container);
         self.freed = false;
-        attempt
     }
 }

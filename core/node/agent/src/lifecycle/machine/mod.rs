@@ -26,7 +26,7 @@ mod stop;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
-mod world;
+pub(super) mod world;
 
 #[expect(deprecated, reason = "the former name stays")]
 pub use crate::legacy::Trouble;

@@ -20,9 +20,23 @@ fn settled(plan: PodPlan) -> World {
     world
 }
 
-fn exits(world: &mut World, container: usize, code: i32) {
-    world.happen(&Happening::Exit { container, code }).unwrap();
-    world.settle().unwrap();
+impl World {
+    fn settle_after(&mut self, happening: &Happening) {
+        self.happen(happening).unwrap();
+        self.settle().unwrap();
+    }
+
+    fn exits(&mut self, container: usize, code: i32) {
+        self.settle_after(&Happening::Exit { container, code });
+    }
+
+    fn pass(&mut self, seconds: u64) {
+        self.settle_after(&Happening::Pass(seconds * 1000));
+    }
+
+    fn decide_on(&self, seen: &Observation) -> Decision {
+        decide(&self.plan, &self.history, seen, &RestartBackOff::default(), self.now)
+    }
 }
 
 #[test]
@@ -45,10 +59,9 @@ fn the_restart_policy_decides_which_exits_restart() {
         (RestartPolicy::Never, 1, false),
     ] {
         let mut world = settled(plan(policy, 0, 1));
-        exits(&mut world, 0, code);
+        world.exits(0, code);
         assert!(world.tasks.is_empty(), "{policy:?}: the ended run is removed");
-        world.now = world.now + secs(1);
-        world.settle().unwrap();
+        world.pass(1);
         assert_eq!(world.tasks.contains_key(&task("main0", 1)), again, "{policy:?} after {code}");
     }
 }
@@ -57,11 +70,10 @@ fn the_restart_policy_decides_which_exits_restart() {
 fn crashing_containers_back_off() {
     let mut world = settled(plan(RestartPolicy::Always, 0, 1));
     for (attempt, wait) in [(1, 1), (2, 2), (3, 4), (4, 8)] {
-        exits(&mut world, 0, 1);
+        world.exits(0, 1);
         let wake = world.decide().wake;
         assert_eq!(wake, Some(world.now + secs(wait)), "before attempt {attempt}");
-        world.now = world.now + secs(wait);
-        world.settle().unwrap();
+        world.pass(wait);
         assert!(world.tasks.contains_key(&task("main0", attempt)));
     }
 }
@@ -69,7 +81,7 @@ fn crashing_containers_back_off() {
 #[test]
 fn back_off_survives_an_agent_restart_and_a_clock_step() {
     let mut world = settled(plan(RestartPolicy::Always, 0, 1));
-    exits(&mut world, 0, 1);
+    world.exits(0, 1);
     let back_off = RestartBackOff::default();
     let ended_ms = WALL_MS + 10;
     for (wall, left_ms) in
@@ -86,13 +98,12 @@ fn back_off_survives_an_agent_restart_and_a_clock_step() {
 fn init_containers_run_one_by_one_before_the_others() {
     let mut world = settled(plan(RestartPolicy::Always, 2, 1));
     assert_eq!(world.tasks.keys().collect::<Vec<_>>(), [&task("init0", 0)]);
-    exits(&mut world, 0, 1);
+    world.exits(0, 1);
     assert!(world.tasks.is_empty(), "a failed one waits and is repeated");
-    world.now = world.now + secs(1);
-    world.settle().unwrap();
-    exits(&mut world, 0, 0);
+    world.pass(1);
+    world.exits(0, 0);
     assert_eq!(world.tasks.keys().collect::<Vec<_>>(), [&task("init1", 0)]);
-    exits(&mut world, 1, 0);
+    world.exits(1, 0);
     assert_eq!(world.tasks.keys().collect::<Vec<_>>(), [&task("main0", 0)]);
 }
 
@@ -103,7 +114,7 @@ fn a_sidecar_is_asked_to_stop_once_although_the_request_takes_time() {
     let mut world = settled(plan);
     world.deleting = Some(secs(30));
     world.settle().unwrap();
-    exits(&mut world, 1, 0);
+    world.exits(1, 0);
     assert!(world.stopping.contains(&task("init0", 0)));
     world.now = world.now + secs(1);
     let request = StopRequest { how: Stop::Graceful { grace: secs(30) }, at: world.now };
@@ -116,21 +127,18 @@ fn a_sidecar_starts_in_order_always_restarts_and_stops_last() {
     let mut world = World::new(plan(RestartPolicy::Never, 2, 1));
     world.plan.init[0].sidecar = true;
     let seen = Observation { unstarted: ["init0".to_owned()].into(), ..world.observation() };
-    let back_off = RestartBackOff::default();
-    let first = decide(&world.plan, &world.history, &seen, &back_off, world.now);
+    let first = world.decide_on(&seen);
     assert_eq!(first.actions, [Action::Start(task("init0", 0))], "the others wait for it");
     world.settle().unwrap();
     assert_eq!(world.tasks.keys().collect::<Vec<_>>(), [&task("init0", 0), &task("init1", 0)]);
-    exits(&mut world, 1, 0);
-    exits(&mut world, 0, 1);
+    world.exits(1, 0);
+    world.exits(0, 1);
     assert_eq!(world.tasks.keys().collect::<Vec<_>>(), [&task("main0", 0)]);
-    world.now = world.now + secs(1);
-    world.settle().unwrap();
+    world.pass(1);
     assert!(world.tasks.contains_key(&task("init0", 1)));
-    exits(&mut world, 2, 0);
+    world.exits(2, 0);
     assert!(world.stopping.contains(&task("init0", 1)) && !is_over(&world.plan, &world.history));
-    world.happen(&Happening::StopTakes { container: 0 }).unwrap();
-    world.settle().unwrap();
+    world.settle_after(&Happening::StopTakes { container: 0 });
     assert!(world.tasks.is_empty() && is_over(&world.plan, &world.history));
 }
 
@@ -146,19 +154,17 @@ fn an_ephemeral_container_starts_at_once_runs_once_and_ends_with_the_pod() {
     world.settle().unwrap();
     let running: Vec<&TaskId> = world.tasks.keys().collect();
     assert_eq!(running, [&task("debug", 0), &task("init0", 0)], "it waits for no other");
-    exits(&mut world, 2, 1);
-    world.now = world.now + secs(1000);
-    world.settle().unwrap();
+    world.exits(2, 1);
+    world.pass(1000);
     assert!(!world.tasks.contains_key(&task("debug", 1)), "it does not run again");
     world.ephemeral[0].name = "other".to_owned();
     world.plan.grace = secs(9999);
-    exits(&mut world, 0, 0);
+    world.exits(0, 0);
     assert!(world.tasks.contains_key(&task("other", 0)));
-    exits(&mut world, 1, 0);
+    world.exits(1, 0);
     assert!(is_over(&world.plan, &world.history) && world.stopping.contains(&task("other", 0)));
     assert_eq!(world.history.stops[&task("other", 0)].how, Stop::Graceful { grace: secs(30) });
-    world.happen(&Happening::StopTakes { container: 2 }).unwrap();
-    world.settle().unwrap();
+    world.settle_after(&Happening::StopTakes { container: 2 });
     assert!(world.tasks.is_empty());
 }
 
@@ -180,9 +186,8 @@ fn a_deletion_ends_sidecars_after_the_others_in_reverse_order() {
 #[test]
 fn a_failed_init_container_of_a_pod_that_never_restarts_ends_the_pod() {
     let mut world = settled(plan(RestartPolicy::Never, 1, 1));
-    exits(&mut world, 0, 3);
-    world.now = world.now + secs(100);
-    world.settle().unwrap();
+    world.exits(0, 3);
+    world.pass(100);
     assert!(world.tasks.is_empty() && is_over(&world.plan, &world.history));
 }
 
@@ -195,8 +200,7 @@ fn sidecars_get_the_rest_of_the_grace_period() {
     for (took, container, next, left) in [(7, 2, "init1", 3), (9, 1, "init0", 2)] {
         world.settle().unwrap();
         world.now = world.now + secs(took);
-        world.happen(&Happening::StopTakes { container }).unwrap();
-        world.settle().unwrap();
+        world.settle_after(&Happening::StopTakes { container });
         let asked = world.history.stops[&task(next, 0)].how;
         assert_eq!(asked, Stop::Graceful { grace: secs(left) });
     }
@@ -216,9 +220,8 @@ fn container_restart_policies_and_rules_override_the_pods() {
         let own_restart = ContainerRestartPolicy { policy: Some(own), rules };
         world.history.restarts.insert("main0".to_owned(), own_restart);
         world.settle().unwrap();
-        exits(&mut world, 0, code);
-        world.now = world.now + secs(1);
-        world.settle().unwrap();
+        world.exits(0, code);
+        world.pass(1);
         assert_eq!(world.tasks.contains_key(&task("main0", 1)), again, "{own:?} after {code}");
         assert_eq!(is_over(&world.plan, &world.history), !again);
     }
@@ -233,8 +236,7 @@ fn an_image_change_restarts_the_container_at_once() {
         world.plan.main[0].image = "web:2".to_owned();
         world.settle().unwrap();
         assert!(world.stopping.contains(&task("main0", 0)));
-        world.happen(&Happening::StopTakes { container: 0 }).unwrap();
-        world.settle().unwrap();
+        world.settle_after(&Happening::StopTakes { container: 0 });
         assert_eq!(world.tasks.keys().collect::<Vec<_>>(), [&task("main0", 1)], "{policy:?}");
         assert_eq!(world.history.notes.image("main0"), "web:2");
     }
@@ -245,12 +247,12 @@ fn an_image_change_restarts_the_container_at_once() {
     assert_eq!(world.decide().actions, [Action::Remove(task("main0", 0))]);
     world.plan.main[0].image = "broken".to_owned();
     world.settle().unwrap();
-    exits(&mut world, 0, 1);
+    world.exits(0, 1);
     assert!(world.tasks.is_empty(), "it waits");
     world.plan.main[0].image = "mended".to_owned();
     world.settle().unwrap();
     assert!(world.tasks.contains_key(&task("main0", 1)), "that was for the broken one");
-    exits(&mut world, 0, 1);
+    world.exits(0, 1);
     assert_eq!(world.decide().wake, Some(world.now + secs(1)), "its first failure");
 }
 
@@ -262,7 +264,7 @@ fn another_image_restarts_no_init_container_that_runs_or_has_succeeded() {
     world.plan.init[0].image = "setup:2".to_owned();
     world.settle().unwrap();
     assert!(world.stopping.is_empty());
-    exits(&mut world, 0, 0);
+    world.exits(0, 0);
     world.plan.init[0].image = "setup:3".to_owned();
     world.settle().unwrap();
     assert_eq!(world.tasks.keys().collect::<Vec<_>>(), [&task("main0", 0)]);
@@ -273,21 +275,19 @@ fn another_image_restarts_no_init_container_that_runs_or_has_succeeded() {
 fn after_a_restart_of_the_machine_a_pod_is_initialized_again_and_otherwise_not() {
     for (reboots, attempt) in [(false, 0), (true, 1)] {
         let mut world = settled(plan(RestartPolicy::Always, 1, 1));
-        exits(&mut world, 0, 0);
+        world.exits(0, 0);
         assert!(world.tasks.contains_key(&task("main0", 0)));
         if reboots {
             world.happen(&Happening::Reboot).unwrap();
         } else {
-            exits(&mut world, 1, 1);
+            world.exits(1, 1);
         }
         world.settle().unwrap();
-        world.now = world.now + secs(10);
-        world.settle().unwrap();
+        world.pass(10);
         let next = if reboots { task("init0", 1) } else { task("main0", 1) };
         assert_eq!(world.tasks.keys().collect::<Vec<_>>(), [&next]);
-        exits(&mut world, 0, 0);
-        world.now = world.now + secs(10);
-        world.settle().unwrap();
+        world.exits(0, 0);
+        world.pass(10);
         assert!(world.tasks.contains_key(&task("main0", 1)));
         assert_eq!(world.history.record.containers["init0"].attempt, attempt);
     }
@@ -308,15 +308,13 @@ fn a_failed_probe_stops_the_run_once_and_the_end_leads_to_the_next() {
     world.plan.grace = secs(5);
     let mut seen = world.observation();
     seen.unhealthy.insert("main0".into());
-    let back_off = RestartBackOff::default();
-    let ask = |world: &World| decide(&world.plan, &world.history, &seen, &back_off, world.now);
     let stop = Action::Stop(task("main0", 0), Stop::Graceful { grace: secs(5) });
-    assert_eq!(ask(&world).actions, [stop]);
+    assert_eq!(world.decide_on(&seen).actions, [stop]);
     let how = Stop::Graceful { grace: secs(5) };
     world.history.note_stop(task("main0", 0), StopRequest { how, at: world.now });
-    assert_eq!(ask(&world).actions, []);
+    assert_eq!(world.decide_on(&seen).actions, []);
     world.now = world.now + secs(15);
-    assert_eq!(ask(&world).actions, [Action::Stop(task("main0", 0), Stop::Kill)]);
+    assert_eq!(world.decide_on(&seen).actions, [Action::Stop(task("main0", 0), Stop::Kill)]);
 }
 
 #[test]
@@ -328,12 +326,9 @@ fn a_run_that_had_to_stop_has_not_succeeded() {
         } else {
             seen.unhealthy.insert("main0".to_owned());
         }
-        let back_off = RestartBackOff::default();
-        let decision = decide(&world.plan, &world.history, &seen, &back_off, world.now);
-        world.history = decision.history;
-        exits(world, 0, 0);
-        world.now = world.now + secs(1);
-        world.settle().unwrap();
+        world.history = world.decide_on(&seen).history;
+        world.exits(0, 0);
+        world.pass(1);
     };
     for (policy, again) in [(RestartPolicy::OnFailure, true), (RestartPolicy::Never, false)] {
         for is_paused in [true, false] {
@@ -350,12 +345,10 @@ fn a_run_that_had_to_stop_has_not_succeeded() {
 #[test]
 fn a_run_that_the_executor_lost_counts_as_ended_and_never_runs_again_under_its_name() {
     let mut world = settled(plan(RestartPolicy::Always, 0, 1));
-    world.happen(&Happening::Lose { container: 0 }).unwrap();
-    world.settle().unwrap();
+    world.settle_after(&Happening::Lose { container: 0 });
     let exit = world.history.record.containers["main0"].ended.as_ref().unwrap();
     assert_eq!(exit.cause, ExitCause::ExecutorLost);
-    world.now = world.now + secs(1);
-    world.settle().unwrap();
+    world.pass(1);
     assert!(world.tasks.contains_key(&task("main0", 1)));
 }
 
@@ -366,11 +359,9 @@ fn a_deletion_stops_with_grace_removes_and_releases() {
     let stop = |name| Action::Stop(task(name, 0), Stop::Graceful { grace: secs(3) });
     assert_eq!(world.decide().actions, [stop("main0"), stop("main1")]);
     world.settle().unwrap();
-    world.happen(&Happening::StopTakes { container: 0 }).unwrap();
-    world.settle().unwrap();
+    world.settle_after(&Happening::StopTakes { container: 0 });
     assert!(!world.released && world.tasks.len() == 1);
-    world.happen(&Happening::StopTakes { container: 1 }).unwrap();
-    world.settle().unwrap();
+    world.settle_after(&Happening::StopTakes { container: 1 });
     assert!(world.released);
 }
 
@@ -389,8 +380,7 @@ fn a_busy_container_is_left_alone() {
     let mut seen = world.observation();
     seen.busy.insert("main0".into());
     seen.deleting = Some(secs(1));
-    let back_off = RestartBackOff::default();
-    assert_eq!(decide(&world.plan, &world.history, &seen, &back_off, world.now).actions, []);
+    assert_eq!(world.decide_on(&seen).actions, []);
 }
 
 #[test]
@@ -420,8 +410,7 @@ fn a_start_that_fails_is_an_end_like_any_other() {
     let end = ExitRecord { cause, code: None, ..exit(0) };
     let mut seen = world.observation();
     seen.tasks.insert(task("main0", 0), Observed::Exited(end.clone()));
-    let back_off = RestartBackOff::default();
-    let decision = decide(&world.plan, &world.history, &seen, &back_off, world.now);
+    let decision = world.decide_on(&seen);
     assert_eq!(decision.actions, [Action::Remove(task("main0", 0))]);
     assert_eq!(decision.history.record.containers["main0"].ended, Some(end));
 }

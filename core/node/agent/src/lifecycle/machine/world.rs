@@ -4,14 +4,14 @@ use super::{
     Action, ContainerPlan, Decision, History, Notes, Observation, PodPlan, PodRecord,
     RestartBackOff, RestartPolicy, StopRequest, decide_with,
 };
-use quorate_executor::{ExitCause, ExitRecord, Observed, Started, TaskId};
+use quorate_executor::{ExitRecord, Observed, Started, TaskId};
 use quorate_seams::Monotonic;
 use quorate_types::Uid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
-pub(super) const WALL_MS: i64 = 1_767_225_600_000;
+pub(crate) const WALL_MS: i64 = 1_767_225_600_000;
 
 /// An event of the model.
 #[derive(Clone, Debug)]
@@ -39,18 +39,11 @@ pub(super) enum Happening {
     Delete { grace: u64 },
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Sim {
-    Created,
-    Running,
-    Exited(ExitRecord),
-}
-
 #[derive(Debug)]
 pub(super) struct World {
     pub(super) plan: PodPlan,
     pub(super) ephemeral: Vec<ContainerPlan>,
-    pub(super) tasks: BTreeMap<TaskId, Sim>,
+    pub(super) tasks: BTreeMap<TaskId, Observed>,
     pub(super) stopping: BTreeSet<TaskId>,
     pub(super) history: History,
     pub(super) journal: PodRecord,
@@ -73,28 +66,26 @@ pub(super) fn plan(restart: RestartPolicy, init: usize, main: usize) -> PodPlan 
     PodPlan { restart, init: named("init", init), main: named("main", main), ..PodPlan::default() }
 }
 
-pub(super) fn record() -> PodRecord {
+pub(crate) fn record() -> PodRecord {
     PodRecord {
-        uid: Uid::from_stored("pod-1"),
         namespace: "default".into(),
         name: "web".into(),
-        executor: "fake".into(),
-        pod_ip: None,
         grace_seconds: 30,
         accepted_ms: WALL_MS,
-        containers: BTreeMap::new(),
-        eviction: None,
+        ..PodRecord::new(Uid::from_stored("pod-1"), "fake".into())
     }
 }
 
 pub(super) fn exit(code: i32) -> ExitRecord {
-    let cause = ExitCause::Normal;
-    let (started_ms, finished_ms) = (WALL_MS, WALL_MS + 10);
-    ExitRecord { code: Some(code), signal: None, cause, started_ms, finished_ms }
+    ExitRecord::exited(code, WALL_MS, WALL_MS + 10)
 }
 
-pub(super) fn started() -> Started {
+pub(crate) fn started() -> Started {
     Started { started_ms: WALL_MS, pid: Some(7), external_id: "fake://7".into() }
+}
+
+fn is_running(task: &Observed) -> bool {
+    matches!(task, Observed::Running(_))
 }
 
 impl World {
@@ -118,17 +109,12 @@ impl World {
     }
 
     pub(super) fn observation(&self) -> Observation {
-        let record = &self.history.record;
-        let current = record.containers.iter().filter(|(_, container)| container.ended.is_none());
-        let current = current.filter_map(|(name, _)| record.task(name));
+        let current = self.history.record.current_tasks();
         let all: BTreeSet<TaskId> = current.chain(self.tasks.keys().cloned()).collect();
         let see = |task: TaskId| {
-            let observed = match self.tasks.get(&task) {
-                _ if self.cut => Observed::Unreachable("cut off".into()),
-                None => Observed::Absent,
-                Some(Sim::Created) => Observed::Created,
-                Some(Sim::Running) => Observed::Running(started()),
-                Some(Sim::Exited(exit)) => Observed::Exited(exit.clone()),
+            let observed = match self.cut {
+                true => Observed::Unreachable("cut off".into()),
+                false => self.tasks.get(&task).cloned().unwrap_or(Observed::Absent),
             };
             (task, observed)
         };
@@ -153,16 +139,15 @@ impl World {
             Happening::DieUnjournalled => self.die(),
             Happening::DieCreated => self.die_created(),
             Happening::Exit { container, code } => {
-                if let Some(task) = self.pick(*container, |sim| *sim == Sim::Running) {
-                    self.tasks.insert(task, Sim::Exited(exit(*code)));
+                if let Some(task) = self.pick(*container, is_running) {
+                    self.tasks.insert(task, Observed::Exited(exit(*code)));
                 }
             }
             Happening::StopTakes { container } => {
-                let stopping = self.stopping.clone();
-                if let Some(task) = self.pick(*container, |sim| *sim == Sim::Running)
-                    && stopping.contains(&task)
+                if let Some(task) = self.pick(*container, is_running)
+                    && self.stopping.contains(&task)
                 {
-                    self.tasks.insert(task, Sim::Exited(exit(143)));
+                    self.tasks.insert(task, Observed::Exited(exit(143)));
                 }
             }
             Happening::Cut(cut) => self.cut = *cut,
@@ -179,8 +164,8 @@ impl World {
             Happening::Reboot => {
                 self.tasks
                     .values_mut()
-                    .filter(|sim| !matches!(sim, Sim::Exited(_)))
-                    .for_each(|sim| *sim = Sim::Exited(exit(137)));
+                    .filter(|it| !matches!(it, Observed::Exited(_)))
+                    .for_each(|it| *it = Observed::Exited(exit(137)));
                 self.stopping.clear();
                 let next = format!("{}I", self.notes.boot);
                 self.notes.note_boot(&next, &self.journal);
@@ -192,12 +177,12 @@ impl World {
         Ok(())
     }
 
-    fn pick(&self, container: usize, like: impl Fn(&Sim) -> bool) -> Option<TaskId> {
+    fn pick(&self, container: usize, like: impl Fn(&Observed) -> bool) -> Option<TaskId> {
         let all = self.plan.containers().chain(&self.ephemeral);
         let names: Vec<&String> = all.map(|container| &container.name).collect();
         let name = names[container % names.len()];
         let mut tasks = self.tasks.iter();
-        tasks.find(|(task, sim)| task.name == *name && like(sim)).map(|(task, _)| task.clone())
+        tasks.find(|(task, it)| task.name == *name && like(it)).map(|(task, _)| task.clone())
     }
 
     /// Writes the journal.
@@ -233,7 +218,7 @@ impl World {
             if let Action::Start(task) = action
                 && !self.cut
             {
-                self.tasks.entry(task).or_insert(Sim::Created);
+                self.tasks.entry(task).or_insert(Observed::Created);
             }
         }
         self.die();
@@ -262,8 +247,10 @@ impl World {
                 self.stopping.insert(task);
             }
             Action::Remove(task) => match self.tasks.remove(&task) {
-                Some(Sim::Running) => return Err(format!("{task} is removed while it runs")),
-                Some(Sim::Exited(_)) => {
+                Some(Observed::Running(_)) => {
+                    return Err(format!("{task} is removed while it runs"));
+                }
+                Some(Observed::Exited(_)) => {
                     self.ended.insert(task);
                 }
                 _ => {}
@@ -290,17 +277,17 @@ impl World {
         if self.ended.contains(&task) {
             return Err(format!("{task} has run before"));
         }
-        let alive = |(other, sim): (&TaskId, &Sim)| {
-            other.name == task.name && *other != task && !matches!(sim, Sim::Exited(_))
+        let alive = |(other, it): (&TaskId, &Observed)| {
+            other.name == task.name && *other != task && !matches!(it, Observed::Exited(_))
         };
         if let Some((other, _)) = self.tasks.iter().find(|entry| alive(*entry)) {
             return Err(format!("{task} is started while {other} lives"));
         }
-        if matches!(self.tasks.get(&task), Some(Sim::Exited(_))) {
+        if matches!(self.tasks.get(&task), Some(Observed::Exited(_))) {
             return Err(format!("{task} is started after its end"));
         }
         if !self.cut {
-            self.tasks.insert(task, Sim::Running);
+            self.tasks.insert(task, Observed::Running(started()));
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use super::{ContainerProbes, Probe, ProbeAction};
 use crate::lifecycle::env::expand_probe_command;
 use quorate_kinds::k8s_openapi::api::core::v1::{
-    Container, ExecAction, HTTPGetAction, LifecycleHandler, Probe as ProbeSpec, TCPSocketAction,
+    Container, ExecAction, HTTPGetAction, Probe as ProbeSpec, TCPSocketAction,
 };
 use quorate_kinds::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_types::ContextError;
@@ -58,7 +58,7 @@ fn read_action(container: &Container, spec: &ProbeSpec) -> Result<ProbeAction, C
         let service = grpc.service.clone().unwrap_or_default();
         return Ok(ProbeAction::Grpc { port, service, tls });
     }
-    match read_asked(container, &spec.exec, &spec.http_get, &spec.tcp_socket)? {
+    match read_handler(container, &spec.exec, &spec.http_get, &spec.tcp_socket)? {
         Some(ProbeAction::Exec { command }) => {
             Ok(ProbeAction::Exec { command: expand_probe_command(container, &command)? })
         }
@@ -66,16 +66,8 @@ fn read_action(container: &Container, spec: &ProbeSpec) -> Result<ProbeAction, C
     }
 }
 
-/// Reads the action of a lifecycle hook; `None` if it is an action that probes do not have, such as
-/// `sleep`.
+/// Reads the actions that both probes and hooks have; `None` for another one, such as `sleep`.
 pub(crate) fn read_handler(
-    container: &Container,
-    handler: &LifecycleHandler,
-) -> Result<Option<ProbeAction>, ContextError> {
-    read_asked(container, &handler.exec, &handler.http_get, &handler.tcp_socket)
-}
-
-fn read_asked(
     container: &Container,
     exec: &Option<ExecAction>,
     http: &Option<HTTPGetAction>,

@@ -177,13 +177,11 @@ impl ProbeSet {
         ready: bool,
     ) -> Vec<(ProbeKind, Task<()>)> {
         let resumed = ready.then_some(Verdict::Success);
-        let readiness = probes.readiness.as_ref();
-        let readiness =
-            readiness.map(|probe| self.runner(task, ProbeKind::Readiness, probe, ip, resumed));
-        let liveness = probes.liveness.as_ref();
-        let liveness =
-            liveness.map(|probe| self.runner(task, ProbeKind::Liveness, probe, ip, None));
-        readiness.into_iter().chain(liveness).collect()
+        let run = |kind, probe: &Option<Probe>, resumed| {
+            Some(self.runner(task, kind, probe.as_ref()?, ip, resumed))
+        };
+        let readiness = run(ProbeKind::Readiness, &probes.readiness, resumed);
+        readiness.into_iter().chain(run(ProbeKind::Liveness, &probes.liveness, None)).collect()
     }
 
     fn runner(

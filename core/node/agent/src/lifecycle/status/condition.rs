@@ -72,16 +72,25 @@ pub(super) fn conditions(
     };
     if let Some(eviction) = eviction.filter(by_others) {
         // This condition lets Jobs distinguish disruptions from failures.
-        conditions.push(PodCondition {
-            reason: Some("TerminationByKubelet".to_owned()),
-            message: Some(eviction.message.clone()),
-            ..condition("DisruptionTarget", true, "", String::new())
-        });
+        let cause = Some(("TerminationByKubelet", eviction.message.as_str()));
+        conditions.push(true_condition("DisruptionTarget", cause, now));
     }
     if let Some(why) = unreachable(view) {
         conditions.push(condition(REACHABLE, false, "ExecutorUnreachable", why));
     }
     conditions
+}
+
+/// A condition that holds from now on. Its cause is a reason and a message.
+pub(crate) fn true_condition(name: &str, cause: Option<(&str, &str)>, now_ms: i64) -> PodCondition {
+    PodCondition {
+        type_: name.to_owned(),
+        status: "True".to_owned(),
+        reason: cause.map(|(reason, _)| reason.to_owned()),
+        message: cause.map(|(_, message)| message.to_owned()),
+        last_transition_time: Some(time(now_ms)),
+        ..PodCondition::default()
+    }
 }
 
 fn unready_message(view: View<'_>, not_ready: &[&str]) -> String {

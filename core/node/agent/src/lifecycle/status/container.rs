@@ -96,7 +96,6 @@ fn is_running(status: &ContainerStatus) -> bool {
 
 fn status(view: View<'_>, spec: &ContainerPlan, policy: RestartPolicy) -> ContainerStatus {
     let record = view.history.record.containers.get(&spec.name);
-    let id = |external: &str| Some(external.to_owned());
     let started = record.and_then(|record| record.started.as_ref());
     let last = record.and_then(|record| record.last.as_ref());
     let last_state = match record.and_then(|record| record.ended.as_ref()) {
@@ -114,7 +113,7 @@ fn status(view: View<'_>, spec: &ContainerPlan, policy: RestartPolicy) -> Contai
         image_id: view.history.notes.image_id(&spec.name).unwrap_or(image).to_owned(),
         restart_count: record
             .map_or(0, |record| i32::try_from(record.restarts()).unwrap_or(i32::MAX)),
-        container_id: started.and_then(|started| id(&started.external_id)),
+        container_id: started.map(|started| started.external_id.clone()),
         state: Some(state(view, spec, record, policy)),
         last_state,
         ..ContainerStatus::default()

@@ -53,9 +53,6 @@ fn state_changed(
     before: Option<&ContainerStatus>,
     now: &ContainerStatus,
 ) -> Option<ContainerEvent> {
-    let event = |kind, reason: &'static str, message| {
-        Some(ContainerEvent { container: now.name.clone(), kind, reason: reason.into(), message })
-    };
     let state = now.state.as_ref()?;
     let old = before.and_then(|before| before.state.as_ref());
     let waiting = state.waiting.as_ref()?;
@@ -64,21 +61,19 @@ fn state_changed(
         return None;
     }
     let message = waiting.message.clone().unwrap_or_default();
-    match reason {
-        "ContainerCreating" | "PodInitializing" => None,
+    let name = &now.name;
+    Some(match reason {
+        "ContainerCreating" | "PodInitializing" => return None,
         "CrashLoopBackOff" => {
             let pod = message.split_once(" pod=").map(|(_, pod)| format!(" in pod {pod}"));
-            let message = format!(
-                "Back-off restarting failed container {}{}",
-                now.name,
-                pod.unwrap_or_default()
-            );
-            event(EventType::Warning, "BackOff", message)
+            let message =
+                format!("Back-off restarting failed container {name}{}", pod.unwrap_or_default());
+            ContainerEvent::warning(name, "BackOff", message)
         }
-        "ErrImagePull" => event(EventType::Warning, "Failed", message),
-        "ImagePullBackOff" => event(EventType::Normal, "BackOff", message),
-        reason => event(EventType::Warning, "Failed", format!("Error: {reason}: {message}")),
-    }
+        "ErrImagePull" => ContainerEvent::warning(name, "Failed", message),
+        "ImagePullBackOff" => ContainerEvent::normal(name, "BackOff", message),
+        reason => ContainerEvent::warning(name, "Failed", format!("Error: {reason}: {message}")),
+    })
 }
 
 #[cfg(test)]

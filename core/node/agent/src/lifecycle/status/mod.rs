@@ -21,7 +21,7 @@ mod tests;
 pub use condition::merge_conditions;
 pub(crate) use condition::{
     DEADLINE_EXCEEDED, LOG_TOO_LARGE, POD_TOO_LARGE, REJECTED, RESIZE_IN_PROGRESS, RESIZE_PENDING,
-    SET_ASIDE_CONDITION, SHARED_MEMORY_TOO_LARGE, VOLUME_TOO_LARGE, keep_times,
+    SET_ASIDE_CONDITION, SHARED_MEMORY_TOO_LARGE, VOLUME_TOO_LARGE, keep_times, true_condition,
 };
 pub(crate) use details::add_details;
 pub(crate) use events::{ContainerEvent, container_events};

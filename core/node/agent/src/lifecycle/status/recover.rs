@@ -91,9 +91,8 @@ fn container_record(status: &ContainerStatus) -> Option<ContainerRecord> {
         ContainerState { running: Some(running), .. } => {
             let started_ms = running.started_at.map_or(0, |at| at.0.as_millisecond());
             let external_id = status.container_id.clone().unwrap_or_default();
-            let started = Started { started_ms, pid: None, external_id };
             let last = last.map(past_run);
-            ContainerRecord { started: Some(started), last, ..record }
+            ContainerRecord { started: Some(Started::new(started_ms, external_id)), last, ..record }
         }
         // Between two runs, `lastState` shows the end of the latest run.
         _ => ContainerRecord { ended: last.map(exit), level: level + 1, ..record },

@@ -1,15 +1,13 @@
 use super::*;
+use crate::lifecycle::machine::world::{WALL_MS, record, started};
 use crate::lifecycle::machine::{
     ContainerPlan, ContainerRecord, Eviction, PastRun, PodRecord, RestartBackOff, RestartPolicy,
     StartFailure,
 };
-use quorate_executor::{ExitCause, ExitRecord, Observed, Started, TaskId};
+use quorate_executor::{ExitCause, ExitRecord, Observed, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerState, PodCondition};
 use quorate_seams::Monotonic;
 use quorate_types::Uid;
-use std::collections::BTreeMap;
-
-const WALL_MS: i64 = 1_767_225_600_000;
 
 struct Case {
     plan: PodPlan,
@@ -22,23 +20,9 @@ fn case(restart: RestartPolicy, init: bool) -> Case {
     let named = |name: &str| ContainerPlan { name: name.into(), ..ContainerPlan::default() };
     let init = if init { vec![named("init")] } else { Vec::new() };
     let plan = PodPlan { restart, init, main: vec![named("main")], ..PodPlan::default() };
-    let record = PodRecord {
-        uid: Uid::from_stored("u"),
-        namespace: "default".into(),
-        name: "web".into(),
-        executor: "fake".into(),
-        pod_ip: None,
-        grace_seconds: 30,
-        accepted_ms: WALL_MS,
-        containers: BTreeMap::new(),
-        eviction: None,
-    };
+    let record = PodRecord { uid: Uid::from_stored("u"), ..record() };
     let seen = Observation { wall_ms: WALL_MS, ..Observation::default() };
     Case { plan, history: History::new(record), seen, ready: true }
-}
-
-fn started() -> Started {
-    Started { started_ms: WALL_MS, pid: None, external_id: "fake://7".into() }
 }
 
 fn exit(code: Option<i32>, signal: Option<i32>, cause: ExitCause) -> ExitRecord {
@@ -164,13 +148,9 @@ fn a_container_of_an_evicted_pod_waits_for_no_other_run() {
 
 #[test]
 fn a_second_run_shows_its_number_and_the_end_of_the_first() {
-    let past = PastRun { exit: exit(Some(2), None, ExitCause::Normal), external_id: None };
-    let record = ContainerRecord {
-        attempt: 1,
-        started: Some(started()),
-        last: Some(past),
-        ..Default::default()
-    };
+    let last = Some(PastRun { exit: exit(Some(2), None, ExitCause::Normal), external_id: None });
+    let record =
+        ContainerRecord { attempt: 1, started: Some(started()), last, ..Default::default() };
     let status = case(RestartPolicy::Always, false).with("main", record).status();
     let container = &status.container_statuses.as_ref().unwrap()[0];
     assert_eq!(container.restart_count, 1);

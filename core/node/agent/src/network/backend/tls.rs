@@ -30,7 +30,7 @@ use quorate_seams::sync::{Mutex, RwLock};
 use quorate_seams::{SharedClock, Task, TaskSet, spawn, spawn_blocking};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
@@ -148,7 +148,7 @@ impl Tls {
         let tunnel = tunnel.map_err(io::Error::other)?;
         let listener = self.ports.listen_for_tls(own.address.into(), &self.clock).await?;
         let (port, interface) = (listener.local_addr()?.port(), tunnel.name().to_owned());
-        let verifier = PeerVerifier::new(BTreeSet::new());
+        let verifier = PeerVerifier::default();
         let forwarder = Arc::new(Forwarder {
             packets: watched(tunnel.into_packets())?,
             pods: own.pods,
@@ -174,8 +174,7 @@ impl NetworkBackend for Tls {
 
     async fn open(&self, own: &PeerNode) -> Result<String, String> {
         self.close();
-        let started = self.start(own).await.map_err(|error| error.to_string())?;
-        let (running, port) = started;
+        let (running, port) = self.start(own).await.map_err(|error| error.to_string())?;
         *self.running.lock() = Some(running);
         let backend_data =
             BackendData { certificate: ByteString(self.certificate.clone()), port, version: 1 };

@@ -1,8 +1,9 @@
 //! The other nodes as their Node objects show them, and which of them a round probes. Pure.
 
 use super::report::{CONDITION, Reason};
-use crate::PodAddresses;
+use crate::base::object::endpoint_of;
 use crate::network::backend_data_of;
+use crate::{PodAddresses, Ports};
 use quorate_network::policy::CHECK_ADDRESS;
 use quorate_resources::Object;
 use quorate_seams::Random;
@@ -11,8 +12,6 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// How many nodes a round probes, besides at most as many that have failed before.
 const SAMPLE: usize = 3;
-/// The usual port of the kubelet API, for nodes that publish none.
-const KUBELET_PORT: u16 = 10250;
 
 /// What decides which of two nodes that cannot reach each other keeps getting pods.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,12 +71,9 @@ impl Peer {
     pub(super) fn of(node: &Object) -> Option<Self> {
         let pod: Ipv4Addr = node.metadata.annotations.get(CHECK_ADDRESS)?.parse().ok()?;
         let pods: PodAddresses = node.pointer("/spec/podCIDR")?.as_str()?.parse().ok()?;
-        let addresses = node.pointer("/status/addresses")?.as_array()?;
-        let internal = addresses.iter().find(|address| address["type"] == "InternalIP")?;
-        let machine: IpAddr = internal["address"].as_str()?.parse().ok()?;
-        let port = node.pointer("/status/daemonEndpoints/kubeletEndpoint/Port");
-        let port = port.and_then(|port| u16::try_from(port.as_u64()?).ok());
-        let port = port.filter(|port| *port != 0).unwrap_or(KUBELET_PORT);
+        let (machine, port) = endpoint_of(node)?;
+        let machine: IpAddr = machine.parse().ok()?;
+        let port = port.and_then(|port| u16::try_from(port).ok()).unwrap_or(Ports::KUBELET);
         let holds = |type_| condition(node, type_).is_some_and(|it| it["status"] == "True");
         let standing = Standing::of(node);
         let is_up = holds("Ready") && (standing.is_isolated || !holds(CONDITION));

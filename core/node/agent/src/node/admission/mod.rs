@@ -69,8 +69,7 @@ impl Admission {
         self.sysctls.admit(pod)?;
         let (mut state, wanted) = (self.state.lock(), requests(spec(pod)));
         if !(is_entitled && belongs_to_node(pod)) {
-            let (kind, key) = self.node.identity();
-            let cached = self.node.cache.snapshot().and_then(|all| all.object(&kind, &key));
+            let cached = self.node.cached_object();
             let (node, mut others) = (node.or(cached.as_deref()), self.others(&state, pod));
             if is_scheduled(pod) {
                 // They may have arrived while the scheduler was writing the binding.

@@ -157,11 +157,6 @@ impl LocalStorageLimits {
             let (pod, executor) = (pod.clone(), runs.executor.clone());
             StorageLimit { pod, storage, tasks, executor, limit, message }
         };
-        let task = |(name, attempt): (&String, &u32)| TaskId {
-            pod: pod.clone(),
-            name: name.clone(),
-            attempt: *attempt,
-        };
         let volumes = spec.volumes.iter().flatten().filter_map(|volume| {
             let (name, limit) = (&volume.name, limit(volume)?);
             let message = format!("{VOLUME_TOO_LARGE} {name:?} exceeds the limit \"{limit}\".");
@@ -174,13 +169,13 @@ impl LocalStorageLimits {
             let message = format!(
                 "{LOG_TOO_LARGE} {name} exceeded its local ephemeral storage limit \"{limit}\"."
             );
-            let task = task(runs.attempts.get_key_value(name)?);
+            let task =
+                TaskId { pod: pod.clone(), name: name.clone(), attempt: *runs.attempts.get(name)? };
             Some(limited(Storage::Log(self.node.log_path(&task)), vec![task], limit, message))
         });
         let whole = whole.map(|limit| {
             let message = format!("{POD_TOO_LARGE} exceeds the total limit of containers {limit}.");
-            let tasks = runs.attempts.iter().map(task).collect();
-            limited(Storage::Pod(dir.clone()), tasks, limit, message)
+            limited(Storage::Pod(dir.clone()), runs.tasks(pod), limit, message)
         });
         let in_memory = spec.volumes.iter().flatten().filter(|volume| is_in_memory(volume));
         let in_memory: Vec<_> = in_memory.map(|it| dir.join("volumes").join(&it.name)).collect();

@@ -14,6 +14,7 @@
 use super::image_gc::collect_images;
 use super::ranking::{Candidate, candidate, victim};
 use super::signals::{Disk, Kernel, Shortage};
+use crate::base::pod_logs;
 use crate::context::NodeContext;
 use crate::context::options::MemoryPressure;
 use crate::context::pod_manager::{PodManager, Runs};
@@ -21,7 +22,7 @@ use crate::lifecycle::machine::Eviction;
 use crate::node::node_status::{NodeStatusManager, Pressure};
 use crate::node::usage::task_usage;
 use crate::volumes::remains::{self, Logs};
-use quorate_executor::{SharedExecutor, TaskId, Usage, disk_usage, inode_usage};
+use quorate_executor::{SharedExecutor, Usage, disk_usage, inode_usage};
 use quorate_seams::{Monotonic, spawn_blocking, timeout};
 use quorate_types::Uid;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -166,7 +167,7 @@ impl EvictionManager {
         let measured = spawn_blocking(move || {
             let freed = dirs.into_iter().filter(|dir| remains::is_freed(dir));
             freed
-                .filter_map(|dir| Some((crate::base::pod_logs::measure(&dir, measure).ok()?, dir)))
+                .filter_map(|dir| Some((pod_logs::measure(&dir, measure).ok()?, dir)))
                 .collect::<BinaryHeap<_>>()
         });
         let mut pods = measured.await.unwrap_or_default();
@@ -222,7 +223,7 @@ impl EvictionManager {
         if filesystem.is_nodefs {
             let dir = self.node.pod_dir(pod);
             let measure = if resource == Resource::Inodes { inode_usage } else { disk_usage };
-            used = spawn_blocking(move || crate::base::pod_logs::measure(&dir, measure).ok())
+            used = spawn_blocking(move || pod_logs::measure(&dir, measure).ok())
                 .await
                 .flatten()
                 .unwrap_or_default();
@@ -230,7 +231,7 @@ impl EvictionManager {
         let executor =
             filesystem.executors.iter().find(|executor| executor.kind() == runs.executor);
         let Some(executor) = executor else { return used };
-        for task in tasks(pod, runs) {
+        for task in runs.tasks(pod) {
             let written = executor.written(&task).await.unwrap_or_default();
             // Engines do not count the files of a layer, so its size stands in for their number.
             let amount = if resource == Resource::Inodes { written / 4096 } else { written };
@@ -244,7 +245,7 @@ impl EvictionManager {
         let mut all = Vec::new();
         for (uid, runs) in self.pods.active() {
             let mut used = 0;
-            for task in tasks(&uid, &runs) {
+            for task in runs.tasks(&uid) {
                 if let Some(Ok(usage)) = task_usage(&self.node, &runs.executor, &task).await {
                     used += part(&usage);
                 }
@@ -285,12 +286,4 @@ impl EvictionManager {
         self.pods.evict(&uid, Eviction { reason: "Evicted".to_owned(), message, grace_seconds: 0 });
         true
     }
-}
-
-/// The latest run of each container of a pod.
-fn tasks(pod: &Uid, runs: &Runs) -> Vec<TaskId> {
-    let attempts = runs.attempts.iter();
-    attempts
-        .map(|(name, attempt)| TaskId { pod: pod.clone(), name: name.clone(), attempt: *attempt })
-        .collect()
 }

@@ -4,7 +4,7 @@
 
 use super::lines::Unframer;
 use super::reader::Reader;
-use super::{LogOptions, on_disk, run};
+use super::{LogOptions, Part, on_disk, run};
 use crate::Error;
 use crate::context::NodeContext;
 use crate::context::pod_manager::PodManager;
@@ -40,17 +40,9 @@ pub(crate) fn follow(
     let task = run(&node, &pods, pod, Some(container), options.previous)?;
     let unframer = Unframer::new(options.timestamps, options.since_ms);
     let reader = Reader::new(node.log_path(&task), unframer);
-    let left = options.limit_bytes;
-    let follower = Follower {
-        node,
-        pods,
-        pod: pod.clone(),
-        task,
-        reader,
-        tail: options.tail_lines,
-        left,
-        until,
-    };
+    let part = Part { reader, left: options.limit_bytes };
+    let follower =
+        Follower { node, pods, pod: pod.clone(), task, part, tail: options.tail_lines, until };
     Ok(try_unfold(follower, Follower::next).boxed())
 }
 
@@ -59,25 +51,19 @@ struct Follower {
     pods: Arc<PodManager>,
     pod: ObjectKey,
     task: TaskId,
-    reader: Reader,
+    part: Part,
     /// How many of the existing lines to return; `None` once their start has been found.
     tail: Option<usize>,
-    /// Number of bytes that may still be returned.
-    left: u64,
     until: Until,
 }
 
 impl Follower {
     async fn next(mut self) -> io::Result<Option<(Bytes, Self)>> {
-        while self.left > 0 {
+        while self.part.left > 0 {
             // This has to come before the read: if the run has ended by now, the read gets the
             // rest of its output.
             let latest = self.latest();
-            let mut output = self.read().await?;
-            output.truncate(usize::try_from(self.left).unwrap_or(usize::MAX));
-            if !output.is_empty() {
-                self.left =
-                    self.left.saturating_sub(u64::try_from(output.len()).unwrap_or(u64::MAX));
+            if let Some(output) = self.read().await? {
                 return Ok(Some((output.into(), self)));
             }
             match latest {
@@ -105,20 +91,19 @@ impl Follower {
 
     fn switch_to(&mut self, attempt: u32) {
         self.task.attempt = attempt;
-        self.reader.switch_to(self.node.log_path(&self.task));
+        self.part.reader.switch_to(self.node.log_path(&self.task));
     }
 
-    async fn read(&mut self) -> io::Result<Vec<u8>> {
-        let (mut reader, tail) = (std::mem::take(&mut self.reader), self.tail.take());
+    async fn read(&mut self) -> io::Result<Option<Vec<u8>>> {
+        let (mut part, tail) = (std::mem::take(&mut self.part), self.tail.take());
         let read = on_disk(move || {
             if let Some(lines) = tail {
-                reader.skip_to_last(lines)?;
+                part.reader.skip_to_last(lines)?;
             }
-            let output = reader.read()?;
-            Ok((reader, output))
+            Ok((part.next()?, part))
         });
-        let (reader, output) = read.await?;
-        self.reader = reader;
+        let (output, part) = read.await?;
+        self.part = part;
         Ok(output)
     }
 }

@@ -171,6 +171,7 @@ pub(crate) fn select(path: &Path, options: &LogOptions) -> io::Result<Vec<u8>> {
 }
 
 /// The selected part of a log, as of now.
+#[derive(Default)]
 struct Part {
     reader: Reader,
     /// Number of bytes that may still be returned.

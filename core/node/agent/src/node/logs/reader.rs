@@ -1,10 +1,11 @@
 //! Reads a log in chunks, from its first file or from its last lines, while it may be rotated.
 
 use super::lines::Unframer;
+use crate::base::error::if_exists;
 use crate::volumes::find_file;
 use quorate_executor::LogFile;
 use rustix::fs::{Mode, OFlags};
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -51,10 +52,7 @@ impl Reader {
         reader.left = Some(match lines {
             Some(lines) => reader.skip_to_last(lines)?,
             None => {
-                let length = |part: &PathBuf| -> io::Result<u64> {
-                    Ok(there(find_file(part).and_then(|it| it.metadata()))?
-                        .map_or(0, |found| found.len()))
-                };
+                let length = |part: &PathBuf| Ok(metadata(part)?.map_or(0, |found| found.len()));
                 LogFile::parts(&reader.path).iter().map(length).sum::<io::Result<u64>>()?
             }
         });
@@ -144,7 +142,12 @@ fn identity(file: &File) -> io::Result<Identity> {
 }
 
 fn identity_at(path: &Path) -> io::Result<Option<Identity>> {
-    Ok(there(find_file(path).and_then(|it| it.metadata()))?.map(|found| (found.dev(), found.ino())))
+    Ok(metadata(path)?.map(|found| (found.dev(), found.ino())))
+}
+
+/// A file may be missing: a log is only created with its first line, and the rotation deletes old files.
+fn metadata(path: &Path) -> io::Result<Option<Metadata>> {
+    if_exists(find_file(path).and_then(|it| it.metadata()))
 }
 
 /// The position of a file in this list, if it is there.
@@ -163,16 +166,7 @@ fn open(part: Option<&PathBuf>) -> io::Result<Option<File>> {
     let open = |part: &Path| -> io::Result<File> {
         Ok(rustix::fs::open(find_file(part)?.proc_path(), flags, Mode::empty())?.into())
     };
-    part.map_or(Ok(None), |part| there(open(part)))
-}
-
-/// Treats a missing file as `None`: a log is only created with its first line, and the rotation
-/// deletes old files.
-fn there<T>(found: io::Result<T>) -> io::Result<Option<T>> {
-    match found {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        found => found.map(Some),
-    }
+    part.map_or(Ok(None), |part| if_exists(open(part)))
 }
 
 /// A backward search for the last lines.

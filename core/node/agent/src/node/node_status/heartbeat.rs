@@ -7,16 +7,16 @@
 
 use super::object::{NodeStatusManager, Readiness, json};
 use super::throttle::LogThrottle;
+use crate::base::object::{new_object, part_of};
 use crate::base::time::micro_time;
 use crate::context::NodeContext;
 use crate::context::lease::{NodeLease, Renewal};
 use crate::context::pod_manager::PodManager;
 use quorate_kinds::failover;
 use quorate_kinds::k8s_openapi::api::coordination::v1::LeaseSpec;
-use quorate_resources::{Error, Metadata, Object};
+use quorate_resources::{Error, Object};
 use quorate_seams::{Monotonic, bug, timeout};
 use quorate_types::{GroupKind, ObjectKey, Uid};
-use serde_json::Map;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -160,16 +160,7 @@ impl Heartbeat {
         let objects = &self.node.objects;
         let key = ObjectKey::namespaced(NAMESPACE, &self.node.options.node_name);
         let kind = GroupKind::new("coordination.k8s.io", "Lease");
-        let mut fresh = Object {
-            api_version: "coordination.k8s.io/v1".to_owned(),
-            kind: "Lease".to_owned(),
-            metadata: Metadata {
-                name: key.name.clone(),
-                namespace: key.namespace.clone(),
-                ..Metadata::default()
-            },
-            body: Map::new(),
-        };
+        let mut fresh = new_object("coordination.k8s.io/v1", "Lease", key.clone());
         self.fill(&mut fresh);
         match objects.get(&kind, &key).await {
             Ok(mut current) => {
@@ -188,12 +179,7 @@ impl Heartbeat {
     }
 
     async fn create_namespace(&self) -> Result<(), Error> {
-        let namespace = Object {
-            api_version: "v1".to_owned(),
-            kind: "Namespace".to_owned(),
-            metadata: Metadata { name: NAMESPACE.to_owned(), ..Metadata::default() },
-            body: Map::new(),
-        };
+        let namespace = new_object("v1", "Namespace", ObjectKey::cluster(NAMESPACE));
         match self.node.objects.create(namespace).await {
             Err(error) if !error.is_already_exists() => Err(error),
             _ => Ok(()),
@@ -203,9 +189,7 @@ impl Heartbeat {
     fn fill(&self, lease: &mut Object) {
         lease.metadata.annotations.insert(failover::SUPPORTED.to_owned(), "true".to_owned());
         // The garbage collector then deletes the lease together with the Node.
-        let (kind, key) = self.node.identity();
-        let node = self.node.cache.snapshot().and_then(|snapshot| snapshot.object(&kind, &key));
-        lease.metadata.owner_references = Vec::from_iter(node.map(|node| {
+        lease.metadata.owner_references = Vec::from_iter(self.node.cached_object().map(|node| {
             let mut owner = node.owner_reference();
             (owner.controller, owner.block_owner_deletion) = (false, false);
             owner
@@ -216,12 +200,7 @@ impl Heartbeat {
     fn spec(&self, current: &Object) -> serde_json::Value {
         let options = &self.node.options;
         let now = micro_time(self.node.seams.clock.wall().as_millis());
-        let before: LeaseSpec = current
-            .body
-            .get("spec")
-            .cloned()
-            .and_then(|spec| serde_json::from_value(spec).ok())
-            .unwrap_or_default();
+        let before: LeaseSpec = part_of(current, "spec");
         let seconds = options.lease_duration.as_millis().div_ceil(1000);
         json(&LeaseSpec {
             holder_identity: Some(options.node_name.clone()),

@@ -3,6 +3,7 @@
 use super::resources::NodeAmounts;
 use super::throttle::LogThrottle;
 use crate::base::capacity::Amounts;
+use crate::base::object::{endpoint_of, new_object, part_of};
 use crate::base::time::time;
 use crate::context::NodeContext;
 use crate::lifecycle::status::ContainerEvent;
@@ -19,7 +20,7 @@ use quorate_kinds::runtime_class::{
     LABEL_PREFIX, READS_ANNOTATION, UNHEALTHY_DEFAULT, UNHEALTHY_PREFIX,
 };
 use quorate_network::policy;
-use quorate_resources::{Error, Metadata, Object};
+use quorate_resources::{Error, Object};
 use quorate_seams::sync::Mutex;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -116,13 +117,7 @@ impl NodeStatusManager {
             },
             Err(error) => return Err(error),
         };
-        let before: NodeStatus = current
-            .body
-            .get("status")
-            .cloned()
-            .map(serde_json::from_value)
-            .and_then(Result::ok)
-            .unwrap_or_default();
+        let before: NodeStatus = part_of(&current, "status");
         self.warn_of_duplicate(&current);
         let status = self.status(readiness, &current, &before);
         if !quorate_resources::canonical::has_status(&current, &json(&status)) {
@@ -180,9 +175,7 @@ impl NodeStatusManager {
     /// Whether the Node object in the cache is out of date, so that [`Self::register`] has to write
     /// it.
     pub(super) fn needs_registration(&self) -> bool {
-        let (kind, key) = self.node.identity();
-        let object = self.node.cache.snapshot().and_then(|snapshot| snapshot.object(&kind, &key));
-        let Some(object) = object else { return true };
+        let Some(object) = self.node.cached_object() else { return true };
         let is_annotated =
             |(key, text): (&String, &String)| object.metadata.annotations.get(key) == Some(text);
         let shown = object.pointer("/status/conditions").and_then(Value::as_array);
@@ -251,17 +244,10 @@ impl NodeStatusManager {
             pod_cidrs: Some(vec![range]),
             ..NodeSpec::default()
         };
-        let mut object = Object {
-            api_version: "v1".to_owned(),
-            kind: "Node".to_owned(),
-            metadata: Metadata {
-                name: self.node.options.node_name.clone(),
-                labels: self.labels(),
-                annotations: self.annotations(),
-                ..Metadata::default()
-            },
-            body: Map::from_iter([("spec".to_owned(), json(&spec))]),
-        };
+        let mut object = new_object("v1", "Node", self.node.identity().1);
+        object.metadata.labels = self.labels();
+        object.metadata.annotations = self.annotations();
+        object.body.insert("spec".to_owned(), json(&spec));
         self.amounts.annotate(&self.node, &mut object);
         object
     }
@@ -375,17 +361,17 @@ impl NodeStatusManager {
             let reach = tasks.entry(REACHABILITY_CONDITION).or_default();
             *reach = reach.take().or(report.unreachable);
         }
-        all.extend(tasks.iter().map(|(type_, fault)| {
-            let (status, reason) = done(fault);
-            new(*type_, (status, reason, fault.as_deref().unwrap_or("no problem found")))
+        all.extend(tasks.iter().map(|(type_, fault)| match fault {
+            None => new(*type_, ("True", "Done", "no problem found")),
+            Some(fault) => new(*type_, ("False", "NotDone", fault)),
         }));
         all
     }
 
     fn info(&self) -> NodeSystemInfo {
-        let kinds: Vec<&str> =
-            self.node.options.executors.iter().map(|executor| executor.kind()).collect();
         let version = env!("CARGO_PKG_VERSION");
+        let kinds = self.node.options.executors.iter().map(|executor| executor.kind());
+        let runtimes: Vec<String> = kinds.map(|kind| format!("{kind}://{version}")).collect();
         let read = |file: &str| {
             std::fs::read_to_string(file).map(|text| text.trim().to_owned()).unwrap_or_default()
         };
@@ -399,23 +385,10 @@ impl NodeStatusManager {
             architecture: architecture().to_owned(),
             operating_system: std::env::consts::OS.to_owned(),
             kubelet_version: format!("v1.{}.0+quorate-{version}", quorate_kinds::KUBERNETES_MINOR),
-            container_runtime_version: kinds
-                .iter()
-                .map(|kind| format!("{kind}://{version}"))
-                .collect::<Vec<_>>()
-                .join(","),
+            container_runtime_version: runtimes.join(","),
             ..NodeSystemInfo::default()
         }
     }
-}
-
-/// The address and the port of the agent that has written a Node object last.
-fn endpoint_of(node: &Object) -> Option<(String, Option<u64>)> {
-    let addresses = node.pointer("/status/addresses")?.as_array()?;
-    let internal = addresses.iter().find(|address| address["type"] == "InternalIP")?;
-    let port = node.pointer("/status/daemonEndpoints/kubeletEndpoint/Port");
-    let port = port.and_then(Value::as_u64).filter(|port| *port != 0);
-    Some((internal["address"].as_str()?.to_owned(), port))
 }
 
 /// A condition of the node as the agent reports it.
@@ -441,11 +414,6 @@ impl AgentCondition {
 fn is_same(one: &NodeCondition, other: &NodeCondition) -> bool {
     let said = |it: &NodeCondition| (it.status.clone(), it.reason.clone(), it.message.clone());
     said(one) == said(other)
-}
-
-/// Status and reason of a condition about a task that the node performs.
-fn done(fault: &Option<String>) -> (&'static str, &'static str) {
-    if fault.is_none() { ("True", "Done") } else { ("False", "NotDone") }
 }
 
 /// The name of the CPU architecture in Kubernetes.

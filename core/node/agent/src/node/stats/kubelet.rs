@@ -21,41 +21,25 @@ const VOLUMES: [(&str, &str, Read); 6] = [
 pub(super) async fn metrics(stats: &Stats) -> String {
     let (mut page, pods) = (Page::default(), stats.active());
     let running = || pods.iter().filter(|pod| !pod.runs.running.is_empty());
-    let mut gauge = |name, help, values: &[(&[(&str, &str)], usize)]| {
+    let mut gauge = |name, help, labels: &[(&str, &str)], value: usize| {
         page.head(name, Type::Gauge, help);
-        values.iter().for_each(|(labels, value)| page.value(name, labels, value));
+        page.value(name, labels, value);
     };
-    gauge(
-        "kubelet_node_name",
-        "The node's name.",
-        &[(&[("node", &stats.node.options.node_name)], 1)],
-    );
+    gauge("kubelet_node_name", "The node's name.", &[("node", &stats.node.options.node_name)], 1);
     let minor = KUBERNETES_MINOR.to_string();
     let version = format!("v1.{minor}.0+quorate-{}", env!("CARGO_PKG_VERSION"));
-    gauge(
-        "kubernetes_build_info",
-        "The version.",
-        &[(&[("git_version", &version), ("major", "1"), ("minor", &minor)], 1)],
-    );
-    gauge("kubelet_running_pods", "Pods with a running container.", &[(&[], running().count())]);
+    let build = [("git_version", version.as_str()), ("major", "1"), ("minor", &minor)];
+    gauge("kubernetes_build_info", "The version.", &build, 1);
+    gauge("kubelet_running_pods", "Pods with a running container.", &[], running().count());
     let containers = running().map(|pod| pod.runs.running.len()).sum();
-    gauge(
-        "kubelet_running_containers",
-        "Running containers.",
-        &[(&[("container_state", "running")], containers)],
-    );
-    let (actual, desired) = (
-        running().flat_map(|it| it.list("volumes")).count(),
-        pods.iter().flat_map(|it| it.list("volumes")).count(),
-    );
-    gauge(
-        "volume_manager_total_volumes",
-        "Volumes of running pods, and of all.",
-        &[
-            (&[("state", "actual_state_of_world")], actual),
-            (&[("state", "desired_state_of_world")], desired),
-        ],
-    );
+    let state = [("container_state", "running")];
+    gauge("kubelet_running_containers", "Running containers.", &state, containers);
+    let actual = running().flat_map(|it| it.list("volumes")).count();
+    let desired = pods.iter().flat_map(|it| it.list("volumes")).count();
+    let name = "volume_manager_total_volumes";
+    page.head(name, Type::Gauge, "Volumes of running pods, and of all.");
+    page.value(name, &[("state", "actual_state_of_world")], actual);
+    page.value(name, &[("state", "desired_state_of_world")], desired);
     let claims = stats.storage.claims(&stats.node, &pods).await;
     for (name, help, read) in VOLUMES {
         page.head(name, Type::Gauge, help);

@@ -48,8 +48,7 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn text(spec: Value, named: bool) -> Option<String> {
-        let mut spec = spec;
+    fn text(mut spec: Value, named: bool) -> Option<String> {
         spec["containers"] = json!([]);
         let metadata = json!({"name": "db-0", "namespace": "shop"});
         let pod = serde_json::from_value(json!({"metadata": metadata, "spec": spec})).unwrap();

@@ -110,8 +110,7 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn text(server: bool, spec: Value) -> Option<String> {
-        let mut spec = spec;
+    fn text(server: bool, mut spec: Value) -> Option<String> {
         spec["containers"] = json!([]);
         let pod = json!({"metadata": {"namespace": "shop"}, "spec": spec});
         let pod = serde_json::from_value(pod).unwrap();

@@ -12,13 +12,12 @@ fn own(dir: &Path, container: Value) -> ManagedFiles {
 /// Calls a function with a run of a container.
 fn with_run<T>(
     dir: &Path,
-    container: Value,
+    mut container: Value,
     nameserver: Option<IpAddr>,
     act: impl FnOnce(&Run<'_>) -> T,
 ) -> T {
     let pod_dir = dir.join("pods/u");
     write(&pod_dir.join("volumes/kube-api-access/token"), "t", 0o600).unwrap();
-    let mut container = container;
     container["name"] = "main".into();
     let pod = json!({"metadata": {"namespace": "shop"}, "spec": {"containers": [container]}});
     let pod: Pod = serde_json::from_value(pod).unwrap();

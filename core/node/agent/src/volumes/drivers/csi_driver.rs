@@ -1,11 +1,12 @@
 //! Applies a driver's CSIDriver object to a volume that is about to be published.
 
 use super::{Drivers, Wanted, nfs};
+use crate::base::control_plane::if_found;
 use crate::base::error::BoxError;
 use crate::volumes::token::{self, TokenRequest};
 use quorate_kinds::csi::requires_attachment;
 use quorate_kinds::{CSIDriver, Pod};
-use quorate_resources::{Kind, Object, timestamp};
+use quorate_resources::{Error, Kind, Object, timestamp};
 use quorate_types::ObjectKey;
 use serde_json::{Value, json};
 
@@ -72,14 +73,8 @@ impl Drivers {
     }
 
     /// Reads the current state of an object that may be missing.
-    pub(super) async fn find<K: Kind>(
-        &self,
-        key: &ObjectKey,
-    ) -> Result<Option<Object>, quorate_resources::Error> {
-        match self.node.objects.get(&K::group_kind(), key).await {
-            Err(error) if error.is_not_found() => Ok(None),
-            found => found.map(Some),
-        }
+    pub(super) async fn find<K: Kind>(&self, key: &ObjectKey) -> Result<Option<Object>, Error> {
+        if_found(self.node.objects.get(&K::group_kind(), key).await)
     }
 
     /// Tokens of the pod's service account as JSON, by audience.
@@ -87,16 +82,10 @@ impl Drivers {
         let mut tokens = json!({});
         for request in requests {
             let name = request["audience"].as_str().unwrap_or_default();
-            let (audience, seconds) = (
-                (!name.is_empty()).then(|| name.to_owned()),
-                request["expirationSeconds"].as_i64(),
-            );
-            let token = token::issue(
-                &self.node,
-                pod,
-                &TokenRequest { path: Default::default(), audience, seconds },
-            )
-            .await?;
+            let audience = (!name.is_empty()).then(|| name.to_owned());
+            let seconds = request["expirationSeconds"].as_i64();
+            let wanted = TokenRequest { path: Default::default(), audience, seconds };
+            let token = token::issue(&self.node, pod, &wanted).await?;
             let ends = token::life(token.as_bytes()).map(|(_, ends)| timestamp::from_unix(ends));
             tokens[name] = json!({ "token": token, "expirationTimestamp": ends });
         }

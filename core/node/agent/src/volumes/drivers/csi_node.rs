@@ -10,7 +10,7 @@ use quorate_kinds::CSINode;
 use quorate_kinds::k8s_openapi::api::storage::v1::{CSINodeDriver, VolumeNodeResources};
 use quorate_resources::{Error, Object, OwnerReference};
 use quorate_seams::timeout;
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::ObjectKey;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -71,11 +71,7 @@ impl Drivers {
         owner: &OwnerReference,
         drivers: &[CSINodeDriver],
     ) -> Result<(), Error> {
-        let current =
-            match self.node.objects.get(&GroupKind::new("storage.k8s.io", "CSINode"), key).await {
-                Err(error) if error.is_not_found() => None,
-                found => Some(found?),
-            };
+        let current = self.find::<CSINode>(key).await?;
         let mut object = match &current {
             Some(current) => current.clone(),
             None => Object::from_kind(&CSINode::default())?,

@@ -3,6 +3,7 @@
 use super::nfs;
 use super::records::{Data, of_pod};
 use crate::csi::VolumeCapability;
+use crate::volumes::claim::text;
 use quorate_kinds::csi::{RESIZE_PENDING, has_condition};
 use quorate_kinds::k8s_openapi::api::core::v1::{
     CSIPersistentVolumeSource, NFSVolumeSource, PersistentVolumeSpec, Pod, SecretReference, Volume,
@@ -44,19 +45,12 @@ impl DriverVolume {
             return Ok(None);
         };
         let mut read = Self::of(source, name);
-        let capacity = |object: &Object, part: &str| {
-            object
-                .body
-                .get(part)
-                .and_then(|it| it["capacity"]["storage"].as_str())
-                .unwrap_or("0")
-                .to_owned()
-        };
-        let (wanted, reported) = (capacity(volume, "spec"), capacity(claim, "status"));
-        read.data.capacity = bytes(&wanted);
+        let wanted = text(volume, "/spec/capacity/storage").unwrap_or("0");
+        let reported = text(claim, "/status/capacity/storage").unwrap_or("0");
+        read.data.capacity = bytes(wanted);
         // The claim's change may arrive before that of the volume.
-        let is_pending = has_condition(claim, RESIZE_PENDING) && bytes(&reported) < bytes(&wanted);
-        read.resized = is_pending.then(|| (claim.key(), wanted));
+        let is_pending = has_condition(claim, RESIZE_PENDING) && bytes(reported) < bytes(wanted);
+        read.resized = is_pending.then(|| (claim.key(), wanted.to_owned()));
         read.is_block = spec.volume_mode.as_deref() == Some("Block");
         read.capability.mount_flags = spec.mount_options.unwrap_or_default();
         read.capability.access_mode =

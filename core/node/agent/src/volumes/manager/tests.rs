@@ -1,88 +1,45 @@
 use super::*;
 use crate::context::events::EventQueue;
-use crate::{AgentOptions, ControlPlane, NodeResources};
+use crate::{AgentOptions, NodeResources, WithTokens};
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
-use quorate_macros::async_impl;
 use quorate_reconcile::Cache;
-use quorate_resources::{DeleteOptions, Error, Object, Objects};
-use quorate_seams::sync::Mutex;
+use quorate_resources::{Error, Object, Objects};
 use quorate_seams::{ManualClock, OsDisk, Seams, SeededRandom};
 use quorate_store::{Error as StoreError, MemoryStore};
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::ObjectKey;
 use serde_json::{Value, json};
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Objects, and tokens that contain the request for them.
-#[derive(Debug)]
-struct Issuer {
-    objects: Objects,
+thread_local! {
     /// Requests for tokens fail.
-    severed: Mutex<bool>,
+    static SEVERED: Cell<bool> = const { Cell::new(false) };
 }
 
-#[async_impl]
-impl ControlPlane for Issuer {
-    fn seams(&self) -> &Seams {
-        self.objects.seams()
+/// Issues a token that contains the request for it.
+fn issue(
+    objects: &Objects,
+    account: &ObjectKey,
+    request: TokenRequestSpec,
+) -> Result<String, Error> {
+    if SEVERED.get() {
+        return Err(StoreError::unavailable("the test says so").into());
     }
-
-    async fn get(&self, kind: &GroupKind, key: &ObjectKey) -> Result<Object, Error> {
-        self.objects.get(kind, key).await
-    }
-
-    async fn pods(&self, node: &str) -> Result<Vec<Object>, Error> {
-        ControlPlane::pods(&self.objects, node).await
-    }
-
-    async fn create(&self, object: Object) -> Result<Object, Error> {
-        self.objects.create(object).await
-    }
-
-    async fn update(&self, object: Object) -> Result<Object, Error> {
-        self.objects.update(object).await
-    }
-
-    async fn update_status(&self, object: Object) -> Result<Object, Error> {
-        self.objects.update_status(object).await
-    }
-
-    async fn delete(
-        &self,
-        kind: &GroupKind,
-        key: &ObjectKey,
-        options: DeleteOptions,
-    ) -> Result<(), Error> {
-        ControlPlane::delete(&self.objects, kind, key, options).await
-    }
-
-    fn issues_tokens(&self) -> bool {
-        true
-    }
-
-    async fn create_token(
-        &self,
-        account: &ObjectKey,
-        request: TokenRequestSpec,
-    ) -> Result<String, Error> {
-        if *self.severed.lock() {
-            return Err(StoreError::unavailable("the test says so").into());
-        }
-        let issued = self.seams().clock.wall().as_secs();
-        let ends = issued + request.expiration_seconds.unwrap_or(3600);
-        let bound = request.bound_object_ref.unwrap();
-        let claims = json!({"iat": issued, "exp": ends, "sub": account.name, "aud": request.audiences,
-            "pod": bound.uid});
-        let encoded = serde_json::to_value(ByteString(claims.to_string().into_bytes())).unwrap();
-        let encoded = encoded.as_str().unwrap().trim_end_matches('=').replace('+', "-");
-        Ok(format!("e30.{}.c2ln", encoded.replace('/', "_")))
-    }
+    let issued = objects.seams().clock.wall().as_secs();
+    let ends = issued + request.expiration_seconds.unwrap_or(3600);
+    let bound = request.bound_object_ref.unwrap();
+    let claims = json!({"iat": issued, "exp": ends, "sub": account.name, "aud": request.audiences,
+        "pod": bound.uid});
+    let encoded = serde_json::to_value(ByteString(claims.to_string().into_bytes())).unwrap();
+    let encoded = encoded.as_str().unwrap().trim_end_matches('=').replace('+', "-");
+    Ok(format!("e30.{}.c2ln", encoded.replace('/', "_")))
 }
 
 struct World {
     clock: Arc<ManualClock>,
-    issuer: Arc<Issuer>,
+    objects: Objects,
     volumes: VolumeManager,
     dir: tempfile::TempDir,
 }
@@ -96,7 +53,7 @@ impl World {
         let random = Arc::new(SeededRandom::new(7));
         let seams = Seams { clock: clock.clone(), random, disk: Arc::new(OsDisk) };
         let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), seams.clone());
-        for object in [
+        for mut object in [
             json!({"kind": "Namespace", "metadata": {"name": "default"}}),
             json!({"kind": "Namespace", "metadata": {"name": "shop"}}),
             json!({"kind": "ServiceAccount", "metadata": {"name": "default", "namespace": "shop"}}),
@@ -105,19 +62,20 @@ impl World {
             json!({"kind": "ConfigMap", "metadata": {"name": "kube-root-ca.crt", "namespace": "default"},
                 "data": {"ca.crt": "PEM"}}),
         ] {
-            let mut object = object;
             object["apiVersion"] = "v1".into();
             objects.create(Object::from_value(object).unwrap()).await.unwrap();
         }
         let cache = Cache::start(objects.clone()).await.unwrap();
         let dir = tempfile::tempdir().unwrap();
-        let issuer = Arc::new(Issuer { objects, severed: Mutex::default() });
+        let issuer = WithTokens::new(objects.clone(), |objects, account, request| {
+            Box::pin(async move { issue(objects, account, request) })
+        });
         let (events, _) = EventQueue::new();
         let options = AgentOptions::new("node-1", dir.path());
         let resources = NodeResources::default();
-        let node = NodeContext::new(options, &resources, issuer.clone(), cache.into(), events);
+        let node = NodeContext::new(options, &resources, Arc::new(issuer), cache.into(), events);
         let volumes = VolumeManager::new(node.clone(), Arc::new(Drivers::new(node, Vec::new())));
-        Self { clock, issuer, volumes, dir }
+        Self { clock, objects, volumes, dir }
     }
 
     async fn sync(&self, spec: Value) -> Result<(), BoxError> {
@@ -125,8 +83,7 @@ impl World {
     }
 
     /// Like `sync`, for a pod from another source.
-    async fn sync_from(&self, source: &str, spec: Value) -> Result<(), BoxError> {
-        let mut spec = spec;
+    async fn sync_from(&self, source: &str, mut spec: Value) -> Result<(), BoxError> {
         spec["containers"] = json!([{"name": "main"}]);
         let metadata = json!({"name": "web", "namespace": "shop", "uid": "u-1",
             "annotations": {"kubernetes.io/config.source": source}});
@@ -177,10 +134,10 @@ async fn tokens_are_renewed_before_expiry_and_kept_while_the_api_is_down() {
     world.sync(with_token("default")).await.unwrap();
     assert_eq!(world.read("t/token"), vault, "most of its life is left");
     world.clock.advance(Duration::from_secs(1));
-    *world.issuer.severed.lock() = true;
+    SEVERED.set(true);
     world.sync(with_token("default")).await.unwrap();
     assert_eq!(world.read("t/token"), vault, "the former one is better than none");
-    *world.issuer.severed.lock() = false;
+    SEVERED.set(false);
     let data = std::fs::read_link(world.path("t/..data")).unwrap();
     world.sync(with_token("default")).await.unwrap();
     assert_ne!(world.read("t/token"), vault);
@@ -199,10 +156,10 @@ async fn the_token_is_mounted_as_automount_says() {
     let not = json!({"serviceAccountName": "default", "automountServiceAccountToken": false});
     world.sync(not).await.unwrap();
     assert!(!has_access());
-    *world.issuer.severed.lock() = true;
+    SEVERED.set(true);
     let refused = world.sync(with_token("default")).await.unwrap_err().to_string();
     assert!(refused.contains("volume \"t\"") && refused.contains("the test says so"), "{refused}");
-    *world.issuer.severed.lock() = false;
+    SEVERED.set(false);
     let wanted = json!({"serviceAccountName": "quiet", "automountServiceAccountToken": true});
     for spec in [wanted, json!({})] {
         let world = World::new().await;
@@ -234,7 +191,7 @@ async fn an_account_may_come_after_the_first_pod_of_its_namespace() {
         }
         let account = json!({"apiVersion": "v1", "kind": "ServiceAccount",
             "metadata": {"name": "late", "namespace": "shop"}});
-        world.issuer.objects.create(Object::from_value(account).unwrap()).await.unwrap();
+        world.objects.create(Object::from_value(account).unwrap()).await.unwrap();
         world.clock.advance(Duration::from_secs(1));
     };
     let (synced, ()) = tokio::join!(world.sync(json!({"serviceAccountName": "late"})), comes);

@@ -1,6 +1,5 @@
 //! Agents that start before their cache has synced.
 
-use crate::faulty_control_plane::FaultyControlPlane;
 use crate::world::{World, key, object, task};
 use quorate_agent::{Agent, AgentOptions, StopMode};
 use quorate_reconcile::{Cache, Feeder};
@@ -15,14 +14,10 @@ fn core(kind: &str) -> GroupKind {
 }
 
 /// An agent whose cache syncs when the test lists the pods.
-async fn start(
-    world: &World,
-    control_plane: &FaultyControlPlane,
-    options: AgentOptions,
-) -> (Agent, Feeder) {
+async fn start(world: &World, options: AgentOptions) -> (Agent, Feeder) {
     let registry = Arc::clone(world.objects.registry());
     let (cache, feeder) = Cache::builder().syncing(registry, [core("Pod")]);
-    let agent = Agent::builder_syncing(control_plane.clone(), cache, options);
+    let agent = Agent::builder_syncing(world.control_plane.clone(), cache, options);
     let agent = agent.start().await.unwrap();
     world.eventually("its executor has answered", || !agent.status().executors.is_empty()).await;
     (agent, feeder)
@@ -47,13 +42,12 @@ async fn pods_and_their_files_stay_until_it_is_known_that_they_are_gone() {
     let is_whole = || world.runs(&task(&uid, 0)) && text.exists();
     first.stop(StopMode::LeaveTasks).await.unwrap();
 
-    let control_plane = FaultyControlPlane::new(world.objects.clone());
-    control_plane.cut(true);
-    let (agent, feeder) = start(&world, &control_plane, world.options()).await;
+    world.control_plane.cut(true);
+    let (agent, feeder) = start(&world, world.options()).await;
     world.pass(Duration::from_secs(600)).await;
     assert!(is_whole(), "no server answers");
 
-    control_plane.cut(false);
+    world.control_plane.cut(false);
     feeder.expect(core("ConfigMap"), key("settings"));
     list_pods(&world, &feeder);
     world.eventually("it is adopted", || agent.has_pod(&key("web"))).await;
@@ -78,11 +72,9 @@ async fn static_pods_start_unless_they_refer_to_objects_that_are_not_known_yet()
     let refers = "envFrom: [{configMapRef: {name: settings, optional: true}}]";
     std::fs::write(dir.path().join("pods.yaml"), pod("plain", "") + &pod("refers", refers))
         .unwrap();
-    let mut options = world.options();
-    options.manifests = Some(dir.path().to_owned());
-    let control_plane = FaultyControlPlane::new(world.objects.clone());
-    control_plane.cut(true);
-    let (_agent, feeder) = start(&world, &control_plane, options).await;
+    let options = AgentOptions { manifests: Some(dir.path().to_owned()), ..world.options() };
+    world.control_plane.cut(true);
+    let (_agent, feeder) = start(&world, options).await;
     let exists = |image: &str| world.executor.state().specs.values().any(|it| it.image == image);
     world.eventually("the plain one starts", || exists("plain")).await;
     world.pass(Duration::from_secs(60)).await;
@@ -95,8 +87,7 @@ async fn static_pods_start_unless_they_refer_to_objects_that_are_not_known_yet()
 async fn the_names_are_saved_for_the_next_agent_once_they_are_known() {
     let world = World::new().await;
     let file = world.dir.path().join("dns-names.json");
-    let control_plane = FaultyControlPlane::new(world.objects.clone());
-    let (_agent, feeder) = start(&world, &control_plane, world.options()).await;
+    let (_agent, feeder) = start(&world, world.options()).await;
     world.pass(Duration::from_secs(60)).await;
     assert!(!file.exists(), "it would replace what an earlier agent knew");
     list_pods(&world, &feeder);

@@ -2,7 +2,6 @@
 
 use super::Machine;
 use quorate_kinds::PodStatus;
-use quorate_test_support::built;
 use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -37,9 +36,8 @@ fn identity(status: PodStatus) -> impl PartialEq + std::fmt::Debug {
 /// Damages a file, in whose path `{}` stands for the pod. The pod and its neighbour keep running,
 /// a new pod gets an address of its own, and the pod's deletion leaves nothing behind.
 async fn survives(file: &str, damage: impl FnOnce(&mut Vec<u8>)) {
-    let Some(shim) = built("quorate-shim") else { return };
-    let machine = Machine::new().await;
-    let (agent, dir) = (machine.agent(&shim).await, machine.dir.path());
+    let Some(machine) = Machine::new().await else { return };
+    let (agent, dir) = (machine.agent().await, machine.dir.path());
     let script = format!("echo started >>{}/starts; exec sleep 600", dir.display());
     let limits = json!({"resources": {"limits": {"memory": "64Mi"}}});
     machine.pod_with("victim", &script, limits, json!({})).await;
@@ -55,7 +53,7 @@ async fn survives(file: &str, damage: impl FnOnce(&mut Vec<u8>)) {
 
     // Its name makes it the first pod that the next agent starts.
     machine.pod("a-new-one", "exec sleep 600").await;
-    let agent = machine.agent(&shim).await;
+    let agent = machine.agent().await;
     let new = machine.ready("a-new-one").await;
     assert!(new.pod_ip != victim.pod_ip && new.pod_ip != neighbour.pod_ip, "{:?}", new.pod_ip);
     if file.starts_with("journal") {

@@ -3,7 +3,6 @@
 use super::{Machine, end, may_mount};
 use crate::world::{key, object};
 use quorate_agent::{StopMode, stop_pods};
-use quorate_test_support::{Need, built, require};
 use quorate_types::GroupKind;
 use serde_json::json;
 use std::fs;
@@ -29,11 +28,9 @@ async fn create_claim(machine: &Machine) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_files_of_a_local_claim_go_to_the_group_of_a_later_pod() {
-    let Some(shim) = built("quorate-shim") else { return };
-    let need = Need::Privilege("CAP_SYS_ADMIN, for mounts");
-    let Some(()) = require(need, may_mount()) else { return };
-    let machine = Machine::new().await;
-    let agent = machine.agent(&shim).await;
+    let Some(machine) = Machine::new().await else { return };
+    let Some(()) = may_mount() else { return };
+    let agent = machine.agent().await;
     create_claim(&machine).await;
     let run = async |name: &str, id: u32, read_only: bool, script: &str| {
         let claim = json!({"claimName": "data", "readOnly": read_only});
@@ -58,5 +55,5 @@ async fn the_files_of_a_local_claim_go_to_the_group_of_a_later_pod() {
     assert_eq!(found, [(1002, 0o2777), (1002, 0o2770), (1002, 0o660)]);
     assert_eq!(access(outside.path()), before);
     agent.stop(StopMode::LeaveTasks).await.unwrap();
-    stop_pods(&machine.options(&shim), machine.objects.seams()).await.unwrap();
+    stop_pods(&machine.options(), machine.objects.seams()).await.unwrap();
 }

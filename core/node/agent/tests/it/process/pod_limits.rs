@@ -5,7 +5,7 @@ use super::{LIMIT, Machine, end, may_mount};
 use crate::world::{condition, key};
 use quorate_agent::{Agent, StopMode, stop_pods};
 use quorate_kinds::PodStatus;
-use quorate_test_support::{Need, built, eventually, require};
+use quorate_test_support::{Need, eventually, require};
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 use std::fs;
@@ -13,13 +13,13 @@ use std::path::{Path, PathBuf};
 
 const IDLE: &str = "exec sleep 600";
 
-async fn start() -> Option<(Machine, PathBuf, Agent)> {
-    let (shim, machine) = (built("quorate-shim")?, Machine::new().await);
-    let can = machine.options(&shim).executors[0].capabilities();
+async fn start() -> Option<(Machine, Agent)> {
+    let machine = Machine::new().await?;
+    let can = machine.options().executors[0].capabilities();
     require(Need::Platform("writable cgroups"), can.limits_cpu && can.limits_memory)?;
-    require(Need::Privilege("CAP_SYS_ADMIN, for mounts"), may_mount())?;
-    let agent = machine.agent(&shim).await;
-    Some((machine, shim, agent))
+    may_mount()?;
+    let agent = machine.agent().await;
+    Some((machine, agent))
 }
 
 fn shell(name: &str, script: &str) -> Value {
@@ -75,7 +75,7 @@ async fn resized(machine: &Machine, memory: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_memory_that_an_ended_container_has_left_counts_for_its_pod() {
-    let Some((machine, _, _agent)) = start().await else { return };
+    let Some((machine, _agent)) = start().await else { return };
     for (name, limit, reason) in [("roomy", "128Mi", "Completed"), ("tight", "80Mi", "OOMKilled")] {
         let mut pod = filled();
         pod["resources"] = json!({"limits": {"memory": limit}});
@@ -90,7 +90,7 @@ async fn the_memory_that_an_ended_container_has_left_counts_for_its_pod() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pods_group_has_its_debug_container_follows_resizes_and_goes_with_stop_pods() {
-    let Some((machine, shim, agent)) = start().await else { return };
+    let Some((machine, agent)) = start().await else { return };
     let mut sidecar = shell("side", IDLE);
     (sidecar["resources"], sidecar["restartPolicy"]) = (resources("200m", "16Mi"), json!("Always"));
     let main = json!({"resources": resources("400m", "64Mi")});
@@ -114,20 +114,20 @@ async fn a_pods_group_has_its_debug_container_follows_resizes_and_goes_with_stop
     assert!(!fs::read_to_string(format!("/proc/{reaper}/cgroup")).unwrap().contains(&uid));
 
     agent.kill();
-    let agent = machine.agent(&shim).await;
+    let agent = machine.agent().await;
     for (cpu, memory, whole) in [("700m", "128Mi", (900, 144)), ("100m", "32Mi", (300, 48))] {
         resize(&machine, cpu, memory).await;
         resized(&machine, memory).await;
         assert_eq!(limits(&uid), whole);
     }
     agent.stop(StopMode::LeaveTasks).await.unwrap();
-    stop_pods(&machine.options(&shim), machine.objects.seams()).await.unwrap();
+    stop_pods(&machine.options(), machine.objects.seams()).await.unwrap();
     assert!(groups(&uid).is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_shrinks_only_once_it_has_freed_the_memory() {
-    let Some((machine, _, _agent)) = start().await else { return };
+    let Some((machine, _agent)) = start().await else { return };
     let script = format!("mkdir /mnt/ran || {IDLE}; head -c 50331648 /dev/zero >/mnt/file");
     let mounts = json!([{"name": "memory", "mountPath": "/mnt"}]);
     let main = json!({"resources": resources("500m", "96Mi"), "volumeMounts": mounts});
@@ -159,8 +159,8 @@ async fn a_namespace_that_enforces_a_standard_limits_the_processes_of_each_conta
         ("restricted", Some("0"), Some(4096)),
         ("baseline", Some("20000"), Some(20_000)),
     ] {
-        let (Some(shim), machine) = (built("quorate-shim"), Machine::new().await) else { return };
-        let can = machine.options(&shim).executors[0].capabilities();
+        let Some(machine) = Machine::new().await else { return };
+        let can = machine.options().executors[0].capabilities();
         let Some(()) = require(Need::Platform("a writable pids cgroup"), can.limits_pids) else {
             return;
         };
@@ -174,7 +174,7 @@ async fn a_namespace_that_enforces_a_standard_limits_the_processes_of_each_conta
             (all.object(&kind, &shop)?.metadata.resource_version == version).then_some(())
         });
         cached.await.unwrap();
-        let _agent = machine.agent(&shim).await;
+        let _agent = machine.agent().await;
         machine.ready("web").await;
         let limit = groups(&format!("{}_main", machine.uid("web"))).iter().find_map(|task| {
             fs::read_to_string(task.join("pids.max")).ok()?.trim().parse::<u32>().ok()

@@ -3,16 +3,15 @@
 use super::{Machine, end};
 use crate::world::NODE;
 use quorate_agent::{AgentOptions, StopMode, stop_pods};
-use quorate_test_support::{built, eventually};
+use quorate_test_support::eventually;
 use serde_json::json;
 use std::fs;
 use std::path::Path;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_pod_has_its_grace_period_and_the_next_agent_knows_how_it_ended() {
-    let Some(shim) = built("quorate-shim") else { return };
-    let machine = Machine::new().await;
-    let (agent, dir) = (machine.agent(&shim).await, machine.dir.path());
+    let Some(machine) = Machine::new().await else { return };
+    let (agent, dir) = (machine.agent().await, machine.dir.path());
     for (name, policy, grace, trap) in [
         ("slow", "OnFailure", 600, "sleep 2; touch saved; exit 0"),
         ("stubborn", "Never", 1, ""),
@@ -33,12 +32,12 @@ async fn each_pod_has_its_grace_period_and_the_next_agent_knows_how_it_ended() {
     let seams = machine.objects.seams();
     let error = stop_pods(&AgentOptions::new(NODE, dir), seams).await.unwrap_err().to_string();
     assert!(error.contains("pod shop/") && error.contains("runtime class process"), "{error}");
-    assert_eq!(stop_pods(&machine.options(&shim), seams).await.unwrap(), 2);
+    assert_eq!(stop_pods(&machine.options(), seams).await.unwrap(), 2);
     assert!(dir.join("saved").exists());
     let left = fs::read_dir(dir.join("run")).unwrap().map(|entry| entry.unwrap().file_name());
     assert_eq!(left.collect::<Vec<_>>(), [Path::new(".images")], "no shim is left");
 
-    let _agent = machine.agent(&shim).await;
+    let _agent = machine.agent().await;
     assert_eq!(machine.status("job", end).await.0, "Completed");
     assert_eq!(machine.status("stubborn", end).await.0, "Error");
     let runs = |name: &str| fs::read_to_string(dir.join(format!("{name}.runs"))).unwrap();

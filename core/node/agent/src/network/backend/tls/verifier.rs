@@ -10,25 +10,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The accepted certificates, both for servers and for clients. Clones share them.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct PeerVerifier {
     certificates: Arc<RwLock<BTreeSet<Vec<u8>>>>,
 }
 
 impl PeerVerifier {
-    pub(super) fn new(certificates: BTreeSet<Vec<u8>>) -> Self {
-        Self { certificates: Arc::new(RwLock::new(certificates)) }
-    }
-
     /// Replaces the accepted certificates. Open connections stay.
     pub(super) fn replace(&self, certificates: BTreeSet<Vec<u8>>) {
         *self.certificates.write() = certificates;
     }
 
     fn check(&self, shown: &CertificateDer<'_>) -> Result<(), Error> {
-        let known = self.certificates.read();
-        let shown: &[u8] = shown.as_ref();
-        match known.contains(shown) {
+        match self.certificates.read().contains(&shown[..]) {
             true => Ok(()),
             false => Err(CertificateError::UnknownIssuer.into()),
         }
