@@ -14,13 +14,6 @@ use std::path::{Path, PathBuf};
 /// The ports of the Ingress proxy, without which everything else works.
 const INGRESS: [u16; 2] = [80, 443];
 
-/// What has a port.
-enum Holder {
-    /// A server or a node that is running already.
-    Ours,
-    Other(String),
-}
-
 /// Whether this is a default port that was not set, which a node does not insist on.
 fn may_move(port: &Port, of_node: Ports) -> bool {
     let number = *port.numbers.start();
@@ -42,26 +35,25 @@ pub(crate) fn check(ports: &[Port], of_node: Ports) -> Vec<Finding> {
             problems.push(Check::Ports.failure(cause, "choose another port for one of them"));
             continue;
         }
-        match bind(protocol, number) {
-            Ok(()) => free.push(name),
-            Err(error) if error.kind() == ErrorKind::AddrInUse => match holder(protocol, number) {
-                Holder::Ours => ours.push(name),
-                Holder::Other(holder) if may_move(port, of_node) => problems
-                    .push(Check::Ports.warning(
-                    format!(
-                        "{name} ({purpose}) is in use by {holder}, so the node would take another"
-                    ),
+        let Err(error) = bind(protocol, number) else {
+            free.push(name);
+            continue;
+        };
+        if error.kind() != ErrorKind::AddrInUse {
+            let cause = format!("cannot listen on {name} ({purpose}): {error}");
+            let remedy = "choose a port above 1023, or run with CAP_NET_BIND_SERVICE";
+            problems.push(Check::Ports.failure(cause, remedy));
+        } else if let Some(holder) = other_holder(protocol, number) {
+            let cause = format!("{name} ({purpose}) is in use by {holder}");
+            problems.push(match may_move(port, of_node) {
+                true => Check::Ports.warning(
+                    format!("{cause}, so the node would take another"),
                     "stop that program, or set a port and open it in the firewalls",
-                )),
-                Holder::Other(holder) => problems.push(Check::Ports.failure(
-                    format!("{name} ({purpose}) is in use by {holder}"),
-                    "stop that program, or choose another port",
-                )),
-            },
-            Err(error) => problems.push(Check::Ports.failure(
-                format!("cannot listen on {name} ({purpose}): {error}"),
-                "choose a port above 1023, or run with CAP_NET_BIND_SERVICE",
-            )),
+                ),
+                false => Check::Ports.failure(cause, "stop that program, or choose another port"),
+            });
+        } else {
+            ours.push(name);
         }
     }
     problems.extend(INGRESS.into_iter().filter_map(ingress));
@@ -74,7 +66,7 @@ pub(crate) fn check(ports: &[Port], of_node: Ports) -> Vec<Finding> {
 
 fn ingress(number: u16) -> Option<Finding> {
     sockets("tcp", number).first()?;
-    let Holder::Other(holder) = holder("tcp", number) else { return None };
+    let holder = other_holder("tcp", number)?;
     Some(Check::Ports.warning(
         format!("{number}/tcp is in use by {holder}, so this node may not serve Ingresses there"),
         "stop that program if you need them",
@@ -88,7 +80,8 @@ fn bind(protocol: &str, number: u16) -> io::Result<()> {
     }
 }
 
-fn holder(protocol: &str, number: u16) -> Holder {
+/// Who listens on a port, unless that is this program: a server or node that is running already.
+fn other_holder(protocol: &str, number: u16) -> Option<String> {
     let sockets = sockets(protocol, number);
     let has_socket = |process: &PathBuf| {
         let files = fs::read_dir(process.join("fd")).into_iter().flatten().flatten();
@@ -99,11 +92,11 @@ fn holder(protocol: &str, number: u16) -> Holder {
     let name = |process: &Path| fs::read_to_string(process.join("comm")).unwrap_or_default();
     let interfaces = || fs::read_to_string("/proc/thread-self/net/dev").unwrap_or_default();
     match ids.map(|id| (id, PathBuf::from(format!("/proc/{id}")))).find(|(_, it)| has_socket(it)) {
-        Some((_, process)) if name(&process) == name(Path::new("/proc/self")) => Holder::Ours,
-        Some((id, process)) => Holder::Other(format!("{} (process {id})", name(&process).trim())),
+        Some((_, process)) if name(&process) == name(Path::new("/proc/self")) => None,
+        Some((id, process)) => Some(format!("{} (process {id})", name(&process).trim())),
         // The socket of a WireGuard interface belongs to the kernel.
-        None if protocol == "udp" && interfaces().contains("qwg-") => Holder::Ours,
-        None => Holder::Other("the kernel, or a process that this user cannot see".to_owned()),
+        None if protocol == "udp" && interfaces().contains("qwg-") => None,
+        None => Some("the kernel, or a process that this user cannot see".to_owned()),
     }
 }
 

@@ -73,7 +73,7 @@ impl Authenticator {
     }
 }
 
-struct NoServers;
+pub(crate) struct NoServers;
 
 impl ClusterTrust for NoServers {
     fn verifier(&self) -> Option<Arc<dyn ClientCertVerifier>> {

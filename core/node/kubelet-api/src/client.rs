@@ -75,7 +75,11 @@ impl NodeClient {
 
     /// The name of the node that runs a pod.
     pub(crate) fn node_of(&self, pod: &ObjectKey) -> Result<String, NodeError> {
-        node_of(&self.cache.snapshot(), pod)
+        let found = self.cache.snapshot().get::<Pod>(pod);
+        let node = found.and_then(|pod| pod.value.spec.as_ref()?.node_name.clone());
+        node.ok_or_else(|| {
+            NodeError::new("(none)", format!("pod {pod} is not bound to a node yet"))
+        })
     }
 
     /// Reads the log of a container.
@@ -98,8 +102,7 @@ impl NodeClient {
     /// Reads a page such as `metrics`; `None` if the node serves none, like simulated ones and those of earlier releases.
     #[cfg(feature = "server")]
     pub(crate) async fn page(&self, node: &str, path: &str) -> Result<Option<Bytes>, NodeError> {
-        let object = self.cache.snapshot().get::<quorate_kinds::Node>(&ObjectKey::cluster(node));
-        if !object.is_some_and(|it| it.metadata().annotations.contains_key(crate::CERTIFICATE)) {
+        if certificate_of(&self.cache.snapshot(), node).is_none() {
             return Ok(None);
         }
         match self.download(node, Call::get(format!("/{path}"))).await? {
@@ -200,16 +203,12 @@ impl NodeClient {
     where
         F: Future<Output = Result<T, Unanswered>>,
     {
-        let published = |snapshot: &Snapshot| {
-            let node = snapshot.get::<quorate_kinds::Node>(&ObjectKey::cluster(node))?;
-            node.metadata().annotations.get(crate::CERTIFICATE).cloned()
-        };
-        let expected = published(&self.cache.snapshot());
+        let expected = certificate_of(&self.cache.snapshot(), node);
         let lost = match request(self.channel(node)?).await {
             Err(lost) if !lost.sent && lost.reason.contains("invalid peer certificate") => lost,
             outcome => return outcome.map_err(|lost| NodeError::new(node, lost)),
         };
-        let is_new = |snapshot: &Snapshot| (published(snapshot) != expected).then_some(());
+        let is_new = |all: &Snapshot| (certificate_of(all, node) != expected).then_some(());
         if self.cache.until(&self.clock, PUBLISH_TIMEOUT, is_new).await.is_none() {
             return Err(NodeError::new(
                 node,
@@ -253,8 +252,8 @@ async fn next_chunk(mut node: TokioIo<Upgraded>) -> io::Result<Option<(Bytes, To
     Ok((length > 0).then(|| (piece.into(), node)))
 }
 
-fn node_of(snapshot: &Snapshot, pod: &ObjectKey) -> Result<String, NodeError> {
-    let found = snapshot.get::<Pod>(pod);
-    let node = found.and_then(|pod| pod.value.spec.as_ref()?.node_name.clone());
-    node.ok_or_else(|| NodeError::new("(none)", format!("pod {pod} is not bound to a node yet")))
+/// The fingerprint that a node has published.
+fn certificate_of(snapshot: &Snapshot, node: &str) -> Option<String> {
+    let node = snapshot.get::<quorate_kinds::Node>(&ObjectKey::cluster(node))?;
+    node.metadata().annotations.get(crate::CERTIFICATE).cloned()
 }

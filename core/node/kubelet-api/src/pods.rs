@@ -132,14 +132,8 @@ impl PodLogs for Pods {
         container: &str,
         query: &LogQuery,
     ) -> Result<String, String> {
-        let options = log_options(query);
-        match self.node_of(pod).await? {
-            Node::Local(agent) => agent.logs(pod, Some(container), options).await.map_err(message),
-            Node::Remote(node) => {
-                let output = node.log_bytes(pod, container, &options).await.map_err(message)?;
-                Ok(String::from_utf8_lossy(&output).into_owned())
-            }
-        }
+        let output = self.read_bytes(pod, container, query).await?;
+        Ok(String::from_utf8_lossy(&output).into_owned())
     }
 
     async fn read_bytes(

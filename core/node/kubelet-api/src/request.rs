@@ -48,16 +48,12 @@ impl Request {
             let namespace = pod.namespace.as_deref().unwrap_or_default();
             Call::get(format!("/{verb}/{namespace}/{}/{what}", pod.name))
         };
+        let logs =
+            |verb, pod, container: &str, options| parameters(at(verb, pod, container), options);
         match self {
-            Self::Logs(pod, container, options) => {
-                parameters(at("containerLogs", pod, container), options)
-            }
-            Self::Stream(pod, container, options) => {
-                parameters(at("streamLogs", pod, container), options)
-            }
-            Self::Follow(pod, container, options) => {
-                parameters(at("followLogs", pod, container), options)
-            }
+            Self::Logs(pod, container, options) => logs("containerLogs", pod, container, options),
+            Self::Stream(pod, container, options) => logs("streamLogs", pod, container, options),
+            Self::Follow(pod, container, options) => logs("followLogs", pod, container, options),
             Self::Exec(pod, container, exec) => {
                 let mut call = at("exec", pod, container)
                     .with("tty", &exec.tty.to_string())

@@ -70,21 +70,18 @@ impl Reviews {
                 verdict => Ok(verdict),
             }
         };
+        let refuse = |status, text: &str| Err((status, text.to_owned()));
         match timeout(clock, TIMEOUT, review).await.unwrap_or_else(|| Err("no answer".into())) {
             Ok(Some(true)) => {}
             Ok(Some(false)) => {
-                return Err((
-                    StatusCode::FORBIDDEN,
-                    format!("Forbidden (verb=get, resource=nodes, subresource={subresource})"),
-                ));
+                let text =
+                    format!("Forbidden (verb=get, resource=nodes, subresource={subresource})");
+                return refuse(StatusCode::FORBIDDEN, &text);
             }
-            Ok(None) => return Err((StatusCode::UNAUTHORIZED, "Unauthorized".to_owned())),
+            Ok(None) => return refuse(StatusCode::UNAUTHORIZED, "Unauthorized"),
             Err(error) => {
                 tracing::debug!(%error, "cannot review a token");
-                return Err((
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    "no server has reviewed the token".to_owned(),
-                ));
+                return refuse(StatusCode::SERVICE_UNAVAILABLE, "no server has reviewed the token");
             }
         }
         let mut allowed = self.allowed.lock();

@@ -25,6 +25,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use quorate_agent::{Agent, NodePage};
 use quorate_api_client::{Channel, Fingerprint};
+use quorate_executor::ExecSession;
 use quorate_http::{Io, Monitored};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, Task, TaskSet, spawn, timeout};
@@ -37,7 +38,7 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest, copy_bidirectional};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
@@ -325,41 +326,40 @@ impl Handler {
         wanted: PodRequest,
         upgrade: OnUpgrade,
     ) -> Result<(Reply, Option<Session>), quorate_agent::Error> {
+        let agent = &self.agent;
         let session = match wanted {
             PodRequest::Logs(pod, container, options) => {
-                let output = self.agent.log_bytes(&pod, Some(&container), options).await?;
+                let output = agent.log_bytes(&pod, Some(&container), options).await?;
                 return Ok((reply(StatusCode::OK, output), None));
             }
             PodRequest::Stream(pod, container, options) => {
-                let output = self.agent.stream_logs(&pod, &container, options).await?;
-                return Ok((switched(), Some(pass_on(output, upgrade).boxed())));
+                pass_on(agent.stream_logs(&pod, &container, options).await?, upgrade).boxed()
             }
             PodRequest::Follow(pod, container, options) => {
-                let output = self.agent.follow_run_logs(&pod, &container, options)?;
-                return Ok((switched(), Some(pass_on(output, upgrade).boxed())));
+                pass_on(agent.follow_run_logs(&pod, &container, options)?, upgrade).boxed()
             }
             PodRequest::Connect(pod, port) => {
-                let mut port = self.agent.connect(&pod, port).await?;
-                let session = async move {
+                let mut port = agent.connect(&pod, port).await?;
+                Box::pin(async move {
                     let Ok(server) = upgrade.await else { return };
                     // Either side may close the connection at any time.
                     let _ = copy_bidirectional(&mut TokioIo::new(server), &mut port).await;
-                };
-                return Ok((switched(), Some(session.boxed())));
+                })
             }
             PodRequest::Exec(pod, container, exec) => {
-                self.agent.exec(&pod, &container, &exec).await?
+                serve_session(agent.exec(&pod, &container, &exec).await?, upgrade).boxed()
             }
             PodRequest::Attach(pod, container, input) => {
-                self.agent.attach(&pod, &container, input).await?
+                serve_session(agent.attach(&pod, &container, input).await?, upgrade).boxed()
             }
         };
-        let session = async move {
-            if let Ok(server) = upgrade.await {
-                session::serve(TokioIo::new(server), session).await;
-            }
-        };
-        Ok((switched(), Some(session.boxed())))
+        Ok((switched(), Some(session)))
+    }
+}
+
+async fn serve_session(session: ExecSession, upgrade: OnUpgrade) {
+    if let Ok(server) = upgrade.await {
+        session::serve(TokioIo::new(server), session).await;
     }
 }
 
@@ -369,18 +369,9 @@ fn watch_errors(socket: &TcpStream) -> io::Result<TcpStream> {
     TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())
 }
 
-/// Sends output on a connection once it is upgraded.
-async fn pass_on(output: BoxStream<'static, io::Result<Bytes>>, upgrade: OnUpgrade) {
-    if let Ok(server) = upgrade.await {
-        send(output, TokioIo::new(server)).await;
-    }
-}
-
 /// Sends output until it ends or the server disconnects.
-async fn send(
-    mut output: BoxStream<'static, io::Result<Bytes>>,
-    mut server: impl AsyncRead + AsyncWrite + Unpin,
-) {
+async fn pass_on(mut output: BoxStream<'static, io::Result<Bytes>>, upgrade: OnUpgrade) {
+    let Ok(mut server) = upgrade.await.map(TokioIo::new) else { return };
     let mut nothing = [0; 1];
     loop {
         let piece = tokio::select! {

@@ -113,16 +113,8 @@ impl Identity {
         let (name, seams) = (name.to_owned(), seams.clone());
         let is_new = !seams.disk.exists(&dir.join("journal"));
         let (refused, is_deleted) = Default::default();
-        Ok(Self(Arc::new(Inner {
-            name,
-            file,
-            seams,
-            credentials,
-            shown,
-            is_new,
-            refused,
-            is_deleted,
-        })))
+        let inner = Inner { name, file, seams, credentials, shown, is_new, refused, is_deleted };
+        Ok(Self(Arc::new(inner)))
     }
 
     /// The certificate for requests of the node's client.

@@ -20,9 +20,8 @@ impl Reviewer {
     ) -> Result<Value, quorate_resources::Error> {
         let review = json!({ "apiVersion": format!("{group}/v1"), "kind": kind, "spec": spec });
         let path = format!("/apis/{group}/v1/{}s", kind.to_lowercase());
-        Ok(ask(&self.0, path, &review, (GroupKind::new(group, kind), ObjectKey::cluster("")))
-            .await?["status"]
-            .clone())
+        let object = (GroupKind::new(group, kind), ObjectKey::cluster(""));
+        Ok(ask(&self.0, path, &review, object).await?["status"].clone())
     }
 }
 
@@ -45,10 +44,8 @@ impl TokenReviewer for Reviewer {
                 "user": user["username"], "uid": user["uid"], "groups": user["groups"], "extra": user["extra"],
                 "resourceAttributes": { "verb": "get", "resource": "nodes", "subresource": subresource, "name": node },
             });
-            Ok(Some(
-                self.status("authorization.k8s.io", "SubjectAccessReview", spec).await?["allowed"]
-                    == true,
-            ))
+            let access = self.status("authorization.k8s.io", "SubjectAccessReview", spec).await?;
+            Ok(Some(access["allowed"] == true))
         })
     }
 }

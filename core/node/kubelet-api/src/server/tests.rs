@@ -1,7 +1,8 @@
 //! A node's server with its agent and a scripted executor, and a client of it.
 
 use super::*;
-use crate::{ClusterTrust, NodeClient};
+use crate::NodeClient;
+use crate::authentication::NoServers;
 use quorate_agent::AgentOptions;
 use quorate_api_client::Call;
 use quorate_executor::{ExecSpec, SharedExecutor};
@@ -12,26 +13,11 @@ use quorate_store::MemoryStore;
 use quorate_test_support::eventually;
 use quorate_test_support::fake_executor::FakeExecutor;
 use quorate_types::ObjectKey;
-use rustls::pki_types::CertificateDer;
-use rustls::server::danger::ClientCertVerifier;
 use serde_json::{Value, json};
 
 const SECRET: &str = "sesame";
 /// The limit of streams, of which one namespace gets four.
 const LIMIT: usize = 8;
-
-/// The trust of a node that has no certificate.
-struct SharedSecret;
-
-impl ClusterTrust for SharedSecret {
-    fn verifier(&self) -> Option<Arc<dyn ClientCertVerifier>> {
-        None
-    }
-
-    fn is_api_server(&self, _: &CertificateDer<'_>) -> bool {
-        false
-    }
-}
 
 /// The node `edge`, with a pod `web` in the namespaces `red` and `blue`.
 struct Fixture {
@@ -113,7 +99,7 @@ impl Fixture {
         let pod_ip = eventually("running", async || running("blue").and(running("red"))).await;
         let handler = Arc::new(Handler {
             agent: Arc::new(agent),
-            authenticator: Authenticator::new(SharedSecret, SECRET),
+            authenticator: Authenticator::new(NoServers, SECRET),
             clock: SystemClock::shared(),
             limits: Limits::new(LIMIT),
         });
@@ -254,7 +240,7 @@ async fn a_loopback_address_counts_only_with_the_boot_id_of_this_machine() {
 async fn a_redirect_of_a_node_is_not_followed() {
     let NodeServer { listener, address, shown, certificate } =
         NodeServer::open([127, 0, 0, 1].into()).await.unwrap();
-    let tls = Authenticator::new(SharedSecret, SECRET).tls(shown).unwrap();
+    let tls = Authenticator::new(NoServers, SECRET).tls(shown).unwrap();
     let requests = Arc::new(Mutex::new(0));
     let counted = Arc::clone(&requests);
     let _serving = spawn(async move {

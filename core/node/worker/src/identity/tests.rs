@@ -63,6 +63,20 @@ impl Fixture {
         let options = options.identity(identity.shown());
         Client::new(options, registry, self.seams.clock.clone()).unwrap()
     }
+
+    /// Starts the node of a directory whose certificate this cluster does not accept.
+    async fn gets_a_certificate_after_its_start(&self, dir: &Path) {
+        let identity = Identity::open("edge", dir, &self.seams).unwrap();
+        let client = self.client(&identity, &self.token().await);
+        identity.join(&client).await.unwrap();
+        assert!(read(&client).await.is_err(), "a join token reads nothing");
+        let _keeping = spawn(identity.keep(client.clone()));
+        while read(&client).await.is_err() {}
+    }
+}
+
+async fn read(client: &Client) -> Result<Object, ObjectError> {
+    client.get(&GroupKind::new("", "Namespace"), &ObjectKey::cluster("default")).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -72,17 +86,16 @@ async fn a_node_rotates_its_certificate_without_failing_requests() {
     let identity = Identity::open("edge", &node_dir, &fixture.seams).unwrap();
     let token = fixture.token().await;
     let client = fixture.client(&identity, &token);
-    let (kind, key) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("default"));
-    assert!(client.get(&kind, &key).await.is_err(), "a join token reads nothing");
+    assert!(read(&client).await.is_err(), "a join token reads nothing");
     assert!(identity.verifier().is_none());
 
     identity.join(&client).await.unwrap();
-    client.get(&kind, &key).await.unwrap();
+    read(&client).await.unwrap();
     let first = identity.credentials();
     identity.renew(&client).await.unwrap();
     let second = identity.credentials();
     assert_ne!(first.text(), second.text());
-    client.get(&kind, &key).await.unwrap();
+    read(&client).await.unwrap();
     let found = Identity::open("edge", &node_dir, &fixture.seams).unwrap();
     assert_eq!(found.credentials().text(), second.text(), "the next start has it");
 
@@ -105,13 +118,7 @@ async fn a_node_with_an_expired_certificate_gets_another_for_a_join_token() {
     let text = format!("{}{}{}", expired.key, expired.certificate, authority.certificate());
     std::fs::write(node_dir.join(FILE), text).unwrap();
 
-    let identity = Identity::open("edge", &node_dir, &fixture.seams).unwrap();
-    let client = fixture.client(&identity, &fixture.token().await);
-    identity.join(&client).await.unwrap();
-    let (kind, key) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("default"));
-    assert!(client.get(&kind, &key).await.is_err(), "a join token reads nothing");
-    let _keeping = spawn(identity.keep(client.clone()));
-    while client.get(&kind, &key).await.is_err() {}
+    fixture.gets_a_certificate_after_its_start(&node_dir).await;
     fixture.server.stop().await;
 }
 
@@ -128,8 +135,7 @@ async fn a_node_whose_clock_is_not_set_yet_presents_its_certificate() {
     let seams = Seams { clock, ..fixture.seams.clone() };
     let again = Identity::open("edge", &node_dir, &seams).unwrap();
     assert!(!again.has_certificate(), "it seems to have expired");
-    let (kind, key) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("default"));
-    fixture.client(&again, &token).get(&kind, &key).await.unwrap();
+    read(&fixture.client(&again, &token)).await.unwrap();
     fixture.server.stop().await;
 }
 
@@ -141,13 +147,7 @@ async fn a_node_of_a_former_cluster_gets_a_certificate_of_the_next_one() {
     identity.join(&former.client(&identity, &former.token().await)).await.unwrap();
     std::fs::create_dir_all(node_dir.join("journal")).unwrap();
 
-    let identity = Identity::open("edge", &node_dir, &next.seams).unwrap();
-    let client = next.client(&identity, &next.token().await);
-    identity.join(&client).await.unwrap();
-    let (kind, key) = (GroupKind::new("", "Namespace"), ObjectKey::cluster("default"));
-    assert!(client.get(&kind, &key).await.is_err(), "a join token reads nothing");
-    let _keeping = spawn(identity.keep(client.clone()));
-    while client.get(&kind, &key).await.is_err() {}
+    next.gets_a_certificate_after_its_start(&node_dir).await;
     for fixture in [former, next] {
         fixture.server.stop().await;
     }
