@@ -39,7 +39,7 @@ impl Machine {
         }
         // Each cluster assigns its Services loopback addresses from a range of its own; the pods use the same range.
         let service = json!({"kind": "Service", "metadata": {"name": "range"}, "spec": {"ports": [{"port": 80}]}});
-        let service = create(&cluster, "v1", service).await;
+        let service = create(&cluster, service).await;
         let address = service.pointer("/spec/clusterIP").unwrap().as_str().unwrap();
         let [_, range, ..] = address.parse::<Ipv4Addr>().unwrap().octets();
         options.pod_addresses = PodAddresses::loopback(range, 1);
@@ -51,14 +51,10 @@ impl Machine {
         Some(Self { cluster, agent, dir, _lock })
     }
 
-    pub(crate) async fn create(&self, api_version: &str, object: Value) -> Object {
-        create(&self.cluster, api_version, object).await
-    }
-
     /// Creates a Service and waits until it is in the node's cache, so that pods started now get its variables.
     pub(crate) async fn service(&self, name: &str, spec: Value) {
         let service = json!({"kind": "Service", "metadata": {"name": name}, "spec": spec});
-        self.create("v1", service).await;
+        create(&self.cluster, service).await;
         let known = |s: &quorate::reconcile::Snapshot| s.get::<Service>(&key(name)).map(drop);
         self.cluster.until(TIMEOUT, known).await.unwrap();
     }
@@ -70,7 +66,8 @@ impl Machine {
         let mut spec = json!({"nodeName": NODE, "restartPolicy": "Never", "terminationGracePeriodSeconds": 1,
             "containers": [main]});
         spec.as_object_mut().unwrap().extend(pod.as_object().unwrap().clone());
-        self.create("v1", json!({"kind": "Pod", "metadata": {"name": name}, "spec": spec})).await;
+        create(&self.cluster, json!({"kind": "Pod", "metadata": {"name": name}, "spec": spec}))
+            .await;
     }
 
     /// Runs a shell script in a pod and returns its output. Panics if the script fails.
@@ -100,9 +97,9 @@ impl Machine {
     }
 }
 
-async fn create(cluster: &Cluster, api_version: &str, object: Value) -> Object {
-    let mut object = object;
-    object["apiVersion"] = api_version.into();
+/// Creates an object of the core group.
+pub(crate) async fn create(cluster: &Cluster, mut object: Value) -> Object {
+    object["apiVersion"] = "v1".into();
     object["metadata"]["namespace"] = "default".into();
     cluster.objects().create(Object::from_value(object).unwrap()).await.unwrap()
 }

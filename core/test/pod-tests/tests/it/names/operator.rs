@@ -1,7 +1,7 @@
 //! The operator of `examples/operator` is a plain kube-rs program that does not know Quorate. It runs as a pod and has
 //! nothing but its service account.
 
-use super::machine::Machine;
+use super::machine::{Machine, create};
 use crate::{TIMEOUT, key};
 use quorate::kinds::{ConfigMap, Pod};
 use quorate_test_support::built;
@@ -19,7 +19,7 @@ async fn an_operator_runs_as_a_pod_with_its_mounted_token() {
     machine.cluster.apply("operator.yaml", &manifest).await.unwrap();
     let map =
         json!({"kind": "ConfigMap", "metadata": {"name": "guest", "labels": {"greet": "yes"}}});
-    machine.create("v1", map).await;
+    create(&machine.cluster, map).await;
     let greeted = machine.cluster.until(TIMEOUT, |snapshot| {
         let guest = snapshot.get::<ConfigMap>(&key("guest"))?;
         guest.data.as_ref()?.get("greeting").cloned()

@@ -2,7 +2,7 @@
 //! backend, although the link between them drops unencrypted packets of pods.
 
 use super::blocking::BlockingCluster;
-use super::cluster::{PYTHON, SERVE, answers, pod};
+use super::cluster::{PYTHON, SERVE, answers, pod, service};
 use super::machine::with_machine;
 use super::two_machines::TwoMachines;
 use crate::TIMEOUT;
@@ -178,14 +178,6 @@ fn forbid_plain(link: &str) {
     }
 }
 
-/// A Service for the pod of the same name.
-fn service(name: &str) -> String {
-    format!(
-        "apiVersion: v1\nkind: Service\nmetadata: {{name: {name}}}\n\
-         spec: {{selector: {{app: {name}}}, ports: [{{port: 80, targetPort: 8080}}]}}\n---\n"
-    )
-}
-
 /// The first connection that a pod accepts: it runs some time before it listens.
 fn connect(pod: Ipv4Addr) -> TcpStream {
     until(&format!("{pod} listens"), || TcpStream::connect((pod, 8080)))
@@ -247,12 +239,7 @@ fn reach_each_other(here: Backend, there: Backend, is_relayed: bool) {
         say(b"more");
         // From pod to pod.
         let clients = [("from-here", "node-1", vec![c, bulk]), ("from-there", "far", vec![a])];
-        cluster.apply(
-            &clients.clone().map(|(name, node, at)| pod(name, node, "client", ASK, &at)).concat(),
-        );
-        for (name, ..) in clients {
-            cluster.ends_well(name);
-        }
+        cluster.run(&clients.map(|(name, node, at)| pod(name, node, "client", ASK, &at)).concat());
 
         // Somebody deletes the interfaces between the nodes. They come back when one of the nodes changes.
         let links = run("ip -o link");

@@ -3,6 +3,7 @@
 use crate::{TIMEOUT, key};
 use quorate::kinds::{Node, Pod, Service};
 use quorate::reconcile::Snapshot;
+use quorate::resources::manifest::parse;
 use quorate::types::{GroupKind, ObjectKey};
 use quorate::{Cluster, ClusterBuilder};
 use std::net::Ipv4Addr;
@@ -33,6 +34,15 @@ impl BlockingCluster {
 
     pub(crate) fn apply(&self, manifest: &str) {
         self.runtime.block_on(self.cluster.apply("test.yaml", manifest)).unwrap();
+    }
+
+    /// Applies a manifest, and waits until each of its pods has succeeded.
+    pub(crate) fn run(&self, manifest: &str) {
+        self.apply(manifest);
+        let objects = parse("test.yaml", manifest).into_iter().map(|it| it.unwrap().object);
+        let pods: Vec<_> = objects.filter(|object| object.kind == "Pod").collect();
+        assert!(!pods.is_empty(), "{manifest}");
+        pods.iter().for_each(|pod| self.ends_well(&pod.metadata.name));
     }
 
     pub(crate) fn delete(&self, kind: &GroupKind, key: &ObjectKey) {

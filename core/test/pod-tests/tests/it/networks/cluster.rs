@@ -3,11 +3,11 @@
 use super::blocking::BlockingCluster;
 use super::machine::with_machine;
 use super::policies::{POLICIES, TRY};
-use super::two_machines::{FAR, NEAR, TwoMachines};
+use super::two_machines::{FAR, NEAR, with_two_machines};
 use crate::key;
 use quorate::kinds::{EndpointSlice, Ingress, Pod, Service};
 use quorate::reconcile::Snapshot;
-use quorate::types::{GroupKind, ObjectKey};
+use quorate::types::GroupKind;
 use quorate_test_support::netns::run;
 use quorate_test_support::{tcp, until};
 use std::collections::BTreeSet;
@@ -39,6 +39,18 @@ pub(crate) fn pod(
          nodeName: {node}\n  restartPolicy: {restart}\n  terminationGracePeriodSeconds: 1\n  containers:\n  \
          - {{name: main, image: 'file://{PYTHON}', args: {:?}}}\n---\n",
         [vec!["-c".to_owned()], arguments].concat()
+    )
+}
+
+pub(crate) fn web_server(name: &str, node: &str) -> String {
+    pod(name, node, "web", SERVE, &[] as &[&str])
+}
+
+/// A Service for the pods whose label `app` is its name.
+pub(crate) fn service(name: &str) -> String {
+    format!(
+        "apiVersion: v1\nkind: Service\nmetadata: {{name: {name}}}\n\
+         spec: {{selector: {{app: {name}}}, ports: [{{port: 80, targetPort: 8080}}]}}\n---\n"
     )
 }
 
@@ -104,14 +116,11 @@ fn behind(snapshot: &Snapshot) -> BTreeSet<String> {
 
 #[test]
 fn pods_of_two_machines_answer_through_one_service_on_both() {
-    with_machine(&[PYTHON], |machine| {
-        let machines = TwoMachines::start(machine);
-        let cluster = &machines.cluster;
+    with_two_machines(&[PYTHON], |machines, cluster| {
         let placed = [("a", "node-1"), ("b", "node-1"), ("c", "far"), ("d", "far")];
-        let pods = placed.map(|(name, node)| pod(name, node, "web", SERVE, &[] as &[&str]));
+        let pods = placed.map(|(name, node)| web_server(name, node));
         cluster.apply(&format!("{WEB}{}", pods.concat()));
-        let web = ObjectKey::namespaced("default", "web");
-        let service = cluster.snapshot().get::<Service>(&web).unwrap().spec.clone().unwrap();
+        let service = cluster.snapshot().get::<Service>(&key("web")).unwrap().spec.clone().unwrap();
         let address: IpAddr = service.cluster_ip.unwrap().parse().unwrap();
         let opened = service.ports.unwrap()[0].node_port.unwrap();
         let names = ["a", "b", "c", "d"];
@@ -121,19 +130,9 @@ fn pods_of_two_machines_answer_through_one_service_on_both() {
 
         // The same from within pods: through the Service, and to the pods of both machines.
         let mut asked = vec![format!("{address}:80")];
-        for (name, _) in placed {
-            let pod = cluster.snapshot().get::<Pod>(&key(name));
-            let ip = pod.unwrap().status.as_ref().unwrap().pod_ip.clone().unwrap();
-            asked.push(format!("{ip}:8080"));
-        }
-        let end_well = |clients: [(&str, String); 2]| {
-            cluster.apply(&clients.each_ref().map(|(_, pod)| pod.as_str()).concat());
-            for (name, _) in clients {
-                cluster.ends_well(name);
-            }
-        };
+        asked.extend(names.map(|name| format!("{}:8080", cluster.pod_ip(name))));
         let clients = [("from-here", "node-1"), ("from-there", "far")];
-        end_well(clients.map(|(name, node)| (name, pod(name, node, "client", ASK, &asked))));
+        cluster.run(&clients.map(|(name, node)| pod(name, node, "client", ASK, &asked)).concat());
 
         // The second machine's node serves Ingresses as the first one's does.
         cluster.apply(&format!("{PAGES}{}", pod("page", "far", "page", PAGE, &[] as &[&str])));
@@ -159,12 +158,9 @@ fn pods_of_two_machines_answer_through_one_service_on_both() {
         cluster.apply(POLICIES);
         cluster.until_condition("NetworkPolicyEnforced", true);
         let far_pod = &asked[3];
-        end_well([
-            ("friend", pod("friend", "node-1", "friend", TRY, &[format!("{far_pod}:yes")])),
-            ("stranger", pod("stranger", "far", "stranger", TRY, &[format!("{far_pod}:no")])),
-        ]);
-
-        machines.stop();
+        let friend = pod("friend", "node-1", "friend", TRY, &[format!("{far_pod}:yes")]);
+        let stranger = pod("stranger", "far", "stranger", TRY, &[format!("{far_pod}:no")]);
+        cluster.run(&format!("{friend}{stranger}"));
     });
 }
 
@@ -190,7 +186,7 @@ fn a_cluster_is_switched_over_and_back_with_its_objects() {
         }
         run("ip link set other up");
         let cluster = start(true);
-        let web = format!("{WEB}{}", pod("a", "node-1", "web", SERVE, &[] as &[&str]));
+        let web = format!("{WEB}{}", web_server("a", "node-1"));
         cluster.apply(&web);
         let shared = addresses(&cluster, 0);
         assert!(shared.0.is_loopback() && shared.1.is_loopback(), "{shared:?}");

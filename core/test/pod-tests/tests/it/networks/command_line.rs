@@ -1,6 +1,6 @@
 //! Two machines set up by hand: `mini-kube` on each of them, `kubectl`, and nothing else.
 
-use super::cluster::{PYTHON, SERVE, answers, pod};
+use super::cluster::{PYTHON, answers, service, web_server};
 use super::machine::with_machine;
 use super::two_machines::{FAR, NEAR, far_machine};
 use quorate_test_support::netns::inside;
@@ -14,13 +14,6 @@ const KUBECTL: &str = "/usr/bin/kubectl";
 /// One pod for each machine.
 const PODS: [&str; 2] = ["a", "b"];
 
-const SERVICE: &str = "
-apiVersion: v1
-kind: Service
-metadata: {name: web}
-spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}
----
-";
 const INGRESS: &str = "
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
@@ -72,9 +65,7 @@ fn a_second_machine_joins_with_a_token_a_name_and_an_address() {
         let ask = |line: &str| kubectl(dir, line);
         until("the second machine has joined", || ask("get node far").is_ok());
         ask("wait node far --for=condition=Ready --timeout=60s").unwrap();
-        let nodes = PODS.iter().zip(["node-1", "far"]);
-        let pods = nodes.map(|(name, node)| pod(name, node, "web", SERVE, &[] as &[&str]));
-        let web = format!("{SERVICE}{}", pods.collect::<String>());
+        let web = service("web") + &web_server(PODS[0], "node-1") + &web_server(PODS[1], "far");
         let folder = dir.join("web");
         fs::create_dir(&folder).unwrap();
         for (name, text) in [("a", &*web), ("b", INGRESS), ("c", POLICY)] {

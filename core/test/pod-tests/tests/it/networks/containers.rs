@@ -160,7 +160,6 @@ fn containers_share_processes_and_have_their_sysctls() {
         });
         let pod =
             json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "both"}, "spec": spec});
-        cluster.apply(&pod.to_string());
-        cluster.ends_well("both");
+        cluster.run(&pod.to_string());
     });
 }

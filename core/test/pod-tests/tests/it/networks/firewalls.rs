@@ -1,8 +1,7 @@
 //! A firewall that is turned on while a node runs.
 
-use super::cluster::{ASK, PYTHON, SERVE, WEB, pod};
-use super::machine::with_machine;
-use super::two_machines::TwoMachines;
+use super::cluster::{ASK, PYTHON, WEB, pod, web_server};
+use super::two_machines::with_two_machines;
 use quorate::kinds::Node;
 use quorate::types::ObjectKey;
 use quorate_test_support::netns::run;
@@ -11,11 +10,9 @@ const REMEDY: &str = "iptables -I INPUT -p tcp --dport 10250 -j ACCEPT";
 
 #[test]
 fn a_node_admits_its_pods_and_names_the_closed_port_of_its_kubelet_api() {
-    with_machine(&[PYTHON], |machine| {
-        let machines = TwoMachines::start(machine);
-        let cluster = &machines.cluster;
+    with_two_machines(&[PYTHON], |machines, cluster| {
         let far = |line: &str| machines.on_far(|| run(line));
-        cluster.apply(&format!("{WEB}{}", pod("web", "far", "web", SERVE, &[] as &[&str])));
+        cluster.apply(&format!("{WEB}{}", web_server("web", "far")));
         cluster.service("web", 1);
 
         far("iptables-nft -A INPUT -m state --state ESTABLISHED,RELATED -j ACCEPT");
@@ -31,9 +28,7 @@ fn a_node_admits_its_pods_and_names_the_closed_port_of_its_kubelet_api() {
         cluster.until_condition("FirewallAdmitsPods", true);
 
         for (name, node) in [("from-here", "node-1"), ("from-there", "far")] {
-            cluster.apply(&pod(name, node, "client", ASK, &["web:80"]));
-            cluster.ends_well(name);
+            cluster.run(&pod(name, node, "client", ASK, &["web:80"]));
         }
-        machines.stop();
     });
 }

@@ -1,9 +1,9 @@
 //! A Deployment that is scaled to zero, and the connections that wake it.
 
 use super::cluster::{PAGE, PAGES, PYTHON};
-use super::machine::{with_cluster, with_machine};
+use super::machine::with_cluster;
 use super::programs::{POSTGRES, database};
-use super::two_machines::{FAR, NEAR, TwoMachines};
+use super::two_machines::{FAR, NEAR, with_two_machines};
 use crate::key;
 use quorate::kinds::idling::Idling;
 use quorate::kinds::{Deployment, Pod, Service};
@@ -56,9 +56,7 @@ fn has_no_pods(all: &Snapshot) -> bool {
 
 #[test]
 fn no_connection_is_lost_at_any_step_towards_zero() {
-    with_machine(&[PYTHON], |machine| {
-        let machines = TwoMachines::start(machine);
-        let cluster = &machines.cluster;
+    with_two_machines(&[PYTHON], |machines, cluster| {
         cluster.apply(&format!("{PAGES}{}", deployment()));
         let service = cluster.cluster_ip("pages");
         for address in [NEAR, FAR, service] {
@@ -77,7 +75,6 @@ fn no_connection_is_lost_at_any_step_towards_zero() {
             wait(has_no_pods);
             get(ingress, 50).unwrap();
         }
-        machines.stop();
     });
 }
 

@@ -27,9 +27,7 @@ fn pods_find_the_api_beside_servers_on_its_ports_whichever_starts_first() {
         let cluster = machine.start(machine.builder().pod_networks(true));
         let api = cluster.runtime.block_on(cluster.serve_pods()).unwrap();
         let call = |name: &str| {
-            let manifest = pod(name, "node-1", name, CALL_API, &["kubernetes.default"]);
-            cluster.apply(&manifest);
-            cluster.ends_well(name);
+            cluster.run(&pod(name, "node-1", name, CALL_API, &["kubernetes.default"]));
         };
         call("first");
         drop(early);
@@ -47,9 +45,7 @@ fn pods_find_the_api_beside_servers_on_its_ports_whichever_starts_first() {
 fn a_pod_that_has_ended_does_not_keep_the_network_after_a_shutdown() {
     with_machine(&[PYTHON], |machine| {
         let cluster = machine.start(machine.builder().pod_networks(true));
-        let manifest = pod("job", "node-1", "job", "pass", &["once"]);
-        cluster.apply(&manifest);
-        cluster.ends_well("job");
+        cluster.run(&pod("job", "node-1", "job", "pass", &["once"]));
         cluster.shutdown();
         assert!(!run("nft list ruleset").contains("-dns-"));
         assert!(!run("ip link").contains("quorate-"));

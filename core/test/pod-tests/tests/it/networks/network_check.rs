@@ -2,7 +2,7 @@
 
 use super::blocking::BlockingCluster;
 use super::machine::with_machine;
-use super::two_machines::{QUICK, TwoMachines};
+use super::two_machines::{QUICK, with_two_machines};
 use crate::TIMEOUT;
 use quorate::ServeOptions;
 use quorate::kinds::Node;
@@ -91,9 +91,7 @@ fn a_node_whose_pods_lack_dns_or_services_is_tainted_until_they_work() {
 #[test]
 fn a_network_that_drops_packets_of_pods_taints_only_the_younger_node() {
     let Some(()) = nft() else { return };
-    with_machine(&[], |machine| {
-        let machines = TwoMachines::start(machine);
-        let cluster = &machines.cluster;
+    with_two_machines(&[], |_, cluster| {
         // As a cloud does with addresses that are not those of its machines.
         block("prerouting", "iifname far ip saddr != 192.168.77.0/24 drop");
         let created = |node| {
@@ -111,21 +109,17 @@ fn a_network_that_drops_packets_of_pods_taints_only_the_younger_node() {
         assert!(!is_tainted(&cluster.snapshot(), older));
         mend();
         until_reason(cluster, younger, PASSED);
-        machines.stop();
     });
 }
 
 #[test]
 fn a_machine_that_does_not_forward_is_tainted_and_its_peer_is_not() {
     let Some(()) = nft() else { return };
-    with_machine(&[], |machine| {
-        let machines = TwoMachines::start(machine);
-        let cluster = &machines.cluster;
+    with_two_machines(&[], |machines, cluster| {
         // Only between pods: the API's Service is forwarded, too.
         let rule = "ip saddr 10.0.0.0/8 ip daddr 10.0.0.0/8 reject";
         machines.on_far(|| block("forward", rule));
         until_reason(cluster, "far", "ForwardingBlocked");
         until_reason(cluster, "node-1", PASSED);
-        machines.stop();
     });
 }

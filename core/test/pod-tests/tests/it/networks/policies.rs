@@ -1,6 +1,6 @@
 //! NetworkPolicies, tested by pods that try to connect to each other.
 
-use super::cluster::{PYTHON, SERVE, answers, pod};
+use super::cluster::{PYTHON, SERVE, answers, pod, service, web_server};
 use super::machine::with_machine;
 use crate::key;
 use quorate::types::GroupKind;
@@ -22,8 +22,6 @@ def answers():
     except TimeoutError: return False
 sys.exit(not any(answers() == (sys.argv[1] == "yes") for _ in range(60)))"#;
 
-const WEB: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\n\
-                   spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}\n---\n";
 /// Only friends may connect to `web`, and `closed` may connect to nobody.
 pub(crate) const POLICIES: &str = "
 apiVersion: networking.k8s.io/v1
@@ -43,12 +41,8 @@ spec: {podSelector: {matchLabels: {app: closed}}, policyTypes: [Egress]}
 fn pods_connect_as_policies_say_directly_and_through_services() {
     with_machine(&[PYTHON], |machine| {
         let cluster = machine.start(machine.builder().agents(2).pod_networks(true));
-        let none = &[] as &[&str];
-        cluster.apply(&format!(
-            "{WEB}{}{}",
-            pod("web", "node-1", "web", SERVE, none),
-            pod("open", "node-2", "open", SERVE, none)
-        ));
+        let open = pod("open", "node-2", "open", SERVE, &[] as &[&str]);
+        cluster.apply(&[service("web"), web_server("web", "node-1"), open].concat());
         let (web, open) = (cluster.pod_ip("web"), cluster.pod_ip("open"));
         let service = cluster.cluster_ip("web");
         answers((service, 80).into(), &["web"]);
@@ -77,11 +71,7 @@ fn pods_connect_as_policies_say_directly_and_through_services() {
             pod("dns-other-port", "node-1", "to-8080", TRY_DNS, &["no"]),
             pod("dns-allowed", "node-1", "to-53", TRY_DNS, &["yes"]),
         ];
-        cluster.apply(&clients.concat());
-        for name in ["friend", "stranger", "closed", "dns-closed", "dns-other-port", "dns-allowed"]
-        {
-            cluster.ends_well(name);
-        }
+        cluster.run(&clients.concat());
         // The node itself may always connect.
         answers((web, 8080).into(), &["web"]);
         answers((service, 80).into(), &["web"]);
@@ -90,8 +80,7 @@ fn pods_connect_as_policies_say_directly_and_through_services() {
         for name in ["web", "closed"] {
             cluster.delete(&kind, &key(name));
         }
-        cluster.apply(&pod("later", "node-1", "stranger", TRY, &sees("yes", "yes", "yes")));
-        cluster.ends_well("later");
+        cluster.run(&pod("later", "node-1", "stranger", TRY, &sees("yes", "yes", "yes")));
 
         cluster.delete_workloads();
         cluster.shutdown();

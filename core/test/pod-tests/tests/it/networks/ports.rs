@@ -58,9 +58,7 @@ fn pods_answer_at_ports_of_their_node_and_behind_every_type_of_service() {
             ip.parse::<IpAddr>().ok()
         });
         answers((balancer, 81).into(), &web);
-        let client = pod("client", "restartPolicy: Never", CLIENT, "");
-        cluster.apply(&client);
-        cluster.ends_well("client");
+        cluster.run(&pod("client", "restartPolicy: Never", CLIENT, ""));
     });
 }
 

@@ -202,8 +202,7 @@ pub(crate) fn meet(cluster: &BlockingCluster, class: &str, python: impl Fn(&str)
         python(MEET),
         python(BESIDE).replace("name: main", "name: beside")
     );
-    cluster.apply(&client);
-    cluster.ends_well("client");
+    cluster.run(&client);
 }
 
 /// Repeats a command until its output is the wanted one.

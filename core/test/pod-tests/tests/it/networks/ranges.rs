@@ -1,6 +1,6 @@
 //! Two machines whose pods and Services are in ranges that were chosen, or added while the cluster runs.
 
-use super::cluster::{PYTHON, SERVE, WEB, answers, pod};
+use super::cluster::{PYTHON, WEB, answers, pod, web_server};
 use super::machine::with_machine;
 use super::two_machines::{NEAR, TwoMachines};
 use quorate::network::{CidrOptions, Subnet};
@@ -38,17 +38,12 @@ fn everything_is_reached(machines: &TwoMachines<'_>) {
     let hosts = [a, b, "web:80".to_owned(), "further:80".to_owned()];
     for node in ["node-1", "far"] {
         let name = format!("from-{node}");
-        cluster.apply(&pod(&name, node, "client", REACH, &hosts));
-        cluster.ends_well(&name);
+        cluster.run(&pod(&name, node, "client", REACH, &hosts));
     }
     for service in ["web", "further"] {
         let address = SocketAddr::from((cluster.cluster_ip(service), 80));
         machines.both_hear(address, &["a", "b"]);
     }
-}
-
-fn server(name: &str, node: &str) -> String {
-    pod(name, node, "web", SERVE, &[] as &[&str])
 }
 
 #[test]
@@ -57,7 +52,7 @@ fn the_128th_node_joins_a_running_cluster_whose_pods_keep_their_addresses() {
         let builder = machine.builder().ingress(Some(Default::default()));
         let machines = TwoMachines::unjoined(machine, builder);
         let cluster = &machines.cluster;
-        cluster.apply(&format!("{WEB}{}", server("a", "node-1")));
+        cluster.apply(&format!("{WEB}{}", web_server("a", "node-1")));
         let before = (cluster.pod_ip("a"), cluster.cluster_ip("web"));
         let node = |at| format!("apiVersion: v1\nkind: Node\nmetadata: {{name: n{at}}}\n---\n");
         cluster.apply(&(2..=127).map(node).collect::<String>());
@@ -73,7 +68,7 @@ fn the_128th_node_joins_a_running_cluster_whose_pods_keep_their_addresses() {
         cluster.runtime.block_on(objects.update(namespace)).unwrap();
 
         join(&machines, None).unwrap();
-        cluster.apply(&format!("{}{FURTHER}", server("b", "far")));
+        cluster.apply(&format!("{}{FURTHER}", web_server("b", "far")));
         let added = range(ranges.split_once(',').unwrap().1);
         assert!(added.contains(cluster.pod_ip("b")));
         everything_is_reached(&machines);
@@ -94,7 +89,11 @@ fn a_cluster_has_only_its_chosen_ranges_and_a_node_remembers_them() {
         let machines = TwoMachines::unjoined(machine, builder.cidrs(cidrs));
         let cluster = &machines.cluster;
         join(&machines, None).unwrap();
-        cluster.apply(&format!("{WEB}{}{}{FURTHER}", server("a", "node-1"), server("b", "far")));
+        cluster.apply(&format!(
+            "{WEB}{}{}{FURTHER}",
+            web_server("a", "node-1"),
+            web_server("b", "far")
+        ));
         assert!(first.contains(cluster.pod_ip("a")) && second.contains(cluster.pod_ip("b")));
         assert!(services.contains(cluster.cluster_ip("web")));
         assert_eq!(cluster.cluster_ip("kubernetes"), Ipv4Addr::new(10, 43, 0, 1));

@@ -1,8 +1,7 @@
 //! A node on another machine that starts again: without a server, with another address, after its deletion, or twice.
 
-use super::cluster::{PYTHON, SERVE, WEB, answers, pod};
-use super::machine::with_machine;
-use super::two_machines::{FAR, NEAR, TwoMachines};
+use super::cluster::{PYTHON, WEB, answers, web_server};
+use super::two_machines::{FAR, NEAR, TwoMachines, with_two_machines};
 use quorate::NodeTiming;
 use quorate::kinds::Node;
 use quorate::types::{GroupKind, ObjectKey};
@@ -17,17 +16,12 @@ const MOVED: Ipv4Addr = Ipv4Addr::new(192, 168, 77, 3);
 
 /// Runs a test with a pod of the Service `web` on each machine. Afterwards both must answer on both machines.
 fn with_service(test: impl FnOnce(&TwoMachines<'_>, SocketAddr) + Send + 'static) {
-    with_machine(&[PYTHON], |machine| {
-        let machines = TwoMachines::start(machine);
-        let pods = [("a", "node-1"), ("b", "far")];
-        let pods = pods.map(|(name, node)| pod(name, node, "web", SERVE, &[] as &[&str]));
-        let manifest = format!("{WEB}{}", pods.concat());
-        machines.cluster.apply(&manifest);
-        let web = SocketAddr::from((machines.cluster.cluster_ip("web"), 80));
+    with_two_machines(&[PYTHON], |machines, cluster| {
+        cluster.apply(&format!("{WEB}{}{}", web_server("a", "node-1"), web_server("b", "far")));
+        let web = SocketAddr::from((cluster.cluster_ip("web"), 80));
         machines.both_hear(web, &["a", "b"]);
-        test(&machines, web);
+        test(machines, web);
         machines.both_hear(web, &["a", "b"]);
-        machines.stop();
     });
 }
 
@@ -119,7 +113,6 @@ fn a_deleted_node_whose_range_has_gone_to_another_gets_a_new_one() {
             });
         });
         // The control plane may have removed the pod together with its node.
-        let again = pod("b", "far", "web", SERVE, &[] as &[&str]);
-        cluster.apply(&again);
+        cluster.apply(&web_server("b", "far"));
     });
 }

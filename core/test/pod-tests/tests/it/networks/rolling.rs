@@ -3,7 +3,7 @@
 use super::blocking::{BlockingCluster, is_ready};
 use super::cluster::{PYTHON, SERVE, ask};
 use super::machine::with_machine;
-use super::two_machines::TwoMachines;
+use super::two_machines::with_two_machines;
 use quorate::Cluster;
 use quorate::kinds::Pod;
 use quorate::reconcile::Snapshot;
@@ -115,9 +115,7 @@ fn two_machines_lose_no_connection_while_the_pods_of_both_are_replaced() {
          labelSelector: {matchLabels: {app: web}}, matchLabelKeys: [release]}]",
         "lifecycle: {preStop: {sleep: {seconds: 2}}}",
     ];
-    with_machine(&[PYTHON], |machine| {
-        let machines = TwoMachines::start(machine);
-        let cluster = &machines.cluster;
+    with_two_machines(&[PYTHON], |machines, cluster| {
         // A node that has joined gets its labels a moment later, and until then pods are not spread over it.
         cluster.until_condition("Ready", true);
         let address = begin(cluster, &web("first", 4, FIELDS), 4);
@@ -136,6 +134,5 @@ fn two_machines_lose_no_connection_while_the_pods_of_both_are_replaced() {
             let near = scope.spawn(replace_all);
             machines.on_far(|| keep_asking(address, || near.is_finished()));
         });
-        machines.stop();
     });
 }

@@ -2,7 +2,7 @@
 
 use super::blocking::BlockingCluster;
 use super::cluster::answers;
-use super::machine::{Machine, runtime};
+use super::machine::{Machine, runtime, with_machine};
 use quorate::seams::sync::Mutex;
 use quorate::{ClusterBuilder, NodeTiming, ServeOptions, Worker, WorkerBuilder};
 use quorate_test_support::netns::{self, run};
@@ -38,12 +38,6 @@ pub(crate) struct TwoMachines<'m> {
 }
 
 impl<'m> TwoMachines<'m> {
-    pub(crate) fn start(near: &'m Machine) -> Self {
-        let both = Self::unjoined(near, near.builder().ingress(Some(Default::default())));
-        both.join(both.worker("far"), None).unwrap();
-        both
-    }
-
     /// The second machine has no node yet.
     pub(crate) fn unjoined(near: &'m Machine, builder: ClusterBuilder) -> Self {
         let far = far_machine();
@@ -93,4 +87,17 @@ impl<'m> TwoMachines<'m> {
         self.cluster.shutdown();
         assert!(!run("ip link").contains("quorate-"), "nothing is left of the pods' network");
     }
+}
+
+/// Runs a test that requires these files with a node on each machine, and then stops both.
+pub(crate) fn with_two_machines(
+    files: &[&str],
+    test: impl FnOnce(&TwoMachines<'_>, &BlockingCluster) + Send + 'static,
+) {
+    with_machine(files, |near| {
+        let both = TwoMachines::unjoined(near, near.builder().ingress(Some(Default::default())));
+        both.join(both.worker("far"), None).unwrap();
+        test(&both, &both.cluster);
+        both.stop();
+    });
 }

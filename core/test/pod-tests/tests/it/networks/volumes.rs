@@ -58,10 +58,7 @@ fn a_claim_without_a_class_is_shared_on_its_node_grows_and_leaves_nothing() {
     with_cluster(&[], |cluster| {
         let pods = TALK.map(|(name, script)| pod(name, "", script, DATA)).concat();
         let once = "accessModes: [ReadWriteOnce]";
-        cluster.apply(&format!("{}{pods}", claim("1Gi", once)));
-        for (name, _) in TALK {
-            cluster.ends_well(name);
-        }
+        cluster.run(&format!("{}{pods}", claim("1Gi", once)));
         cluster.apply(&claim("3Gi", once));
         of_claim(cluster, "/status/capacity/storage", |size| size == "3Gi");
 
@@ -91,12 +88,7 @@ fn pods_of_two_nodes_share_a_directory_that_both_see() {
         let pods =
             TALK.iter().zip(nodes).map(|((name, script), node)| pod(name, node, script, DATA));
         let manifest = format!("{volume}{}{}", claim("1Gi", named), pods.collect::<String>());
-        machine.run(machine.builder().agents(2), |cluster| {
-            cluster.apply(&manifest);
-            for (name, _) in TALK {
-                cluster.ends_well(name);
-            }
-        });
+        machine.run(machine.builder().agents(2), |cluster| cluster.run(&manifest));
     });
 }
 
@@ -112,8 +104,7 @@ fn memory_volumes_have_a_size_limit_and_sub_path_expr_is_expanded() {
         "[{name: memory, emptyDir: {medium: Memory, sizeLimit: 1Mi}}, {name: logs, emptyDir: {}}]",
     ];
     with_cluster(&[], |cluster| {
-        cluster.apply(&pod("scratch", "", SCRIPT, VOLUMES));
-        cluster.ends_well("scratch");
+        cluster.run(&pod("scratch", "", SCRIPT, VOLUMES));
     });
 }
 
@@ -125,8 +116,7 @@ fn an_ephemeral_volume_comes_and_goes_with_its_pod() {
          {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}}}]",
     ];
     with_cluster(&[], |cluster| {
-        cluster.apply(&pod("scratch", "", "echo hello >/data/said", VOLUMES));
-        cluster.ends_well("scratch");
+        cluster.run(&pod("scratch", "", "echo hello >/data/said", VOLUMES));
         let claim = cluster.snapshot().object(&core("PersistentVolumeClaim"), &key("scratch-data"));
         let claim = claim.unwrap();
         let volume = claim.pointer("/spec/volumeName").and_then(Value::as_str).unwrap();
