@@ -1,8 +1,10 @@
 //! An in-memory control plane for tests, with a simple replacement for scheduler and node agents.
 
 use crate::objects::edit;
-use quorate_kinds::{ConfigMap, Namespace, Pod};
-use quorate_reconcile::{Cache, Reconciler, Running, Runtime, Snapshot, Watch};
+use crate::objects::field::text;
+use crate::objects::pods::{is_active, is_ready};
+use quorate_kinds::{ConfigMap, Namespace};
+use quorate_reconcile::{Cache, Context, Reconciler, Running, Runtime, Snapshot, Watch};
 use quorate_resources::{
     Admission, Claims, DeleteOptions, Object, Objects, Operation, Propagation,
 };
@@ -12,7 +14,7 @@ use quorate_seams::{
     spawn,
 };
 use quorate_store::{MemoryStore, Store};
-use quorate_types::{GroupKind, ObjectKey, Revision};
+use quorate_types::{GroupKind, ObjectKey, Revision, Uid};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,6 +48,11 @@ pub(crate) fn key(name: &str) -> ObjectKey {
     ObjectKey::namespaced(SHOP, name)
 }
 
+/// An object of the namespace, or one without a namespace.
+pub(crate) fn find(snapshot: &Snapshot, of: &str, name: &str) -> Option<Arc<Object>> {
+    [key(name), ObjectKey::cluster(name)].iter().find_map(|key| snapshot.object(&kind(of), key))
+}
+
 pub(crate) fn at(seconds: u64) -> Monotonic {
     Monotonic(Duration::from_secs(seconds))
 }
@@ -71,20 +78,26 @@ impl World {
 
     /// The same with a running controller.
     pub(crate) async fn running(controller: impl Reconciler) -> (Self, Running) {
-        Self::running_with(controller, []).await
+        Self::new().await.run(controller, []).await
     }
 
-    /// The same, where these objects exist before the controller starts.
-    pub(crate) async fn running_with(
+    /// Creates the objects, and then starts the controller.
+    pub(crate) async fn run(
+        self,
         controller: impl Reconciler,
         objects: impl IntoIterator<Item = Object>,
     ) -> (Self, Running) {
-        let world = Self::new().await;
         for object in objects {
-            world.create(object).await;
+            self.create(object).await;
         }
-        let running = world.start(vec![Arc::new(controller)]);
-        (world, running)
+        let running = self.start(vec![Arc::new(controller)]);
+        (self, running)
+    }
+
+    /// Starts all controllers.
+    pub(crate) fn run_all(self) -> (Self, Running) {
+        let running = self.start(crate::all(crate::ControllerOptions::default()));
+        (self, running)
     }
 
     /// A control plane with these nodes.
@@ -111,6 +124,19 @@ impl World {
         self.objects.create(object).await.unwrap_or_else(|error| panic!("{what}: {error}"))
     }
 
+    /// Asserts that the creation of an object fails with these words.
+    pub(crate) async fn refuses(&self, object: Object, words: &str) {
+        let error = self.objects.create(object).await.unwrap_err().to_string();
+        assert!(error.contains(words), "{error}");
+    }
+
+    /// Calls a controller once for an object of the namespace, and returns the object afterwards.
+    pub(crate) async fn reconcile(&self, by: &dyn Reconciler, of: &str, name: &str) -> Arc<Object> {
+        let cx = Context::new("test", self.settled().await, self.objects.clone());
+        by.reconcile(&cx, &key(name)).await.unwrap();
+        find(&self.settled().await, of, name).unwrap()
+    }
+
     /// Creates an object, and then writes the status that creation has dropped.
     pub(crate) async fn create_with_status(&self, object: Object) {
         let status = object.body["status"].clone();
@@ -126,11 +152,8 @@ impl World {
 
     /// A snapshot that contains everything written so far.
     pub(crate) async fn settled(&self) -> Snapshot {
-        self.cache
-            .wait_for(
-                self.store.range(quorate_store::RangeRequest::key("x")).await.unwrap().revision,
-            )
-            .await
+        let read = self.store.range(quorate_store::RangeRequest::key("x")).await.unwrap();
+        self.cache.wait_for(read.revision).await
     }
 
     /// Waits until the function returns a value for a snapshot.
@@ -146,10 +169,31 @@ impl World {
         self.until(what, |snapshot| f(snapshot).then_some(())).await;
     }
 
+    /// Waits until an object exists and fulfils a condition.
+    pub(crate) async fn object_when(
+        &self,
+        of: &str,
+        name: &str,
+        mut f: impl FnMut(&Object) -> bool,
+    ) -> Arc<Object> {
+        self.until(&format!("state of {of} {name}"), |all| find(all, of, name).filter(|it| f(it)))
+            .await
+    }
+
+    /// Waits until an object does not exist.
+    pub(crate) async fn gone(&self, of: &str, name: &str) {
+        self.settled().await;
+        self.wait(&format!("{of} {name} is gone"), |all| find(all, of, name).is_none()).await;
+    }
+
+    /// Waits for an event that fulfils a condition.
+    pub(crate) async fn event_when(&self, what: &str, f: impl Fn(&Object) -> bool) -> Arc<Object> {
+        self.until(what, |all| all.objects_in(&kind("/Event"), SHOP).find(|event| f(event))).await
+    }
+
     /// Waits for an event with this reason.
     pub(crate) async fn event(&self, reason: &str) {
-        let is_it = |event: Arc<Object>| event.pointer("/reason") == Some(&json!(reason));
-        self.wait(reason, |snapshot| snapshot.objects_in(&kind("/Event"), SHOP).any(is_it)).await;
+        self.event_when(reason, |event| text(event, "/reason") == reason).await;
     }
 
     /// The pods of the namespace after everything written so far.
@@ -163,11 +207,7 @@ impl World {
         what: &str,
         mut f: impl FnMut(&[Arc<Object>]) -> bool,
     ) -> Vec<Arc<Object>> {
-        self.until(what, |snapshot| {
-            let pods = pods(snapshot);
-            f(&pods).then_some(pods)
-        })
-        .await
+        self.until(what, |snapshot| Some(pods(snapshot)).filter(|pods| f(pods))).await
     }
 
     /// Waits until the status of an object fulfils a condition.
@@ -177,12 +217,8 @@ impl World {
         name: &str,
         mut f: impl FnMut(&Value) -> bool,
     ) -> Value {
-        let (kind, key) = (kind(of), key(name));
-        self.until(&format!("status of {of} {name}"), |snapshot| {
-            let status = snapshot.object(&kind, &key)?.body.get("status")?.clone();
-            f(&status).then_some(status)
-        })
-        .await
+        let holds = |object: &Object| object.body.get("status").is_some_and(&mut f);
+        self.object_when(of, name, holds).await.body["status"].clone()
     }
 
     /// Changes an object, and tries again after conflicts.
@@ -209,15 +245,37 @@ impl World {
         self.set_spec(of, name, &["template", "spec", "containers"], containers).await;
     }
 
+    pub(crate) async fn label(&self, of: &str, key: ObjectKey, name: &str, value: &str) {
+        self.edit(of, key, |it| drop(it.metadata.labels.insert(name.into(), value.into()))).await;
+    }
+
+    pub(crate) async fn annotate(&self, of: &str, key: ObjectKey, name: &str, value: &str) {
+        self.edit(of, key, |it| *it = annotated(it.clone(), name, value)).await;
+    }
+
+    pub(crate) async fn set_taints(&self, node: &str, taints: Value) {
+        let taint = |node: &mut Object| edit::set_field(node, &["spec", "taints"], taints.clone());
+        self.edit("/Node", ObjectKey::cluster(node), taint).await;
+    }
+
     pub(crate) async fn edit_pod(&self, name: &str, f: impl Fn(&mut Object)) {
         self.edit("/Pod", key(name), f).await;
     }
 
+    /// Replaces the status of an object, whatever its version.
+    pub(crate) async fn set_status(&self, of: &str, key: ObjectKey, status: Value) {
+        let mut object = self.objects.get(&kind(of), &key).await.unwrap();
+        object.metadata.resource_version = None;
+        object.body.insert("status".into(), status);
+        self.objects.update_status(object).await.unwrap();
+    }
+
     pub(crate) async fn set_pod_status(&self, name: &str, status: Value) {
-        let mut pod = self.objects.get(&kind("/Pod"), &key(name)).await.unwrap();
-        pod.metadata.resource_version = None;
-        pod.body.insert("status".into(), status);
-        self.objects.update_status(pod).await.unwrap();
+        self.set_status("/Pod", key(name), status).await;
+    }
+
+    pub(crate) async fn set_node_status(&self, name: &str, status: Value) {
+        self.set_status("/Node", ObjectKey::cluster(name), status).await;
     }
 
     /// Confirms that a deleted pod has ended, as a node agent does.
@@ -271,16 +329,12 @@ impl World {
 
     /// Creates a ready node and its lease.
     pub(crate) async fn node(&self, name: &str) {
-        let mut node = self.create(node(name, &json!({}))).await;
-        node.body.insert(
-            "status".into(),
-            json!({ "conditions": [{
-                "type": "Ready", "status": "True", "reason": "AgentReady", "message": "",
-                "lastHeartbeatTime": "2026-01-01T00:00:00Z",
-                "lastTransitionTime": "2026-01-01T00:00:00Z",
-            }] }),
-        );
-        self.objects.update_status(node).await.unwrap();
+        self.create(node(name, &json!({}))).await;
+        let ready = json!({
+            "type": "Ready", "status": "True", "reason": "AgentReady", "message": "",
+            "lastHeartbeatTime": "2026-01-01T00:00:00Z", "lastTransitionTime": "2026-01-01T00:00:00Z",
+        });
+        self.set_node_status(name, json!({ "conditions": [ready] })).await;
         let lease = json!({
             "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
             "metadata": { "name": name, "namespace": "kube-node-lease" },
@@ -367,19 +421,10 @@ impl Worker {
     }
 
     fn emptiest(&self, snapshot: &Snapshot) -> Option<String> {
-        let mut load: BTreeMap<&str, usize> = BTreeMap::new();
-        let dead = self.dead.lock().clone();
-        for node in self.nodes.iter().filter(|node| !dead.contains(node)) {
-            load.insert(node, 0);
-        }
-        let pods = pods(snapshot);
-        for node in pods.iter().filter_map(|pod| pod.pointer("/spec/nodeName")?.as_str()) {
-            if let Some(load) = load.get_mut(node) {
-                *load += 1;
-            }
-        }
-        let emptiest = load.into_iter().min_by_key(|(_, load)| *load);
-        emptiest.map(|(node, _)| node.to_owned())
+        let (pods, dead) = (pods(snapshot), self.dead.lock());
+        let load = |node: &str| pods.iter().filter(|it| text(it, "/spec/nodeName") == node).count();
+        let alive = self.nodes.iter().filter(|node| !dead.contains(node));
+        alive.min_by_key(|node| (load(node), *node)).cloned()
     }
 }
 
@@ -395,9 +440,20 @@ pub(crate) fn running_status(seed: &str) -> Value {
     })
 }
 
-/// Rejects new objects for which the function returns true.
+/// While it is set, rejects a write for this reason if the function holds for the new and the old object.
 #[derive(Debug)]
-pub(crate) struct DenyingAdmission(pub(crate) fn(&Object, bool) -> bool, pub(crate) AtomicBool);
+pub(crate) struct DenyingAdmission {
+    reason: &'static str,
+    denies: fn(&Object, Option<&Object>) -> bool,
+    pub(crate) is_set: AtomicBool,
+}
+
+pub(crate) fn denying(
+    reason: &'static str,
+    denies: fn(&Object, Option<&Object>) -> bool,
+) -> Arc<DenyingAdmission> {
+    Arc::new(DenyingAdmission { reason, denies, is_set: true.into() })
+}
 
 #[quorate_macros::async_impl]
 impl Admission for DenyingAdmission {
@@ -410,13 +466,13 @@ impl Admission for DenyingAdmission {
         _: &Objects,
         operation: Operation,
         object: &mut Object,
-        _: Option<&Object>,
+        old: Option<&Object>,
     ) -> Result<Claims, quorate_resources::Error> {
-        let is_new = operation == Operation::Create;
-        if !is_new || !(self.0)(object, self.1.load(Ordering::SeqCst)) {
+        let applies = operation != Operation::Delete && self.is_set.load(Ordering::SeqCst);
+        if !applies || !(self.denies)(object, old) {
             return Ok(Claims::default());
         }
-        Err(quorate_resources::Error::denied(object, "not today"))
+        Err(quorate_resources::Error::denied(object, self.reason))
     }
 }
 
@@ -452,12 +508,7 @@ pub(crate) fn pods(snapshot: &Snapshot) -> Vec<Arc<Object>> {
 
 /// How many pods of the namespace are ready and not being deleted.
 pub(crate) fn serving(snapshot: &Snapshot) -> usize {
-    let pods = snapshot.list_in::<Pod>(SHOP);
-    pods.filter(|pod| {
-        crate::objects::pods::is_active(&pod.object)
-            && crate::objects::pods::is_ready(snapshot, &pod.object)
-    })
-    .count()
+    pods(snapshot).iter().filter(|pod| is_active(pod) && is_ready(snapshot, pod)).count()
 }
 
 fn dump(snapshot: &Snapshot) -> Vec<String> {
@@ -484,6 +535,28 @@ pub(crate) fn with_spec(mut object: Object, fields: &Value) -> Object {
     for (name, value) in fields.as_object().unwrap() {
         edit::set_field(&mut object, &["spec", name.as_str()], value.clone());
     }
+    object
+}
+
+/// The object, with this field of its pod template's `spec` added or replaced.
+pub(crate) fn with_pod_field(mut workload: Object, name: &str, value: Value) -> Object {
+    edit::set_field(&mut workload, &["spec", "template", "spec", name], value);
+    workload
+}
+
+/// The object with a uid, as if it were stored.
+pub(crate) fn with_uid(mut object: Object, uid: &str) -> Object {
+    object.metadata.uid = Some(Uid::from_stored(uid));
+    object
+}
+
+pub(crate) fn annotated(mut object: Object, name: &str, value: &str) -> Object {
+    object.metadata.annotations.insert(name.to_owned(), value.to_owned());
+    object
+}
+
+pub(crate) fn owned_by(mut object: Object, owner: &Object) -> Object {
+    object.metadata.owner_references.push(owner.owner_reference());
     object
 }
 
@@ -519,6 +592,12 @@ pub(crate) fn volume_claim(name: &str, size: &str) -> Object {
 
 pub(crate) fn pod_on(name: &str, node: &str) -> Object {
     with_spec(pod(name, "web"), &json!({ "nodeName": node }))
+}
+
+pub(crate) fn pod_with_resources(name: &str, resources: Value) -> Object {
+    let mut pod = pod(name, "web");
+    pod.body["spec"]["containers"][0]["resources"] = resources;
+    pod
 }
 
 pub(crate) fn pod_with_claim(name: &str, claim: &str) -> Object {
@@ -568,11 +647,9 @@ pub(crate) fn replica_set(name: &str, replicas: i32) -> Object {
 
 /// A deployment that replaces its pods one by one.
 pub(crate) fn deployment(name: &str, replicas: i32) -> Object {
-    let mut deployment = replicated("Deployment", name, replicas);
     let limits = json!({ "maxSurge": 1, "maxUnavailable": 1 });
     let strategy = json!({ "type": "RollingUpdate", "rollingUpdate": limits });
-    edit::set_field(&mut deployment, &["spec", "strategy"], strategy);
-    deployment
+    with_spec(replicated("Deployment", name, replicas), &json!({ "strategy": strategy }))
 }
 
 /// A service for the pods with its name as the label `app`.
@@ -603,4 +680,9 @@ pub(crate) fn is_false(status: &Value, kind: &str, reason: &str) -> bool {
 pub(crate) fn staying(pods: &[Arc<Object>]) -> Vec<&str> {
     let staying = pods.iter().filter(|pod| !pod.metadata.is_deleting());
     staying.map(|pod| pod.metadata.name.as_str()).collect()
+}
+
+/// The image of each pod.
+pub(crate) fn images(pods: &[Arc<Object>]) -> Vec<&str> {
+    pods.iter().map(|pod| text(pod, "/spec/containers/0/image")).collect()
 }

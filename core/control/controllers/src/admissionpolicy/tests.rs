@@ -1,10 +1,8 @@
 use super::*;
 use crate::testing::{World, object};
-use std::sync::Arc;
 
 #[tokio::test]
 async fn validations_that_do_not_fit_the_matched_kind_get_warnings() {
-    let world = World::new().await;
     let rule = json!({ "operations": ["CREATE"], "apiGroups": ["apps"], "apiVersions": ["v1"],
         "resources": ["deployments"] });
     let fitting = "object.spec.template.spec.containers.all(it, it.image != params.data[object.metadata.name])";
@@ -16,13 +14,10 @@ async fn validations_that_do_not_fit_the_matched_kind_get_warnings() {
             "validations": [{ "expression": fitting },
                 { "expression": "object.spec.replicas > '1'", "messageExpression": "'a' + params.text" }] },
     });
-    world.create(object(policy)).await;
-    let _running = world.start(vec![Arc::new(PolicyStatus)]);
-    let (kind, key) = (ValidatingAdmissionPolicy::group_kind(), ObjectKey::cluster("few"));
-    let checked = |snapshot: &quorate_reconcile::Snapshot| {
-        snapshot.object(&kind, &key)?.pointer("/status/typeChecking/expressionWarnings").cloned()
-    };
-    let warnings = world.until("it is checked", checked).await;
+    let (world, _running) = World::new().await.run(PolicyStatus, [object(policy)]).await;
+    let of = "admissionregistration.k8s.io/ValidatingAdmissionPolicy";
+    let warnings = |status: &Value| status["typeChecking"]["expressionWarnings"].clone();
+    let warnings = warnings(&world.status_when(of, "few", |it| !warnings(it).is_null()).await);
     let first_line = |it: &Value| {
         let warning = it["warning"].as_str().unwrap().lines().next().unwrap();
         format!("{}: {warning}", it["fieldRef"].as_str().unwrap())

@@ -69,9 +69,8 @@ pub(super) fn by_request(
     let mut load = Load { used: used(samples), ..Load::default() };
     for pod in pods.iter().filter(|pod| pods::is_active(&pod.object)) {
         let name = &pod.object.metadata.name;
-        let request = request(pod, resource, container).ok_or_else(|| {
-            MetricFailure::Figures(format!("missing request for {resource} in pod {name}"))
-        })?;
+        let request = request(pod, resource, container)
+            .ok_or_else(|| format!("missing request for {resource} in pod {name}"))?;
         let share = |percent: i32| request * f64::from(percent) / 100.0;
         load.wanted.insert(name.clone(), share(percent));
         load.full.insert(name.clone(), share(percent.max(100)));

@@ -1,7 +1,7 @@
 //! Reads one metric and calculates the number of replicas from it.
 
 use super::grouped::{by_amount, by_request, float, group, quantity};
-use super::metrics::{Metrics, MetricsError, PodSample};
+use super::metrics::{Metrics, PodSample};
 use super::replicas::{self, Groups, Load, Proposal};
 use quorate_kinds::{MetricSpec, MetricTarget, Pod, QuantityText};
 use quorate_reconcile::Snapshot;
@@ -9,16 +9,9 @@ use quorate_resources::Typed;
 use quorate_types::{ObjectKey, Quantity, Selector};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use thiserror::Error;
 
-/// Why a metric gives no result.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub(super) enum MetricFailure {
-    #[error(transparent)]
-    Source(#[from] MetricsError),
-    #[error("{0}")]
-    Figures(String),
-}
+/// Why a metric gives no result: an error of its source, or of its figures.
+pub(super) type MetricFailure = Box<dyn std::error::Error + Send + Sync>;
 
 /// The scaled object and the data about it.
 #[derive(Debug)]
@@ -29,7 +22,6 @@ pub(super) struct ScaleTarget<'a> {
     pub(super) pods: &'a [Typed<Pod>],
     pub(super) current: i32,
     pub(super) now: i64,
-    pub(super) tolerance: f64,
 }
 
 /// The proposed number of replicas, and the metric's entry in the status.
@@ -105,14 +97,10 @@ pub(super) async fn measure(
         let sum = series.into_iter().fold(Quantity::ZERO, Quantity::plus);
         let figures = subject.whole(sum, &source.target)?;
         let called = format!("external metric {}", source.metric.name);
-        return Ok(figures.shown(
-            called,
-            "External",
-            "external",
-            json!({ "metric": source.metric }),
-        ));
+        let about = json!({ "metric": source.metric });
+        return Ok(figures.shown(called, "External", "external", about));
     }
-    Err(MetricFailure::Figures(format!("unknown metric source type {:?}", spec.type_)))
+    Err(format!("unknown metric source type {:?}", spec.type_).into())
 }
 
 /// A proposal, and the values that it is based on.
@@ -142,13 +130,8 @@ impl ScaleTarget<'_> {
             Some(percent) => by_request(self.pods, samples, (resource, container), percent)?,
             None => by_amount(self.pods, samples, parsed(target.average_value.as_ref())?),
         };
-        let none = || {
-            MetricFailure::Figures(
-                "did not receive metrics for targeted pods (pods might be unready)".to_owned(),
-            )
-        };
-        let proposal = replicas::by_pods(self.current, &load, &groups, self.tolerance);
-        let proposal = proposal.ok_or_else(none)?;
+        let none = "did not receive metrics for targeted pods (pods might be unready)";
+        let proposal = replicas::by_pods(self.current, &load, &groups).ok_or(none)?;
         let mut current = json!({ "averageValue": average(&load, &groups).to_string() });
         if let Some(percent) = target.average_utilization {
             let share = proposal.ratio * f64::from(percent);
@@ -161,19 +144,15 @@ impl ScaleTarget<'_> {
     fn whole(&self, value: Quantity, target: &MetricTarget) -> Result<MetricValues, MetricFailure> {
         if target.average_value.is_some() {
             let each = parsed(target.average_value.as_ref())?;
-            let proposal =
-                replicas::by_share(self.current, float(value), float(each), self.tolerance);
+            let proposal = replicas::by_share(self.current, float(value), float(each));
             let average = quantity(float(value) / f64::from(self.current.max(1)));
-            return Ok(MetricValues {
-                proposal,
-                current: json!({ "averageValue": average.to_string() }),
-            });
+            let current = json!({ "averageValue": average.to_string() });
+            return Ok(MetricValues { proposal, current });
         }
         let wanted = float(parsed(target.value.as_ref())?);
         let ready =
             self.pods.iter().filter(|pod| crate::objects::pods::says_ready(&pod.object)).count();
-        let value_float = float(value);
-        let proposal = replicas::by_value(self.current, ready, value_float, wanted, self.tolerance);
+        let proposal = replicas::by_value(self.current, ready, float(value), wanted);
         Ok(MetricValues { proposal, current: json!({ "value": value.to_string() }) })
     }
 }
@@ -181,11 +160,7 @@ impl ScaleTarget<'_> {
 fn parsed(text: Option<&QuantityText>) -> Result<Quantity, MetricFailure> {
     let parsed = text.and_then(|text| text.0.parse::<Quantity>().ok());
     let positive = parsed.filter(|amount| *amount > Quantity::ZERO);
-    positive.ok_or_else(|| {
-        MetricFailure::Figures(
-            "the target of the metric must be a quantity greater than 0".to_owned(),
-        )
-    })
+    Ok(positive.ok_or("the target of the metric must be a quantity greater than 0")?)
 }
 
 /// The average usage of the pods whose metrics are used.

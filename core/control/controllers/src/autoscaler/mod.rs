@@ -34,8 +34,6 @@ use std::time::Duration;
 
 /// The shortest time between two evaluations, whatever the source of metrics specifies.
 const MIN_SYNC_PERIOD: Duration = Duration::from_secs(1);
-/// How far the ratio may deviate from 1 before the number of replicas changes.
-const TOLERANCE: f64 = 0.1;
 
 /// The autoscaler controller with its source of metrics.
 pub(crate) fn autoscaler(metrics: Arc<dyn Metrics>) -> Arc<dyn Reconciler> {
@@ -199,7 +197,6 @@ impl Autoscalers {
             pods: &target.pods,
             current: target.current,
             now: cx.now().as_secs(),
-            tolerance: TOLERANCE,
         };
         let (mut found, mut failed) = (Vec::<Measured>::new(), None::<(&str, MetricFailure)>);
         for metric in scaler.spec.metrics.iter().flatten() {
@@ -319,10 +316,8 @@ fn selector(value: &Value) -> Option<Selector> {
 }
 
 fn scale(target: &Target, replicas: i32) -> Change {
-    let mut object = (*target.object).clone();
     let path: Vec<&str> = target.path.iter().map(String::as_str).collect();
-    edit::set_field(&mut object, &path, json!(replicas));
-    Change::Update { object, old: Some(Arc::clone(&target.object)) }
+    edit::changed(&target.object, |it| edit::set_field(it, &path, json!(replicas)))
 }
 
 #[cfg(test)]

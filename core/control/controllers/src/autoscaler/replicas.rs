@@ -6,6 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+/// How far the ratio may deviate from 1 before the number of replicas changes.
+const TOLERANCE: f64 = 0.1;
+
 /// The pods, grouped by whether their metric is used.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Groups {
@@ -37,12 +40,7 @@ pub(super) struct Load {
 }
 
 /// The number of replicas for per-pod metrics. `None` if no ready pod has a value.
-pub(super) fn by_pods(
-    current: i32,
-    load: &Load,
-    groups: &Groups,
-    tolerance: f64,
-) -> Option<Proposal> {
+pub(super) fn by_pods(current: i32, load: &Load, groups: &Groups) -> Option<Proposal> {
     let mut used: BTreeMap<&str, f64> = groups
         .ready
         .iter()
@@ -52,7 +50,7 @@ pub(super) fn by_pods(
     let grows = ratio > 1.0;
     let unready = grows && !groups.unready.is_empty();
     if !unready && groups.missing.is_empty() {
-        let replicas = if within(ratio, tolerance) { current } else { ceil(ratio, used.len()) };
+        let replicas = if within(ratio, TOLERANCE) { current } else { ceil(ratio, used.len()) };
         return Some(Proposal { replicas, ratio });
     }
     for name in &groups.missing {
@@ -66,7 +64,7 @@ pub(super) fn by_pods(
     let turned = (cautious > 1.0) != grows && !within(cautious, 0.0);
     let replicas = ceil(cautious, used.len());
     let contrary = if cautious < 1.0 { replicas > current } else { replicas < current };
-    let stays = within(cautious, tolerance) || turned || contrary;
+    let stays = within(cautious, TOLERANCE) || turned || contrary;
     Some(Proposal { replicas: if stays { current } else { replicas }, ratio })
 }
 
@@ -80,31 +78,25 @@ fn ratio(used: &BTreeMap<&str, f64>, load: &Load) -> Option<f64> {
 /// The number of replicas for a metric with one value, compared with its target. Without ready
 /// replicas there is no number to multiply and no tolerance: the ratio itself is the result, as in
 /// Kubernetes.
-pub(super) fn by_value(
-    current: i32,
-    ready: usize,
-    value: f64,
-    wanted: f64,
-    tolerance: f64,
-) -> Proposal {
+pub(super) fn by_value(current: i32, ready: usize, value: f64, wanted: f64) -> Proposal {
     let ratio = value / wanted;
     let replicas = match current {
         0 => ceil(ratio, 1),
-        _ if within(ratio, tolerance) => current,
+        _ if within(ratio, TOLERANCE) => current,
         _ => ceil(ratio, ready),
     };
     Proposal { replicas, ratio }
 }
 
 /// The number of replicas for a metric whose value is divided among them.
-pub(super) fn by_share(current: i32, total: f64, wanted_each: f64, tolerance: f64) -> Proposal {
+pub(super) fn by_share(current: i32, total: f64, wanted_each: f64) -> Proposal {
     let ratio = total / (wanted_each * f64::from(current.max(1)));
-    let stays = current != 0 && within(ratio, tolerance);
+    let stays = current != 0 && within(ratio, TOLERANCE);
     Proposal { replicas: if stays { current } else { ceil(total / wanted_each, 1) }, ratio }
 }
 
-fn within(ratio: f64, tolerance: f64) -> bool {
-    (1.0 - ratio).abs() <= tolerance
+fn within(ratio: f64, margin: f64) -> bool {
+    (1.0 - ratio).abs() <= margin
 }
 
 /// The product, rounded up.

@@ -11,7 +11,6 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub(super) struct StatusBuilder {
     status: Value,
-    conditions: Vec<Value>,
     now: String,
 }
 
@@ -26,22 +25,21 @@ impl StatusBuilder {
         if let Some(generation) = scaler.metadata.generation {
             status["observedGeneration"] = json!(generation);
         }
-        let conditions = condition::list(before);
-        Self { status, conditions, now: timestamp::format(now) }
+        status["conditions"] = condition::list(before).into();
+        Self { status, now: timestamp::format(now) }
     }
 
     pub(super) fn able(&mut self, holds: bool, reason: &str, message: impl Into<String>) {
-        Condition::new("AbleToScale", holds, reason, message).set(&mut self.conditions, &self.now);
+        Condition::new("AbleToScale", holds, reason, message).set_in(&mut self.status, &self.now);
     }
 
     pub(super) fn active(&mut self, holds: bool, reason: &str, message: impl Into<String>) {
-        Condition::new("ScalingActive", holds, reason, message)
-            .set(&mut self.conditions, &self.now);
+        Condition::new("ScalingActive", holds, reason, message).set_in(&mut self.status, &self.now);
     }
 
     pub(super) fn limited(&mut self, holds: bool, reason: &str, message: impl Into<String>) {
         Condition::new("ScalingLimited", holds, reason, message)
-            .set(&mut self.conditions, &self.now);
+            .set_in(&mut self.status, &self.now);
     }
 
     pub(super) fn metrics(&mut self, shown: Vec<Value>) {
@@ -66,8 +64,6 @@ impl StatusBuilder {
 
     /// The write of the status, unless it is unchanged.
     pub(super) fn change(&self, scaler: &Arc<Object>) -> Option<Change> {
-        let mut status = self.status.clone();
-        status["conditions"] = Value::Array(self.conditions.clone());
-        edit::status(scaler, status)
+        edit::status(scaler, self.status.clone())
     }
 }

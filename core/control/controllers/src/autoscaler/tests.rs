@@ -1,80 +1,47 @@
-use super::replicas::{Groups, Load, by_pods, by_share, by_value};
+use super::replicas::{Groups, Load, Proposal, by_pods, by_share, by_value};
 use super::*;
-use crate::testing::{World, at, autoscaler_of, deployment, is_false, kind, pods, with_spec};
+use crate::testing::{
+    World, at, autoscaler_of, deployment, find, is_false, pods, serving, with_pod_field, with_spec,
+};
 use quorate_kinds::HorizontalPodAutoscalerBehavior;
 use quorate_reconcile::Snapshot;
 use quorate_resources::timestamp;
 use quorate_types::Quantity;
-use std::collections::BTreeSet;
 
-fn set(names: &[&str]) -> BTreeSet<String> {
-    names.iter().map(|name| (*name).to_owned()).collect()
-}
+const SCALER: &str = "autoscaling/HorizontalPodAutoscaler";
 
-/// Pods with the given usage and a target of 0.5 each.
-fn load(used: &[(&str, f64)], all: &[&str]) -> Load {
-    let each = |amount: f64| all.iter().map(|name| ((*name).to_owned(), amount)).collect();
-    Load {
-        used: used.iter().map(|(name, amount)| ((*name).to_owned(), *amount)).collect(),
-        wanted: each(0.5),
-        full: each(1.0),
-    }
+/// The proposal for pods with a target of 0.5 each, of which the ready ones have this usage. Each letter names a pod.
+fn propose(current: i32, used: f64, ready: &str, unready: &str, missing: &str) -> Option<Proposal> {
+    let set = |pods: &str| pods.chars().map(String::from).collect();
+    let each = |pods: &str, amount: f64| pods.chars().map(|pod| (pod.into(), amount)).collect();
+    // The first two always have a value.
+    let used = each(&format!("ab{ready}"), used);
+    let load = Load { used, wanted: each("abcd", 0.5), full: each("abcd", 1.0) };
+    let groups = Groups { ready: set(ready), unready: set(unready), missing: set(missing) };
+    by_pods(current, &load, &groups)
 }
 
 #[test]
 fn replicas_follow_the_usage_ratio_and_missing_metrics_dampen_it() {
-    let two = [("a", 1.0), ("b", 1.0)];
-    let all = ["a", "b", "c", "d"];
-    let groups = |ready: &[&str], unready: &[&str], missing: &[&str]| Groups {
-        ready: set(ready),
-        unready: set(unready),
-        missing: set(missing),
-    };
-    let low = [("a", 0.1), ("b", 0.1)];
     let table = [
-        ("twice the load", 2, load(&two, &all), groups(&["a", "b"], &[], &[]), 4),
-        (
-            "within the tolerance",
-            2,
-            load(&[("a", 0.54), ("b", 0.54)], &all),
-            groups(&["a", "b"], &[], &[]),
-            2,
-        ),
-        ("beyond it", 2, load(&[("a", 0.56), ("b", 0.56)], &all), groups(&["a", "b"], &[], &[]), 3),
-        (
-            "a fifth",
-            4,
-            load(&[("a", 0.1), ("b", 0.1), ("c", 0.1), ("d", 0.1)], &all),
-            groups(&all, &[], &[]),
-            1,
-        ),
-        (
-            "unready ones dampen growth",
-            4,
-            load(&two, &all),
-            groups(&["a", "b"], &["c", "d"], &[]),
-            4,
-        ),
-        ("missing ones dampen growth", 3, load(&two, &all), groups(&["a", "b"], &[], &["c"]), 4),
-        (
-            "missing ones hold up shrinking",
-            3,
-            load(&low, &all),
-            groups(&["a", "b"], &[], &["c"]),
-            3,
-        ),
-        ("unready ones do not", 3, load(&low, &all), groups(&["a", "b"], &["c"], &[]), 1),
+        ("twice the load", 2, 1.0, "ab", "", "", 4),
+        ("within the tolerance", 2, 0.54, "ab", "", "", 2),
+        ("beyond it", 2, 0.56, "ab", "", "", 3),
+        ("a fifth", 4, 0.1, "abcd", "", "", 1),
+        ("unready ones dampen growth", 4, 1.0, "ab", "cd", "", 4),
+        ("missing ones dampen growth", 3, 1.0, "ab", "", "c", 4),
+        ("missing ones hold up shrinking", 3, 0.1, "ab", "", "c", 3),
+        ("unready ones do not", 3, 0.1, "ab", "c", "", 1),
     ];
-    for (what, current, load, groups, expected) in table {
-        let found = by_pods(current, &load, &groups, TOLERANCE).unwrap();
+    for (what, current, used, ready, unready, missing, expected) in table {
+        let found = propose(current, used, ready, unready, missing).unwrap();
         assert_eq!(found.replicas, expected, "{what}: {found:?}");
     }
-    let nobody = groups(&[], &["a"], &[]);
-    assert_eq!(by_pods(1, &load(&two, &all), &nobody, TOLERANCE), None, "no figure counts");
-    assert_eq!(by_value(3, 3, 200.0, 100.0, TOLERANCE).replicas, 6);
-    assert_eq!(by_value(3, 3, 105.0, 100.0, TOLERANCE).replicas, 3);
-    assert_eq!(by_share(3, 100.0, 20.0, TOLERANCE).replicas, 5);
-    assert_eq!(by_share(5, 104.0, 20.0, TOLERANCE).replicas, 5);
+    assert_eq!(propose(1, 1.0, "", "a", ""), None, "no figure counts");
+    assert_eq!(by_value(3, 3, 200.0, 100.0).replicas, 6);
+    assert_eq!(by_value(3, 3, 105.0, 100.0).replicas, 3);
+    assert_eq!(by_share(3, 100.0, 20.0).replicas, 5);
+    assert_eq!(by_share(5, 104.0, 20.0).replicas, 5);
 }
 
 #[test]
@@ -82,13 +49,9 @@ fn zero_load_scales_to_zero_and_any_load_to_at_least_one() {
     for (current, amount, expected) in
         [(2, 0.0, 0), (0, 0.0, 0), (0, 20.0, 1), (0, 1.0, 1), (0, 50.0, 3)]
     {
-        assert_eq!(
-            by_share(current, amount, 20.0, TOLERANCE).replicas,
-            expected,
-            "{current}, {amount}"
-        );
+        assert_eq!(by_share(current, amount, 20.0).replicas, expected, "{current}, {amount}");
         let ready = usize::try_from(current).unwrap();
-        let one = by_value(current, ready, amount, 20.0, TOLERANCE);
+        let one = by_value(current, ready, amount, 20.0);
         assert_eq!(one.replicas, expected, "{current}, {amount}");
     }
 }
@@ -101,14 +64,23 @@ fn the_requests_of_sidecars_count_and_those_of_other_init_containers_do_not() {
     };
     let mut sidecar = container("proxy", "300m");
     sidecar["restartPolicy"] = json!("Always");
-    let mut pod = crate::testing::pod("a", "web");
     let first = json!([container("setup", "2"), sidecar]);
-    edit::set_field(&mut pod, &["spec", "initContainers"], first);
-    edit::set_field(&mut pod, &["spec", "containers"], json!([container("main", "100m")]));
+    let spec = json!({ "initContainers": first, "containers": [container("main", "100m")] });
+    let pod = with_spec(crate::testing::pod("a", "web"), &spec);
     let pods = [Typed::<Pod>::decode(pod).unwrap()];
     for (container, expected) in [(None, 0.4), (Some("proxy"), 0.3)] {
         let load = grouped::by_request(&pods, &BTreeMap::new(), ("cpu", container), 100).unwrap();
         assert!((load.wanted["a"] - expected).abs() < 1e-6, "{container:?}: {load:?}");
+    }
+}
+
+/// Limits one proposal after the other, and remembers the changes.
+fn pacer(rules: Option<&HorizontalPodAutoscalerBehavior>) -> impl FnMut(i32, i32, u64) -> i32 {
+    let mut memory = ScaleHistory::default();
+    move |current, proposed, second| {
+        let paced = limit(&mut memory, rules, current, proposed, at(second));
+        memory.changed(paced.replicas - current, at(second));
+        paced.replicas
     }
 }
 
@@ -118,12 +90,7 @@ fn behaviour(value: Value) -> HorizontalPodAutoscalerBehavior {
 
 #[test]
 fn scale_up_is_immediate_and_scale_down_is_stabilized_for_five_minutes() {
-    let mut memory = ScaleHistory::default();
-    let mut step = |current, proposed, second| {
-        let paced = limit(&mut memory, None, current, proposed, at(second));
-        memory.changed(paced.replicas - current, at(second));
-        paced.replicas
-    };
+    let mut step = pacer(None);
     assert_eq!(step(2, 100, 0), 6, "four more are more than twice as many");
     assert_eq!(step(6, 100, 10), 6, "the period is not over");
     assert_eq!(step(6, 100, 15), 12, "twice as many");
@@ -143,22 +110,15 @@ fn policies_bound_each_period() {
             { "type": "Percent", "value": 50, "periodSeconds": 60 },
         ] },
     }));
-    let mut memory = ScaleHistory::default();
-    let mut step = |current, proposed, second| {
-        let paced = limit(&mut memory, Some(&rules), current, proposed, at(second));
-        memory.changed(paced.replicas - current, at(second));
-        paced.replicas
-    };
+    let mut step = pacer(Some(&rules));
     assert_eq!(step(10, 1, 0), 8, "two at most, although half would be five");
     assert_eq!(step(8, 1, 30), 8, "in a minute");
     assert_eq!(step(8, 1, 60), 6);
     assert_eq!(step(6, 20, 70), 6, "less was wanted within the last minute");
     assert_eq!(step(6, 20, 121), 9, "half as many again");
     let off = behaviour(json!({ "scaleDown": { "selectPolicy": "Disabled" } }));
-    let mut memory = ScaleHistory::default();
-    for second in [0, 400, 800] {
-        assert_eq!(limit(&mut memory, Some(&off), 5, 1, at(second)).replicas, 5);
-    }
+    let mut step = pacer(Some(&off));
+    assert_eq!([0, 400, 800].map(|second| step(5, 1, second)), [5; 3]);
 }
 
 #[test]
@@ -168,9 +128,8 @@ fn a_short_stabilization_window_delays_only_the_first_evaluation() {
         "scaleDown": { "stabilizationWindowSeconds": 10 },
     }));
     for proposed in [1, 6] {
-        let mut memory = ScaleHistory::default();
-        let mut step = |second| limit(&mut memory, Some(&rules), 5, proposed, at(second)).replicas;
-        assert_eq!([step(0), step(16)], [5, proposed]);
+        let mut step = pacer(Some(&rules));
+        assert_eq!([step(5, proposed, 0), step(5, proposed, 16)], [5, proposed]);
     }
 }
 
@@ -241,38 +200,28 @@ fn conditions_give_kubernetes_reasons_for_limited_scaling() {
 }
 
 /// A deployment whose pods request half a core and were started long ago.
-async fn world() -> World {
+async fn start(table: Arc<FakeMetrics>) -> (World, quorate_reconcile::Running) {
     let world = World::new().await;
-    let mut web = deployment("web", 2);
     let container = json!([{ "name": "main", "image": "web:1",
         "resources": { "requests": { "cpu": "500m" } } }]);
-    edit::set_field(&mut web, &["spec", "template", "spec", "containers"], container);
-    world.create(web).await;
-    world
-}
-
-fn controllers(table: Arc<FakeMetrics>) -> Vec<Arc<dyn Reconciler>> {
-    vec![
+    world.create(with_pod_field(deployment("web", 2), "containers", container)).await;
+    let running = world.start(vec![
         Arc::new(crate::deployment::Deployments::default()),
         Arc::new(crate::replicaset::ReplicaSets::default()),
         autoscaler(table),
-    ]
+    ]);
+    (world, running)
 }
 
 fn replicas(snapshot: &Snapshot) -> Option<i64> {
-    let key = ObjectKey::namespaced("shop", "web");
-    snapshot.object(&kind("apps/Deployment"), &key)?.pointer("/spec/replicas")?.as_i64()
+    find(snapshot, "apps/Deployment", "web")?.pointer("/spec/replicas")?.as_i64()
 }
 
 /// Marks the pods as running, since long ago.
 async fn settle(world: &World) {
     let _fleet = world.fleet(&["n1"]);
-    world
-        .wait("all serve", |s| {
-            crate::testing::serving(s) == pods(s).len()
-                && Some(i64::try_from(pods(s).len()).unwrap()) == replicas(s)
-        })
-        .await;
+    let all_exist = |s: &Snapshot| i64::try_from(pods(s).len()).ok() == replicas(s);
+    world.wait("all serve", |s| serving(s) == pods(s).len() && all_exist(s)).await;
     for pod in world.pods().await {
         let mut status = pod.body["status"].clone();
         status["startTime"] = json!(timestamp::from_unix(1_760_000_000));
@@ -283,16 +232,13 @@ async fn settle(world: &World) {
 
 #[tokio::test]
 async fn a_deployment_grows_with_its_load_and_shrinks_after_it() {
-    let world = world().await;
     let table = Arc::new(FakeMetrics::default());
-    let _running = world.start(controllers(table.clone()));
+    let (world, _running) = start(table.clone()).await;
     settle(&world).await;
     table.all_use(&world.settled().await, 800);
     world.create(scaler(json!({}))).await;
     world.wait("four for 800m of 400m", |s| replicas(s) == Some(4)).await;
-    let status = world
-        .status_when("autoscaling/HorizontalPodAutoscaler", "web", |s| s["desiredReplicas"] == 4)
-        .await;
+    let status = world.status_when(SCALER, "web", |s| s["desiredReplicas"] == 4).await;
     assert_eq!(status["currentMetrics"][0]["resource"]["current"]["averageUtilization"], 160);
     settle(&world).await;
     table.all_use(&world.settled().await, 50);
@@ -304,14 +250,13 @@ async fn a_deployment_grows_with_its_load_and_shrinks_after_it() {
 
 #[tokio::test]
 async fn missing_metrics_set_scaling_active_to_false() {
-    let world = world().await;
     let table = Arc::new(FakeMetrics::default());
     *table.1.lock() = true;
-    let _running = world.start(controllers(table));
+    let (world, _running) = start(table).await;
     world.create(scaler(json!({}))).await;
     let inactive = |status: &Value| is_false(status, "ScalingActive", "FailedGetResourceMetric");
-    world.status_when("autoscaling/HorizontalPodAutoscaler", "web", inactive).await;
+    world.status_when(SCALER, "web", inactive).await;
     assert_eq!(replicas(&world.settled().await), Some(2));
-    world.set_spec("autoscaling/HorizontalPodAutoscaler", "web", &["minReplicas"], json!(3)).await;
+    world.set_spec(SCALER, "web", &["minReplicas"], json!(3)).await;
     world.wait("but the bounds hold", |s| replicas(s) == Some(3)).await;
 }

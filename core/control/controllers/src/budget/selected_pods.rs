@@ -108,14 +108,9 @@ impl Totals for SelectedPods {
 
     fn count(&mut self, _: &str, pod: &SelectedPod, adds: bool) {
         totals::add(&mut self.healthy, usize::from(pod.is_healthy), adds);
-        let Some(controller) = &pod.controller else {
-            totals::add(&mut self.unmanaged, 1, adds);
-            return;
-        };
-        let siblings = self.controllers.entry(controller.clone()).or_default();
-        totals::add(siblings, 1, adds);
-        if *siblings == 0 {
-            self.controllers.remove(controller);
+        match &pod.controller {
+            Some(controller) => totals::tally(&mut self.controllers, controller, adds),
+            None => totals::add(&mut self.unmanaged, 1, adds),
         }
     }
 }

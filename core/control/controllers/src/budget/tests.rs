@@ -1,6 +1,7 @@
 use super::*;
-use crate::testing::{World, deployment, manifest, pod, running_status, with_spec};
-use crate::{ControllerOptions, all};
+use crate::testing::{
+    World, deployment, manifest, owned_by, pod, running_status, with_spec, with_uid,
+};
 use proptest::prelude::*;
 use quorate_kinds::Pod;
 use quorate_reconcile::Cache;
@@ -59,8 +60,7 @@ async fn a_disrupted_pod_is_not_healthy_for_two_minutes() {
 
 #[tokio::test]
 async fn a_budget_follows_its_pods_and_their_owner() {
-    let world = World::new().await;
-    let _running = world.start(all(ControllerOptions::default()));
+    let (world, _running) = World::new().await.run_all();
     world.create(budget(&json!({ "maxUnavailable": 1 }))).await;
     world.create(deployment("web", 3)).await;
     let of = "policy/PodDisruptionBudget";
@@ -84,9 +84,7 @@ async fn unmanaged_pods_are_not_expected_and_an_owner_without_scale_fails_the_sy
     let reason = |status: &Value| status["conditions"][0]["reason"].clone();
     let alone = world.status_when(of, "web", |status| reason(status) == "InsufficientPods").await;
     assert_eq!((&alone["expectedPods"], &alone["disruptionsAllowed"]), (&json!(0), &json!(0)));
-    let mut owned = pod("owned", "web");
-    owned.metadata.owner_references.push(budget.owner_reference());
-    world.create(owned).await;
+    world.create(owned_by(pod("owned", "web"), &budget)).await;
     world.status_when(of, "web", |status| reason(status) == "SyncFailed").await;
 }
 
@@ -102,8 +100,7 @@ proptest! {
         ),
     ) {
         let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
-        let mut budget = budget(&json!({ "maxUnavailable": 1 }));
-        budget.metadata.uid = Some(Uid::from_stored("budget"));
+        let budget = with_uid(budget(&json!({ "maxUnavailable": 1 })), "budget");
         let budget = Typed::<PodDisruptionBudget>::decode(budget).unwrap();
         let selector = selector_of(&budget);
         let mut known = SelectedPods::default();

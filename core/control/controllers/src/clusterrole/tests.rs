@@ -1,9 +1,12 @@
 use super::*;
-use crate::testing::{World, object};
+use crate::objects::field::items;
+use crate::testing::{World, find, object};
 use quorate_reconcile::Snapshot;
 use quorate_resources::Object;
 use serde_json::Value;
 use std::sync::Arc;
+
+const ROLE: &str = "rbac.authorization.k8s.io/ClusterRole";
 
 fn role(name: &str, label: &str, gathers: Option<&str>, resource: &str) -> Object {
     let mut role = json!({
@@ -20,10 +23,8 @@ fn role(name: &str, label: &str, gathers: Option<&str>, resource: &str) -> Objec
 
 /// The resources of a role's rules.
 fn resources(snapshot: &Snapshot, name: &str) -> Vec<Value> {
-    let found = snapshot.object(&ClusterRole::group_kind(), &ObjectKey::cluster(name));
-    let rules = found.and_then(|role| role.body.get("rules")?.as_array().cloned());
-    let rules = rules.unwrap_or_default();
-    rules.iter().map(|rule| rule["resources"][0].clone()).collect()
+    let Some(role) = find(snapshot, ROLE, name) else { return Vec::new() };
+    items(&role, "/rules").map(|rule| rule["resources"][0].clone()).collect()
 }
 
 #[tokio::test]
@@ -35,11 +36,8 @@ async fn an_aggregated_cluster_role_gains_and_loses_rules_transitively() {
     world.create(role("roles", "admin", None, "roles")).await;
     world.create(role("others", "none", None, "nodes")).await;
     let _running = world.start(vec![Arc::new(ClusterRoles)]);
-    let are = |snapshot: &Snapshot, wanted: &[&str]| {
-        (resources(snapshot, "admin") == wanted).then_some(())
-    };
-    world.until("all is gathered", |s| are(s, &["pods", "roles"])).await;
+    world.wait("all is gathered", |s| resources(s, "admin") == ["pods", "roles"]).await;
     assert_eq!(resources(&world.settled().await, "others"), ["nodes"]);
-    world.delete("rbac.authorization.k8s.io/ClusterRole", None, "pods").await;
-    world.until("one is less", |s| are(s, &["roles"])).await;
+    world.delete(ROLE, None, "pods").await;
+    world.wait("one is less", |s| resources(s, "admin") == ["roles"]).await;
 }

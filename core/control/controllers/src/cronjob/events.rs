@@ -46,15 +46,14 @@ pub(super) fn of_jobs(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::object;
+    use crate::testing::{key, with_uid};
     use serde_json::json;
 
     fn job(name: &str, condition: &str) -> Arc<Object> {
-        let mut job = object(json!({ "apiVersion": "batch/v1", "kind": "Job",
-            "metadata": { "name": name, "namespace": "shop", "uid": name },
-            "status": { "conditions": [{ "type": condition, "status": "True" }] } }));
-        if condition.is_empty() {
-            job.body.clear();
+        let mut job = with_uid(Object::new::<quorate_kinds::Job>(key(name)), name);
+        if !condition.is_empty() {
+            let conditions = json!([{ "type": condition, "status": "True" }]);
+            job.body.insert("status".into(), json!({ "conditions": conditions }));
         }
         Arc::new(job)
     }

@@ -66,7 +66,7 @@ impl Reconciler for CronJobs {
         let jobs = Jobs::sort(owned(snapshot, &cron.object));
         let (schedule, plan) = match Schedule::parse(&spec.schedule, spec.time_zone.as_deref()) {
             Ok(schedule) => {
-                let plan = plan(&cron, spec, &schedule, &jobs, cx.now().as_secs());
+                let plan = plan(&cron, &schedule, &jobs, cx.now().as_secs());
                 (Some(schedule), plan)
             }
             Err(error) => {
@@ -118,21 +118,16 @@ fn owned(snapshot: &Snapshot, cron: &Object) -> Vec<Arc<Object>> {
     crate::workload::owned::dependents(snapshot, cron).filter(ours).collect()
 }
 
-fn plan(
-    cron: &Typed<CronJob>,
-    spec: &CronJobSpec,
-    schedule: &Schedule,
-    jobs: &Jobs,
-    now: i64,
-) -> Plan {
+fn plan(cron: &Typed<CronJob>, schedule: &Schedule, jobs: &Jobs, now: i64) -> Plan {
+    let spec = &cron.spec;
     if spec.suspend.unwrap_or(false) {
         return Plan::default();
     }
-    let due = due(schedule, since(cron, spec, schedule, now), now);
+    let due = due(schedule, since(cron, schedule, now), now);
     let left = due.next.map(|next| (next - now).max(1));
     let mut plan = Plan { wait: left.map(|left| left.min(MAX_REQUEUE_SECS)), ..Plan::default() };
     let Some(time) = due.latest else {
-        plan.event = missed(cron, spec, schedule, now);
+        plan.event = missed(cron, schedule, now);
         return plan;
     };
     if due.many {
@@ -166,13 +161,8 @@ fn plan(
 }
 
 /// The event for a latest time whose starting deadline has passed.
-fn missed(
-    cron: &Typed<CronJob>,
-    spec: &CronJobSpec,
-    schedule: &Schedule,
-    now: i64,
-) -> Option<Event> {
-    spec.starting_deadline_seconds?;
+fn missed(cron: &Typed<CronJob>, schedule: &Schedule, now: i64) -> Option<Event> {
+    cron.spec.starting_deadline_seconds?;
     let time = due(schedule, last(cron, now), now).latest?;
     let time = timestamp::from_unix(time);
     let message = format!("Missed scheduled time to start a job: {time}");
@@ -188,12 +178,10 @@ fn last(cron: &Typed<CronJob>, now: i64) -> i64 {
 
 /// The time after which scheduled times count: the last one, or the latest one whose starting
 /// deadline has passed.
-fn since(cron: &Typed<CronJob>, spec: &CronJobSpec, schedule: &Schedule, now: i64) -> i64 {
+fn since(cron: &Typed<CronJob>, schedule: &Schedule, now: i64) -> i64 {
     let last = last(cron, now);
-    let expired = spec
-        .starting_deadline_seconds
-        .and_then(|limit| due(schedule, last, now.saturating_sub(limit).saturating_sub(1)).latest);
-    expired.unwrap_or(last)
+    let Some(limit) = cron.spec.starting_deadline_seconds else { return last };
+    due(schedule, last, now.saturating_sub(limit).saturating_sub(1)).latest.unwrap_or(last)
 }
 
 /// The finished jobs beyond the history limits.

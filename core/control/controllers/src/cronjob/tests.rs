@@ -1,6 +1,6 @@
 use super::times::Due;
 use super::*;
-use crate::testing::{World, job_template, kind, manifest, with_spec};
+use crate::testing::{World, denying, job_template, key, kind, manifest, with_spec};
 use serde_json::json;
 
 fn at(text: &str) -> i64 {
@@ -14,22 +14,11 @@ fn the_latest_time_that_was_missed_is_due() {
         due(&schedule, at(since), at(now))
     };
     let text = |time: &str| Some(at(time));
-    assert_eq!(
-        look("0 * * * *", "2026-01-01T00:00:00Z", "2026-01-01T00:59:59Z"),
-        Due { latest: None, next: text("2026-01-01T01:00:00Z"), many: false }
-    );
-    assert_eq!(
-        look("0 * * * *", "2026-01-01T00:00:00Z", "2026-01-01T01:00:00Z"),
-        Due {
-            latest: text("2026-01-01T01:00:00Z"),
-            next: text("2026-01-01T02:00:00Z"),
-            many: false
-        }
-    );
-    assert_eq!(
-        look("0 * * * *", "2026-01-01T00:00:00Z", "2026-01-03T05:30:00Z").latest,
-        text("2026-01-03T05:00:00Z")
-    );
+    let hourly = |now: &str| look("0 * * * *", "2026-01-01T00:00:00Z", now);
+    let (one, two) = (text("2026-01-01T01:00:00Z"), text("2026-01-01T02:00:00Z"));
+    assert_eq!(hourly("2026-01-01T00:59:59Z"), Due { latest: None, next: one, many: false });
+    assert_eq!(hourly("2026-01-01T01:00:00Z"), Due { latest: one, next: two, many: false });
+    assert_eq!(hourly("2026-01-03T05:30:00Z").latest, text("2026-01-03T05:00:00Z"));
     let long = look("* * * * *", "2025-01-01T00:00:00Z", "2026-01-01T00:00:30Z");
     assert_eq!((long.latest, long.many), (text("2026-01-01T00:00:00Z"), true));
     // From Friday evening to Monday morning: the interval between scheduled times varies.
@@ -51,7 +40,7 @@ fn cron(spec: Value) -> Object {
 
 /// The controller with the cron job `tick`.
 async fn start(spec: Value) -> (World, quorate_reconcile::Running) {
-    World::running_with(CronJobs, [cron(spec)]).await
+    World::new().await.run(CronJobs, [cron(spec)]).await
 }
 
 fn jobs(snapshot: &Snapshot) -> Vec<Arc<Object>> {
@@ -62,17 +51,10 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// Finishes a job, as the job controller does.
 async fn end(world: &World, name: &str, how: &str) {
-    let key = ObjectKey::namespaced("shop", name);
-    let mut job = world.objects.get(&kind("batch/Job"), &key).await.unwrap();
     let now = timestamp::format(world.objects.seams().clock.wall());
-    job.body.insert(
-        "status".into(),
-        json!({
-            "startTime": now, "completionTime": now,
-            "conditions": [{ "type": how, "status": "True", "lastTransitionTime": now }],
-        }),
-    );
-    world.objects.update_status(job).await.unwrap();
+    let conditions = json!([{ "type": how, "status": "True", "lastTransitionTime": now }]);
+    let status = json!({ "startTime": now, "completionTime": now, "conditions": conditions });
+    world.set_status("batch/Job", key(name), status).await;
 }
 
 #[tokio::test]
@@ -135,19 +117,18 @@ fn the_time_of_day_is_checked_while_nothing_is_due() {
     let daily = Typed::<CronJob>::decode(cron(json!({ "schedule": "0 3 * * *" }))).unwrap();
     let schedule = Schedule::parse(&daily.spec.schedule, None).unwrap();
     let now = at("2026-01-01T12:00:00Z");
-    let plan = plan(&daily, &daily.spec, &schedule, &Jobs::default(), now);
+    let plan = plan(&daily, &schedule, &Jobs::default(), now);
     assert_eq!((plan.start, plan.wait), (None, Some(MAX_REQUEUE_SECS)));
 }
 
 #[tokio::test]
 async fn history_is_pruned_even_if_job_creation_fails() {
-    let mut world = World::new().await;
+    let world = World::new().await;
     let cron = world.create(cron(json!({ "successfulJobsHistoryLimit": 0 }))).await;
     let schedule = Schedule::parse("*/10 * * * *", None).unwrap();
     let old = world.create(desired::job(&cron, &schedule, at("2026-01-01T00:00:00Z"))).await;
     end(&world, &old.metadata.name, "Complete").await;
-    let refusing = crate::testing::DenyingAdmission(|new, _| new.kind == "Job", true.into());
-    world.objects = world.objects.clone().with_admission(Arc::new(refusing));
+    let world = world.with_admission(denying("no", |new, old| old.is_none() && new.kind == "Job"));
     world.clock.advance(11 * MINUTE);
     let _running = world.start(vec![Arc::new(CronJobs)]);
     world.wait("the old job is gone", |s| jobs(s).is_empty()).await;
@@ -166,12 +147,8 @@ async fn concurrency_policy_forbids_or_replaces_jobs() {
     other.pass(11 * MINUTE).await;
     let first = other.until("one", |s| jobs(s).pop()).await;
     other.pass(10 * MINUTE).await;
-    let uid = first.metadata.uid.clone();
-    let replaced = |s: &Snapshot| {
-        let all = jobs(s);
-        (all.len() == 1 && all[0].metadata.uid != uid).then_some(())
-    };
-    other.until("another in its place", replaced).await;
+    let is_other = |job: &Object| job.metadata.uid != first.metadata.uid;
+    other.wait("another in its place", |s| matches!(&jobs(s)[..], [job] if is_other(job))).await;
 }
 
 #[tokio::test]

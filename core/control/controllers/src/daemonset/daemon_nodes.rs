@@ -224,11 +224,7 @@ impl Totals for DaemonNodes {
         totals::add(&mut self.ready, ready, adds);
         totals::add(&mut self.disturbed, usize::from(plan.disturbed), adds);
         for pod in &node.pods {
-            let same = self.hashes.entry(pod.hash.clone()).or_default();
-            totals::add(same, 1, adds);
-            if *same == 0 {
-                self.hashes.remove(&pod.hash);
-            }
+            totals::tally(&mut self.hashes, &pod.hash, adds);
         }
         totals::file(&mut self.due, name.to_owned(), plan.is_due(), adds);
         totals::file(&mut self.waiting, name.to_owned(), plan.turn.is_some(), adds);

@@ -259,8 +259,7 @@ fn of_pod(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
 
 /// The nodes of a pod before and after a change; an empty name stands for none.
 fn places(change: &CacheChange) -> BTreeSet<String> {
-    let versions = [change.old.as_deref(), change.new.as_deref()].into_iter().flatten();
-    versions.map(|pod| text(pod, "/spec/nodeName").to_owned()).collect()
+    change.versions().map(|pod| text(pod, "/spec/nodeName").to_owned()).collect()
 }
 
 /// The sets affected by a change of a node: all of them, if the node was added or removed, or its

@@ -1,5 +1,8 @@
 use super::*;
-use crate::testing::{World, kind, pods, with_spec, workload};
+use crate::objects::field::number;
+use crate::testing::{
+    World, denying, images, key, kind, pods, with_pod_field, with_spec, workload,
+};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -7,21 +10,15 @@ pub(super) fn daemon_set(spec: &Value) -> Object {
     with_spec(workload("DaemonSet", "log", "log:1"), spec)
 }
 
-fn nodes_of(pods: &[Arc<Object>]) -> Vec<String> {
-    let mut nodes: Vec<String> = pods
-        .iter()
-        .filter_map(|pod| Some(pod.pointer("/spec/nodeName")?.as_str()?.to_owned()))
-        .collect();
-    nodes.sort();
+fn nodes_of(pods: &[Arc<Object>]) -> Vec<&str> {
+    let mut nodes: Vec<&str> = pods.iter().map(|pod| text(pod, "/spec/nodeName")).collect();
+    nodes.sort_unstable();
     nodes
 }
 
 /// The controller with these nodes and the set `log`.
 async fn start(nodes: &[&str], spec: &Value) -> (World, quorate_reconcile::Running) {
-    let world = World::with_nodes(nodes).await;
-    world.create(daemon_set(spec)).await;
-    let running = world.start(vec![Arc::new(DaemonSets::default())]);
-    (world, running)
+    World::with_nodes(nodes).await.run(DaemonSets::default(), [daemon_set(spec)]).await
 }
 
 fn complete(status: &Value, count: i64) -> bool {
@@ -31,10 +28,8 @@ fn complete(status: &Value, count: i64) -> bool {
 
 #[tokio::test]
 async fn a_rejected_pod_does_not_block_other_nodes() {
-    let mut world = World::with_nodes(&["n1", "n2", "n3"]).await;
-    let on_n1 = |pod: &Object, _| pod.pointer("/spec/nodeName") == Some(&json!("n1"));
-    let refusing = crate::testing::DenyingAdmission(on_n1, true.into());
-    world.objects = world.objects.clone().with_admission(Arc::new(refusing));
+    let on_n1 = denying("no", |new, old| old.is_none() && text(new, "/spec/nodeName") == "n1");
+    let world = World::with_nodes(&["n1", "n2", "n3"]).await.with_admission(on_n1);
     let _running = world.start(vec![Arc::new(DaemonSets::default())]);
     world.create(daemon_set(&json!({}))).await;
     world.pods_when("on the others", |pods| nodes_of(pods) == ["n2", "n3"]).await;
@@ -46,37 +41,27 @@ async fn a_rejected_pod_does_not_block_other_nodes() {
 #[tokio::test]
 async fn every_node_that_fits_has_one_pod() {
     let world = World::with_nodes(&["n1", "n2", "n3"]).await;
-    let label = |value: &'static str| {
-        move |node: &mut Object| drop(node.metadata.labels.insert("disk".into(), value.into()))
-    };
-    world.edit("/Node", ObjectKey::cluster("n1"), label("fast")).await;
-    world.edit("/Node", ObjectKey::cluster("n2"), label("fast")).await;
-    let mut set = daemon_set(&json!({}));
+    world.label("/Node", ObjectKey::cluster("n1"), "disk", "fast").await;
+    world.label("/Node", ObjectKey::cluster("n2"), "disk", "fast").await;
     let affinity = json!({ "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": {
         "nodeSelectorTerms": [{ "matchExpressions": [
             { "key": "disk", "operator": "In", "values": ["fast"] },
         ] }],
     } } });
-    edit::set_field(&mut set, &["spec", "template", "spec", "affinity"], affinity);
-    world.create(set).await;
+    world.create(with_pod_field(daemon_set(&json!({})), "affinity", affinity)).await;
     let _running = world.start(vec![Arc::new(DaemonSets::default())]);
     let _fleet = world.fleet(&["n1", "n2", "n3"]);
     world.pods_when("on the fast ones", |pods| nodes_of(pods) == ["n1", "n2"]).await;
     world.status_when("apps/DaemonSet", "log", |status| complete(status, 2)).await;
-    world.edit("/Node", ObjectKey::cluster("n3"), label("fast")).await;
+    world.label("/Node", ObjectKey::cluster("n3"), "disk", "fast").await;
     world.pods_when("and on the third", |pods| nodes_of(pods) == ["n1", "n2", "n3"]).await;
-    world.edit("/Node", ObjectKey::cluster("n1"), label("slow")).await;
+    world.label("/Node", ObjectKey::cluster("n1"), "disk", "slow").await;
     world.pods_when("not on the slow one", |pods| nodes_of(pods) == ["n2", "n3"]).await;
-    let taint = |effect: &'static str| {
-        move |node: &mut Object| {
-            edit::set_field(node, &["spec", "taints"], json!([{ "key": "gpu", "effect": effect }]));
-        }
-    };
-    world.edit("/Node", ObjectKey::cluster("n2"), taint("NoSchedule")).await;
+    world.set_taints("n2", json!([{ "key": "gpu", "effect": "NoSchedule" }])).await;
     let status = |status: &Value| status["numberMisscheduled"] == 1;
     world.status_when("apps/DaemonSet", "log", status).await;
     assert_eq!(nodes_of(&world.pods().await), ["n2", "n3"], "it may stay");
-    world.edit("/Node", ObjectKey::cluster("n2"), taint("NoExecute")).await;
+    world.set_taints("n2", json!([{ "key": "gpu", "effect": "NoExecute" }])).await;
     world.pods_when("it is driven out", |pods| nodes_of(pods) == ["n3"]).await;
 }
 
@@ -89,8 +74,7 @@ async fn a_cordoned_node_keeps_its_daemon_and_gets_one() {
         edit::set_field(node, &["spec", "taints"], taint);
     };
     world.edit("/Node", ObjectKey::cluster("n1"), cordon).await;
-    world.create(daemon_set(&json!({}))).await;
-    let _running = world.start(vec![Arc::new(DaemonSets::default())]);
+    let (world, _running) = world.run(DaemonSets::default(), [daemon_set(&json!({}))]).await;
     let made = world.pods_when("one", |pods| nodes_of(pods) == ["n1"]).await;
     let tolerations = made[0].pointer("/spec/tolerations").unwrap().to_string();
     assert!(tolerations.contains("node.kubernetes.io/unschedulable"), "{tolerations}");
@@ -103,48 +87,30 @@ async fn an_update_leaves_one_node_at_a_time_without_a_pod() {
     world.status_when("apps/DaemonSet", "log", |status| complete(status, 3)).await;
     let (_, mut changes) = world.cache.subscribe();
     world.set_image("apps/DaemonSet", "log", "log:2").await;
-    let done = |snapshot: &Snapshot| {
-        let all = pods(snapshot);
-        let new =
-            |pod: &&Arc<Object>| pod.pointer("/spec/containers/0/image") == Some(&json!("log:2"));
-        all.len() == 3 && all.iter().filter(new).count() == 3
-    };
     loop {
         let snapshot = changes.next().await.unwrap().snapshot;
         let serving = crate::testing::serving(&snapshot);
         assert!(serving >= 2, "{serving} serve at {}", snapshot.revision());
-        if done(&snapshot) && serving == 3 {
+        if images(&pods(&snapshot)) == ["log:2"; 3] && serving == 3 {
             break;
         }
     }
     let status = world.status_when("apps/DaemonSet", "log", |status| complete(status, 3)).await;
     assert_eq!(status["observedGeneration"], 2);
-    let revisions = |snapshot: &Snapshot| -> Vec<i64> {
+    let cause = "kubernetes.io/change-cause";
+    let revisions = |snapshot: &Snapshot| {
         let all = snapshot.objects_in(&kind("apps/ControllerRevision"), "shop");
-        let mut numbers: Vec<i64> =
-            all.filter_map(|one| one.pointer("/revision")?.as_i64()).collect();
-        numbers.sort_unstable();
-        numbers
+        let told = |one: &Object| one.metadata.annotations.get(cause).cloned();
+        let mut causes: Vec<_> = all.map(|one| (number(&one, "/revision"), told(&one))).collect();
+        causes.sort();
+        causes
     };
-    assert_eq!(revisions(&world.settled().await), [1, 2]);
+    assert_eq!(revisions(&world.settled().await), [(1, None), (2, None)]);
     world.set_image("apps/DaemonSet", "log", "log:1").await;
-    world.wait("the first is the third", |s| revisions(s) == [2, 3]).await;
-    let because = |set: &mut Object| {
-        let cause = ("kubernetes.io/change-cause".to_owned(), "it leaked".to_owned());
-        set.metadata.annotations.extend([cause]);
-    };
-    world.edit("apps/DaemonSet", ObjectKey::namespaced("shop", "log"), because).await;
-    let causes = |snapshot: &Snapshot| {
-        let all = snapshot.objects_in(&kind("apps/ControllerRevision"), "shop");
-        let told =
-            |one: &Object| one.metadata.annotations.get("kubernetes.io/change-cause").cloned();
-        let mut causes: Vec<_> =
-            all.map(|one| (one.pointer("/revision").cloned(), told(&one))).collect();
-        causes.sort_by_key(|(number, _)| number.as_ref().and_then(Value::as_i64));
-        let expected = [(Some(json!(2)), None), (Some(json!(3)), Some("it leaked".to_owned()))];
-        (causes == expected).then_some(())
-    };
-    world.until("the history says why", causes).await;
+    world.wait("the first is the third", |s| revisions(s) == [(2, None), (3, None)]).await;
+    world.annotate("apps/DaemonSet", key("log"), cause, "it leaked").await;
+    let expected = [(2, None), (3, Some("it leaked".to_owned()))];
+    world.wait("the history says why", |s| revisions(s) == expected).await;
 }
 
 #[tokio::test]
@@ -162,9 +128,7 @@ async fn max_surge_makes_the_new_pod_ready_before_the_old_one_is_deleted() {
         let serving = crate::testing::serving(&snapshot);
         let alive = all.iter().filter(|pod| !pod.metadata.is_deleting()).count();
         assert!(serving >= 2 && alive <= 3, "{serving} of {alive} at {}", snapshot.revision());
-        let old =
-            all.iter().any(|p| p.pointer("/spec/containers/0/image") == Some(&json!("log:1")));
-        if !old && serving == 2 && all.len() == 2 {
+        if serving == 2 && images(&all) == ["log:2"; 2] {
             break;
         }
     }

@@ -4,9 +4,7 @@ use super::rollout::Limits;
 use crate::objects::{canonical, edit, field};
 use crate::workload::share::{Round, resolve};
 use crate::workload::template;
-use quorate_kinds::ReplicaSet;
-use quorate_kinds::k8s_openapi::api::apps::v1::DeploymentSpec;
-use quorate_kinds::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use quorate_kinds::{DeploymentSpec, IntOrString, ReplicaSet};
 use quorate_resources::{Object, Typed};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -119,13 +117,9 @@ pub(super) fn replica_set(deployment: &Object, hash: &str, revision: i64, replic
 /// replicas, and the deployment's annotations, such as the change cause. As in Kubernetes,
 /// annotations that the deployment no longer has are kept, because they belong to the history.
 pub(super) fn annotate(set: &mut Object, deployment: &Object, revision: i64) {
-    let copied = deployment
-        .metadata
-        .annotations
-        .iter()
-        .filter(|(name, _)| !UNCOPIED_ANNOTATIONS.contains(&name.as_str()));
-    let copied = copied.map(|(name, text)| (name.clone(), text.clone()));
-    set.metadata.annotations.extend(copied);
+    let all = deployment.metadata.annotations.iter();
+    let copied = all.filter(|(name, _)| !UNCOPIED_ANNOTATIONS.contains(&name.as_str()));
+    set.metadata.annotations.extend(copied.map(|(name, text)| (name.clone(), text.clone())));
     if let Some(former) = noted(set, REVISION).filter(|former| *former < revision) {
         let history = set.metadata.annotations.entry(HISTORY.to_owned()).or_default();
         *history = extended(history, former);
@@ -178,9 +172,7 @@ mod tests {
 
     #[test]
     fn a_replica_set_remembers_its_latest_former_revisions() {
-        let deployment = crate::testing::object(
-            json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "web" } }),
-        );
+        let deployment = Object::new::<quorate_kinds::Deployment>(crate::testing::key("web"));
         let mut set = replica_set(&deployment, "hash", 1, 1);
         let mut history_at = |revision| {
             annotate(&mut set, &deployment, revision);

@@ -13,7 +13,9 @@ mod rollout;
 mod status;
 
 use crate::idling;
+use crate::objects::field::number;
 use crate::objects::seconds::seconds;
+use crate::objects::since::{Since, observe};
 use crate::objects::{condition, edit, namespaces, select};
 use crate::workload::{events, owned};
 use diff::Sets;
@@ -29,8 +31,6 @@ use quorate_types::{GroupKind, ObjectKey};
 use rollout::{Limits, Size, Sizes};
 use serde_json::json;
 use status::{Failure, StatusInput};
-use std::collections::BTreeMap;
-use std::time::Duration;
 
 /// Kubernetes' default of `progressDeadlineSeconds`.
 const PROGRESS_DEADLINE: i32 = 600;
@@ -40,14 +40,8 @@ const REVISION_HISTORY_LIMIT: i32 = 10;
 /// The controller.
 #[derive(Debug, Default)]
 pub(crate) struct Deployments {
-    progress: Mutex<BTreeMap<ObjectKey, Progress>>,
-}
-
-/// The time since which a rollout has made no progress, on the monotonic clock of this process.
-#[derive(Clone, Copy, Debug)]
-struct Progress {
-    fingerprint: [i64; 5],
-    since: Monotonic,
+    /// The time since which each rollout has made no progress, by its fingerprint.
+    progress: Mutex<Since<[i64; 5]>>,
 }
 
 #[async_impl]
@@ -125,12 +119,9 @@ impl Deployments {
             all.remove(key);
             return (false, Next::Done);
         }
-        let fingerprint = facts.fingerprint();
-        let progress = all.entry(key.clone()).or_insert(Progress { fingerprint, since: now });
-        if progress.fingerprint != fingerprint {
-            *progress = Progress { fingerprint, since: now };
-        }
-        let left = (progress.since + rollout.progress_deadline()) - now;
+        let since = observe(&mut all, key, &facts.fingerprint(), now);
+        let deadline = rollout.deployment.spec.progress_deadline_seconds;
+        let left = (since + seconds(deadline.unwrap_or(PROGRESS_DEADLINE))) - now;
         if left.is_zero() { (true, Next::Done) } else { (false, Next::After(left)) }
     }
 }
@@ -163,8 +154,7 @@ struct Rollout {
 
 impl Rollout {
     fn new(deployment: Typed<Deployment>, sets: Vec<Typed<ReplicaSet>>) -> Self {
-        let status = deployment.status.as_ref();
-        let collisions = i64::from(status.and_then(|s| s.collision_count).unwrap_or(0));
+        let collisions = number(&deployment.object, "/status/collisionCount");
         let hash = desired::current_hash(&deployment.object, collisions, &sets);
         let limits = desired::limits(&deployment.spec);
         Self { hash: hash.clone(), collisions, limits, sets: Sets::sort(sets, &hash), deployment }
@@ -216,16 +206,14 @@ impl Rollout {
             return step(new, old, limits);
         }
         let left = |set: &Typed<ReplicaSet>| {
-            let status = set.status.as_ref();
-            let ending = status.and_then(|status| status.terminating_replicas).unwrap_or(0);
-            diff::size(set).existing + i64::from(ending)
+            diff::size(set).existing + number(&set.object, "/status/terminatingReplicas")
         };
         rollout::recreate(new, old, self.sets.old.iter().map(left).sum(), limits)
     }
 
     fn facts(&self, overdue: bool) -> StatusInput {
-        let all =
-            || self.sets.new.iter().chain(&self.sets.old).filter_map(|set| set.status.as_ref());
+        let all = || self.sets.new.iter().chain(&self.sets.old);
+        let sum = |count: &str| all().map(|set| number(&set.object, count)).sum();
         let (before, new_name) = (self.deployment.object.body.get("status"), self.new_name());
         StatusInput {
             generation: self.deployment.object.metadata.generation,
@@ -234,11 +222,8 @@ impl Rollout {
             was_completed: status::was_completed(before, &new_name),
             new_name,
             old: self.old_sizes(),
-            ready: all().filter_map(|status| status.ready_replicas).map(i64::from).sum(),
-            terminating: all()
-                .filter_map(|status| status.terminating_replicas)
-                .map(i64::from)
-                .sum(),
+            ready: sum("/status/readyReplicas"),
+            terminating: sum("/status/terminatingReplicas"),
             collisions: self.collisions,
             paused: self.is_paused(),
             overdue,
@@ -275,11 +260,6 @@ impl Rollout {
     fn history(&self) -> usize {
         let limit = self.deployment.spec.revision_history_limit;
         usize::try_from(limit.unwrap_or(REVISION_HISTORY_LIMIT)).unwrap_or(0)
-    }
-
-    fn progress_deadline(&self) -> Duration {
-        let deadline = self.deployment.spec.progress_deadline_seconds;
-        seconds(deadline.unwrap_or(PROGRESS_DEADLINE))
     }
 }
 

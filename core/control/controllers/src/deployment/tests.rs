@@ -3,6 +3,7 @@ use super::diff::{Sets, resize};
 use super::rollout::{Limits, Size, Sizes, grown, paused, recreate, rolling};
 use super::status::{Failure, StatusInput, status, was_completed};
 use crate::objects::edit;
+use crate::testing::{annotated, with_spec, with_uid, workload};
 use proptest::prelude::*;
 use quorate_kinds::{Deployment, DeploymentSpec, ReplicaSet};
 use quorate_resources::{Change, Object, Typed};
@@ -51,57 +52,24 @@ fn size(wanted: i64, existing: i64, available: i64) -> Size {
 #[test]
 fn a_rolling_step_respects_max_surge_and_max_unavailable() {
     let empty = Size::default();
+    let (full, unready) = (|pods| size(pods, pods, pods), |pods| size(pods, pods, 0));
+    let (surge, both) = (limits(4, 1, 0), limits(4, 1, 1));
     // (new, old, limits) -> (new, old)
     let table = vec![
         (empty, vec![], limits(3, 1, 1), 3, vec![], "a new deployment starts at full size"),
-        (empty, vec![size(4, 4, 4)], limits(4, 1, 0), 1, vec![4], "surge first, nothing given up"),
-        (empty, vec![size(4, 4, 4)], limits(4, 0, 1), 0, vec![3], "no surge: one is given up"),
-        (empty, vec![size(4, 4, 4)], limits(4, 1, 1), 1, vec![3], "both at once"),
-        (size(1, 1, 1), vec![size(4, 4, 4)], limits(4, 1, 0), 1, vec![3], "one for one"),
-        (
-            size(1, 1, 1),
-            vec![size(3, 4, 4)],
-            limits(4, 1, 0),
-            1,
-            vec![3],
-            "the old pod is not gone",
-        ),
-        (size(1, 1, 1), vec![size(3, 3, 3)], limits(4, 1, 0), 2, vec![3], "now it is"),
-        (
-            size(1, 1, 0),
-            vec![size(4, 4, 4)],
-            limits(4, 1, 0),
-            1,
-            vec![4],
-            "a new pod that is not ready holds",
-        ),
-        (
-            size(2, 2, 0),
-            vec![size(3, 3, 1)],
-            limits(4, 1, 2),
-            2,
-            vec![2],
-            "unavailable old pods go first",
-        ),
-        (size(4, 4, 4), vec![size(1, 1, 1)], limits(4, 1, 0), 4, vec![0], "the last old pod"),
-        (size(4, 4, 4), vec![], limits(6, 1, 0), 6, vec![], "scaled up"),
-        (size(6, 6, 6), vec![], limits(2, 1, 0), 2, vec![], "scaled down"),
-        (
-            size(5, 5, 0),
-            vec![size(8, 8, 8)],
-            limits(4, 1, 1),
-            2,
-            vec![3],
-            "scaled down while new pods do not become ready",
-        ),
-        (
-            size(2, 2, 2),
-            vec![size(1, 1, 1), size(2, 2, 2)],
-            limits(4, 1, 0),
-            2,
-            vec![0, 2],
-            "oldest first",
-        ),
+        (empty, vec![full(4)], surge, 1, vec![4], "surge first, nothing given up"),
+        (empty, vec![full(4)], limits(4, 0, 1), 0, vec![3], "no surge: one is given up"),
+        (empty, vec![full(4)], both, 1, vec![3], "both at once"),
+        (full(1), vec![full(4)], surge, 1, vec![3], "one for one"),
+        (full(1), vec![size(3, 4, 4)], surge, 1, vec![3], "the old pod is not gone"),
+        (full(1), vec![full(3)], surge, 2, vec![3], "now it is"),
+        (unready(1), vec![full(4)], surge, 1, vec![4], "a new pod that is not ready holds"),
+        (unready(2), vec![size(3, 3, 1)], limits(4, 1, 2), 2, vec![2], "unready old pods go first"),
+        (full(4), vec![full(1)], surge, 4, vec![0], "the last old pod"),
+        (full(4), vec![], limits(6, 1, 0), 6, vec![], "scaled up"),
+        (full(6), vec![], limits(2, 1, 0), 2, vec![], "scaled down"),
+        (unready(5), vec![full(8)], both, 2, vec![3], "scaled down while new pods stay unready"),
+        (full(2), vec![full(1), full(2)], surge, 2, vec![0, 2], "oldest first"),
     ];
     for (new, old, limits, expected_new, expected_old, what) in table {
         let sizes = rolling(new, &old, limits);
@@ -315,8 +283,7 @@ fn the_status_says_how_far_the_rollout_is() {
     assert_eq!(condition(&done, "Progressing")["lastTransitionTime"], "t1", "it was true before");
     assert_eq!(condition(&done, "Progressing")["lastUpdateTime"], "t2");
     assert!(done.get("unavailableReplicas").is_none());
-    let mut late = facts(size(3, 3, 0), vec![]);
-    late.overdue = true;
+    let late = StatusInput { overdue: true, ..facts(size(3, 3, 0), vec![]) };
     let late = status(&late, Some(&moving), "t3");
     assert_eq!(condition(&late, "Progressing")["reason"], "ProgressDeadlineExceeded");
     assert_eq!(condition(&late, "Available")["status"], "False");
@@ -395,26 +362,9 @@ fn a_rollback_after_scaling_does_not_count_as_scaling() {
 }
 
 fn deployment(image: &str) -> Object {
-    serde_json::from_value(json!({
-        "apiVersion": "apps/v1",
-        "kind": "Deployment",
-        "metadata": {
-            "name": "web", "namespace": "shop", "uid": "u1",
-            "annotations": {
-                "note": "kept",
-                "kubectl.kubernetes.io/last-applied-configuration": "{}",
-            },
-        },
-        "spec": {
-            "replicas": 3,
-            "selector": { "matchLabels": { "app": "web" } },
-            "template": {
-                "metadata": { "labels": { "app": "web" } },
-                "spec": { "containers": [{ "name": "web", "image": image }] },
-            },
-        },
-    }))
-    .unwrap()
+    let web = with_spec(workload("Deployment", "web", image), &json!({ "replicas": 3 }));
+    let web = annotated(with_uid(web, "u1"), "note", "kept");
+    annotated(web, "kubectl.kubernetes.io/last-applied-configuration", "{}")
 }
 
 #[test]

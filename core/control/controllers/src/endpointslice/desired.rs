@@ -4,8 +4,7 @@ use super::slice::Group;
 use crate::objects::{canonical, edit, nodes, pods};
 use crate::workload::template;
 use quorate_kinds::k8s_openapi::api::core::v1::ServicePort;
-use quorate_kinds::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use quorate_kinds::{EndpointSlice, Service};
+use quorate_kinds::{EndpointSlice, IntOrString, Service};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Object, Typed};
 use serde_json::{Value, json};
@@ -71,13 +70,6 @@ pub(super) fn backend(snapshot: &Snapshot, pod: &Object) -> Option<Backend> {
     })
 }
 
-/// The endpoint of a pod.
-pub(super) fn endpoint(service: &Typed<Service>, backend: &Backend) -> Value {
-    let spec = service.spec.as_ref();
-    let not_ready_too = spec.and_then(|spec| spec.publish_not_ready_addresses).unwrap_or(false);
-    address(backend, &service.object.metadata.name, not_ready_too)
-}
-
 /// The group of the slices that a pod fits into.
 pub(super) fn group(service: &Typed<Service>, backend: &Backend) -> Group {
     let family = if backend.address.contains(':') { "IPv6" } else { "IPv4" };
@@ -95,29 +87,24 @@ pub(super) fn ports(service: &Typed<Service>) -> &[ServicePort] {
 }
 
 fn resolve(port: &ServicePort, backend: &Backend) -> Option<Value> {
-    let protocol = port.protocol.clone().unwrap_or_else(|| "TCP".to_owned());
+    let protocol = port.protocol.as_deref().unwrap_or("TCP");
     let number = match &port.target_port {
-        None => port.port,
-        Some(IntOrString::Int(0)) => port.port,
+        None | Some(IntOrString::Int(0)) => port.port,
         Some(IntOrString::Int(number)) => *number,
-        Some(IntOrString::String(name)) => *backend.ports.get(&(name.clone(), protocol))?,
+        Some(IntOrString::String(name)) => *backend.ports.get(&(name.clone(), protocol.into()))?,
     };
-    Some(endpoint_port(port, number))
-}
-
-fn endpoint_port(port: &ServicePort, number: i32) -> Value {
-    let mut value = json!({
-        "name": port.name.as_deref().unwrap_or_default(),
-        "protocol": port.protocol.as_deref().unwrap_or("TCP"),
-        "port": number,
-    });
+    let name = port.name.as_deref().unwrap_or_default();
+    let mut value = json!({ "name": name, "protocol": protocol, "port": number });
     if let Some(protocol) = &port.app_protocol {
         edit::set(&mut value, &["appProtocol"], json!(protocol));
     }
-    value
+    Some(value)
 }
 
-fn address(backend: &Backend, service: &str, not_ready_too: bool) -> Value {
+/// The endpoint of a pod.
+pub(super) fn endpoint(service: &Typed<Service>, backend: &Backend) -> Value {
+    let spec = service.spec.as_ref();
+    let not_ready_too = spec.and_then(|spec| spec.publish_not_ready_addresses).unwrap_or(false);
     let ready = not_ready_too || (backend.serving && !backend.terminating);
     let mut value = json!({
         "addresses": [backend.address],
@@ -139,7 +126,7 @@ fn address(backend: &Backend, service: &str, not_ready_too: bool) -> Value {
         }
     }
     if let Some((name, subdomain)) = &backend.hostname
-        && subdomain == service
+        && *subdomain == service.object.metadata.name
     {
         edit::set(&mut value, &["hostname"], json!(name));
     }

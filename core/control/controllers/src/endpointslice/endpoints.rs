@@ -157,15 +157,10 @@ pub(super) fn slices(service: &Object, endpoints: &Object) -> Option<Vec<Object>
 /// The slices for each address family.
 fn mirrored(service: &Object, subset: &Value) -> Vec<Object> {
     let list = |name: &str| subset[name].as_array().cloned().unwrap_or_default();
-    let ports: Vec<Value> = list("ports")
-        .into_iter()
-        .map(|mut port| {
-            if port["name"].is_null() {
-                port["name"] = json!("");
-            }
-            port
-        })
-        .collect();
+    let mut ports = list("ports");
+    for port in ports.iter_mut().filter(|port| port["name"].is_null()) {
+        port["name"] = json!("");
+    }
     let ready = list("addresses").into_iter().map(|address| (address, true));
     let all = ready.chain(list("notReadyAddresses").into_iter().map(|address| (address, false)));
     let (six, four): (Vec<_>, Vec<_>) =

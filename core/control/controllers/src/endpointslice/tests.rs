@@ -1,15 +1,16 @@
 use super::diff::diff;
 use super::*;
 use crate::objects::edit;
-use crate::objects::nodes;
-use crate::testing::{World, pod, report_changes, running_status, service};
+use crate::objects::field::items;
+use crate::testing::{
+    World, pod, pod_on, report_changes, running_status, service, with_spec, with_uid,
+};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::cell::Cell;
 
-fn typed(mut object: Object) -> Typed<Service> {
-    object.metadata.uid = Some(quorate_types::Uid::from_stored("service-uid"));
-    Typed::decode(object).unwrap()
+fn typed(object: Object) -> Typed<Service> {
+    Typed::decode(with_uid(object, "service-uid")).unwrap()
 }
 
 fn slices(service: &Typed<Service>, backends: &[Backend]) -> Vec<Object> {
@@ -74,8 +75,7 @@ fn an_endpoint_has_the_host_name_that_its_pod_has_below_the_service() {
 
 #[test]
 fn a_service_may_publish_pods_that_are_not_ready() {
-    let mut early = service("web");
-    edit::set_field(&mut early, &["spec", "publishNotReadyAddresses"], json!(true));
+    let early = with_spec(service("web"), &json!({ "publishNotReadyAddresses": true }));
     let backend = Backend { serving: false, ..backend("a", 8080) };
     assert_eq!(conditions(&slices(&typed(early), &[backend])[0], 0), (true, false, false));
 }
@@ -129,14 +129,9 @@ fn many_pods_share_slices_and_one_that_changes_changes_one_of_them() {
     let service = typed(service("web"));
     let mut pods: Vec<Backend> = (0..1234).map(|at| backend(&format!("p{at}"), 8080)).collect();
     let mut stored: Vec<Arc<Object>> = slices(&service, &pods).into_iter().map(Arc::new).collect();
-    let count = |slices: &[Arc<Object>]| -> Vec<usize> {
-        slices
-            .iter()
-            .map(|it| it.pointer("/endpoints").unwrap().as_array().unwrap().len())
-            .collect()
-    };
+    let counts: Vec<usize> = stored.iter().map(|it| items(it, "/endpoints").len()).collect();
     assert_eq!(stored.len(), 13);
-    assert!(count(&stored).iter().all(|count| *count <= 100), "{:?}", count(&stored));
+    assert!(counts.iter().all(|count| (1..=100).contains(count)), "{counts:?}");
     // The first slice has the same name as the only slice of a small service.
     let alone = slices(&service, &pods[..1]).remove(0);
     assert!(stored.iter().any(|it| it.metadata.name == alone.metadata.name));
@@ -151,10 +146,7 @@ fn many_pods_share_slices_and_one_that_changes_changes_one_of_them() {
     stored = next.into_iter().map(Arc::new).collect();
     pods.truncate(2);
     let few = slices_after(&service, &pods, &stored);
-    assert_eq!(
-        few.iter().map(|it| it.pointer("/endpoints/1").is_some()).collect::<Vec<_>>(),
-        [true]
-    );
+    assert!(matches!(&few[..], [one] if one.pointer("/endpoints/1").is_some()), "{few:?}");
     assert_eq!(slices_after(&service, &[], &stored).len(), 1);
 }
 
@@ -286,16 +278,11 @@ fn without_selector(name: &str) -> Object {
 }
 
 fn serving_pod(name: &str, address: &str, node: &str) -> Object {
-    let mut pod = pod(name, "web");
-    let container = json!([{
-        "name": "main", "image": "web:1", "ports": [{ "name": "http", "containerPort": 8080 }],
-    }]);
-    edit::set_field(&mut pod, &["spec", "containers"], container);
-    edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
-    let status = json!({
-        "phase": "Running", "podIP": address,
-        "conditions": [{ "type": "Ready", "status": "True" }],
-    });
+    let mut pod = pod_on(name, node);
+    let ports = json!([{ "name": "http", "containerPort": 8080 }]);
+    pod.body["spec"]["containers"][0]["ports"] = ports;
+    let mut status = running_status(name);
+    status["podIP"] = json!(address);
     pod.body.insert("status".into(), status);
     pod
 }
@@ -307,8 +294,7 @@ fn an_endpoint_names_its_zone_and_a_slice_says_whether_its_service_has_an_addres
     let pod = serving_pod("a", "10.0.0.1", "n1");
     let backend = desired::backend(&cache.snapshot(), &pod).unwrap();
     for (address, is_headless) in [("None", true), ("10.96.0.7", false)] {
-        let mut service = service("web");
-        edit::set_field(&mut service, &["spec", "clusterIP"], json!(address));
+        let service = with_spec(service("web"), &json!({ "clusterIP": address }));
         let slice = slices(&typed(service), std::slice::from_ref(&backend)).remove(0);
         assert_eq!(slice.pointer("/endpoints/0/zone"), Some(&json!("north")));
         let labels = &slice.metadata.labels;
@@ -335,35 +321,29 @@ async fn endpoints_follow_pods_and_nodes() {
     for (name, address) in [("a", "10.0.0.1"), ("b", "10.0.0.2")] {
         world.create_with_status(serving_pod(name, address, "n1")).await;
     }
-    let (one, two) = ("10.0.0.1".to_owned(), "10.0.0.2".to_owned());
-    let when = async |what: &str, expected: &[(&String, bool)]| {
-        let expected: BTreeMap<String, bool> =
-            expected.iter().map(|(address, ready)| ((*address).clone(), *ready)).collect();
-        world.until(what, |snapshot| (ready(snapshot) == expected).then_some(())).await;
+    let when = async |what: &str, one: bool, two: bool| {
+        let expected = BTreeMap::from([("10.0.0.1".to_owned(), one), ("10.0.0.2".to_owned(), two)]);
+        world.wait(what, |snapshot| ready(snapshot) == expected).await;
     };
-    when("both ready", &[(&one, true), (&two, true)]).await;
-    world.set_pod_status("a", json!({ "phase": "Running", "podIP": one.as_str() })).await;
-    when("one is not ready", &[(&one, false), (&two, true)]).await;
+    when("both ready", true, true).await;
+    world.set_pod_status("a", json!({ "phase": "Running", "podIP": "10.0.0.1" })).await;
+    when("one is not ready", false, true).await;
     world.delete("/Pod", Some("shop"), "b").await;
-    when("the other is ending", &[(&one, false), (&two, false)]).await;
-    let status = serving_pod("a", &one, "n1").body["status"].clone();
+    when("the other is ending", false, false).await;
+    let status = serving_pod("a", "10.0.0.1", "n1").body["status"].clone();
     world.set_pod_status("a", status).await;
-    when("one is ready again", &[(&one, true), (&two, false)]).await;
+    when("one is ready again", true, false).await;
     for status in ["Unknown", "True", "False"] {
-        let mut node = world.objects.get(&nodes::kind(), &ObjectKey::cluster("n1")).await.unwrap();
         let conditions = json!({ "conditions": [{ "type": "Ready", "status": status }] });
-        node.body.insert("status".into(), conditions);
-        world.objects.update_status(node).await.unwrap();
-        when(status, &[(&one, status == "True"), (&two, false)]).await;
+        world.set_node_status("n1", conditions).await;
+        when(status, status == "True", false).await;
     }
 }
 
 #[tokio::test]
 async fn a_service_without_a_selector_is_left_alone() {
-    let world = World::new().await;
-    world.create(without_selector("manual")).await;
-    world.create(service("web")).await;
-    let _running = world.start(vec![Arc::new(EndpointSlices::default())]);
+    let services = [without_selector("manual"), service("web")];
+    let (world, _running) = World::new().await.run(EndpointSlices::default(), services).await;
     world.wait("the other has a slice", |s| existing(s, "shop", "web").len() == 1).await;
     assert!(existing(&world.settled().await, "shop", "manual").is_empty());
 }
@@ -386,35 +366,32 @@ fn legacy_endpoints_match_the_slices() {
     assert_eq!(subset["addresses"][0]["targetRef"]["name"], "a");
 }
 
+/// The controller with a service without a selector, whose `Endpoints` have one address with this port.
+async fn mirroring(name: &str, port: Value) -> (World, quorate_reconcile::Running) {
+    let (world, running) = World::running(EndpointSlices::default()).await;
+    world.create(without_selector(name)).await;
+    let mut endpoints = Object::new::<Endpoints>(crate::testing::key(name));
+    let subsets = json!([{ "addresses": [{ "ip": "10.9.0.1" }], "ports": [port] }]);
+    endpoints.body.insert("subsets".into(), subsets);
+    world.create(endpoints).await;
+    (world, running)
+}
+
 #[tokio::test]
 async fn manual_endpoints_are_mirrored_to_slices() {
-    let (world, _running) = World::running(EndpointSlices::default()).await;
-    world.create(without_selector("db")).await;
-    let endpoints = json!({
-        "apiVersion": "v1", "kind": "Endpoints", "metadata": { "name": "db", "namespace": "shop" },
-        "subsets": [{ "addresses": [{ "ip": "10.9.0.1" }], "ports": [{ "port": 5432 }] }],
-    });
-    world.create(crate::testing::object(endpoints)).await;
+    let (world, _running) = mirroring("db", json!({ "port": 5432 })).await;
     let mirrored = |snapshot: &Snapshot| managed(snapshot, "shop", "db", endpoints::MIRROR);
-    let slices = world
-        .until("a slice", |snapshot| Some(mirrored(snapshot)).filter(|slices| !slices.is_empty()))
-        .await;
-    assert_eq!(slices[0].pointer("/endpoints/0/addresses"), Some(&json!(["10.9.0.1"])));
-    assert_eq!(slices[0].pointer("/ports/0/port"), Some(&json!(5432)));
+    let slice = world.until("a slice", |snapshot| mirrored(snapshot).first().cloned()).await;
+    assert_eq!(slice.pointer("/endpoints/0/addresses"), Some(&json!(["10.9.0.1"])));
+    assert_eq!(slice.pointer("/ports/0/port"), Some(&json!(5432)));
     world.delete("/Endpoints", Some("shop"), "db").await;
     world.wait("none", |snapshot| mirrored(snapshot).is_empty()).await;
 }
 
 #[tokio::test]
 async fn a_service_that_gets_a_selector_takes_over_the_slices_that_mirrored_its_endpoints() {
-    let (world, _running) = World::running(EndpointSlices::default()).await;
-    world.create(without_selector("web")).await;
-    let ports = json!([{ "name": "web", "port": 8080, "protocol": "TCP" }]);
-    let endpoints = json!({
-        "apiVersion": "v1", "kind": "Endpoints", "metadata": { "name": "web", "namespace": "shop" },
-        "subsets": [{ "addresses": [{ "ip": "10.9.0.1" }], "ports": ports }],
-    });
-    world.create(crate::testing::object(endpoints)).await;
+    let port = json!({ "name": "web", "port": 8080, "protocol": "TCP" });
+    let (world, _running) = mirroring("web", port).await;
     let mirrored = |snapshot: &Snapshot| managed(snapshot, "shop", "web", endpoints::MIRROR).len();
     world.wait("a mirrored slice", |s| mirrored(s) == 1).await;
     world.create_with_status(serving_pod("a", "10.0.0.1", "n1")).await;

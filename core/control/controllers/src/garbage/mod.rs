@@ -54,7 +54,7 @@ impl Reconciler for GarbageCollector {
         for dependent in strangers {
             let reference = references(&dependent).find(|reference| reference.uid == uid);
             let Some(reference) = reference else { continue };
-            if known.presence(cx, &dependent, reference).await? == Presence::Gone {
+            if !known.exists(cx, &dependent, reference).await? {
                 if found.is_some() {
                     record_invalid_owner(cx, &dependent, reference).await;
                 }
@@ -70,7 +70,7 @@ impl Reconciler for GarbageCollector {
             known.learn_others(cx, &uid, dependents).await?;
             let has_other = |dependent: &Object| known.has_other(&uid, dependent);
             let is_gone = |dependent: &Object, reference: &OwnerReference| {
-                known.0.get(&OwnerCache::id(dependent, reference)) == Some(&Presence::Gone)
+                known.0.get(&OwnerCache::id(dependent, reference)) == Some(&false)
             };
             changes.extend(plan::plan(owner, &uid, dependents, has_other, is_gone));
         }
@@ -96,43 +96,37 @@ async fn record_invalid_owner(cx: &Context, dependent: &Object, reference: &Owne
     cx.event(dependent, EventType::Warning, "OwnerRefInvalidNamespace", message).await;
 }
 
-/// Whether an owner exists.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Presence {
-    There,
-    Gone,
-}
+/// An owner, identified by all fields of a reference.
+type OwnerId = (GroupKind, ObjectKey, Uid);
 
-/// The owners checked so far, identified by all fields of a reference.
+/// Whether the owners that were checked so far exist.
 #[derive(Debug, Default)]
-struct OwnerCache(BTreeMap<(GroupKind, ObjectKey, Uid), Presence>);
+struct OwnerCache(BTreeMap<OwnerId, bool>);
 
 impl OwnerCache {
-    fn id(dependent: &Object, reference: &OwnerReference) -> (GroupKind, ObjectKey, Uid) {
-        let group = reference.api_version.rsplit_once('/').map_or("", |(group, _)| group);
+    fn id(dependent: &Object, reference: &OwnerReference) -> OwnerId {
+        let group = plan::group(&reference.api_version);
         let namespace = dependent.metadata.namespace.clone();
         let key = ObjectKey { namespace, name: reference.name.clone() };
         (GroupKind::new(group, reference.kind.clone()), key, reference.uid.clone())
     }
 
     /// Checks whether the owner that a reference identifies exists.
-    async fn presence(
+    async fn exists(
         &mut self,
         cx: &Context,
         dependent: &Object,
         reference: &OwnerReference,
-    ) -> Result<Presence, Error> {
+    ) -> Result<bool, Error> {
         let id = Self::id(dependent, reference);
         if let Some(known) = self.0.get(&id) {
             return Ok(*known);
         }
         let seen = cx.snapshot().by_uid(&reference.uid);
-        let presence = match seen.filter(|owner| plan::is_owner(owner, dependent, reference)) {
-            Some(_) => Presence::There,
-            None => stored_presence(cx, &id).await?,
-        };
-        self.0.insert(id, presence);
-        Ok(presence)
+        let exists = seen.is_some_and(|owner| plan::is_owner(&owner, dependent, reference))
+            || is_stored(cx, &id).await?;
+        self.0.insert(id, exists);
+        Ok(exists)
     }
 
     /// Checks whether the other owners of the dependents exist.
@@ -144,7 +138,7 @@ impl OwnerCache {
     ) -> Result<(), Error> {
         for dependent in dependents {
             for reference in references(dependent).filter(|reference| reference.uid != *uid) {
-                self.presence(cx, dependent, reference).await?;
+                self.exists(cx, dependent, reference).await?;
             }
         }
         Ok(())
@@ -153,26 +147,22 @@ impl OwnerCache {
     fn has_other(&self, uid: &Uid, dependent: &Object) -> bool {
         references(dependent)
             .filter(|reference| reference.uid != *uid)
-            .any(|reference| self.0.get(&Self::id(dependent, reference)) == Some(&Presence::There))
+            .any(|reference| self.0.get(&Self::id(dependent, reference)) == Some(&true))
     }
 }
 
 /// Reads from the store whether an owner exists. A cluster-scoped object cannot have an owner in a
 /// namespace; such a reference never leads to its deletion.
-async fn stored_presence(
-    cx: &Context,
-    (kind, key, uid): &(GroupKind, ObjectKey, Uid),
-) -> Result<Presence, Error> {
-    let Some(info) = cx.objects().registry().kind(kind) else { return Ok(Presence::There) };
+async fn is_stored(cx: &Context, (kind, key, uid): &OwnerId) -> Result<bool, Error> {
+    let Some(info) = cx.objects().registry().kind(kind) else { return Ok(true) };
     if info.namespaced && key.namespace.is_none() {
-        return Ok(Presence::There);
+        return Ok(true);
     }
     let namespace = key.namespace.clone().filter(|_| info.namespaced);
     let key = ObjectKey { namespace, name: key.name.clone() };
     match cx.objects().get(kind, &key).await {
-        Ok(owner) if owner.metadata.uid.as_ref() == Some(uid) => Ok(Presence::There),
-        Ok(_) => Ok(Presence::Gone),
-        Err(error) if error.is_not_found() => Ok(Presence::Gone),
+        Ok(owner) => Ok(owner.metadata.uid.as_ref() == Some(uid)),
+        Err(error) if error.is_not_found() => Ok(false),
         Err(error) => Err(error.into()),
     }
 }
@@ -195,7 +185,7 @@ fn concerned(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
         change.old.as_ref().is_none_or(|old| old.metadata.owner_references != *owners)
     });
     let mut uids: BTreeSet<&Uid> = BTreeSet::new();
-    for object in [change.old.as_deref(), change.new.as_deref()].into_iter().flatten() {
+    for object in change.versions() {
         let (mut unseen, mut asked) = (0, BTreeSet::new());
         for reference in references(object) {
             let owner = snapshot.by_uid(&reference.uid);

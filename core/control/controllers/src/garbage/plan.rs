@@ -55,10 +55,9 @@ pub(super) fn plan(
     let drop = |propagation: Propagation| {
         dependents.iter().filter_map(move |dependent| {
             if has_other(dependent) {
-                let mut object = (**dependent).clone();
                 let stays = |it: &OwnerReference| it.uid != *uid && !is_gone(dependent, it);
-                object.metadata.owner_references.retain(stays);
-                return Some(Change::Update { object, old: Some(Arc::clone(dependent)) });
+                let release = |it: &mut Object| it.metadata.owner_references.retain(stays);
+                return Some(edit::changed(dependent, release));
             }
             (!dependent.metadata.is_deleting()).then(|| deletion(dependent, propagation))
         })
@@ -78,14 +77,13 @@ pub(super) fn remove_finalizer(
     owner: &Owner,
     dependents: &[Arc<Object>],
 ) -> Option<Change> {
-    match owner {
-        Owner::Alive | Owner::Gone => None,
-        Owner::Orphaning(owner) => dependents.is_empty().then(|| without(owner, ORPHAN)),
-        Owner::Foreground(owner) => {
-            let blocked = is_blocked(snapshot, owner, dependents.iter().cloned());
-            (!blocked).then(|| without(owner, FOREGROUND))
-        }
-    }
+    let (owner, finalizer) = match owner {
+        Owner::Alive | Owner::Gone => return None,
+        Owner::Orphaning(owner) => (owner, ORPHAN),
+        Owner::Foreground(owner) => (owner, FOREGROUND),
+    };
+    let remove = |owner: &mut Object| owner.metadata.finalizers.retain(|own| own != finalizer);
+    is_free(snapshot, owner, dependents.iter().cloned()).then(|| edit::changed(owner, remove))
 }
 
 /// Whether no dependent blocks an owner that waits for them.
@@ -111,7 +109,7 @@ pub(super) fn is_owner(owner: &Object, dependent: &Object, reference: &OwnerRefe
         && (namespace.is_none() || *namespace == dependent.metadata.namespace)
 }
 
-fn group(api_version: &str) -> &str {
+pub(super) fn group(api_version: &str) -> &str {
     api_version.rsplit_once('/').map_or("", |(group, _)| group)
 }
 
@@ -147,10 +145,6 @@ fn waits(object: &Arc<Object>) -> bool {
 
 fn blocked_by(object: &Object) -> impl Iterator<Item = &Uid> {
     object.metadata.owner_references.iter().filter(|it| it.block_owner_deletion).map(|it| &it.uid)
-}
-
-fn without(owner: &Arc<Object>, finalizer: &str) -> Change {
-    edit::changed(owner, |owner| owner.metadata.finalizers.retain(|own| own != finalizer))
 }
 
 fn deletion(object: &Arc<Object>, propagation: Propagation) -> Change {

@@ -1,6 +1,7 @@
 use super::*;
 use crate::testing::{
-    World, config_map, deployment, key, kind, names_of, pod, pod_on, pods, replica_set,
+    World, config_map, deployment, find, key, kind, names_of, owned_by, pod, pod_on, replica_set,
+    staying, with_uid,
 };
 use quorate_resources::Propagation;
 use serde_json::json;
@@ -8,11 +9,8 @@ use serde_json::json;
 /// A ConfigMap with owners.
 fn owned(name: &str, owners: &[&Object]) -> Object {
     let mut map = config_map(name);
-    for owner in owners {
-        let mut reference = owner.owner_reference();
-        reference.controller = false;
-        map.metadata.owner_references.push(reference);
-    }
+    let reference = |it: &&Object| OwnerReference { controller: false, ..it.owner_reference() };
+    map.metadata.owner_references.extend(owners.iter().map(reference));
     map
 }
 
@@ -24,21 +22,14 @@ fn maps(snapshot: &Snapshot) -> Vec<String> {
 async fn dependents_are_deleted_with_their_last_owner() {
     let world = World::new().await;
     let (one, two) = (world.create(owned("one", &[])).await, world.create(owned("two", &[])).await);
-    world.create(owned("of-one", &[&one])).await;
+    let of_one = world.create(owned("of-one", &[&one])).await;
     world.create(owned("of-both", &[&one, &two])).await;
     world.create(owned("of-none", &[])).await;
-    let of_one = world.objects.get(&kind("/ConfigMap"), &key("of-one")).await.unwrap();
-    world.create(owned("grandchild", &[&of_one])).await;
-    let _running = world.start(vec![Arc::new(GarbageCollector)]);
+    let (world, _running) = world.run(GarbageCollector, [owned("grandchild", &[&of_one])]).await;
     world.delete("/ConfigMap", Some("shop"), "one").await;
     let expected = ["of-both", "of-none", "two"];
     world.wait("dependents of one are gone", |s| maps(s) == expected).await;
-    world
-        .until("the reference to one is gone", |snapshot| {
-            let both = snapshot.object(&kind("/ConfigMap"), &key("of-both"))?;
-            (both.metadata.owner_references.len() == 1).then_some(())
-        })
-        .await;
+    world.object_when("/ConfigMap", "of-both", |it| it.metadata.owner_references.len() == 1).await;
     world.delete("/ConfigMap", Some("shop"), "two").await;
     world.wait("only the free one is left", |s| maps(s) == ["of-none"]).await;
 }
@@ -49,16 +40,14 @@ async fn an_owner_of_the_same_name_is_not_the_same_owner() {
     let first = world.create(owned("one", &[])).await;
     world.delete("/ConfigMap", Some("shop"), "one").await;
     world.create(owned("one", &[])).await;
-    world.create(owned("child", &[&first])).await;
-    let _running = world.start(vec![Arc::new(GarbageCollector)]);
+    let (world, _running) = world.run(GarbageCollector, [owned("child", &[&first])]).await;
     world.wait("the child of the first is gone", |s| maps(s) == ["one"]).await;
 }
 
 #[tokio::test]
 async fn an_owner_of_an_unknown_kind_counts_as_being_there() {
     let world = World::new().await;
-    let mut stranger = owned("stranger", &[]);
-    stranger.metadata.uid = Some(Uid::from_stored("somewhere"));
+    let mut stranger = with_uid(owned("stranger", &[]), "somewhere");
     stranger.kind = "Widget".to_owned();
     stranger.api_version = "example.com/v1".to_owned();
     let gone = world.create(owned("gone", &[])).await;
@@ -75,26 +64,19 @@ async fn a_foreground_deletion_ends_with_the_owner() {
     let world = World::new().await;
     let set = world.create(replica_set("web", 0)).await;
     for name in ["a", "b"] {
-        let mut pod = pod_on(name, "n1");
-        pod.metadata.owner_references.push(set.owner_reference());
-
-        world.create(pod).await;
+        world.create(owned_by(pod_on(name, "n1"), &set)).await;
     }
     let _running = world.start(vec![Arc::new(GarbageCollector)]);
     world.delete_as("apps/ReplicaSet", Some("shop"), "web", Propagation::Foreground).await;
-
     world
-        .wait("its pods are told to end", |snapshot| {
-            pods(snapshot).iter().all(|pod| pod.metadata.is_deleting())
-        })
+        .pods_when("both are told to end", |pods| pods.len() == 2 && staying(pods).is_empty())
         .await;
-    let set_of = |snapshot: &Snapshot| snapshot.object(&kind("apps/ReplicaSet"), &key("web"));
-    assert!(set_of(&world.settled().await).is_some(), "it waits for them");
+    assert!(find(&world.settled().await, "apps/ReplicaSet", "web").is_some(), "it waits for them");
     // The node agent confirms.
     for name in ["a", "b"] {
         world.confirm_end(name).await;
     }
-    world.wait("the owner is gone", |s| set_of(s).is_none()).await;
+    world.gone("apps/ReplicaSet", "web").await;
 }
 
 #[tokio::test]
@@ -117,16 +99,10 @@ async fn the_objects_in_a_cycle_of_owners_do_not_wait_for_each_other() {
 async fn orphan_deletion_keeps_dependents_and_removes_their_owner_reference() {
     let world = World::new().await;
     let owner = world.create(deployment("web", 0)).await;
-    world.create(owned("child", &[&owner])).await;
-    let _running = world.start(vec![Arc::new(GarbageCollector)]);
+    let (world, _running) = world.run(GarbageCollector, [owned("child", &[&owner])]).await;
     world.delete_as("apps/Deployment", Some("shop"), "web", Propagation::Orphan).await;
-    world
-        .until("the owner is gone and the child is free", |snapshot| {
-            let child = snapshot.object(&kind("/ConfigMap"), &key("child"))?;
-            let owner = snapshot.object(&kind("apps/Deployment"), &key("web"));
-            (owner.is_none() && child.metadata.owner_references.is_empty()).then_some(())
-        })
-        .await;
+    world.gone("apps/Deployment", "web").await;
+    world.object_when("/ConfigMap", "child", |it| it.metadata.owner_references.is_empty()).await;
 }
 
 #[tokio::test]
@@ -140,30 +116,24 @@ async fn an_owner_reference_must_match_kind_name_and_namespace() {
     renamed.metadata.owner_references[0].name = "other".to_owned();
     let mut of_another_kind = owned("of-another-kind", &[&two]);
     of_another_kind.metadata.owner_references[0].kind = "Deployment".to_owned();
-    for object in [elsewhere, renamed, of_another_kind, owned("right", &[&one])] {
-        world.create(object).await;
-    }
-    let _running = world.start(vec![Arc::new(GarbageCollector)]);
+    let dependents = [elsewhere, renamed, of_another_kind, owned("right", &[&one])];
+    let (world, _running) = world.run(GarbageCollector, dependents).await;
     world.wait("only the right one stays", |s| maps(s) == ["one", "right"]).await;
-    let there = |snapshot: &Snapshot| {
-        snapshot.object(&kind("/ConfigMap"), &ObjectKey::namespaced("default", "elsewhere"))
-    };
-    world.wait("its owner is elsewhere", |s| there(s).is_none()).await;
+    let there = ObjectKey::namespaced("default", "elsewhere");
+    world.wait("its owner is elsewhere", |s| !s.contains(&kind("/ConfigMap"), &there)).await;
 }
 
 #[tokio::test]
 async fn a_status_update_of_a_dependent_enqueues_no_owner() {
     let world = World::new().await;
     let set = world.create(replica_set("web", 0)).await;
-    let mut dependent = pod("a", "web");
-    dependent.metadata.owner_references.push(set.owner_reference());
     world.settled().await;
     let (_, mut changes) = world.cache.subscribe();
     let mut asked = async || {
         let update = changes.next().await.unwrap();
         update.changes.iter().map(|change| concerned(&update.snapshot, change).len()).sum::<usize>()
     };
-    world.create(dependent).await;
+    world.create(owned_by(pod("a", "web"), &set)).await;
     assert_eq!(asked().await, 0, "the owner exists");
     world.set_pod_status("a", json!({ "phase": "Running" })).await;
     assert_eq!(asked().await, 0);

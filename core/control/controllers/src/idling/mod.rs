@@ -53,17 +53,17 @@ impl Reconciler for Idler {
             let first = ObjectKey { name: String::new(), ..change.key.clone() };
             let is_selected = |key: &&ObjectKey| {
                 let deployment = snapshot.object(&Deployment::group_kind(), key);
-                deployment.is_some_and(|it| versions(change).any(|by| services::selects(by, &it)))
+                deployment.is_some_and(|it| change.versions().any(|by| services::selects(by, &it)))
             };
             let phases = phases.lock();
             let known = phases.range(first..).map(|(key, _)| key);
             let known = known.take_while(|key| key.namespace == change.key.namespace);
-            let targets = versions(change).filter_map(|service| services::target(service));
+            let targets = change.versions().filter_map(services::target);
             known.filter(is_selected).cloned().chain(targets).collect()
         };
         let phases = Arc::clone(&self.phases);
         let of_deployment = move |_: &Snapshot, change: &CacheChange| {
-            let has = |name| versions(change).any(|it| it.metadata.annotations.contains_key(name));
+            let has = |name| change.versions().any(|it| it.metadata.annotations.contains_key(name));
             if !has(AFTER_SECONDS) && !has(PREVIOUS_REPLICAS) {
                 return Vec::new();
             }
@@ -169,10 +169,6 @@ impl Idler {
         }
         Ok(state.timeout(cx.clock().now(), &seen).map_or(Next::Done, Next::After))
     }
-}
-
-fn versions(change: &CacheChange) -> impl Iterator<Item = &Arc<Object>> {
-    change.old.iter().chain(&change.new)
 }
 
 /// Whether this controller has scaled a Deployment to zero, and has not woken it since.

@@ -1,7 +1,7 @@
 //! The pods of a Deployment: whether they are ready or gone, and how long either may take.
 
 use super::replicas;
-use crate::objects::field::items;
+use crate::objects::field::{items, number};
 use crate::objects::seconds::seconds;
 use crate::objects::{edit, pods, select};
 use crate::workload::owned;
@@ -16,10 +16,6 @@ use std::time::Duration;
 /// For a pod that waits for a node, an image or its init containers. With what proxies add, it is the five minutes of Knative.
 const UNPROBED_START_SECONDS: u32 = 240;
 const GRACE_PERIOD: &str = "/spec/terminationGracePeriodSeconds";
-
-fn number(object: &Object, pointer: &str) -> i64 {
-    object.pointer(pointer).and_then(Value::as_i64).unwrap_or(0)
-}
 
 /// Whether all pods are available, and no rollout is in progress.
 pub(super) fn are_ready(deployment: &Object) -> bool {

@@ -3,7 +3,8 @@ use crate::deployment::Deployments;
 use crate::objects::pods::NODE_UNREACHABLE;
 use crate::replicaset::ReplicaSets;
 use crate::testing::{
-    Fleet, SHOP, World, deployment, key, kind, running_status, service, with_spec,
+    Fleet, SHOP, World, annotated, deployment, key, kind, running_status, service, with_pod_field,
+    with_spec,
 };
 use quorate_reconcile::Running;
 use serde_json::json;
@@ -11,14 +12,9 @@ use std::time::Duration;
 
 const DEPLOYMENT: &str = "apps/Deployment";
 
-fn idles_after(seconds: &str, mut deployment: Object) -> Object {
-    deployment.metadata.annotations.insert(AFTER_SECONDS.to_owned(), seconds.to_owned());
-    deployment
-}
-
 /// A Deployment with three replicas, which is idle after ten seconds.
 fn web() -> Object {
-    idles_after("10", deployment("web", 3))
+    annotated(deployment("web", 3), AFTER_SECONDS, "10")
 }
 
 fn controllers(world: &World) -> Running {
@@ -38,7 +34,7 @@ async fn create(deployment: Object, service: Object) -> (World, Running) {
 }
 
 /// Returns once its pods are ready.
-async fn start_with(deployment: Object) -> (World, (Running, Fleet)) {
+async fn start(deployment: Object) -> (World, (Running, Fleet)) {
     let (world, running) = create(deployment, service("web")).await;
     let fleet = world.fleet(&["a"]);
     world.status_when(DEPLOYMENT, "web", |status| status["availableReplicas"] == 3).await;
@@ -46,13 +42,9 @@ async fn start_with(deployment: Object) -> (World, (Running, Fleet)) {
     (world, (running, fleet))
 }
 
-async fn start() -> (World, (Running, Fleet)) {
-    start_with(web()).await
-}
-
 /// Returns once it is scaled to zero. No node confirms the end of its pods.
 async fn stopping(deployment: Object) -> (World, Running) {
-    let (world, (running, fleet)) = start_with(deployment).await;
+    let (world, (running, fleet)) = start(deployment).await;
     drop(fleet);
     pass_until(&world, (0, Some(true))).await;
     assert_eq!(count_pods(&world).await, (3, 0));
@@ -73,11 +65,6 @@ async fn replace(world: &World, manifest: Object) {
 
 async fn remove_annotation(world: &World, name: &str) {
     world.edit(DEPLOYMENT, key("web"), |it| drop(it.metadata.annotations.remove(name))).await;
-}
-
-fn with_pod_field(mut deployment: Object, name: &str, value: Value) -> Object {
-    edit::set_field(&mut deployment, &["spec", "template", "spec", name], value);
-    deployment
 }
 
 fn with_image(deployment: Object, image: &str) -> Object {
@@ -112,7 +99,7 @@ async fn connect(world: &World) {
 
 #[tokio::test]
 async fn the_service_is_idle_before_the_pods_go_and_a_connection_brings_all_back() {
-    let (world, _running) = start().await;
+    let (world, _running) = start(web()).await;
     world.pass(Duration::from_secs(6)).await;
     connect(&world).await;
     assert_eq!(pass_until(&world, (3, Some(true))).await, 10);
@@ -233,7 +220,7 @@ async fn pods_that_keep_crashing_after_a_waking_go_after_the_progress_deadline()
 
 #[tokio::test]
 async fn the_state_survives_writes_that_replace_all_annotations() {
-    let (world, _running) = start().await;
+    let (world, _running) = start(web()).await;
     let at_zero = || with_spec(web(), &json!({ "replicas": 0 }));
     for manifest in [at_zero(), with_image(at_zero(), "web:2"), service("web")] {
         pass_until(&world, (0, Some(true))).await;
@@ -242,8 +229,7 @@ async fn the_state_survives_writes_that_replace_all_annotations() {
         connect(&world).await;
         until(&world, (3, Some(false))).await;
     }
-    let mut exported = web();
-    exported.metadata.annotations.insert(PREVIOUS_REPLICAS.to_owned(), "3".to_owned());
+    let exported = annotated(web(), PREVIOUS_REPLICAS, "3");
     assert!(!is_asleep(&world.objects.update(exported).await.unwrap()));
     pass_until(&world, (0, Some(true))).await;
     remove_annotation(&world, PREVIOUS_REPLICAS).await;
@@ -252,10 +238,10 @@ async fn the_state_survives_writes_that_replace_all_annotations() {
 
 #[tokio::test]
 async fn what_an_earlier_release_has_scaled_to_zero_wakes() {
-    let (mut web, mut service) = (idles_after("10", deployment("web", 0)), service("web"));
+    let web = annotated(deployment("web", 0), AFTER_SECONDS, "10");
     let idling = r#"{"afterSeconds":10,"deployment":"web","idle":true}"#;
-    web.metadata.annotations.insert("quorate.dev/previous-replicas".into(), "2".into());
-    service.metadata.annotations.insert("quorate.dev/idling".into(), idling.into());
+    let web = annotated(web, "quorate.dev/previous-replicas", "2");
+    let service = annotated(service("web"), "quorate.dev/idling", idling);
     assert!(Idling::of_service(&service.metadata).unwrap().idle);
     let (world, _running) = create(web, service).await;
     assert_eq!(count_pods(&world).await, (0, 0));
@@ -277,7 +263,7 @@ async fn a_new_leader_completes_a_waking() {
 
 #[tokio::test]
 async fn what_the_user_changes_counts() {
-    let (world, _running) = start().await;
+    let (world, _running) = start(web()).await;
     pass_until(&world, (0, Some(true))).await;
     for (replicas, idle) in [(5, Some(false)), (0, None), (2, Some(false))] {
         world.set_spec(DEPLOYMENT, "web", &["replicas"], json!(replicas)).await;
@@ -290,7 +276,7 @@ async fn what_the_user_changes_counts() {
 
 #[tokio::test]
 async fn a_service_that_cannot_wake_the_pods_keeps_them_running() {
-    let (world, _running) = start().await;
+    let (world, _running) = start(web()).await;
     let udp = json!({ "ports": [{ "port": 53, "protocol": "UDP" }] });
     for spec in [json!({ "clusterIP": "None" }), udp] {
         pass_until(&world, (0, Some(true))).await;
@@ -303,23 +289,23 @@ async fn a_service_that_cannot_wake_the_pods_keeps_them_running() {
 
 #[tokio::test]
 async fn a_service_wakes_one_deployment_and_passes_to_the_next() {
-    let (world, _running) = start().await;
-    let mut canary = idles_after("10", deployment("web", 1));
+    let (world, _running) = start(web()).await;
+    let mut canary = annotated(deployment("web", 1), AFTER_SECONDS, "10");
     canary.metadata.name = "canary".to_owned();
     world.create(canary).await;
     pass_until(&world, (0, Some(true))).await;
     let canary = world.objects.get(&kind(DEPLOYMENT), &key("canary")).await.unwrap();
     assert_eq!(replicas(&canary), 1);
     world.delete(DEPLOYMENT, Some(SHOP), "web").await;
-    let target = |all: &Snapshot| services::target(&*all.object(&kind("/Service"), &key("web"))?);
-    world.wait("it wakes the canary", |all| target(all) == Some(key("canary"))).await;
+    world.object_when("/Service", "web", |it| services::target(it) == Some(key("canary"))).await;
 }
 
 #[tokio::test]
 async fn a_time_that_is_no_number_of_seconds_is_refused() {
     let world = World::new().await;
     for seconds in ["5m", "2", "-1", ""] {
-        let refused = world.objects.create(idles_after(seconds, deployment("web", 1))).await;
+        let refused =
+            world.objects.create(annotated(deployment("web", 1), AFTER_SECONDS, seconds)).await;
         assert!(refused.unwrap_err().to_string().contains("seconds, at least 3"), "{seconds}");
     }
 }

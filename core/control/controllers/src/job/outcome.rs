@@ -88,10 +88,7 @@ fn failed(seen: &ObservedJob<'_>, owned: &OwnedPods, pod_counts: &PodCounts) -> 
 /// Restarts of containers in running pods count towards the limit too.
 fn restarts_exceed(spec: &JobSpec, restarts: i64, limit: i32) -> bool {
     let policy = spec.template.spec.as_ref().and_then(|spec| spec.restart_policy.as_deref());
-    if policy != Some("OnFailure") {
-        return false;
-    }
-    restarts >= i64::from(limit.max(1))
+    policy == Some("OnFailure") && restarts >= i64::from(limit.max(1))
 }
 
 fn by_success_policy(spec: &JobSpec, pod_counts: &PodCounts) -> Option<JobOutcome> {

@@ -63,7 +63,7 @@ impl Plan {
 
     /// Calculates the status after the changes.
     pub(super) fn report(&mut self, seen: &ObservedJob<'_>, owned: &OwnedPods) {
-        self.status = status(seen, owned, self, self.decided.as_ref(), self.over);
+        self.status = status(seen, owned, self);
     }
 
     /// Whether the plan deletes pods.
@@ -185,13 +185,7 @@ fn count(number: usize) -> i32 {
 }
 
 /// The status after this step.
-fn status(
-    seen: &ObservedJob<'_>,
-    owned: &OwnedPods,
-    plan: &Plan,
-    end: Option<&JobOutcome>,
-    over: bool,
-) -> Value {
+fn status(seen: &ObservedJob<'_>, owned: &OwnedPods, plan: &Plan) -> Value {
     let spec = seen.view.spec;
     let now = timestamp::from_unix(seen.now);
     let pod_counts = &plan.pod_counts;
@@ -201,14 +195,6 @@ fn status(
     let no_longer_ready = plan.drop.iter().chain(&plan.kill).filter(|pod| says_ready(pod)).count();
     put("ready", json!(owned.ready.saturating_sub(no_longer_ready)));
     put("terminating", json!(owned.ending + gone));
-    let counts = [
-        ("active", count(owned.active.len().saturating_sub(gone) + plan.create.len())),
-        ("succeeded", pod_counts.succeeded),
-        ("failed", pod_counts.failed),
-    ];
-    for (field, count) in counts.into_iter().filter(|(_, count)| *count > 0) {
-        put(field, json!(count));
-    }
     if is_indexed(spec) {
         for (field, set) in
             [("completedIndexes", &pod_counts.done), ("failedIndexes", &pod_counts.lost)]
@@ -218,42 +204,38 @@ fn status(
             }
         }
     }
-    if !is_suspended(spec) || end.is_some() {
+    if !is_suspended(spec) || plan.decided.is_some() {
         let start = seen.status().get("startTime").cloned();
         put("startTime", start.unwrap_or_else(|| json!(now)));
     }
-    if end.is_some_and(|end| end.success && over) {
+    if plan.end().is_some_and(|end| end.success) {
         put("completionTime", json!(now));
     }
-    let conditions = conditions(seen, end, over, &now);
+    let conditions = conditions(seen, plan, &now);
     if !conditions.is_empty() {
         put("conditions", Value::Array(conditions));
     }
+    let counts = [
+        ("active", count(owned.active.len().saturating_sub(gone) + plan.create.len())),
+        ("succeeded", pod_counts.succeeded),
+        ("failed", pod_counts.failed),
+    ];
+    edit::set_counts(&mut status, counts, None);
     status
 }
 
-fn conditions(
-    seen: &ObservedJob<'_>,
-    end: Option<&JobOutcome>,
-    over: bool,
-    now: &str,
-) -> Vec<Value> {
+fn conditions(seen: &ObservedJob<'_>, plan: &Plan, now: &str) -> Vec<Value> {
     let mut conditions = condition::list(seen.status());
-    if let Some(end) = end {
-        let mut say = |kind| {
-            Condition::new(kind, true, &end.reason, &end.message).set(&mut conditions, now);
-        };
-        say(end.decided());
-        if over {
-            say(end.finished());
+    let mut set = |condition: Condition| condition.set(&mut conditions, now);
+    if let Some(end) = &plan.decided {
+        set(Condition::new(end.decided(), true, &end.reason, &end.message));
+        if plan.over {
+            set(Condition::new(end.finished(), true, &end.reason, &end.message));
         }
-        return conditions;
-    }
-    if is_suspended(seen.view.spec) {
-        Condition::new("Suspended", true, "JobSuspended", "Job suspended")
-            .set(&mut conditions, now);
+    } else if is_suspended(seen.view.spec) {
+        set(Condition::new("Suspended", true, "JobSuspended", "Job suspended"));
     } else if condition::holding(seen.status(), "Suspended").is_some() {
-        Condition::new("Suspended", false, "JobResumed", "Job resumed").set(&mut conditions, now);
+        set(Condition::new("Suspended", false, "JobResumed", "Job resumed"));
     }
     conditions
 }

@@ -38,10 +38,6 @@ pub(super) fn failure_action(job: &Job, pod: &Arc<Object>) -> FailureAction {
     FailureAction::Count
 }
 
-fn name(pod: &Typed<Pod>) -> String {
-    pod.object.key().to_string()
-}
-
 fn by_exit_code(rule: &PodFailurePolicyRule, pod: &Typed<Pod>) -> Option<String> {
     let wanted = rule.on_exit_codes.as_ref()?;
     let status = pod.status.as_ref()?;
@@ -55,7 +51,8 @@ fn by_exit_code(rule: &PodFailurePolicyRule, pod: &Typed<Pod>) -> Option<String>
         named && wanted.values.contains(code) == (wanted.operator == "In")
     };
     let (container, code) = ends.find(fits)?;
-    Some(format!("Container {container} for pod {} failed with exit code {code}", name(pod)))
+    let key = pod.object.key();
+    Some(format!("Container {container} for pod {key} failed with exit code {code}"))
 }
 
 fn by_condition(rule: &PodFailurePolicyRule, pod: &Typed<Pod>) -> Option<String> {
@@ -65,5 +62,5 @@ fn by_condition(rule: &PodFailurePolicyRule, pod: &Typed<Pod>) -> Option<String>
         let status = wanted.status.as_deref().unwrap_or("True");
         conditions.iter().any(|one| one.type_ == wanted.type_ && one.status == status)
     })?;
-    Some(format!("Pod {} has condition {}", name(pod), found.type_))
+    Some(format!("Pod {} has condition {}", pod.object.key(), found.type_))
 }

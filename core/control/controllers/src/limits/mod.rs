@@ -134,8 +134,7 @@ fn fill(pod: &mut Object, limit: &Limit, left: &mut usize) -> Option<()> {
                 [("limits", &limit.default), ("requests", &limit.default_request)]
             {
                 for (name, amount) in amounts {
-                    if container.pointer(&format!("/resources/{field}/{}", escaped(name))).is_none()
-                    {
+                    if container["resources"][field].get(name).is_none() {
                         *left = left.checked_sub(name.len() + r#""":"1","#.len())?;
                         let path = ["resources", field, name.as_str()];
                         crate::objects::edit::set(container, &path, json!(amount.to_string()));
@@ -145,11 +144,6 @@ fn fill(pod: &mut Object, limit: &Limit, left: &mut usize) -> Option<()> {
         }
     }
     Some(())
-}
-
-/// Escapes a name for use in a JSON pointer.
-fn escaped(name: &str) -> String {
-    name.replace('~', "~0").replace('/', "~1")
 }
 
 #[cfg(test)]

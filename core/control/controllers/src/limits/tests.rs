@@ -1,6 +1,6 @@
 use super::*;
 use crate::objects::edit;
-use crate::testing::{World, manifest, pod, volume_claim};
+use crate::testing::{World, manifest, pod_with_resources, volume_claim};
 use std::sync::Arc;
 
 fn range(limits: Value) -> Object {
@@ -10,10 +10,8 @@ fn range(limits: Value) -> Object {
 async fn made(limits: Value, resources: Value) -> Result<Object, String> {
     let world = World::new().await;
     world.create(range(limits)).await;
-    let mut pod = pod("a", "web");
-    pod.body["spec"]["containers"][0]["resources"] = resources;
     let objects = world.objects.clone().with_admission(Arc::new(Limits));
-    objects.create(pod).await.map_err(|error| error.to_string())
+    objects.create(pod_with_resources("a", resources)).await.map_err(|error| error.to_string())
 }
 
 #[tokio::test]
@@ -33,18 +31,15 @@ async fn resources_outside_the_limit_range_are_rejected() {
             "maxLimitRequestRatio": { "cpu": "2" } }])
     };
     let cpu = |request: &str, limit: &str| json!({ "requests": { "cpu": request }, "limits": { "cpu": limit } });
-    {
-        let kind = "Pod";
-        assert!(made(bounds(kind), cpu("500m", "1")).await.is_ok());
-        for (resources, words) in [
-            (cpu("100m", "200m"), "minimum cpu usage per Pod is 250m, but request is 100m"),
-            (cpu("1", "2"), "maximum cpu usage per Pod is 1, but limit is 2"),
-            (cpu("250m", "1"), "ratio per Pod is 2"),
-            (json!({}), "no limit is specified"),
-        ] {
-            let error = made(bounds(kind), resources).await.unwrap_err();
-            assert!(error.contains(words), "{error}");
-        }
+    assert!(made(bounds("Pod"), cpu("500m", "1")).await.is_ok());
+    for (resources, words) in [
+        (cpu("100m", "200m"), "minimum cpu usage per Pod is 250m, but request is 100m"),
+        (cpu("1", "2"), "maximum cpu usage per Pod is 1, but limit is 2"),
+        (cpu("250m", "1"), "ratio per Pod is 2"),
+        (json!({}), "no limit is specified"),
+    ] {
+        let error = made(bounds("Pod"), resources).await.unwrap_err();
+        assert!(error.contains(words), "{error}");
     }
     let error = made(bounds("Container"), cpu("100m", "100m")).await.unwrap_err();
     assert!(error.contains("per Container is 250m"), "{error}");
@@ -69,10 +64,7 @@ async fn a_pod_cannot_be_resized_beyond_the_maximum() {
     let world = World::new().await;
     world.create(range(json!([{ "type": "Container", "max": { "cpu": "1" } }]))).await;
     let limited = |cpu: &str| {
-        let mut pod = pod("a", "web");
-        let cpu = json!({ "cpu": cpu });
-        pod.body["spec"]["containers"][0]["resources"] = json!({ "requests": cpu, "limits": cpu });
-        pod
+        pod_with_resources("a", json!({ "requests": { "cpu": cpu }, "limits": { "cpu": cpu } }))
     };
     for (before, after, is_allowed) in [("500m", "1", true), ("1", "2", false), ("2", "2", true)] {
         let (old, mut pod) = (limited(before), limited(after));

@@ -14,7 +14,7 @@ use conditions::Remaining;
 use quorate_kinds::Pod;
 use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
-use quorate_resources::{Change, Kind, Object, timestamp};
+use quorate_resources::{Kind, Object, timestamp};
 use quorate_store::RangeRequest;
 use quorate_types::{GroupKind, ObjectKey};
 use std::sync::Arc;
@@ -38,23 +38,15 @@ impl Reconciler for Namespaces {
     fn watches(&self) -> Vec<Watch> {
         vec![
             Watch::own(namespaces::kind()),
-            Watch::any(waiting).only_if(|snapshot, change| {
-                change
-                    .key
-                    .namespace
-                    .as_ref()
-                    .is_some_and(|name| namespaces::is_terminating(snapshot, name))
-            }),
+            Watch::any(waiting).only_if(|snapshot, change| terminating(snapshot, change).is_some()),
         ]
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
-        let Some(namespace) = cx.snapshot().object(&namespaces::kind(), key) else {
+        let namespace = cx.snapshot().object(&namespaces::kind(), key);
+        let Some(namespace) = namespace.filter(|it| plan::is_waiting(it)) else {
             return Ok(Next::Done);
         };
-        if !plan::is_waiting(&namespace) {
-            return Ok(Next::Done);
-        }
         if let Some((remaining, refused)) = delete_all(cx, &key.name).await? {
             update_conditions(cx, &namespace, &remaining).await?;
             return refused.map_or(Ok(Next::After(STATUS_INTERVAL)), Err);
@@ -72,13 +64,15 @@ impl Reconciler for Namespaces {
     }
 }
 
+fn terminating<'c>(snapshot: &Snapshot, change: &'c CacheChange) -> Option<&'c str> {
+    change.key.namespace.as_deref().filter(|name| namespaces::is_terminating(snapshot, name))
+}
+
 /// The namespace of a change, if it is terminating and there is something to do: an object in it
 /// has to be deleted, or the last one or the last pod is gone. So deleting many objects does not evaluate all
 /// others each time.
 fn waiting(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
-    let namespace = change.key.namespace.as_deref();
-    let terminating = namespace.filter(|name| namespaces::is_terminating(snapshot, name));
-    let Some(namespace) = terminating else { return Vec::new() };
+    let Some(namespace) = terminating(snapshot, change) else { return Vec::new() };
     let to_delete = change.new.as_ref().is_some_and(|object| !object.metadata.is_deleting());
     let mut kinds = std::iter::once(&change.kind).chain(snapshot.kinds());
     let are_gone = |kind: &GroupKind| snapshot.keys_in(kind, namespace).next().is_none();
@@ -111,9 +105,7 @@ async fn delete_all(
             refused = refused.or(error);
         }
     }
-    if let Some(error) = &refused {
-        remaining.refused = Some(error.to_string());
-    }
+    remaining.refused = refused.as_ref().map(Error::to_string);
     Ok(any.then_some((remaining, refused)))
 }
 
@@ -127,38 +119,22 @@ async fn delete_batch(
     let mut refused = None;
     // Objects that have changed since they were read are deleted too.
     for how in [edit::deletion, edit::deletion_of_any_version] {
-        let mut changed = Vec::new();
-        for (object, result) in delete(cx, std::mem::take(&mut rest), how).await? {
+        if rest.is_empty() {
+            break;
+        }
+        let results = cx.commit_each(rest.iter().map(|object| vec![how(object)]).collect()).await?;
+        for (object, result) in std::mem::take(&mut rest).into_iter().zip(results) {
             match result {
-                Ok(after) => left.extend(after),
-                Err(error) if error.is_stale() => changed.push(object),
+                Ok(mut committed) => left.extend(committed.objects.pop().flatten().map(Arc::new)),
+                Err(error) if error.is_stale() => rest.push(object),
                 Err(error) => {
                     refused.get_or_insert(error);
                     left.push(object);
                 }
             }
         }
-        rest = changed;
     }
     Ok((left, refused))
-}
-
-type Deletions = Vec<(Arc<Object>, Result<Option<Arc<Object>>, Error>)>;
-
-/// Deletes the objects independently, and returns the state of each afterwards.
-async fn delete(
-    cx: &Context,
-    objects: Vec<Arc<Object>>,
-    how: fn(&Arc<Object>) -> Change,
-) -> Result<Deletions, Error> {
-    if objects.is_empty() {
-        return Ok(Vec::new());
-    }
-    let groups = objects.iter().map(|object| vec![how(object)]).collect();
-    let results = cx.commit_each(groups).await?.into_iter();
-    let after = results
-        .map(|result| result.map(|mut committed| committed.objects.pop().flatten().map(Arc::new)));
-    Ok(objects.into_iter().zip(after).collect())
 }
 
 /// Writes the conditions that say what the namespace waits for.

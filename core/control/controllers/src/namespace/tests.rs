@@ -1,6 +1,7 @@
 use super::*;
-use crate::testing::{World, config_map, deployment, key, pod, pod_on, service};
-use quorate_store::Store;
+use crate::testing::{World, config_map, deployment, find, key, pod, pod_on, service};
+use quorate_resources::Change;
+use quorate_store::{Store, Txn};
 use serde_json::json;
 
 fn namespace(finalizers: &serde_json::Value, deleting: bool) -> Arc<Object> {
@@ -10,10 +11,6 @@ fn namespace(finalizers: &serde_json::Value, deleting: bool) -> Arc<Object> {
     }));
     object.metadata.deletion_timestamp = deleting.then(|| "2026-01-01T00:00:00Z".to_owned());
     Arc::new(object)
-}
-
-fn shop(snapshot: &Snapshot) -> Option<Arc<Object>> {
-    snapshot.object(&namespaces::kind(), &ObjectKey::cluster("shop"))
 }
 
 /// All objects in a namespace.
@@ -39,23 +36,16 @@ fn only_our_own_finalizer_is_taken_off() {
 
 #[tokio::test]
 async fn a_deleted_namespace_takes_its_pods_with_it_and_then_everything_else() {
-    let world = World::new().await;
-    world.create(deployment("web", 0)).await;
-    world.create(service("web")).await;
-    world.create(pod_on("running", "n1")).await;
-    world.create(pod("unbound", "web")).await;
-    let _running = world.start(vec![Arc::new(Namespaces)]);
+    let objects =
+        [deployment("web", 0), service("web"), pod_on("running", "n1"), pod("unbound", "web")];
+    let (world, _running) = World::new().await.run(Namespaces, objects).await;
     world.delete("/Namespace", None, "shop").await;
-    world
-        .wait("the running pod terminates", |snapshot| {
-            let pods = crate::testing::pods(snapshot);
-            pods.len() == 1 && pods[0].metadata.is_deleting()
-        })
-        .await;
+    let terminates = |pods: &[Arc<Object>]| pods.len() == 1 && pods[0].metadata.is_deleting();
+    world.pods_when("the running pod terminates", terminates).await;
 
     assert_eq!(contents(&world.settled().await, "shop").len(), 3, "all else waits for the pod");
     world.confirm_end("running").await;
-    world.wait("the namespace is gone", |s| shop(s).is_none()).await;
+    world.gone("/Namespace", "shop").await;
     let all = world.store.range(RangeRequest::prefix("/registry/")).await.unwrap();
     let left: Vec<String> =
         all.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned()).collect();
@@ -65,21 +55,16 @@ async fn a_deleted_namespace_takes_its_pods_with_it_and_then_everything_else() {
 #[tokio::test]
 async fn an_unreadable_object_blocks_namespace_deletion() {
     let world = World::new().await;
-    world
-        .store
-        .txn(quorate_store::Txn::put("/registry/core/configmaps/shop/bad", "{"))
-        .await
-        .unwrap();
-    world.create(service("web")).await;
-    let _running = world.start(vec![Arc::new(Namespaces)]);
+    world.store.txn(Txn::put("/registry/core/configmaps/shop/bad", "{")).await.unwrap();
+    let (world, _running) = world.run(Namespaces, [service("web")]).await;
     world.delete("/Namespace", None, "shop").await;
     world.wait("it is empty to the eye", |s| contents(s, "shop").is_empty()).await;
     world.pass(Duration::from_secs(5)).await;
-    assert!(shop(&world.settled().await).is_some());
+    assert!(find(&world.settled().await, "/Namespace", "shop").is_some());
 }
 
 fn condition(snapshot: &Snapshot, kind: &str) -> Option<(String, String)> {
-    let namespace = shop(snapshot)?;
+    let namespace = find(snapshot, "/Namespace", "shop")?;
     let found = crate::objects::condition::holding(namespace.body.get("status")?, kind)?.clone();
     let text = |field: &str| found[field].as_str().unwrap().to_owned();
     Some((text("reason"), text("message")))
@@ -87,12 +72,9 @@ fn condition(snapshot: &Snapshot, kind: &str) -> Option<(String, String)> {
 
 #[tokio::test]
 async fn conditions_name_the_remaining_content_and_finalizers() {
-    let world = World::new().await;
     let mut held = service("held");
     held.metadata.finalizers.push("example.com/cleanup".to_owned());
-    world.create(held).await;
-    world.create(service("free")).await;
-    let _running = world.start(vec![Arc::new(Namespaces)]);
+    let (world, _running) = World::new().await.run(Namespaces, [held, service("free")]).await;
     world.delete("/Namespace", None, "shop").await;
     let (reason, message) =
         world.until("it says so", |s| condition(s, "NamespaceContentRemaining")).await;
@@ -103,7 +85,7 @@ async fn conditions_name_the_remaining_content_and_finalizers() {
     assert!(told.1.ends_with(words), "{}", told.1);
     world.edit("/Service", key("held"), |held| held.metadata.finalizers.clear()).await;
 
-    world.wait("the namespace is gone", |s| shop(s).is_none()).await;
+    world.gone("/Namespace", "shop").await;
 }
 
 #[tokio::test]
@@ -116,7 +98,7 @@ async fn many_objects_are_deleted_in_few_reconciles() {
     let running = world.start(vec![Arc::new(Namespaces)]);
     world.delete("/Namespace", None, "shop").await;
 
-    world.wait("the namespace is gone", |s| shop(s).is_none()).await;
+    world.gone("/Namespace", "shop").await;
     let calls = crate::testing::calls(&running)["namespace"];
     assert!(calls < 20, "{calls} calls for 5000 objects");
 }

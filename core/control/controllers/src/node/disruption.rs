@@ -101,17 +101,14 @@ fn deletion(pod: &Arc<Object>, force: bool) -> Change {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, pod, pods};
-    use serde_json::json;
+    use crate::testing::{World, annotated, pod_on, pods};
 
     #[tokio::test]
     async fn a_conflict_on_one_pod_does_not_block_a_large_eviction() {
         let world = World::new().await;
         for number in 0..40 {
-            let mut large = pod(&format!("pod-{number:02}"), "web");
-            large.metadata.annotations.insert("note".to_owned(), "x".repeat(100_000));
-            edit::set_field(&mut large, &["spec", "nodeName"], json!("n1"));
-            world.create(large).await;
+            let pod = pod_on(&format!("pod-{number:02}"), "n1");
+            world.create(annotated(pod, "note", &"x".repeat(100_000))).await;
         }
         let snapshot = world.settled().await;
         world.edit_pod("pod-07", |pod| pod.metadata.labels.clear()).await;

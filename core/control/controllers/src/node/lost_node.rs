@@ -1,12 +1,12 @@
 //! Carries out the steps for the pods of a lost node.
 
 use super::lost_pod::{self, Loss, Step};
-use super::{Nodes, disruption, health, lease_key, lease_kind, renewal, stored_lease, taints};
+use super::{Nodes, disruption, health, lease_key, renewal, stored_lease, taints};
 use crate::objects::separate_commits::commit_separately;
 use crate::objects::{edit, nodes, pods};
-use quorate_kinds::failover;
+use quorate_kinds::{Lease, failover};
 use quorate_reconcile::{Context, Error, Next};
-use quorate_resources::{Change, Object};
+use quorate_resources::{Change, Kind, Object};
 use quorate_seams::Monotonic;
 use quorate_types::Uid;
 use serde_json::json;
@@ -29,7 +29,7 @@ impl Nodes {
         let (name, now) = (node.metadata.name.as_str(), cx.clock().now());
         let pods: Vec<Arc<Object>> = nodes::pods_on(cx.snapshot(), name).collect();
         let arrivals = self.arrivals(name, &pods, now);
-        let lease = cx.snapshot().object(&lease_kind(), &lease_key(name));
+        let lease = cx.snapshot().object(&Lease::group_kind(), &lease_key(name));
         let supports_failover = lease
             .as_ref()
             .is_some_and(|it| it.metadata.annotations.contains_key(failover::SUPPORTED));

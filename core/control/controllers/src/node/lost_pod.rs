@@ -102,7 +102,7 @@ fn failover_in(pod: &Object, loss: &Loss) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::pod;
+    use crate::testing::{annotated, pod};
     use serde_json::{Value, json};
 
     fn secs(seconds: u64) -> Duration {
@@ -126,8 +126,7 @@ mod tests {
     }
 
     fn asking(status: Value) -> Object {
-        let mut pod = pod("db-0", "db");
-        pod.metadata.annotations.insert(failover::AFTER_SECONDS.to_owned(), "50".to_owned());
+        let mut pod = annotated(pod("db-0", "db"), failover::AFTER_SECONDS, "50");
         pod.body.insert("status".to_owned(), status);
         pod
     }

@@ -73,12 +73,8 @@ mod tests {
             world.objects.requested(Arc::new(Request::of(user))).create(pod).await.is_ok()
         };
         assert!(is_admitted("unconfined", Some("red"), None).await);
-        let confine = |shop: &mut Object| {
-            shop.metadata
-                .labels
-                .insert("pod-security.kubernetes.io/enforce".into(), "baseline".into());
-        };
-        world.edit("Namespace", ObjectKey::cluster("shop"), confine).await;
+        let enforce = "pod-security.kubernetes.io/enforce";
+        world.label("Namespace", ObjectKey::cluster("shop"), enforce, "baseline").await;
         assert!(!is_admitted("own", Some("red"), None).await);
         assert!(!is_admitted("replica", None, Some(&set)).await);
         assert!(is_admitted("remote", Some("system:nodes"), None).await);

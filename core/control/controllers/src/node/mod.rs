@@ -32,7 +32,7 @@ pub(crate) use taints::{OUT_OF_SERVICE, is_out_of_service};
 
 use crate::objects::{edit, nodes, pods};
 use health::{Health, NodeHealth};
-use quorate_kinds::Pod;
+use quorate_kinds::{Lease, Pod};
 use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
@@ -40,7 +40,7 @@ use quorate_reconcile::{
 use quorate_resources::{Change, Kind, Object};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
-use quorate_types::{GroupKind, ObjectKey};
+use quorate_types::ObjectKey;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -91,7 +91,7 @@ impl Reconciler for Nodes {
         let grace = self.options.grace;
         vec![
             Watch::own(nodes::kind()),
-            Watch::map(lease_kind(), move |_, change| {
+            Watch::map(Lease::group_kind(), move |_, change| {
                 let name = change.key.name.as_str();
                 let heard = || {
                     let (lease, clock) = (change.new.as_deref()?, clock.get()?);
@@ -150,7 +150,7 @@ impl Nodes {
     /// The state of a node according to its lease. An expired lease is read again from the store.
     async fn standing(&self, cx: &Context, node: &Object) -> Result<NodeHealth, Error> {
         let name = &node.metadata.name;
-        let mut lease = cx.snapshot().object(&lease_kind(), &lease_key(name));
+        let mut lease = cx.snapshot().object(&Lease::group_kind(), &lease_key(name));
         let overdue =
             self.health.lock().is_overdue(name, renewal(lease.as_deref()), cx.clock().now());
         if overdue {
@@ -181,17 +181,13 @@ impl Nodes {
     }
 }
 
-fn lease_kind() -> GroupKind {
-    GroupKind::new("coordination.k8s.io", "Lease")
-}
-
 fn lease_key(node: &str) -> ObjectKey {
     ObjectKey::namespaced(LEASES, node)
 }
 
 /// Reads the lease of a node from the store.
 async fn stored_lease(cx: &Context, node: &str) -> Result<Option<Arc<Object>>, Error> {
-    match cx.objects().get(&lease_kind(), &lease_key(node)).await {
+    match cx.objects().get(&Lease::group_kind(), &lease_key(node)).await {
         Ok(lease) => Ok(Some(Arc::new(lease))),
         Err(error) if error.is_not_found() => Ok(None),
         Err(error) => Err(error.into()),

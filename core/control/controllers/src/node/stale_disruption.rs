@@ -8,14 +8,14 @@
 
 use super::disruption::TYPE;
 use crate::objects::condition::{self, Condition};
+use crate::objects::since::{Since, observe};
 use crate::objects::{field, pods};
+use quorate_kinds::Pod;
 use quorate_macros::async_impl;
-use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Watch};
-use quorate_resources::{Object, timestamp};
-use quorate_seams::Monotonic;
+use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
+use quorate_resources::{Kind, Object, timestamp};
 use quorate_seams::sync::Mutex;
-use quorate_types::{GroupKind, ObjectKey, Uid};
-use std::collections::BTreeMap;
+use quorate_types::{ObjectKey, Uid};
 use std::time::Duration;
 
 /// How long to wait for the deletion.
@@ -26,7 +26,7 @@ const BY_NODE: &str = "TerminationByKubelet";
 /// The controller. Its keys are those of pods.
 #[derive(Debug, Default)]
 pub(crate) struct StaleDisruptions {
-    since: Mutex<BTreeMap<ObjectKey, (Option<Uid>, Monotonic)>>,
+    since: Mutex<Since<Option<Uid>>>,
 }
 
 #[async_impl]
@@ -38,20 +38,20 @@ impl Reconciler for StaleDisruptions {
     fn watches(&self) -> Vec<Watch> {
         self.since.lock().clear();
         vec![
-            Watch::map(GroupKind::new("", "Pod"), |_, change: &CacheChange| {
-                vec![change.key.clone()]
-            })
-            .only_if(|_, change| change.versions().any(is_threatened)),
+            Watch::map(Pod::group_kind(), |_, change| vec![change.key.clone()])
+                .only_if(|_, change| change.versions().any(is_threatened)),
         ]
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
-        let pod = cx.snapshot().object(&GroupKind::new("", "Pod"), key);
+        let pod = cx.snapshot().object(&Pod::group_kind(), key);
         let Some(pod) = pod.filter(|pod| is_threatened(pod)) else {
             self.since.lock().remove(key);
             return Ok(Next::Done);
         };
-        let left = self.time_left(key, &pod, cx.clock().now());
+        let now = cx.clock().now();
+        let since = observe(&mut self.since.lock(), key, &pod.metadata.uid, now);
+        let left = (since + DELETION_TIMEOUT) - now;
         if !left.is_zero() {
             return Ok(Next::After(left));
         }
@@ -59,17 +59,6 @@ impl Reconciler for StaleDisruptions {
         let spared = Condition::new(TYPE, false, "NotDisrupted", message);
         cx.commit(vec![spared.write(&pod, &timestamp::format(cx.now()))]).await?;
         Ok(Next::Done)
-    }
-}
-
-impl StaleDisruptions {
-    fn time_left(&self, key: &ObjectKey, pod: &Object, now: Monotonic) -> Duration {
-        let mut since = self.since.lock();
-        let seen = since.entry(key.clone()).or_insert_with(|| (pod.metadata.uid.clone(), now));
-        if seen.0 != pod.metadata.uid {
-            *seen = (pod.metadata.uid.clone(), now);
-        }
-        (seen.1 + DELETION_TIMEOUT) - now
     }
 }
 

@@ -8,23 +8,22 @@
 //! do not trigger this controller.
 
 use super::{NodeLifecycleOptions, disruption, taints};
+use crate::objects::since::{Since, observe};
 use crate::objects::{nodes, pods};
 use quorate_kinds::Pod;
 use quorate_macros::async_impl;
 use quorate_reconcile::{
-    CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
+    CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch, index,
 };
 use quorate_resources::Object;
-use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey, Uid};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The time since which each pod has been on a node with a taint that it tolerates only
 /// temporarily.
-type TaintedSince = BTreeMap<ObjectKey, (Option<Uid>, Monotonic)>;
+type TaintedSince = Since<Option<Uid>>;
 
 /// The controller. Its keys are those of pods.
 #[derive(Debug)]
@@ -53,8 +52,8 @@ impl Reconciler for TaintEvictions {
             Watch::map(nodes::kind(), |snapshot, change| {
                 let before = change.old.as_deref().map(taints::evicting).unwrap_or_default();
                 let after = change.new.as_deref().map(taints::evicting).unwrap_or_default();
-                let is_as_before = before == after;
-                if is_as_before { Vec::new() } else { nodes::keys_on(snapshot, &change.key.name) }
+                let node = &change.key.name;
+                if before == after { Vec::new() } else { snapshot.keys_by(index::NODE, node) }
             }),
         ]
     }
@@ -87,13 +86,8 @@ impl TaintEvictions {
         let taints = taints::evicting(&node);
         let tolerations = pod.spec.as_ref().and_then(|spec| spec.tolerations.as_deref());
         let tolerated = taints::tolerated(tolerations.unwrap_or_default(), &taints, self.default)?;
-        let (uid, now) = (pod.metadata().uid.clone(), cx.clock().now());
-        let mut since = self.since.lock();
-        let begun = since.entry(key.clone()).or_insert_with(|| (uid.clone(), now));
-        if begun.0 != uid {
-            *begun = (uid, now);
-        }
-        Some((begun.1 + tolerated) - now)
+        let now = cx.clock().now();
+        Some((observe(&mut self.since.lock(), key, &pod.metadata().uid, now) + tolerated) - now)
     }
 }
 

@@ -1,7 +1,7 @@
 mod lost_pods;
 
 use super::*;
-use crate::testing::{World, at, object, pod_on, pods, staying};
+use crate::testing::{World, at, find, names_of, object, pod_on, pods, staying, with_spec};
 use quorate_kinds::Toleration;
 use serde_json::{Value, json};
 
@@ -65,19 +65,11 @@ fn a_new_leader_keeps_a_node_unreachable_until_it_renews() {
 #[test]
 fn eviction_pauses_when_most_nodes_are_unreachable() {
     use super::health::is_disrupted;
-    let table = [
-        ((0, 3), false),
-        ((1, 1), true),
-        ((1, 3), false),
-        ((2, 3), false),
-        ((3, 3), true),
-        ((3, 5), true),
-        ((5, 10), false),
-        ((6, 10), true),
-        ((0, 0), false),
-    ];
-    for (counts, expected) in table {
-        assert_eq!(is_disrupted(counts), expected, "{counts:?}");
+    for counts in [(1, 1), (3, 3), (3, 5), (6, 10)] {
+        assert!(is_disrupted(counts), "{counts:?}");
+    }
+    for counts in [(0, 3), (1, 3), (2, 3), (5, 10), (0, 0)] {
+        assert!(!is_disrupted(counts), "{counts:?}");
     }
 }
 
@@ -85,33 +77,21 @@ fn eviction_pauses_when_most_nodes_are_unreachable() {
 fn tolerations_say_how_long_a_pod_stays() {
     let default = Duration::from_secs(300);
     let ours = taints::UNREACHABLE;
+    let with = |effect: &str| json!({ "key": ours, "operator": "Exists", "effect": effect });
+    let lasting =
+        |time: i64| json!({ "key": ours, "operator": "Exists", "tolerationSeconds": time });
+    let mut timed = with("NoExecute");
+    timed["tolerationSeconds"] = json!(7);
     let table = [
         (json!([]), Some(300), "none"),
-        (
-            json!([{ "key": ours, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7 }]),
-            Some(7),
-            "a time",
-        ),
-        (json!([{ "key": ours, "operator": "Exists", "effect": "NoExecute" }]), None, "for ever"),
+        (json!([timed]), Some(7), "a time"),
+        (json!([with("NoExecute")]), None, "for ever"),
         (json!([{ "operator": "Exists" }]), None, "everything"),
-        (
-            json!([{ "key": ours, "operator": "Exists", "effect": "NoSchedule" }]),
-            Some(300),
-            "another effect",
-        ),
+        (json!([with("NoSchedule")]), Some(300), "another effect"),
         (json!([{ "key": "other", "operator": "Exists" }]), Some(300), "another key"),
         (json!([{ "key": ours, "value": "x" }]), Some(300), "another value"),
-        (
-            json!([{ "key": ours, "operator": "Exists", "tolerationSeconds": 9 },
-                { "operator": "Exists" }]),
-            Some(9),
-            "the shortest counts",
-        ),
-        (
-            json!([{ "key": ours, "operator": "Exists", "tolerationSeconds": -1 }]),
-            Some(0),
-            "not at all",
-        ),
+        (json!([lasting(9), { "operator": "Exists" }]), Some(9), "the shortest counts"),
+        (json!([lasting(-1)]), Some(0), "not at all"),
     ];
     for (tolerations, seconds, what) in table {
         let expected = seconds.map(Duration::from_secs);
@@ -187,8 +167,7 @@ fn nodes_are_tainted_by_condition() {
         let over = taints::reconciled(&over, "t").unwrap();
         assert_eq!(shown(&over), ["own:NoSchedule"], "{kind} {status}");
     }
-    let mut cordoned = node("True", "AgentReady");
-    edit::set_field(&mut cordoned, &["spec", "unschedulable"], json!(true));
+    let cordoned = with_spec(node("True", "AgentReady"), &json!({ "unschedulable": true }));
     let mut cordoned = taints::reconciled(&cordoned, "t").unwrap();
     assert_eq!(shown(&cordoned), ["own:NoSchedule", "node.kubernetes.io/unschedulable:NoSchedule"]);
     edit::set_field(&mut cordoned, &["spec", "unschedulable"], json!(false));
@@ -199,9 +178,14 @@ fn options() -> NodeLifecycleOptions {
     NodeLifecycleOptions { grace: Duration::from_secs(10), evict_after: Duration::from_secs(20) }
 }
 
+/// The controller with these nodes, of which the first ones have one of these pods each.
+async fn start(nodes: &[&str], pods: &[&str]) -> (World, quorate_reconcile::Running) {
+    let pods = pods.iter().zip(nodes).map(|(pod, node)| pod_on(pod, node));
+    World::with_nodes(nodes).await.run(Nodes::new(options()), pods).await
+}
+
 fn ready_of(snapshot: &Snapshot, name: &str) -> Option<String> {
-    let node = snapshot.object(&nodes::kind(), &ObjectKey::cluster(name))?;
-    nodes::ready(&node).map(str::to_owned)
+    nodes::ready(&*find(snapshot, "/Node", name)?).map(str::to_owned)
 }
 
 /// Lets seconds pass, while the given nodes renew their leases every two seconds.
@@ -216,10 +200,7 @@ async fn pass(world: &World, seconds: u64, alive: &[&str]) {
 
 #[tokio::test]
 async fn the_pods_of_a_silent_node_are_deleted_after_their_time_and_the_others_stay() {
-    let world = World::with_nodes(&["n1", "n2", "n3"]).await;
-    world.create(pod_on("here", "n1")).await;
-    world.create(pod_on("there", "n2")).await;
-    let running = world.start(vec![Arc::new(Nodes::new(options()))]);
+    let (world, running) = start(&["n1", "n2", "n3"], &["here", "there"]).await;
     pass(&world, 8, &["n1", "n2", "n3"]).await;
     assert_eq!(ready_of(&world.settled().await, "n1").as_deref(), Some("True"));
     pass(&world, 12, &["n2", "n3"]).await;
@@ -241,12 +222,7 @@ async fn the_pods_of_a_silent_node_are_deleted_after_their_time_and_the_others_s
 
 #[tokio::test]
 async fn nothing_is_evicted_when_all_nodes_fall_silent() {
-    let world = World::new().await;
-    for name in ["n1", "n2", "n3"] {
-        world.node(name).await;
-        world.create(pod_on(&format!("on-{name}"), name)).await;
-    }
-    let _running = world.start(vec![Arc::new(Nodes::new(options()))]);
+    let (world, _running) = start(&["n1", "n2", "n3"], &["on-n1", "on-n2", "on-n3"]).await;
     pass(&world, 8, &["n1", "n2", "n3"]).await;
     pass(&world, 200, &[]).await;
     let snapshot = world.settled().await;
@@ -261,29 +237,19 @@ async fn nothing_is_evicted_when_all_nodes_fall_silent() {
 
 #[tokio::test]
 async fn the_pods_of_a_deleted_node_are_deleted_after_the_grace_time() {
-    let world = World::with_nodes(&["n1", "n2"]).await;
-    world.create(pod_on("here", "n1")).await;
-    world.create(pod_on("there", "n2")).await;
-    let _running = world.start(vec![Arc::new(Nodes::new(options()))]);
+    let (world, _running) = start(&["n1", "n2"], &["here", "there"]).await;
     pass(&world, 2, &["n1", "n2"]).await;
     world.delete("/Node", None, "n1").await;
     pass(&world, 6, &["n2"]).await;
     assert_eq!(world.pods().await.len(), 2);
     pass(&world, 8, &["n2"]).await;
-    let left = world.pods().await;
-    assert_eq!(left.len(), 1);
-    assert_eq!(left[0].metadata.name, "there");
+    assert_eq!(names_of(&world.settled().await, "/Pod"), ["there"]);
 }
 
 #[tokio::test]
 async fn a_heartbeat_leads_to_no_write_and_to_no_other_node() {
-    let world = World::new().await;
     let names = ["n1", "n2", "n3"];
-    for name in names {
-        world.node(name).await;
-        world.create(pod_on(&format!("on-{name}"), name)).await;
-    }
-    let _running = world.start(vec![Arc::new(Nodes::new(options()))]);
+    let (world, _running) = start(&names, &["on-n1", "on-n2", "on-n3"]).await;
     pass(&world, 2, &names).await;
     let mut expected = world.revision();
     for _ in 0..6 {

@@ -71,6 +71,13 @@ pub(crate) fn update(old: &Arc<Object>, new: Object) -> Option<Change> {
         .then(|| Change::Update { object: new, old: Some(Arc::clone(old)) })
 }
 
+/// The same for the result of a function.
+pub(crate) fn update_with(old: &Arc<Object>, change: impl FnOnce(&mut Object)) -> Option<Change> {
+    let mut object = Object::clone(old);
+    change(&mut object);
+    update(old, object)
+}
+
 /// The write of a change to exactly this version of an object.
 pub(crate) fn changed(old: &Arc<Object>, change: impl FnOnce(&mut Object)) -> Change {
     let mut object = Object::clone(old);

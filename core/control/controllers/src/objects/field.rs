@@ -8,6 +8,10 @@ pub(crate) fn text<'o>(object: &'o Object, pointer: &str) -> &'o str {
     object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
+pub(crate) fn number(object: &Object, pointer: &str) -> i64 {
+    object.pointer(pointer).and_then(Value::as_i64).unwrap_or(0)
+}
+
 pub(crate) fn items<'o>(object: &'o Object, pointer: &str) -> std::slice::Iter<'o, Value> {
     object.pointer(pointer).and_then(Value::as_array).map(|list| list.iter()).unwrap_or_default()
 }

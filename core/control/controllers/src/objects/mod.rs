@@ -11,3 +11,4 @@ pub(crate) mod pods;
 pub(crate) mod seconds;
 pub(crate) mod select;
 pub(crate) mod separate_commits;
+pub(crate) mod since;

@@ -4,6 +4,7 @@ use crate::objects::condition;
 use quorate_reconcile::{CacheChange, Snapshot, index};
 use quorate_resources::Object;
 use quorate_types::{GroupKind, ObjectKey};
+use std::sync::Arc;
 
 /// The kind `Node`.
 pub(crate) fn kind() -> GroupKind {
@@ -36,15 +37,10 @@ pub(crate) fn readiness_changed(change: &CacheChange) -> bool {
     not_ready(change.old.as_deref()) != not_ready(change.new.as_deref())
 }
 
-/// The keys of the pods on a node.
-pub(crate) fn keys_on(snapshot: &Snapshot, node: &str) -> Vec<ObjectKey> {
-    snapshot.keys_by(index::NODE, node)
-}
-
 /// The pods on a node, not decoded.
 pub(crate) fn pods_on(
     snapshot: &Snapshot,
     node: &str,
-) -> impl Iterator<Item = std::sync::Arc<Object>> + use<> {
+) -> impl Iterator<Item = Arc<Object>> + use<> {
     snapshot.objects_by(index::NODE, node).into_iter()
 }

@@ -30,16 +30,14 @@ pub(crate) async fn committed_objects(
     let groups = changes.into_iter().map(|change| vec![change]).collect();
     let (mut objects, mut worst) = (Vec::new(), None::<Error>);
     for (result, deletes) in cx.commit_each(groups).await?.into_iter().zip(deletes) {
-        let error = match result {
-            Ok(committed) => {
-                objects.extend(committed.objects.into_iter().flatten());
-                continue;
+        match result {
+            Ok(committed) => objects.extend(committed.objects.into_iter().flatten()),
+            Err(error) if deletes && is_not_found(&error) => {}
+            Err(error) => {
+                if worst.as_ref().is_none_or(|worst| worst.is_stale() && !error.is_stale()) {
+                    worst = Some(error);
+                }
             }
-            Err(error) => error,
-        };
-        let gone = deletes && is_not_found(&error);
-        if !gone && worst.as_ref().is_none_or(|worst| worst.is_stale() && !error.is_stale()) {
-            worst = Some(error);
         }
     }
     worst.map_or(Ok(objects), Err)

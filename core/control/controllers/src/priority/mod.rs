@@ -9,7 +9,8 @@ use quorate_kinds::PriorityClass;
 use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{
-    Admission, AdmissionRule, Change, Claims, FieldError, Kind, Object, Objects, Operation,
+    Admission, AdmissionRule, Change, Claims, Error as ObjectError, FieldError, Kind, Object,
+    Objects, Operation,
 };
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
@@ -40,7 +41,7 @@ impl Admission for Priorities {
         operation: Operation,
         object: &mut Object,
         _old: Option<&Object>,
-    ) -> Result<Claims, quorate_resources::Error> {
+    ) -> Result<Claims, ObjectError> {
         let kind = PriorityClass::group_kind();
         let is_pod = object.group_kind() == GroupKind::new("", "Pod");
         if operation != Operation::Create || !is_pod || objects.registry().kind(&kind).is_none() {
@@ -75,11 +76,7 @@ impl Class {
     }
 }
 
-async fn named(
-    objects: &Objects,
-    pod: &Object,
-    name: &str,
-) -> Result<Class, quorate_resources::Error> {
+async fn named(objects: &Objects, pod: &Object, name: &str) -> Result<Class, ObjectError> {
     let read = async {
         match objects.get(&PriorityClass::group_kind(), &ObjectKey::cluster(name)).await {
             Err(error) if error.is_not_found() => Ok(None),
@@ -91,20 +88,15 @@ async fn named(
         return Ok(class.clone());
     }
     // The system classes can be used before they are stored.
-    match SYSTEM.iter().find(|(own, _)| *own == name) {
-        Some((name, value)) => {
-            let preemption = Some(PREEMPTS.to_owned());
-            Ok(Class { name: (*name).to_owned(), value: *value, preemption })
-        }
-        None => {
-            let reason = format!("no PriorityClass with name {name} was found");
-            Err(quorate_resources::Error::denied(pod, reason))
-        }
-    }
+    let Some(&(_, value)) = SYSTEM.iter().find(|(own, _)| *own == name) else {
+        let reason = format!("no PriorityClass with name {name} was found");
+        return Err(ObjectError::denied(pod, reason));
+    };
+    Ok(Class { name: name.to_owned(), value, preemption: Some(PREEMPTS.to_owned()) })
 }
 
 /// If there are several default classes, the lowest one counts, as in Kubernetes.
-async fn default_class(objects: &Objects) -> Result<Option<Class>, quorate_resources::Error> {
+async fn default_class(objects: &Objects) -> Result<Option<Class>, ObjectError> {
     let read = async {
         // Usually there is none.
         let text = "\"globalDefault\":true";
@@ -113,19 +105,19 @@ async fn default_class(objects: &Objects) -> Result<Option<Class>, quorate_resou
             |class: &&Object| class.pointer("/globalDefault") == Some(&Value::Bool(true));
         let defaults = all.iter().filter(is_default).map(Class::of);
         let lowest = defaults.min_by_key(|class| class.value);
-        Ok::<Option<Class>, quorate_resources::Error>(lowest)
+        Ok::<Option<Class>, ObjectError>(lowest)
     };
     let class = objects.read_once("default priority class", read).await?;
     Ok(Option::clone(&class))
 }
 
-fn fill(pod: &mut Object, class: Option<Class>) -> Result<(), quorate_resources::Error> {
+fn fill(pod: &mut Object, class: Option<Class>) -> Result<(), ObjectError> {
     let value = class.as_ref().map_or(0, |class| class.value);
     let given = pod.pointer("/spec/priority").and_then(Value::as_i64);
     if given.is_some_and(|given| given != value) {
         let message = format!("must be {value} or left out: it follows from priorityClassName");
-        let fault = FieldError::invalid("spec.priority", message);
-        return Err(invalid(pod, fault));
+        let causes = vec![FieldError::invalid("spec.priority", message)];
+        return Err(ObjectError::Invalid { kind: pod.group_kind(), key: pod.key(), causes });
     }
     edit::set_field(pod, &["spec", "priority"], json!(value));
     let given = pod.pointer("/spec/preemptionPolicy").and_then(Value::as_str);
@@ -136,11 +128,6 @@ fn fill(pod: &mut Object, class: Option<Class>) -> Result<(), quorate_resources:
         edit::set_field(pod, &["spec", "priorityClassName"], json!(class.name));
     }
     Ok(())
-}
-
-fn invalid(pod: &Object, fault: FieldError) -> quorate_resources::Error {
-    let (kind, key) = (pod.group_kind(), pod.key());
-    quorate_resources::Error::Invalid { kind, key, causes: vec![fault] }
 }
 
 /// Creates the system classes.

@@ -3,7 +3,7 @@
 //! The names of resources are those of "Resource Quotas" in the Kubernetes documentation.
 
 use super::scope::Scope;
-use crate::objects::amounts::{self, Amounts, add, read};
+use crate::objects::amounts::{self, Amounts, read};
 use crate::objects::{field, pods};
 use quorate_resources::pod::quantity;
 use quorate_resources::{KindInfo, Object};
@@ -128,12 +128,9 @@ fn usage(info: &KindInfo, object: &Object) -> Amounts {
 pub(super) fn not_yet_lowered(pod: &Object) -> Vec<(String, &Value)> {
     let mut found = Vec::new();
     for (containers, statuses) in CONTAINERS {
-        let statuses = pod.body.get("status").and_then(|status| status[statuses].as_array());
-        let by_name: BTreeMap<_, _> = statuses
-            .into_iter()
-            .flatten()
-            .map(|it| (it["name"].as_str(), &it["resources"]))
-            .collect();
+        let statuses = field::status(pod)[statuses].as_array().into_iter().flatten();
+        let by_name: BTreeMap<_, _> =
+            statuses.map(|it| (it["name"].as_str(), &it["resources"])).collect();
         for (at, container) in amounts::containers(pod, containers).enumerate() {
             let Some(actual) = by_name.get(&container["name"].as_str()).copied() else { continue };
             for (list, name) in ["requests", "limits"]
@@ -188,14 +185,12 @@ fn claim(claim: &Object, usage: &mut Amounts) {
 
 fn service(service: &Object, usage: &mut Amounts) {
     let kind = field::text(service, "/spec/type");
-    let ports = service.pointer("/spec/ports").and_then(Value::as_array).map_or(0, Vec::len);
+    let ports = field::items(service, "/spec/ports").len();
     let ports = Quantity::from_units(i64::try_from(ports).unwrap_or(i64::MAX));
-    let mut more = Amounts::new();
     if kind == "LoadBalancer" {
-        more.insert("services.loadbalancers".to_owned(), Quantity::from_units(1));
+        usage.insert("services.loadbalancers".to_owned(), Quantity::from_units(1));
     }
     if matches!(kind, "NodePort" | "LoadBalancer") {
-        more.insert("services.nodeports".to_owned(), ports);
+        usage.insert("services.nodeports".to_owned(), ports);
     }
-    add(usage, &more);
 }

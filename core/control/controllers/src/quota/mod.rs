@@ -134,10 +134,8 @@ fn more(
     let unspecified = bounds.unspecified(info, object);
     if change.old.is_none() && !unspecified.is_empty() {
         let name = &quota.metadata.name;
-        return Err(quorate_resources::Error::denied(
-            object,
-            format!("failed quota: {name}: must specify {}", unspecified.join(",")),
-        ));
+        let reason = format!("failed quota: {name}: must specify {}", unspecified.join(","));
+        return Err(quorate_resources::Error::denied(object, reason));
     }
     let before = change.old.map(|old| bounds.usage(info, old)).unwrap_or_default();
     let mut more = bounds.usage(info, object);
@@ -232,7 +230,9 @@ impl Reconciler for Usage {
             return Ok(Next::Done);
         };
         let bounds = Bounds::of(&quota);
-        let usage = self.look(cx, key, &quota, &bounds);
+        let (known, changed) = self.objects.take(key);
+        let mut usage = known.unwrap_or_default();
+        usage.refresh(cx, &quota, &bounds, changed);
         let used = usage.used(&bounds);
         self.objects.keep(key, usage, []);
         let version = quota.metadata.resource_version.unwrap_or_default();
@@ -244,19 +244,6 @@ impl Reconciler for Usage {
         let status = json!({ "hard": texts(&bounds.hard), "used": texts(&used) });
         cx.commit(edit::status(&quota, status).into_iter().collect()).await?;
         Ok(Next::Done)
-    }
-}
-
-impl Usage {
-    /// The current usage of a quota.
-    fn look(&self, cx: &Context, key: &ObjectKey, quota: &Object, bounds: &Bounds) -> QuotaUsage {
-        let (snapshot, registry) = (cx.snapshot(), cx.objects().registry());
-        let (known, changed) = self.objects.take(key);
-        let Some(mut usage) = known.filter(|usage| usage.is_for(quota)) else {
-            return QuotaUsage::build(snapshot, registry, quota, bounds);
-        };
-        usage.refresh(snapshot, registry, quota, bounds, changed);
-        usage
     }
 }
 

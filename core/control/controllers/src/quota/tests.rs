@@ -1,17 +1,15 @@
 use super::*;
 use crate::testing::{
-    World, config_map, kind, manifest, pod, replica_set, report_changes, volume_claim,
+    World, config_map, manifest, pod, pod_with_resources, replica_set, report_changes,
+    volume_claim, with_spec,
 };
-use crate::{ControllerOptions, all};
 
 fn quota(spec: Value) -> Object {
     manifest("v1", "ResourceQuota", "small", spec)
 }
 
 fn requesting(name: &str, cpu: &str) -> Object {
-    let mut pod = pod(name, "web");
-    pod.body["spec"]["containers"][0]["resources"] = json!({ "requests": { "cpu": cpu } });
-    pod
+    pod_with_resources(name, json!({ "requests": { "cpu": cpu } }))
 }
 
 /// A world with quotas, and their controller.
@@ -29,15 +27,12 @@ async fn a_quota_rejects_excess_and_deletion_frees_it() {
         world(json!({ "hard": { "pods": "2", "requests.cpu": "1", "count/configmaps": "1" } }))
             .await;
     world.objects.create(requesting("a", "400m")).await.unwrap();
-    let error = world.objects.create(requesting("b", "700m")).await.unwrap_err().to_string();
     let words = "exceeded quota: small, requested: requests.cpu=700m, used: requests.cpu=400m, \
                  limited: requests.cpu=1";
-    assert!(error.contains(words), "{error}");
+    world.refuses(requesting("b", "700m"), words).await;
     world.objects.create(requesting("b", "600m")).await.unwrap();
-    let error = world.objects.create(requesting("c", "0")).await.unwrap_err().to_string();
-    assert!(error.contains("requested: pods=1, used: pods=2, limited: pods=2"), "{error}");
-    let error = world.objects.create(pod("d", "web")).await.unwrap_err().to_string();
-    assert!(error.contains("must specify requests.cpu"), "{error}");
+    world.refuses(requesting("c", "0"), "requested: pods=1, used: pods=2, limited: pods=2").await;
+    world.refuses(pod("d", "web"), "must specify requests.cpu").await;
     world.set_pod_status("a", json!({ "phase": "Succeeded" })).await;
     let freed = |status: &Value| status["used"]["pods"] == "1";
     let status = world.status_when("/ResourceQuota", "small", freed).await;
@@ -54,17 +49,15 @@ async fn a_quota_rejects_excess_and_deletion_frees_it() {
 async fn assert_limits(quota: Value, admitted: Object, refused: Object) {
     let (world, _running) = world(quota).await;
     world.objects.create(admitted).await.unwrap();
-    let error = world.objects.create(refused).await.unwrap_err().to_string();
-    assert!(error.contains("exceeded quota"), "{error}");
+    world.refuses(refused, "exceeded quota").await;
 }
 
 #[tokio::test]
 async fn huge_amounts_and_huge_pages_are_charged() {
     let storage = json!({ "hard": { "requests.storage": "5Mi" } });
     assert_limits(storage, volume_claim("a", "1e6"), volume_claim("b", "1e30")).await;
-    let mut paged = pod("b", "web");
-    paged.body["spec"]["containers"][0]["resources"] =
-        json!({ "limits": { "cpu": "1", "hugepages-2Mi": "2Mi" } });
+    let paged =
+        pod_with_resources("b", json!({ "limits": { "cpu": "1", "hugepages-2Mi": "2Mi" } }));
     assert_limits(json!({ "hard": { "hugepages-2Mi": "0" } }), pod("a", "web"), paged).await;
 }
 
@@ -85,8 +78,7 @@ async fn scopes_choose_by_quality_of_service_affinity_and_attributes_class() {
         assert_limits(none("pods", "CrossNamespacePodAffinity"), own, others).await;
     }
 
-    let mut fast = volume_claim("b", "1Mi");
-    fast.body["spec"]["volumeAttributesClassName"] = json!("fast");
+    let fast = with_spec(volume_claim("b", "1Mi"), &json!({ "volumeAttributesClassName": "fast" }));
     let quota = none("persistentvolumeclaims", "VolumeAttributesClass");
     assert_limits(quota, volume_claim("a", "1Mi"), fast).await;
 }
@@ -142,12 +134,10 @@ async fn concurrent_creates_never_exceed_the_quota() {
 #[tokio::test]
 async fn usage_charged_by_admission_stays_until_the_controller_observes_it() {
     let world = World::new().await.with_admission(Arc::new(Quotas));
-    let (usage, key) = (Usage::default(), ObjectKey::namespaced("shop", "small"));
+    let usage = Usage::default();
     let watches = usage.watches();
     let used = async || {
-        let cx = Context::new("test", world.settled().await, world.objects.clone());
-        usage.reconcile(&cx, &key).await.unwrap();
-        let quota = world.settled().await.object(&kind("/ResourceQuota"), &key).unwrap();
+        let quota = world.reconcile(&usage, "/ResourceQuota", "small").await;
         quota.pointer("/status/used/pods").cloned()
     };
     let empty = world.settled().await;
@@ -182,16 +172,13 @@ async fn pod_level_resources_count_against_the_quota() {
     let (world, _running) =
         world(json!({ "hard": { "requests.cpu": "2", "limits.cpu": "4" } })).await;
     let whole = |name: &str, resources: Value| {
-        let mut pod = requesting(name, "100m");
-        pod.body["spec"]["resources"] = resources;
-        pod
+        with_spec(requesting(name, "100m"), &json!({ "resources": resources }))
     };
     let most = json!({ "requests": { "cpu": "1500m" }, "limits": { "cpu": "3" } });
     world.objects.create(whole("a", most)).await.unwrap();
     let more = json!({ "limits": { "cpu": "2" } });
-    let error = world.objects.create(whole("b", more)).await.unwrap_err().to_string();
     let words = "requested: limits.cpu=2, used: limits.cpu=3, limited: limits.cpu=4";
-    assert!(error.contains(words), "{error}");
+    world.refuses(whole("b", more), words).await;
     world.objects.create(whole("c", json!({ "limits": { "cpu": "1" } }))).await.unwrap();
     let used =
         |status: &Value| status["used"] == json!({ "requests.cpu": "1600m", "limits.cpu": "4" });
@@ -206,12 +193,9 @@ async fn an_init_container_counts_together_with_earlier_sidecars() {
     let first = json!({ "name": "first", "image": "first:1",
         "resources": { "requests": { "cpu": "4" } } });
     let starting = |name: &str, order: [&Value; 2]| {
-        let mut pod = requesting(name, "1");
-        pod.body["spec"]["initContainers"] = json!(order);
-        pod
+        with_spec(requesting(name, "1"), &json!({ "initContainers": order }))
     };
-    let error = world.objects.create(starting("a", [&sidecar, &first])).await.unwrap_err();
-    assert!(error.to_string().contains("requested: requests.cpu=5"), "{error}");
+    world.refuses(starting("a", [&sidecar, &first]), "requested: requests.cpu=5").await;
     world.objects.create(starting("b", [&first, &sidecar])).await.unwrap();
 }
 
@@ -227,17 +211,14 @@ async fn a_scope_selects_the_pods_that_count() {
 
 #[tokio::test]
 async fn a_replica_set_over_quota_reports_it_and_recovers() {
-    let world = World::new().await.with_admission(Arc::new(Quotas));
-    let _running = world.start(all(ControllerOptions::default()));
+    let (world, _running) = World::new().await.with_admission(Arc::new(Quotas)).run_all();
     world.create(quota(json!({ "hard": { "pods": "1" } }))).await;
     world.status_when("/ResourceQuota", "small", |status| status["used"].is_object()).await;
     world.create(replica_set("web", 2)).await;
     world.pods_when("one may be", |pods| pods.len() == 1).await;
     world.event("FailedCreate").await;
     world.set_spec("/ResourceQuota", "small", &["hard", "pods"], json!("3")).await;
-    for _ in 0..40 {
-        world.pass(std::time::Duration::from_secs(1)).await;
-    }
+    world.pass(std::time::Duration::from_secs(40)).await;
     world.pods_when("both are made", |pods| pods.len() == 2).await;
 }
 
@@ -246,28 +227,21 @@ async fn each_container_has_to_name_what_a_quota_limits() {
     let (world, _running) = world(json!({ "hard": { "requests.cpu": "1" } })).await;
     let mut pod = requesting("a", "100m");
     pod.body["spec"]["initContainers"] = json!([{ "name": "free", "image": "web" }]);
-    let error = world.objects.create(pod).await.unwrap_err().to_string();
-    assert!(error.contains("must specify requests.cpu"), "{error}");
+    world.refuses(pod, "must specify requests.cpu").await;
 }
 
 #[tokio::test]
 async fn a_lowered_amount_counts_only_once_the_node_has_applied_it() {
     let (world, _running) = world(json!({ "hard": { "requests.cpu": "1" } })).await;
-    let pod = requesting("a", "100m");
-    let name = pod.body["spec"]["containers"][0]["name"].clone();
-    world.objects.create(pod).await.unwrap();
+    world.create(requesting("a", "100m")).await;
     for actual in ["900m", "100m"] {
         let container = json!({
-            "name": name, "image": "web", "imageID": "", "ready": true, "restartCount": 0,
+            "name": "main", "image": "web", "imageID": "", "ready": true, "restartCount": 0,
             "resources": { "requests": { "cpu": actual } },
         });
-        world
-            .set_pod_status("a", json!({ "phase": "Running", "containerStatuses": [container] }))
-            .await;
-        world
-            .status_when("/ResourceQuota", "small", |status| {
-                status["used"]["requests.cpu"] == actual
-            })
-            .await;
+        let status = json!({ "phase": "Running", "containerStatuses": [container] });
+        world.set_pod_status("a", status).await;
+        let is_used = |status: &Value| status["used"]["requests.cpu"] == actual;
+        world.status_when("/ResourceQuota", "small", is_used).await;
     }
 }

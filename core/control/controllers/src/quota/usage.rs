@@ -4,8 +4,8 @@ use super::count::Bounds;
 use crate::objects::amounts::Amounts;
 use crate::workload::cache::Version;
 use crate::workload::totals::Totals;
-use quorate_reconcile::Snapshot;
-use quorate_resources::{KindInfo, Object, Registry};
+use quorate_reconcile::Context;
+use quorate_resources::{KindInfo, Object};
 use quorate_types::{GroupKind, ObjectKey, Quantity};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ type Row = Box<[Quantity]>;
 /// The objects that use something of one quota.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct QuotaUsage {
-    version: Version,
+    version: Option<Version>,
     objects: BTreeMap<String, Row>,
     used: Row,
 }
@@ -38,40 +38,28 @@ fn row(bounds: &Bounds, info: &KindInfo, object: &Object) -> Option<Row> {
 }
 
 impl QuotaUsage {
-    /// Whether the objects were evaluated for the current version of the quota.
-    pub(super) fn is_for(&self, quota: &Object) -> bool {
-        self.version == Version::of(quota)
-    }
-
-    /// Evaluates all objects that can use something of the quota.
-    pub(super) fn build(
-        snapshot: &Snapshot,
-        registry: &Registry,
-        quota: &Object,
-        bounds: &Bounds,
-    ) -> Self {
-        let used = bounds.hard.keys().map(|_| Quantity::ZERO).collect();
-        let mut all = Self { version: Version::of(quota), used, ..Self::default() };
-        let namespace = quota.metadata.namespace.as_deref().unwrap_or_default();
-        for info in registry.kinds().filter(|info| bounds.concerns(info)) {
-            let kind = info.group_kind();
-            for object in snapshot.objects_in(&kind, namespace) {
-                all.put(id(&kind, &object.metadata.name), row(bounds, info, &object));
-            }
-        }
-        all
-    }
-
-    /// Evaluates some objects again.
+    /// Evaluates the objects with these ids again; for another version of the quota, all that can use something of it.
     pub(super) fn refresh(
         &mut self,
-        snapshot: &Snapshot,
-        registry: &Registry,
+        cx: &Context,
         quota: &Object,
         bounds: &Bounds,
         ids: BTreeSet<String>,
     ) {
+        let (snapshot, registry) = (cx.snapshot(), cx.objects().registry());
         let namespace = quota.metadata.namespace.as_deref().unwrap_or_default();
+        let version = Some(Version::of(quota));
+        if self.version != version {
+            let used = bounds.hard.keys().map(|_| Quantity::ZERO).collect();
+            *self = Self { version, used, ..Self::default() };
+            for info in registry.kinds().filter(|info| bounds.concerns(info)) {
+                let kind = info.group_kind();
+                for object in snapshot.objects_in(&kind, namespace) {
+                    self.put(id(&kind, &object.metadata.name), row(bounds, info, &object));
+                }
+            }
+            return;
+        }
         let look = |id: &str| {
             let (kind, name) = parsed(id)?;
             let info = registry.kind(&kind).filter(|info| bounds.concerns(info))?;

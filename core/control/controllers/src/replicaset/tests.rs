@@ -1,7 +1,7 @@
 use super::plan::{Candidate, Phase, Scale};
 use super::timing::Timing;
 use super::*;
-use crate::testing::{DenyingAdmission, World, at, calls, deployment, pod, replica_set};
+use crate::testing::{World, at, calls, denying, deployment, key, pod, replica_set};
 use proptest::prelude::*;
 use quorate_seams::Monotonic;
 use serde_json::json;
@@ -27,20 +27,15 @@ fn scale(pods: &[Candidate], wanted: usize, limit: usize) -> Scale {
 #[test]
 fn scale_down_deletes_the_least_valuable_pod_first() {
     let healthy = candidate("healthy");
+    let later = || Some("2026-01-02T00:00:00Z".to_owned());
     let table = [
         ("unassigned", Candidate { node: None, ..candidate("x") }),
         ("pending", Candidate { phase: Phase::Pending, ..candidate("x") }),
         ("not ready", Candidate { ready: false, ..candidate("x") }),
         ("cheap", Candidate { deletion_cost: -1, ..candidate("x") }),
         ("restarted", Candidate { restarts: 1, ..candidate("x") }),
-        (
-            "ready later",
-            Candidate { ready_since: Some("2026-01-02T00:00:00Z".to_owned()), ..candidate("x") },
-        ),
-        (
-            "younger",
-            Candidate { created: Some("2026-01-02T00:00:00Z".to_owned()), ..candidate("x") },
-        ),
+        ("ready later", Candidate { ready_since: later(), ..candidate("x") }),
+        ("younger", Candidate { created: later(), ..candidate("x") }),
     ];
     for (what, worse) in table {
         let chosen = scale(&[healthy.clone(), worse.clone()], 1, 10);
@@ -60,7 +55,7 @@ fn pods_that_share_a_node_go_before_pods_that_are_alone() {
 #[test]
 fn a_step_is_no_larger_than_its_limit() {
     assert_eq!(scale(&[], 1000, 500), Scale::Add(500));
-    assert_eq!(scale(&vec![candidate("x"); 700], 0, 500), { Scale::Remove((0..500).collect()) });
+    assert_eq!(scale(&vec![candidate("x"); 700], 0, 500), Scale::Remove((0..500).collect()));
     assert_eq!(scale(&[candidate("x")], 1, 500), Scale::Keep);
 }
 
@@ -130,8 +125,7 @@ fn zero_counts_are_left_out_of_the_status() {
 async fn a_set_makes_its_pods_in_one_transaction() {
     let world = World::new().await;
     let before = world.revision();
-    world.create(replica_set("web", 5)).await;
-    let running = world.start(vec![Arc::new(ReplicaSets::default())]);
+    let (world, running) = world.run(ReplicaSets::default(), [replica_set("web", 5)]).await;
     let pods = world.pods_when("five pods", |pods| pods.len() == 5).await;
     let revisions: BTreeSet<_> = pods.iter().map(|pod| pod.metadata.resource_version).collect();
     assert_eq!(revisions.len(), 1, "one revision for all");
@@ -145,36 +139,27 @@ async fn a_set_makes_its_pods_in_one_transaction() {
 async fn orphans_are_adopted_and_mismatching_pods_released() {
     let world = World::new().await;
     let orphan = world.create(pod("orphan", "web")).await;
-    world.create(replica_set("web", 2)).await;
-    let _running = world.start(vec![Arc::new(ReplicaSets::default())]);
+    let (world, _running) = world.run(ReplicaSets::default(), [replica_set("web", 2)]).await;
     let pods = world.pods_when("two owned pods", |pods| {
         pods.len() == 2 && pods.iter().all(|pod| pod.metadata.controller().is_some())
     });
     let pods = pods.await;
     assert!(pods.iter().any(|pod| pod.metadata.uid == orphan.metadata.uid), "it was adopted");
-    world
-        .edit_pod("orphan", |pod| drop(pod.metadata.labels.insert("app".into(), "x".into())))
-        .await;
-    let pods = world.pods_when("released and replaced", |pods| {
-        pods.len() == 3
-            && pods
-                .iter()
-                .any(|pod| pod.metadata.name == "orphan" && pod.metadata.controller().is_none())
-    });
-    pods.await;
+    world.label("/Pod", key("orphan"), "app", "x").await;
+    let is_free =
+        |it: &Arc<Object>| it.metadata.name == "orphan" && it.metadata.controller().is_none();
+    world.pods_when("released and replaced", |all| all.len() == 3 && all.iter().any(is_free)).await;
 }
 
 #[tokio::test]
 async fn pods_that_ended_are_deleted_and_replaced() {
     let (world, _running) =
-        World::running_with(ReplicaSets::default(), [replica_set("web", 2)]).await;
+        World::new().await.run(ReplicaSets::default(), [replica_set("web", 2)]).await;
     let pods = world.pods_when("two pods", |pods| pods.len() == 2).await;
     let failed = pods[0].metadata.name.clone();
     world.set_pod_status(&failed, json!({ "phase": "Failed" })).await;
-    let pods = world.pods_when("it is replaced", |pods| {
-        pods.len() == 2 && pods.iter().all(|pod| pod.metadata.name != failed)
-    });
-    pods.await;
+    world.gone("/Pod", &failed).await;
+    world.pods_when("it is replaced", |pods| pods.len() == 2).await;
 }
 
 #[tokio::test]
@@ -194,19 +179,17 @@ async fn nothing_is_made_in_a_namespace_that_is_being_deleted() {
 
 #[tokio::test]
 async fn many_large_pods_take_as_many_transactions_as_they_need() {
-    let world = World::new().await;
     let mut set = replica_set("web", 400);
     let path = ["spec", "template", "metadata", "annotations"];
     edit::set_field(&mut set, &path, json!({ "notes": "x".repeat(6_000) }));
-    world.create(set).await;
-    let _running = world.start(vec![Arc::new(ReplicaSets::default())]);
+    let (world, _running) = World::new().await.run(ReplicaSets::default(), [set]).await;
     world.pods_when("400 pods", |pods| pods.len() == 400).await;
 }
 
 #[tokio::test]
 async fn a_large_set_grows_and_shrinks_in_few_calls() {
     let (world, running) =
-        World::running_with(ReplicaSets::default(), [replica_set("web", 2000)]).await;
+        World::new().await.run(ReplicaSets::default(), [replica_set("web", 2000)]).await;
     world.pods_when("all pods", |pods| pods.len() == 2000).await;
     world.status_when("apps/ReplicaSet", "web", |status| status["replicas"] == 2000).await;
     world.set_spec("apps/ReplicaSet", "web", &["replicas"], json!(0)).await;
@@ -225,10 +208,8 @@ fn failure(status: &serde_json::Value) -> Option<String> {
 
 #[tokio::test]
 async fn rejected_pods_set_replica_failure_without_a_hot_loop() {
-    let mut world = World::new().await;
-    let refusing =
-        Arc::new(DenyingAdmission(|new, refuse| refuse && new.kind == "Pod", true.into()));
-    world.objects = world.objects.clone().with_admission(refusing.clone());
+    let refusing = denying("not today", |new, old| old.is_none() && new.kind == "Pod");
+    let world = World::new().await.with_admission(refusing.clone());
     let controllers: Vec<Arc<dyn Reconciler>> =
         vec![Arc::new(ReplicaSets::default()), Arc::new(crate::deployment::Deployments::default())];
     let running = world.start(controllers);
@@ -242,7 +223,7 @@ async fn rejected_pods_set_replica_failure_without_a_hot_loop() {
         tokio::task::yield_now().await;
     }
     assert!(calls(&running)["replicaset"] < 10, "{:?}", calls(&running));
-    refusing.1.store(false, std::sync::atomic::Ordering::SeqCst);
+    refusing.is_set.store(false, std::sync::atomic::Ordering::SeqCst);
     world.pass(Duration::from_secs(40)).await;
     world.pods_when("all are made", |pods| pods.len() == 30).await;
     world.status_when("apps/Deployment", "web", |status| failure(status).is_none()).await;

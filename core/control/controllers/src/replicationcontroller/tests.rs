@@ -1,20 +1,13 @@
 use super::*;
-use crate::testing::{World, manifest, pod};
+use crate::testing::{World, manifest, pod, template};
 use serde_json::json;
 
 #[tokio::test]
 async fn a_replication_controller_keeps_and_adopts_its_pods() {
     let world = World::new().await;
     let orphan = world.create(pod("orphan", "web")).await;
-    let template = json!({ "metadata": { "labels": { "app": "web" } },
-        "spec": { "containers": [{ "name": "web", "image": "web:1" }] } });
-    let controller = manifest(
-        "v1",
-        "ReplicationController",
-        "web",
-        json!({ "replicas": 3, "template": template }),
-    );
-    world.create(controller).await;
+    let spec = json!({ "replicas": 3, "template": template("web", "web:1") });
+    world.create(manifest("v1", "ReplicationController", "web", spec)).await;
     let _running = world.start(vec![Arc::new(ReplicationControllers::default())]);
     let pods = world.pods_when("three pods with an owner", |pods| {
         let owned = |pod: &Arc<quorate_resources::Object>| {

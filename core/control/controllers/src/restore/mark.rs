@@ -30,14 +30,12 @@ pub async fn mark_restored(objects: &Objects, incarnation: Revision) -> Result<(
     let mut changes = Vec::new();
     for node in list(objects, &nodes::kind(), None).await? {
         if !node.metadata.labels.contains_key(SIMULATED) {
-            changes.extend(edit::update(&node, unconfirmed(&node, &name)));
+            changes.extend(edit::update_with(&node, |node| unconfirm(node, &name)));
         }
     }
     for pod in list(objects, &Pod::group_kind(), None).await? {
         if pod.metadata.controller().is_some_and(|owner| owner.kind == "StatefulSet") {
-            let mut held = (*pod).clone();
-            hold(&mut held);
-            changes.extend(edit::update(&pod, held));
+            changes.extend(edit::update_with(&pod, hold));
         }
     }
     // A new lease tells an agent that its renewals no longer keep the former servers from failing its pods over.
@@ -61,13 +59,11 @@ async fn list(
     Ok(list.items.into_iter().map(Arc::new).collect())
 }
 
-fn unconfirmed(node: &Object, incarnation: &str) -> Object {
-    let mut node = node.clone();
+fn unconfirm(node: &mut Object, incarnation: &str) {
     node.metadata.annotations.insert(UNCONFIRMED.to_owned(), incarnation.to_owned());
     // A machine that was off at the time of the backup may run again.
     let taints = node.body.get_mut("spec").and_then(|spec| spec.get_mut("taints"));
     if let Some(Value::Array(taints)) = taints {
         taints.retain(|taint| taint["key"] != OUT_OF_SERVICE);
     }
-    node
 }

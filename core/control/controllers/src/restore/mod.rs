@@ -66,7 +66,7 @@ fn unconfirmed(snapshot: &Snapshot) -> impl Iterator<Item = Arc<Object>> {
 
 fn watch(kind: GroupKind, annotation: &'static str) -> Watch {
     Watch::map(kind, move |_, change| {
-        let concerns = change.old.iter().chain(&change.new).any(|it| has(it, annotation));
+        let concerns = change.versions().any(|it| has(it, annotation));
         concerns.then(|| ObjectKey::cluster("restore")).into_iter().collect()
     })
 }
@@ -76,7 +76,5 @@ fn has(object: &Object, annotation: &str) -> bool {
 }
 
 fn without(old: &Arc<Object>, annotation: &str) -> Option<Change> {
-    let mut new = (**old).clone();
-    new.metadata.annotations.remove(annotation);
-    edit::update(old, new)
+    edit::update_with(old, |it| drop(it.metadata.annotations.remove(annotation)))
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{World, node, pod, replica_set, with_spec};
+use crate::testing::{World, annotated, node, pod, pod_on, replica_set, with_spec};
 use quorate_kinds::runtime_class::{IMAGE_SOURCE, NAMESPACE_DEFAULT};
 use serde_json::Value;
 
@@ -12,6 +12,10 @@ fn class_with(name: &str, handler: &str, fields: Value) -> Object {
     class.body = edit::fields(fields);
     class.body.insert("handler".to_owned(), json!(handler));
     class
+}
+
+fn pod_of_class(name: &str, class: &str) -> Object {
+    with_spec(pod(name, "web"), &json!({ "runtimeClassName": class }))
 }
 
 /// The class that a new pod with this image gets.
@@ -39,8 +43,7 @@ fn plain_names_are_containers_only_if_no_node_could_mean_something_else() {
 async fn oci_is_the_default_until_there_is_an_engine_or_a_folder() {
     for (source, name, expected) in [("engine", DOCKER, Some(DOCKER)), ("directory", PROCESS, None)]
     {
-        let world = world().await;
-        let _running = world.start(vec![Arc::new(DefaultRuntimeClass)]);
+        let (world, _running) = world().await.run(DefaultRuntimeClass, []).await;
         world.create(node("a", &json!({ IMAGE_SOURCE: "none", HAS_OCI: "true" }))).await;
         world.wait("oci is marked", |s| class(s, OCI).is_some()).await;
         assert_eq!(admitted(&world, "nginx").await.as_deref(), Some(OCI));
@@ -53,8 +56,7 @@ async fn oci_is_the_default_until_there_is_an_engine_or_a_folder() {
 
 #[tokio::test]
 async fn the_default_follows_the_nodes_and_never_returns_to_containers() {
-    let world = world().await;
-    let _running = world.start(vec![Arc::new(DefaultRuntimeClass)]);
+    let (world, _running) = world().await.run(DefaultRuntimeClass, []).await;
     assert_eq!(admitted(&world, "nginx").await, None);
     world.create(node("a", &json!({ IMAGE_SOURCE: "engine" }))).await;
     world.wait("docker is marked", |s| class(s, DOCKER).is_some()).await;
@@ -73,14 +75,9 @@ async fn a_namespace_overrides_the_cluster_which_overrides_the_nodes() {
     let world = world().await;
     expect_node(&world.objects, ImageSource::Engine).await.unwrap();
     assert_eq!(admitted(&world, "nginx").await.as_deref(), Some(DOCKER));
-    let mut chosen = class_with("small", "wasm", json!({}));
-    chosen.metadata.annotations.insert(IS_DEFAULT.to_owned(), "true".to_owned());
-    world.create(chosen).await;
+    world.create(annotated(class_with("small", "wasm", json!({})), IS_DEFAULT, "true")).await;
     assert_eq!(admitted(&world, "file:///a.wasm").await.as_deref(), Some("small"));
-    let annotate = |shop: &mut Object| {
-        shop.metadata.annotations.insert(NAMESPACE_DEFAULT.to_owned(), PROCESS.to_owned());
-    };
-    world.edit("/Namespace", ObjectKey::cluster("shop"), annotate).await;
+    world.annotate("/Namespace", ObjectKey::cluster("shop"), NAMESPACE_DEFAULT, PROCESS).await;
     assert_eq!(admitted(&world, "nginx").await.as_deref(), Some(PROCESS));
 }
 
@@ -103,15 +100,11 @@ async fn replicas_from_before_the_first_node_are_replaced() {
 #[tokio::test]
 async fn a_class_that_nothing_provides_is_refused() {
     let world = world().await;
-    let create = |name: &str, class: &str| {
-        world.objects.create(with_spec(pod(name, "web"), &json!({ "runtimeClassName": class })))
-    };
-    create("before-any-node", "vm").await.unwrap();
+    world.create(pod_of_class("before-any-node", "vm")).await;
     world.create(node("a", &json!({ "quorate.dev/runtime-jail": "true" }))).await;
-    let unknown = create("a", "vm").await.unwrap_err();
-    assert!(unknown.to_string().contains("RuntimeClass \"vm\" not found"), "{unknown}");
+    world.refuses(pod_of_class("a", "vm"), "RuntimeClass \"vm\" not found").await;
     for class in ["jail", DOCKER] {
-        create(class, class).await.unwrap();
+        world.create(pod_of_class(class, class)).await;
     }
 }
 
@@ -122,19 +115,15 @@ async fn a_pod_gets_the_overhead_and_constraints_of_its_class_unless_they_confli
     let scheduling = json!({ "nodeSelector": { "sandbox": "yes" }, "tolerations": [toleration] });
     let fields = json!({ "overhead": { "podFixed": { "cpu": "100m" } }, "scheduling": scheduling });
     world.create(class_with("sandbox", "runc", fields)).await;
-    let create = |spec: Value| {
-        let pod = with_spec(pod("web", "web"), &json!({ "runtimeClassName": "sandbox" }));
-        world.objects.create(with_spec(pod, &spec))
-    };
+    let sandboxed = |spec: Value| with_spec(pod_of_class("web", "sandbox"), &spec);
     for (spec, refusal) in [
         (json!({ "overhead": { "cpu": "1" } }), "Overhead doesn't match"),
         (json!({ "nodeSelector": { "sandbox": "no" } }), "conflict: runtimeClass.scheduling"),
     ] {
-        let refused = create(spec).await.unwrap_err();
-        assert!(refused.to_string().contains(refusal), "{refused}");
+        world.refuses(sandboxed(spec), refusal).await;
     }
     let own = json!({ "overhead": { "cpu": "0.1" }, "nodeSelector": { "disk": "ssd" } });
-    let spec = create(own).await.unwrap().body["spec"].clone();
+    let spec = world.create(sandboxed(own)).await.body["spec"].clone();
     assert_eq!(spec["overhead"], json!({ "cpu": "100m" }));
     assert_eq!(spec["nodeSelector"], json!({ "disk": "ssd", "sandbox": "yes" }));
     assert_eq!(spec["tolerations"], json!([toleration]));
@@ -144,15 +133,10 @@ async fn a_pod_gets_the_overhead_and_constraints_of_its_class_unless_they_confli
 async fn another_name_for_processes_does_not_evade_pod_security() {
     let world = world().await;
     world.create(class_with("native", PROCESS, json!({}))).await;
-    let native = |name| with_spec(pod(name, "web"), &json!({ "runtimeClassName": "native" }));
-    let before = world.create(native("before")).await;
-    let enforce = |shop: &mut Object| {
-        let label = "pod-security.kubernetes.io/enforce";
-        shop.metadata.labels.insert(label.to_owned(), "baseline".to_owned());
-    };
-    world.edit("/Namespace", ObjectKey::cluster("shop"), enforce).await;
-    let refused = world.objects.create(native("after")).await.unwrap_err();
-    assert!(refused.to_string().contains("pod runs as a process"), "{refused}");
+    let before = world.create(pod_of_class("before", "native")).await;
+    let enforce = "pod-security.kubernetes.io/enforce";
+    world.label("/Namespace", ObjectKey::cluster("shop"), enforce, "baseline").await;
+    world.refuses(pod_of_class("after", "native"), "pod runs as a process").await;
     let debug = json!({ "ephemeralContainers": [{ "name": "debug", "image": "web" }] });
     let image = json!({ "containers": [{ "name": "main", "image": "other" }] });
     for change in [debug, image] {
@@ -167,10 +151,7 @@ async fn the_default_class_leaves_the_spec_of_a_bare_pod_as_it_was_sent() {
     let world = world().await;
     world.create(marked(DOCKER)).await;
     world.create(node("new", &json!({ runtime_class::READS_ANNOTATION: "true" }))).await;
-    let spec = json!({ "containers": [{ "name": "main", "image": "web:1" }] });
-    let mut sent = with_spec(pod("bare", "web"), &spec);
-    sent.metadata.annotations.insert(ANNOTATION.to_owned(), PROCESS.to_owned());
-    let mut bare = world.create(sent).await;
+    let mut bare = world.create(annotated(pod("bare", "web"), ANNOTATION, PROCESS)).await;
     assert_eq!(
         (bare.pointer("/spec/runtimeClassName"), runtime_class::of(&bare)),
         (None, Some(DOCKER))
@@ -180,7 +161,7 @@ async fn the_default_class_leaves_the_spec_of_a_bare_pod_as_it_was_sent() {
 
     world.create(node("old", &json!({}))).await;
     for (name, node) in [("anywhere", ""), ("on-old", "old"), ("on-unknown", "later")] {
-        let sent = with_spec(with_spec(pod(name, "web"), &spec), &json!({ "nodeName": node }));
+        let sent = pod_on(name, node);
         assert_eq!(world.create(sent).await.body["spec"]["runtimeClassName"], DOCKER, "{name}");
     }
 }

@@ -61,12 +61,11 @@ fn missing(snapshot: &Snapshot, namespace: &str) -> Option<Object> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::World;
+    use crate::testing::{World, find};
     use std::sync::Arc;
 
     fn uid(snapshot: &Snapshot) -> Option<quorate_types::Uid> {
-        let key = ObjectKey::namespaced("shop", NAME);
-        snapshot.object(&ServiceAccount::group_kind(), &key)?.metadata.uid.clone()
+        find(snapshot, "/ServiceAccount", NAME)?.metadata.uid.clone()
     }
 
     #[tokio::test]
@@ -78,9 +77,7 @@ mod tests {
         world.delete("/ServiceAccount", Some("shop"), NAME).await;
         world.until("another one is there", |s| uid(s).filter(|own| *own != first)).await;
         world.delete("/Namespace", None, "shop").await;
-        let gone =
-            |s: &Snapshot| s.object(&namespaces::kind(), &ObjectKey::cluster("shop")).is_none();
-        world.wait("the namespace is gone", |s| gone(s)).await;
+        world.gone("/Namespace", "shop").await;
         assert_eq!(uid(&world.settled().await), None);
     }
 }

@@ -7,16 +7,11 @@ use crate::objects::edit;
 use crate::workload::template;
 use quorate_kinds::{PersistentVolumeClaim, StatefulSet};
 use quorate_reconcile::{CacheChange, Snapshot};
-use quorate_resources::{Change, Object, OwnerReference, Typed};
+use quorate_resources::{Change, Kind, Object, OwnerReference, Typed};
+use quorate_types::ObjectKey;
 use quorate_types::limits::MAX_REQUEST_BYTES;
-use quorate_types::{GroupKind, ObjectKey};
 use serde_json::Value;
 use std::sync::Arc;
-
-/// The kind `PersistentVolumeClaim`.
-pub(super) fn kind() -> GroupKind {
-    GroupKind::new("", "PersistentVolumeClaim")
-}
 
 /// The sets that a changed claim may affect, each with the name of the pod that uses the claim. A
 /// pod may be waiting for the claim's deletion or creation, and the set manages the claim's owners.
@@ -29,7 +24,7 @@ pub(super) fn users(snapshot: &Snapshot, change: &CacheChange) -> Vec<(ObjectKey
     let user = |(at, _): (usize, &str)| {
         let (template, pod) = (&name[..at], &name[at + 1..]);
         let key = ObjectKey { name: pod.rsplit_once('-')?.0.to_owned(), ..change.key.clone() };
-        let set = snapshot.object(&super::kind(), &key)?;
+        let set = snapshot.object(&StatefulSet::group_kind(), &key)?;
         let is_used = claim_templates(&set).any(|one| name_of(one) == template);
         is_used.then(|| (key, pod.to_owned()))
     };
@@ -59,10 +54,7 @@ impl Retention {
 /// The missing claims of a pod.
 pub(super) fn missing(snapshot: &Snapshot, set: &Typed<StatefulSet>, ordinal: i32) -> Vec<Change> {
     let pod = pod_name(&set.object.metadata.name, ordinal);
-    let absent = |template: &&Value| {
-        let key = key(&set.object, &claim_name(name_of(template), &pod));
-        snapshot.object(&kind(), &key).is_none()
-    };
+    let absent = |template: &&Value| find(snapshot, &set.object, template, &pod).is_none();
     let templates = claim_templates(&set.object).filter(absent);
     // Each claim repeats the selector. Once they are too large for one transaction, more are of no use.
     let (mut claims, mut bytes) = (Vec::new(), 0);
@@ -77,8 +69,10 @@ pub(super) fn missing(snapshot: &Snapshot, set: &Typed<StatefulSet>, ordinal: i3
     claims
 }
 
-fn key(set: &Object, name: &str) -> ObjectKey {
-    ObjectKey { namespace: set.metadata.namespace.clone(), name: name.to_owned() }
+/// The claim that a pod has for a template.
+fn find(snapshot: &Snapshot, set: &Object, template: &Value, pod: &str) -> Option<Arc<Object>> {
+    let (namespace, name) = (set.metadata.namespace.clone(), claim_name(name_of(template), pod));
+    snapshot.object(&PersistentVolumeClaim::group_kind(), &ObjectKey { namespace, name })
 }
 
 fn claim(set: &Typed<StatefulSet>, template: &Value, pod: &str) -> Object {
@@ -104,18 +98,13 @@ pub(super) fn owned(
     let of_pod = OwnerReference { controller: false, ..pod.owner_reference() };
     let with_pod = retention.with_pod && leaving;
     let with_set = retention.with_set && !with_pod;
-    let claims = claim_templates(&set.object).filter_map(|template| {
-        let name = claim_name(name_of(template), &pod.metadata.name);
-        snapshot.object(&kind(), &key(&set.object, &name))
-    });
-    claims
-        .filter_map(|claim| {
-            let mut next = (*claim).clone();
-            own(&mut next, &of_set, with_set);
-            own(&mut next, &of_pod, with_pod);
-            edit::update(&claim, next)
+    let change = |template| {
+        edit::update_with(&find(snapshot, &set.object, template, &pod.metadata.name)?, |claim| {
+            own(claim, &of_set, with_set);
+            own(claim, &of_pod, with_pod);
         })
-        .collect()
+    };
+    claim_templates(&set.object).filter_map(change).collect()
 }
 
 /// Adds or removes an owner. Owners are removed by kind and name, so that references to former ones
@@ -132,9 +121,6 @@ fn own(claim: &mut Object, owner: &OwnerReference, wanted: bool) {
 /// Whether a claim of the pod is being deleted: a new pod must not use it.
 pub(super) fn is_going(snapshot: &Snapshot, set: &Object, ordinal: i32) -> bool {
     let pod = pod_name(&set.metadata.name, ordinal);
-    claim_templates(set).any(|template| {
-        let found: Option<Arc<Object>> =
-            snapshot.object(&kind(), &key(set, &claim_name(name_of(template), &pod)));
-        found.is_some_and(|claim| claim.metadata.is_deleting())
-    })
+    let mut claims = claim_templates(set).filter_map(|it| find(snapshot, set, it, &pod));
+    claims.any(|claim| claim.metadata.is_deleting())
 }

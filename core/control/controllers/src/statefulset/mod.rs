@@ -27,15 +27,14 @@ use crate::workload::slow_start::BATCH;
 use crate::workload::{owned, pod_writes};
 use owned_pods::{OwnedPods, View};
 use plan::{DesiredSet, Plan};
-use quorate_kinds::StatefulSet;
+use quorate_kinds::{PersistentVolumeClaim, StatefulSet};
 use quorate_macros::async_impl;
 use quorate_reconcile::{
     CacheChange, Context, Error, EventType, Next, Reconciler, Snapshot, Watch,
 };
-use quorate_resources::{Change, Object};
+use quorate_resources::{Change, Kind, Object};
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::Value;
-use status::StatusInput;
 use std::collections::BTreeSet;
 
 /// The controller.
@@ -71,9 +70,9 @@ impl Reconciler for StatefulSets {
             sets
         };
         vec![
-            Watch::own(kind()),
-            Watch::owned(GroupKind::new("apps", "ControllerRevision"), kind()),
-            Watch::map(claims::kind(), of_claim),
+            Watch::own(StatefulSet::group_kind()),
+            Watch::owned(GroupKind::new("apps", "ControllerRevision"), StatefulSet::group_kind()),
+            Watch::map(PersistentVolumeClaim::group_kind(), of_claim),
             pods,
             nodes,
         ]
@@ -111,10 +110,6 @@ impl Reconciler for StatefulSets {
         done?;
         Ok(next.map_or(Next::Done, Next::After))
     }
-}
-
-fn kind() -> GroupKind {
-    GroupKind::new("apps", "StatefulSet")
 }
 
 fn see(view: View<'_>, history: History) -> ObservedSet<'_> {
@@ -163,7 +158,7 @@ async fn execute(
     }
     // The status shows the pods as they are after these writes.
     plan.delete.iter().for_each(|ordinal| pods.dismiss(seen.view.name(*ordinal)));
-    let status = edit::status(set, report(seen, pods));
+    let status = edit::status(set, status::status(seen, pods));
     written.record(cx, status.into_iter().collect()).await?;
     written.result()
 }
@@ -224,19 +219,6 @@ fn new_pod(seen: &ObservedSet<'_>, ordinal: i32) -> Object {
     let hash = if old { &seen.current } else { &wanted.update };
     let template = seen.history.template(&set.object, hash);
     desired::pod(set, ordinal, &template, hash)
-}
-
-fn report(seen: &ObservedSet<'_>, pods: &OwnedPods) -> Value {
-    let name = |hash: &str| seen.history.name_of(hash).unwrap_or(&seen.history.current).to_owned();
-    let (current, update) = (name(&seen.current), name(&seen.history.hash));
-    status::status(StatusInput {
-        pods,
-        wanted: seen.wanted.ordinals.len(),
-        rolling: seen.wanted.partition.is_some(),
-        current: (&seen.current, &current),
-        update: (&seen.history.hash, &update),
-        generation: seen.view.set.object.metadata.generation,
-    })
 }
 
 /// The sets whose selector matches a pod without a controller.

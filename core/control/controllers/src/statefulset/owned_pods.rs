@@ -190,12 +190,6 @@ impl OwnedPods {
     }
 }
 
-impl OwnedPod {
-    fn serves(&self) -> bool {
-        self.is_available && !self.is_deleting
-    }
-}
-
 impl Totals for OwnedPods {
     type Item = OwnedPod;
 
@@ -216,7 +210,7 @@ impl Totals for OwnedPods {
             (&mut self.taken, true),
             (&mut self.going, pod.is_deleting),
             (&mut self.ended, pod.has_ended && !pod.is_deleting),
-            (&mut self.down, !pod.serves()),
+            (&mut self.down, !pod.is_available || pod.is_deleting),
             (&mut self.lacking, pod.lacks_claims),
             (living, !pod.is_deleting),
         ] {

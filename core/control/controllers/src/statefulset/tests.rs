@@ -2,15 +2,19 @@ use super::owned_pods::OwnedPod;
 use super::*;
 use crate::garbage::GarbageCollector;
 use crate::testing::{
-    World, pod, pods as all_pods, report_changes, running_status, with_spec, workload,
+    Fleet, World, find, images, names_of, pod, pods as all_pods, report_changes, running_status,
+    volume_claim, with_spec, workload,
 };
 use crate::workload::totals::Totals;
 use proptest::prelude::*;
+use quorate_reconcile::Running;
 use quorate_resources::Propagation;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+
+const SET: &str = "apps/StatefulSet";
 
 fn serving(ordinal: i32, hash: &str) -> OwnedPod {
     let (ordinal, hash) = (Some(ordinal), hash.to_owned());
@@ -44,6 +48,7 @@ type Case = (&'static str, bool, Option<i32>, i32, Vec<OwnedPod>, &'static [i32]
 fn a_step_creates_and_deletes_the_expected_pods() {
     let (new, old) = (|at| serving(at, "new"), |at| serving(at, "old"));
     let (down, going) = (|at| faulty(at, "new"), |at| ending(at, "new"));
+    let stuck = |at| faulty(at, "old");
     let ended = OwnedPod { has_ended: true, ..down(0) };
     let (all, none): (_, &[i32]) = (Some(0), &[]);
     let table: Vec<Case> = vec![
@@ -72,17 +77,9 @@ fn a_step_creates_and_deletes_the_expected_pods() {
         ("an exchange begins at the end", true, all, 3, vec![old(0), old(1), old(2)], none, &[2]),
         ("goes on when that serves", true, all, 3, vec![old(0), old(1), new(2)], none, &[1]),
         ("not before", false, all, 3, vec![old(0), old(1), down(2)], none, none),
-        ("unless it is the faulty one", false, all, 2, vec![old(0), faulty(1, "old")], none, &[1]),
-        (
-            "which waits for those after it",
-            false,
-            all,
-            2,
-            vec![faulty(0, "old"), down(1)],
-            none,
-            none,
-        ),
-        ("and for no others", false, all, 2, vec![faulty(0, "old"), old(1)], none, &[1]),
+        ("unless it is the faulty one", false, all, 2, vec![old(0), stuck(1)], none, &[1]),
+        ("which waits for those after it", false, all, 2, vec![stuck(0), down(1)], none, none),
+        ("and for no others", false, all, 2, vec![stuck(0), old(1)], none, &[1]),
         ("stops at the partition", true, Some(2), 3, vec![old(0), old(1), new(2)], none, none),
         ("or is left to others", true, None, 2, vec![old(0), old(1)], none, none),
     ];
@@ -93,7 +90,7 @@ fn a_step_creates_and_deletes_the_expected_pods() {
     let two = DesiredSet { max_unavailable: 2, ..wanted(true, all, 3) };
     let plan = plan::plan(&owned([old(0), old(1), old(2)]), &two);
     assert_eq!(plan.delete, [2, 1], "two at a time if that is allowed");
-    let pods = [faulty(0, "old"), faulty(1, "old"), old(2)];
+    let pods = [stuck(0), stuck(1), old(2)];
     let plan = plan::plan(&owned(pods), &DesiredSet { ordered: false, ..two });
     assert_eq!(plan.delete, [1, 0], "those that do not serve make room for the update");
 }
@@ -151,13 +148,11 @@ fn stateful_set(replicas: i32, spec: &Value) -> Object {
     with_spec(with_spec(workload("StatefulSet", "db", "db:1"), &own), spec)
 }
 
-fn with_claims(policy: &Value) -> Value {
-    json!({
-        "persistentVolumeClaimRetentionPolicy": policy,
-        "volumeClaimTemplates": [{ "metadata": { "name": "data" }, "spec": {
-            "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } },
-        } }],
-    })
+fn with_claims(when_scaled: &str, when_deleted: &str) -> Value {
+    let policy = json!({ "whenScaled": when_scaled, "whenDeleted": when_deleted });
+    let spec = &volume_claim("data", "1Gi").body["spec"];
+    let claim = json!({ "metadata": { "name": "data" }, "spec": spec });
+    json!({ "persistentVolumeClaimRetentionPolicy": policy, "volumeClaimTemplates": [claim] })
 }
 
 fn names(pods: &[Arc<Object>]) -> Vec<String> {
@@ -165,16 +160,12 @@ fn names(pods: &[Arc<Object>]) -> Vec<String> {
 }
 
 fn claims_of(snapshot: &Snapshot) -> Vec<String> {
-    snapshot.objects_in(&claims::kind(), "shop").map(|one| one.metadata.name.clone()).collect()
-}
-
-fn key() -> ObjectKey {
-    ObjectKey::namespaced("shop", "db")
+    names_of(snapshot, "/PersistentVolumeClaim")
 }
 
 /// The controller with the set `db`.
-async fn start(replicas: i32, spec: &Value) -> (World, quorate_reconcile::Running) {
-    World::running_with(StatefulSets::default(), [stateful_set(replicas, spec)]).await
+async fn start(replicas: i32, spec: &Value) -> (World, Running) {
+    World::new().await.run(StatefulSets::default(), [stateful_set(replicas, spec)]).await
 }
 
 #[tokio::test]
@@ -189,9 +180,9 @@ async fn ordered_pods_start_in_order_and_terminate_in_reverse() {
     assert_eq!(names(&world.pods().await), ["db-0"], "it does not serve yet");
     let _fleet = world.fleet(&["n1"]);
     let done = |status: &Value| status["readyReplicas"] == 3 && status["currentReplicas"] == 3;
-    world.status_when("apps/StatefulSet", "db", done).await;
+    world.status_when(SET, "db", done).await;
     let (_, mut changes) = world.cache.subscribe();
-    world.set_spec("apps/StatefulSet", "db", &["replicas"], json!(0)).await;
+    world.set_spec(SET, "db", &["replicas"], json!(0)).await;
     loop {
         let left = names(&all_pods(&changes.next().await.unwrap().snapshot));
         assert_eq!(left, ["db-0", "db-1", "db-2"][..left.len()], "the last goes first");
@@ -207,9 +198,7 @@ async fn only_changed_pods_are_reevaluated() {
     let watches = sets.watches();
     world.create(stateful_set(2, &json!({ "podManagementPolicy": "Parallel" }))).await;
     let ready = async || {
-        let cx = Context::new("test", world.settled().await, world.objects.clone());
-        sets.reconcile(&cx, &key()).await.unwrap();
-        let set = world.settled().await.object(&kind(), &key()).unwrap();
+        let set = world.reconcile(&sets, SET, "db").await;
         set.pointer("/status/readyReplicas").cloned()
     };
     for _ in 0..3 {
@@ -226,12 +215,9 @@ async fn only_changed_pods_are_reevaluated() {
 
 #[tokio::test]
 async fn a_pod_is_adopted_if_it_has_a_name_of_the_set() {
-    let world = World::new().await;
-    for name in ["db-0", "other"] {
-        world.create(pod(name, "db")).await;
-    }
-    world.create(stateful_set(2, &json!({ "podManagementPolicy": "Parallel" }))).await;
-    let _running = world.start(vec![Arc::new(StatefulSets::default())]);
+    let set = stateful_set(2, &json!({ "podManagementPolicy": "Parallel" }));
+    let objects = [pod("db-0", "db"), pod("other", "db"), set];
+    let (world, _running) = World::new().await.run(StatefulSets::default(), objects).await;
     let pods = world.pods_when("its second pod", |pods| pods.len() == 3).await;
     let owned = pods.iter().filter(|pod| pod.metadata.controller().is_some()).cloned();
     assert_eq!(names(&owned.collect::<Vec<_>>()), ["db-0", "db-1"]);
@@ -245,22 +231,20 @@ async fn pods_that_a_former_set_has_left_are_not_replaced() {
     let done = |status: &Value| status["readyReplicas"] == 2 && status["updatedReplicas"] == 2;
     let uids = async || {
         world.create(stateful_set(2, &json!({}))).await;
-        world.status_when("apps/StatefulSet", "db", done).await;
+        world.status_when(SET, "db", done).await;
         let pods = world.pods().await;
         pods.iter().map(|pod| pod.metadata.uid.clone()).collect::<Vec<_>>()
     };
     let before = uids().await;
-    world.delete_as("apps/StatefulSet", Some("shop"), "db", Propagation::Orphan).await;
-    world.wait("the set is gone", |s| s.object(&kind(), &key()).is_none()).await;
+    world.delete_as(SET, Some("shop"), "db", Propagation::Orphan).await;
+    world.gone(SET, "db").await;
     assert_eq!(uids().await, before);
 }
 
 #[tokio::test]
 async fn a_deleted_claim_of_a_pending_pod_is_recreated() {
-    let policy = json!({ "whenScaled": "Retain", "whenDeleted": "Retain" });
-    let (world, _running) = start(1, &with_claims(&policy)).await;
-    let claim = ObjectKey::namespaced("shop", "data-db-0");
-    let uid = |s: &Snapshot| s.object(&claims::kind(), &claim)?.metadata.uid.clone();
+    let (world, _running) = start(1, &with_claims("Retain", "Retain")).await;
+    let uid = |s: &Snapshot| find(s, "/PersistentVolumeClaim", "data-db-0")?.metadata.uid.clone();
     let first = world.until("a claim", uid).await;
     world.delete("/PersistentVolumeClaim", Some("shop"), "data-db-0").await;
     world.until("another one", |s| uid(s).filter(|uid| *uid != first)).await;
@@ -272,10 +256,10 @@ async fn a_partition_counts_from_the_first_ordinal() {
     let spec = json!({ "ordinals": { "start": 5 }, "updateStrategy": strategy });
     let (world, _running) = start(2, &spec).await;
     let _fleet = world.fleet(&["n1"]);
-    world.status_when("apps/StatefulSet", "db", |status| status["readyReplicas"] == 2).await;
-    world.set_image("apps/StatefulSet", "db", "db:2").await;
+    world.status_when(SET, "db", |status| status["readyReplicas"] == 2).await;
+    world.set_image(SET, "db", "db:2").await;
     let done = |status: &Value| status["updatedReplicas"] == 1 && status["readyReplicas"] == 2;
-    world.status_when("apps/StatefulSet", "db", done).await;
+    world.status_when(SET, "db", done).await;
     let pods = world.pods().await;
     assert_eq!(names(&pods), ["db-5", "db-6"]);
     assert_eq!(pods[0].pointer("/spec/containers/0/image"), Some(&json!("db:1")));
@@ -291,20 +275,14 @@ async fn parallel_pod_management_creates_all_pods_at_once() {
 async fn a_rolling_update_stops_at_the_partition() {
     let (world, _running) = start(3, &json!({})).await;
     let _fleet = world.fleet(&["n1"]);
-    world.status_when("apps/StatefulSet", "db", |status| status["readyReplicas"] == 3).await;
+    world.status_when(SET, "db", |status| status["readyReplicas"] == 3).await;
     let strategy = json!({ "type": "RollingUpdate", "rollingUpdate": { "partition": 2 } });
-    world.set_spec("apps/StatefulSet", "db", &["updateStrategy"], strategy).await;
-    world.set_image("apps/StatefulSet", "db", "db:2").await;
-    let images = |pods: &[Arc<Object>]| -> Vec<String> {
-        let image = |pod: &Arc<Object>| {
-            pod.pointer("/spec/containers/0/image").and_then(Value::as_str).unwrap().to_owned()
-        };
-        pods.iter().map(image).collect()
-    };
+    world.set_spec(SET, "db", &["updateStrategy"], strategy).await;
+    world.set_image(SET, "db", "db:2").await;
     let at = |status: &Value, updated: i64| {
         status["updatedReplicas"] == updated && status["readyReplicas"] == 3
     };
-    let half = world.status_when("apps/StatefulSet", "db", |status| at(status, 1)).await;
+    let half = world.status_when(SET, "db", |status| at(status, 1)).await;
     assert_ne!(half["currentRevision"], half["updateRevision"]);
     assert_eq!(images(&world.pods().await), ["db:1", "db:1", "db:2"]);
     // A pod below the partition that is replaced keeps its template.
@@ -312,32 +290,27 @@ async fn a_rolling_update_stops_at_the_partition() {
     world.delete("/Pod", Some("shop"), "db-0").await;
     world.pods_when("made anew", |pods| pods.len() == 3 && pods[0].metadata.uid != uid).await;
     assert_eq!(images(&world.pods().await), ["db:1", "db:1", "db:2"]);
-    world
-        .set_spec(
-            "apps/StatefulSet",
-            "db",
-            &["updateStrategy", "rollingUpdate", "partition"],
-            json!(0),
-        )
-        .await;
-    let done = world
-        .status_when("apps/StatefulSet", "db", |status| {
-            at(status, 3) && status["currentRevision"] == status["updateRevision"]
-        })
-        .await;
+    world.set_spec(SET, "db", &["updateStrategy", "rollingUpdate", "partition"], json!(0)).await;
+    let is_current = |status: &Value| status["currentRevision"] == status["updateRevision"];
+    let done = world.status_when(SET, "db", |status| at(status, 3) && is_current(status)).await;
     assert_eq!(done["currentReplicas"], 3);
     assert_eq!(done["currentRevision"], world.pods().await[0].metadata.labels[revision::HASH]);
     assert_eq!(images(&world.pods().await), ["db:2", "db:2", "db:2"]);
 }
 
+/// All controllers, once the two pods of a set with this retention policy are ready.
+async fn two_with_claims(when_scaled: &str, when_deleted: &str) -> (World, Running, Fleet) {
+    let world = World::new().await;
+    world.create(stateful_set(2, &with_claims(when_scaled, when_deleted))).await;
+    let (world, running) = world.run_all();
+    let fleet = world.fleet(&["n1"]);
+    world.status_when(SET, "db", |status| status["readyReplicas"] == 2).await;
+    (world, running, fleet)
+}
+
 #[tokio::test]
 async fn claims_survive_pod_replacement_and_follow_when_scaled() {
-    let world = World::new().await;
-    let policy = json!({ "whenScaled": "Delete", "whenDeleted": "Retain" });
-    world.create(stateful_set(2, &with_claims(&policy))).await;
-    let _running = world.start(crate::all(crate::ControllerOptions::default()));
-    let _fleet = world.fleet(&["n1"]);
-    world.status_when("apps/StatefulSet", "db", |status| status["readyReplicas"] == 2).await;
+    let (world, _running, _fleet) = two_with_claims("Delete", "Retain").await;
     let made = world.pods().await;
     let claim = made[1].pointer("/spec/volumes/0/persistentVolumeClaim/claimName");
     assert_eq!(claim, Some(&json!("data-db-1")));
@@ -346,9 +319,9 @@ async fn claims_survive_pod_replacement_and_follow_when_scaled() {
     let uid = made[1].metadata.uid.clone();
     world.pods_when("made anew", |pods| pods.len() == 2 && pods[1].metadata.uid != uid).await;
     assert_eq!(claims_of(&world.settled().await), ["data-db-0", "data-db-1"], "it has its claim");
-    world.set_spec("apps/StatefulSet", "db", &["replicas"], json!(1)).await;
+    world.set_spec(SET, "db", &["replicas"], json!(1)).await;
     world.wait("its claim goes with it", |s| claims_of(s) == ["data-db-0"]).await;
-    world.delete("apps/StatefulSet", Some("shop"), "db").await;
+    world.delete(SET, Some("shop"), "db").await;
     world.pods_when("all pods go", <[Arc<Object>]>::is_empty).await;
     world.pass(Duration::from_secs(5)).await;
     assert_eq!(claims_of(&world.settled().await), ["data-db-0"], "what is kept is kept");
@@ -356,26 +329,20 @@ async fn claims_survive_pod_replacement_and_follow_when_scaled() {
 
 #[tokio::test]
 async fn claims_are_deleted_with_the_set_under_when_deleted() {
-    let world = World::new().await;
-    let policy = json!({ "whenScaled": "Retain", "whenDeleted": "Delete" });
-    world.create(stateful_set(2, &with_claims(&policy))).await;
-    let _running = world.start(crate::all(crate::ControllerOptions::default()));
-    let _fleet = world.fleet(&["n1"]);
-    world.status_when("apps/StatefulSet", "db", |status| status["readyReplicas"] == 2).await;
-    world.set_spec("apps/StatefulSet", "db", &["replicas"], json!(1)).await;
+    let (world, _running, _fleet) = two_with_claims("Retain", "Delete").await;
+    world.set_spec(SET, "db", &["replicas"], json!(1)).await;
     world.pods_when("one is left", |pods| names(pods) == ["db-0"]).await;
     assert_eq!(claims_of(&world.settled().await), ["data-db-0", "data-db-1"], "kept when scaled");
-    world.delete("apps/StatefulSet", Some("shop"), "db").await;
+    world.delete(SET, Some("shop"), "db").await;
     world.wait("all claims go", |s| claims_of(s).is_empty()).await;
 }
 
 #[tokio::test]
 async fn a_pod_is_not_replaced_until_its_termination_is_confirmed() {
     let world = World::with_nodes(&["n1"]).await;
-    world.create(stateful_set(1, &json!({}))).await;
-    let _running = world.start(vec![Arc::new(StatefulSets::default())]);
+    let (world, _running) = world.run(StatefulSets::default(), [stateful_set(1, &json!({}))]).await;
     let fleet = world.fleet(&["n1"]);
-    world.status_when("apps/StatefulSet", "db", |status| status["readyReplicas"] == 1).await;
+    world.status_when(SET, "db", |status| status["readyReplicas"] == 1).await;
     fleet.kill("n1");
     world.delete("/Pod", Some("shop"), "db-0").await;
     world.pass(Duration::from_secs(60)).await;

@@ -2,32 +2,25 @@
 //! the user looks at.
 
 use crate::objects::edit;
+use crate::objects::field::{replicas, text};
 use crate::testing::{
-    DenyingAdmission, World, autoscaler_of, config_map, deployment, is_false, job_template, kind,
-    manifest, pod, service, template, with_spec,
+    World, autoscaler_of, config_map, denying, deployment, is_false, job_template, manifest,
+    owned_by, pod, service, template, with_spec,
 };
-use crate::{ControllerOptions, all};
-use quorate_macros::async_impl;
-use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
+use quorate_resources::Object;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// Waits for an event about an object. Returns its type and message.
 async fn event_about(world: &World, about: &Object, reason: &str) -> (String, String) {
     let what = format!("{reason} about {} {}", about.kind, about.key());
-    world
-        .until(&what, |snapshot| {
-            let mut events = snapshot.objects_in(&kind("/Event"), "shop");
-            let event = events.find(|event| {
-                let regarding = &event.body["involvedObject"];
-                regarding["kind"] == about.kind.as_str()
-                    && regarding["name"] == about.metadata.name.as_str()
-                    && event.body["reason"] == reason
-            })?;
-            let text = |field: &str| event.body[field].as_str().unwrap().to_owned();
-            Some((text("type"), text("message")))
-        })
-        .await
+    let is_it = |event: &Object| {
+        text(event, "/involvedObject/kind") == about.kind
+            && text(event, "/involvedObject/name") == about.metadata.name
+            && text(event, "/reason") == reason
+    };
+    let event = world.event_when(&what, is_it).await;
+    (text(&event, "/type").to_owned(), text(&event, "/message").to_owned())
 }
 
 fn scaler(name: &str, target: &str) -> Object {
@@ -42,49 +35,22 @@ fn budget(name: &str, app: &str) -> Object {
     manifest("policy/v1", "PodDisruptionBudget", name, spec)
 }
 
-/// Rejects changes to the number of replicas of workloads called `fixed`.
-#[derive(Debug)]
-struct Fixed;
-
-#[async_impl]
-impl Admission for Fixed {
-    fn name(&self) -> &'static str {
-        "fixed"
-    }
-
-    async fn admit(
-        &self,
-        _: &Objects,
-        _: Operation,
-        object: &mut Object,
-        old: Option<&Object>,
-    ) -> Result<Claims, Error> {
-        let replicas = |object: &Object| object.pointer("/spec/replicas").cloned();
-        let same = old.is_none_or(|old| replicas(old) == replicas(object));
-        if same || object.metadata.name != "fixed" {
-            return Ok(Claims::default());
-        }
-        Err(Error::denied(object, "its size is fixed"))
-    }
-}
-
-/// A world in which nothing can be created for objects called `refused`.
-async fn world() -> World {
-    let mut world = World::new().await;
-    let refused = |new: &Object, _| {
+/// All controllers in a world in which nothing can be created for objects called `refused`, and workloads called
+/// `fixed` keep their number of replicas.
+async fn start() -> (World, quorate_reconcile::Running) {
+    let refusing = denying("not today", |new, old| {
         let made = ["ReplicaSet", "EndpointSlice", "Job"].contains(&new.kind.as_str());
-        made && new.metadata.name.starts_with("refused-")
-    };
-    let refusing = Arc::new(DenyingAdmission(refused, true.into()));
-    world.objects = world.objects.clone().with_admission(refusing).with_admission(Arc::new(Fixed));
-    world.node("n1").await;
-    world
+        old.is_none() && made && new.metadata.name.starts_with("refused-")
+    });
+    let fixing = denying("its size is fixed", |new, old| {
+        new.metadata.name == "fixed" && old.is_some_and(|old| replicas(old) != replicas(new))
+    });
+    World::with_nodes(&["n1"]).await.with_admission(refusing).with_admission(fixing).run_all()
 }
 
 #[tokio::test]
 async fn failures_are_recorded_as_events_of_the_responsible_object() {
-    let world = world().await;
-    let _running = world.start(all(ControllerOptions::default()));
+    let (world, _running) = start().await;
     world.create(pod("alone", "alone")).await;
     world.create(deployment("idle", 1)).await;
     world.create(deployment("fixed", 5)).await;
@@ -109,8 +75,7 @@ async fn failures_are_recorded_as_events_of_the_responsible_object() {
 
 #[tokio::test]
 async fn jobs_that_do_not_start_are_events_of_their_cron_job() {
-    let world = world().await;
-    let _running = world.start(all(ControllerOptions::default()));
+    let (world, _running) = start().await;
     // The clock starts at the beginning of 2026.
     let table = [
         ("refused", json!({ "schedule": "* * * * *" }), "FailedCreate", "Error creating job"),
@@ -125,11 +90,9 @@ async fn jobs_that_do_not_start_are_events_of_their_cron_job() {
         let template = job_template("job:1");
         let mut cron = manifest("batch/v1", "CronJob", name, spec);
         edit::set_field(&mut cron, &["spec", "jobTemplate", "spec", "template"], template);
-        let mut cron = world.create(cron).await;
+        let cron = world.create(cron).await;
         let last = json!({ "lastScheduleTime": "2025-01-01T00:00:00Z" });
-        cron.metadata.resource_version = None;
-        cron.body.insert("status".to_owned(), last);
-        world.objects.update_status(cron.clone()).await.unwrap();
+        world.set_status("batch/CronJob", cron.key(), last).await;
         let (kind, message) = event_about(&world, &cron, reason).await;
         assert_eq!(kind, "Warning");
         assert!(message.contains(words), "{reason}: {message}");
@@ -138,8 +101,7 @@ async fn jobs_that_do_not_start_are_events_of_their_cron_job() {
 
 #[tokio::test]
 async fn replaced_pods_are_events_of_their_workload() {
-    let world = world().await;
-    let _running = world.start(all(ControllerOptions::default()));
+    let (world, _running) = start().await;
     let selector = json!({ "matchLabels": { "app": "set" } });
     let spec = json!({ "selector": selector, "template": template("set", "set:1") });
     let table = [
@@ -151,11 +113,8 @@ async fn replaced_pods_are_events_of_their_workload() {
     for (workload, phase, reason, words) in table {
         let name = format!("{}-{}", workload.to_lowercase(), phase.to_lowercase());
         let set = world.create(manifest("apps/v1", workload, &name, spec.clone())).await;
-        let own = |pod: &Arc<Object>| {
-            pod.metadata
-                .controller()
-                .is_some_and(|owner| Some(&owner.uid) == set.metadata.uid.as_ref())
-        };
+        let uid = set.metadata.uid.as_ref();
+        let own = |pod: &Arc<Object>| pod.metadata.controller().map(|owner| &owner.uid) == uid;
         let made = world.pods_when("its pod", |pods| pods.iter().any(own)).await;
         let made = made.into_iter().find(own).unwrap();
         world.set_pod_status(&made.metadata.name, json!({ "phase": phase })).await;
@@ -166,14 +125,11 @@ async fn replaced_pods_are_events_of_their_workload() {
 
 #[tokio::test]
 async fn a_cross_namespace_owner_reference_gets_a_warning_event() {
-    let world = world().await;
-    let _running = world.start(all(ControllerOptions::default()));
+    let (world, _running) = start().await;
     let mut owner = config_map("owner");
     owner.metadata.namespace = Some("default".to_owned());
     let owner = world.create(owner).await;
-    let mut dependent = config_map("dependent");
-    dependent.metadata.owner_references.push(owner.owner_reference());
-    world.create(dependent.clone()).await;
+    let dependent = world.create(owned_by(config_map("dependent"), &owner)).await;
     let (kind, message) = event_about(&world, &dependent, "OwnerRefInvalidNamespace").await;
     assert_eq!(kind, "Warning");
     assert!(message.ends_with("does not exist in namespace \"shop\""), "{message}");

@@ -4,15 +4,16 @@ mod events;
 mod teams;
 
 use crate::objects::edit;
+use crate::objects::field::items;
 use crate::testing::{
-    Fleet, World, calls, deployment, key, kind, manifest, pods, service, serving, site_definition,
+    Fleet, World, calls, deployment, images, key, kind, manifest, names_of, owned_by, pods,
+    service, serving, site_definition, staying, with_spec,
 };
 use crate::{ControllerOptions, NodeLifecycleOptions, all};
 use quorate_reconcile::{Running, Snapshot};
 use quorate_resources::custom::extended;
 use quorate_resources::{DeleteOptions, Object};
 use quorate_store::{RangeRequest, Store};
-use quorate_types::ObjectKey;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,10 +23,13 @@ fn complete(status: &Value, replicas: i32) -> bool {
     is("replicas") && is("updatedReplicas") && is("availableReplicas") && is("readyReplicas")
 }
 
+fn sets(snapshot: &Snapshot) -> Vec<Arc<Object>> {
+    snapshot.objects_in(&kind("apps/ReplicaSet"), "shop").collect()
+}
+
 /// All controllers and these nodes, once the deployment `web` is rolled out.
 async fn deployed(nodes: &[&str], web: Object) -> (World, Running, Fleet) {
-    let world = World::new().await;
-    let running = world.start(all(ControllerOptions::default()));
+    let (world, running) = World::new().await.run_all();
     let fleet = world.fleet(nodes);
     let replicas = serde_json::from_value(web.body["spec"]["replicas"].clone()).unwrap();
     world.create(web).await;
@@ -35,25 +39,19 @@ async fn deployed(nodes: &[&str], web: Object) -> (World, Running, Fleet) {
 
 #[tokio::test]
 async fn a_deployment_gets_its_pods_and_its_service_their_addresses() {
-    let world = World::new().await;
-    let running = world.start(all(ControllerOptions::default()));
+    let (world, running) = World::new().await.run_all();
     let _fleet = world.fleet(&["n1", "n2"]);
     world.create(service("web")).await;
     world.create(deployment("web", 6)).await;
     let status = world.status_when("apps/Deployment", "web", |status| complete(status, 6)).await;
     assert_eq!(status["observedGeneration"], 1);
     assert!(status.get("unavailableReplicas").is_none(), "{status}");
-    world
-        .until("six ready endpoints", |snapshot| {
-            let slices = snapshot.objects_in(&kind("discovery.k8s.io/EndpointSlice"), "shop");
-            let endpoints: Vec<Value> = slices
-                .filter_map(|slice| Some(slice.pointer("/endpoints")?.as_array()?.clone()))
-                .flatten()
-                .collect();
-            let ready = endpoints.iter().filter(|one| one["conditions"]["ready"] == true).count();
-            (endpoints.len() == 6 && ready == 6).then_some(())
-        })
-        .await;
+    let are_ready = |snapshot: &Snapshot| {
+        let slices: Vec<_> = snapshot.objects(&kind("discovery.k8s.io/EndpointSlice")).collect();
+        let endpoints = slices.iter().flat_map(|slice| items(slice, "/endpoints"));
+        endpoints.map(|one| one["conditions"]["ready"] == true).eq([true; 6])
+    };
+    world.wait("six ready endpoints", are_ready).await;
     running.stop().await;
 }
 
@@ -70,8 +68,7 @@ async fn scaling_changes_the_number_of_pods_and_keeps_the_others() {
         let count = usize::try_from(replicas).unwrap();
         world.pods_when("exactly so many", |pods| pods.len() == count).await;
     }
-    let sets = world.settled().await.objects_in(&kind("apps/ReplicaSet"), "shop").count();
-    assert_eq!(sets, 1, "scaling makes no new replica set");
+    assert_eq!(sets(&world.settled().await).len(), 1, "scaling makes no new replica set");
     let left = uids(&world.settled().await);
     assert!(left.iter().filter(|uid| six.contains(uid)).count() >= 2, "{left:?} of {six:?}");
 }
@@ -83,10 +80,7 @@ async fn a_rollout_never_has_too_few_serving_or_too_many_pods() {
 
     world.set_image("apps/Deployment", "web", "web:2").await;
     let of = |snapshot: &Snapshot, image: &str| {
-        let image = Value::from(image);
-        let pods = pods(snapshot);
-        let has = |pod: &&Arc<Object>| pod.pointer("/spec/containers/0/image") == Some(&image);
-        pods.iter().filter(has).count()
+        images(&pods(snapshot)).into_iter().filter(|own| *own == image).count()
     };
     let mut steps = 0;
     loop {
@@ -107,7 +101,7 @@ async fn a_rollout_never_has_too_few_serving_or_too_many_pods() {
     // A rollback uses the first replica set again, with a new revision.
     world.set_image("apps/Deployment", "web", "web:1").await;
     world.wait("rolled back", |snapshot| of(snapshot, "web:1") == 6).await;
-    let sets = world.settled().await.objects_in(&kind("apps/ReplicaSet"), "shop").count();
+    let sets = sets(&world.settled().await).len();
     assert_eq!(sets, 3, "the template without ports is new, each of the others has its set");
 }
 
@@ -115,14 +109,9 @@ async fn a_rollout_never_has_too_few_serving_or_too_many_pods() {
 async fn changing_min_ready_seconds_updates_the_replica_set_without_a_rollout() {
     let (world, _running, _fleet) = deployed(&["n1"], deployment("web", 2)).await;
     world.set_spec("apps/Deployment", "web", &["minReadySeconds"], json!(30)).await;
-    let number = world
-        .until("the set has it", |snapshot| {
-            let sets: Vec<_> = snapshot.objects_in(&kind("apps/ReplicaSet"), "shop").collect();
-            let has = |set: &Arc<Object>| set.pointer("/spec/minReadySeconds") == Some(&json!(30));
-            sets.iter().any(has).then_some(sets.len())
-        })
-        .await;
-    assert_eq!(number, 1);
+    let has = |set: &Arc<Object>| set.pointer("/spec/minReadySeconds") == Some(&json!(30));
+    world.wait("the set has it", |snapshot| sets(snapshot).iter().any(has)).await;
+    assert_eq!(sets(&world.settled().await).len(), 1);
 }
 
 #[tokio::test]
@@ -144,16 +133,13 @@ async fn a_deployment_grows_although_its_rollout_is_stuck() {
 
 #[tokio::test]
 async fn recreate_lets_everything_end_before_it_starts_anew() {
-    let mut recreate = deployment("web", 3);
-    edit::set_field(&mut recreate, &["spec", "strategy"], json!({ "type": "Recreate" }));
+    let recreate = with_spec(deployment("web", 3), &json!({ "strategy": { "type": "Recreate" } }));
     let (world, _running, fleet) = deployed(&["n1", "n2"], recreate).await;
     // The node agents stop, so the old pods keep terminating.
     fleet.kill("n1");
     fleet.kill("n2");
     world.set_image("apps/Deployment", "web", "web:2").await;
-    world
-        .pods_when("all are told to end", |pods| pods.iter().all(|pod| pod.metadata.is_deleting()))
-        .await;
+    world.pods_when("all are told to end", |pods| staying(pods).is_empty()).await;
     world.pass(Duration::from_secs(5)).await;
     let old = world.pods().await;
     assert!(old.len() == 3 && old.iter().all(|pod| pod.metadata.is_deleting()), "nothing new");
@@ -163,33 +149,24 @@ async fn recreate_lets_everything_end_before_it_starts_anew() {
     world.pass(Duration::from_secs(5)).await;
     assert_eq!(world.pods().await.len(), 1, "one has not ended");
     world.confirm_end(&old[0].metadata.name).await;
-    world
-        .pods_when("the new ones start", |pods| {
-            pods.len() == 3 && pods.iter().all(|pod| !pod.metadata.is_deleting())
-        })
-        .await;
+    world.pods_when("the new ones start", |pods| pods.len() == 3 && staying(pods).len() == 3).await;
 }
 
 #[tokio::test]
 async fn old_replica_sets_are_kept_up_to_the_limit() {
-    let mut limited = deployment("web", 2);
-    edit::set_field(&mut limited, &["spec", "revisionHistoryLimit"], json!(1));
+    let limited = with_spec(deployment("web", 2), &json!({ "revisionHistoryLimit": 1 }));
     let (world, _running, _fleet) = deployed(&["n1"], limited).await;
     for version in 2..5 {
         world.set_image("apps/Deployment", "web", &format!("web:{version}")).await;
-        world
-            .status_when("apps/Deployment", "web", |status| {
-                complete(status, 2) && status["observedGeneration"] == version
-            })
-            .await;
+        let done = |status: &Value| complete(status, 2) && status["observedGeneration"] == version;
+        world.status_when("apps/Deployment", "web", done).await;
     }
     world
         .wait("one old set is left", |snapshot| {
-            let sets: Vec<_> = snapshot.objects_in(&kind("apps/ReplicaSet"), "shop").collect();
             let revision = |set: &Arc<Object>| {
                 set.metadata.annotations["deployment.kubernetes.io/revision"].clone()
             };
-            let mut revisions: Vec<String> = sets.iter().map(revision).collect();
+            let mut revisions: Vec<String> = sets(snapshot).iter().map(revision).collect();
             revisions.sort();
             revisions == ["3", "4"]
         })
@@ -200,28 +177,18 @@ async fn old_replica_sets_are_kept_up_to_the_limit() {
 async fn a_deleted_deployment_leaves_nothing_behind() {
     let (world, _running, _fleet) = deployed(&["n1"], deployment("web", 5)).await;
     world.delete("apps/Deployment", Some("shop"), "web").await;
-    world
-        .wait("sets and pods are gone", |snapshot| {
-            let sets = snapshot.objects_in(&kind("apps/ReplicaSet"), "shop").count();
-            sets == 0 && pods(snapshot).is_empty()
-        })
-        .await;
+    world.wait("sets and pods are gone", |all| sets(all).is_empty() && pods(all).is_empty()).await;
 }
 
 #[tokio::test]
 async fn a_deleted_namespace_leaves_nothing_under_the_registry() {
-    let world = World::new().await;
-    let _running = world.start(all(ControllerOptions::default()));
+    let (world, _running) = World::new().await.run_all();
     let _fleet = world.fleet(&["n1", "n2"]);
     world.create(service("web")).await;
     world.create(deployment("web", 6)).await;
     world.status_when("apps/Deployment", "web", |status| complete(status, 6)).await;
     world.delete("/Namespace", None, "shop").await;
-    world
-        .wait("the namespace is gone", |snapshot| {
-            snapshot.object(&kind("/Namespace"), &ObjectKey::cluster("shop")).is_none()
-        })
-        .await;
+    world.gone("/Namespace", "shop").await;
     let all = world.store.range(RangeRequest::prefix("/registry/")).await.unwrap();
     let keys = all.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned());
     let left: Vec<String> = keys.filter(|key| key.contains("/shop")).collect();
@@ -230,32 +197,23 @@ async fn a_deleted_namespace_leaves_nothing_under_the_registry() {
 
 #[tokio::test]
 async fn objects_of_a_kind_defined_at_run_time_are_collected_and_own_others() {
-    let world = World::new().await;
-    let _running = world.start(all(ControllerOptions::default()));
+    let (world, _running) = World::new().await.run_all();
     let defined = Arc::new(world.create(site_definition("Namespaced")).await);
     // Like the API server, the test writes custom resources with a registry that knows their kind.
     let registry = extended(world.objects.registry(), [defined]);
     let objects = world.objects.with_registry(Arc::new(registry));
     let site = |name: &str| manifest("example.com/v1", "Site", name, json!({ "domain": name }));
     let owner = objects.create(site("owner")).await.unwrap();
-    let mut owned = site("owned");
-    owned.metadata.owner_references.push(owner.owner_reference());
-    objects.create(owned).await.unwrap();
+    objects.create(owned_by(site("owned"), &owner)).await.unwrap();
     objects.create(site("other")).await.unwrap();
     let of = kind("example.com/Site");
-    let names = |snapshot: &Snapshot| -> Vec<String> {
-        snapshot.objects(&of).map(|site| site.metadata.name.clone()).collect()
-    };
+    let names = |snapshot: &Snapshot| names_of(snapshot, "example.com/Site");
     world.wait("all are seen", |snapshot| names(snapshot).len() == 3).await;
     objects.delete(&of, &key("owner"), DeleteOptions::default()).await.unwrap();
     world.wait("the owned one goes", |snapshot| names(snapshot) == ["other"]).await;
     world.delete("/Namespace", None, "shop").await;
-    world
-        .wait("nothing keeps the namespace", |snapshot| {
-            let space = snapshot.object(&kind("/Namespace"), &ObjectKey::cluster("shop"));
-            space.is_none() && names(snapshot).is_empty()
-        })
-        .await;
+    world.gone("/Namespace", "shop").await;
+    world.wait("nothing is left of it", |snapshot| names(snapshot).is_empty()).await;
 }
 
 #[tokio::test]
@@ -279,11 +237,7 @@ async fn the_pods_of_a_lost_node_are_replaced_elsewhere() {
         world.renew("n3").await;
         world.pass(Duration::from_secs(2)).await;
     }
-    world
-        .wait("six serve on the others", |snapshot| {
-            on(snapshot, "n1") == 0 && serving(snapshot) == 6
-        })
-        .await;
+    world.wait("six serve on the others", |all| on(all, "n1") == 0 && serving(all) == 6).await;
 }
 
 #[tokio::test]

@@ -2,11 +2,11 @@
 
 use crate::objects::edit;
 use crate::testing::{
-    World, calls, config_map, key, kind, manifest, object, pod, pods, replica_set, service,
-    template, volume_claim, with_spec,
+    World, annotated, calls, config_map, job_template, key, kind, manifest, names_of, object,
+    owned_by, pod, pods, replica_set, service, template, volume_claim, with_spec,
 };
 use crate::{ControllerOptions, all};
-use quorate_reconcile::{Reconciler, Running, Snapshot};
+use quorate_reconcile::{Reconciler, Running};
 use quorate_resources::{Object, OwnerReference, Propagation};
 use quorate_types::{ObjectKey, Uid};
 use serde_json::{Value, json};
@@ -23,8 +23,7 @@ fn start(world: &World, name: &str) -> Running {
 /// The object in another namespace, with a reference to an owner that it cannot have.
 fn foreign(mut object: Object, owner: &Object) -> Object {
     object.metadata.namespace = Some("default".to_owned());
-    object.metadata.owner_references.push(owner.owner_reference());
-    object
+    owned_by(object, owner)
 }
 
 #[tokio::test]
@@ -42,30 +41,26 @@ async fn a_deployment_has_no_replica_set_of_another_namespace() {
     let web = world.create(crate::testing::deployment("web", 1)).await;
     world.create(foreign(replica_set("web", 1), &web)).await;
     let _running = start(&world, "deployment");
-    let sets = |snapshot: &Snapshot| snapshot.objects_in(&kind("apps/ReplicaSet"), "shop").count();
-    world.wait("the deployment has a set of its own", |snapshot| sets(snapshot) == 1).await;
+    world.wait("it has a set of its own", |all| names_of(all, "apps/ReplicaSet").len() == 1).await;
 }
 
 #[tokio::test]
 async fn a_job_of_another_namespace_holds_up_no_cron_job() {
     let world = World::new().await;
-    let mut job = json!({ "template": template("web", "web:1") });
-    job["template"]["spec"]["restartPolicy"] = json!("Never");
+    let job = json!({ "template": job_template("web:1") });
     let spec = json!({ "schedule": "* * * * *", "concurrencyPolicy": "Forbid", "jobTemplate": { "spec": job } });
     let cron = world.create(manifest("batch/v1", "CronJob", "report", spec)).await;
     world.create(foreign(manifest("batch/v1", "Job", "stranger", job), &cron)).await;
     world.clock.advance(std::time::Duration::from_secs(61));
     let _running = start(&world, "cronjob");
-    let jobs = |snapshot: &Snapshot| snapshot.objects_in(&kind("batch/Job"), "shop").count();
-    world.wait("a job has started", |snapshot| jobs(snapshot) == 1).await;
+    world.wait("a job has started", |all| names_of(all, "batch/Job").len() == 1).await;
 }
 
 #[tokio::test]
 async fn an_object_of_another_namespace_holds_up_no_deletion() {
     let world = World::new().await;
     let owner = world.create(config_map("owner")).await;
-    let mut own = config_map("own");
-    own.metadata.owner_references.push(owner.owner_reference());
+    let mut own = owned_by(config_map("own"), &owner);
     own.metadata.finalizers.push("example.com/wait".to_owned());
     world.create(own).await;
     let mut stranger = foreign(config_map("stranger"), &owner);
@@ -73,11 +68,9 @@ async fn an_object_of_another_namespace_holds_up_no_deletion() {
     world.create(stranger).await;
     let _running = start(&world, "garbage");
     world.delete_as("/ConfigMap", Some("shop"), "owner", Propagation::Foreground).await;
-    let find = |snapshot: &Snapshot, name: &str| snapshot.object(&kind("/ConfigMap"), &key(name));
-    let is_going = |it: &Snapshot| find(it, "own").is_some_and(|own| own.metadata.is_deleting());
-    world.wait("the dependent is being deleted", is_going).await;
+    world.object_when("/ConfigMap", "own", |own| own.metadata.is_deleting()).await;
     world.edit("/ConfigMap", key("own"), |own| own.metadata.finalizers.clear()).await;
-    world.wait("the owner is gone", |snapshot| find(snapshot, "owner").is_none()).await;
+    world.gone("/ConfigMap", "owner").await;
 }
 
 #[tokio::test]
@@ -95,12 +88,7 @@ async fn references_to_many_missing_owners_are_removed_at_once() {
     map.metadata.owner_references = (0..1000).map(missing).chain([owner.clone()]).collect();
     world.create(map).await;
     let running = start(&world, "garbage");
-    let owners = |snapshot: &Snapshot| {
-        snapshot
-            .object(&kind("/ConfigMap"), &key("map"))
-            .map(|it| it.metadata.owner_references.len())
-    };
-    world.wait("one owner is left", |snapshot| owners(snapshot) == Some(1)).await;
+    world.object_when("/ConfigMap", "map", |map| map.metadata.owner_references.len() == 1).await;
     assert!(calls(&running).values().sum::<u64>() < 50, "{:?}", calls(&running));
 }
 
@@ -113,12 +101,8 @@ async fn a_claim_does_not_get_the_volume_of_another_namespace() {
     });
     let volume = json!({ "apiVersion": "v1", "kind": "PersistentVolume", "metadata": { "name": "theirs" }, "spec": spec });
     world.create(object(volume)).await;
-    let mut claim = with_spec(volume_claim("data", "1Gi"), &json!({ "volumeName": "theirs" }));
-    claim
-        .metadata
-        .annotations
-        .insert("pv.kubernetes.io/bind-completed".to_owned(), "yes".to_owned());
-    world.create(claim).await;
+    let claim = with_spec(volume_claim("data", "1Gi"), &json!({ "volumeName": "theirs" }));
+    world.create(annotated(claim, "pv.kubernetes.io/bind-completed", "yes")).await;
     let _running = start(&world, "persistentvolume");
     world.event("ClaimMisbound").await;
     let volume = world.objects.get(&kind("/PersistentVolume"), &ObjectKey::cluster("theirs")).await;
@@ -179,6 +163,5 @@ async fn pods_get_no_copy_of_a_very_long_list_of_pull_secrets() {
         "imagePullSecrets": vec![json!({ "name": "a" }); 5000],
     });
     world.create(object(account)).await;
-    let error = world.objects.create(pod("a", "web")).await.unwrap_err();
-    assert!(error.to_string().contains("imagePullSecrets"), "{error}");
+    world.refuses(pod("a", "web"), "imagePullSecrets").await;
 }

@@ -2,7 +2,7 @@
 
 use super::class;
 use super::names::{CLAIM_IN_USE, VOLUME_IN_USE};
-use crate::admission::local_read;
+use crate::admission::{default_class, local_read};
 use crate::objects::{edit, field};
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, StorageClass, storage_class};
 use quorate_macros::async_impl;
@@ -40,7 +40,7 @@ impl Admission for DefaultStorageClass {
     ) -> Result<Claims, Error> {
         if operation == Operation::Create && is_claim(object) && storage_class(object).is_none() {
             let classes = local_read::list(objects, StorageClass::group_kind(), None).await?;
-            if let Some(name) = class::default_name(classes.iter()) {
+            if let Some(name) = default_class::name(classes.iter(), class::IS_DEFAULT) {
                 edit::set_field(object, &["spec", "storageClassName"], json!(name));
             }
         }

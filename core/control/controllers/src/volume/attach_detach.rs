@@ -38,7 +38,7 @@ impl Reconciler for AttachDetach {
     fn watches(&self) -> Vec<Watch> {
         vec![
             Watch::map(Pod::group_kind(), |all, change| {
-                versions(change).flat_map(|pod| of_pod(all, pod)).collect()
+                change.versions().flat_map(|pod| of_pod(all, pod)).collect()
             })
             .only_with(PersistentVolumeClaim::group_kind()),
             Watch::map(PersistentVolume::group_kind(), |all, change| {
@@ -52,7 +52,7 @@ impl Reconciler for AttachDetach {
                     .collect()
             }),
             Watch::map(VolumeAttachment::group_kind(), |all, change| {
-                let keys = versions(change).map(key_of);
+                let keys = change.versions().map(key_of);
                 keys.flat_map(|key| wanting(all, &key.name).into_iter().chain([key])).collect()
             }),
             Watch::map(CSIDriver::group_kind(), |all, _| {
@@ -85,12 +85,9 @@ impl Reconciler for AttachDetach {
             if let Some(error) =
                 own.map(|it| text(it, "/status/attachError/message")).filter(|it| !it.is_empty())
             {
-                warn(
-                    cx,
-                    &pod,
-                    format!("AttachVolume.Attach failed for volume {:?}: {error}", key.name),
-                )
-                .await;
+                let message =
+                    format!("AttachVolume.Attach failed for volume {:?}: {error}", key.name);
+                warn(cx, &pod, message).await;
             }
             return Ok(Next::Done);
         }
@@ -113,10 +110,6 @@ impl Reconciler for AttachDetach {
 
 async fn warn(cx: &Context, pod: &Arc<Object>, message: String) {
     cx.event(pod, EventType::Warning, "FailedAttachVolume", message).await;
-}
-
-fn versions(change: &CacheChange) -> impl Iterator<Item = &Object> {
-    change.old.as_deref().into_iter().chain(change.new.as_deref())
 }
 
 fn key_of(attachment: &Object) -> ObjectKey {
@@ -202,7 +195,7 @@ mod tests {
             .collect()
     }
 
-    async fn world(mode: &str) -> World {
+    async fn start(mode: &str) -> (World, quorate_reconcile::Running) {
         let world = World::with_nodes(&["a", "b"]).await;
         let (modes, metadata) = (json!([mode]), json!({ "name": "disk.example.com" }));
         let driver = json!({ "apiVersion": "storage.k8s.io/v1", "kind": "CSIDriver", "metadata": metadata, "spec": {} });
@@ -216,7 +209,8 @@ mod tests {
         for one in [object(driver), object(volume), claim, user("a")] {
             world.create(one).await;
         }
-        world
+        let running = world.start(vec![Arc::new(super::super::Volumes), Arc::new(AttachDetach)]);
+        (world, running)
     }
 
     fn user(node: &str) -> Object {
@@ -224,24 +218,15 @@ mod tests {
     }
 
     async fn report(world: &World, volumes: Value) {
-        let mut node =
-            world.objects.get(&Node::group_kind(), &ObjectKey::cluster("a")).await.unwrap();
-        edit::set_field(&mut node, &["status", "volumesInUse"], volumes);
         // Then it falls silent: a node that is ready is never out of service.
-        edit::set_field(
-            &mut node,
-            &["status", "conditions"],
-            json!([{ "type": "Ready", "status": "Unknown" }]),
-        );
-        world.objects.update_status(node).await.unwrap();
+        let silent = json!([{ "type": "Ready", "status": "Unknown" }]);
+        world.set_node_status("a", json!({ "volumesInUse": volumes, "conditions": silent })).await;
     }
 
     #[tokio::test]
     async fn a_volume_moves_only_once_its_node_cannot_write() {
         for end in ["unmounted", "out of service", "deleted"] {
-            let world = world("ReadWriteOnce").await;
-            let _running =
-                world.start(vec![Arc::new(super::super::Volumes), Arc::new(AttachDetach)]);
+            let (world, _running) = start("ReadWriteOnce").await;
             world.wait("it is attached", |all| attached(all) == ["a"]).await;
             report(&world, json!([unique_name("disk.example.com", "7")])).await;
             world.confirm_end("a").await;
@@ -250,12 +235,10 @@ mod tests {
             world.clock.advance(Duration::from_secs(3600));
             assert_eq!(attached(&world.settled().await), ["a"]);
             let taints = json!([{ "key": OUT_OF_SERVICE, "effect": "NoExecute" }]);
-            let taint =
-                |node: &mut Object| edit::set_field(node, &["spec", "taints"], taints.clone());
             match end {
                 "unmounted" => report(&world, json!([])).await,
                 "deleted" => world.delete("Node", None, "a").await,
-                _ => world.edit("Node", ObjectKey::cluster("a"), taint).await,
+                _ => world.set_taints("a", taints).await,
             }
             world.wait(end, |all| attached(all) == ["b"]).await;
         }
@@ -263,8 +246,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_volume_for_many_writers_is_attached_to_each_node() {
-        let world = world("ReadWriteMany").await;
-        let _running = world.start(vec![Arc::new(super::super::Volumes), Arc::new(AttachDetach)]);
+        let (world, _running) = start("ReadWriteMany").await;
         world.create(user("b")).await;
         world.wait("both have it", |all| attached(all).len() == 2).await;
         world.confirm_end("a").await;

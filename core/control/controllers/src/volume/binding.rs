@@ -2,6 +2,7 @@
 
 use super::names::{BETA_PROVISIONER, BIND_COMPLETED, PROVISIONER, SELECTED_NODE};
 use super::{class, fit, users};
+use crate::admission::default_class;
 use crate::objects::{edit, pods};
 use quorate_kinds::{
     Node, PersistentVolume, PersistentVolumeClaim, StorageClass, is_volume_free_for,
@@ -61,7 +62,8 @@ pub(super) fn next(snapshot: &Snapshot, claim: &Typed<PersistentVolumeClaim>) ->
         return Step::Bind(volume);
     }
     if storage_class(&claim.object).is_none()
-        && let Some(name) = class::default_name(snapshot.objects(&StorageClass::group_kind()))
+        && let Some(name) =
+            default_class::name(snapshot.objects(&StorageClass::group_kind()), class::IS_DEFAULT)
     {
         let mut next = (*claim.object).clone();
         edit::set_field(&mut next, &["spec", "storageClassName"], json!(name));
@@ -145,19 +147,13 @@ fn by_consumer(snapshot: &Snapshot, claim: &Typed<PersistentVolumeClaim>) -> Ste
 
 fn waiting(pods: &[Arc<Object>]) -> Notice {
     let names: Vec<&str> = pods.iter().map(|pod| pod.metadata.name.as_str()).collect();
-    match names[..] {
-        [] => Notice::normal(
-            "WaitForFirstConsumer",
-            "waiting for first consumer to be created before binding",
-        ),
-        [one] => {
-            Notice::normal("WaitForPodScheduled", format!("waiting for pod {one} to be scheduled"))
-        }
-        _ => Notice::normal(
-            "WaitForPodScheduled",
-            format!("waiting for pods {} to be scheduled", names.join(",")),
-        ),
+    if names.is_empty() {
+        let message = "waiting for first consumer to be created before binding";
+        return Notice::normal("WaitForFirstConsumer", message);
     }
+    let pods = if names.len() == 1 { "pod" } else { "pods" };
+    let message = format!("waiting for {pods} {} to be scheduled", names.join(","));
+    Notice::normal("WaitForPodScheduled", message)
 }
 
 /// For a claim that no volume fits. Its class names the provisioner, which watches for its own name

@@ -1,12 +1,10 @@
 //! Storage classes of claims and volumes.
 
-use crate::admission::default_class;
 use quorate_kinds::{StorageClass, storage_class};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{Object, Typed};
 use quorate_types::ObjectKey;
 use serde_json::Value;
-use std::borrow::Borrow;
 
 /// The annotation of the default class.
 pub(super) const IS_DEFAULT: &str = "storageclass.kubernetes.io/is-default-class";
@@ -24,14 +22,4 @@ pub(super) fn waits(class: &StorageClass) -> bool {
 /// Whether claims of the class may grow.
 pub(super) fn grows(class: &Object) -> bool {
     class.pointer("/allowVolumeExpansion") == Some(&Value::Bool(true))
-}
-
-/// Whether a class is marked as the default one.
-pub(super) fn is_default(class: &Object) -> bool {
-    default_class::is_marked(class, IS_DEFAULT)
-}
-
-/// The default class.
-pub(super) fn default_name<O: Borrow<Object>>(classes: impl Iterator<Item = O>) -> Option<String> {
-    default_class::name(classes, IS_DEFAULT)
 }

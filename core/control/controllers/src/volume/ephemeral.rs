@@ -77,16 +77,11 @@ async fn warn(cx: &Context, pod: &Object, reason: &str) -> Result<(), Error> {
 mod tests {
     use super::*;
     use crate::garbage::GarbageCollector;
-    use crate::testing::{World, key, pod, volume_claim, with_spec};
-    use quorate_reconcile::Snapshot;
+    use crate::testing::{World, find, pod, volume_claim, with_spec};
     use serde_json::json;
     use std::sync::Arc;
 
     const CLAIM: &str = "/PersistentVolumeClaim";
-
-    fn found(snapshot: &Snapshot) -> Option<Arc<Object>> {
-        snapshot.object(&PersistentVolumeClaim::group_kind(), &key("web-scratch"))
-    }
 
     #[tokio::test]
     async fn a_pod_gets_a_claim_of_its_own_which_is_deleted_with_it() {
@@ -98,15 +93,17 @@ mod tests {
         let volume = json!({ "name": "scratch", "ephemeral": { "volumeClaimTemplate": template } });
         let pod = world.create(with_spec(pod("web", "web"), &json!({ "volumes": [volume] }))).await;
         world.event("FailedBinding").await;
-        assert_eq!(found(&world.settled().await).unwrap().metadata, foreign.metadata);
+        assert_eq!(
+            find(&world.settled().await, CLAIM, "web-scratch").unwrap().metadata,
+            foreign.metadata
+        );
 
         world.delete(CLAIM, Some("shop"), "web-scratch").await;
-        let own = |snapshot: &Snapshot| found(snapshot).filter(|claim| users::owns(&pod, claim));
-        let claim = world.until("the pod has its claim", own).await;
+        let claim = world.object_when(CLAIM, "web-scratch", |claim| users::owns(&pod, claim)).await;
         assert_eq!(claim.metadata.labels["use"], "scratch");
         assert_eq!(claim.body["spec"]["resources"]["requests"]["storage"], "2Gi");
 
         world.delete("/Pod", Some("shop"), "web").await;
-        world.wait("the claim is gone", |snapshot| found(snapshot).is_none()).await;
+        world.gone(CLAIM, "web-scratch").await;
     }
 }

@@ -120,7 +120,7 @@ async fn unbound(
     phase: &str,
     notice: Option<Notice>,
 ) -> Result<(), Error> {
-    let shown = edit::status(&claim.object, status::unbound(&claim.object, phase));
+    let shown = edit::status(&claim.object, status::in_phase(&claim.object, phase));
     cx.commit(shown.into_iter().collect()).await?;
     if let Some(Notice { kind, reason, message }) = notice {
         cx.event(&claim.object, kind, reason, message).await;
@@ -212,8 +212,7 @@ fn open(snapshot: &Snapshot, class: &str) -> Vec<ObjectKey> {
 /// The claims that may be bound after a volume has changed: the one that it refers to, those that
 /// name it, and if it is free, all claims of its class without a volume.
 fn waiting(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
-    let versions = [change.old.as_deref(), change.new.as_deref()];
-    let mut claims: Vec<ObjectKey> = versions.into_iter().flatten().filter_map(claim_of).collect();
+    let mut claims: Vec<ObjectKey> = change.versions().filter_map(claim_of).collect();
     let naming = snapshot.objects_by(index::OPEN_CLAIM, &index::volume_key(&change.key.name));
     claims.extend(naming.iter().map(|claim| claim.key()));
     let free = change.new.as_deref().filter(|volume| claim_of(volume).is_none());

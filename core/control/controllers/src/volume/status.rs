@@ -6,8 +6,7 @@ use serde_json::{Value, json};
 
 /// The status of a bound claim.
 pub(super) fn bound(claim: &Object, volume: &Object) -> Value {
-    let mut status = claim.body.get("status").cloned().unwrap_or_else(|| json!({}));
-    status["phase"] = json!("Bound");
+    let mut status = in_phase(claim, "Bound");
     // The resizer or the node then reports the capacity, once pods can use it.
     let is_growing = has_condition(claim, "Resizing") || has_condition(claim, RESIZE_PENDING);
     for (field, pointer) in [("accessModes", "/spec/accessModes"), ("capacity", "/spec/capacity")] {
@@ -20,8 +19,8 @@ pub(super) fn bound(claim: &Object, volume: &Object) -> Value {
     status
 }
 
-/// The status of a claim without a volume: `Pending` or `Lost`.
-pub(super) fn unbound(claim: &Object, phase: &str) -> Value {
+/// The status of a claim in another phase: `Pending`, `Bound` or `Lost`.
+pub(super) fn in_phase(claim: &Object, phase: &str) -> Value {
     let mut status = claim.body.get("status").cloned().unwrap_or_else(|| json!({}));
     status["phase"] = json!(phase);
     status

@@ -1,5 +1,11 @@
 use super::*;
-use crate::testing::{World, key, kind, object, pod_with_claim, volume_claim, with_spec};
+use crate::objects::field::text;
+use crate::testing::{
+    World, find, key, kind, object, pod_with_claim, volume_claim, with_spec, with_uid,
+};
+
+const CLAIM: &str = "/PersistentVolumeClaim";
+const VOLUME: &str = "/PersistentVolume";
 
 fn volume(name: &str, size: &str, class: &str) -> Object {
     object(json!({
@@ -45,9 +51,8 @@ fn a_claim_binds_the_smallest_matching_volume() {
 
 #[test]
 fn a_prebound_volume_binds_only_its_claim() {
-    let mut kept = volume("kept", "5Gi", "");
     let reference = json!({ "namespace": "shop", "name": "data" });
-    edit::set_field(&mut kept, &["spec", "claimRef"], reference);
+    let kept = with_spec(volume("kept", "5Gi", ""), &json!({ "claimRef": reference }));
     let all = || [kept.clone(), volume("small", "1Gi", "")].into_iter().map(typed);
     let name =
         |claim: Object| fit::choose(&typed(claim), all()).unwrap().object.metadata.name.clone();
@@ -59,29 +64,23 @@ fn a_prebound_volume_binds_only_its_claim() {
 async fn claims_and_volumes_are_bound_and_released() {
     let (world, _running) = World::running(Volumes).await;
     world.create(claim("data", "1Gi", "")).await;
-    let phase = async |of: &str, key: ObjectKey, expected: &str| {
-        world
-            .until(&format!("{of} {key} is {expected}"), |snapshot| {
-                let object = snapshot.object(&kind(of), &key)?;
-                (object.pointer("/status/phase")? == expected).then_some(object)
-            })
-            .await
+    let phase = async |of: &str, name: &str, expected: &str| {
+        world.object_when(of, name, |it| text(it, "/status/phase") == expected).await
     };
-    let (data, disk) = (ObjectKey::namespaced("shop", "data"), ObjectKey::cluster("disk"));
-    phase("/PersistentVolumeClaim", data.clone(), "Pending").await;
+    phase(CLAIM, "data", "Pending").await;
     world.create(volume("disk", "2Gi", "")).await;
-    let taken = phase("/PersistentVolumeClaim", data, "Bound").await;
+    let taken = phase(CLAIM, "data", "Bound").await;
     assert_eq!(taken.pointer("/spec/volumeName"), Some(&json!("disk")));
     assert_eq!(taken.pointer("/status/capacity/storage"), Some(&json!("2Gi")));
-    let volume = phase("/PersistentVolume", disk.clone(), "Bound").await;
+    let volume = phase(VOLUME, "disk", "Bound").await;
     assert_eq!(volume.pointer("/spec/claimRef/name"), Some(&json!("data")));
-    world.delete("/PersistentVolumeClaim", Some("shop"), "data").await;
-    phase("/PersistentVolume", disk.clone(), "Released").await;
+    world.delete(CLAIM, Some("shop"), "data").await;
+    phase(VOLUME, "disk", "Released").await;
     world.create(claim("next", "1Gi", "")).await;
-    phase("/PersistentVolumeClaim", ObjectKey::namespaced("shop", "next"), "Pending").await;
+    phase(CLAIM, "next", "Pending").await;
     // An administrator makes the volume available again.
-    world.edit("/PersistentVolume", disk, free).await;
-    phase("/PersistentVolumeClaim", ObjectKey::namespaced("shop", "next"), "Bound").await;
+    world.edit(VOLUME, ObjectKey::cluster("disk"), free).await;
+    phase(CLAIM, "next", "Bound").await;
 }
 
 fn storage_class(name: &str, mode: &str, by_default: bool) -> Object {
@@ -101,46 +100,29 @@ async fn wait_for_first_consumer_leaves_the_claim_to_the_scheduler() {
     world.event("WaitForFirstConsumer").await;
     world.create(pod_with_claim("web", "data")).await;
     world.event("WaitForPodScheduled").await;
-    let waiting = world.objects.get(&kind("/PersistentVolumeClaim"), &key("data")).await.unwrap();
+    let waiting = world.objects.get(&kind(CLAIM), &key("data")).await.unwrap();
     assert_eq!(waiting.pointer("/spec/volumeName"), None);
     // The scheduler reserves the volume; the controller completes the binding.
-    let reserve = |disk: &mut Object| {
-        edit::set_field(
-            disk,
-            &["spec", "claimRef"],
-            json!({ "namespace": "shop", "name": "data" }),
-        );
-    };
-    world.edit("/PersistentVolume", ObjectKey::cluster("disk"), reserve).await;
-    let bound = |status: &Value| status["phase"] == "Bound";
-    world.status_when("/PersistentVolumeClaim", "data", bound).await;
+    let claim = json!({ "namespace": "shop", "name": "data" });
+    let reserve = |disk: &mut Object| edit::set_field(disk, &["spec", "claimRef"], claim.clone());
+    world.edit(VOLUME, ObjectKey::cluster("disk"), reserve).await;
+    world.status_when(CLAIM, "data", |status| status["phase"] == "Bound").await;
 }
 
 #[tokio::test]
 async fn a_claim_that_names_its_volume_says_why_it_waits() {
     let (world, _running) = World::running(Volumes).await;
-    let told = async |text: &str| {
-        let says = |event: Arc<Object>| {
-            let message = event.pointer("/message").and_then(Value::as_str);
-            message.is_some_and(|message| message.contains(text))
-        };
-        let any = |snapshot: &Snapshot| {
-            snapshot.objects_in(&kind("/Event"), "shop").any(says).then_some(())
-        };
-        world.until(text, any).await;
+    let told = async |words: &str| {
+        world.event_when(words, |event| text(event, "/message").contains(words)).await;
     };
-    let mut data = claim("data", "1Gi", "");
-    edit::set_field(&mut data, &["spec", "volumeName"], json!("disk"));
-    world.create(data).await;
+    world.create(with_spec(claim("data", "1Gi", ""), &json!({ "volumeName": "disk" }))).await;
     told("waiting for volume \"disk\" to be created").await;
-    let mut disk = volume("disk", "1Gi", "");
     let former = json!({ "namespace": "shop", "name": "data", "uid": "former" });
-    edit::set_field(&mut disk, &["spec", "claimRef"], former);
-    world.create(disk).await;
+    world.create(with_spec(volume("disk", "1Gi", ""), &json!({ "claimRef": former }))).await;
     told("already bound to a different claim").await;
 
-    world.edit("/PersistentVolume", ObjectKey::cluster("disk"), free).await;
-    world.status_when("/PersistentVolumeClaim", "data", |status| status["phase"] == "Bound").await;
+    world.edit(VOLUME, ObjectKey::cluster("disk"), free).await;
+    world.status_when(CLAIM, "data", |status| status["phase"] == "Bound").await;
 }
 
 #[tokio::test]
@@ -160,11 +142,7 @@ async fn a_claim_without_a_class_gets_the_default_one_and_an_empty_class_is_none
     assert_eq!(asked(&none).as_deref(), Some(""));
     // Claims that were created before the class get it too.
     let _running = world.start(vec![Arc::new(Volumes)]);
-    let classed = |snapshot: &Snapshot| {
-        let early = snapshot.object(&kind("/PersistentVolumeClaim"), &key("early"))?;
-        asked(&early).filter(|name| name == "new")
-    };
-    world.until("the class is assigned retroactively", classed).await;
+    world.object_when(CLAIM, "early", |early| asked(early).as_deref() == Some("new")).await;
 }
 
 #[tokio::test]
@@ -173,34 +151,19 @@ async fn storage_objects_in_use_are_protected() {
     let _running = world.start(vec![Arc::new(Volumes), Arc::new(Protection)]);
     world.create(volume("disk", "2Gi", "")).await;
     world.create(claim("data", "1Gi", "")).await;
-    let bound = |status: &Value| status["phase"] == "Bound";
-    world.status_when("/PersistentVolumeClaim", "data", bound).await;
-    let mut pod = pod_with_claim("web", "data");
-    edit::set_field(&mut pod, &["spec", "nodeName"], json!("n1"));
-    world.create(pod).await;
-    let find = |snapshot: &Snapshot, of: &str, key: &ObjectKey| snapshot.object(&kind(of), key);
-    let (data, disk) = (key("data"), ObjectKey::cluster("disk"));
-    let protected = |snapshot: &Snapshot| {
-        let claim = find(snapshot, "/PersistentVolumeClaim", &data)?;
-        let volume = find(snapshot, "/PersistentVolume", &disk)?;
-        let has = claim.metadata.finalizers == [names::CLAIM_IN_USE]
-            && volume.metadata.finalizers == [names::VOLUME_IN_USE];
-        has.then_some(())
-    };
-    world.until("both have their finalizers", protected).await;
-    world.delete("/PersistentVolume", None, "disk").await;
-    world.delete("/PersistentVolumeClaim", Some("shop"), "data").await;
+    world.status_when(CLAIM, "data", |status| status["phase"] == "Bound").await;
+    world.create(with_spec(pod_with_claim("web", "data"), &json!({ "nodeName": "n1" }))).await;
+    world.object_when(CLAIM, "data", |it| it.metadata.finalizers == [names::CLAIM_IN_USE]).await;
+    world.object_when(VOLUME, "disk", |it| it.metadata.finalizers == [names::VOLUME_IN_USE]).await;
+    world.delete(VOLUME, None, "disk").await;
+    world.delete(CLAIM, Some("shop"), "data").await;
     world.pass(std::time::Duration::from_secs(5)).await;
     let snapshot = world.settled().await;
-    assert!(find(&snapshot, "/PersistentVolumeClaim", &data).unwrap().metadata.is_deleting());
-    assert!(find(&snapshot, "/PersistentVolume", &disk).unwrap().metadata.is_deleting());
+    assert!(find(&snapshot, CLAIM, "data").unwrap().metadata.is_deleting());
+    assert!(find(&snapshot, VOLUME, "disk").unwrap().metadata.is_deleting());
     world.confirm_end("web").await;
-    let gone = |snapshot: &Snapshot| {
-        let claim = find(snapshot, "/PersistentVolumeClaim", &data);
-        let volume = find(snapshot, "/PersistentVolume", &disk);
-        (claim.is_none() && volume.is_none()).then_some(())
-    };
-    world.until("first the claim, then the volume", gone).await;
+    world.gone(CLAIM, "data").await;
+    world.gone(VOLUME, "disk").await;
 }
 
 #[tokio::test]
@@ -227,8 +190,7 @@ async fn a_claim_grows_if_its_class_allows_volume_expansion() {
 #[test]
 fn a_released_volume_is_left_to_its_provisioner() {
     let mut disk = volume("disk", "1Gi", "");
-    let mut data = claim("data", "1Gi", "");
-    data.metadata.uid = Some(quorate_types::Uid::from_stored("u1"));
+    let mut data = with_uid(claim("data", "1Gi", ""), "u1");
     assert_eq!(phase::of(&disk, Some(&data)), Phase::Available);
     edit::set_field(&mut disk, &["spec", "claimRef"], reference(&data));
     assert_eq!(phase::of(&disk, Some(&data)), Phase::Binding);

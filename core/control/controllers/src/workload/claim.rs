@@ -36,15 +36,12 @@ pub(crate) fn claim(owner: &Object, selector: &Selector, object: &Object) -> Cla
 /// The write that adopts or releases an object, if needed.
 pub(crate) fn change(claim: Claim, owner: &Object, object: &Arc<Object>) -> Option<Change> {
     match claim {
-        Claim::Adopt => Some(adoption(owner, object)),
+        Claim::Adopt => Some(edit::changed(object, |it| {
+            it.metadata.owner_references.push(owner.owner_reference());
+        })),
         Claim::Release => Some(release(owner.metadata.uid.as_ref()?, object)),
         Claim::Keep | Claim::Ignore => None,
     }
-}
-
-/// The write that adopts an orphan.
-fn adoption(owner: &Object, orphan: &Arc<Object>) -> Change {
-    edit::changed(orphan, |it| it.metadata.owner_references.push(owner.owner_reference()))
 }
 
 /// The write that removes the owner reference from an object.

@@ -66,8 +66,7 @@ pub(crate) fn scalings(changes: &[Change]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{object, replica_set};
-    use serde_json::json;
+    use crate::testing::{config_map, replica_set};
     use std::sync::Arc;
 
     #[test]
@@ -85,9 +84,7 @@ mod tests {
             object: replica_set("a", to),
             old: Some(Arc::new(replica_set("a", from))),
         };
-        let other = Change::Create(object(json!({
-            "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "x" },
-        })));
+        let other = Change::Create(config_map("x"));
         let changes = [Change::Create(replica_set("b", 2)), resized(3, 1), resized(2, 2), other];
         assert_eq!(
             scalings(&changes),

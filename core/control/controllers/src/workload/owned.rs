@@ -136,8 +136,7 @@ pub(crate) fn workloads(
     kind: &str,
     adopting: impl IntoIterator<Item = ObjectKey>,
 ) -> Vec<ObjectKey> {
-    let versions = [change.old.as_deref(), change.new.as_deref()].into_iter().flatten();
-    let owners = versions.filter_map(|pod| controller_key(pod, kind));
+    let owners = change.versions().filter_map(|pod| controller_key(pod, kind));
     let all: BTreeSet<ObjectKey> = owners.chain(adopting).collect();
     all.into_iter().collect()
 }

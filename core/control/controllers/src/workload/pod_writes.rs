@@ -79,19 +79,13 @@ impl Written {
         result: Result<Committed, Error>,
     ) -> Option<Committed> {
         let deletes = matches!(changes, [PodChange::Deleted(_)]);
+        // Deleting a pod that is already gone succeeds.
+        let is_made = result.as_ref().err().is_none_or(|error| deletes && is_not_found(error));
+        self.made.push(is_made);
         let error = match result {
-            Ok(committed) => {
-                self.made.push(true);
-                return Some(committed);
-            }
-            // Deleting a pod that is already gone succeeds.
-            Err(error) if deletes && is_not_found(&error) => {
-                self.made.push(true);
-                return None;
-            }
-            Err(error) => error,
+            Err(error) if !is_made => error,
+            result => return result.ok(),
         };
-        self.made.push(false);
         let concerns_pods = changes.iter().any(|change| *change != PodChange::None);
         if error.is_stale() || !concerns_pods {
             self.error.get_or_insert(error);

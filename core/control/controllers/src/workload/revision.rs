@@ -126,7 +126,7 @@ fn stored(snapshot: &Snapshot, owner: &Uid) -> Vec<Arc<Object>> {
 }
 
 fn number(revision: &Object) -> i64 {
-    revision.pointer("/revision").and_then(Value::as_i64).unwrap_or(0)
+    field::number(revision, "/revision")
 }
 
 /// The patch that restores the workload's template.

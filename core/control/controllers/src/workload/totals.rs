@@ -30,6 +30,15 @@ pub(crate) fn add(total: &mut usize, number: usize, adds: bool) {
     *total = if adds { *total + number } else { *total - number };
 }
 
+/// Counts a key once more, or once less. Keys with a count of zero are left out.
+pub(crate) fn tally<K: Clone + Ord>(counts: &mut BTreeMap<K, usize>, key: &K, adds: bool) {
+    let count = counts.entry(key.clone()).or_default();
+    add(count, 1, adds);
+    if *count == 0 {
+        counts.remove(key);
+    }
+}
+
 /// Adds an item to a set or removes it, if `belongs`.
 pub(crate) fn file<T: Ord>(set: &mut BTreeSet<T>, one: T, belongs: bool, adds: bool) {
     if belongs && adds {

@@ -1,7 +1,7 @@
 use super::*;
 use crate::daemonset::tests::daemon_set;
 use crate::objects::edit;
-use crate::testing::{key, object, running_status};
+use crate::testing::{key, owned_by, running_status, with_uid};
 use proptest::prelude::*;
 use quorate_reconcile::{Cache, Feeder};
 use serde_json::json;
@@ -20,10 +20,11 @@ fn daemon(name: &str, current: bool, available: bool) -> Daemon {
     }
 }
 
-fn step(nodes: &[(&str, ShouldRun, Vec<Daemon>)], update: Update) -> (Vec<String>, Vec<String>) {
+/// The step for the nodes `a` and `b` with these pods: where a pod is created, and which pods are deleted.
+fn step(wanted: ShouldRun, nodes: &[&[&Daemon]], update: Update) -> (Vec<String>, Vec<String>) {
     let mut daemon_nodes = DaemonNodes::default();
-    for (name, wanted, pods) in nodes {
-        let node = NodePods { wanted: *wanted, pods: pods.clone() };
+    for (name, pods) in ["a", "b"].iter().zip(nodes) {
+        let node = NodePods { wanted, pods: pods.iter().copied().cloned().collect() };
         let plan = NodePlan::of(&node, update);
         daemon_nodes.put((*name).to_owned(), Some(DaemonNode { node, plan, available_at: None }));
     }
@@ -31,14 +32,8 @@ fn step(nodes: &[(&str, ShouldRun, Vec<Daemon>)], update: Update) -> (Vec<String
     (plan.create, plan.delete.into_iter().map(|pod| pod.name).collect())
 }
 
-/// The test case; nodes and update strategy; where a pod is created, and which pods are deleted.
-type Case = (
-    &'static str,
-    Vec<(&'static str, ShouldRun, Vec<Daemon>)>,
-    Update,
-    &'static [&'static str],
-    &'static [&'static str],
-);
+/// The test case; the arguments and the result of [`step`].
+type Case<'a> = (&'a str, ShouldRun, &'a [&'a [&'a Daemon]], Update, &'a [&'a str], &'a [&'a str]);
 
 #[test]
 fn a_step_creates_and_deletes_the_expected_pods() {
@@ -49,56 +44,27 @@ fn a_step_creates_and_deletes_the_expected_pods() {
     let deleting = Daemon { deleting: true, ..daemon("0", false, false) };
     let down = daemon("0", false, false);
     let ended = Daemon { ended: true, ..daemon("1", true, false) };
-    let two = || vec![("a", Yes, vec![old.clone()]), ("b", Yes, vec![other.clone()])];
-    let table: Vec<Case> = vec![
-        ("one on an empty node", vec![("a", Yes, vec![])], Exchange, &["a"], &[]),
-        ("none where it may only stay", vec![("a", Stays, vec![])], Exchange, &[], &[]),
-        ("it stays", vec![("a", Stays, vec![new.clone()])], Exchange, &[], &[]),
-        ("it goes", vec![("a", No, vec![new.clone()])], Exchange, &[], &["1"]),
-        ("the last must be gone", vec![("a", Yes, vec![deleting.clone()])], Exchange, &[], &[]),
-        (
-            "of two the oldest stays",
-            vec![("a", Yes, vec![daemon("0", true, true), new.clone()])],
-            Exchange,
-            &[],
-            &["1"],
-        ),
-        ("one at a time", two(), Exchange, &[], &["0"]),
-        (
-            "not while another is missing",
-            vec![("a", Yes, vec![deleting]), ("b", Yes, vec![other.clone()])],
-            Exchange,
-            &[],
-            &[],
-        ),
-        (
-            "one that does not serve goes at once",
-            vec![("a", Yes, vec![down.clone()]), ("b", Yes, vec![daemon("2", false, false)])],
-            Exchange,
-            &[],
-            &["0", "2"],
-        ),
-        ("with a surge the new one comes first", two(), Surge, &["a"], &[]),
-        (
-            "the old one goes when the new one serves",
-            vec![("a", Yes, vec![old.clone(), new])],
-            Surge,
-            &[],
-            &["0"],
-        ),
-        (
-            "not before",
-            vec![("a", Yes, vec![old.clone(), daemon("1", true, false)])],
-            Surge,
-            &[],
-            &[],
-        ),
-        ("one that ended goes first", vec![("a", Yes, vec![ended.clone()])], Surge, &[], &[]),
-        ("also beside an old one", vec![("a", Yes, vec![old, ended])], Surge, &[], &[]),
-        ("somebody else deletes", vec![("a", Yes, vec![down])], OnDelete, &[], &[]),
+    let (twin, starting) = (daemon("0", true, true), daemon("1", true, false));
+    let down2 = daemon("2", false, false);
+    let table: &[Case<'_>] = &[
+        ("one on an empty node", Yes, &[&[]], Exchange, &["a"], &[]),
+        ("none where it may only stay", Stays, &[&[]], Exchange, &[], &[]),
+        ("it stays", Stays, &[&[&new]], Exchange, &[], &[]),
+        ("it goes", No, &[&[&new]], Exchange, &[], &["1"]),
+        ("the last must be gone", Yes, &[&[&deleting]], Exchange, &[], &[]),
+        ("of two the oldest stays", Yes, &[&[&twin, &new]], Exchange, &[], &["1"]),
+        ("one at a time", Yes, &[&[&old], &[&other]], Exchange, &[], &["0"]),
+        ("not while another is missing", Yes, &[&[&deleting], &[&other]], Exchange, &[], &[]),
+        ("unready ones go at once", Yes, &[&[&down], &[&down2]], Exchange, &[], &["0", "2"]),
+        ("with a surge the new one comes first", Yes, &[&[&old], &[&other]], Surge, &["a"], &[]),
+        ("the old one goes when the new one serves", Yes, &[&[&old, &new]], Surge, &[], &["0"]),
+        ("not before", Yes, &[&[&old, &starting]], Surge, &[], &[]),
+        ("one that ended goes first", Yes, &[&[&ended]], Surge, &[], &[]),
+        ("also beside an old one", Yes, &[&[&old, &ended]], Surge, &[], &[]),
+        ("somebody else deletes", Yes, &[&[&down]], OnDelete, &[], &[]),
     ];
-    for (what, nodes, update, create, delete) in table {
-        let (created, deleted) = step(&nodes, update);
+    for &(what, wanted, nodes, update, create, delete) in table {
+        let (created, deleted) = step(wanted, nodes, update);
         assert_eq!(created, create, "{what}");
         assert_eq!(deleted, delete, "{what}");
     }
@@ -141,13 +107,13 @@ fn happen(
     match event {
         Event::Node { name, exists, tainted } => {
             let name = format!("n{name}");
-            let mut node =
-                json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": name } });
+            let mut node = crate::testing::node(&name, &json!({}));
             if tainted {
-                node["spec"] = json!({ "taints": [{ "key": "gpu", "effect": "NoSchedule" }] });
+                let taints = json!([{ "key": "gpu", "effect": "NoSchedule" }]);
+                edit::set_field(&mut node, &["spec", "taints"], taints);
             }
             if exists {
-                feeder.put(object(node));
+                feeder.put(node);
             } else {
                 feeder.remove(&nodes::kind(), ObjectKey::cluster(name.as_str()));
             }
@@ -156,9 +122,8 @@ fn happen(
         Event::Pod { name, on: node, ready, current } => {
             let (name, node) = (format!("p{name}"), format!("n{node}"));
             let before = on(&key(&name));
-            let mut pod = crate::testing::pod(&name, "log");
-            pod.metadata.uid = Some(Uid::from_stored(format!("{name}-{node}")));
-            pod.metadata.owner_references.push(set.object.owner_reference());
+            let pod = with_uid(crate::testing::pod(&name, "log"), &format!("{name}-{node}"));
+            let mut pod = owned_by(pod, &set.object);
             let hash = if current { "new" } else { "old" };
             pod.metadata.labels.insert(revision::HASH.to_owned(), hash.to_owned());
             edit::set_field(&mut pod, &["spec", "nodeName"], json!(node));
@@ -188,8 +153,7 @@ proptest! {
         surges: bool,
     ) {
         let (cache, feeder) = Cache::builder().synced(std::sync::Arc::default(), []);
-        let mut set = daemon_set(&json!({ "minReadySeconds": 3 }));
-        set.metadata.uid = Some(Uid::from_stored("set"));
+        let set = with_uid(daemon_set(&json!({ "minReadySeconds": 3 })), "set");
         let set = Typed::<DaemonSet>::decode(set).unwrap();
         let selector = crate::objects::select::from_spec(&set.spec.selector).unwrap();
         let update = if surges { Update::Surge } else { Update::Exchange };

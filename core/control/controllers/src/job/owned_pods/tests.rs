@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{object, pod, running_status};
+use crate::testing::{manifest, owned_by, pod, running_status, with_uid};
 use proptest::prelude::*;
 use quorate_kinds::Pod;
 use quorate_reconcile::Cache;
@@ -8,17 +8,12 @@ use serde_json::json;
 
 /// A job with three completion indexes.
 fn job(replaces: &str) -> Typed<Job> {
-    let mut job = object(json!({
-        "apiVersion": "batch/v1", "kind": "Job",
-        "metadata": { "name": "work", "namespace": "shop" },
-        "spec": {
-            "completionMode": "Indexed", "completions": 3, "backoffLimitPerIndex": 1,
-            "podReplacementPolicy": replaces,
-            "selector": { "matchLabels": { "app": "work" } }, "template": {},
-        },
-    }));
-    job.metadata.uid = Some(Uid::from_stored("job"));
-    Typed::decode(job).unwrap()
+    let spec = json!({
+        "completionMode": "Indexed", "completions": 3, "backoffLimitPerIndex": 1,
+        "podReplacementPolicy": replaces, "selector": { "matchLabels": { "app": "work" } },
+        "template": {},
+    });
+    Typed::decode(with_uid(manifest("batch/v1", "Job", "work", spec), "job")).unwrap()
 }
 
 /// A pod of the job, of a former job of the same name, or of none.
@@ -96,8 +91,7 @@ fn pods_that_are_counted_are_forgotten_and_their_indexes_are_passed_over() {
     let spec = job.spec.as_ref().unwrap();
     let selector = Selector::from_labels([("app", "work")]);
     for number in 0..6 {
-        let mut pod = pod(&format!("p{number}"), "work");
-        pod.metadata.owner_references.push(job.object.owner_reference());
+        let mut pod = owned_by(pod(&format!("p{number}"), "work"), &job.object);
         let index = "batch.kubernetes.io/job-completion-index".to_owned();
         // Two pods have the last index.
         pod.metadata.annotations.insert(index, number.min(4).to_string());

@@ -1,5 +1,4 @@
 use super::*;
-use crate::objects::edit;
 use crate::testing::{World, pod_on, with_spec};
 use serde_json::{Value, json};
 
@@ -13,11 +12,6 @@ fn bound(name: &str, node: &str, tolerations: Value) -> Object {
     with_spec(pod_on(name, node), &json!({ "tolerations": tolerations }))
 }
 
-async fn taint(world: &World, node: &str, taints: Value) {
-    let taint = |node: &mut Object| edit::set_field(node, &["spec", "taints"], taints.clone());
-    world.edit("/Node", ObjectKey::cluster(node), taint).await;
-}
-
 /// The pods that are being deleted. There is no agent to confirm their end in these tests.
 fn leaving(pods: &[Arc<Object>]) -> Vec<&str> {
     let leaving = pods.iter().filter(|pod| pod.metadata.is_deleting());
@@ -27,19 +21,15 @@ fn leaving(pods: &[Arc<Object>]) -> Vec<&str> {
 #[tokio::test]
 async fn a_no_execute_taint_evicts_pods_after_their_toleration_seconds() {
     let world = World::with_nodes(&["n1", "n2"]).await;
-    let tolerates = |seconds: Value| {
-        let mut toleration = json!({ "key": "gone", "operator": "Exists", "effect": "NoExecute" });
-        if !seconds.is_null() {
-            toleration["tolerationSeconds"] = seconds;
-        }
-        json!([toleration])
-    };
+    let for_ever = json!([{ "key": "gone", "operator": "Exists", "effect": "NoExecute" }]);
+    let mut later = for_ever.clone();
+    later[0]["tolerationSeconds"] = json!(30);
     world.create(bound("at-once", "n1", json!([]))).await;
-    world.create(bound("for-ever", "n1", tolerates(Value::Null))).await;
-    world.create(bound("later", "n1", tolerates(json!(30)))).await;
+    world.create(bound("for-ever", "n1", for_ever)).await;
+    world.create(bound("later", "n1", later)).await;
     world.create(bound("elsewhere", "n2", json!([]))).await;
     let _running = world.start(vec![Arc::new(TaintEvictions::new(options()))]);
-    taint(&world, "n1", json!([{ "key": "gone", "effect": "NoExecute" }])).await;
+    world.set_taints("n1", json!([{ "key": "gone", "effect": "NoExecute" }])).await;
     let all = world.pods_when("one leaves", |pods| leaving(pods) == ["at-once"]).await;
     let status = all[0].body["status"].clone();
     let target = crate::objects::condition::holding(&status, "DisruptionTarget").unwrap();
@@ -63,18 +53,14 @@ async fn a_pod_stays_if_the_taint_is_removed_before_its_time() {
     world.create(bound("patient", "n1", toleration)).await;
     let _running = world.start(vec![Arc::new(TaintEvictions::new(options()))]);
     let taints = json!([{ "key": "gone", "effect": "NoExecute" }]);
-    taint(&world, "n1", taints.clone()).await;
+    world.set_taints("n1", taints.clone()).await;
     world.pass(20 * SECOND).await;
-    taint(&world, "n1", json!([])).await;
-    let spared = |snapshot: &Snapshot| {
-        let mut events = snapshot.objects_in(&GroupKind::new("", "Event"), "shop");
-        let message = json!("Cancelling deletion of Pod shop/patient");
-        events.any(|event| event.body["message"] == message).then_some(())
-    };
-    world.until("it is told", spared).await;
+    world.set_taints("n1", json!([])).await;
+    let message = "Cancelling deletion of Pod shop/patient";
+    world.event_when("it is told", |event| event.body["message"] == message).await;
     world.pass(20 * SECOND).await;
     assert_eq!(leaving(&world.pods().await), [""; 0]);
-    taint(&world, "n1", taints).await;
+    world.set_taints("n1", taints).await;
     world.pass(20 * SECOND).await;
     assert_eq!(leaving(&world.pods().await), [""; 0], "its time starts anew");
     world.pass(15 * SECOND).await;
@@ -90,11 +76,7 @@ async fn pods_stay_for_a_while_on_a_node_that_is_not_ready() {
     let mut node = world.objects.get(&nodes::kind(), &ObjectKey::cluster("n1")).await.unwrap();
     node.body["status"]["conditions"][0]["status"] = json!("False");
     world.objects.update_status(node).await.unwrap();
-    let evicts = |snapshot: &Snapshot| {
-        let node = snapshot.object(&nodes::kind(), &ObjectKey::cluster("n1"))?;
-        (!taints::evicting(&node).is_empty()).then_some(())
-    };
-    world.until("the node is tainted", evicts).await;
+    world.object_when("/Node", "n1", |node| !taints::evicting(node).is_empty()).await;
     for _ in 0..5 {
         world.renew("n1").await;
         world.pass(3 * SECOND).await;

@@ -1,9 +1,9 @@
 //! The pods of a lost node, with all controllers.
 
 use super::{options, pass, staying};
-use crate::node::{Nodes, lease_key, lease_kind, taints};
+use crate::node::{Nodes, lease_key, taints};
 use crate::objects::edit;
-use crate::testing::{World, deployment, manifest, pod_on, replica_set};
+use crate::testing::{World, annotated, deployment, kind, manifest, pod_on, replica_set};
 use crate::{ControllerOptions, Quotas, all};
 use quorate_kinds::failover;
 use quorate_reconcile::{Context, Reconciler, Running};
@@ -77,10 +77,7 @@ async fn a_stateful_pod_is_replaced_only_after_confirmation_node_deletion_or_out
 async fn declare_out_of_service(world: &World) {
     let taint = json!({ "key": taints::OUT_OF_SERVICE, "effect": "NoExecute" });
     let add = |node: &mut Object| {
-        let mut all =
-            node.pointer("/spec/taints").and_then(Value::as_array).cloned().unwrap_or_default();
-        all.push(taint.clone());
-        edit::set_field(node, &["spec", "taints"], Value::Array(all));
+        edit::push(node.body.entry("spec").or_insert(Value::Null), "taints", taint.clone());
     };
     world.edit("/Node", ObjectKey::cluster("n1"), add).await;
 }
@@ -110,9 +107,7 @@ async fn a_pod_fails_over_after_its_deadline_and_the_margin() {
 #[tokio::test]
 async fn a_pod_does_not_fail_over_if_the_cache_lacks_a_renewal() {
     let world = World::with_nodes(&["n1", "n2"]).await;
-    let mut pod = pod_on("db-0", "n1");
-    pod.metadata.annotations.insert(failover::AFTER_SECONDS.to_owned(), "10".to_owned());
-    world.create(pod).await;
+    world.create(annotated(pod_on("db-0", "n1"), failover::AFTER_SECONDS, "10")).await;
     world.set_pod_status("db-0", enforced()).await;
     world.delete("/Pod", Some("shop"), "db-0").await;
     let controller = Nodes::new(options());
@@ -130,7 +125,7 @@ async fn a_pod_does_not_fail_over_if_the_cache_lacks_a_renewal() {
     world.renew("n1").await;
     reconcile(stale.clone(), "n1").await;
     assert_eq!(world.pods().await.len(), 1);
-    let former = stale.object(&lease_kind(), &lease_key("n1")).unwrap();
+    let former = stale.object(&kind("coordination.k8s.io/Lease"), &lease_key("n1")).unwrap();
     let undo = |lease: &mut Object| lease.body.clone_from(&former.body);
     world.edit("coordination.k8s.io/Lease", lease_key("n1"), undo).await;
     reconcile(stale, "n1").await;

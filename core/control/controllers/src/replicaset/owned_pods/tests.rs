@@ -1,6 +1,5 @@
 use super::*;
-use crate::objects::edit;
-use crate::testing::{at, pod, replica_set, running_status};
+use crate::testing::{at, pod, replica_set, running_status, with_spec, with_uid};
 use crate::workload::cache::WorkloadCache;
 use crate::workload::pod_view::CachedPods;
 use proptest::prelude::*;
@@ -9,6 +8,11 @@ use quorate_reconcile::{Cache, Feeder};
 use quorate_resources::Kind;
 use quorate_types::ObjectKey;
 use serde_json::json;
+
+fn typed_set(replicas: i32, minimum: u64) -> Typed<ReplicaSet> {
+    let set = with_spec(replica_set("web", replicas), &json!({ "minReadySeconds": minimum }));
+    Typed::decode(with_uid(set, "set")).unwrap()
+}
 
 /// A random change of a pod.
 #[derive(Clone, Copy, Debug)]
@@ -69,10 +73,7 @@ proptest! {
         minimum in 0u64..3,
     ) {
         let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
-        let mut set = replica_set("web", 3);
-        set.metadata.uid = Some(Uid::from_stored("set"));
-        edit::set_field(&mut set, &["spec", "minReadySeconds"], json!(minimum));
-        let set = Typed::<ReplicaSet>::decode(set).unwrap();
+        let set = typed_set(3, minimum);
         let selector = crate::objects::select::from_spec(&set.spec.selector).unwrap();
         let mut owned = OwnedPods::default();
         for (second, event) in (0u64..).zip(events) {
@@ -113,10 +114,7 @@ fn pods_are_available_once_they_have_been_ready_long_enough() {
 #[test]
 fn readiness_times_survive_a_failed_write() {
     let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
-    let mut set = replica_set("web", 1);
-    set.metadata.uid = Some(Uid::from_stored("set"));
-    edit::set_field(&mut set, &["spec", "minReadySeconds"], json!(10));
-    let set = Typed::<ReplicaSet>::decode(set).unwrap();
+    let set = typed_set(1, 10);
     let selector = crate::objects::select::from_spec(&set.spec.selector).unwrap();
     let (known, key) = (WorkloadCache::<CachedPods<OwnedPods>>::default(), set.object.key());
     let look = |now| {

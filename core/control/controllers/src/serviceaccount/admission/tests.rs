@@ -26,8 +26,7 @@ async fn a_pod_gets_an_account_that_exists() {
     assert_eq!(early.body["spec"]["serviceAccountName"], NAME);
 
     let of_robot = with_spec(pod("other", "web"), &json!({ "serviceAccount": "robot" }));
-    let refused = world.objects.create(of_robot.clone()).await.unwrap_err();
-    assert!(refused.to_string().contains("serviceaccount \"robot\" not found"), "{refused}");
+    world.refuses(of_robot.clone(), "serviceaccount \"robot\" not found").await;
     world.create(service_account("robot", json!({}))).await;
     assert_eq!(world.create(of_robot).await.body["spec"]["serviceAccountName"], "robot");
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{at, manifest, object, pod, running_status};
+use crate::testing::{at, manifest, pod, running_status, with_uid};
 use proptest::prelude::*;
 use quorate_kinds::Pod;
 use quorate_reconcile::Cache;
@@ -8,18 +8,13 @@ use serde_json::json;
 
 /// A set of two pods, one of which has a volume claim that the set does not own yet.
 fn stateful_set(minimum: u64) -> Typed<StatefulSet> {
-    let mut set = object(json!({
-        "apiVersion": "apps/v1", "kind": "StatefulSet",
-        "metadata": { "name": "db", "namespace": "shop" },
-        "spec": {
-            "replicas": 2, "minReadySeconds": minimum, "serviceName": "db", "template": {},
-            "selector": { "matchLabels": { "app": "db" } },
-            "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Delete" },
-            "volumeClaimTemplates": [{ "metadata": { "name": "data" }, "spec": {} }],
-        },
-    }));
-    set.metadata.uid = Some(Uid::from_stored("set"));
-    Typed::decode(set).unwrap()
+    let spec = json!({
+        "replicas": 2, "minReadySeconds": minimum, "serviceName": "db", "template": {},
+        "selector": { "matchLabels": { "app": "db" } },
+        "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Delete" },
+        "volumeClaimTemplates": [{ "metadata": { "name": "data" }, "spec": {} }],
+    });
+    Typed::decode(with_uid(manifest("apps/v1", "StatefulSet", "db", spec), "set")).unwrap()
 }
 
 /// A pod of the set or of none, and whether it disappears.

@@ -4,8 +4,9 @@
 //! default class, unless there is another one when it is created.
 
 use super::PROVISIONER_NAME;
+use crate::admission::default_class::is_marked;
 use crate::objects::{edit, namespaces};
-use crate::volume::class::{IS_DEFAULT, is_default};
+use crate::volume::class::IS_DEFAULT;
 use quorate_kinds::StorageClass;
 use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
@@ -35,7 +36,7 @@ impl Reconciler for LocalClass {
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let kind = StorageClass::group_kind();
         if cx.snapshot().object(&kind, key).is_none() {
-            let another = cx.snapshot().objects(&kind).any(|class| is_default(&class));
+            let another = cx.snapshot().objects(&kind).any(|class| is_marked(&class, IS_DEFAULT));
             cx.commit(vec![Change::Create(class(key.clone(), !another))]).await?;
         }
         Ok(Next::Done)

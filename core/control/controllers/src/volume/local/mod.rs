@@ -13,7 +13,6 @@ mod volume;
 pub(crate) use class::LocalClass;
 pub(super) use volume::PROVISIONER_NAME;
 
-use super::binding::Notice;
 use super::names::{ON_NODE, PROVISIONED_BY, PROVISIONER, SELECTED_NODE};
 use super::{class as classes, fit, phase};
 use crate::objects::{edit, nodes};
@@ -22,6 +21,7 @@ use quorate_kinds::{
     volume_capacity,
 };
 use quorate_macros::async_impl;
+use quorate_reconcile::EventType::{Normal, Warning};
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch, index};
 use quorate_resources::{Change, Kind, Object, Typed};
 use quorate_types::{ContextError, GroupKind, ObjectKey};
@@ -81,20 +81,15 @@ async fn claim(cx: &Context, key: &ObjectKey) -> Result<(), Error> {
             let name = volume.metadata.name.clone();
             cx.commit(vec![Change::Create(volume)]).await?;
             let message = format!("Successfully provisioned volume {name}");
-            record_event(cx, &claim.object, Notice::normal("ProvisioningSucceeded", message)).await;
+            cx.event(&claim.object, Normal, "ProvisioningSucceeded", message).await;
         }
         Ok(None) => {}
         Err(reason) => {
-            let notice = Notice::warning("ProvisioningFailed", reason.to_string());
-            record_event(cx, &claim.object, notice).await;
+            cx.event(&claim.object, Warning, "ProvisioningFailed", reason.to_string()).await;
             cx.commit(reselected(cx.snapshot(), &claim.object)).await?;
         }
     }
     Ok(())
-}
-
-async fn record_event(cx: &Context, claim: &Object, notice: Notice) {
-    cx.event(claim, notice.kind, notice.reason, notice.message).await;
 }
 
 /// The volume to create; `None` if it exists or no node is selected yet.
@@ -120,16 +115,12 @@ fn provision(
 
 /// Returns a claim whose node is gone to the scheduler, which selects another node.
 fn reselected(snapshot: &Snapshot, claim: &Arc<Object>) -> Vec<Change> {
-    let name = claim.metadata.annotations.get(SELECTED_NODE);
-    let exists = |name: &String| {
-        snapshot.object(&nodes::kind(), &ObjectKey::cluster(name.as_str())).is_some()
-    };
-    if name.is_none_or(exists) {
+    let node = claim.metadata.annotations.get(SELECTED_NODE).map(ObjectKey::cluster);
+    if node.is_none_or(|node| snapshot.object(&nodes::kind(), &node).is_some()) {
         return Vec::new();
     }
-    let mut next = (**claim).clone();
-    next.metadata.annotations.remove(SELECTED_NODE);
-    edit::update(claim, next).into_iter().collect()
+    let deselect = |claim: &mut Object| drop(claim.metadata.annotations.remove(SELECTED_NODE));
+    edit::update_with(claim, deselect).into_iter().collect()
 }
 
 /// Enlarges a volume. A directory has no size of its own, so only the objects have to change.
@@ -146,8 +137,7 @@ async fn grow(cx: &Context, claim: &Typed<PersistentVolumeClaim>, name: &str) ->
     let size = claim.object.pointer("/spec/resources/requests/storage").cloned();
     edit::set_field(&mut next, &["spec", "capacity", "storage"], size.unwrap_or(Value::Null));
     cx.commit(edit::update(&volume.object, next).into_iter().collect()).await?;
-    let notice = Notice::normal("VolumeResizeSuccessful", "Resize volume succeeded");
-    record_event(cx, &claim.object, notice).await;
+    cx.event(&claim.object, Normal, "VolumeResizeSuccessful", "Resize volume succeeded").await;
     Ok(())
 }
 
@@ -159,9 +149,8 @@ async fn volume(cx: &Context, key: &ObjectKey) -> Result<(), Error> {
     let change = if object.metadata.is_deleting() {
         // The node's agent would remove the directory, but the node is gone.
         let gone = !has_node(cx.snapshot(), &volume);
-        let mut next = (**object).clone();
-        next.metadata.finalizers.retain(|name| !(gone && name == ON_NODE));
-        edit::update(object, next)
+        let stays = |name: &String| !(gone && name == ON_NODE);
+        edit::update_with(object, |it| it.metadata.finalizers.retain(stays))
     } else {
         let released = object.pointer("/status/phase") == Some(&json!("Released"));
         match released && phase::policy(object) == "Delete" {

@@ -26,9 +26,7 @@ pub(super) fn mark(snapshot: &Snapshot, volume: &Arc<Object>) -> Option<Change> 
     let unmarked = claim_of(volume).filter(|_| !volume.metadata.annotations.contains_key(USED))?;
     let claim = claim_at(snapshot, &unmarked)?;
     users::of(snapshot, &claim).iter().find(|pod| has_run(pod))?;
-    let mut next = (**volume).clone();
-    next.metadata.annotations.insert(USED.to_owned(), "true".to_owned());
-    edit::update(volume, next)
+    edit::update_with(volume, |it| drop(it.metadata.annotations.insert(USED.into(), "true".into())))
 }
 
 /// A pod can also fail before its volumes exist.
