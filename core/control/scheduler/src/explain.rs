@@ -4,7 +4,7 @@
 use crate::cluster::Cluster;
 use crate::entry::PodEntry;
 use crate::framework::POINT;
-use crate::planner::{Group, Planner};
+use crate::planner::{Group, Planner, preempt};
 use crate::set_aside::SetAside;
 use crate::{PodInfo, SchedulerProfile};
 use quorate_kinds::Pod;
@@ -66,8 +66,7 @@ pub fn explain(
         cluster.read_pods(pods, PodEntry::new);
     }
     cluster.remove_pod(&pod.info.key);
-    let mut planner = Planner::new(profile.clone());
-    let group = planner.examine(&cluster, &pod);
+    let group = Planner::new(profile.clone()).examine(&cluster, &pod);
     let mut found = Explanation {
         nodes: cluster.state.nodes.len(),
         gated: profile.gate(&pod),
@@ -77,7 +76,7 @@ pub fn explain(
     };
     if found.best.is_empty() {
         let victims = |pods: Vec<Arc<PodInfo>>| pods.iter().map(|pod| pod.key.clone()).collect();
-        let nomination = planner.preemption(&mut cluster, &pod);
+        let nomination = preempt::nominate(&mut cluster, profile, &pod);
         found.preemption = nomination.map(|found| (found.node, victims(found.victims)));
     }
     found.hints = hints(&found);

@@ -38,7 +38,7 @@ use node_ids::{NodeId, NodeIds};
 use quorate_resources::Object;
 use quorate_seams::sync::Mutex;
 use quorate_types::{ObjectKey, Uid};
-use selections::Selections;
+use selections::{CACHE_CAPACITY, Selections};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -154,11 +154,15 @@ impl Cluster {
         pod_rule: PodRule,
         look: impl FnOnce(&Self) -> Vec<Selected>,
     ) -> Arc<[Selected]> {
-        if let Some(known) = self.selections.lock().get(pod.group, pod_rule) {
-            return known;
+        if let Some(known) = self.selections.lock().get(&(pod.group, pod_rule)) {
+            return Arc::clone(known);
         }
         let found: Arc<[Selected]> = look(self).into();
-        self.selections.lock().keep(pod.group, pod_rule, Arc::clone(&found));
+        let mut selections = self.selections.lock();
+        if selections.len() >= CACHE_CAPACITY {
+            selections.clear();
+        }
+        selections.insert((pod.group, pod_rule), Arc::clone(&found));
         found
     }
 
@@ -194,7 +198,7 @@ impl Cluster {
         more.annotations = extra.annotations;
         if is_relabelled {
             self.groups.forget();
-            self.selections.get_mut().forget();
+            self.selections.get_mut().clear();
         }
         self.log.add(at, NodeChange::Node, self.extras.len());
         true
@@ -229,7 +233,7 @@ impl Cluster {
 
     fn renumbered(&mut self) {
         self.groups.forget();
-        self.selections.get_mut().forget();
+        self.selections.get_mut().clear();
         self.log.forget();
     }
 
@@ -267,7 +271,7 @@ impl Cluster {
         let id = self.ids.id(at);
         self.extras[at].add(&pod);
         if self.classes.add(&pod, id) {
-            self.selections.get_mut().forget();
+            self.selections.get_mut().clear();
         }
         self.memberships.add(&pod, id, at, self.groups.zones());
         if let Some(volumes) = self.volumes_of(&pod) {
@@ -346,7 +350,7 @@ impl Cluster {
         self.state.nodes[at].remove(key);
         self.extras[at].remove(&pod);
         if self.classes.remove(&pod, id) {
-            self.selections.get_mut().forget();
+            self.selections.get_mut().clear();
         }
         self.memberships.remove(&pod, id, at, self.groups.zones());
         if let Some(volumes) = self.volumes_of(&pod) {

@@ -108,8 +108,7 @@ impl Cluster {
             self.budgets.extend(budget.map(|budget| (key.clone(), budget)));
             return None;
         }
-        let followed = self.follow_volume(snapshot, kind, key);
-        followed.then_some(ClusterEvent::Volume)
+        self.volumes.as_mut()?.follow(snapshot, kind, key).then_some(ClusterEvent::Volume)
     }
 
     fn follow_node(&mut self, node: Option<Typed<Node>>, name: &str) -> Option<ClusterEvent> {
@@ -135,36 +134,8 @@ impl Cluster {
         if before == labels {
             return None;
         }
-        self.selections.get_mut().forget();
+        self.selections.get_mut().clear();
         Some(ClusterEvent::Namespace)
-    }
-
-    fn follow_volume(&mut self, snapshot: &Snapshot, kind: &GroupKind, key: &ObjectKey) -> bool {
-        let Some(volumes) = &mut self.volumes else { return false };
-        if *kind == PersistentVolumeClaim::group_kind() {
-            match snapshot.get(key) {
-                Some(claim) => volumes.put_claim(claim),
-                None => volumes.remove_claim(key),
-            }
-        } else if *kind == PersistentVolume::group_kind() {
-            match snapshot.get(key) {
-                Some(volume) => volumes.put_volume(volume),
-                None => volumes.remove_volume(&key.name),
-            }
-        } else if *kind == StorageClass::group_kind() {
-            match snapshot.get(key) {
-                Some(class) => volumes.put_class(class),
-                None => volumes.remove_class(&key.name),
-            }
-        } else if *kind == CSINode::group_kind() {
-            match snapshot.get(key) {
-                Some(node) => volumes.put_limits(&node),
-                None => volumes.remove_limits(&key.name),
-            }
-        } else {
-            return false;
-        }
-        true
     }
 }
 

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Number of cached selections.
-const CACHE_CAPACITY: usize = 10_000;
+pub(super) const CACHE_CAPACITY: usize = 10_000;
 
 /// The rules that select other pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -45,23 +45,4 @@ impl Selected {
 }
 
 /// Selections by the signature of interchangeable pods.
-#[derive(Debug, Default)]
-pub(super) struct Selections(HashMap<(Signature, PodRule), Arc<[Selected]>>);
-
-impl Selections {
-    /// Drops the cache, because something has changed that it depends on.
-    pub(super) fn forget(&mut self) {
-        self.0.clear();
-    }
-
-    pub(super) fn get(&self, group: Signature, pod_rule: PodRule) -> Option<Arc<[Selected]>> {
-        self.0.get(&(group, pod_rule)).cloned()
-    }
-
-    pub(super) fn keep(&mut self, group: Signature, pod_rule: PodRule, answer: Arc<[Selected]>) {
-        if self.0.len() >= CACHE_CAPACITY {
-            self.forget();
-        }
-        self.0.insert((group, pod_rule), answer);
-    }
-}
+pub(super) type Selections = HashMap<(Signature, PodRule), Arc<[Selected]>>;

@@ -199,11 +199,6 @@ impl SchedulerState {
             queue.move_to_backoff(unit);
         }
         let others = others.into_iter().filter(|pod| status::reason(&pod.info).is_none());
-        self.pending_statuses.extend(others.map(|pod| PendingStatus {
-            pod,
-            reason: UNSCHEDULABLE,
-            verdict: Arc::clone(&verdict),
-            node: None,
-        }));
+        self.pending_statuses.extend(others.map(|pod| PendingStatus::unschedulable(pod, &verdict)));
     }
 }

@@ -6,7 +6,7 @@ use super::status::{self, GATED, PendingStatus, UNSCHEDULABLE};
 use crate::PodInfo;
 use crate::cluster::{Cluster, ClusterEvent};
 use crate::framework::PodView;
-use crate::model::state::{bound_node, has_ended, text};
+use crate::model::state::{bound_node, has_ended, scheduler_name};
 use crate::planner::FitError;
 use crate::queue::Order;
 use crate::set_aside::working_on;
@@ -24,10 +24,6 @@ pub(super) fn concerns(change: &CacheChange, profiles: &[String]) -> bool {
         "Pod" => change.versions().any(|pod| bound_node(pod).is_some() || is_own(pod)),
         kind => kind == "RuntimeClass" || Cluster::follows(&change.kind),
     }
-}
-
-fn scheduler_name(pod: &Object) -> &str {
-    text(pod, "spec", "schedulerName").unwrap_or("default-scheduler")
 }
 
 impl SchedulerState {
@@ -131,12 +127,8 @@ impl SchedulerState {
         if let Some(reason) = lane.planner.profile.gate(&pod) {
             lane.queue.remove(key);
             let verdict = FitError::of("SchedulingGates", reason);
-            self.pending_statuses.push_back(PendingStatus {
-                pod,
-                reason: GATED,
-                verdict,
-                node: None,
-            });
+            let pending = PendingStatus { pod, reason: GATED, verdict, node: None };
+            self.pending_statuses.push_back(pending);
             return None;
         }
         let order = Order::of(PodView::new(&pod), &lane.planner.profile);
@@ -144,12 +136,8 @@ impl SchedulerState {
         if status::reason(&pod.info) != Some((UNSCHEDULABLE, verdict.message().as_str())) {
             let nominated = self.cluster.node_of(key).map(|at| &self.cluster.state.nodes[at]);
             let node = nominated.map(|node| node.name.clone());
-            self.pending_statuses.push_back(PendingStatus {
-                pod,
-                reason: UNSCHEDULABLE,
-                verdict,
-                node,
-            });
+            let pending = PendingStatus { pod, reason: UNSCHEDULABLE, verdict, node };
+            self.pending_statuses.push_back(pending);
         }
         None
     }

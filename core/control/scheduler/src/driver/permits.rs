@@ -5,7 +5,7 @@ use super::gang;
 use crate::Refusal;
 use crate::cluster::Cluster;
 use crate::framework::{Permit, PodView, SchedulerProfile};
-use crate::planner::FitError;
+use crate::planner::{FitError, Refused};
 use crate::signature::Signature;
 use quorate_resources::Object;
 use quorate_seams::Monotonic;
@@ -35,6 +35,10 @@ pub(super) struct RejectedPod {
 impl RejectedPod {
     fn by(plugin: &'static str, why: Refusal, binding: Binding) -> Self {
         Self { binding, verdict: FitError::of(plugin, why.0), again: false }
+    }
+
+    fn retried(plugin: &'static str, why: String, binding: Binding) -> Self {
+        Self { binding, verdict: FitError::of(plugin, why), again: true }
     }
 }
 
@@ -74,8 +78,7 @@ impl Permits {
         let (mut allowed, mut waiting, mut refused) = (Vec::new(), Vec::new(), Vec::new());
         for mut binding in std::mem::take(&mut self.waiting).into_values() {
             if let Some((plugin, why)) = loss(&binding, cluster) {
-                let by = RejectedPod::by(plugin, Refusal(why.to_owned()), binding);
-                refused.push(RejectedPod { again: true, ..by });
+                refused.push(RejectedPod::retried(plugin, why.to_owned(), binding));
                 continue;
             }
             match permit(profiles[binding.lane], &mut binding) {
@@ -84,13 +87,9 @@ impl Permits {
                 (plugin, Permit::Wait(limit)) => {
                     let until = *binding.until.get_or_insert(now + limit.min(MAX_PERMIT_TIMEOUT));
                     if until <= now {
-                        let why = Refusal(format!(
-                            "rejected due to timeout after waiting at plugin {plugin}"
-                        ));
-                        refused.push(RejectedPod {
-                            again: true,
-                            ..RejectedPod::by(plugin, why, binding)
-                        });
+                        let why =
+                            format!("rejected due to timeout after waiting at plugin {plugin}");
+                        refused.push(RejectedPod::retried(plugin, why, binding));
                     } else {
                         waiting.push(binding);
                     }
@@ -107,10 +106,7 @@ impl Permits {
         for mut binding in allowed {
             match prepare(profiles[binding.lane], &mut binding) {
                 Ok(()) => ready.push(binding),
-                Err((plugin, why)) => {
-                    refused
-                        .push(RejectedPod { again: true, ..RejectedPod::by(plugin, why, binding) });
-                }
+                Err((plugin, why)) => refused.push(RejectedPod::retried(plugin, why.0, binding)),
             }
         }
         (refuse_whole_gangs(ready, &mut refused), refused)
@@ -157,10 +153,7 @@ fn permit(profile: &SchedulerProfile, binding: &mut Binding) -> (&'static str, P
 }
 
 /// Lets all plugins reserve what the pod needs. If one refuses, the reservations are undone.
-pub(super) fn reserve(
-    profile: &SchedulerProfile,
-    binding: &mut Binding,
-) -> Result<(), (&'static str, Refusal)> {
+pub(super) fn reserve(profile: &SchedulerProfile, binding: &mut Binding) -> Result<(), Refused> {
     let pod = PodView::new(&binding.pod);
     for at in 0..profile.plugins.len().min(binding.states.len()) {
         let plugin = &profile.plugins[at].0;
@@ -194,10 +187,7 @@ pub(super) fn bound(profile: &SchedulerProfile, binding: &mut Binding) {
 }
 
 /// Adds the writes of `pre_bind` to the binding, and lets plugins replace the bind itself.
-fn prepare(
-    profile: &SchedulerProfile,
-    binding: &mut Binding,
-) -> Result<(), (&'static str, Refusal)> {
+fn prepare(profile: &SchedulerProfile, binding: &mut Binding) -> Result<(), Refused> {
     let pod = PodView::new(&binding.pod);
     let mut own = None;
     let mut more = Vec::new();

@@ -3,7 +3,7 @@
 use super::binding::{Batch, Binding, Written};
 use super::permits::{self, RejectedPod};
 use super::state::SchedulerState;
-use super::status::{self, PendingStatus, RETRYING, UNSCHEDULABLE};
+use super::status::{self, PendingStatus, RETRYING};
 use crate::entry::PodEntry;
 use crate::framework::PodView;
 use crate::planner::FitError;
@@ -56,12 +56,7 @@ impl SchedulerState {
             if again || verdict.has_panicked() {
                 lane.queue.move_to_backoff(unit);
             }
-            self.pending_statuses.push_back(PendingStatus {
-                pod,
-                reason: UNSCHEDULABLE,
-                verdict,
-                node: None,
-            });
+            self.pending_statuses.push_back(PendingStatus::unschedulable(pod, &verdict));
         }
     }
 

@@ -25,6 +25,10 @@ pub(super) struct PendingStatus {
 }
 
 impl PendingStatus {
+    pub(super) fn unschedulable(pod: Arc<PodEntry>, verdict: &Arc<FitError>) -> Self {
+        Self { pod, reason: UNSCHEDULABLE, verdict: Arc::clone(verdict), node: None }
+    }
+
     /// Whether the pod's status already says so.
     pub(super) fn is_known(&self) -> bool {
         let status = self.pod.info.object.body.get("status");

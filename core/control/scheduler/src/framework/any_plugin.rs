@@ -140,13 +140,7 @@ pub(crate) fn keep(
     refused: &mut Refused,
     mut test: impl FnMut(usize) -> Result<(), Refusal>,
 ) {
-    nodes.retain(|&at| match test(at) {
-        Ok(()) => true,
-        Err(why) => {
-            refused.push((at, why));
-            false
-        }
-    });
+    nodes.retain(|&at| test(at).map_err(|why| refused.push((at, why))).is_ok());
 }
 
 fn typed<P: Plugin>(state: &mut CycleState) -> &mut P::State {

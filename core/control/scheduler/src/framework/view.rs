@@ -1,6 +1,7 @@
 //! Pods and nodes as plugins see them.
 
 use crate::cluster::{Cluster, NodeExtra};
+use crate::demand::Resources;
 use crate::entry::PodEntry;
 use crate::{Amounts, ClusterState, NodeInfo, PodInfo};
 use std::fmt;
@@ -28,9 +29,7 @@ impl<'a> PodView<'a> {
     /// units for everything else.
     #[must_use]
     pub fn requests(&self, resource: &str) -> i64 {
-        let scalar = &self.entry.demand.resources;
-        common(self.entry.info.requests, resource)
-            .unwrap_or_else(|| scalar.get(resource).copied().unwrap_or(0))
+        amount(self.entry.info.requests, &self.entry.demand.resources, resource)
     }
 
     /// The value of a label.
@@ -91,15 +90,13 @@ impl<'a> NodeView<'a> {
     /// The node's allocatable amount of a resource, in the units of [`PodView::requests`].
     #[must_use]
     pub fn allocatable(&self, resource: &str) -> i64 {
-        common(self.info.allocatable, resource)
-            .unwrap_or_else(|| self.extra.allocatable.get(resource).copied().unwrap_or(0))
+        amount(self.info.allocatable, &self.extra.allocatable, resource)
     }
 
     /// The sum of its pods' requests for a resource.
     #[must_use]
     pub fn requested(&self, resource: &str) -> i64 {
-        common(self.info.requested, resource)
-            .unwrap_or_else(|| self.extra.requested.get(resource).copied().unwrap_or(0))
+        amount(self.info.requested, &self.extra.requested, resource)
     }
 
     /// The free amount of a resource.
@@ -144,11 +141,11 @@ impl Deref for NodeView<'_> {
     }
 }
 
-fn common(amounts: Amounts, resource: &str) -> Option<i64> {
+fn amount(common: Amounts, others: &Resources, resource: &str) -> i64 {
     match resource {
-        "cpu" => Some(amounts.cpu_milli),
-        "memory" => Some(amounts.memory_bytes),
-        "pods" => Some(amounts.pods),
-        _ => None,
+        "cpu" => common.cpu_milli,
+        "memory" => common.memory_bytes,
+        "pods" => common.pods,
+        _ => others.get(resource).copied().unwrap_or(0),
     }
 }

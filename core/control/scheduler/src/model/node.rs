@@ -48,10 +48,7 @@ impl NodeInfo {
             unschedulable: spec.and_then(|spec| spec.unschedulable).unwrap_or(false),
             ready,
             allocatable: Amounts::from_list(status.and_then(|status| status.allocatable.as_ref())),
-            requested: Amounts::default(),
-            siblings: BTreeMap::new(),
-            pods: Vec::new(),
-            repelling: 0,
+            ..Self::default()
         }
     }
 

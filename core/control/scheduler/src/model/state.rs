@@ -4,7 +4,7 @@ use crate::placement::{NodeTerm, node_terms};
 use crate::{NodeInfo, PodInfo};
 use quorate_kinds::{Namespace, Node, PersistentVolume, Pod};
 use quorate_reconcile::Snapshot;
-use quorate_resources::{Object, Typed};
+use quorate_resources::Object;
 use quorate_types::ObjectKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +50,8 @@ impl ClusterState {
         let mut pods: Vec<PodInfo> = snapshot
             .list::<Pod>()
             .filter(|pod| bound_node(&pod.object).is_none() && !has_ended(&pod.object))
-            .filter(|pod| !pod.metadata().is_deleting() && wants(pod, scheduler_name))
+            .filter(|pod| !pod.metadata().is_deleting())
+            .filter(|pod| self::scheduler_name(&pod.object) == scheduler_name)
             .filter_map(|pod| PodInfo::read(&pod))
             .collect();
         pods.sort_by(|a, b| {
@@ -85,7 +86,6 @@ pub(crate) fn text<'o>(object: &'o Object, part: &str, field: &str) -> Option<&'
     object.body.get(part)?.get(field)?.as_str()
 }
 
-fn wants(pod: &Typed<Pod>, scheduler_name: &str) -> bool {
-    let name = pod.spec.as_ref().and_then(|spec| spec.scheduler_name.as_deref());
-    name.unwrap_or("default-scheduler") == scheduler_name
+pub(crate) fn scheduler_name(pod: &Object) -> &str {
+    text(pod, "spec", "schedulerName").unwrap_or("default-scheduler")
 }

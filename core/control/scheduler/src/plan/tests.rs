@@ -36,14 +36,6 @@ fn cluster(nodes: Vec<NodeInfo>) -> ClusterState {
     ClusterState { nodes, ..ClusterState::default() }
 }
 
-fn placed(decisions: &[Decision]) -> Vec<Option<String>> {
-    let node = |decision: &Decision| match decision {
-        Decision::Bind { node, .. } => Some(node.clone()),
-        Decision::Unschedulable { .. } => None,
-    };
-    decisions.iter().map(node).collect()
-}
-
 fn decide_one(node: NodeInfo, pod: PodInfo) -> Result<String, String> {
     place(&mut cluster(vec![node]), vec![pod]).remove(0)
 }
@@ -52,8 +44,7 @@ fn decide_one(node: NodeInfo, pod: PodInfo) -> Result<String, String> {
 fn pods_of_one_controller_spread_over_the_nodes() {
     let nodes = ["a", "b", "c"].map(|name| node(name, 4000)).to_vec();
     let pods = (0..6).map(|n| pod(&format!("p{n}"), 100)).collect();
-    let decisions = plan(&mut cluster(nodes), pods, &Profile::default());
-    let mut where_to: Vec<_> = placed(&decisions).into_iter().flatten().collect();
+    let mut where_to: Vec<_> = place(&mut cluster(nodes), pods).into_iter().flatten().collect();
     where_to.sort();
     assert_eq!(where_to, ["a", "a", "b", "b", "c", "c"]);
 }
@@ -62,10 +53,9 @@ fn pods_of_one_controller_spread_over_the_nodes() {
 fn a_batch_does_not_overcommit_and_says_why() {
     let mut state = cluster(vec![node("a", 1000), node("b", 500)]);
     let pods = (0..4).map(|n| pod(&format!("p{n}"), 500)).collect();
-    let decisions = plan(&mut state, pods, &Profile::default());
-    assert_eq!(placed(&decisions).iter().flatten().count(), 3);
-    let Decision::Unschedulable { why, .. } = &decisions[3] else { panic!("{decisions:?}") };
-    assert_eq!(why.to_string(), "0/2 nodes are available: 2 Insufficient cpu.");
+    let placed = place(&mut state, pods);
+    assert_eq!(placed.iter().flatten().count(), 3);
+    assert_eq!(placed[3], Err("0/2 nodes are available: 2 Insufficient cpu.".into()));
 }
 
 #[test]
@@ -272,8 +262,8 @@ proptest! {
                 node.requested.cpu_milli + ask <= node.allocatable.cpu_milli
                     && node.requested.pods < node.allocatable.pods
             });
-            let decisions = plan(&mut state, vec![pod(&format!("p{n}"), ask)], &Profile::default());
-            prop_assert_eq!(placed(&decisions)[0].is_some(), fits);
+            let placed = place(&mut state, vec![pod(&format!("p{n}"), ask)]);
+            prop_assert_eq!(placed[0].is_ok(), fits);
             for node in &state.nodes {
                 prop_assert!(node.requested.cpu_milli <= node.allocatable.cpu_milli);
                 prop_assert!(node.requested.pods <= node.allocatable.pods);

@@ -9,7 +9,7 @@ mod inter_pod;
 mod local;
 mod node_scores;
 mod pod_affinity;
-mod preempt;
+pub(crate) mod preempt;
 mod ranking;
 mod rule;
 mod score_bounds;
@@ -18,6 +18,7 @@ pub(crate) mod topology_spread;
 pub(crate) mod volume_binding;
 
 pub(crate) use group::Group;
+pub(crate) use local::Refused;
 pub(crate) use ranking::OwnPoints;
 
 use crate::cluster::Cluster;
@@ -105,11 +106,8 @@ impl Planner {
                 decided.push((pod, Outcome::Node { name, states }));
                 continue;
             }
-            let verdict = match &nowhere {
-                Some(verdict) => Arc::clone(verdict),
-                None => self.verdict(cluster, &group, &pod),
-            };
-            nowhere = Some(Arc::clone(&verdict));
+            let verdict =
+                nowhere.get_or_insert_with(|| self.verdict(cluster, &group, &pod)).clone();
             let nomination = if preempting { self.nominate(cluster, &group, &pod) } else { None };
             preempting = nomination.is_some();
             decided.push((pod, Outcome::Nowhere { verdict, nomination }));
@@ -199,15 +197,6 @@ impl Planner {
         ranking.failed_attempt.as_mut().filter(|last| last.at == cluster.log.next())
     }
 
-    /// Where preemption could make room for a pod that fits nowhere.
-    pub(crate) fn preemption(
-        &self,
-        cluster: &mut Cluster,
-        pod: &Arc<PodEntry>,
-    ) -> Option<Nomination> {
-        preempt::nominate(cluster, &self.profile, pod)
-    }
-
     /// Makes room for a pod that fits nowhere, and lets it count on that node so that no other pod
     /// takes the room. Pods of lower priority that were nominated there lose their nomination.
     fn nominate(
@@ -221,7 +210,7 @@ impl Planner {
         if last.is_some_and(|last| last.priority == priority) {
             return None;
         }
-        let Some(nomination) = self.preemption(cluster, pod) else {
+        let Some(nomination) = preempt::nominate(cluster, &self.profile, pod) else {
             if let Some(last) = self.failed_attempt(cluster, group, pod) {
                 last.priority = priority;
             }

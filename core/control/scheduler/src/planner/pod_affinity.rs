@@ -101,7 +101,10 @@ pub(crate) fn preferred(cluster: &Cluster, pod: &PodEntry, weight: i64) -> Vec<R
         });
         [matching(cluster, terms), of_others].concat()
     });
-    add_selected(&mut found, cluster, &pods);
+    for pods in &*pods {
+        let (domains, counts, _) = of_label(&mut found, cluster, &pods.topology);
+        add(counts, cluster, domains, pods);
+    }
     let kind = Kind::PreferredAffinity { weight };
     let rule = |(domains, counts, own)| Rule::new(kind, domains, counts, own);
     found.into_values().map(rule).collect()
@@ -170,12 +173,4 @@ fn of_label<'m>(
         let counts = vec![0; domains.count + 1];
         (domains, counts, 0)
     })
-}
-
-/// Counts pods by the labels of the terms that match.
-fn add_selected(found: &mut ByLabel, cluster: &Cluster, pods: &[Selected]) {
-    for pods in pods {
-        let (domains, counts, _) = of_label(found, cluster, &pods.topology);
-        add(counts, cluster, domains, pods);
-    }
 }

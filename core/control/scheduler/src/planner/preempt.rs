@@ -32,8 +32,8 @@ fn budgets_of<'c>(
     all.filter(move |(_, budget)| budget.pods.matches_map(&pod.object.metadata.labels))
 }
 
-/// Nominates a node for a pod. The cluster is unchanged on return.
-pub(super) fn nominate(
+/// Where preemption could make room for a pod that fits nowhere. The cluster is unchanged on return.
+pub(crate) fn nominate(
     cluster: &mut Cluster,
     profile: &SchedulerProfile,
     pod: &Arc<PodEntry>,

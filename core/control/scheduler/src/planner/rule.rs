@@ -64,8 +64,7 @@ impl Rule {
     pub(crate) fn new(kind: Kind, domains: Arc<Domains>, mut counts: Vec<i64>, own: i64) -> Self {
         counts.truncate(domains.count);
         let (present, least, most, effects, highest) = (0, 0, 0, Vec::new(), 0);
-        let incomplete =
-            matches!(kind, Kind::PreferredAffinity { .. }) && domains.of.contains(&domains.count);
+        let incomplete = matches!(kind, Kind::PreferredAffinity { .. }) && !domains.is_complete;
         let mut rule = Self {
             kind,
             domains,

@@ -27,10 +27,6 @@ impl Volumes {
         }
     }
 
-    pub(crate) fn remove_limits(&mut self, node: &str) {
-        self.limits.remove(node);
-    }
-
     /// Whether any node has a limit.
     pub(super) fn has_limits(&self) -> bool {
         !self.limits.is_empty()

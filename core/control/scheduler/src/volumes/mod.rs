@@ -16,9 +16,12 @@ use crate::placement::{NodeTerm, node_terms};
 use crate::{NodeInfo, PodInfo, Refusal};
 use free::FreeVolumes;
 use limits::Limits;
-use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, StorageClass, storage_class};
+use quorate_kinds::{
+    CSINode, PersistentVolume, PersistentVolumeClaim, StorageClass, storage_class,
+};
+use quorate_reconcile::Snapshot;
 use quorate_resources::{Change, Kind, Typed, pod};
-use quorate_types::{ObjectKey, Uid};
+use quorate_types::{GroupKind, ObjectKey, Uid};
 use std::collections::{BTreeMap, HashMap};
 
 /// The provisioner of classes whose volumes are created by hand.
@@ -112,12 +115,28 @@ impl Volumes {
         }
     }
 
-    pub(crate) fn put_claim(&mut self, claim: Typed<PersistentVolumeClaim>) {
-        self.claims.insert(claim.metadata().key(), claim);
+    /// Takes over the current state of an object. Returns whether it is of a kind that matters to volumes.
+    pub(crate) fn follow(&mut self, all: &Snapshot, kind: &GroupKind, key: &ObjectKey) -> bool {
+        if *kind == PersistentVolumeClaim::group_kind() {
+            self.claims.remove(key);
+            all.get(key).into_iter().for_each(|claim| self.put_claim(claim));
+        } else if *kind == PersistentVolume::group_kind() {
+            self.volumes.remove(&key.name);
+            all.get(key).into_iter().for_each(|volume| self.put_volume(volume));
+        } else if *kind == StorageClass::group_kind() {
+            self.classes.remove(&key.name);
+            all.get(key).into_iter().for_each(|class| self.put_class(class));
+        } else if *kind == CSINode::group_kind() {
+            self.limits.remove(&key.name);
+            all.get(key).into_iter().for_each(|node| self.put_limits(&node));
+        } else {
+            return false;
+        }
+        true
     }
 
-    pub(crate) fn remove_claim(&mut self, key: &ObjectKey) {
-        self.claims.remove(key);
+    pub(crate) fn put_claim(&mut self, claim: Typed<PersistentVolumeClaim>) {
+        self.claims.insert(claim.metadata().key(), claim);
     }
 
     pub(crate) fn put_volume(&mut self, object: Typed<PersistentVolume>) {
@@ -129,16 +148,8 @@ impl Volumes {
         self.volumes.insert(name, Volume { object, nodes, has_place });
     }
 
-    pub(crate) fn remove_volume(&mut self, name: &str) {
-        self.volumes.remove(name);
-    }
-
     pub(crate) fn put_class(&mut self, class: Typed<StorageClass>) {
         self.classes.insert(class.metadata().name.clone(), class);
-    }
-
-    pub(crate) fn remove_class(&mut self, name: &str) {
-        self.classes.remove(name);
     }
 
     /// Counts a pod on a node as a user of its claims.
