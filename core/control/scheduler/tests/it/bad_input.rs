@@ -2,10 +2,10 @@
 
 #![allow(deprecated, reason = "plugins of the first form are guarded, too")]
 
-use crate::manifest::{examine, node, on, pod, requesting, requests, with};
+use crate::manifest::{affinity, app, examine, named, node, on, pod, requesting, requests, with};
 use crate::world::{World, key, node_of, reason};
 use quorate_kinds::Pod;
-use quorate_resources::{Change, Kind, Object};
+use quorate_resources::{Change, Kind};
 use quorate_scheduler::{
     ClusterState, Filter, Gang, NodeInfo, NodeView, Nomination, Permit, Plugin, PodInfo, PodView,
     Profile, Refusal, SchedulerProfile,
@@ -19,27 +19,16 @@ use std::time::Duration;
 async fn unschedulable_pods_get_a_reason_and_block_no_others() {
     let world = World::new(&[node("a", json!({}))]).await;
     let amounts = |amounts: Value| json!({ "containers": requests(amounts) });
-    let term =
-        json!([{ "labelSelector": { "matchLabels": { "app": "there" } }, "topologyKey": "host" }]);
-    let required = json!({ "requiredDuringSchedulingIgnoredDuringExecution": term });
-    let many: Value = (0..200)
-        .map(|number| {
-            let selector = json!({ "matchLabels": { "app": "there" } });
-            json!({ "labelSelector": selector, "topologyKey": format!("t{number}") })
-        })
-        .collect();
-    let many = json!({ "requiredDuringSchedulingIgnoredDuringExecution": many });
+    let beside = |kind: &str| affinity(kind, json!([app("there", "host")]));
+    let many = (0..200).map(|number| app("there", &format!("t{number}"))).collect();
+    let both = with(beside("podAffinity"), beside("podAntiAffinity"));
     let table = [
         ("cpu", amounts(json!({ "cpu": "999999999999999" })), "Insufficient cpu"),
         ("memory", amounts(json!({ "memory": "999999999999999Ei" })), "Insufficient memory"),
         ("gpu", amounts(json!({ "example.com/gpu": "999999999999999" })), "example.com/gpu"),
         ("here", json!({ "nodeSelector": { "host": "nowhere" } }), "node selector"),
-        (
-            "contradictory",
-            json!({ "affinity": { "podAffinity": required, "podAntiAffinity": required } }),
-            "anti-affinity rules",
-        ),
-        ("many-rules", json!({ "affinity": { "podAffinity": many } }), "pod affinity rules"),
+        ("contradictory", both, "anti-affinity rules"),
+        ("many-rules", affinity("podAffinity", many), "pod affinity rules"),
         ("class", json!({ "runtimeClassName": "nobody-has-it" }), "runtime class"),
     ];
     world.create(on("a", pod("there", json!({})))).await;
@@ -312,12 +301,7 @@ impl Plugin for Counting {
 #[tokio::test]
 async fn a_thousand_pods_that_fit_nowhere_are_one_attempt() {
     let world = World::new(&[node("a", json!({}))]).await;
-    let many = (0..1000).map(|number| {
-        let metadata = json!({ "name": format!("many-{number}") });
-        let pod = with(pod("many", json!({ "priority": 9 })), json!({ "metadata": metadata }));
-        vec![Change::Create(Object::from_value(pod).unwrap())]
-    });
-    world.objects.commit_each(many.collect()).await.unwrap();
+    world.create_many(1000, |name| named(name, pod("many", json!({ "priority": 9 })))).await;
     world.create(pod("good", json!({}))).await;
     let plugin = Counting::default();
     let _scheduler = world.schedule(SchedulerProfile::default().plugin(plugin.clone()));
@@ -335,12 +319,8 @@ async fn a_thousand_pods_that_fit_nowhere_are_one_attempt() {
 #[tokio::test]
 async fn a_thousand_distinct_unschedulable_pods_cause_no_hot_loop() {
     let world = World::new(&[node("a", json!({}))]).await;
-    let many = (0..1000).map(|number| {
-        let spec = json!({ "priority": 9, "containers": requests(json!({ "cpu": "99" })) });
-        let pod = pod(&format!("many-{number}"), spec);
-        vec![Change::Create(Object::from_value(pod).unwrap())]
-    });
-    world.objects.commit_each(many.collect()).await.unwrap();
+    let spec = json!({ "priority": 9, "containers": requests(json!({ "cpu": "99" })) });
+    world.create_many(1000, |name| pod(name, spec.clone())).await;
     let _scheduler = world.schedule(SchedulerProfile::default());
     world.create(pod("good", json!({}))).await;
     world.bound("good").await;

@@ -1,6 +1,6 @@
 //! `DefaultPreemption`, with PodDisruptionBudgets, and what happens to pods with a nominated node.
 
-use crate::manifest::{examine, in_zone, node, on, pod, requests, with};
+use crate::manifest::{affinity, app, examine, in_zone, node, on, pod, requests, with};
 use crate::world::{World, is_terminating, key, node_of};
 use quorate_kinds::{Node, Pod};
 use quorate_resources::{DeleteOptions, Kind};
@@ -87,10 +87,7 @@ fn victims_are_the_fewest_pods_of_the_lowest_priority() {
 fn preemption_happens_only_if_eviction_resolves_the_failure() {
     let there = || vec![on("a", important("x", 1, 4)), on("b", important("y", 1, 4))];
     let new = |spec: Value| with(important("new", 9, 2), json!({ "spec": spec }));
-    let term =
-        json!([{ "labelSelector": { "matchLabels": { "app": "y" } }, "topologyKey": "host" }]);
-    let required = "requiredDuringSchedulingIgnoredDuringExecution";
-    let near = json!({ "affinity": { "podAffinity": { required: term } } });
+    let near = affinity("podAffinity", json!([app("y", "host")]));
     let table = [
         ("it may", json!({}), "a: x"),
         ("it must not", json!({ "preemptionPolicy": "Never" }), ": "),
@@ -101,7 +98,7 @@ fn preemption_happens_only_if_eviction_resolves_the_failure() {
     for (what, spec, expected) in table {
         assert_eq!(preempted(there(), &new(spec)), expected, "{what}");
     }
-    let apart = json!({ "affinity": { "podAntiAffinity": { required: term } } });
+    let apart = affinity("podAntiAffinity", json!([app("y", "host")]));
     let small = vec![on("a", important("x", 9, 4)), on("b", important("y", 1, 1))];
     assert_eq!(preempted(small, &new(apart)), "b: y", "anti-affinity is a reason, too");
 }
@@ -150,12 +147,9 @@ fn preemption_never_crosses_nodes() {
     let there = [on("a", important("x", 1, 4)), on("b", important("y", 1, 1))];
     let cluster: Vec<Value> =
         [in_zone("a", "z"), in_zone("b", "z")].into_iter().chain(there).collect();
-    let term =
-        json!([{ "labelSelector": { "matchLabels": { "app": "y" } }, "topologyKey": "zone" }]);
-    let apart =
-        json!({ "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": term } });
+    let apart = affinity("podAntiAffinity", json!([app("y", "zone")]));
     for (host, expected) in [("a", None), ("b", Some("b"))] {
-        let spec = json!({ "affinity": apart, "nodeSelector": { "host": host } });
+        let spec = with(apart.clone(), json!({ "nodeSelector": { "host": host } }));
         let new = with(important("new", 9, 2), json!({ "spec": spec }));
         let found = examine(&cluster, &new, &SchedulerProfile::default()).preemption;
         assert_eq!(found.as_ref().map(|(node, _)| node.as_str()), expected, "{found:?}");

@@ -1,6 +1,8 @@
 //! `InterPodAffinity`.
 
-use crate::manifest::{fitting, in_zone, node, on, pod, points, refusals, with};
+use crate::manifest::{
+    affinity, app, fitting, in_zone, named, node, on, pod, points, refusals, with,
+};
 use crate::world::World;
 use quorate_kinds::Node;
 use quorate_resources::{DeleteOptions, Kind};
@@ -15,15 +17,6 @@ fn nodes() -> Vec<Value> {
 
 fn cluster(pods: &[Value]) -> Vec<Value> {
     nodes().into_iter().chain(pods.iter().cloned()).collect()
-}
-
-/// A term for pods with this label `app`.
-fn app(name: &str, topology: &str) -> Value {
-    json!({ "labelSelector": { "matchLabels": { "app": name } }, "topologyKey": topology })
-}
-
-fn affinity(kind: &str, terms: Value) -> Value {
-    json!({ "affinity": { kind: { "requiredDuringSchedulingIgnoredDuringExecution": terms } } })
 }
 
 #[test]
@@ -63,9 +56,7 @@ fn the_first_pod_with_self_affinity_fits_any_node_with_the_topology_key() {
         let terms = topologies.iter().map(|topology| app("web", topology)).collect();
         pod("web", affinity("podAffinity", terms))
     };
-    let there = |node: &str| {
-        cluster(&[on(node, with(pod("web", json!({})), json!({ "metadata": { "name": "w1" } })))])
-    };
+    let there = |node: &str| cluster(&[on(node, named("w1", pod("web", json!({}))))]);
     let table = [
         ("alone", cluster(&[]), together(&["zone"]), "x1 x2 y "),
         ("with another one", there("y"), together(&["zone"]), "y "),
@@ -84,11 +75,8 @@ fn an_existing_pod_satisfies_affinity_only_if_it_matches_all_terms() {
     terms[1]["labelSelector"] = json!({ "matchLabels": { "tier": "fast" } });
     let web = pod("web", affinity("podAffinity", json!(terms)));
     let db = |node: &str, tier: &str| {
-        let labels = json!({ "tier": tier });
-        on(
-            node,
-            with(pod("db", json!({})), json!({ "metadata": { "name": node, "labels": labels } })),
-        )
+        let labels = json!({ "metadata": { "labels": { "tier": tier } } });
+        on(node, with(named(node, pod("db", json!({}))), labels))
     };
     assert_eq!(fitting(&cluster(&[db("x1", "slow"), db("y", "fast")]), &web), "y ");
 }
@@ -101,15 +89,12 @@ fn terms_select_namespaces_by_name_and_by_label() {
     };
     let db = with(pod("db", json!({})), json!({ "metadata": { "namespace": "shop" } }));
     let cluster = cluster(&[space("default", "red"), space("shop", "blue"), on("y", db)]);
+    let of_team = |team: &str| json!({ "namespaceSelector": { "matchLabels": { "team": team } } });
     let table = [
         ("its own", json!({}), ""),
         ("by name", json!({ "namespaces": ["shop"] }), "y "),
-        ("by label", json!({ "namespaceSelector": { "matchLabels": { "team": "blue" } } }), "y "),
-        (
-            "by another label",
-            json!({ "namespaceSelector": { "matchLabels": { "team": "red" } } }),
-            "",
-        ),
+        ("by label", of_team("blue"), "y "),
+        ("by another label", of_team("red"), ""),
         ("all of them", json!({ "namespaceSelector": {} }), "y "),
     ];
     for (what, more, nodes) in table {
@@ -144,8 +129,7 @@ fn match_label_keys_compare_with_the_labels_of_the_pod_itself() {
 
 #[tokio::test]
 async fn anti_affinity_ignores_pods_of_a_deleted_node() {
-    let zone = json!({ "metadata": { "labels": { "zone": "x" } } });
-    let world = World::new(&[node("a", zone.clone()), node("b", zone)]).await;
+    let world = World::new(&[in_zone("a", "x"), in_zone("b", "x")]).await;
     world.create(on("a", pod("db", json!({})))).await;
     let _scheduler = world.schedule(SchedulerProfile::default());
     let apart = affinity("podAntiAffinity", json!([app("db", "zone")]));

@@ -96,6 +96,39 @@ pub(crate) fn volume_claim(name: &str, class: &str) -> Value {
     })
 }
 
+/// The same object under another name.
+pub(crate) fn named(name: &str, object: Value) -> Value {
+    with(object, json!({ "metadata": { "name": name } }))
+}
+
+/// A term for pods with this label `app`.
+pub(crate) fn app(name: &str, topology: &str) -> Value {
+    json!({ "labelSelector": { "matchLabels": { "app": name } }, "topologyKey": topology })
+}
+
+/// The spec of a pod that requires this kind of affinity.
+pub(crate) fn affinity(kind: &str, terms: Value) -> Value {
+    json!({ "affinity": { kind: { "requiredDuringSchedulingIgnoredDuringExecution": terms } } })
+}
+
+/// A volume of the class `disks` that only this node reaches.
+pub(crate) fn volume_on(node: &str, name: &str, size: &str) -> Value {
+    let host = json!({ "key": "host", "operator": "In", "values": [node] });
+    json!({
+        "apiVersion": "v1", "kind": "PersistentVolume", "metadata": { "name": name },
+        "spec": {
+            "storageClassName": "disks", "accessModes": ["ReadWriteOnce"],
+            "capacity": { "storage": size }, "hostPath": { "path": "/disks/v" },
+            "nodeAffinity": { "required": { "nodeSelectorTerms": [{ "matchExpressions": [host] }] } },
+        },
+    })
+}
+
+/// The spec of a pod that uses this claim.
+pub(crate) fn claiming(claim: &str) -> Value {
+    json!({ "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": claim } }] })
+}
+
 /// The same pod on a node.
 pub(crate) fn on(node: &str, pod: Value) -> Value {
     with(pod, json!({ "spec": { "nodeName": node } }))

@@ -1,6 +1,6 @@
 //! `NodeAffinity`: node selectors, required and preferred terms.
 
-use crate::manifest::{examine, fitting, node, pod, points, refusals};
+use crate::manifest::{affinity, examine, fitting, node, pod, points, refusals};
 use quorate_kinds::NodeSelector;
 use quorate_scheduler::SchedulerProfile;
 use serde_json::{Value, json};
@@ -42,9 +42,7 @@ fn one_required_term_has_to_match_with_all_its_expressions() {
         ("an empty term matches nothing", json!([{}]), ""),
     ];
     for (what, terms, nodes) in table {
-        let required = json!({ "nodeSelectorTerms": terms });
-        let affinity = json!({ "requiredDuringSchedulingIgnoredDuringExecution": required });
-        let pod = pod("new", json!({ "affinity": { "nodeAffinity": affinity } }));
+        let pod = pod("new", affinity("nodeAffinity", json!({ "nodeSelectorTerms": terms })));
         assert_eq!(fitting(&cluster(), &pod), nodes, "{what}");
     }
 }
@@ -53,9 +51,8 @@ fn one_required_term_has_to_match_with_all_its_expressions() {
 fn a_node_selector_holds_beside_the_affinity() {
     let required =
         json!({ "nodeSelectorTerms": [{ "matchExpressions": [rule("zone", "In", &["y"])] }] });
-    let affinity = json!({ "requiredDuringSchedulingIgnoredDuringExecution": required });
-    let spec =
-        json!({ "nodeSelector": { "disk": "fast" }, "affinity": { "nodeAffinity": affinity } });
+    let mut spec = affinity("nodeAffinity", required);
+    spec["nodeSelector"] = json!({ "disk": "fast" });
     let refusals = refusals(&cluster(), &pod("new", spec));
     let reasons: Vec<(&str, &str)> =
         refusals.iter().map(|(node, why)| (node.as_str(), why.as_str())).collect();

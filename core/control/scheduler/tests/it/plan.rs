@@ -1,6 +1,6 @@
 //! A plan says what the running scheduler does.
 
-use crate::manifest::{node, on, pod, requesting, requests, with};
+use crate::manifest::{affinity, app, node, on, pod, requesting, requests, with};
 use crate::world::{World, key, node_of};
 use quorate_resources::{Kind, Object, Typed};
 use quorate_scheduler::{
@@ -57,12 +57,8 @@ const BOUND: [&str; 5] = ["gpu1", "new-1", "new-2", "new-3", "old-3"];
 
 #[tokio::test]
 async fn a_plan_of_objects_agrees_with_the_scheduler() {
-    let term =
-        json!({ "topologyKey": "host", "labelSelector": { "matchLabels": { "app": "old-3" } } });
-    let near =
-        json!({ "podAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": [term] } });
     let mut pods = [running().to_vec(), pending()].concat();
-    pods.push(pod("after", json!({ "affinity": near })));
+    pods.push(pod("after", affinity("podAffinity", json!([app("old-3", "host")]))));
     let profile = SchedulerProfile::default().plugin(Trios);
     let plan = profile.plan_objects(pods.iter().cloned().chain([with_one_gpu()])).unwrap();
     let bound: Vec<_> =

@@ -1,6 +1,6 @@
 //! `PodTopologySpread`.
 
-use crate::manifest::{fitting, in_zone, node, on, pod, points, refusals, with};
+use crate::manifest::{fitting, in_zone, named, node, on, pod, points, refusals, with};
 use serde_json::{Value, json};
 
 /// Two nodes in zone `x`, one in `y`, one in `z`, one without a zone.
@@ -17,8 +17,7 @@ fn nodes() -> Vec<Value> {
 /// Pods of the application on these nodes.
 fn web_on(places: &[&str]) -> Vec<Value> {
     let one = |(number, place): (usize, &&str)| {
-        let name = format!("web-{number}");
-        on(place, with(pod("web", json!({})), json!({ "metadata": { "name": name } })))
+        on(place, named(&format!("web-{number}"), pod("web", json!({}))))
     };
     places.iter().enumerate().map(one).collect()
 }

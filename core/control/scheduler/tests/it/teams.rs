@@ -1,6 +1,6 @@
 //! What the valid pods of one namespace can do to the scheduler.
 
-use crate::manifest::{node, on, pod};
+use crate::manifest::{affinity, node, on, pod};
 use crate::world::{World, reason};
 use quorate_scheduler::{ClusterState, Plugin, PodView, Refusal, SchedulerProfile};
 use serde_json::{Value, json};
@@ -38,9 +38,7 @@ async fn a_pod_at_which_the_scheduler_panics_is_set_aside() {
 async fn thousands_of_terms_and_extreme_constraints_block_no_others() {
     let world = World::new(&[node("a", json!({}))]).await;
     let term = |it: usize| json!({ "labelSelector": {}, "topologyKey": format!("t{it}") });
-    let terms = json!({ "requiredDuringSchedulingIgnoredDuringExecution": (0..5000).map(term).collect::<Value>() });
-    let affinity = json!({ "affinity": { "podAntiAffinity": terms } });
-    world.create(pod("terms", affinity)).await;
+    world.create(pod("terms", affinity("podAntiAffinity", (0..5000).map(term).collect()))).await;
     for (name, action, domains) in
         [("hard", "DoNotSchedule", json!(i32::MAX)), ("soft", "ScheduleAnyway", json!(null))]
     {

@@ -1,7 +1,9 @@
 //! `VolumeBinding`, as documented under "Storage Classes", "Volume Binding Mode", together with the
 //! checks of Kubernetes' `VolumeZone`, `VolumeRestrictions` and `NodeVolumeLimits`.
 
-use crate::manifest::{class, examine, node, on, pod, refusals, volume_claim, with};
+use crate::manifest::{
+    claiming, class, examine, node, on, pod, refusals, volume_claim, volume_on, with,
+};
 use quorate_scheduler::SchedulerProfile;
 use serde_json::{Value, json};
 
@@ -31,21 +33,11 @@ fn claim(class: &str, changes: Value) -> Value {
 
 /// A volume that only node `b` reaches.
 fn volume(changes: Value) -> Value {
-    let host = json!({ "key": "host", "operator": "In", "values": ["b"] });
-    let volume = json!({
-        "apiVersion": "v1", "kind": "PersistentVolume", "metadata": { "name": "v" },
-        "spec": {
-            "storageClassName": "disks", "accessModes": ["ReadWriteOnce"],
-            "capacity": { "storage": "2Gi" },
-            "nodeAffinity": { "required": { "nodeSelectorTerms": [{ "matchExpressions": [host] }] } },
-        },
-    });
-    with(volume, changes)
+    with(volume_on("b", "v", "2Gi"), changes)
 }
 
 fn user(name: &str) -> Value {
-    let claim = json!({ "claimName": "data" });
-    pod(name, json!({ "volumes": [{ "name": "data", "persistentVolumeClaim": claim }] }))
+    pod(name, claiming("data"))
 }
 
 #[test]
@@ -121,10 +113,7 @@ fn a_node_has_no_more_volumes_of_a_driver_than_that_allows() {
         let claim = claim("disks", json!({ "spec": { "volumeName": name } }));
         [with(claim, names.clone()), with(volume(json!({ "spec": source })), names)]
     };
-    let user = |name: &str, claim: &str| {
-        let claim = json!({ "claimName": claim });
-        pod(name, json!({ "volumes": [{ "name": "data", "persistentVolumeClaim": claim }] }))
-    };
+    let user = |name: &str, claim: &str| pod(name, claiming(claim));
     let limits = json!({
         "apiVersion": "storage.k8s.io/v1", "kind": "CSINode", "metadata": { "name": "a" },
         "spec": { "drivers": [{ "name": driver, "nodeID": "a", "allocatable": { "count": 1 } }] },

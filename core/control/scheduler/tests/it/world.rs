@@ -2,9 +2,9 @@
 
 use crate::manifest::node;
 use futures::future::BoxFuture;
-use quorate_kinds::{Node, Pod};
+use quorate_kinds::{Namespace, Node, Pod};
 use quorate_reconcile::{Cache, Snapshot};
-use quorate_resources::{DeleteOptions, Error, Kind, Object, Objects};
+use quorate_resources::{Change, DeleteOptions, Error, Kind, Object, Objects};
 use quorate_scheduler::{Scheduler, SchedulerOptions, SchedulerProfile};
 use quorate_seams::{
     Clock, ManualClock, Monotonic, OsDisk, Seams, SeededRandom, Task, WallTime, spawn,
@@ -96,10 +96,11 @@ impl World {
         let objects = Objects::new(store.clone(), Arc::new(quorate_kinds::registry()), seams);
         let cache = Cache::start(objects.clone()).await.unwrap();
         let world = Self { store, clock, counted, objects, cache };
-        let metadata = json!({ "name": "default" });
         world
-            .create(json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata }))
-            .await;
+            .objects
+            .create(Object::new::<Namespace>(ObjectKey::cluster("default")))
+            .await
+            .unwrap();
         for node in nodes {
             let mut created = world.create(node.clone()).await;
             created.body.insert("status".to_owned(), node["status"].clone());
@@ -117,6 +118,13 @@ impl World {
 
     pub(crate) async fn create(&self, object: Value) -> Object {
         self.objects.create(Object::from_value(object).unwrap()).await.unwrap()
+    }
+
+    /// Creates objects with the names `many-0`, `many-1` and so on, in few transactions.
+    pub(crate) async fn create_many(&self, count: usize, make: impl Fn(&str) -> Value) {
+        let all = (0..count).map(|number| Object::from_value(make(&format!("many-{number}"))));
+        let groups = all.map(|object| vec![Change::Create(object.unwrap())]).collect();
+        self.objects.commit_each(groups).await.unwrap();
     }
 
     /// Changes an object.

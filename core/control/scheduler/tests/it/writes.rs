@@ -1,11 +1,11 @@
 //! Writes that fail or take long: nothing is lost, and the loop does not spin.
 
-use crate::manifest::{class, node, on, pod, requesting, volume_claim, with};
+use crate::manifest::{claiming, class, node, on, pod, requesting, volume_claim, volume_on, with};
 use crate::world::{World, key, node_of, reason};
 use quorate_kinds::{PersistentVolume, PersistentVolumeClaim, Pod};
 use quorate_macros::async_impl;
 use quorate_reconcile::Snapshot;
-use quorate_resources::{Admission, Change, Claims, Error, Kind, Object, Objects, Operation};
+use quorate_resources::{Admission, Claims, Error, Kind, Object, Objects, Operation};
 use quorate_scheduler::{Permit, Plugin, PodView, Refusal, SchedulerOptions, SchedulerProfile};
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::json;
@@ -148,22 +148,13 @@ async fn unreserving_a_pod_releases_its_volumes() {
         let world = World::new(&[node("a", json!({}))]).await;
         let class = class("disks", "kubernetes.io/no-provisioner", "WaitForFirstConsumer");
         world.create(class).await;
-        let modes = json!(["ReadWriteOnce"]);
-        world
-            .create(json!({
-                "apiVersion": "v1", "kind": "PersistentVolume", "metadata": { "name": "v" },
-                "spec": {
-                    "storageClassName": "disks", "accessModes": modes,
-                    "capacity": { "storage": "1Gi" }, "hostPath": { "path": "/disks/v" },
-                },
-            }))
-            .await;
+        let mut everywhere = volume_on("a", "v", "1Gi");
+        everywhere["spec"].as_object_mut().unwrap().remove("nodeAffinity");
+        world.create(everywhere).await;
         world.create(volume_claim("data", "disks")).await;
         let plugin = RejectOnce { point, asked: AtomicUsize::new(0) };
         let _scheduler = world.schedule(SchedulerProfile::default().plugin(plugin));
-        let claim = json!({ "claimName": "data" });
-        let volumes = json!([{ "name": "data", "persistentVolumeClaim": claim }]);
-        world.create(pod("new", json!({ "volumes": volumes }))).await;
+        world.create(pod("new", claiming("data"))).await;
         assert_eq!(world.waits("new").await, "Unschedulable: not the first time", "{point}");
         world.touch("a").await;
         world.bound("new").await;
@@ -179,11 +170,7 @@ async fn unreserving_a_pod_releases_its_volumes() {
 #[tokio::test]
 async fn events_are_rate_limited_and_do_not_delay_bindings() {
     let world = World::new(&[node("a", json!({})), node("b", json!({}))]).await;
-    let many = (0..200).map(|number| {
-        let pod = Object::from_value(pod(&format!("many-{number}"), json!({})));
-        vec![Change::Create(pod.unwrap())]
-    });
-    world.objects.commit_each(many.collect()).await.unwrap();
+    world.create_many(200, |name| pod(name, json!({}))).await;
     let _scheduler = world.schedule(SchedulerProfile::default());
     for _ in 0..10 {
         world.idle().await;

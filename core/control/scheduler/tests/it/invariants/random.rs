@@ -1,6 +1,9 @@
 //! Random nodes, volumes and pods.
 
-use crate::manifest::{class, node as node_with, pod as pod_with, requests, volume_claim, with};
+use crate::manifest::{
+    affinity, claiming, class, node as node_with, pod as pod_with, requests, volume_claim,
+    volume_on, with,
+};
 use crate::world::World;
 use quorate_seams::{Random, SeededRandom};
 use serde_json::{Value, json};
@@ -28,7 +31,7 @@ pub(super) async fn world(nodes: u64, dice: &Dice) -> World {
     let class = class("disks", "kubernetes.io/no-provisioner", "WaitForFirstConsumer");
     world.create(class).await;
     for number in (0..nodes).step_by(2) {
-        world.create(volume(number)).await;
+        world.create(volume_on(&format!("n{number}"), &format!("v{number}"), "1Gi")).await;
     }
     world
 }
@@ -47,19 +50,6 @@ fn node(number: u64, dice: &Dice) -> Value {
     node_with(&format!("n{number}"), changes)
 }
 
-/// A volume that is accessible from one node.
-fn volume(node: u64) -> Value {
-    let host = json!({ "key": "host", "operator": "In", "values": [format!("n{node}")] });
-    json!({
-        "apiVersion": "v1", "kind": "PersistentVolume", "metadata": { "name": format!("v{node}") },
-        "spec": {
-            "storageClassName": "disks", "accessModes": ["ReadWriteOnce"],
-            "capacity": { "storage": "1Gi" }, "hostPath": { "path": "/disks/v" },
-            "nodeAffinity": { "required": { "nodeSelectorTerms": [{ "matchExpressions": [host] }] } },
-        },
-    })
-}
-
 /// The name of a pod.
 pub(super) fn name(number: u64) -> String {
     format!("p{number}")
@@ -70,21 +60,16 @@ pub(super) async fn pod(world: &World, number: u64, priorities: u64, dice: &Dice
     let app = dice.below(2 * DEMANDS);
     let mut amounts = json!({ "cpu": format!("{}m", 100 + dice.below(900)) });
     let selector = json!({ "matchLabels": { "app": format!("a{app}") } });
-    let required = |topology: &str| {
-        let term = json!([{ "labelSelector": selector, "topologyKey": topology }]);
-        json!({ "requiredDuringSchedulingIgnoredDuringExecution": term })
-    };
+    let term = |topology: &str| json!([{ "labelSelector": selector, "topologyKey": topology }]);
     let mut spec = match app % DEMANDS {
         0 => json!({ "nodeSelector": { "disk": "1" } }),
         1 => {
             let slow = json!([{ "key": "disk", "operator": "NotIn", "values": ["1"] }]);
-            let terms = json!({ "nodeSelectorTerms": [{ "matchExpressions": slow }] });
-            json!({ "affinity": { "nodeAffinity": {
-                "requiredDuringSchedulingIgnoredDuringExecution": terms } } })
+            affinity("nodeAffinity", json!({ "nodeSelectorTerms": [{ "matchExpressions": slow }] }))
         }
         2 => json!({ "tolerations": [{ "key": "private", "operator": "Exists" }] }),
-        3 => json!({ "affinity": { "podAntiAffinity": required("host") } }),
-        4 => json!({ "affinity": { "podAffinity": required("zone") } }),
+        3 => affinity("podAntiAffinity", term("host")),
+        4 => affinity("podAffinity", term("zone")),
         5 => json!({ "topologySpreadConstraints": [{
             "maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule",
             "labelSelector": selector,
@@ -96,8 +81,7 @@ pub(super) async fn pod(world: &World, number: u64, priorities: u64, dice: &Dice
         7 => {
             let claim = format!("c{number}");
             world.create(volume_claim(&claim, "disks")).await;
-            let volume = json!({ "name": "data", "persistentVolumeClaim": { "claimName": claim } });
-            json!({ "volumes": [volume] })
+            claiming(&claim)
         }
         _ => json!({}),
     };
