@@ -1,7 +1,8 @@
 //! What a case works with: an executor, its own tasks, and ways to wait for them.
 
-use crate::failure::{Failure, holds};
+use crate::failure::{Failure, holds, same};
 use crate::log::{self, Line};
+use crate::testing::{pod, task_id};
 use crate::{Quirks, Subject, Verdict};
 use quorate_executor::{
     Error, ExitRecord, Observed, SharedExecutor, Started, Stop, TaskConfig, TaskId, TaskMount,
@@ -10,7 +11,6 @@ use quorate_seams::sync::Mutex;
 use quorate_seams::{OsRandom, Random};
 use quorate_types::Uid;
 use std::collections::BTreeSet;
-use std::future::Future;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -36,9 +36,8 @@ impl<'s> Bench<'s> {
         let dir = subject.dir.join(token.trim_start_matches("token="));
         std::fs::create_dir_all(&dir)
             .map_err(Failure::kit(format!("make the directory {}", dir.display())))?;
-        let pod = Uid::from_random(OsRandom.next_u128());
         let executor = Mutex::new(executor);
-        Ok(Self { subject, quirks, executor, pod, token, dir, tasks: Mutex::default() })
+        Ok(Self { subject, quirks, executor, pod: pod(), token, dir, tasks: Mutex::default() })
     }
 
     pub(crate) fn subject(&self) -> &'s Subject {
@@ -53,8 +52,7 @@ impl<'s> Bench<'s> {
 
     /// Drops the executor and opens a new one over the same state, like an agent that restarts.
     pub(crate) async fn restart(&self) -> Verdict {
-        let open = || async { (self.subject.open)().await.map_err(Failure::call("opening again")) };
-        let executor = open().await?;
+        let executor = (self.subject.open)().await.map_err(Failure::call("opening again"))?;
         *self.executor.lock() = executor;
         Ok(())
     }
@@ -67,12 +65,11 @@ impl<'s> Bench<'s> {
 
     /// The same in another pod.
     pub(crate) fn task_of(&self, pod: &Uid, name: &str, steps: &[&str]) -> TaskConfig {
-        let id = TaskId { pod: pod.clone(), name: name.to_owned(), attempt: 0 };
         let steps = steps.iter().map(|step| (*step).to_owned());
-        let mut task = TaskConfig::new(id, &self.subject.image, &self.dir);
+        let mut task = TaskConfig::new(task_id(pod, name), &self.subject.image, &self.dir);
         task.log_path = self.dir.join(format!("{pod}-{name}.log"));
         task.args = std::iter::once(self.token.clone()).chain(steps).collect();
-        task.mounts = self.own_mount().into_iter().collect();
+        task.mounts.extend(self.subject.shares_files.then(|| TaskMount::new(&self.dir, &self.dir)));
         task
     }
 
@@ -89,20 +86,15 @@ impl<'s> Bench<'s> {
         self.dir.join(name)
     }
 
-    fn own_mount(&self) -> Option<TaskMount> {
-        self.subject.shares_files.then(|| TaskMount::new(&self.dir, &self.dir))
-    }
-
-    /// A pod other than this case's own.
-    pub(crate) fn another_pod(&self) -> Uid {
-        Uid::from_random(OsRandom.next_u128())
-    }
-
     /// Creates a task and marks it for removal at the end of the case.
     pub(crate) async fn create(&self, spec: &TaskConfig) -> Verdict {
+        self.try_create(spec).await.map_err(Failure::call(format!("creating {}", spec.id)))
+    }
+
+    /// The same for a task that the executor may refuse.
+    pub(crate) async fn try_create(&self, spec: &TaskConfig) -> Result<(), Error> {
         self.keep(&spec.id);
-        let created = self.executor().create_task(spec).await;
-        created.map_err(Failure::call(format!("creating {}", spec.id)))
+        self.executor().create_task(spec).await
     }
 
     /// Marks a task for removal at the end of the case.
@@ -157,7 +149,12 @@ impl<'s> Bench<'s> {
 
     /// Kills a task and waits for its exit.
     pub(crate) async fn kill(&self, task: &TaskId) -> Result<ExitRecord, Failure> {
-        self.stop(task, Stop::Kill).await?;
+        self.end(task, Stop::Kill).await
+    }
+
+    /// Stops a task and waits for its exit.
+    pub(crate) async fn end(&self, task: &TaskId, how: Stop) -> Result<ExitRecord, Failure> {
+        self.stop(task, how).await?;
         self.exit(task).await
     }
 
@@ -266,11 +263,7 @@ impl<'s> Bench<'s> {
 
     /// Fails if a process of this case is left.
     pub(crate) fn no_process_left(&self, when: &str) -> Verdict {
-        let processes = self.processes();
-        if processes.is_empty() {
-            return Ok(());
-        }
-        Err(Failure::differs(format!("processes of the task {when}"), [0_u32; 0], processes))
+        same(&format!("processes of the task {when}"), Vec::new(), self.processes())
     }
 
     /// Kills and removes all tasks of the case.

@@ -1,6 +1,6 @@
 //! Why a case failed.
 
-use quorate_executor::Error;
+use quorate_executor::{Error, ExitRecord};
 use std::fmt::Debug;
 use std::time::Duration;
 use thiserror::Error as ThisError;
@@ -79,6 +79,11 @@ impl Failure {
 /// Fails unless two values are equal.
 pub(crate) fn same<T: PartialEq + Debug>(what: &str, expected: T, found: T) -> Verdict {
     if expected == found { Ok(()) } else { Err(Failure::differs(what, expected, found)) }
+}
+
+/// Fails unless a task has ended with this code and this signal.
+pub(crate) fn ended_with(code: Option<i32>, signal: Option<i32>, record: &ExitRecord) -> Verdict {
+    same("code and signal", (code, signal), (record.code, record.signal))
 }
 
 /// Fails unless a condition holds.

@@ -176,16 +176,7 @@ fn targets() -> [Vec<String>; 2] {
 fn compile(main: &Path, to: &Path, target: &[String]) -> Result<Result<(), String>, ProbeError> {
     let program = std::env::var("RUSTC").unwrap_or_else(|_| "rustc".to_owned());
     let output = Command::new(&program)
-        .args([
-            "--edition",
-            "2024",
-            "-C",
-            "opt-level=s",
-            "-C",
-            "panic=abort",
-            "-C",
-            "strip=symbols",
-        ])
+        .args(["--edition", "2024", "-Copt-level=s", "-Cpanic=abort", "-Cstrip=symbols"])
         .args(target)
         .arg("-o")
         .args([to, main])

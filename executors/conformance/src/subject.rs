@@ -4,7 +4,6 @@ use futures::future::{BoxFuture, FutureExt};
 use quorate_executor::{Error, SharedExecutor};
 use quorate_seams::{SharedClock, SystemClock};
 use std::fmt;
-use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;

@@ -23,9 +23,11 @@ async fn running(
     let mut spec = b.new_task("main", steps);
     spec.console = console;
     b.run_up(&spec).await?;
-    let session =
-        b.executor().attach(&spec.id, console.stdin).await.map_err(Failure::call("attaching"))?;
-    Ok((spec, session))
+    attach(b, &spec).await.map(|session| (spec, session))
+}
+
+async fn attach(b: &Bench<'_>, spec: &TaskConfig) -> Result<ExecSession, Failure> {
+    b.executor().attach(&spec.id, spec.console.stdin).await.map_err(Failure::call("attaching"))
 }
 
 async fn say(session: &mut ExecSession, text: &'static str) -> Verdict {
@@ -68,13 +70,10 @@ async fn input(b: &Bench<'_>) -> Verdict {
 }
 
 async fn terminal(b: &Bench<'_>) -> Verdict {
-    let console = Console { stdin: true, stdin_once: false, tty: true };
-    let steps = ["echo", "exit=0"];
-    let mut spec = b.new_task("main", &steps);
-    spec.console = console;
+    let mut spec = b.new_task("main", &["echo", "exit=0"]);
+    spec.console = Console { stdin: true, stdin_once: false, tty: true };
     b.run_task(&spec).await?;
-    let mut session =
-        b.executor().attach(&spec.id, console.stdin).await.map_err(Failure::call("attaching"))?;
+    let mut session = attach(b, &spec).await?;
     say(&mut session, "hello\n").await?;
     // The terminal echoes the input, then the task prints it.
     let output = read_until(b, &mut session, "hello\r\nhello\r\n").await?;

@@ -1,6 +1,7 @@
 //! Tasks that are killed at a deadline.
 
 use crate::failure::holds;
+use crate::testing::pod;
 use crate::{Bench, Case, Failure, Need, Verdict};
 use quorate_executor::{Error, TaskConfig};
 use std::time::Duration;
@@ -47,7 +48,7 @@ async fn postponed(b: &Bench<'_>) -> Verdict {
         let extended = b.executor().extend_deadline(&kept.id.pod, after(b, time)).await;
         extended.map_err(Failure::call("extending the deadline"))?;
     }
-    let other = b.task_of(&b.another_pod(), "main", &IGNORE_SIGTERM);
+    let other = b.task_of(&pod(), "main", &IGNORE_SIGTERM);
     run(b, &other).await?;
     b.exit(&other.id).await?;
     b.still_runs("it outlives its first deadline", &kept.id).await

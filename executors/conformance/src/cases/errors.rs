@@ -1,6 +1,6 @@
 //! Invalid input is rejected with a reason, and nothing runs.
 
-use crate::failure::{holds, same};
+use crate::failure::{ended_with, holds, same};
 use crate::{Bench, Case, Failure, Verdict};
 use quorate_executor::{Error, ExitCause, Observed, Pull, PullPolicy, Stop, TaskConfig};
 
@@ -38,8 +38,7 @@ async fn image(b: &Bench<'_>) -> Verdict {
 async fn create_missing(b: &Bench<'_>) -> (TaskConfig, Result<(), Error>) {
     let mut spec = b.new_task("main", &["exit=0"]);
     spec.image.clone_from(&b.subject().missing_image);
-    let answer = b.executor().create_task(&spec).await;
-    b.keep(&spec.id);
+    let answer = b.try_create(&spec).await;
     (spec, answer)
 }
 
@@ -50,7 +49,7 @@ async fn image_task(b: &Bench<'_>) -> Verdict {
 }
 
 /// Creates a task whose program does not exist.
-async fn missing(b: &Bench<'_>) -> Result<TaskConfig, Failure> {
+pub(super) async fn without_program(b: &Bench<'_>) -> Result<TaskConfig, Failure> {
     let mut spec = b.new_task("main", &["exit=0"]);
     spec.command = vec!["/nonexistent/program".to_owned()];
     b.create(&spec).await?;
@@ -58,7 +57,7 @@ async fn missing(b: &Bench<'_>) -> Result<TaskConfig, Failure> {
 }
 
 async fn program(b: &Bench<'_>) -> Verdict {
-    let spec = missing(b).await?;
+    let spec = without_program(b).await?;
     let answer = b.executor().start(&spec.id).await;
     let Err(error) = answer else { return Err(Failure::differs("starting it", "Err", answer)) };
     holds("it is a failed start", matches!(error, Error::Start { .. }), &error)?;
@@ -67,11 +66,11 @@ async fn program(b: &Bench<'_>) -> Verdict {
     let record = b.exit(&spec.id).await?;
     let failed = matches!(&record.cause, ExitCause::StartFailed(reason) if !reason.is_empty());
     holds("the record says that it never ran, and why", failed, &record)?;
-    same("code and signal", (None, None), (record.code, record.signal))
+    ended_with(None, None, &record)
 }
 
 async fn fails_again(b: &Bench<'_>) -> Verdict {
-    let spec = missing(b).await?;
+    let spec = without_program(b).await?;
     for _ in 0..2 {
         let answer = b.executor().start(&spec.id).await;
         holds("it is a failed start", matches!(answer, Err(Error::Start { .. })), &answer)?;
@@ -80,7 +79,7 @@ async fn fails_again(b: &Bench<'_>) -> Verdict {
 }
 
 async fn fails_removed(b: &Bench<'_>) -> Verdict {
-    let spec = missing(b).await?;
+    let spec = without_program(b).await?;
     let answer = b.executor().start(&spec.id).await;
     holds("it does not start", answer.is_err(), answer)?;
     b.remove(&spec.id).await?;

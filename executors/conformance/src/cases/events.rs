@@ -4,6 +4,7 @@ use crate::failure::holds;
 use crate::{Bench, Case, Failure, Need, Verdict};
 use futures::stream::{BoxStream, StreamExt};
 use quorate_executor::{Event, Observed, Stop, TaskConfig, TaskId};
+use std::future::ready;
 
 pub(super) const CASES: &[Case] = &[
     case!("events.an_end_is_hinted", end),
@@ -64,26 +65,18 @@ async fn every_end(b: &Bench<'_>) -> Verdict {
 }
 
 async fn start(b: &Bench<'_>) -> Verdict {
-    let (mut events, spec) = watched_run(b).await?;
+    let (events, spec) = watched_run(b).await?;
     // Hints about other tasks that have just been removed may come first.
-    b.answer("a hint comes", async {
-        while let Some(event) = events.next().await {
-            if event.task == spec.id {
-                return Ok(());
-            }
-        }
-        Err(Failure::differs("the stream of events", "no end", "its end"))
-    })
-    .await?
+    let hinted = b.answer("a hint comes", events.any(|event| ready(event.task == spec.id))).await?;
+    hinted
+        .then_some(())
+        .ok_or_else(|| Failure::differs("the stream of events", "no end", "its end"))
 }
 
 async fn known(b: &Bench<'_>) -> Verdict {
     let (mut events, spec) = watched_run(b).await?;
-    let seen = end_hint(b, &mut events, &spec.id).await?;
-    let foreign: Vec<_> = seen
-        .iter()
-        .filter(|event| event.task.pod == spec.id.pod && event.task != spec.id)
-        .collect();
+    let mut foreign = end_hint(b, &mut events, &spec.id).await?;
+    foreign.retain(|event| event.task.pod == spec.id.pod && event.task != spec.id);
     holds("no hint is about a task that never was", foreign.is_empty(), &foreign)
 }
 

@@ -5,7 +5,7 @@ use crate::{Bench, Case, Failure, Need, Verdict};
 use bytes::Bytes;
 use futures::sink::SinkExt;
 use futures::stream::StreamExt;
-use quorate_executor::{Error, ExecEvent, ExecSession, ExecSpec, TaskConfig};
+use quorate_executor::{Error, ExecConfig, ExecEvent, ExecSession, TaskConfig};
 use std::time::Duration;
 
 pub(super) const CASES: &[Case] = &[
@@ -36,23 +36,19 @@ struct ExecOutput {
     code: Option<i32>,
 }
 
-fn command(b: &Bench<'_>, spec: &TaskConfig, steps: &[&str]) -> ExecSpec {
+fn command(b: &Bench<'_>, spec: &TaskConfig, steps: &[&str]) -> ExecConfig {
     let program = b.subject().program.to_string_lossy().into_owned();
     let token = spec.args.first().cloned();
     let steps = steps.iter().map(|step| (*step).to_owned());
-    let command = std::iter::once(program).chain(token).chain(steps).collect();
-    ExecSpec { command, ..ExecSpec::default() }
+    ExecConfig::new(std::iter::once(program).chain(token).chain(steps).collect())
 }
 
-async fn open(b: &Bench<'_>, spec: &TaskConfig, exec: &ExecSpec) -> Result<ExecSession, Failure> {
-    b.executor()
-        .exec_task(&spec.id, &exec.config())
-        .await
-        .map_err(Failure::call("running a command"))
+async fn open(b: &Bench<'_>, spec: &TaskConfig, exec: &ExecConfig) -> Result<ExecSession, Failure> {
+    b.executor().exec_task(&spec.id, exec).await.map_err(Failure::call("running a command"))
 }
 
 /// Reads a session until its end.
-async fn listen(b: &Bench<'_>, session: &mut ExecSession) -> Result<ExecOutput, Failure> {
+async fn listen(b: &Bench<'_>, mut session: ExecSession) -> Result<ExecOutput, Failure> {
     b.answer("the command ends", async {
         let mut said = ExecOutput::default();
         while let Some(event) = session.events.next().await {
@@ -70,8 +66,7 @@ async fn listen(b: &Bench<'_>, session: &mut ExecSession) -> Result<ExecOutput, 
 
 /// Runs a command to its end.
 async fn ask(b: &Bench<'_>, spec: &TaskConfig, steps: &[&str]) -> Result<ExecOutput, Failure> {
-    let mut session = open(b, spec, &command(b, spec, steps)).await?;
-    listen(b, &mut session).await
+    listen(b, open(b, spec, &command(b, spec, steps)).await?).await
 }
 
 async fn runs(b: &Bench<'_>) -> Verdict {
@@ -102,14 +97,15 @@ async fn every_byte(b: &Bench<'_>) -> Verdict {
 
 async fn input(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["out=up", "hang"]).await?;
-    let exec = ExecSpec { stdin: true, ..command(b, &spec, &["echo", "exit=5"]) };
+    let mut exec = command(b, &spec, &["echo", "exit=5"]);
+    exec.stdin = true;
     let mut session = open(b, &spec, &exec).await?;
     for piece in ["first ", "second\n"] {
         let sent = session.input.send(Bytes::from(piece)).await;
         sent.map_err(Failure::call("sending input"))?;
     }
     session.input.close().await.map_err(Failure::call("ending the input"))?;
-    let said = listen(b, &mut session).await?;
+    let said = listen(b, session).await?;
     let stdout = b"first second\nend of input\n".to_vec();
     same("what it said", ExecOutput { stdout, code: Some(5), ..ExecOutput::default() }, said)
 }
@@ -121,9 +117,9 @@ async fn no_input(b: &Bench<'_>) -> Verdict {
 
 async fn terminal(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["out=up", "hang"]).await?;
-    let exec = ExecSpec { tty: true, ..command(b, &spec, &["out=one", "err=two", "exit=3"]) };
-    let mut session = open(b, &spec, &exec).await?;
-    let said = listen(b, &mut session).await?;
+    let mut exec = command(b, &spec, &["out=one", "err=two", "exit=3"]);
+    exec.tty = true;
+    let said = listen(b, open(b, &spec, &exec).await?).await?;
     let stdout = b"one\r\ntwo\r\n".to_vec();
     same("what it said", ExecOutput { stdout, code: Some(3), ..ExecOutput::default() }, said)
 }
@@ -158,14 +154,12 @@ async fn timeout(b: &Bench<'_>) -> Verdict {
     let others = b.processes();
     drop(left);
     // A child in a session of its own, and an orphan.
-    let exec =
+    let mut exec =
         command(b, &spec, &["ignore=15", "spawn=setsid hang", "spawn=spawn=hang out=all", "hang"]);
     // The first one is killed while it starts. On a busy machine, further ones are, too.
     for millis in [0, 500, 2000, 8000, 16_000] {
-        let mut exec = exec.config();
         exec.timeout = Some(Duration::from_millis(millis));
-        let session = b.executor().exec_task(&spec.id, &exec).await;
-        let said = listen(b, &mut session.map_err(Failure::call("running a command"))?).await?;
+        let said = listen(b, open(b, &spec, &exec).await?).await?;
         same("its exit code", Some(137), said.code)?;
         b.until("only the task and the command whose client has left run", async || {
             let now = b.processes();
@@ -181,21 +175,19 @@ async fn timeout(b: &Bench<'_>) -> Verdict {
 
 async fn ended(b: &Bench<'_>) -> Verdict {
     let spec = b.new_task("main", &["exit=0"]);
-    let answer = b.executor().exec_task(&spec.id, &command(b, &spec, &["exit=0"]).config()).await;
+    let answer = b.executor().exec_task(&spec.id, &command(b, &spec, &["exit=0"])).await;
     holds("an absent task has none", matches!(answer, Err(Error::Absent(_))), &answer)?;
     b.run_out(&spec).await?;
-    let answer = b.executor().exec_task(&spec.id, &command(b, &spec, &["exit=0"]).config()).await;
+    let answer = b.executor().exec_task(&spec.id, &command(b, &spec, &["exit=0"])).await;
     holds("an ended task has none", answer.is_err(), &answer)
 }
 
 async fn missing(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["out=up", "hang"]).await?;
-    let exec = ExecSpec { command: vec!["/nonexistent/program".into()], ..ExecSpec::default() };
-    let told = match b.executor().exec_task(&spec.id, &exec.config()).await {
+    let exec = ExecConfig::new(vec!["/nonexistent/program".into()]);
+    let told = match b.executor().exec_task(&spec.id, &exec).await {
         Err(_) => true,
-        Ok(mut session) => {
-            !matches!(listen(b, &mut session).await, Ok(ExecOutput { code: Some(0), .. }))
-        }
+        Ok(session) => !matches!(listen(b, session).await, Ok(ExecOutput { code: Some(0), .. })),
     };
     holds("it does not succeed", told, "success")?;
     b.still_runs("the task runs on", &spec.id).await
@@ -203,6 +195,6 @@ async fn missing(b: &Bench<'_>) -> Verdict {
 
 async fn not_offered(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["out=up", "hang"]).await?;
-    let answer = b.executor().exec_task(&spec.id, &command(b, &spec, &["exit=0"]).config()).await;
+    let answer = b.executor().exec_task(&spec.id, &command(b, &spec, &["exit=0"])).await;
     holds("it is unsupported", matches!(answer, Err(Error::Unsupported { .. })), &answer)
 }

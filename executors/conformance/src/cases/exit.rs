@@ -1,6 +1,6 @@
 //! Exit codes, signals and causes are reported exactly.
 
-use crate::failure::{holds, same};
+use crate::failure::{ended_with, holds, same};
 use crate::{Bench, Case, Need, Verdict};
 use quorate_executor::ExitCause;
 
@@ -22,8 +22,7 @@ async fn keeps_codes(b: &Bench<'_>, codes: &[i32]) -> Verdict {
     let mut spec = b.new_task("main", &["exit=0"]);
     for &code in codes {
         spec = b.next(&spec, &[&format!("exit={code}")]);
-        let record = b.run_out(&spec).await?;
-        same("code and signal", (Some(code), None), (record.code, record.signal))?;
+        ended_with(Some(code), None, &b.run_out(&spec).await?)?;
     }
     Ok(())
 }
@@ -37,16 +36,14 @@ async fn success(b: &Bench<'_>) -> Verdict {
 }
 
 async fn large(b: &Bench<'_>) -> Verdict {
-    let record = b.run_out(&b.new_task("main", &["exit=255"])).await?;
-    same("code and signal", (Some(255), None), (record.code, record.signal))
+    ended_with(Some(255), None, &b.run_out(&b.new_task("main", &["exit=255"])).await?)
 }
 
 async fn signals(b: &Bench<'_>) -> Verdict {
     let mut spec = b.new_task("main", &["exit=0"]);
     for signal in [1, 6, 9, 15] {
         spec = b.next(&spec, &[&format!("raise={signal}"), "hang"]);
-        let record = b.run_out(&spec).await?;
-        same("code and signal", (None, Some(signal)), (record.code, record.signal))?;
+        ended_with(None, Some(signal), &b.run_out(&spec).await?)?;
     }
     Ok(())
 }
@@ -57,8 +54,7 @@ async fn no_signal(b: &Bench<'_>) -> Verdict {
 
 async fn killed(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["out=up", "hang"]).await?;
-    let record = b.kill(&spec.id).await?;
-    same("code and signal", (None, Some(9)), (record.code, record.signal))
+    ended_with(None, Some(9), &b.kill(&spec.id).await?)
 }
 
 async fn cause(b: &Bench<'_>) -> Verdict {

@@ -4,7 +4,6 @@ use crate::failure::{holds, same};
 use crate::{Bench, Case, Failure, Verdict};
 use futures::future::{join, poll_fn};
 use quorate_executor::{Observed, Stop};
-use std::future::Future;
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;

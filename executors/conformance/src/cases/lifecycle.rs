@@ -1,6 +1,7 @@
 //! The life of a task, from creation to removal.
 
 use crate::failure::{holds, same};
+use crate::testing::pod;
 use crate::{Bench, Case, Failure, Verdict};
 use quorate_executor::{Health, Observed, Pull};
 
@@ -125,8 +126,7 @@ async fn siblings(b: &Bench<'_>) -> Verdict {
 }
 
 async fn pods(b: &Bench<'_>) -> Verdict {
-    let other = b.another_pod();
-    let (mine, theirs) = (b.new_task("main", &["exit=5"]), b.task_of(&other, "main", &["hang"]));
+    let (mine, theirs) = (b.new_task("main", &["exit=5"]), b.task_of(&pod(), "main", &["hang"]));
     b.run_task(&theirs).await?;
     same("this pod's task's code", Some(5), b.run_out(&mine).await?.code)?;
     b.remove(&mine.id).await?;
@@ -149,7 +149,7 @@ async fn attempts(b: &Bench<'_>) -> Verdict {
 async fn many(b: &Bench<'_>) -> Verdict {
     let (mut pods, executor) = (Vec::new(), b.executor());
     for round in 0..6 {
-        let pod = b.another_pod();
+        let pod = pod();
         let spec = b.task_of(&pod, "main", if round % 2 == 0 { &["exit=0"] } else { &["hang"] });
         b.run_task(&spec).await?;
         b.kill(&spec.id).await?;

@@ -1,6 +1,6 @@
 //! Resource limits are enforced, and the executor reports when one is exceeded.
 
-use crate::failure::{holds, same};
+use crate::failure::{ended_with, holds, same};
 use crate::{Bench, Case, Failure, Need, Verdict};
 use quorate_executor::{Error, ExitCause, Observed};
 
@@ -30,7 +30,7 @@ async fn beyond(b: &Bench<'_>) -> Verdict {
     let record = b.run_out(&spec).await?;
     let limit_bytes = Some(48 * MIB);
     same("the cause", ExitCause::OutOfMemory { limit_bytes }, record.cause.clone())?;
-    same("code and signal", (None, Some(9)), (record.code, record.signal))
+    ended_with(None, Some(9), &record)
 }
 
 async fn pids(b: &Bench<'_>) -> Verdict {

@@ -3,7 +3,7 @@
 use crate::failure::{holds, same};
 use crate::{Bench, Case, Failure, Need, Verdict};
 use quorate_executor::{Error, Observed, TaskMount};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 pub(super) const CASES: &[Case] = &[
     case!("mounts.a_directory_at_its_own_path", own_path, [Files]),
@@ -24,21 +24,20 @@ fn host_dir(b: &Bench<'_>) -> Result<PathBuf, Failure> {
 
 async fn own_path(b: &Bench<'_>) -> Verdict {
     let dir = host_dir(b)?;
-    let (read, write) = (dir.join("given"), dir.join("made"));
-    let spec = b.new_task(
-        "main",
-        &[&format!("read={}", read.display()), &format!("write={}:from the task", write.display())],
-    );
-    same("the code", Some(0), b.run_out(&spec).await?.code)?;
-    same("what it read", vec!["read from the host".to_owned()], b.texts(&spec)?)?;
-    let made = std::fs::read_to_string(write).map_err(Failure::kit("read what the task wrote"))?;
-    same("what it wrote", "from the task", made.as_str())
+    reads_and_writes(b, &dir, None).await
 }
 
 async fn moved(b: &Bench<'_>) -> Verdict {
     let dir = host_dir(b)?;
-    let mut spec = b.new_task("main", &["read=/volume/given", "write=/volume/made:from the task"]);
-    spec.mounts.push(mount(&dir, "/volume", false));
+    reads_and_writes(b, &dir, Some(mount(&dir, "/volume", false))).await
+}
+
+/// Fails unless a task can use a host directory: through this mount, or else at its own path.
+async fn reads_and_writes(b: &Bench<'_>, dir: &Path, mount: Option<TaskMount>) -> Verdict {
+    let seen = mount.as_ref().map_or(dir, |mount| &mount.task_path).display();
+    let (read, write) = (format!("read={seen}/given"), format!("write={seen}/made:from the task"));
+    let mut spec = b.new_task("main", &[&read, &write]);
+    spec.mounts.extend(mount);
     same("the code", Some(0), b.run_out(&spec).await?.code)?;
     same("what it read", vec!["read from the host".to_owned()], b.texts(&spec)?)?;
     let made = std::fs::read_to_string(dir.join("made"));
@@ -68,8 +67,7 @@ async fn read_only(b: &Bench<'_>) -> Verdict {
 async fn missing(b: &Bench<'_>) -> Verdict {
     let mut spec = b.new_task("main", &["out=ran"]);
     spec.mounts.push(mount(&b.file("nowhere"), "/volume", false));
-    b.keep(&spec.id);
-    let answer = match b.executor().create_task(&spec).await {
+    let answer = match b.try_create(&spec).await {
         Ok(()) => b.executor().start(&spec.id).await.map(drop),
         refused => refused,
     };
@@ -83,14 +81,13 @@ async fn unsupported(b: &Bench<'_>) -> Verdict {
     for mount in [mount(&dir, "/volume", false), mount(&dir, &dir.to_string_lossy(), true)] {
         let mut spec = b.new_task("main", &["exit=0"]);
         spec.mounts.push(mount);
-        let answer = b.executor().create_task(&spec).await;
-        b.keep(&spec.id);
+        let answer = b.try_create(&spec).await;
         holds("it is refused", matches!(answer, Err(Error::Unsupported { .. })), &answer)?;
         same("the task", Observed::Absent, b.observe(&spec.id).await)?;
     }
     Ok(())
 }
 
-fn mount(host: &std::path::Path, task: &str, read_only: bool) -> TaskMount {
+fn mount(host: &Path, task: &str, read_only: bool) -> TaskMount {
     TaskMount::new(host, task).with_read_only(read_only)
 }

@@ -23,8 +23,7 @@ async fn namespaces(
     // The kernel reuses the numbers of namespaces, so the task has to stay.
     let mut spec = b.new_task(name, &[&pid, &ipc, "out=up", "hang"]);
     (spec.pid_namespace, spec.ipc_namespace) = (mode, mode);
-    b.run_task(&spec).await?;
-    b.said(&spec, "up").await?;
+    b.run_up(&spec).await?;
     Ok(b.texts(&spec)?.into_iter().take(LINKS.len()).collect())
 }
 

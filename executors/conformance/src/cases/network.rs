@@ -1,6 +1,7 @@
 //! Ports that tasks listen on, and their host names.
 
 use crate::failure::{holds, same};
+use crate::testing::pod;
 use crate::{Bench, Case, Failure, Need, Verdict};
 use quorate_executor::TaskConfig;
 use quorate_types::Uid;
@@ -41,7 +42,7 @@ fn greeting(port: u16) -> std::io::Result<String> {
 async fn apart(b: &Bench<'_>) -> Verdict {
     let mut listening = Vec::new();
     for name in ["web-0", "web-1"] {
-        let pod = b.another_pod();
+        let pod = pod();
         let network = open(b, &pod, name).await?;
         same("the network of a pod that is asked for again", network, open(b, &pod, name).await?)?;
         let steps = ["read=/proc/sys/kernel/hostname", "listen=18377"];
@@ -60,7 +61,7 @@ async fn apart(b: &Bench<'_>) -> Verdict {
 
 /// Two tasks of one pod cannot listen on the same port.
 async fn together(b: &Bench<'_>) -> Verdict {
-    let pod = b.another_pod();
+    let pod = pod();
     open(b, &pod, "web").await?;
     let first = b.task_of(&pod, "first", &["listen=18377"]);
     run(b, &first, "web").await?;

@@ -1,8 +1,9 @@
 //! Tasks survive restarts of the agent and outages of the backend, and are found again unchanged.
 
-use crate::failure::{holds, same};
+use super::stop::LONG_GRACE;
+use crate::failure::{ended_with, holds, same};
 use crate::{Bench, Case, Failure, Need, Verdict};
-use quorate_executor::{Found, Observed, Stop, TaskConfig, TaskId};
+use quorate_executor::{Found, Observed, Stop, TaskId};
 use std::time::Duration;
 
 pub(super) const CASES: &[Case] = &[
@@ -44,24 +45,17 @@ async fn once(b: &Bench<'_>) -> Verdict {
 }
 
 async fn agrees(b: &Bench<'_>) -> Verdict {
-    let specs = three(b);
-    b.create(&specs[0]).await?;
-    b.run_task(&specs[1]).await?;
-    b.run_out(&specs[2]).await?;
+    let created = b.new_task("created", &["exit=0"]);
+    let running = b.new_task("running", &["hang"]);
+    let ended = b.new_task("ended", &["exit=3"]);
+    b.create(&created).await?;
+    b.run_task(&running).await?;
+    b.run_out(&ended).await?;
     let found = listed(b).await?;
-    for spec in &specs {
+    for spec in [created, running, ended] {
         same("the listed state", vec![b.observe(&spec.id).await], of(&found, &spec.id))?;
     }
     Ok(())
-}
-
-/// One task for each of the states created, running and exited.
-fn three(b: &Bench<'_>) -> [TaskConfig; 3] {
-    [
-        b.new_task("created", &["exit=0"]),
-        b.new_task("running", &["hang"]),
-        b.new_task("ended", &["exit=3"]),
-    ]
 }
 
 async fn running(b: &Bench<'_>) -> Verdict {
@@ -70,8 +64,7 @@ async fn running(b: &Bench<'_>) -> Verdict {
     b.restart().await?;
     same("as listed", vec![Observed::Running(started.clone())], of(&listed(b).await?, &spec.id))?;
     same("a second start", started, b.start(&spec.id).await?)?;
-    b.stop(&spec.id, Stop::Graceful { grace: Duration::from_secs(3600) }).await?;
-    same("the code", Some(7), b.exit(&spec.id).await?.code)?;
+    same("the code", Some(7), b.end(&spec.id, LONG_GRACE).await?.code)?;
     same("its output", vec!["up".to_owned()], b.texts(&spec)?)
 }
 
@@ -86,16 +79,12 @@ async fn created(b: &Bench<'_>) -> Verdict {
     let spec = b.created(&["out=ran", "exit=13"]).await?;
     b.restart().await?;
     same("as listed", vec![Observed::Created], of(&listed(b).await?, &spec.id))?;
-    b.create(&spec).await?;
-    b.start(&spec.id).await?;
-    same("the code", Some(13), b.exit(&spec.id).await?.code)?;
+    same("the code", Some(13), b.run_out(&spec).await?.code)?;
     same("its output", vec!["ran".to_owned()], b.texts(&spec)?)
 }
 
 async fn failed(b: &Bench<'_>) -> Verdict {
-    let mut spec = b.new_task("main", &["exit=0"]);
-    spec.command = vec!["/nonexistent/program".to_owned()];
-    b.create(&spec).await?;
+    let spec = super::errors::without_program(b).await?;
     let answer = b.executor().start(&spec.id).await;
     holds("it does not start", answer.is_err(), answer)?;
     let record = b.exit(&spec.id).await?;
@@ -113,14 +102,9 @@ async fn removed(b: &Bench<'_>) -> Verdict {
 
 async fn away(b: &Bench<'_>) -> Verdict {
     let (go, gone) = (b.file("go"), b.file("gone"));
-    let steps = [
-        "out=up".to_owned(),
-        format!("wait={}", go.display()),
-        "out=went".to_owned(),
-        format!("write={}:now", gone.display()),
-        "exit=8".to_owned(),
-    ];
-    let spec = b.running(&steps.each_ref().map(String::as_str)).await?;
+    let wait = format!("wait={}", go.display());
+    let write = format!("write={}:now", gone.display());
+    let spec = b.running(&["out=up", &wait, "out=went", &write, "exit=8"]).await?;
     b.restart().await?;
     std::fs::write(&go, "").map_err(Failure::kit("write a file"))?;
     b.until("it has done its last step", async || {
@@ -159,8 +143,7 @@ async fn remembered(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["ignore=15", "out=up", "hang"]).await?;
     b.stop(&spec.id, Stop::Kill).await?;
     b.restart().await?;
-    let record = b.exit(&spec.id).await?;
-    same("code and signal", (None, Some(9)), (record.code, record.signal))
+    ended_with(None, Some(9), &b.exit(&spec.id).await?)
 }
 
 async fn grace(b: &Bench<'_>) -> Verdict {
@@ -182,8 +165,7 @@ async fn again(b: &Bench<'_>) -> Verdict {
     b.restart().await?;
     b.start(&spec.id).await?;
     b.said(&spec, "up").await?;
-    b.stop(&spec.id, Stop::Graceful { grace: Duration::from_secs(3600) }).await?;
-    same("the code", Some(7), b.exit(&spec.id).await?.code)?;
+    same("the code", Some(7), b.end(&spec.id, LONG_GRACE).await?.code)?;
     same("its output", vec!["up".to_owned()], b.texts(&spec)?)
 }
 

@@ -21,8 +21,7 @@ const LINUX: &[Need] = &[Need::Security, Need::Unix];
 /// Runs a task to its end and returns its output, or `None` if it was rejected, which is just as
 /// good.
 async fn said(b: &Bench<'_>, spec: &TaskConfig) -> Result<Option<Vec<String>>, Failure> {
-    b.keep(&spec.id);
-    match b.executor().create_task(spec).await {
+    match b.try_create(spec).await {
         Err(Error::Unsupported { .. }) => return Ok(None),
         created => created.map_err(Failure::call("creating it"))?,
     }
@@ -44,10 +43,9 @@ async fn status(b: &Bench<'_>, security: Security, lines: &[&str]) -> Verdict {
 }
 
 async fn user(b: &Bench<'_>) -> Verdict {
-    let security =
-        Security { user: Some(4321), group: Some(5432), groups: vec![6543], ..Security::default() };
     let mut spec = b.new_task("main", &["read=/proc/self/status"]);
-    spec.security = security;
+    (spec.security.user, spec.security.group) = (Some(4321), Some(5432));
+    spec.security.groups = vec![6543];
     let Some(texts) = said(b, &spec).await? else { return Ok(()) };
     let ids = |name: &str| {
         let line = texts.iter().find_map(|text| text.strip_prefix(name)).unwrap_or_default();
@@ -61,11 +59,9 @@ async fn user(b: &Bench<'_>) -> Verdict {
 }
 
 async fn non_root(b: &Bench<'_>) -> Verdict {
-    let security = Security { non_root: true, ..Security::default() };
     let mut spec = b.new_task("main", &["read=/proc/self/status"]);
-    spec.security = security;
-    b.keep(&spec.id);
-    if b.executor().create_task(&spec).await.is_err() {
+    spec.security.non_root = true;
+    if b.try_create(&spec).await.is_err() {
         return same("the task", Observed::Absent, b.observe(&spec.id).await);
     }
     b.start(&spec.id).await?;
@@ -82,10 +78,9 @@ async fn no_new_privileges(b: &Bench<'_>) -> Verdict {
 async fn capabilities(b: &Bench<'_>) -> Verdict {
     let one = vec!["NET_BIND_SERVICE".to_owned()];
     for (name, add_capabilities, left) in [("main", Vec::new(), 0), ("other", one, 0x400)] {
-        let drop_capabilities = vec!["ALL".to_owned()];
-        let security = Security { drop_capabilities, add_capabilities, ..Security::default() };
         let mut spec = b.new_task(name, &["read=/proc/self/status"]);
-        spec.security = security;
+        spec.security.drop_capabilities = vec!["ALL".to_owned()];
+        spec.security.add_capabilities = add_capabilities;
         let Some(texts) = said(b, &spec).await? else { continue };
         let has = |line: &str| texts.iter().any(|text| text == line);
         // An unprivileged executor cannot change the bounding set. Its task must have no capability and gain none.
@@ -107,9 +102,8 @@ async fn read_only_root(b: &Bench<'_>) -> Verdict {
     let volume = b.file("volume");
     std::fs::create_dir_all(&volume).map_err(Failure::kit("make a directory"))?;
     let steps = ["refused=/made-by-a-task", "write=/volume/made:from the task"];
-    let security = Security { read_only_root: true, ..Security::default() };
     let mut spec = b.new_task("main", &steps);
-    spec.security = security;
+    spec.security.read_only_root = true;
     spec.mounts.push(TaskMount::new(volume.clone(), "/volume"));
     let Some(texts) = said(b, &spec).await? else { return Ok(()) };
     same("what it could do", vec!["refused".to_owned()], texts)?;
@@ -118,11 +112,9 @@ async fn read_only_root(b: &Bench<'_>) -> Verdict {
 }
 
 async fn unsupported(b: &Bench<'_>) -> Verdict {
-    let security = Security { user: Some(4321), ..Security::default() };
     let mut spec = b.new_task("main", &["exit=0"]);
-    spec.security = security;
-    b.keep(&spec.id);
-    let answer = b.executor().create_task(&spec).await;
+    spec.security.user = Some(4321);
+    let answer = b.try_create(&spec).await;
     holds("it is refused", matches!(answer, Err(Error::Unsupported { .. })), &answer)?;
     same("the task", Observed::Absent, b.observe(&spec.id).await)
 }

@@ -1,12 +1,12 @@
 //! Stopping a task: first SIGTERM, then SIGKILL, and no process is left.
 
-use crate::failure::{holds, same};
+use crate::failure::{ended_with, holds, same};
 use crate::{Bench, Case, Need, Verdict};
 use quorate_executor::{Observed, Stop};
 use std::time::Duration;
 
 /// A grace period longer than any case may take.
-const LONG_GRACE: Stop = Stop::Graceful { grace: Duration::from_secs(3600) };
+pub(super) const LONG_GRACE: Stop = Stop::Graceful { grace: Duration::from_secs(3600) };
 
 pub(super) const CASES: &[Case] = &[
     case!("stop.a_graceful_stop_lets_a_task_end_by_itself", graceful),
@@ -32,23 +32,18 @@ const IGNORE_SIGTERM: [&str; 4] = ["ignore=15", "ignore=1", "out=up", "hang"];
 
 async fn graceful(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["trap=15:7", "out=up", "hang"]).await?;
-    b.stop(&spec.id, LONG_GRACE).await?;
-    let record = b.exit(&spec.id).await?;
-    same("code and signal", (Some(7), None), (record.code, record.signal))
+    ended_with(Some(7), None, &b.end(&spec.id, LONG_GRACE).await?)
 }
 
 async fn term(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&["out=up", "hang"]).await?;
-    b.stop(&spec.id, LONG_GRACE).await?;
-    let record = b.exit(&spec.id).await?;
-    same("code and signal", (None, Some(15)), (record.code, record.signal))
+    ended_with(None, Some(15), &b.end(&spec.id, LONG_GRACE).await?)
 }
 
 async fn escalation(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&IGNORE_SIGTERM).await?;
     b.stop(&spec.id, Stop::Graceful { grace: Duration::from_millis(50) }).await?;
-    let record = b.exit(&spec.id).await?;
-    same("code and signal", (None, Some(9)), (record.code, record.signal))
+    ended_with(None, Some(9), &b.exit(&spec.id).await?)
 }
 
 async fn grace(b: &Bench<'_>) -> Verdict {
@@ -56,8 +51,7 @@ async fn grace(b: &Bench<'_>) -> Verdict {
     let spec = b.running(&IGNORE_SIGTERM).await?;
     let clock = &b.subject().clock;
     let begin = clock.now();
-    b.stop(&spec.id, Stop::Graceful { grace: GRACE }).await?;
-    b.exit(&spec.id).await?;
+    b.end(&spec.id, Stop::Graceful { grace: GRACE }).await?;
     let took = clock.now() - begin;
     holds("the task lived for its grace", took >= GRACE, took)
 }
@@ -107,8 +101,7 @@ async fn daemon(b: &Bench<'_>) -> Verdict {
     let soon = Stop::Graceful { grace: Duration::from_millis(20) };
     for (spec, how) in [(first, Stop::Kill), (second, soon)] {
         b.run_up(&spec).await?;
-        b.stop(&spec.id, how).await?;
-        b.exit(&spec.id).await?;
+        b.end(&spec.id, how).await?;
         b.no_process_left("after its end")?;
     }
     Ok(())
@@ -125,12 +118,10 @@ async fn neighbour(b: &Bench<'_>) -> Verdict {
     let right = b.new_task("right", &["trap=15:7", "out=up", "hang"]);
     b.run_up(&left).await?;
     let started = b.run_up(&right).await?;
-    b.stop(&left.id, Stop::Kill).await?;
-    b.exit(&left.id).await?;
+    b.kill(&left.id).await?;
     same("the neighbour", Observed::Running(started), b.observe(&right.id).await)?;
     // Its exit may not have been noticed yet. The way it reacts to SIGTERM shows whether it was
     // killed before.
-    b.stop(&right.id, LONG_GRACE).await?;
-    let record = b.exit(&right.id).await?;
+    let record = b.end(&right.id, LONG_GRACE).await?;
     same("code and signal of the neighbour", (Some(7), None), (record.code, record.signal))
 }

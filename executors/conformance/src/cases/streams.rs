@@ -96,11 +96,8 @@ async fn descendant(b: &Bench<'_>) -> Verdict {
 }
 
 async fn killed(b: &Bench<'_>) -> Verdict {
-    let spec = b.new_task("main", &["lines=5000", "part=last words", "err=up", "hang"]);
-    b.run_task(&spec).await?;
-    b.said(&spec, "up").await?;
-    b.stop(&spec.id, quorate_executor::Stop::Kill).await?;
-    b.exit(&spec.id).await?;
+    let spec = b.running(&["lines=5000", "part=last words", "err=up", "hang"]).await?;
+    b.kill(&spec.id).await?;
     let lines = b.log(&spec)?;
     let out = stream(&lines, "stdout");
     let count = out.iter().filter(|byte| **byte == b'\n').count();

@@ -73,12 +73,10 @@ impl Faulty {
 
     /// Runs a copy of a task under another name, with the same log.
     async fn run_twin(&self, task: &TaskId) -> Result<Started, Error> {
-        let spec = self.spec(task).ok_or_else(|| Error::Absent(task.clone()))?;
-        let id = TaskId { name: format!("{}-twin", task.name), ..task.clone() };
-        let mut twin = spec;
-        twin.id = id.clone();
+        let mut twin = self.spec(task).ok_or_else(|| Error::Absent(task.clone()))?;
+        twin.id.name = format!("{}-twin", task.name);
         self.inner.create_task(&twin).await?;
-        self.inner.start(&id).await
+        self.inner.start(&twin.id).await
     }
 
     /// Starts a process that belongs to no task.
@@ -291,7 +289,7 @@ impl Executor for Faulty {
 
 /// Pretends that a task was started.
 fn no_start() -> Started {
-    Started { started_ms: 1, pid: None, external_id: "none".to_owned() }
+    Started::new(1, "none")
 }
 
 /// Pretends that a task has exited.

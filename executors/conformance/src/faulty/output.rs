@@ -5,22 +5,14 @@ use std::path::Path;
 
 /// Damages a complete log.
 pub(super) fn corrupt(fault: Option<Fault>, log: &Path) -> std::io::Result<()> {
-    let spoiled = matches!(
-        fault,
-        Some(Fault::TruncatesOutput | Fault::MixesStreams | Fault::DropsPartialLines)
-    );
-    if !spoiled || !log.exists() {
-        return Ok(());
-    }
-    let text = std::fs::read_to_string(log)?;
-    let lines = text.lines();
-    let kept: Vec<String> = match fault {
-        Some(Fault::TruncatesOutput) => lines.take(1000).map(str::to_owned).collect(),
-        Some(Fault::MixesStreams) => {
-            lines.map(|line| line.replacen(" stderr ", " stdout ", 1)).collect()
-        }
-        _ => lines.filter(|line| !line.contains(" P ")).map(str::to_owned).collect(),
+    let spoil: fn((usize, &str)) -> Option<String> = match fault {
+        _ if !log.exists() => return Ok(()),
+        Some(Fault::TruncatesOutput) => |(at, line)| (at < 1000).then(|| line.to_owned()),
+        Some(Fault::MixesStreams) => |(_, line)| Some(line.replacen(" stderr ", " stdout ", 1)),
+        Some(Fault::DropsPartialLines) => |(_, line)| (!line.contains(" P ")).then(|| line.into()),
+        _ => return Ok(()),
     };
-    let text: String = kept.into_iter().map(|line| line + "\n").collect();
+    let text = std::fs::read_to_string(log)?;
+    let text: String = text.lines().enumerate().filter_map(spoil).map(|line| line + "\n").collect();
     std::fs::write(log, text)
 }

@@ -26,13 +26,7 @@ pub(crate) fn daemon() -> Result<(), String> {
 
 /// Starts up to `most` children that hang, and prints how many could be started.
 pub(crate) fn crowd(most: usize) -> Result<(), String> {
-    let mut children = Vec::new();
-    while children.len() < most {
-        match child(&["hang"]) {
-            Ok(child) => children.push(child),
-            Err(_) => break,
-        }
-    }
+    let mut children: Vec<Child> = (0..most).map_while(|_| child(&["hang"]).ok()).collect();
     say(&format!("children {}", children.len()))?;
     for child in &mut children {
         // The child may have exited already.

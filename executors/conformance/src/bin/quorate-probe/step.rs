@@ -171,10 +171,7 @@ fn write(value: &str) -> Result<(), String> {
 
 /// Prints whether a file can be written.
 fn refused(path: &str) -> Result<(), String> {
-    match std::fs::write(path, "intruder") {
-        Ok(()) => say("written"),
-        Err(_) => say("refused"),
-    }
+    say(if std::fs::write(path, "intruder").is_ok() { "written" } else { "refused" })
 }
 
 /// Parses `number:argument`, and prints the call's `errno`.
