@@ -1,9 +1,8 @@
 //! Calls to the engine with a time limit, and the conversion of its errors.
 
-use crate::engine::{Engine, EngineError, EngineResult};
+use crate::engine::{Container, Engine, EngineError, EngineResult};
 use quorate_executor::Error;
 use quorate_seams::{SharedClock, timeout};
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +18,15 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
+    /// Describes a container. `doing` is for the error message.
+    pub(crate) async fn inspect(
+        &self,
+        name: &str,
+        doing: &str,
+    ) -> Result<Option<Container>, Error> {
+        self.ask(self.engine.inspect(name)).await.map_err(|fault| unreachable(doing, &fault))
+    }
+
     /// Waits for a response. If none comes in time, the call counts as [`EngineError::Lost`].
     pub(crate) async fn ask<T>(
         &self,

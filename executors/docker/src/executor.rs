@@ -123,34 +123,6 @@ impl DockerExecutor {
         Ok(Arc::new(Self { shared: Arc::new(shared), feed, enforced, info, sees_networks }))
     }
 
-    /// Returns the engine's ID of the command, too.
-    async fn start_exec(
-        &self,
-        task: &TaskId,
-        exec: &ExecConfig,
-    ) -> Result<(String, ExecSession), Error> {
-        let (calls, name) = (&self.shared.calls, names::container(task));
-        let opened = calls.engine.exec(&name, &exec.command, exec.tty, exec.stdin);
-        match self.shared.while_running(task, opened).await? {
-            Ok(opened) => {
-                if let Some(size) = exec.size {
-                    let terminal = Terminal::Command(opened.id.clone());
-                    // If this fails, the command runs in a terminal of the wrong size.
-                    let _ = calls.ask(calls.engine.resize(&terminal, size)).await;
-                }
-                Ok((
-                    opened.id.clone(),
-                    session::of(opened, calls.clone(), task.to_string(), exec.tty),
-                ))
-            }
-            Err(EngineError::Refused(reason)) => {
-                let command = exec.command.join(" ");
-                Err(Error::Start { task: task.clone(), command, reason })
-            }
-            Err(fault) => Err(unreachable(&format!("running a command in {task}"), &fault)),
-        }
-    }
-
     /// Loads the images of an archive that `docker save` has written.
     ///
     /// # Errors
@@ -196,9 +168,7 @@ impl DockerExecutor {
         let shared = &self.shared;
         match shared.calls.ask_for(shared.options.pull_timeout, call).await {
             Ok(()) => Ok(()),
-            Err(EngineError::Lost(reason)) => {
-                Err(unreachable(&format!("loading {what}"), &EngineError::Lost(reason)))
-            }
+            Err(lost @ EngineError::Lost(_)) => Err(unreachable(&format!("loading {what}"), &lost)),
             Err(fault) => Err(image::artifact(what, &fault.to_string())),
         }
     }
@@ -219,14 +189,6 @@ impl Shared {
     pub(crate) async fn look(&self, task: &TaskId) -> Result<Option<Container>, Error> {
         let found = self.find(task).await;
         found.map_err(|fault| unreachable(&format!("inspecting task {task}"), &fault))
-    }
-
-    async fn observe(&self, task: &TaskId) -> Observed {
-        match self.find(task).await {
-            Err(fault) => Observed::Unreachable(fault.to_string()),
-            Ok(None) => Observed::Absent,
-            Ok(Some(container)) => self.observe_flushed(task, &container).await,
-        }
     }
 
     /// The state of a container. An exit is reported only after the output is in the log file.
@@ -251,9 +213,7 @@ impl Shared {
     /// Continues what an earlier agent began: following the output and waiting for the end of a
     /// grace period.
     async fn adopt_container(&self, name: &str) -> Result<Option<Found>, Error> {
-        let failed =
-            |fault: EngineError| unreachable(&format!("inspecting container {name}"), &fault);
-        let found = self.calls.ask(self.calls.engine.inspect(name)).await.map_err(failed)?;
+        let found = self.calls.inspect(name, &format!("inspecting container {name}")).await?;
         let Some(container) = found else { return Ok(None) };
         let Some(task) = names::task(&container.labels) else { return Ok(None) };
         if container.phase != Phase::Created {
@@ -353,7 +313,10 @@ impl Executor for DockerExecutor {
     }
 
     async fn open_sandbox(&self, pod: &Uid, host_name: Option<&str>) -> Result<OwnedFd, Error> {
-        self.shared.open_sandbox(pod, host_name).await
+        let pid = self.shared.sandbox(pod, host_name).await?.pid;
+        let doing = format!("opening the network namespace of sandbox {}", names::sandbox(pod));
+        let network = fs::File::open(format!("/proc/{pid}/ns/net"));
+        network.map(OwnedFd::from).map_err(|error| Error::io(doing, error))
     }
 
     async fn start(&self, task: &TaskId) -> Result<Started, Error> {
@@ -368,7 +331,11 @@ impl Executor for DockerExecutor {
     }
 
     async fn observe(&self, task: &TaskId) -> Observed {
-        self.shared.observe(task).await
+        match self.shared.find(task).await {
+            Err(fault) => Observed::Unreachable(fault.to_string()),
+            Ok(None) => Observed::Absent,
+            Ok(Some(container)) => self.shared.observe_flushed(task, &container).await,
+        }
     }
 
     async fn stop(&self, task: &TaskId, how: Stop) -> Result<(), Error> {
@@ -435,8 +402,7 @@ impl Executor for DockerExecutor {
     }
 
     async fn remove_unused_images(&self) -> Result<(), Error> {
-        let evicted = self.shared.evict_images(0, MIN_IMAGE_AGE, None).await;
-        evicted.map_err(|fault| unreachable("removing unused images", &fault))
+        self.free_image_space(u64::MAX).await
     }
 
     fn events(&self) -> BoxStream<'static, Event> {
@@ -444,9 +410,22 @@ impl Executor for DockerExecutor {
     }
 
     async fn exec_task(&self, task: &TaskId, exec: &ExecConfig) -> Result<ExecSession, Error> {
-        let (id, session) = self.start_exec(task, exec).await?;
+        let (calls, name) = (&self.shared.calls, names::container(task));
+        let opened = self.shared.while_running(task, calls.engine.exec(&name, exec)).await?;
+        let opened = opened.map_err(|fault| match fault {
+            EngineError::Refused(reason) => {
+                Error::Start { task: task.clone(), command: exec.command.join(" "), reason }
+            }
+            fault => unreachable(&format!("running a command in {task}"), &fault),
+        })?;
+        let id = opened.id.clone();
+        if let Some(size) = exec.size {
+            // If this fails, the command runs in a terminal of the wrong size.
+            let _ = calls.ask(calls.engine.resize(&Terminal::Command(id.clone()), size)).await;
+        }
+        let session = session::of(opened, calls.clone(), task.to_string(), exec.tty);
         let Some(timeout) = exec.timeout else { return Ok(session) };
-        Ok(exec_timeout::enforce(session, self.shared.calls.clone(), id, timeout))
+        Ok(exec_timeout::enforce(session, calls.clone(), id, timeout))
     }
 
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {

@@ -138,7 +138,8 @@ impl Output {
     /// Copies messages from the end of the file on, until the stream ends. Unless it follows, the time limit
     /// applies to each batch: a long output may take any time, as long as it keeps coming.
     async fn read(&self, calls: &Calls, name: &str, follow: bool) -> EngineResult<()> {
-        let since_secs = self.since_secs().map_err(|error| self.unusable(&error))?;
+        let since_secs = self.with_file(|cursor, _| Ok(cursor.since_secs()));
+        let since_secs = since_secs.map_err(|error| self.unusable(&error))?;
         let mut reading = Reading::default();
         let messages = calls.engine.logs(name, since_secs, follow);
         let mut batches = messages.ready_chunks(BATCH);
@@ -148,10 +149,6 @@ impl Output {
             let Some(batch) = batch? else { return Ok(()) };
             self.write(&mut reading, batch)?;
         }
-    }
-
-    fn since_secs(&self) -> io::Result<i64> {
-        self.with_file(|cursor, _| Ok(cursor.since_secs()))
     }
 
     fn write(&self, reading: &mut Reading, batch: Vec<EngineResult<Message>>) -> EngineResult<()> {

@@ -14,6 +14,7 @@ pub(crate) fn rootfs() -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_test_support::{process::Process, until};
     use std::os::unix::fs::PermissionsExt;
     use std::process::Command;
 
@@ -25,22 +26,20 @@ mod tests {
         assert!(unpacked.unwrap().success());
         let program = dir.path().join("pause");
         assert_eq!(std::fs::metadata(&program).unwrap().permissions().mode() & 0o777, 0o755);
-        let mut waiting = Command::new(&program).spawn().unwrap();
-        let call = format!("/proc/{}/syscall", waiting.id());
+        let mut waiting = Process::spawn(&mut Command::new(&program));
+        let call = format!("/proc/{}/syscall", waiting.0.id());
         let waits =
             || std::fs::read_to_string(&call).is_ok_and(|call| !call.starts_with("running"));
-        let status = format!("/proc/{}/status", waiting.id());
+        let status = format!("/proc/{}/status", waiting.0.id());
         let reaps = || {
             let status = std::fs::read_to_string(&status).unwrap();
             let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
             // The bit of SIGCHLD.
             u64::from_str_radix(ignored.trim(), 16).unwrap() & (1 << 16) != 0
         };
-        while !(reaps() && waits()) {
-            assert_eq!(waiting.try_wait().unwrap(), None);
-            std::thread::yield_now();
-        }
-        waiting.kill().unwrap();
-        waiting.wait().unwrap();
+        until("it reaps and waits", || {
+            assert_eq!(waiting.status(), None);
+            reaps() && waits()
+        });
     }
 }

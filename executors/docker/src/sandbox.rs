@@ -15,31 +15,16 @@ use quorate_executor::{Error, Security};
 use quorate_types::Uid;
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 /// A running sandbox.
 pub(crate) struct Sandbox {
-    pid: u32,
+    pub(crate) pid: u32,
     /// Whether tasks can join its IPC namespace. Those of earlier releases do not allow that.
     pub(crate) shares_ipc: bool,
 }
 
 impl Shared {
-    /// The network namespace of a pod's sandbox, which is created and started if necessary.
-    pub(crate) async fn open_sandbox(
-        &self,
-        pod: &Uid,
-        host_name: Option<&str>,
-    ) -> Result<OwnedFd, Error> {
-        let (name, Sandbox { pid, .. }) =
-            (names::sandbox(pod), self.sandbox(pod, host_name).await?);
-        let network = File::open(format!("/proc/{pid}/ns/net"));
-        network.map(OwnedFd::from).map_err(|error| {
-            Error::io(format!("opening the network namespace of sandbox {name}"), error)
-        })
-    }
-
     /// A pod's sandbox, which is created and started if necessary.
     pub(crate) async fn sandbox(
         &self,
@@ -72,21 +57,14 @@ impl Shared {
                 }
                 // Being removed, or started just now.
                 Some(_) => self.calls.clock.sleep(POLL_INTERVAL).await,
-                None => self.create_sandbox(name, pod, host_name).await?,
+                None => self.create_sandbox(name, self.blueprint(pod, host_name)).await?,
             }
         }
         Err(EngineError::Lost("the container is not running".to_owned()))
     }
 
-    async fn create_sandbox(
-        &self,
-        name: &str,
-        pod: &Uid,
-        host_name: Option<&str>,
-    ) -> EngineResult<()> {
+    async fn create_sandbox(&self, name: &str, blueprint: ContainerConfig) -> EngineResult<()> {
         let engine = &self.calls.engine;
-        let mut blueprint = blueprint(&self.options.node, pod, host_name);
-        blueprint.cgroup_parent = self.pod_groups.parent(pod);
         match self.calls.ask(engine.create(name, &blueprint)).await {
             Err(EngineError::Missing(_)) => {
                 let program = [pause::PROGRAM.to_owned()];
@@ -133,25 +111,26 @@ impl Shared {
     fn sandbox_note(&self, pod: &Uid) -> PathBuf {
         self.options.dir.join(format!("{pod}.sandbox"))
     }
-}
 
-/// A container without privileges, whose network has only a loopback interface.
-fn blueprint(node: &str, pod: &Uid, host_name: Option<&str>) -> ContainerConfig {
-    ContainerConfig {
-        image: pause::IMAGE.to_owned(),
-        labels: names::sandbox_labels(pod, node),
-        network: "none".to_owned(),
-        ipc: Some(SHAREABLE.to_owned()),
-        log_driver: "none".to_owned(),
-        host_name: host_name.map(str::to_owned),
-        user: Some("65535:65535".to_owned()),
-        security: Security {
-            read_only_root: true,
-            no_new_privileges: true,
-            drop_capabilities: vec!["ALL".to_owned()],
-            ..Security::default()
-        },
-        ..ContainerConfig::default()
+    /// A container without privileges, whose network has only a loopback interface.
+    fn blueprint(&self, pod: &Uid, host_name: Option<&str>) -> ContainerConfig {
+        ContainerConfig {
+            image: pause::IMAGE.to_owned(),
+            labels: names::sandbox_labels(pod, &self.options.node),
+            cgroup_parent: self.pod_groups.parent(pod),
+            network: "none".to_owned(),
+            ipc: Some(SHAREABLE.to_owned()),
+            log_driver: "none".to_owned(),
+            host_name: host_name.map(str::to_owned),
+            user: Some("65535:65535".to_owned()),
+            security: Security {
+                read_only_root: true,
+                no_new_privileges: true,
+                drop_capabilities: vec!["ALL".to_owned()],
+                ..Security::default()
+            },
+            ..ContainerConfig::default()
+        }
     }
 }
 

@@ -1,6 +1,5 @@
 //! Measures what a pod's containers have left in the IPC namespace and the `/dev/shm` of its sandbox.
 
-use crate::calls::unreachable;
 use crate::executor::Shared;
 use crate::names;
 use quorate_executor::Error;
@@ -26,8 +25,7 @@ impl Shared {
     pub(crate) async fn shared_memory(&self, pod: &Uid) -> Result<u64, Error> {
         let name = names::sandbox(pod);
         let doing = format!("measuring the shared memory of sandbox {name}");
-        let found = self.calls.ask(self.calls.engine.inspect(&name)).await;
-        let found = found.map_err(|fault| unreachable(&doing, &fault))?;
+        let found = self.calls.inspect(&name, &doing).await?;
         let Some(pid) = found.and_then(|sandbox| sandbox.pid) else { return Ok(0) };
         // A thread of its own, because it stays in that namespace.
         let measured = spawn_blocking(move || std::thread::spawn(move || measure(pid)).join().ok());

@@ -153,17 +153,11 @@ impl Shared {
     /// this is an error.
     async fn owns_container(&self, task: &TaskId) -> Result<bool, Error> {
         let name = names::container(task);
-        let failed =
-            |fault: EngineError| unreachable(&format!("looking for container {name}"), &fault);
-        let found = self.calls.ask(self.calls.engine.inspect(&name)).await.map_err(failed)?;
+        let found = self.calls.inspect(&name, &format!("looking for container {name}")).await?;
         let Some(found) = found else { return Ok(false) };
         if found.phase == Phase::Dying {
-            self.until_gone(
-                task,
-                REMOVAL_POLLS,
-                EngineError::Conflict("it is being removed".to_owned()),
-            )
-            .await?;
+            let fault = EngineError::Conflict("it is being removed".to_owned());
+            self.until_gone(task, REMOVAL_POLLS, fault).await?;
             return Ok(false);
         }
         if names::task(&found.labels).as_ref() == Some(task) {
@@ -190,12 +184,9 @@ impl Shared {
         if let Some(answer) = self.answer_to_start(task, &container) {
             return answer;
         }
-        let Err(fault) = self.calls.ask(self.calls.engine.start(&names::container(task))).await
-        else {
-            let container = self.look(task).await?.ok_or_else(absent)?;
-            return self.has_started(task, &container);
-        };
+        let answer = self.calls.ask(self.calls.engine.start(&names::container(task))).await;
         let container = self.look(task).await?.ok_or_else(absent)?;
+        let Err(fault) = answer else { return self.has_started(task, &container) };
         match (container.phase, self.answer_to_start(task, &container), fault) {
             // The request has succeeded, only the response was lost.
             (Phase::Running | Phase::Exited, ..) => self.has_started(task, &container),

@@ -9,7 +9,7 @@
 //! fills the disk.
 
 use crate::calls::{Calls, unreachable};
-use crate::engine::EngineError;
+use crate::engine::{EngineError, Phase};
 use crate::journal::{Journal, StopRecord};
 use crate::names;
 use crate::signal::{KILL, TERM, to_stop};
@@ -52,8 +52,8 @@ impl Stopper {
     }
 
     async fn terminate(&self, task: &TaskId, grace: Duration) -> Result<(), Error> {
-        let found = self.calls.ask(self.calls.engine.inspect(&names::container(task))).await;
-        let found = found.map_err(|fault| unreachable(&format!("stopping task {task}"), &fault))?;
+        let found =
+            self.calls.inspect(&names::container(task), &format!("stopping task {task}")).await?;
         let signal = to_stop(found.and_then(|found| found.stop_signal).as_deref());
         if signal == KILL {
             return kill(&self.calls, &self.journal, task).await;
@@ -92,11 +92,8 @@ impl Stopper {
 
 /// Kills a container if it is running.
 async fn kill(calls: &Calls, journal: &Journal, task: &TaskId) -> Result<(), Error> {
-    let name = names::container(task);
-    let found = calls.ask(calls.engine.inspect(&name)).await;
-    let found = found.map_err(|fault| unreachable(&format!("stopping task {task}"), &fault))?;
-    let runs = found.is_some_and(|found| found.phase == crate::engine::Phase::Running);
-    if !runs {
+    let found = calls.inspect(&names::container(task), &format!("stopping task {task}")).await?;
+    if found.is_none_or(|found| found.phase != Phase::Running) {
         return Ok(());
     }
     record(journal, task, |note| note.killed = true);

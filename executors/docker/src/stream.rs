@@ -117,9 +117,8 @@ impl Cursor {
 
     /// The wall time in seconds from which to read the engine's messages; zero for all.
     pub(crate) fn since_secs(&self) -> i64 {
-        let latest = self.0.iter().map(|place| place.stamp.as_str()).max().unwrap_or_default();
-        let millis = crate::engine::stamp_millis(latest);
-        (millis / 1000 - OVERLAP_SECS).max(0)
+        let latest = self.0.iter().map(|place| place.stamp.as_str()).max();
+        (crate::engine::millis(latest) / 1000 - OVERLAP_SECS).max(0)
     }
 }
 
@@ -133,11 +132,7 @@ impl Reading {
         let stream = usize::from(message.stderr);
         let (seen, kept) = (&mut self.0.0[stream], &mut file.0[stream]);
         seen.count(&message.stamp);
-        let new = match seen.stamp.cmp(&kept.stamp) {
-            std::cmp::Ordering::Less => false,
-            std::cmp::Ordering::Equal => seen.count > kept.count,
-            std::cmp::Ordering::Greater => true,
-        };
+        let new = (&seen.stamp, seen.count) > (&kept.stamp, kept.count);
         if new {
             kept.count(&message.stamp);
         }
@@ -177,6 +172,12 @@ mod tests {
         file
     }
 
+    fn assert_completed_from_anywhere(all: &[Message]) {
+        for cut in 0..=whole(all).len() {
+            assert_eq!(complete(all, cut), whole(all), "cut at {cut}");
+        }
+    }
+
     #[test]
     fn a_file_that_was_cut_anywhere_is_completed_without_loss_or_repetition() {
         let all = [
@@ -188,10 +189,7 @@ mod tests {
             message(false, 3, "\n"),
             message(true, 3, "six\n"),
         ];
-        let whole = whole(&all);
-        for cut in 0..=whole.len() {
-            assert_eq!(complete(&all, cut), whole, "cut at {cut}");
-        }
+        assert_completed_from_anywhere(&all);
     }
 
     #[test]
@@ -219,10 +217,7 @@ mod tests {
             message(false, 10, "d\n"),
             message(false, 11, "e\n"),
         ];
-        let whole = whole(&all);
-        for cut in 0..=whole.len() {
-            assert_eq!(complete(&all, cut), whole, "cut at {cut}");
-        }
+        assert_completed_from_anywhere(&all);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Removes from an engine what the nodes of a data directory have put there.
 
 use crate::calls::unreachable;
-use crate::engine::EngineError;
+use crate::engine::{EngineError, unless_missing};
 use crate::executor::Shared;
 use crate::{DockerExecutor, DockerOptions, engine_name, names, pause};
 use quorate_executor::Error;
@@ -52,10 +52,7 @@ impl Shared {
         for name in containers {
             let found = calls.ask(engine.inspect(&name)).await.ok().flatten();
             pods.extend(found.and_then(|mut found| found.labels.remove(names::POD)));
-            match calls.ask(engine.destroy(&name)).await {
-                Ok(()) | Err(EngineError::Missing(_)) => {}
-                Err(fault) => return Err(fault),
-            }
+            unless_missing(calls.ask(engine.destroy(&name)).await)?;
         }
         for pod in pods {
             self.pod_groups.remove(&Uid::from_stored(pod.as_str())).await;

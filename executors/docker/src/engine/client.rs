@@ -2,14 +2,15 @@
 
 use super::convert::{body, container, fault, happening, message, names, update, usage};
 use super::log_file::LogReader;
-use super::oom;
 use super::retry::settled;
 use super::{
     Container, ContainerConfig, ContainerEvent, Engine, EngineError, EngineInfo, EngineResult,
     Image, Message, Resources, Session, Terminal,
 };
+use super::{EngineStream, oom, unless_missing};
 use crate::image::{name_and_tag, registry};
 use bollard::auth::DockerCredentials;
+use bollard::container::LogOutput;
 use bollard::exec::{CreateExecOptions, ResizeExecOptions, StartExecOptions, StartExecResults};
 use bollard::query_parameters::{
     AttachContainerOptions, CreateContainerOptions, CreateImageOptions, EventsOptions,
@@ -22,12 +23,12 @@ use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::sink::SinkExt;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt, once};
-use quorate_executor::{Error, ExecInput, Login, TerminalSize, Usage};
+use quorate_executor::{Error, ExecConfig, ExecInput, Login, TerminalSize, Usage};
 use quorate_macros::async_impl;
 use quorate_seams::spawn_detached;
 use quorate_seams::sync::Mutex;
 use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
@@ -118,7 +119,8 @@ impl Client {
     }
 
     fn connect_unversioned(&self) -> EngineResult<Docker> {
-        let path = path_text(&self.socket)?;
+        let lost = || EngineError::Lost(format!("{} is not UTF-8", self.socket.display()));
+        let path = self.socket.to_str().ok_or_else(lost)?;
         Docker::connect_with_unix(path, RESPONSE_TIMEOUT_SECS, API_DEFAULT_VERSION).map_err(fault)
     }
 }
@@ -126,10 +128,6 @@ impl Client {
 /// A request's path without the version that a later bollard may keep.
 fn unversioned(path: &str) -> &str {
     path.strip_prefix("/v1.").map_or(path, |rest| rest.trim_start_matches(char::is_numeric))
-}
-
-fn path_text(path: &Path) -> Result<&str, EngineError> {
-    path.to_str().ok_or_else(|| EngineError::Lost(format!("{} is not UTF-8", path.display())))
 }
 
 fn label_filters(labels: &[(String, String)]) -> HashMap<String, Vec<String>> {
@@ -140,8 +138,8 @@ fn label_filters(labels: &[(String, String)]) -> HashMap<String, Vec<String>> {
 /// A stream that connects first.
 fn connected<T: Send + 'static>(
     client: &Client,
-    open: impl FnOnce(Docker) -> BoxStream<'static, EngineResult<T>> + Send + 'static,
-) -> BoxStream<'static, EngineResult<T>> {
+    open: impl FnOnce(Docker) -> EngineStream<T> + Send + 'static,
+) -> EngineStream<T> {
     let client = client.clone();
     once(async move { client.docker().await.map(open) }).try_flatten().boxed()
 }
@@ -160,17 +158,12 @@ impl Engine for Client {
     }
 
     async fn image(&self, image: &str) -> EngineResult<Option<Image>> {
-        match self.docker().await?.inspect_image(image).await.map_err(fault) {
-            Ok(found) => {
-                let user = found.config.and_then(|config| config.user).unwrap_or_default();
-                let bytes =
-                    found.size.and_then(|size| u64::try_from(size).ok()).unwrap_or_default();
-                let names = names(found.repo_tags.unwrap_or_default());
-                Ok(Some(Image { id: found.id.unwrap_or_default(), names, user, bytes }))
-            }
-            Err(EngineError::Missing(_)) => Ok(None),
-            Err(other) => Err(other),
-        }
+        let found = self.docker().await?.inspect_image(image).await.map_err(fault);
+        let Some(found) = unless_missing(found)? else { return Ok(None) };
+        let user = found.config.and_then(|config| config.user).unwrap_or_default();
+        let bytes = found.size.and_then(|size| u64::try_from(size).ok()).unwrap_or_default();
+        let names = names(found.repo_tags.unwrap_or_default());
+        Ok(Some(Image { id: found.id.unwrap_or_default(), names, user, bytes }))
     }
 
     async fn images(&self) -> EngineResult<Vec<Image>> {
@@ -182,7 +175,7 @@ impl Engine for Client {
         Ok(images.collect())
     }
 
-    fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, EngineResult<()>> {
+    fn pull(&self, image: &str, login: Option<&Login>) -> EngineStream<()> {
         // Without a tag, the engine would pull all tags.
         let (name, tag) = name_and_tag(image);
         let (from_image, tag) = (Some(name.to_owned()), tag.map(str::to_owned));
@@ -258,11 +251,10 @@ impl Engine for Client {
 
     async fn inspect(&self, name: &str) -> EngineResult<Option<Container>> {
         let (docker, info) = self.engine().await?;
-        match settled(|| docker.inspect_container(name, None::<InspectContainerOptions>)).await {
-            Ok(found) => Ok(Some(oom::doubt(container(found, &info)?, oom::kills))),
-            Err(EngineError::Missing(_)) => Ok(None),
-            Err(other) => Err(other),
-        }
+        let found =
+            settled(|| docker.inspect_container(name, None::<InspectContainerOptions>)).await;
+        let Some(found) = unless_missing(found)? else { return Ok(None) };
+        Ok(Some(oom::doubt(container(found, &info)?, oom::kills)))
     }
 
     async fn kill(&self, name: &str, signal: i32) -> EngineResult<()> {
@@ -292,12 +284,7 @@ impl Engine for Client {
         Ok(names.map(|name| name.trim_start_matches('/').to_owned()).collect())
     }
 
-    fn logs(
-        &self,
-        name: &str,
-        since_secs: i64,
-        follow: bool,
-    ) -> BoxStream<'static, EngineResult<Message>> {
+    fn logs(&self, name: &str, since_secs: i64, follow: bool) -> EngineStream<Message> {
         let options = LogsOptions {
             follow,
             stdout: true,
@@ -317,11 +304,7 @@ impl Engine for Client {
         once(opened).try_flatten().boxed()
     }
 
-    fn events(
-        &self,
-        labels: &[(String, String)],
-        since_secs: i64,
-    ) -> BoxStream<'static, EngineResult<ContainerEvent>> {
+    fn events(&self, labels: &[(String, String)], since_secs: i64) -> EngineStream<ContainerEvent> {
         let mut filters = label_filters(labels);
         filters.insert("type".to_owned(), vec!["container".to_owned()]);
         filters.insert("event".to_owned(), ACTIONS.map(str::to_owned).to_vec());
@@ -332,16 +315,11 @@ impl Engine for Client {
         })
     }
 
-    async fn exec(
-        &self,
-        name: &str,
-        command: &[String],
-        tty: bool,
-        stdin: bool,
-    ) -> EngineResult<Session> {
+    async fn exec(&self, name: &str, exec: &ExecConfig) -> EngineResult<Session> {
+        let &ExecConfig { ref command, tty, stdin, .. } = exec;
         let docker = self.docker().await?;
         let options = CreateExecOptions {
-            cmd: Some(command.to_vec()),
+            cmd: Some(command.clone()),
             attach_stdin: Some(stdin),
             attach_stdout: Some(true),
             attach_stderr: Some(true),
@@ -415,18 +393,10 @@ impl Engine for Client {
     }
 }
 
-type Output = Pin<
-    Box<
-        dyn futures::Stream<Item = Result<bollard::container::LogOutput, bollard::errors::Error>>
-            + Send,
-    >,
->;
+type Output = BoxStream<'static, Result<LogOutput, bollard::errors::Error>>;
 
-fn pieces(output: Output) -> BoxStream<'static, EngineResult<(bool, Bytes)>> {
-    let piece = |output: bollard::container::LogOutput| {
-        let stderr = matches!(output, bollard::container::LogOutput::StdErr { .. });
-        (stderr, output.into_bytes())
-    };
+fn pieces(output: Output) -> EngineStream<(bool, Bytes)> {
+    let piece = |it: LogOutput| (matches!(it, LogOutput::StdErr { .. }), it.into_bytes());
     output.map(move |output| output.map(piece).map_err(fault)).boxed()
 }
 

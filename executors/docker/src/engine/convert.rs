@@ -271,13 +271,8 @@ fn phase(status: ContainerStateStatusEnum) -> Phase {
 
 /// Parses a time as the engine writes it, such as `2026-11-26T23:43:45.751280325Z`. Returns zero
 /// for `0001-01-01T00:00:00Z`.
-pub(super) fn millis(text: Option<&str>) -> i64 {
-    text.map_or(0, stamp_millis)
-}
-
-/// The same for a text that is not optional.
-pub(crate) fn stamp_millis(text: &str) -> i64 {
-    text.parse().map_or(0, Timestamp::as_millisecond).max(0)
+pub(crate) fn millis(text: Option<&str>) -> i64 {
+    text.unwrap_or_default().parse().map_or(0, Timestamp::as_millisecond).max(0)
 }
 
 /// Normalizes a time stamp to UTC with nine digits, because engines write different time zones and

@@ -14,14 +14,15 @@ mod oom;
 mod retry;
 
 pub(crate) use client::Client;
-pub(crate) use convert::stamp_millis;
+pub(crate) use convert::millis;
 pub(crate) use info::{CgroupDriver, Enforced, EngineInfo};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use quorate_executor::{
-    Console, DeviceNode, ExecInput, Login, MountPropagation, Security, Sysctl, TerminalSize, Usage,
+    Console, DeviceNode, ExecConfig, ExecInput, Login, MountPropagation, Security, Sysctl,
+    TerminalSize, Usage,
 };
 use std::collections::BTreeMap;
 use std::fmt;
@@ -49,6 +50,15 @@ pub(crate) enum EngineError {
 }
 
 pub(crate) type EngineResult<T> = Result<T, EngineError>;
+pub(crate) type EngineStream<T> = BoxStream<'static, EngineResult<T>>;
+
+/// Turns the error for an object that does not exist into `None`.
+pub(crate) fn unless_missing<T>(answer: EngineResult<T>) -> EngineResult<Option<T>> {
+    match answer {
+        Err(EngineError::Missing(_)) => Ok(None),
+        answer => answer.map(Some),
+    }
+}
 
 /// The period of the CPU quota; the kernel's default.
 pub(crate) const CPU_PERIOD_US: i64 = 100_000;
@@ -198,13 +208,7 @@ pub(crate) struct Session {
     pub(crate) id: String,
     pub(crate) input: ExecInput,
     /// Chunks of output, each with whether it comes from standard error.
-    pub(crate) output: BoxStream<'static, EngineResult<(bool, Bytes)>>,
-}
-
-impl fmt::Debug for Session {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Session").field("id", &self.id).finish_non_exhaustive()
-    }
+    pub(crate) output: EngineStream<(bool, Bytes)>,
 }
 
 /// A terminal of the engine.
@@ -226,7 +230,7 @@ pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
     /// Lists its images, without their users.
     async fn images(&self) -> EngineResult<Vec<Image>>;
     /// Pulls an image from its registry. Each item is a sign of progress.
-    fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, EngineResult<()>>;
+    fn pull(&self, image: &str, login: Option<&Login>) -> EngineStream<()>;
     /// Loads the images of an archive that `docker save` has written.
     async fn load(&self, archive: Bytes) -> EngineResult<()>;
     /// Creates an image from a tar archive of a root file system, with this entry point.
@@ -251,26 +255,11 @@ pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
     async fn list(&self, labels: &[(String, String)]) -> EngineResult<Vec<String>>;
     /// The output since a wall time in seconds. With `follow`, the stream lasts at least until
     /// the container ends. Earlier output may be included.
-    fn logs(
-        &self,
-        name: &str,
-        since_secs: i64,
-        follow: bool,
-    ) -> BoxStream<'static, EngineResult<Message>>;
+    fn logs(&self, name: &str, since_secs: i64, follow: bool) -> EngineStream<Message>;
     /// The events of containers with these labels, since a wall time in seconds.
-    fn events(
-        &self,
-        labels: &[(String, String)],
-        since_secs: i64,
-    ) -> BoxStream<'static, EngineResult<ContainerEvent>>;
+    fn events(&self, labels: &[(String, String)], since_secs: i64) -> EngineStream<ContainerEvent>;
     /// Runs a command in a container.
-    async fn exec(
-        &self,
-        name: &str,
-        command: &[String],
-        tty: bool,
-        stdin: bool,
-    ) -> EngineResult<Session>;
+    async fn exec(&self, name: &str, exec: &ExecConfig) -> EngineResult<Session>;
     /// Attaches to a container's main process: to its output from now on and, if requested, to its
     /// input.
     async fn attach(&self, name: &str, stdin: bool) -> EngineResult<Session>;

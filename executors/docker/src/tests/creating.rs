@@ -83,8 +83,7 @@ async fn an_image_that_has_gone_since_it_was_prepared_is_prepared_again_once() {
 #[tokio::test]
 async fn a_registry_that_is_not_reached_is_no_missing_image() {
     let node = Node::new().await;
-    node.engine
-        .inject("pull", Injection::Answers(EngineError::Failed("dial tcp: timeout".to_owned())));
+    node.engine.fail("pull", EngineError::Failed, "dial tcp: timeout");
     let error = node.executor.pull("other:1", &Pull::default()).await.unwrap_err();
     assert!(error.is_transient(), "{error}");
     assert_eq!(error.to_string(), "image \"other:1\" cannot be pulled: dial tcp: timeout");
@@ -124,9 +123,7 @@ async fn a_pull_uses_the_pods_policy_and_credentials() {
         node.executor.pull("host:5000/web:1", &always).await.unwrap();
     }
     let pulls = ["pull host:5000/web:1 as two", "pull host:5000/web:1 as two"];
-    let mut done = node.engine.world().done.clone();
-    done.retain(|call| call.starts_with("pull"));
-    assert_eq!(done, pulls);
+    assert_eq!(node.engine.calls("pull"), pulls);
     let never = Pull { policy: PullPolicy::Never, ..always };
     let refused = node.executor.pull("other:1", &never).await.unwrap_err();
     assert!(matches!(refused, Error::Artifact { .. }), "{refused}");
@@ -138,8 +135,7 @@ async fn of_several_logins_for_a_registry_each_is_tried() {
     node.engine.world().registry.insert("host:5000/b/web:1".to_owned());
 
     let logins = vec![login("host:5000", "one"), login("host:5000/b", "two")];
-    node.engine
-        .inject("pull", Injection::Answers(EngineError::Missing("access denied".to_owned())));
+    node.engine.fail("pull", EngineError::Missing, "access denied");
     let how = Pull { logins, ..Pull::default() };
     node.executor.pull("host:5000/b/web:1", &how).await.unwrap();
     assert!(node.engine.world().done.contains(&"pull host:5000/b/web:1 as two".to_owned()));
@@ -160,7 +156,7 @@ async fn image_archives_are_loaded() {
     let node = Node::new().await;
     node.executor.load("archived:1".into()).await.unwrap();
     assert!(node.engine.world().images.contains("archived:1"));
-    node.engine.inject("load", Injection::Answers(EngineError::Refused("not a tar".to_owned())));
+    node.engine.fail("load", EngineError::Refused, "not a tar");
     let error = node.executor.load("nonsense".into()).await.unwrap_err();
     assert!(matches!(error, Error::Artifact { .. }), "{error}");
     node.engine.inject("load", Injection::LostBefore);
@@ -185,8 +181,7 @@ async fn image_gc_removes_only_images_that_this_node_pulled() {
     let left: Vec<String> = node.engine.world().images.iter().cloned().collect();
     assert_eq!(left, ["b:1", "c:1", "probe:1"]);
     // The engine refuses to remove an image that a container uses: another one has to go.
-    node.engine
-        .inject("remove_image", Injection::Answers(EngineError::Conflict("in use".to_owned())));
+    node.engine.fail("remove_image", EngineError::Conflict, "in use");
     node.executor.pull("a:1", &Pull::default()).await.unwrap();
     let left: Vec<String> = node.engine.world().images.iter().cloned().collect();
     assert_eq!(left, ["a:1", "b:1", "probe:1"]);
@@ -210,12 +205,10 @@ async fn run_as_non_root_rejects_images_that_may_run_as_root() {
 async fn a_public_image_is_pulled_despite_an_expired_login_and_without_one_for_another_path() {
     let node = Node::new().await;
     node.engine.world().registry.insert("host:5000/b/web:1".to_owned());
-    node.engine.inject("pull", Injection::Answers(EngineError::Failed("expired".to_owned())));
+    node.engine.fail("pull", EngineError::Failed, "expired");
     let logins = vec![login("host:5000/b", "expired"), login("host:5000/a", "other")];
     node.executor.pull("host:5000/b/web:1", &Pull { logins, ..Pull::default() }).await.unwrap();
-    let mut done = node.engine.world().done.clone();
-    done.retain(|call| call.starts_with("pull"));
-    assert_eq!(done, ["pull host:5000/b/web:1"]);
+    assert_eq!(node.engine.calls("pull"), ["pull host:5000/b/web:1"]);
 }
 
 #[tokio::test]

@@ -2,12 +2,12 @@
 
 use crate::engine::{
     Container, ContainerConfig, ContainerEvent, Engine, EngineError, EngineInfo, EngineResult,
-    Image, Message, Phase, Resources, SHAREABLE, Session, Terminal,
+    EngineStream, Image, Message, Phase, Resources, SHAREABLE, Session, Terminal,
 };
 use bytes::Bytes;
 use futures::channel::mpsc;
-use futures::stream::{BoxStream, StreamExt, iter, once, pending};
-use quorate_executor::{Login, TerminalSize, Usage};
+use futures::stream::{StreamExt, iter, once, pending};
+use quorate_executor::{ExecConfig, Login, TerminalSize, Usage};
 use quorate_macros::async_impl;
 use quorate_seams::SharedClock;
 use quorate_seams::sync::Mutex;
@@ -76,9 +76,20 @@ impl FakeEngine {
         self.world().injections.push((operation, injection));
     }
 
+    /// Makes the engine answer the next call of this operation with an error.
+    pub(crate) fn fail(&self, operation: &'static str, kind: fn(String) -> EngineError, why: &str) {
+        self.inject(operation, Injection::Answers(kind(why.to_owned())));
+    }
+
+    /// The calls of an operation that were carried out.
+    pub(crate) fn calls(&self, operation: &str) -> Vec<String> {
+        let is_one = |done: &&String| done.split(' ').next() == Some(operation);
+        self.world().done.iter().filter(is_one).cloned().collect()
+    }
+
     /// How often an operation was carried out.
     pub(crate) fn count(&self, operation: &str) -> usize {
-        self.world().done.iter().filter(|done| done.split(' ').next() == Some(operation)).count()
+        self.calls(operation).len()
     }
 
     /// Ends a container.
@@ -160,15 +171,12 @@ impl EngineState {
         if self.containers.contains_key(name) || self.reserved.contains_key(name) {
             return Err(EngineError::Conflict(format!("the name {name} is in use")));
         }
-        let (id, labels) = (format!("id-of-{name}"), blueprint.labels.clone());
-        let stop_signal = blueprint.stop_signal.map(|signal| signal.to_string());
-        let shares_ipc = blueprint.ipc.as_deref() == Some(SHAREABLE);
         self.blueprints.insert(name.to_owned(), blueprint.clone());
         let container = Container {
-            id,
-            labels,
-            stop_signal,
-            shares_ipc,
+            id: format!("id-of-{name}"),
+            labels: blueprint.labels.clone(),
+            stop_signal: blueprint.stop_signal.map(|signal| signal.to_string()),
+            shares_ipc: blueprint.ipc.as_deref() == Some(SHAREABLE),
             created_ms: 50,
             ..Container::default()
         };
@@ -186,6 +194,12 @@ impl EngineState {
         container.started_ms = 100;
         container.pid = Some(std::process::id());
         self.notify(name);
+        Ok(())
+    }
+
+    fn pull(&mut self, image: &str) -> EngineResult<()> {
+        let unknown = || EngineError::Missing(format!("manifest of {image} is unknown"));
+        self.images.insert(self.registry.get(image).ok_or_else(unknown)?.clone());
         Ok(())
     }
 
@@ -219,21 +233,11 @@ impl Engine for FakeEngine {
         .await
     }
 
-    fn pull(&self, image: &str, login: Option<&Login>) -> BoxStream<'static, EngineResult<()>> {
+    fn pull(&self, image: &str, login: Option<&Login>) -> EngineStream<()> {
         let user = login.map(|login| format!(" as {}", login.user)).unwrap_or_default();
         let (engine, image) = (self.clone(), image.to_owned());
         let pulling = async move {
-            let answer = engine
-                .act("pull", &format!("{image}{user}"), |world| {
-                    if !world.registry.contains(&image) {
-                        return Err(EngineError::Missing(format!(
-                            "manifest of {image} is unknown"
-                        )));
-                    }
-                    world.images.insert(image.clone());
-                    Ok(())
-                })
-                .await;
+            let answer = engine.act("pull", &format!("{image}{user}"), |it| it.pull(&image)).await;
             // A pull takes time: let other tasks run.
             tokio::task::yield_now().await;
             answer
@@ -243,11 +247,7 @@ impl Engine for FakeEngine {
 
     async fn load(&self, archive: Bytes) -> EngineResult<()> {
         let image = String::from_utf8_lossy(&archive).into_owned();
-        self.act("load", &image, |world| {
-            world.images.insert(image.clone());
-            Ok(())
-        })
-        .await
+        self.act("load", &image, |world| Ok(world.images.insert(image.clone()))).await.map(drop)
     }
 
     async fn import(&self, _rootfs: Bytes, image: &str, _entry: &[String]) -> EngineResult<()> {
@@ -255,11 +255,7 @@ impl Engine for FakeEngine {
     }
 
     async fn remove_image(&self, image: &str) -> EngineResult<()> {
-        self.act("remove_image", image, |world| {
-            world.images.remove(image);
-            Ok(())
-        })
-        .await
+        self.act("remove_image", image, |world| Ok(world.images.remove(image))).await.map(drop)
     }
 
     async fn create(&self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()> {
@@ -324,12 +320,7 @@ impl Engine for FakeEngine {
         .await
     }
 
-    fn logs(
-        &self,
-        name: &str,
-        _since_secs: i64,
-        follow: bool,
-    ) -> BoxStream<'static, EngineResult<Message>> {
+    fn logs(&self, name: &str, _since_secs: i64, follow: bool) -> EngineStream<Message> {
         let mut world = self.world();
         if world.down {
             return iter([Err(EngineError::Lost("connection refused".to_owned()))]).boxed();
@@ -355,19 +346,13 @@ impl Engine for FakeEngine {
         &self,
         _labels: &[(String, String)],
         _since_secs: i64,
-    ) -> BoxStream<'static, EngineResult<ContainerEvent>> {
+    ) -> EngineStream<ContainerEvent> {
         let (sender, receiver) = mpsc::unbounded();
         self.world().listeners.push(sender);
         receiver.boxed()
     }
 
-    async fn exec(
-        &self,
-        _name: &str,
-        _command: &[String],
-        _tty: bool,
-        _stdin: bool,
-    ) -> EngineResult<Session> {
+    async fn exec(&self, _name: &str, _exec: &ExecConfig) -> EngineResult<Session> {
         Err(EngineError::Failed("not in this engine".to_owned()))
     }
 

@@ -6,19 +6,13 @@ use crate::engine::EngineError;
 use futures::StreamExt;
 use quorate_executor::{Error, Event, Executor, Health, Observed};
 use quorate_test_support::eventually;
-use std::path::Path;
 
 #[tokio::test]
 async fn a_task_is_unreachable_only_while_the_engine_does_not_respond() {
     let node = Node::new().await;
     let started = node.run().await;
-    let failed = || EngineError::Failed("500".to_owned());
-    for injection in [
-        Injection::Hangs,
-        Injection::LostBefore,
-        Injection::LostAfter,
-        Injection::Answers(failed()),
-    ] {
+    let failed = Injection::Answers(EngineError::Failed("500".to_owned()));
+    for injection in [Injection::Hangs, Injection::LostBefore, Injection::LostAfter, failed] {
         node.engine.inject("inspect", injection.clone());
         let observed = node.observe().await;
         assert!(matches!(observed, Observed::Unreachable(_)), "{injection:?}: {observed:?}");
@@ -113,12 +107,8 @@ async fn writable_layer_size_is_read_from_disk_or_asked_of_the_engine() {
     assert!(matches!(node.executor.written(&node.spec.id).await, Err(Error::Absent(_))));
     node.run().await;
     let layer = node.dir.path().join("layer");
-    let set = |layer: &Path| {
-        let mut world = node.engine.world();
-        world.containers.get_mut(&node.name).unwrap().layer = Some(layer.to_owned());
-    };
     assert_eq!(node.executor.written(&node.spec.id).await.unwrap(), 7);
-    set(&layer);
+    node.engine.world().containers.get_mut(&node.name).unwrap().layer = Some(layer.clone());
     assert_eq!(node.executor.written(&node.spec.id).await.unwrap(), 7, "it lies elsewhere");
     std::fs::create_dir(&layer).unwrap();
     std::fs::write(layer.join("file"), vec![1; 100_000]).unwrap();

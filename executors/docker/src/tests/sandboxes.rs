@@ -30,7 +30,7 @@ async fn a_sandbox_survives_failures_until_its_pod_is_removed() {
     assert_eq!(phase(), Some(Phase::Running));
     assert!(node.executor.adopt().await.unwrap().is_empty(), "it is no task");
 
-    engine.inject("remove", Injection::Answers(EngineError::Failed("busy".into())));
+    engine.fail("remove", EngineError::Failed, "busy");
     node.executor.remove_pod(&pod).await.unwrap_err();
     node.executor.remove_pod(&pod).await.unwrap();
     assert_eq!(phase(), None);

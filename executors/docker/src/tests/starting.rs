@@ -20,11 +20,8 @@ async fn start_recovers_from_a_lost_response() {
 #[tokio::test]
 async fn a_request_that_is_lost_leaves_a_task_that_can_be_started() {
     let node = Node::created().await;
-    for injection in [
-        Injection::LostBefore,
-        Injection::Hangs,
-        Injection::Answers(EngineError::Failed("500".into())),
-    ] {
+    let failed = Injection::Answers(EngineError::Failed("500".into()));
+    for injection in [Injection::LostBefore, Injection::Hangs, failed] {
         node.engine.inject("start", injection);
         let error = node.executor.start(&node.spec.id).await.unwrap_err();
         assert!(error.is_transient(), "{error}");
@@ -39,13 +36,11 @@ async fn a_task_that_has_ended_before_its_starts_answer_is_not_started_again() {
     let node = Node::created().await;
     node.engine.inject("start", Injection::LostAfter);
     // It exits as soon as it runs: right after the start, the engine already reports it as exited.
-    let engine = node.engine.clone();
-    let name = node.name.clone();
-    let ends = async move {
-        while engine.count("start") == 0 {
+    let ends = async {
+        while node.engine.count("start") == 0 {
             tokio::task::yield_now().await;
         }
-        engine.exit(&name, 3);
+        node.engine.exit(&node.name, 3);
     };
     let (started, ()) = tokio::join!(node.executor.start(&node.spec.id), ends);
     assert_eq!(started.unwrap().started_ms, 100);
@@ -86,7 +81,7 @@ async fn a_cancelled_start_completes_and_the_next_waits_for_it() {
 async fn a_program_that_cannot_run_fails_the_same_way_without_being_tried_again() {
     let node = Node::created().await;
     let reason = "exec: \"/none\": no such file or directory";
-    node.engine.inject("start", Injection::Answers(EngineError::Refused(reason.to_owned())));
+    node.engine.fail("start", EngineError::Refused, reason);
     node.engine.world().containers.get_mut(&node.name).unwrap().error = reason.to_owned();
     for _ in 0..2 {
         let error = node.executor.start(&node.spec.id).await.unwrap_err();
@@ -99,8 +94,7 @@ async fn a_program_that_cannot_run_fails_the_same_way_without_being_tried_again(
 #[tokio::test]
 async fn a_container_that_vanishes_before_its_start_is_absent() {
     let node = Node::created().await;
-    node.engine
-        .inject("start", Injection::Answers(EngineError::Missing("no such container".to_owned())));
+    node.engine.fail("start", EngineError::Missing, "no such container");
     node.engine.world().containers.clear();
     let error = node.executor.start(&node.spec.id).await.unwrap_err();
     assert!(matches!(error, Error::Absent(_)), "{error}");

@@ -20,11 +20,9 @@ async fn a_kill_whose_answer_is_lost_is_an_error_and_its_end_a_signal() {
 #[tokio::test]
 async fn a_task_that_ends_while_it_is_being_killed_needs_no_kill() {
     let node = Node::running().await;
-    node.engine
-        .inject("kill", Injection::Answers(EngineError::Conflict("is not running".to_owned())));
+    node.engine.fail("kill", EngineError::Conflict, "is not running");
     node.executor.stop(&node.spec.id, Stop::Kill).await.unwrap();
-    node.engine
-        .inject("kill", Injection::Answers(EngineError::Missing("no such container".to_owned())));
+    node.engine.fail("kill", EngineError::Missing, "no such container");
     node.executor.stop(&node.spec.id, Stop::Kill).await.unwrap();
 }
 
@@ -44,9 +42,7 @@ async fn sigterm_is_sent_once_and_the_shorter_grace_period_wins() {
     let soon = Stop::Graceful { grace: Duration::from_millis(10) };
     node.executor.stop(&node.spec.id, soon).await.unwrap();
     node.until_exited().await;
-    let kills = node.engine.world().done.clone();
-    let kills: Vec<_> = kills.iter().filter(|done| done.starts_with("kill ")).collect();
-    assert_eq!(kills, [&format!("kill {} 15", node.name), &format!("kill {} 9", node.name)]);
+    assert_eq!(node.engine.calls("kill"), [15, 9].map(|it| format!("kill {} {it}", node.name)));
 }
 
 #[tokio::test]
@@ -90,8 +86,7 @@ async fn a_container_may_name_the_signal_itself() {
     for (signal, code) in [(10, 138), (9, 137)] {
         let mut node = Node::new().await;
         node.spec.stop_signal = Some(signal);
-        node.executor.create_task(&node.spec).await.unwrap();
-        node.executor.start(&node.spec.id).await.unwrap();
+        node.run().await;
         node.executor.stop(&node.spec.id, LONG_GRACE).await.unwrap();
         assert!(node.engine.world().done.contains(&format!("kill {} {signal}", node.name)));
         node.engine.exit(&node.name, code);
@@ -122,14 +117,12 @@ async fn removal_succeeds_after_a_lost_response_or_while_in_progress() {
     }
     let node = Node::running().await;
     node.engine.exit(&node.name, 0);
-    let conflict = EngineError::Conflict("removal is already in progress".to_owned());
-    node.engine.inject("remove", Injection::Answers(conflict));
-    let engine = node.engine.clone();
-    let gone = async move {
-        while !engine.world().injections.is_empty() {
+    node.engine.fail("remove", EngineError::Conflict, "removal is already in progress");
+    let gone = async {
+        while !node.engine.world().injections.is_empty() {
             tokio::task::yield_now().await;
         }
-        engine.world().containers.clear();
+        node.engine.world().containers.clear();
     };
     let (removed, ()) = tokio::join!(node.executor.remove(&node.spec.id), gone);
     removed.unwrap();
@@ -138,10 +131,7 @@ async fn removal_succeeds_after_a_lost_response_or_while_in_progress() {
 #[tokio::test]
 async fn a_removal_that_does_not_happen_is_an_error() {
     let node = Node::created().await;
-    node.engine.inject(
-        "remove",
-        Injection::Answers(EngineError::Failed("device or resource busy".into())),
-    );
+    node.engine.fail("remove", EngineError::Failed, "device or resource busy");
     let error = node.executor.remove(&node.spec.id).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error}");
     assert!(error.to_string().contains("device or resource busy"), "{error}");

@@ -3,17 +3,16 @@
 use super::fake::FakeEngine;
 use crate::options::DockerOptions;
 use crate::{DockerExecutor, names};
-use quorate_executor::{Executor, ExitRecord, Observed, PullPolicy, Started, TaskConfig, TaskId};
+use quorate_conformance::testing::{exit, run_task, task_id};
+use quorate_executor::{Executor, ExitRecord, Observed, PullPolicy, Started, TaskConfig};
 use quorate_seams::{RuntimeClock, Seams};
-use quorate_test_support::eventually;
 use quorate_types::Uid;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// A task specification.
 pub(crate) fn spec(name: &str) -> TaskConfig {
-    let id = TaskId { pod: Uid::from_random(7), name: name.to_owned(), attempt: 0 };
-    let mut task = TaskConfig::new(id, "probe:1", "/tmp");
+    let mut task = TaskConfig::new(task_id(&Uid::from_random(7), name), "probe:1", "/tmp");
     task.node = "node-1".into();
     task.log_path = "/nonexistent/log".into();
     task
@@ -67,8 +66,7 @@ impl Node {
     }
 
     pub(crate) async fn until_exited(&self) {
-        eventually("it has exited", async || matches!(self.observe().await, Observed::Exited(_)))
-            .await;
+        exit(&*self.executor, &self.spec.id).await;
     }
 
     /// The record of the task, which must have exited already.
@@ -90,8 +88,7 @@ impl Node {
     }
 
     pub(crate) async fn run(&self) -> Started {
-        self.executor.create_task(&self.spec).await.unwrap();
-        self.executor.start(&self.spec.id).await.unwrap()
+        run_task(&*self.executor, &self.spec).await
     }
 }
 

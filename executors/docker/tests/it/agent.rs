@@ -21,7 +21,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Machine {
     objects: Objects,
     cache: Arc<Cache>,
-    pub(crate) clock: SharedClock,
+    clock: SharedClock,
     pub(crate) dir: tempfile::TempDir,
     pub(crate) bench: Bench,
 }
@@ -34,14 +34,13 @@ impl Machine {
         let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), seams);
         let cache = Cache::start(objects.clone()).await.unwrap();
         let machine = Self { objects, cache, clock, dir, bench };
-        let metadata = json!({"name": "shop"});
-        machine
-            .create(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}))
-            .await;
+        machine.create(json!({"kind": "Namespace", "metadata": {"name": "shop"}})).await;
         machine
     }
 
-    pub(crate) async fn create(&self, object: Value) {
+    /// Creates an object of the core group.
+    pub(crate) async fn create(&self, mut object: Value) {
+        object["apiVersion"] = json!("v1");
         self.objects.create(serde_json::from_value(object).unwrap()).await.unwrap();
     }
 
@@ -70,8 +69,7 @@ impl Machine {
             "volumes": [{"name": "settings", "configMap": {"name": "settings"}}],
         });
         let metadata = json!({"name": name, "namespace": "shop"});
-        let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
-        self.create(pod).await;
+        self.create(json!({"kind": "Pod", "metadata": metadata, "spec": spec})).await;
     }
 
     pub(crate) async fn status<T>(
@@ -118,11 +116,7 @@ async fn pods_run_as_containers_outlive_the_agent_and_leave_nothing() {
     let machine = Machine::new(dir, bench).await;
     let metadata = json!({"name": "settings", "namespace": "shop"});
     let data = json!({"greeting": "hello from the store"});
-    machine
-        .create(
-            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}),
-        )
-        .await;
+    machine.create(json!({"kind": "ConfigMap", "metadata": metadata, "data": data})).await;
     let agent = machine.agent().await;
     machine.pod("warm", &["out=up", "hang"]).await;
     machine.pod("brief", &["exit=7"]).await;

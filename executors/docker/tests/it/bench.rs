@@ -1,11 +1,13 @@
 //! This machine's engine with the probe's image.
 
 use bytes::Bytes;
+use quorate_conformance::testing::task_id;
 use quorate_conformance::{Cut, Probe};
 use quorate_docker::{DockerExecutor, DockerOptions, PullPolicy};
-use quorate_executor::{Executor, Health, Observed, Stop};
+use quorate_executor::{Executor, Health, Observed, Stop, TaskConfig};
 use quorate_seams::{OsRandom, Random, Seams};
 use quorate_test_support::{Need, eventually, require};
+use quorate_types::Uid;
 use std::error::Error;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -41,6 +43,7 @@ pub(crate) struct Bench {
     pub(crate) executor: Arc<DockerExecutor>,
     pub(crate) options: DockerOptions,
     pub(crate) image: String,
+    dir: PathBuf,
 }
 
 impl Bench {
@@ -64,7 +67,14 @@ impl Bench {
         let rootfs = Bytes::from(probe.rootfs()?);
         let image = format!("quorate-conformance-{unique}:1");
         executor.import(rootfs, &image, &[Probe::IN_IMAGE.to_owned()]).await?;
-        Ok(Self { executor, options, image })
+        Ok(Self { executor, options, image, dir: dir.to_owned() })
+    }
+
+    /// A task whose probe runs these steps.
+    pub(crate) fn task(&self, pod: &Uid, name: &str, steps: &[&str]) -> TaskConfig {
+        let mut task = TaskConfig::new(task_id(pod, name), &self.image, &self.dir);
+        task.args = steps.iter().map(ToString::to_string).collect();
+        task
     }
 
     /// Settings for another node on the same engine, with the same images and its own link.

@@ -44,11 +44,7 @@ fn subject(bench: &Bench, dir: &Path) -> Subject {
     let link = bench.link(&options);
     let open = Subject::opener(move || {
         let options = options.clone();
-        async move {
-            let executor: SharedExecutor =
-                DockerExecutor::connect(options, Seams::system()).await?;
-            Ok(executor)
-        }
+        async move { Ok(DockerExecutor::connect(options, Seams::system()).await? as SharedExecutor) }
     });
     let mut subject = Subject::new(open, &bench.image, Path::new(Probe::IN_IMAGE), dir.join("kit"));
     subject.cut = Some(Arc::new(link));

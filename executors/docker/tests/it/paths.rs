@@ -2,11 +2,11 @@
 
 use crate::bench::Bench;
 use quorate_conformance::read_log;
-use quorate_conformance::testing::{exit, pod, run_out, task_id};
-use quorate_executor::{Executor, TaskConfig, TaskMount, memory};
+use quorate_conformance::testing::{exit, pod, run_out};
+use quorate_executor::{Executor, TaskMount, memory};
 use quorate_test_support::{Need, require};
+use rustix::process::geteuid;
 use std::fs;
-use std::os::unix::fs::MetadataExt;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_container_gets_the_paths_that_were_checked_even_if_they_become_links() {
@@ -19,8 +19,7 @@ async fn a_container_gets_the_paths_that_were_checked_even_if_they_become_links(
         fs::create_dir_all(place).unwrap();
         fs::write(place.join("file"), text).unwrap();
     }
-    let mut spec = TaskConfig::new(task_id(&pod(), "main"), &bench.image, &dir);
-    spec.args = ["read=/dir/file", "read=/file", "read=/keys/file"].map(String::from).into();
+    let mut spec = bench.task(&pod(), "main", &["read=/dir/file", "read=/file", "read=/keys/file"]);
     spec.mounts = vec![
         TaskMount::new(&sub, "/dir"),
         TaskMount::new(sub.join("file"), "/file"),
@@ -47,14 +46,11 @@ async fn a_container_gets_the_paths_that_were_checked_even_if_they_become_links(
 #[tokio::test(flavor = "multi_thread")]
 async fn shared_memory_is_counted_after_its_container_has_gone() {
     let dir = tempfile::tempdir().unwrap();
-    let Some(()) = require(Need::Privilege("root"), fs::metadata(dir.path()).unwrap().uid() == 0)
-    else {
-        return;
-    };
+    let Some(()) = require(Need::Privilege("root"), geteuid().is_root()) else { return };
     let Some(bench) = Bench::open(dir.path()).await else { return };
     let (pod, executor) = (pod(), &*bench.executor);
-    let mut spec = TaskConfig::new(task_id(&pod, "main"), &bench.image, dir.path());
-    spec.args = vec![format!("write=/dev/shm/file:{}", "x".repeat(100_000))];
+    let write = format!("write=/dev/shm/file:{}", "x".repeat(100_000));
+    let mut spec = bench.task(&pod, "main", &[&write]);
     spec.ipc_namespace = quorate_executor::NamespaceMode::Pod;
     run_out(executor, &spec).await;
     executor.remove(&spec.id).await.unwrap();

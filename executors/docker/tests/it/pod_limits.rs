@@ -2,9 +2,9 @@
 
 use crate::bench::{Bench, clear};
 use quorate_conformance::read_log;
-use quorate_conformance::testing::{exit, pod, run_task, task_id};
+use quorate_conformance::testing::{exit, pod, run_task};
 use quorate_docker::DockerExecutor;
-use quorate_executor::{Executor, ExitCause, NamespaceMode, Observed, PodResources, TaskConfig};
+use quorate_executor::{Executor, ExitCause, NamespaceMode, Observed, PodResources};
 use quorate_seams::Seams;
 use quorate_test_support::{Need, eventually, require};
 use quorate_types::Uid;
@@ -40,8 +40,7 @@ async fn containers_and_their_sandbox_share_the_limits_of_their_pod() {
     let need = Need::Privilege("root on the machine of the Docker Engine");
     let Some(()) = require(need, !groups().is_empty()) else { return bench.clean().await };
     let run = async |name: &str, last: &str, oom_score| {
-        let mut spec = TaskConfig::new(task_id(&pod, name), &bench.image, dir.path());
-        spec.args = vec!["alloc=72".to_owned(), last.to_owned()];
+        let mut spec = bench.task(&pod, name, &["alloc=72", last]);
         spec.resources = whole(800, 128).limits;
         (spec.ipc_namespace, spec.oom_score) = (NamespaceMode::Pod, Some(oom_score));
         run_task(executor, &spec).await;

@@ -10,11 +10,11 @@ use bollard::query_parameters::{ListContainersOptions, ListImagesOptions};
 use quorate_conformance::testing::{kill_task, run_out, run_task};
 use quorate_conformance::{Case, Quirks, cases};
 use quorate_docker::{DockerExecutor, DockerOptions, diagnose, engine_name, uninstall};
-use quorate_executor::{Executor, MountPropagation, Seccomp, TaskConfig, TaskId, TaskMount};
+use quorate_executor::{Executor, MountPropagation, Seccomp, TaskConfig, TaskMount};
 use quorate_seams::Seams;
-use quorate_test_support::installed;
 use quorate_test_support::netns::on_machine;
-use quorate_test_support::until;
+use quorate_test_support::process::Process;
+use quorate_test_support::{installed, until};
 use quorate_types::Uid;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -22,7 +22,7 @@ use std::fs::{self, File};
 use std::net::TcpListener;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 
 const DIFFERENT: &str = "errors.a_missing errors.a_failed events.an_end exec.input exec.a_terminal exec.a_timeout exit.a_kill \
                          attach.input limits.a_task_beyond limits.usage mounts.read_only namespaces.tasks network.tasks \
@@ -47,7 +47,7 @@ const REGISTRY_PORT: u16 = 5000;
 
 struct Podman {
     program: PathBuf,
-    service: Child,
+    service: Process,
     socket: PathBuf,
 }
 
@@ -57,10 +57,9 @@ impl Podman {
         let mut command = Command::new("unshare");
         command.args(["--mount", "--propagation", "slave", "sh", "-c", SERVE]);
         command.arg(&program).arg(dir).env("HOME", dir).stderr(File::create(&log).unwrap());
-        let mut podman = Self { program, service: command.spawn().unwrap(), socket };
+        let mut podman = Self { program, service: Process::spawn(&mut command), socket };
         until("Podman listens", || {
-            let ended = podman.service.try_wait().unwrap();
-            assert!(ended.is_none(), "{}", fs::read_to_string(&log).unwrap());
+            assert!(podman.service.status().is_none(), "{}", fs::read_to_string(&log).unwrap());
             UnixStream::connect(&podman.socket).is_ok()
         });
         podman
@@ -70,9 +69,9 @@ impl Podman {
 impl Drop for Podman {
     fn drop(&mut self) {
         let mounts = |process: &Path| fs::read_link(process.join("ns/mnt")).ok();
-        let service = self.service.id().to_string();
+        let service = self.service.0.id().to_string();
         let own = mounts(&Path::new("/proc").join(&service));
-        if matches!(self.service.try_wait(), Ok(None)) && own != mounts(Path::new("/proc/self")) {
+        if matches!(self.service.0.try_wait(), Ok(None)) && own != mounts(Path::new("/proc/self")) {
             // Containers outlive the service, and so does the `conmon` of each command, by five minutes.
             let mut remove = Command::new("nsenter");
             remove.args(["--mount", "--target", &service]).arg(&self.program);
@@ -85,8 +84,6 @@ impl Drop for Podman {
                 let _ = kill_process(pid, Signal::KILL);
             }
         }
-        let _ = self.service.kill();
-        let _ = self.service.wait();
     }
 }
 
@@ -134,11 +131,8 @@ fn podman_pulls_with_a_login_and_former_images_are_removed() {
     with_podman(async |bench, dir| former_images_are_removed(bench, dir, REGISTRY_PORT).await);
 }
 
-fn task(bench: &Bench, dir: &Path, step: &str) -> TaskConfig {
-    let id = TaskId { pod: Uid::from_random(1), name: "main".to_owned(), attempt: 0 };
-    let mut task = TaskConfig::new(id, &bench.image, dir);
-    task.args = vec![step.to_owned()];
-    task
+fn task(bench: &Bench, step: &str) -> TaskConfig {
+    bench.task(&Uid::from_random(1), "main", &[step])
 }
 
 #[test]
@@ -146,7 +140,7 @@ fn a_comma_in_a_mount_path_is_part_of_the_path() {
     with_podman(async |bench, dir| {
         let (volume, target) = (dir.join("volume"), "/a,ro");
         fs::create_dir(&volume).unwrap();
-        let mut spec = task(bench, dir, &format!("write={target}/made:here"));
+        let mut spec = task(bench, &format!("write={target}/made:here"));
         spec.mounts = vec![TaskMount::new(&volume, target)];
         assert_eq!(run_out(&*bench.executor, &spec).await.code, Some(0));
         assert_eq!(fs::read_to_string(volume.join("made")).unwrap(), "here");
@@ -155,8 +149,8 @@ fn a_comma_in_a_mount_path_is_part_of_the_path() {
 
 #[test]
 fn a_mount_with_propagation_includes_the_mounts_below_it() {
-    with_podman(async |bench, dir| {
-        let mut spec = task(bench, dir, "read=/proc/mounts");
+    with_podman(async |bench, _| {
+        let mut spec = task(bench, "read=/proc/mounts");
         spec.mounts = vec![TaskMount::new("/dev", "/host")];
         spec.mounts[0].propagation = Some(MountPropagation::HostToTask);
         run_out(&*bench.executor, &spec).await;
@@ -170,7 +164,7 @@ fn a_seccomp_profile_of_the_node_applies() {
     with_podman(async |bench, dir| {
         let profile = dir.join("profile.json");
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mut spec = task(bench, dir, &format!("connect={}", listener.local_addr().unwrap()));
+        let mut spec = task(bench, &format!("connect={}", listener.local_addr().unwrap()));
         spec.security.seccomp = Seccomp::Localhost(profile.clone());
         for (denied, connects) in [("reboot", true), ("connect", false)] {
             let rule = json!({ "names": [denied], "action": "SCMP_ACT_ERRNO" });
@@ -187,12 +181,10 @@ fn a_seccomp_profile_of_the_node_applies() {
 
 #[test]
 fn a_container_can_be_replaced_after_it_has_been_debugged() {
-    with_podman(async |bench, dir| {
-        let (executor, target) = (&*bench.executor, task(bench, dir, "hang"));
+    with_podman(async |bench, _| {
+        let (executor, target) = (&*bench.executor, task(bench, "hang"));
         run_task(executor, &target).await;
-        let id = TaskId { name: "debugger".to_owned(), ..target.id.clone() };
-        let mut debugger = TaskConfig::new(id, &bench.image, dir);
-        debugger.args = vec!["read=/proc/1/cmdline".to_owned()];
+        let mut debugger = bench.task(&target.id.pod, "debugger", &["read=/proc/1/cmdline"]);
         debugger.target = Some(target.id.clone());
         run_out(&*bench.executor, &debugger).await;
         assert!(fs::read_to_string(&debugger.log_path).unwrap().contains("hang"));
@@ -210,7 +202,7 @@ fn uninstalling_leaves_only_what_belongs_to_others() {
         let mut options = DockerOptions::new(name, dir.join("docker/node-1"));
         options.socket.clone_from(socket);
         let ours = DockerExecutor::connect(options, seams).await.unwrap();
-        let (registry, spec) = (Registry::start(REGISTRY_PORT).await, task(bench, dir, "hang"));
+        let (registry, spec) = (Registry::start(REGISTRY_PORT).await, task(bench, "hang"));
         registry.push(dir, "first");
         ours.pull(&registry.image, &registry.login()).await.unwrap();
         ours.open_sandbox(&spec.id.pod, None).await.unwrap();

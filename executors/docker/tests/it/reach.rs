@@ -3,8 +3,8 @@
 
 use crate::bench::Bench;
 use quorate_conformance::read_log;
-use quorate_conformance::testing::{pod, run_out, task_id};
-use quorate_executor::{TaskConfig, TaskMount};
+use quorate_conformance::testing::{pod, run_out};
+use quorate_executor::TaskMount;
 use std::net::{Ipv4Addr, TcpListener};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -16,15 +16,12 @@ async fn a_container_reaches_its_image_its_volumes_and_the_machines_network() {
     std::fs::write(volume.join("given"), "from the machine").unwrap();
     std::fs::write(&secret, "secret").unwrap();
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let mut spec = TaskConfig::new(task_id(&pod(), "main"), &bench.image, dir.path());
-    spec.args = vec![
-        "user".to_owned(),
-        "read=/volume/given".to_owned(),
-        format!("refused={}", secret.display()),
-        format!("connect={}", listener.local_addr().unwrap()),
-        // The container does not see this process, so reading it fails.
-        format!("read=/proc/{}/comm", std::process::id()),
-    ];
+    let write = format!("refused={}", secret.display());
+    let connect = format!("connect={}", listener.local_addr().unwrap());
+    // The container does not see this process, so reading it fails.
+    let spy = format!("read=/proc/{}/comm", std::process::id());
+    let steps = ["user", "read=/volume/given", &write, &connect, &spy];
+    let mut spec = bench.task(&pod(), "main", &steps);
     spec.mounts = vec![TaskMount::new(volume, "/volume").with_read_only(true)];
     let record = run_out(&*bench.executor, &spec).await;
     let lines = read_log(&spec.log_path).unwrap();

@@ -143,8 +143,7 @@ impl Machine {
             "volumes": [{"name": "scratch", "emptyDir": {}}],
         });
         let metadata = json!({"name": name, "namespace": "shop"});
-        let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
-        self.create(pod).await;
+        self.create(json!({"kind": "Pod", "metadata": metadata, "spec": spec})).await;
         self.ready(name).await;
     }
 
