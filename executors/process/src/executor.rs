@@ -116,9 +116,9 @@ impl ProcessExecutor {
         Pod::new(self.shared.clone(), uid.clone())
     }
 
-    /// The pod of a task; `None` if no task can have this identity.
-    fn pod_of(&self, task: &TaskId) -> Option<Pod> {
-        task.is_possible().then(|| self.pod(&task.pod))
+    /// The pod of a task, which is absent if no task can have this identity.
+    fn pod_of(&self, task: &TaskId) -> Result<Pod, Error> {
+        task.is_possible().then(|| self.pod(&task.pod)).ok_or_else(|| Error::Absent(task.clone()))
     }
 
     async fn start_task(
@@ -126,7 +126,7 @@ impl ProcessExecutor {
         task: &TaskId,
         deadline: Option<Duration>,
     ) -> Result<Started, Error> {
-        let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
+        let pod = self.pod_of(task)?;
         let mut started = pod.start(task, deadline).await;
         if matches!(started, Err(Error::Absent(_))) && pod.observe(task).await == Observed::Created
         {
@@ -295,26 +295,18 @@ impl Executor for ProcessExecutor {
     }
 
     async fn observe(&self, task: &TaskId) -> Observed {
-        match self.pod_of(task) {
-            Some(pod) => pod.observe(task).await,
-            None => Observed::Absent,
-        }
+        let Ok(pod) = self.pod_of(task) else { return Observed::Absent };
+        pod.observe(task).await
     }
 
     async fn stop(&self, task: &TaskId, how: Stop) -> Result<(), Error> {
-        match self.pod_of(task) {
-            Some(pod) => pod.stop(task, how).await,
-            None => Ok(()),
-        }
+        let Ok(pod) = self.pod_of(task) else { return Ok(()) };
+        pod.stop(task, how).await
     }
 
     async fn remove(&self, task: &TaskId) -> Result<(), Error> {
-        match self.pod_of(task) {
-            Some(pod) => {
-                pod.remove(task).await.inspect(|()| drop(self.created.lock().remove(task)))
-            }
-            None => Ok(()),
-        }
+        let Ok(pod) = self.pod_of(task) else { return Ok(()) };
+        pod.remove(task).await.inspect(|()| drop(self.created.lock().remove(task)))
     }
 
     async fn remove_pod(&self, pod: &Uid) -> Result<(), Error> {
@@ -361,17 +353,15 @@ impl Executor for ProcessExecutor {
     }
 
     async fn exec_task(&self, task: &TaskId, exec: &ExecConfig) -> Result<ExecSession, Error> {
-        let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
-        session::exec(&pod, task, exec).await
+        session::exec(&self.pod_of(task)?, task, exec).await
     }
 
     async fn attach(&self, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {
-        let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
-        session::attach(&pod, task, stdin).await
+        session::attach(&self.pod_of(task)?, task, stdin).await
     }
 
     async fn resize_task(&self, task: &TaskId, to: TaskResources) -> Result<(), Error> {
-        let pod = self.pod_of(task).ok_or_else(|| Error::Absent(task.clone()))?;
+        let pod = self.pod_of(task)?;
         let groups = self.shared.features.controllers.groups(task, to.limits, shares(to));
         pod.resize(task, groups).await
     }

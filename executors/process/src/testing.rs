@@ -1,6 +1,6 @@
 //! Support for tests of other crates that run real tasks.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// The program `quorate-shim` for the running test: `target/<profile>/quorate-shim` for a test in
 /// `target/<profile>/deps`. `None` if it has not been built; `cargo build -p quorate-process` and
@@ -10,11 +10,7 @@ use std::path::{Path, PathBuf};
 #[must_use]
 pub fn shim_program() -> Option<PathBuf> {
     let test = std::env::current_exe().ok()?;
-    test.ancestors().skip(1).take(2).map(beside).find(|path| path.is_file())
-}
-
-fn beside(dir: &Path) -> PathBuf {
-    dir.join("quorate-shim")
+    test.ancestors().skip(1).take(2).map(|dir| dir.join("quorate-shim")).find(|path| path.is_file())
 }
 
 #[cfg(test)]

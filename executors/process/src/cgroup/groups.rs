@@ -94,8 +94,7 @@ impl Controllers {
         let mut groups = Vec::new();
         if let (Some(shares), Some(controller)) = (shares, &self.cpu) {
             let (file, weight) = controller.weight(shares);
-            let setting = Setting::new(file, weight.to_string());
-            settle(&mut groups, controller, task).settings.push(setting);
+            settle(&mut groups, controller, task).settings.push(Setting::new(file, weight));
         }
         if let (Some(milli), Some(controller)) = (limits.cpu_milli, &self.cpu) {
             let quota = quota_us(milli);
@@ -104,37 +103,32 @@ impl Controllers {
             let settings = match controller.unified {
                 true => vec![Setting::new("cpu.max", format!("{quota} {PERIOD_US}")).if_taken()],
                 false => vec![
-                    Setting::new("cpu.cfs_period_us", PERIOD_US.to_string()).if_taken(),
-                    Setting::new("cpu.cfs_quota_us", quota.to_string()).if_taken(),
+                    Setting::new("cpu.cfs_period_us", PERIOD_US).if_taken(),
+                    Setting::new("cpu.cfs_quota_us", quota).if_taken(),
                 ],
             };
             settle(&mut groups, controller, task).settings.extend(settings);
         }
         if let (Some(bytes), Some(controller)) = (limits.memory_bytes, &self.memory) {
-            let (kills, settings) = match controller.unified {
-                true => (
-                    "memory.events",
-                    vec![
-                        Setting::new("memory.max", bytes.to_string()),
-                        Setting::new("memory.swap.max", "0".to_owned()).if_there(),
-                        Setting::new("memory.oom.group", "1".to_owned()).if_there(),
-                    ],
-                ),
-                false => (
-                    "memory.oom_control",
-                    vec![
-                        Setting::new("memory.limit_in_bytes", bytes.to_string()),
-                        Setting::new("memory.memsw.limit_in_bytes", bytes.to_string()).if_there(),
-                    ],
-                ),
+            let limit = |file| Setting::new(file, bytes);
+            let settings = match controller.unified {
+                true => vec![
+                    limit("memory.max"),
+                    Setting::new("memory.swap.max", 0).if_there(),
+                    Setting::new("memory.oom.group", 1).if_there(),
+                ],
+                false => vec![
+                    limit("memory.limit_in_bytes"),
+                    limit("memory.memsw.limit_in_bytes").if_there(),
+                ],
             };
+            let kills = if controller.unified { "memory.events" } else { "memory.oom_control" };
             let group = settle(&mut groups, controller, task);
             group.settings.extend(settings);
             group.memory = Some(Memory { kills: kills.to_owned(), limit_bytes: bytes });
         }
         if let (Some(count), Some(controller)) = (limits.pids, &self.pids) {
-            let setting = Setting::new("pids.max", count.to_string());
-            settle(&mut groups, controller, task).settings.push(setting);
+            settle(&mut groups, controller, task).settings.push(Setting::new("pids.max", count));
         }
         groups
     }
@@ -257,8 +251,8 @@ struct Memory {
 }
 
 impl Setting {
-    fn new(file: &str, value: String) -> Self {
-        Self { file: file.to_owned(), value, optional: false, lenient: false }
+    fn new(file: &str, value: impl ToString) -> Self {
+        Self { file: file.to_owned(), value: value.to_string(), optional: false, lenient: false }
     }
 
     fn if_taken(self) -> Self {
@@ -416,24 +410,16 @@ mod tests {
         };
         assert_eq!(setting(false, 256), "cpu.shares=256");
         assert_eq!(setting(true, 1024), "cpu.weight=100");
-        assert_eq!(
-            (setting(true, 2), setting(true, 262_144)),
-            ("cpu.weight=1".into(), "cpu.weight=10000".into())
-        );
+        assert_eq!(setting(true, 2), "cpu.weight=1");
+        assert_eq!(setting(true, 262_144), "cpu.weight=10000");
     }
 
     #[test]
     fn the_working_set_excludes_inactive_file_cache() {
         let task = TaskId { pod: Uid::from_stored("u"), name: "web".to_owned(), attempt: 2 };
-        for (unified, files) in [
-            (true, [("memory.current", "5000\n"), ("memory.stat", "anon 1\ninactive_file 2000\n")]),
-            (
-                false,
-                [
-                    ("memory.usage_in_bytes", "5000\n"),
-                    ("memory.stat", "inactive_file 9\ntotal_inactive_file 2000\n"),
-                ],
-            ),
+        for (unified, usage, stat) in [
+            (true, "memory.current", "anon 1\ninactive_file 2000\n"),
+            (false, "memory.usage_in_bytes", "inactive_file 9\ntotal_inactive_file 2000\n"),
         ] {
             let dir = tempfile::tempdir().unwrap();
             let memory = Some(Cgroup { dir: dir.path().to_owned(), unified });
@@ -441,9 +427,8 @@ mod tests {
             assert_eq!(controllers.working_set(&task), None, "it has no group");
             let group = dir.path().join(name_of(&task));
             fs::create_dir(&group).unwrap();
-            for (file, text) in files {
-                fs::write(group.join(file), text).unwrap();
-            }
+            fs::write(group.join(usage), "5000\n").unwrap();
+            fs::write(group.join("memory.stat"), stat).unwrap();
             assert_eq!(controllers.working_set(&task), Some(3000), "version 2: {unified}");
         }
     }

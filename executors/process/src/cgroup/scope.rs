@@ -101,13 +101,11 @@ impl Scope {
 /// Stops the scope of a node, if it has one, with all processes in it.
 pub(super) fn stop(manager: Manager, node_dir: &Path) -> io::Result<()> {
     let name = name(node_dir);
-    match active_group(manager, &name)? {
-        // It may have ended by itself meanwhile.
-        Some(_) => match manager.systemctl(&["stop", &name]) {
-            Err(error) if active_group(manager, &name)?.is_some() => Err(error),
-            _ => Ok(()),
-        },
-        None => Ok(()),
+    let Some(_) = active_group(manager, &name)? else { return Ok(()) };
+    // It may have ended by itself meanwhile.
+    match manager.systemctl(&["stop", &name]) {
+        Err(error) if active_group(manager, &name)?.is_some() => Err(error),
+        _ => Ok(()),
     }
 }
 

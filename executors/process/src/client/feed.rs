@@ -20,35 +20,30 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The hints of all pods.
 #[derive(Debug)]
 pub(crate) struct Feed {
-    hints: Hints,
-    watched: Arc<Mutex<HashSet<PathBuf>>>,
-    clock: SharedClock,
+    watch: Watch,
     tasks: TaskSet,
 }
 
 impl Feed {
     pub(crate) fn new(clock: SharedClock) -> Self {
-        Self { hints: Hints::default(), watched: Arc::default(), clock, tasks: TaskSet::new() }
+        let watch = Watch { hints: Hints::default(), watched: Arc::default(), clock };
+        Self { watch, tasks: TaskSet::new() }
     }
 
     /// The hints from now on.
     pub(crate) fn events(&self) -> BoxStream<'static, Event> {
-        self.hints.events()
+        self.watch.hints.events()
     }
 
     /// Follows a pod until its shim is gone, unless it is followed already.
     pub(crate) fn watch(&self, pod: Pod) {
-        let watch = Watch {
-            hints: self.hints.clone(),
-            watched: self.watched.clone(),
-            clock: self.clock.clone(),
-        };
-        if watch.claim(&pod) {
-            self.tasks.spawn(watch.follow(pod));
+        if self.watch.claim(&pod) {
+            self.tasks.spawn(self.watch.clone().follow(pod));
         }
     }
 }
 
+#[derive(Clone, Debug)]
 struct Watch {
     hints: Hints,
     watched: Arc<Mutex<HashSet<PathBuf>>>,
@@ -57,13 +52,11 @@ struct Watch {
 
 impl Watch {
     fn claim(&self, pod: &Pod) -> bool {
-        let mut watched = self.watched.lock();
-        watched.insert(pod.records().dir().to_owned())
+        self.watched.lock().insert(pod.records().dir().to_owned())
     }
 
     fn release(&self, pod: &Pod) {
-        let mut watched = self.watched.lock();
-        watched.remove(pod.records().dir());
+        self.watched.lock().remove(pod.records().dir());
     }
 
     async fn follow(self, pod: Pod) {

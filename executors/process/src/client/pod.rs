@@ -173,13 +173,8 @@ impl Pod {
         spec: &ExecConfig,
         streams: &[OwnedFd],
     ) -> Result<(), Error> {
-        let op = Op::Exec {
-            task: task.clone(),
-            argv: spec.command.clone(),
-            tty: spec.tty,
-            timeout: spec.timeout,
-            drain: !spec.tty,
-        };
+        let ExecConfig { command: argv, tty, timeout, .. } = spec.clone();
+        let op = Op::Exec { task: task.clone(), argv, tty, timeout, drain: !tty };
         match self.in_time(self.round_trip(op, streams)).await {
             Ok(Reply::Done) => Ok(()),
             Ok(other) => Err(unexpected(other, task)),
@@ -221,6 +216,7 @@ impl Pod {
     }
 
     pub(crate) async fn list(&self) -> Result<Vec<Found>, Error> {
+        let found = |(task, state): (TaskId, State)| Found { task, observed: state.into() };
         match self.ask(Op::List).await {
             Ok(Reply::States(states)) => Ok(states.into_iter().map(found).collect()),
             Ok(other) => self.all_unreachable(&format!("{other:?}")),
@@ -381,10 +377,6 @@ pub(crate) async fn read_reply(stream: &mut UnixStream) -> io::Result<Reply> {
     let mut body = vec![0; announced(head)?];
     stream.read_exact(&mut body).await?;
     decode(&body)
-}
-
-fn found((task, state): (TaskId, State)) -> Found {
-    Found { task, observed: state.into() }
 }
 
 async fn blocking<T: Send + 'static>(

@@ -104,16 +104,9 @@ fn ask(program: &Path, word: &str) -> io::Result<(bool, String)> {
 
 /// Waits for a child to exit; `false` if it does not do so in time.
 fn ends(child: &std::process::Child) -> io::Result<bool> {
-    let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
-    let pid = pid.ok_or_else(|| io::Error::other("its process id is out of range"))?;
-    let handle = pidfd_open(pid, PidfdFlags::empty())?;
+    let handle = pidfd_open(Pid::from_child(child), PidfdFlags::empty())?;
     let mut ready = [PollFd::new(&handle, PollFlags::IN)];
-    loop {
-        match poll(&mut ready, Some(&RESPONSE_TIMEOUT)) {
-            Err(rustix::io::Errno::INTR) => {}
-            found => return Ok(found? > 0),
-        }
-    }
+    Ok(rustix::io::retry_on_intr(|| poll(&mut ready, Some(&RESPONSE_TIMEOUT)))? > 0)
 }
 
 fn not_a_shim(program: &Path, said: &str) -> Error {

@@ -47,23 +47,20 @@ pub(crate) fn receive(socket: impl AsFd, buffer: &mut [u8]) -> Result<(usize, Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::{Read, Write};
+    use std::io::Write;
     use std::os::unix::net::UnixStream;
 
     #[test]
     fn a_pipe_goes_through_a_socket() {
         let (one, other) = UnixStream::pair().unwrap();
-        let (mut reading, writing) = std::io::pipe().unwrap();
+        let (reading, writing) = std::io::pipe().unwrap();
         assert_eq!(send(&one, b"take it", &[writing.as_fd()]).unwrap(), 7);
         drop(writing);
         let mut buffer = [0; 64];
         let (length, mut descriptors) = receive(&other, &mut buffer).unwrap();
         assert_eq!((&buffer[..length], descriptors.len()), (&b"take it"[..], 1));
-        let mut file = std::fs::File::from(descriptors.remove(0));
-        file.write_all(b"through").unwrap();
-        drop(file);
-        let mut text = String::new();
-        reading.read_to_string(&mut text).unwrap();
+        std::fs::File::from(descriptors.remove(0)).write_all(b"through").unwrap();
+        let text = std::io::read_to_string(reading).unwrap();
         assert_eq!(text, "through", "and its end arrives, as nobody else has a copy");
     }
 }

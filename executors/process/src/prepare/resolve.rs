@@ -111,12 +111,8 @@ fn argv(spec: &TaskConfig, entry: Option<&Path>) -> Result<Vec<String>, Error> {
     let mut argv = spec.command.clone();
     match (entry, argv.first()) {
         (Some(entry), None) => {
-            let Some(text) = entry.to_str() else {
-                return Err(
-                    spec.invalid("image", "resolves to a path that is not UTF-8; rename it")
-                );
-            };
-            argv.push(text.to_owned());
+            let reason = "resolves to a path that is not UTF-8; rename it";
+            argv.push(entry.to_str().ok_or_else(|| spec.invalid("image", reason))?.to_owned());
         }
         (None, Some(command)) if command.starts_with('/') => {}
         (None, _) => {

@@ -46,14 +46,8 @@ mod tests {
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         spec.env = vec![pair("HOME", "/srv"), pair("A", "1")];
         spec.host_name = Some("web-0".to_owned());
-        let given = variables(&spec, 0);
-        let wanted = [
-            pair("HOME", "/srv"),
-            pair("A", "1"),
-            pair("PATH", DEFAULT_PATH),
-            pair("HOSTNAME", "web-0"),
-        ];
-        assert_eq!(given, wanted);
+        let defaults = vec![pair("PATH", DEFAULT_PATH), pair("HOSTNAME", "web-0")];
+        assert_eq!(variables(&spec, 0), [spec.env.clone(), defaults].concat());
         let users = "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n";
         assert_eq!((home(users, 0), home(users, 7)), ("/root".to_owned(), "/".to_owned()));
     }

@@ -207,6 +207,8 @@ fn boot() -> io::Result<String> {
 mod tests {
     use super::*;
 
+    const RUN: Run = Run { started_ms: 5, process: Some((9, 99)) };
+
     fn fixture() -> (tempfile::TempDir, Records, Launch) {
         let dir = tempfile::tempdir().unwrap();
         let pod = Uid::from_random(7);
@@ -247,9 +249,8 @@ mod tests {
             records.load(&id).unwrap(),
             Some(Stored::Created(Box::new(launch.without_values())))
         );
-        let run = Run { started_ms: 5, process: Some((9, 99)) };
-        records.run(&id, run).unwrap();
-        assert_eq!(records.load(&id).unwrap(), Some(Stored::Started(run)));
+        records.run(&id, RUN).unwrap();
+        assert_eq!(records.load(&id).unwrap(), Some(Stored::Started(RUN)));
         records.exit(&id, &lost(5, 6)).unwrap();
         assert_eq!(records.load(&id).unwrap(), Some(Stored::Exited(lost(5, 6))));
         records.remove(&id).unwrap();
@@ -302,8 +303,7 @@ mod tests {
         assert_eq!(found.groups.len(), 1);
         assert_eq!(*found, Launch { groups: found.groups.clone(), ..launch });
         write("run", r#"{"started_ms":5,"process":[9,99]}"#);
-        let run = Run { started_ms: 5, process: Some((9, 99)) };
-        assert_eq!(records.load(&id).unwrap(), Some(Stored::Started(run)));
+        assert_eq!(records.load(&id).unwrap(), Some(Stored::Started(RUN)));
         let exit = r#"{"code":3,"signal":null,"cause":"Normal","started_ms":5,"finished_ms":6}"#;
         write("exit", exit);
         assert_eq!(records.load(&id).unwrap(), Some(Stored::Exited(ExitRecord::exited(3, 5, 6))));
@@ -313,10 +313,9 @@ mod tests {
     fn a_copied_record_names_no_running_task_and_a_moved_one_does() {
         let (root, _, launch) = fixture();
         let at = |name: &str| Records::new(root.path().join(name), launch.id.pod.clone());
-        let run = Run { started_ms: 5, process: Some((9, 99)) };
         fs::create_dir(at("original").dir()).unwrap();
         at("original").create(&launch).unwrap();
-        at("original").run(&launch.id, run).unwrap();
+        at("original").run(&launch.id, RUN).unwrap();
         fs::create_dir(at("copy").dir()).unwrap();
         for entry in fs::read_dir(at("original").dir()).unwrap() {
             let path = entry.unwrap().path();
@@ -324,13 +323,13 @@ mod tests {
         }
         assert_eq!(at("copy").load(&launch.id).unwrap(), Some(Stored::Lost));
         fs::rename(at("original").dir(), at("moved").dir()).unwrap();
-        assert_eq!(at("moved").load(&launch.id).unwrap(), Some(Stored::Started(run)));
+        assert_eq!(at("moved").load(&launch.id).unwrap(), Some(Stored::Started(RUN)));
     }
 
     #[test]
     fn a_damaged_record_is_never_believed_and_never_lets_a_task_start_again() {
         let (dir, records, launch) = fixture();
-        let (id, run) = (&launch.id, Run { started_ms: 5, process: Some((9, 99)) });
+        let id = &launch.id;
         let check = |kind: &str, expected: Stored| {
             let path = records.path(id, kind);
             let whole = fs::read(&path).unwrap();
@@ -347,10 +346,10 @@ mod tests {
         };
         records.create(&launch).unwrap();
         check("task", Stored::Lost);
-        records.run(id, run).unwrap();
+        records.run(id, RUN).unwrap();
         check("run", Stored::Lost);
         records.exit(id, &ExitRecord::exited(3, 5, 6)).unwrap();
-        check("exit", Stored::Started(run));
+        check("exit", Stored::Started(RUN));
         records.remove(id).unwrap();
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
     }
@@ -380,13 +379,12 @@ mod tests {
         let id = records.list().unwrap().remove(0);
         records.forget_values(&id).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), former, "it may still have to start");
-        let run = Run { started_ms: 5, process: Some((9, 99)) };
-        records.run(&id, run).unwrap();
+        records.run(&id, RUN).unwrap();
         records.forget_values(&id).unwrap();
         let now = fs::read_to_string(&path).unwrap();
         assert!(!now.contains("argument") && !now.contains("HOSTNAME"), "{now}");
         assert!(now.contains("/sys/fs/cgroup/memory/quorate/u_main_0"), "{now}");
-        assert_eq!(records.load(&id).unwrap(), Some(Stored::Started(run)));
+        assert_eq!(records.load(&id).unwrap(), Some(Stored::Started(RUN)));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Tasks keep running when their agent dies, and the next agent finds them.
 
-use crate::support::{Node, open, pod, processes, said, shims_below, token};
+use crate::support::{Node, open, pod, processes, shims_below, token};
 use futures::StreamExt;
 use quorate_executor::{Error, Executor, Observed, Stop};
 use quorate_test_support::eventually;
@@ -41,22 +41,21 @@ async fn a_new_agent_finds_running_created_and_ended_tasks() {
 #[ignore = "started by the test below"]
 async fn agent_process() {
     let Some(dir) = std::env::var_os(AGENT_DIR) else { return };
-    let dir = std::mem::ManuallyDrop::new(dir);
+    let dir = Path::new(&dir);
     let node = std::mem::ManuallyDrop::new(Node {
         dir: tempfile::tempdir().unwrap(),
-        executor: open(Path::new(&*dir)),
+        executor: open(dir),
     });
     let pod = Uid::from_stored("pod-of-a-dead-agent");
-    let fifo = Path::new(&*dir).join("go");
+    let fifo = dir.join("go");
     let script = "echo up; read go < \"$0\"; echo went; exit 8";
-    let mut ending = node.shell(&pod, "ending", script);
-    ending.args = vec![fifo.to_str().unwrap().to_owned()];
-    ending.log_path = Path::new(&*dir).join("ending.log");
+    let mut ending = node.marked(&pod, "ending", script, fifo.to_str().unwrap());
+    ending.log_path = dir.join("ending.log");
     let mut running = node.shell(&pod, "running", LONG);
-    running.log_path = Path::new(&*dir).join("running.log");
+    running.log_path = dir.join("running.log");
     node.run(&ending).await;
     node.run(&running).await;
-    std::fs::write(Path::new(&*dir).join("ready"), "").unwrap();
+    std::fs::write(dir.join("ready"), "").unwrap();
     std::future::pending::<()>().await;
 }
 
@@ -97,8 +96,7 @@ async fn changes_are_hinted_also_to_a_new_agent() {
     let mut node = Node::new();
     let (pod, token) = (pod(), token());
     let spec = node.marked(&pod, "main", &format!("echo up; {LONG}"), &token);
-    node.run(&spec).await;
-    said(&spec, "up").await;
+    node.run_up(&spec).await;
     node.restart_agent();
     let mut events = node.executor.events();
     node.executor.adopt().await.unwrap();

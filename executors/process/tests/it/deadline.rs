@@ -16,9 +16,9 @@ fn after(time: Duration) -> Duration {
     (SystemClock::shared().boot_time() + time).0
 }
 
-async fn run_until(node: &Node, spec: &TaskConfig, time: Duration) -> (Started, Duration) {
+async fn run_until(node: &Node, spec: &TaskConfig) -> (Started, Duration) {
     node.executor.create_task(spec).await.unwrap();
-    let deadline = after(time);
+    let deadline = after(SHORT_DEADLINE);
     (node.executor.start_until(&spec.id, deadline).await.unwrap(), deadline)
 }
 
@@ -27,7 +27,7 @@ async fn a_task_and_its_daemons_are_killed_at_the_deadline_while_the_shim_is_sto
     let mut node = Node::new();
     let (pod, token) = (pod(), token());
     let spec = node.marked(&pod, "main", DAEMON, &token);
-    let (_, deadline) = run_until(&node, &spec, SHORT_DEADLINE).await;
+    let (_, deadline) = run_until(&node, &spec).await;
     eventually("its daemon runs", async || processes(&token).len() >= 2).await;
     let shim = node.shim(&pod);
     signal(shim, Signal::STOP);
@@ -43,7 +43,7 @@ async fn a_task_is_killed_at_the_deadline_while_its_reaper_is_stopped() {
     let node = Node::new();
     let (pod, token) = (pod(), token());
     let spec = node.marked(&pod, "main", DAEMON, &token);
-    let (started, _) = run_until(&node, &spec, SHORT_DEADLINE).await;
+    let (started, _) = run_until(&node, &spec).await;
     signal(parent_of(i32::try_from(started.pid.unwrap()).unwrap()).unwrap(), Signal::STOP);
     eventually("all its processes are gone", async || processes(&token).is_empty()).await;
     assert_eq!(node.exit(&spec.id).await.signal, Some(9));

@@ -1,7 +1,7 @@
 //! No descendant escapes, even if it forks twice, changes its session or ignores signals.
 
 use crate::support::{Node, kill, parent_of, pod, processes, said, token};
-use quorate_executor::{Executor, ExitCause, Observed, Stop};
+use quorate_executor::{Executor, ExitCause, Observed, Started, Stop, TaskConfig};
 use quorate_test_support::eventually;
 use std::time::Duration;
 
@@ -64,18 +64,22 @@ async fn a_task_that_never_stops_forking_is_stopped() {
     assert_eq!(processes(&token), [0; 0]);
 }
 
+/// Runs two tasks of one pod, whose daemons have these tokens. Also returns the start of the first.
+async fn neighbours(node: &Node, left: &str, right: &str) -> ([TaskConfig; 2], Started) {
+    let (pod, script) = (pod(), format!("{SPAWN} while :; do sleep 0.01; done"));
+    let specs = [("left", left), ("right", right)].map(|(n, t)| node.marked(&pod, n, &script, t));
+    let started = node.run(&specs[0]).await;
+    node.run(&specs[1]).await;
+    spawned(left).await;
+    spawned(right).await;
+    (specs, started)
+}
+
 #[tokio::test]
 async fn stopping_one_task_leaves_the_daemons_of_its_neighbour_alone() {
     let node = Node::new();
-    let pod = pod();
     let (left, right) = (token(), token());
-    let script = format!("{SPAWN} while :; do sleep 0.01; done");
-    let specs = [("left", &left), ("right", &right)].map(|(n, t)| node.marked(&pod, n, &script, t));
-    for spec in &specs {
-        node.run(spec).await;
-    }
-    spawned(&left).await;
-    spawned(&right).await;
+    let (specs, _) = neighbours(&node, &left, &right).await;
     node.kill(&specs[0].id).await;
     assert_eq!(processes(&left), [0; 0]);
     assert!(processes(&right).len() >= 4);
@@ -86,16 +90,10 @@ async fn stopping_one_task_leaves_the_daemons_of_its_neighbour_alone() {
 #[tokio::test]
 async fn a_killed_reaper_takes_its_task_with_it_and_no_other() {
     let node = Node::new();
-    let pod = pod();
     let (left, right) = (token(), token());
-    let script = format!("{SPAWN} while :; do sleep 0.01; done");
-    let specs = [("left", &left), ("right", &right)].map(|(n, t)| node.marked(&pod, n, &script, t));
-    let started = node.run(&specs[0]).await;
-    node.run(&specs[1]).await;
-    spawned(&left).await;
-    spawned(&right).await;
+    let (specs, started) = neighbours(&node, &left, &right).await;
     let reaper = parent_of(i32::try_from(started.pid.unwrap()).unwrap()).unwrap();
-    assert_eq!(parent_of(reaper), Some(node.shim(&pod)));
+    assert_eq!(parent_of(reaper), Some(node.shim(&specs[0].id.pod)));
     kill(reaper);
     let record = node.exit(&specs[0].id).await;
     assert_eq!((record.signal, record.cause), (Some(9), ExitCause::Normal));

@@ -1,22 +1,16 @@
 //! Files that a task has in place of the host's, while the host changes its own.
 
-use crate::sessions::{rest, shell};
-use crate::support::{Node, pod};
-use quorate_executor::{Executor, TaskConfig, TaskMount};
+use crate::isolation::inside;
+use crate::support::{Node, pod, run_with_own_mounts};
+use quorate_executor::{TaskConfig, TaskMount};
 use quorate_test_support::{Need, require};
 use rustix::mount::{MountPropagationFlags, mount_bind, mount_change};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::Command;
-
-fn can_mount(node: &Node) -> Option<()> {
-    require(Need::Privilege("CAP_SYS_ADMIN, for mounts"), node.executor.capabilities().file_mounts)
-}
 
 pub(crate) async fn read(node: &Node, spec: &TaskConfig, path: &Path) -> String {
-    let command = shell(&format!("cat {}", path.display()));
-    rest(&mut node.executor.exec_task(&spec.id, &command.config()).await.unwrap()).await.0
+    inside(node, spec, &format!("cat {}", path.display())).await
 }
 
 /// Replaces a file as editors and DHCP clients do.
@@ -27,8 +21,7 @@ pub(crate) fn replace(path: &Path) {
 
 #[tokio::test]
 async fn a_mounted_file_stays_when_the_host_replaces_its_own() {
-    let node = Node::new();
-    let Some(()) = can_mount(&node) else { return };
+    let Some(node) = Node::privileged() else { return };
     let [own, empty, plain, link, target, dangling] =
         ["hidden/own", "empty", "plain", "link", "target", "dangling"]
             .map(|it| node.dir.path().join(it));
@@ -61,8 +54,7 @@ async fn a_mounted_file_stays_when_the_host_replaces_its_own() {
 
 #[tokio::test]
 async fn a_task_restores_its_file_without_being_asked_anything() {
-    let node = Node::new();
-    let Some(()) = can_mount(&node) else { return };
+    let Some(node) = Node::privileged() else { return };
     let (own, path, go) = (node.dir.path().join("own"), node.dir.path().join("file"), node.fifo());
     fs::write(&own, "task").unwrap();
     replace(&path);
@@ -80,18 +72,13 @@ async fn a_task_restores_its_file_without_being_asked_anything() {
 #[tokio::test]
 async fn the_c_library_reads_the_pods_hosts_whatever_the_machine_prefers() {
     const INNER: &str = "QUORATE_TEST_OWN_MOUNTS";
-    let node = Node::new();
-    let Some(()) = can_mount(&node) else { return };
+    let Some(node) = Node::privileged() else { return };
     let nsswitch = Path::new("/etc/nsswitch.conf");
     let Some(()) = require(Need::Platform("glibc's nsswitch.conf"), nsswitch.exists()) else {
         return;
     };
     if std::env::var_os(INNER).is_none() {
-        let mut again = Command::new("unshare");
-        again.arg("--mount").arg(std::env::current_exe().unwrap()).env(INNER, "1");
-        let output = again.arg("the_c_library_reads_the_pods_hosts").output().unwrap();
-        let said = String::from_utf8_lossy(&output.stdout);
-        return assert!(said.contains("1 passed"), "{output:?}");
+        return run_with_own_mounts("the_c_library_reads_the_pods_hosts", &[(INNER, "1".as_ref())]);
     }
     let [machine, hosts, resolver] =
         ["machine", "hosts", "resolver"].map(|it| node.dir.path().join(it));

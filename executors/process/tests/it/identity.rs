@@ -1,10 +1,9 @@
 //! The user, groups and capabilities with which a task and its additional commands start.
 
 use crate::isolation::{IDLE, USER, inside, node, task};
-use crate::support::{lines, open_with, pod, said};
+use crate::support::{lines, open_with, pod, write_script};
 use quorate_executor::{Error, Executor, Seccomp, Security};
 use quorate_process::ShimCommand;
-use std::os::unix::fs::PermissionsExt;
 
 /// CVE-2022-29162
 #[tokio::test]
@@ -15,8 +14,7 @@ async fn inheritable_and_ambient_capabilities_of_the_agent_reach_no_task() {
         "#!/bin/sh\nexec setpriv --inh-caps +chown --ambient-caps +chown {} \"$@\"\n",
         env!("CARGO_BIN_EXE_quorate-shim")
     );
-    std::fs::write(&wrapper, script).unwrap();
-    std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755)).unwrap();
+    write_script(&wrapper, &script);
     node.executor =
         open_with(node.dir.path(), |options| options.shim = ShimCommand::Program(wrapper));
     let script = "grep -E '^Cap(Inh|Prm|Amb)' /proc/self/status";
@@ -41,8 +39,7 @@ async fn every_run_and_every_command_has_the_user_and_is_a_member_of_its_own_gro
         let mut spec = task(&node, &pod, "main", &format!("{ids}; {IDLE}"));
         (spec.id.attempt, spec.security.groups) = (attempt, vec![100_002]);
         spec.log_path.set_extension(attempt.to_string());
-        node.run(&spec).await;
-        said(&spec, "up").await;
+        node.run_up(&spec).await;
         assert_eq!(lines(&spec)[0], format!("stdout F {expected}"));
         assert_eq!(inside(&node, &spec, ids).await.trim(), expected);
         node.kill(&spec.id).await;

@@ -1,10 +1,9 @@
 //! Programs that the node fetches.
 
-use crate::support::{Node, lines, open_with, pod};
+use crate::support::{Node, lines, pod, write_script};
 use quorate_executor::{Error, Executor, Pull, PullPolicy, TaskMount};
 use quorate_images::{BlobDir, Digest};
 use quorate_test_support::{Need, require};
-use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 
 #[tokio::test]
@@ -13,9 +12,8 @@ async fn a_program_that_the_cluster_keeps_is_fetched_once_and_runs() {
     let script = "#!/bin/sh\necho \"$1\"\nexit 7\n";
     let digest = Digest::of(script.as_bytes());
     std::fs::write(blobs.path().join(digest.hex()), script).unwrap();
-    let mut node = Node::new();
     let source = BlobDir::new(blobs.path());
-    node.executor = open_with(node.dir.path(), |options| options.blobs = Some(Arc::new(source)));
+    let node = Node::with(|options| options.blobs = Some(Arc::new(source)));
     let mut spec = node.task(&pod(), "main", &[]);
     spec.image = format!("blob://{digest}");
     spec.args = vec!["hello".to_owned()];
@@ -43,8 +41,7 @@ async fn a_program_runs_although_a_volume_covers_the_image_directory() {
     let (images, volume) = (node.dir.path().join("images"), tempfile::tempdir().unwrap());
     let program = images.join("list/latest");
     std::fs::create_dir_all(images.join("list")).unwrap();
-    std::fs::write(&program, "#!/bin/sh\nls \"$1\"\n").unwrap();
-    std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).unwrap();
+    write_script(&program, "#!/bin/sh\nls \"$1\"\n");
     std::fs::write(volume.path().join("of-the-volume"), "").unwrap();
     let mut spec = node.task(&pod(), "main", &[]);
     (spec.image, spec.args) = ("list".to_owned(), vec![images.display().to_string()]);

@@ -2,7 +2,9 @@
 //! pod can.
 
 use crate::sessions::{rest, shell};
-use crate::support::{Node, kill, parent_of, pod, processes, said, shims_below, token};
+use crate::support::{
+    Node, kill, parent_of, permit, pod, processes, run_with_own_mounts, said, shims_below, token,
+};
 use quorate_executor::{
     Console, Error, Executor, ExitCause, Security, Started, TaskConfig, TaskMount,
 };
@@ -11,7 +13,6 @@ use quorate_types::Uid;
 use std::fs;
 use std::io::{Read, Write};
 use std::os::linux::net::SocketAddrExt;
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::Path;
 use std::process::Command;
@@ -28,16 +29,11 @@ pub(crate) fn node() -> Option<Node> {
     Some(node)
 }
 
-pub(crate) fn permit(path: &Path, mode: u32) {
-    fs::set_permissions(path, PermissionsExt::from_mode(mode)).unwrap();
-}
-
 /// A task without rights that runs a shell script.
 pub(crate) fn task(node: &Node, pod: &Uid, name: &str, script: &str) -> TaskConfig {
     let (user, group) = (Some(USER), Some(USER));
-    let security = Security { user, group, no_new_privileges: true, ..Security::default() };
     let mut task = node.shell(pod, name, script);
-    task.security = security;
+    task.security = Security { user, group, no_new_privileges: true, ..Security::default() };
     task
 }
 
@@ -57,6 +53,13 @@ pub(crate) async fn run(node: &Node, spec: &TaskConfig) -> i32 {
     let started = start(node, spec).await.unwrap();
     said(spec, "up").await;
     i32::try_from(started.pid.unwrap()).unwrap()
+}
+
+/// Runs an isolated task that does nothing, in a new pod.
+pub(crate) async fn idle(node: &Node) -> TaskConfig {
+    let spec = task(node, &pod(), "main", IDLE);
+    run(node, &spec).await;
+    spec
 }
 
 /// The output of a script in a running task.
@@ -105,8 +108,7 @@ async fn a_signal_reaches_no_other_pod() {
     let pid = run(&node, &victim).await;
     assert!(processes(&token).contains(&pid), "its ID is that on the node");
     assert!(node.executor.usage(&victim.id).await.unwrap().pids > 0);
-    let other = task(&node, &pod(), "main", IDLE);
-    run(&node, &other).await;
+    let other = idle(&node).await;
     assert!(
         !inside(&node, &other, &format!("kill -0 {pid} && echo found")).await.contains("found")
     );
@@ -138,13 +140,12 @@ async fn a_device_file_in_a_volume_cannot_be_opened() {
     assert!(Command::new("mknod").arg(&device).args(["c", "1", "3"]).status().unwrap().success());
     permit(volume.path(), 0o755);
     permit(&device, 0o666);
-    let mounts = vec![
+    let mut spec = task(&node, &pod(), "main", IDLE);
+    spec.mounts = vec![
         TaskMount::new(volume.path(), "/all"),
         TaskMount::new(&device, "/one"),
         TaskMount::new("/dev/null", "/given"),
     ];
-    let mut spec = task(&node, &pod(), "main", IDLE);
-    spec.mounts = mounts;
     run(&node, &spec).await;
     let script = "for it in /all/null /one /given; do cat $it 2>/dev/null && echo $it; done";
     assert_eq!(inside(&node, &spec, script).await, "/given\n");
@@ -157,21 +158,18 @@ async fn the_registry_of_address_ranges_is_hidden() {
     if fs::create_dir(registry).is_ok() {
         permit(registry, 0o1777);
     }
-    let spec = task(&node, &pod(), "main", IDLE);
-    run(&node, &spec).await;
+    let spec = idle(&node).await;
     assert_eq!(inside(&node, &spec, "test -e /var/tmp/quorate || echo none").await, "none\n");
 }
 
 #[tokio::test]
 async fn the_terminal_of_another_pod_cannot_be_opened() {
     let Some(node) = node() else { return };
-    let console = Console { stdin: true, tty: true, ..Console::default() };
     let mut victim = task(&node, &pod(), "main", IDLE);
-    victim.console = console;
+    victim.console = Console { stdin: true, tty: true, ..Console::default() };
     let pid = start(&node, &victim).await.unwrap().pid.unwrap();
     let terminal = fs::read_link(format!("/proc/{pid}/fd/0")).unwrap();
-    let other = task(&node, &pod(), "main", IDLE);
-    run(&node, &other).await;
+    let other = idle(&node).await;
     let script = format!("test -e {} || echo none; : </dev/ptmx && echo own", terminal.display());
     assert_eq!(inside(&node, &other, &script).await, "none\nown\n");
 }
@@ -210,14 +208,10 @@ async fn a_second_proc_of_the_machine_is_not_visible() {
     let Some(second) = std::env::var_os(INNER) else {
         let second = node.dir.path().join("second proc");
         fs::create_dir(&second).unwrap();
-        let mut again = Command::new("unshare");
-        again.arg("--mount").arg(std::env::current_exe().unwrap()).env(INNER, second);
-        let output = again.arg("a_second_proc_of_the_machine").output().unwrap();
-        return assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
+        return run_with_own_mounts("a_second_proc_of_the_machine", &[(INNER, &second)]);
     };
     rustix::mount::mount_bind("/proc", &second).unwrap();
-    let spec = task(&node, &pod(), "main", IDLE);
-    run(&node, &spec).await;
+    let spec = idle(&node).await;
     assert_eq!(inside(&node, &spec, &format!("ls '{}'", second.display())).await, "");
 }
 
@@ -226,8 +220,7 @@ async fn a_task_has_a_limit_on_its_processes() {
     let Some(node) = node() else { return };
     let limits = node.executor.capabilities().limits_pids;
     let Some(()) = require(Need::Platform("a writable pids cgroup"), limits) else { return };
-    let spec = task(&node, &pod(), "main", IDLE);
-    run(&node, &spec).await;
+    let spec = idle(&node).await;
     let script = "for line in $(cat /proc/self/cgroup); do \
                   cat /sys/fs/cgroup${line##*:}/pids.max /sys/fs/cgroup/pids${line##*:}/pids.max; done 2>/dev/null";
     let limits = inside(&node, &spec, script).await;

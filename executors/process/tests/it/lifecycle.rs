@@ -5,6 +5,13 @@ use quorate_executor::{Error, Executor, ExitCause, Health, Observed, Stop, signa
 use quorate_test_support::{Need, eventually, require};
 use std::time::Duration;
 
+const LONG_GRACE: Stop = Stop::Graceful { grace: Duration::from_secs(600) };
+
+fn node_with_memory_limits() -> Option<Node> {
+    let node = Some(Node::new()).filter(|node| node.executor.capabilities().limits_memory);
+    require(Need::Platform("writable memory cgroups"), node)
+}
+
 #[tokio::test]
 async fn a_task_goes_through_its_states_and_leaves_nothing_behind() {
     let node = Node::new();
@@ -94,10 +101,8 @@ async fn a_graceful_stop_lets_the_task_end_by_itself() {
     let node = Node::new();
     let spec =
         node.shell(&pod(), "main", "trap 'exit 3' TERM; echo up; while :; do sleep 0.01; done");
-    node.run(&spec).await;
-    said(&spec, "up").await;
-    let grace = Duration::from_secs(600);
-    node.executor.stop(&spec.id, Stop::Graceful { grace }).await.unwrap();
+    node.run_up(&spec).await;
+    node.executor.stop(&spec.id, LONG_GRACE).await.unwrap();
     assert_eq!(node.exit(&spec.id).await.code, Some(3));
 }
 
@@ -113,10 +118,8 @@ async fn a_task_may_name_the_signal_that_stops_it() {
         spec.id.attempt = attempt;
         spec.log_path.set_extension(attempt.to_string());
         spec.stop_signal = signal_number(signal);
-        node.run(&spec).await;
-        said(&spec, "up").await;
-        let grace = Duration::from_secs(600);
-        node.executor.stop(&spec.id, Stop::Graceful { grace }).await.unwrap();
+        node.run_up(&spec).await;
+        node.executor.stop(&spec.id, LONG_GRACE).await.unwrap();
         assert_eq!(node.exit(&spec.id).await.code, Some(3), "{signal}");
     }
 }
@@ -126,8 +129,7 @@ async fn a_task_that_ignores_term_is_killed_after_its_grace() {
     let node = Node::new();
     let script = "trap 'echo ignored' TERM; echo up; while :; do sleep 0.01; done";
     let spec = node.shell(&pod(), "main", script);
-    let started = node.run(&spec).await;
-    said(&spec, "up").await;
+    let started = node.run_up(&spec).await;
     let grace = Duration::from_millis(300);
     node.executor.stop(&spec.id, Stop::Graceful { grace }).await.unwrap();
     said(&spec, "ignored").await;
@@ -150,10 +152,8 @@ async fn a_shorter_grace_and_a_kill_override_a_longer_grace() {
             node.shell(&pod, "main", "trap '' TERM; echo up; while :; do sleep 0.01; done");
         spec.id.attempt = attempt;
         spec.log_path.set_extension(attempt.to_string());
-        node.run(&spec).await;
-        said(&spec, "up").await;
-        let long = Stop::Graceful { grace: Duration::from_secs(600) };
-        node.executor.stop(&spec.id, long).await.unwrap();
+        node.run_up(&spec).await;
+        node.executor.stop(&spec.id, LONG_GRACE).await.unwrap();
         node.executor.stop(&spec.id, how).await.unwrap();
         assert_eq!(node.exit(&spec.id).await.signal, Some(9));
     }
@@ -175,11 +175,7 @@ async fn pods_do_not_share_anything() {
 
 #[tokio::test]
 async fn an_oom_killed_child_does_not_change_the_programs_exit_code() {
-    let node = Node::new();
-    let limits_memory = node.executor.capabilities().limits_memory;
-    let Some(()) = require(Need::Platform("writable memory cgroups"), limits_memory) else {
-        return;
-    };
+    let Some(node) = node_with_memory_limits() else { return };
     let mut spec = node.shell(&pod(), "main", "tail /dev/zero; exit 3");
     spec.resources.memory_bytes = Some(32 << 20);
     let record = node.run_out(&spec).await;
@@ -192,11 +188,8 @@ async fn an_oom_killed_child_does_not_change_the_programs_exit_code() {
 
 #[tokio::test]
 async fn a_task_from_before_its_pods_group_is_resized_where_it_is() {
-    let (node, pod) = (Node::new(), pod());
-    let limits_memory = node.executor.capabilities().limits_memory;
-    let Some(()) = require(Need::Platform("writable memory cgroups"), limits_memory) else {
-        return;
-    };
+    let Some(node) = node_with_memory_limits() else { return };
+    let pod = pod();
     let mut spec = node.shell(&pod, "main", "exec sleep 600");
     spec.resources.memory_bytes = Some(32 << 20);
     node.run(&spec).await;

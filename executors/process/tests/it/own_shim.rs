@@ -1,7 +1,7 @@
 //! A program is its own shim without a call in `main`. This test program, whose `main` starts
 //! threads, is such a one.
 
-use crate::support::{Node, open_with, pod};
+use crate::support::{Node, pod};
 use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate_seams::Seams;
 use quorate_test_support::{Need, require};
@@ -98,9 +98,7 @@ fn run_again(command: &mut Command, test: &str, expected: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_test_with_threads_runs_tasks_without_another_program() {
     ShimCommand::SelfExec.check().unwrap();
-    let dir = tempfile::tempdir().unwrap();
-    let executor = open_with(dir.path(), |options| options.shim = ShimCommand::SelfExec);
-    let (node, pod) = (Node { dir, executor }, pod());
+    let (node, pod) = (Node::with(|options| options.shim = ShimCommand::SelfExec), pod());
     let spec = node.shell(&pod, "main", "grep SigIgn /proc/self/status");
     assert_eq!(node.output(&spec).await, ["stdout F SigIgn:\t0000000000000000"]);
 

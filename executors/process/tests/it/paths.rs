@@ -1,8 +1,8 @@
 //! The paths that a pod without rights names lead to nothing that its user cannot reach, and change
 //! nothing on the machine.
 
-use crate::isolation::{IDLE, USER, inside, isolated, node, permit, run, start, task};
-use crate::support::{Node, lines, pod};
+use crate::isolation::{IDLE, USER, idle, inside, isolated, node, run, start, task};
+use crate::support::{Node, lines, permit, pod, write_script};
 use quorate_executor::{Executor, Pull, TaskConfig, TaskMount};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::fs;
@@ -26,8 +26,7 @@ fn private(node: &Node) -> PathBuf {
 }
 
 fn script(path: &Path) {
-    fs::write(path, "#!/bin/sh\necho marker\n").unwrap();
-    permit(path, 0o755);
+    write_script(path, "#!/bin/sh\necho marker\n");
 }
 
 fn entries(dir: &Path) -> Vec<String> {
@@ -187,8 +186,7 @@ async fn images_of_the_node_and_public_files_run_wherever_they_lie() {
         for mounts in
             [vec![], vec![TaskMount::new(&volume, &images), TaskMount::new(&volume, &public)]]
         {
-            let spec = task(&node, &pod(), "main", "");
-            let mut spec = spec;
+            let mut spec = task(&node, &pod(), "main", "");
             spec.image = image.clone();
             spec.command = Vec::new();
             spec.mounts = mounts;
@@ -201,8 +199,7 @@ async fn images_of_the_node_and_public_files_run_wherever_they_lie() {
 #[tokio::test]
 async fn a_task_cannot_get_at_the_program_of_its_shim() {
     let Some(node) = node() else { return };
-    let spec = task(&node, &pod(), "main", IDLE);
-    run(&node, &spec).await;
+    let spec = idle(&node).await;
     let script = "for p in 1 $PPID; do grep -ao ^quorate-shim /proc/$p/cmdline; \
                   test -e /proc/$p/exe -o -e /proc/$p/root || echo closed; done";
     let said = inside(&node, &spec, script).await;

@@ -1,12 +1,11 @@
 //! What a process can access on its machine, as described in docs/operations/security.md: tasks try to access
 //! a file, a process and a socket of these tests.
 
-use crate::support::{Node, lines, pod};
+use crate::support::{Node, permit, pod};
 use quorate_executor::{Error, Executor, Seccomp, Security};
 use quorate_test_support::{Need, require};
 use rustix::process::geteuid;
 use std::net::{Ipv4Addr, TcpListener};
-use std::os::unix::fs::PermissionsExt;
 
 /// A file of the test's user, in a directory that everybody may enter.
 struct UserFile {
@@ -17,10 +16,8 @@ impl UserFile {
     fn new(mode: u32) -> Self {
         let note = Self { dir: tempfile::tempdir().unwrap() };
         std::fs::write(note.path(), "written\n").unwrap();
-        let permit =
-            |path: &str, mode| std::fs::set_permissions(path, PermissionsExt::from_mode(mode));
-        permit(&note.path(), mode).unwrap();
-        permit(note.dir.path().to_str().unwrap(), 0o755).unwrap();
+        permit(note.path().as_ref(), mode);
+        permit(note.dir.path(), 0o755);
         note
     }
 
@@ -37,9 +34,7 @@ async fn said(security: Security, script: &str) -> Option<Vec<String>> {
     let created = node.executor.create_task(&spec).await;
     assert!(matches!(created, Ok(()) | Err(Error::Unsupported { .. })), "{created:?}");
     require(Need::Platform("support for this securityContext"), created)?;
-    let record = node.run_out(&spec).await;
-    assert!(record.succeeded(), "{record:?}: {:?}", lines(&spec));
-    Some(lines(&spec).iter().map(|line| line.replacen("stdout F ", "", 1)).collect())
+    Some(node.output(&spec).await.iter().map(|line| line.replacen("stdout F ", "", 1)).collect())
 }
 
 /// A line from this process's own status.

@@ -1,7 +1,7 @@
 //! Arguments and variables may hold the values of Secrets, so they stay in memory.
 
 use crate::isolation::{IDLE, inside};
-use crate::support::{Node, kill, pod, shims_below, token};
+use crate::support::{Node, kill, pod, run_with_own_mounts, shims_below, token, write_script};
 use quorate_executor::{Executor, Observed, TaskMount, memory};
 use quorate_test_support::eventually;
 use rustix::mount::{MountFlags, mount};
@@ -50,17 +50,13 @@ async fn a_script_in_a_secret_volume_runs_although_the_machines_tmpfs_forbids_it
     const INNER: &str = "QUORATE_TEST_NOEXEC";
     let Some(node) = crate::isolation::node() else { return };
     let Some(base) = std::env::var_os(INNER) else {
-        let (mut again, base) = (Command::new("unshare"), node.dir.path());
-        again.arg("--mount").arg(std::env::current_exe().unwrap());
-        again.env(INNER, base).env(VARIABLE, base);
-        let output = again.arg("a_script_in_a_secret_volume_runs").output().unwrap();
-        return assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
+        let variables = [INNER, VARIABLE].map(|name| (name, node.dir.path()));
+        return run_with_own_mounts("a_script_in_a_secret_volume_runs", &variables);
     };
     mount("quorate", &base, "tmpfs", MountFlags::NOEXEC, c"").unwrap();
     let volume = memory::roots().remove(0).join("files");
     std::fs::create_dir_all(&volume).unwrap();
-    std::fs::write(volume.join("script"), "#!/bin/sh\necho ran\n").unwrap();
-    crate::isolation::permit(&volume.join("script"), 0o755);
+    write_script(&volume.join("script"), "#!/bin/sh\necho ran\n");
     let mut spec = node.task(&pod(), "main", &["/keys/script"]);
     spec.mounts = vec![TaskMount::new(volume, "/keys").with_read_only(true)];
     assert_eq!(node.output(&spec).await, ["stdout F ran"]);

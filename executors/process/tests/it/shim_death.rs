@@ -57,14 +57,13 @@ async fn a_killed_shim_loses_running_tasks_keeps_records_and_leaves_no_process()
 #[tokio::test]
 async fn while_the_tasks_of_a_dead_shim_may_live_they_are_unreachable() {
     let node = Node::new();
-    let pod = pod();
-    let spec = node.shell(&pod, "main", "while :; do sleep 0.01; done");
+    let spec = node.shell(&pod(), "main", "while :; do sleep 0.01; done");
     let started = node.run(&spec).await;
     // A stopped reaper cannot kill its task, which therefore outlives the shim.
     let main = i32::try_from(started.pid.unwrap()).unwrap();
     let reaper = parent_of(main).unwrap();
     signal(reaper, Signal::STOP);
-    let shim = node.shim(&pod);
+    let shim = node.shim(&spec.id.pod);
     kill(shim);
     eventually("the shim is gone", async || parent_of(reaper) != Some(shim)).await;
     let observed = node.executor.observe(&spec.id).await;
@@ -72,7 +71,7 @@ async fn while_the_tasks_of_a_dead_shim_may_live_they_are_unreachable() {
     let found = node.executor.adopt().await.unwrap();
     assert!(matches!(found[0].observed, Observed::Unreachable(_)), "{found:?}");
     assert!(node.executor.remove(&spec.id).await.unwrap_err().is_transient());
-    assert!(node.executor.remove_pod(&pod).await.unwrap_err().is_transient());
+    assert!(node.executor.remove_pod(&spec.id.pod).await.unwrap_err().is_transient());
 
     signal(reaper, Signal::CONT);
     assert_eq!(node.exit(&spec.id).await.cause, ExitCause::ExecutorLost);
@@ -81,11 +80,10 @@ async fn while_the_tasks_of_a_dead_shim_may_live_they_are_unreachable() {
 #[tokio::test]
 async fn the_death_of_a_shim_is_hinted() {
     let node = Node::new();
-    let pod = pod();
-    let spec = node.shell(&pod, "main", "while :; do sleep 0.01; done");
+    let spec = node.shell(&pod(), "main", "while :; do sleep 0.01; done");
     let mut events = node.executor.events();
     node.run(&spec).await;
-    kill(node.shim(&pod));
+    kill(node.shim(&spec.id.pod));
     loop {
         assert_eq!(events.next().await.unwrap().task, spec.id);
         if let Observed::Exited(record) = node.executor.observe(&spec.id).await {
@@ -98,26 +96,24 @@ async fn the_death_of_a_shim_is_hinted() {
 #[tokio::test]
 async fn tasks_can_be_removed_without_their_shim() {
     let node = Node::new();
-    let pod = pod();
-    let spec = node.shell(&pod, "main", "exit 0");
+    let spec = node.shell(&pod(), "main", "exit 0");
     node.run_out(&spec).await;
-    kill(node.shim(&pod));
+    kill(node.shim(&spec.id.pod));
     // Until all processes of the shim are gone, the state is unknown, so nothing can be removed.
     while let Err(error) = node.executor.remove(&spec.id).await {
         assert!(error.is_transient(), "{error}");
     }
     assert_eq!(node.executor.observe(&spec.id).await, Observed::Absent);
-    node.executor.remove_pod(&pod).await.unwrap();
+    node.executor.remove_pod(&spec.id.pod).await.unwrap();
     assert_eq!(node.pods_left(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn observers_of_a_pod_without_shim_do_not_disturb_each_other() {
     let node = Node::new();
-    let pod = pod();
-    let spec = node.shell(&pod, "main", "while :; do sleep 0.01; done");
+    let spec = node.shell(&pod(), "main", "while :; do sleep 0.01; done");
     node.run(&spec).await;
-    kill(node.shim(&pod));
+    kill(node.shim(&spec.id.pod));
     assert_eq!(node.exit(&spec.id).await.cause, ExitCause::ExecutorLost);
     for _ in 0..20 {
         let observers = (0..16).map(|_| {
@@ -146,8 +142,7 @@ async fn after_sigterm_a_shim_ends_with_its_last_task() {
     let (node, pod) = (Node::new(), pod());
     let script = "trap 'echo last; exit 3' TERM; echo up; while :; do sleep 0.01; done";
     let spec = node.shell(&pod, "main", script);
-    let task = i32::try_from(node.run(&spec).await.pid.unwrap()).unwrap();
-    said(&spec, "up").await;
+    let task = i32::try_from(node.run_up(&spec).await.pid.unwrap()).unwrap();
     // As systemd stops a unit.
     for process in [node.shim(&pod), parent_of(task).unwrap(), task] {
         signal(process, Signal::TERM);

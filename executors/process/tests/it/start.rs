@@ -1,16 +1,10 @@
 //! The environment in which a task starts, and starts that fail.
 
-use crate::support::{Node, lines, open, open_with, pod, processes};
+use crate::support::{Node, lines, open, open_with, permit, pod, processes, write_script};
 use quorate_executor::{Error, Executor, ExitCause, Observed, Pull, Seccomp, TaskMount};
 use quorate_process::{ShimCommand, testing};
 use quorate_test_support::{Need, eventually, require};
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-
-fn write_script(path: &Path, text: &str) {
-    std::fs::write(path, text).unwrap();
-    std::fs::set_permissions(path, PermissionsExt::from_mode(0o755)).unwrap();
-}
 
 #[tokio::test]
 async fn a_program_that_cannot_run_is_a_failed_start_with_the_reason() {
@@ -132,12 +126,9 @@ async fn umask_priority_and_file_limit_do_not_depend_on_the_agent() {
 
 #[tokio::test]
 async fn a_task_has_the_name_of_its_pod_as_a_host() {
-    let node = Node::new();
-    let privileged = node.executor.capabilities().file_mounts;
-    let Some(()) = require(Need::Privilege("CAP_SYS_ADMIN"), privileged) else { return };
+    let Some(node) = Node::privileged() else { return };
     let mut spec = node.shell(&pod(), "main", "cat /proc/sys/kernel/hostname; echo $HOSTNAME");
     spec.host_name = Some("web-0".to_owned());
-    node.executor.create_task(&spec).await.unwrap();
     assert_eq!(node.output(&spec).await, ["stdout F web-0", "stdout F web-0"]);
 }
 
@@ -146,7 +137,6 @@ async fn a_task_gets_its_oom_score_adj() {
     let node = Node::new();
     let mut spec = node.shell(&pod(), "main", "cat /proc/self/oom_score_adj");
     spec.oom_score = Some(987);
-    node.executor.create_task(&spec).await.unwrap();
     assert_eq!(node.output(&spec).await, ["stdout F 987"]);
 }
 
@@ -227,7 +217,7 @@ async fn a_script_runs_as_another_user_where_only_root_may_go() {
     let script = node.dir.path().join("closed/script");
     std::fs::create_dir(script.parent().unwrap()).unwrap();
     write_script(&script, "#!/bin/sh\nid -u\n");
-    std::fs::set_permissions(script.parent().unwrap(), PermissionsExt::from_mode(0o700)).unwrap();
+    permit(script.parent().unwrap(), 0o700);
     let mut spec = node.task(&pod(), "main", &[script.to_str().unwrap()]);
     spec.security.user = Some(1000);
     assert_eq!(node.output(&spec).await, ["stdout F 1000"]);

@@ -5,10 +5,11 @@ use quorate_executor::procfs::Process;
 use quorate_executor::{Error, Executor, ExitRecord, Started, TaskConfig, TaskId};
 use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate_seams::{OsRandom, Random, Seams};
-use quorate_test_support::eventually;
+use quorate_test_support::{Need, eventually, require};
 use quorate_types::Uid;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -23,9 +24,19 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new() -> Self {
+        Self::with(|_| {})
+    }
+
+    /// A node with changed settings.
+    pub(crate) fn with(change: impl FnOnce(&mut ProcessOptions)) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let executor = open(dir.path());
-        Self { dir, executor }
+        Self { executor: open_with(dir.path(), change), dir }
+    }
+
+    /// Requires a node whose tasks have their own mounts, users and host names.
+    pub(crate) fn privileged() -> Option<Self> {
+        let node = Some(Self::new()).filter(|node| node.executor.capabilities().file_mounts);
+        require(Need::Privilege("CAP_SYS_ADMIN"), node)
     }
 
     /// Drops the executor without closing it, as when an agent dies, and creates a new one.
@@ -54,6 +65,13 @@ impl Node {
 
     pub(crate) async fn run(&self, spec: &TaskConfig) -> Started {
         run_task(&*self.executor, spec).await
+    }
+
+    /// Runs a task until it has printed `up`.
+    pub(crate) async fn run_up(&self, spec: &TaskConfig) -> Started {
+        let started = self.run(spec).await;
+        said(spec, "up").await;
+        started
     }
 
     /// Runs a task to its end.
@@ -132,6 +150,23 @@ pub(crate) fn open_with(
     };
     change(&mut options);
     ProcessExecutor::new(options, Seams::system()).unwrap()
+}
+
+pub(crate) fn permit(path: &Path, mode: u32) {
+    fs::set_permissions(path, PermissionsExt::from_mode(mode)).unwrap();
+}
+
+pub(crate) fn write_script(path: &Path, text: &str) {
+    fs::write(path, text).unwrap();
+    permit(path, 0o755);
+}
+
+/// Runs a test of this program in a mount namespace of its own, with these variables.
+pub(crate) fn run_with_own_mounts(test: &str, variables: &[(&str, &Path)]) {
+    let mut again = Command::new("unshare");
+    again.arg("--mount").arg(std::env::current_exe().unwrap()).arg(test);
+    let output = again.envs(variables.iter().copied()).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
 }
 
 /// A word that no other process has on its command line.

@@ -1,15 +1,15 @@
 //! Tasks of a user without privileges.
 
 use crate::file_mounts::{read, replace};
+use crate::isolation::inside;
 use crate::sessions::{rest, shell};
-use crate::support::{Node, lines, open_with, pod, said};
+use crate::support::{Node, lines, permit, pod, said};
 use quorate_executor::{Executor, Security, TaskMount};
 use quorate_process::ShimCommand;
 use quorate_test_support::{Need, require};
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
@@ -28,7 +28,7 @@ fn a_user_without_privileges_gives_tasks_mounts_that_they_cannot_change() {
     let dir = tempfile::tempdir().unwrap();
     let shim = dir.path().join("quorate-shim");
     fs::copy(env!("CARGO_BIN_EXE_quorate-shim"), &shim).unwrap();
-    fs::set_permissions(dir.path(), PermissionsExt::from_mode(0o755)).unwrap();
+    permit(dir.path(), 0o755);
     std::thread::scope(|scope| scope.spawn(|| as_user(&shim)).join().unwrap());
 }
 
@@ -46,10 +46,7 @@ fn as_user(shim: &Path) {
 }
 
 async fn a_task_with_a_volume(shim: &Path) {
-    let dir = tempfile::tempdir().unwrap();
-    let program = ShimCommand::Program(shim.to_owned());
-    let executor = open_with(dir.path(), |options| options.shim = program);
-    let node = Node { dir, executor };
+    let node = Node::with(|options| options.shim = ShimCommand::Program(shim.to_owned()));
     assert!(node.executor.capabilities().mounts);
     let volume = node.dir.path().join("volume");
     fs::create_dir(&volume).unwrap();
@@ -80,9 +77,6 @@ async fn a_task_with_a_volume(shim: &Path) {
     replace(&file);
     assert_eq!(read(&node, &spec, &file).await, "hello\n");
     // The reaper has the capability for that, and is out of the task's reach.
-    let traces = shell("cat /proc/$PPID/environ >/dev/null 2>&1 || echo denied");
-    assert_eq!(
-        rest(&mut node.executor.exec_task(&spec.id, &traces.config()).await.unwrap()).await.0,
-        "denied\n"
-    );
+    let traces = "cat /proc/$PPID/environ >/dev/null 2>&1 || echo denied";
+    assert_eq!(inside(&node, &spec, traces).await, "denied\n");
 }

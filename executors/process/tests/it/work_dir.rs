@@ -1,8 +1,7 @@
 //! The working directory of a task that names none.
 
 use crate::support::{Node, pod};
-use quorate_executor::{Executor, TaskConfig, TaskMount};
-use quorate_test_support::{Need, require};
+use quorate_executor::{TaskConfig, TaskMount};
 use std::fs;
 
 /// Lists the working directory by its path, as many programs do, and writes a file there.
@@ -36,9 +35,7 @@ async fn a_relative_command_starts_in_the_root() {
 
 #[tokio::test]
 async fn it_is_reached_by_another_user_and_behind_a_mount() {
-    let node = Node::new();
-    let privileged = node.executor.capabilities().file_mounts;
-    let Some(()) = require(Need::Privilege("CAP_SYS_ADMIN"), privileged) else { return };
+    let Some(node) = Node::privileged() else { return };
     let mut other = node.shell(&pod(), "main", SCRIPT);
     other.security.user = Some(4321);
     let (mut hidden, volume) = (node.shell(&pod(), "main", SCRIPT), tempfile::tempdir().unwrap());
