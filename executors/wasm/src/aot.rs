@@ -207,10 +207,7 @@ mod tests {
                 .unwrap();
         }
         cache.store(&name(Kind::Core, "d4"), &[0; 68]);
-        let there: Vec<_> = ["d1", "d2", "d3", "d4"]
-            .into_iter()
-            .filter(|digest| cache.path(&name(Kind::Core, digest)).exists())
-            .collect();
-        assert_eq!(there, ["d3", "d4"]);
+        let is_there = |digest| cache.path(&name(Kind::Core, digest)).exists();
+        assert_eq!(["d1", "d2", "d3", "d4"].map(is_there), [false, false, true, true]);
     }
 }

@@ -18,7 +18,7 @@ use quorate_executor::{
 use quorate_images::{ImageOptions, Images, Platform};
 use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
-use quorate_seams::{OsDisk, Seams, SharedClock, TaskSet, spawn_blocking};
+use quorate_seams::{OsDisk, Seams, TaskSet, spawn_blocking};
 use quorate_types::Uid;
 use rustix::fs::{FlockOperation, flock};
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub(crate) const KIND: &str = "wasm";
 /// Runs tasks as WebAssembly. See the [crate's documentation](crate).
 #[derive(Debug)]
 pub struct WasmExecutor {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     /// The running tasks. Dropped before the threads that they run on.
     runs: Arc<TaskSet>,
     guests: GuestRuntime,
@@ -73,17 +73,9 @@ impl WasmExecutor {
         let tasks = Tasks::open(records, seams.clock.wall().as_millis()).map_err(failed)?;
         let guests = GuestRuntime::default();
         let noting = Arc::default();
-        let shared = Shared {
-            options,
-            seams,
-            sink,
-            images,
-            fetched,
-            programs,
-            tasks,
-            noting,
-            lock: Mutex::new(Some(lock)),
-        };
+        let lock = Mutex::new(Some(lock));
+        let shared =
+            Shared { options, seams, sink, images, fetched, programs, tasks, noting, lock };
         Ok(Arc::new(Self { shared: Arc::new(shared), runs: Arc::default(), guests }))
     }
 
@@ -105,29 +97,11 @@ impl WasmExecutor {
         drop(lock);
     }
 
-    pub(crate) fn options(&self) -> &WasmOptions {
-        &self.shared.options
-    }
-
-    pub(crate) fn modules(&self) -> &Images {
-        &self.shared.images
-    }
-
-    pub(crate) fn clock(&self) -> &SharedClock {
-        &self.shared.seams.clock
-    }
-
-    /// The file that contains an image's module.
-    pub(crate) async fn file(&self, image: &str) -> Result<PathBuf, Error> {
-        let file = crate::image::file(&self.shared.images, image, &Pull::default()).await;
-        file.map_err(|failure| failure.of_image(image))
-    }
-
     /// Checks a task's mounts, and returns it with host paths that contain no links.
     pub(crate) async fn resolve(spec: &TaskConfig) -> Result<TaskConfig, Error> {
         spec.check()?;
         let spec = spec.clone();
-        done(spawn_blocking(move || mounts::resolve(spec)).await)
+        blocking(move || mounts::resolve(spec)).await
     }
 
     /// Checks whether a resolved task can run. Returns the program of its image, if it specifies one.
@@ -244,13 +218,8 @@ impl Executor for WasmExecutor {
     async fn health(&self) -> Health {
         let dir = &self.shared.options.dir;
         let writable = rustix::fs::access(dir, rustix::fs::Access::WRITE_OK);
-        writable.map_or_else(
-            |error| {
-                let dir = dir.display();
-                Health::Unhealthy(format!("directory {dir}: {error}; make it writable"))
-            },
-            |()| Health::Healthy,
-        )
+        let Err(error) = writable else { return Health::Healthy };
+        Health::Unhealthy(format!("directory {}: {error}; make it writable", dir.display()))
     }
 
     async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
@@ -271,11 +240,11 @@ impl Executor for WasmExecutor {
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         let spec = Self::resolve(spec).await?;
         let program = self.admit(&spec).await?;
-        self.modules().pin(spec.id.pod.as_str(), &spec.image).await;
+        self.shared.images.pin(spec.id.pod.as_str(), &spec.image).await;
         // A program that the command specifies is loaded at the start, as in other executors.
         let program = program.filter(|_| spec.command.is_empty());
         let shared = Arc::clone(&self.shared);
-        done(spawn_blocking(move || shared.tasks.create(&spec, program)).await)
+        blocking(move || shared.tasks.create(&spec, program)).await
     }
 
     async fn start(&self, task: &TaskId) -> Result<Started, Error> {
@@ -294,7 +263,7 @@ impl Executor for WasmExecutor {
             other => other,
         };
         let (launcher, task) = (self.launcher()?, task.clone());
-        done(spawn_blocking(move || launcher.launch(&task, program)).await)
+        blocking(move || launcher.launch(&task, program)).await
     }
 
     async fn observe(&self, task: &TaskId) -> Observed {
@@ -310,16 +279,16 @@ impl Executor for WasmExecutor {
 
     async fn remove(&self, task: &TaskId) -> Result<(), Error> {
         let (shared, task) = (Arc::clone(&self.shared), task.clone());
-        done(spawn_blocking(move || shared.tasks.remove(&task)).await)
+        blocking(move || shared.tasks.remove(&task)).await
     }
 
     async fn remove_pod(&self, pod: &Uid) -> Result<(), Error> {
         if !is_plain_name(pod.as_str(), 64) {
             return Ok(());
         }
-        self.modules().unpin(pod.as_str()).await;
+        self.shared.images.unpin(pod.as_str()).await;
         let (shared, pod) = (Arc::clone(&self.shared), pod.clone());
-        done(spawn_blocking(move || shared.tasks.remove_pod(&pod)).await)
+        blocking(move || shared.tasks.remove_pod(&pod)).await
     }
 
     async fn adopt(&self) -> Result<Vec<Found>, Error> {
@@ -335,7 +304,7 @@ impl Executor for WasmExecutor {
     }
 
     async fn remove_unused_images(&self) -> Result<(), Error> {
-        self.modules().remove_unused().await;
+        self.shared.images.remove_unused().await;
         let shared = Arc::clone(&self.shared);
         spawn_blocking(move || shared.programs.cache.trim(0)).await;
         Ok(())
@@ -359,7 +328,9 @@ impl Executor for WasmExecutor {
     }
 }
 
-/// The result of a blocking call; an error if the call panicked.
-pub(crate) fn done<T>(answer: Option<Result<T, Error>>) -> Result<T, Error> {
-    answer.unwrap_or_else(|| Err(unreachable("a call panicked".to_owned())))
+/// Makes a blocking call; an error if it panics.
+pub(crate) async fn blocking<T: Send + 'static>(
+    call: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    spawn_blocking(call).await.unwrap_or_else(|| Err(unreachable("a call panicked".to_owned())))
 }

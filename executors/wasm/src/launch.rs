@@ -133,7 +133,7 @@ impl Launcher {
         let (options, seams) = (&self.shared.options, &self.shared.seams);
         let log = Log::open(spec.log_path.clone(), self.shared.sink, seams.clock.clone())
             .with_context(|| format!("log {}", spec.log_path.display()))?;
-        let [staging, secrets] = self.shared.tasks.records().staging(&spec.id);
+        let [staging, secrets] = self.shared.tasks.records.staging(&spec.id);
         let preopens = mounts::open(&spec.mounts, &staging, &secrets)?;
         let reach = Arc::new(NetworkAccess {
             network: options.network.clone(),
@@ -227,9 +227,8 @@ impl Launcher {
 
 /// The handles of a task that is about to run.
 pub(crate) fn running(task: &TaskId, started_ms: i64) -> Running {
-    let external_id = format!("wasm://{task}");
     Running {
-        started: Started { started_ms, pid: None, external_id },
+        started: Started::new(started_ms, format!("wasm://{task}")),
         control: Arc::new(Control::new()),
         spent: Arc::default(),
         held: Arc::default(),

@@ -71,14 +71,19 @@ impl Limiter {
         }
     }
 
-    fn grow(&mut self, by: usize) -> Result<(), OverLimit> {
+    /// Grants more bytes, unless the memory or table would exceed its own maximum.
+    fn grow(&mut self, by: usize, size: usize, maximum: Option<usize>) -> wasmtime::Result<bool> {
+        self.last = 0;
+        if maximum.is_some_and(|maximum| size > maximum) {
+            return Ok(false);
+        }
         let by = u64::try_from(by).unwrap_or(u64::MAX);
         let taken = self.held.take(by, self.limit);
         self.refused = taken.err();
         taken?;
         self.own += by;
         self.last = by;
-        Ok(())
+        Ok(true)
     }
 
     fn take_back(&mut self) {
@@ -101,12 +106,7 @@ impl ResourceLimiter for Limiter {
         desired: usize,
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
-        self.last = 0;
-        if maximum.is_some_and(|maximum| desired > maximum) {
-            return Ok(false);
-        }
-        self.grow(desired.saturating_sub(current))?;
-        Ok(true)
+        self.grow(desired.saturating_sub(current), desired, maximum)
     }
 
     fn memory_grow_failed(&mut self, _error: wasmtime::Error) -> wasmtime::Result<()> {
@@ -120,12 +120,7 @@ impl ResourceLimiter for Limiter {
         desired: usize,
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
-        self.last = 0;
-        if maximum.is_some_and(|maximum| desired > maximum) {
-            return Ok(false);
-        }
-        self.grow(desired.saturating_sub(current).saturating_mul(ENTRY))?;
-        Ok(true)
+        self.grow(desired.saturating_sub(current).saturating_mul(ENTRY), desired, maximum)
     }
 
     fn table_grow_failed(&mut self, _error: wasmtime::Error) -> wasmtime::Result<()> {

@@ -13,7 +13,6 @@ use hyper::{Request, Response, Uri};
 use quorate_http::{Connection, Io};
 use quorate_images::Trust;
 use quorate_seams::{SharedClock, timeout};
-use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;

@@ -107,12 +107,6 @@ impl Programs {
     }
 }
 
-impl std::fmt::Debug for Programs {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Programs").field("cache", &self.cache).finish_non_exhaustive()
-    }
-}
-
 /// The loaded programs, by some key.
 struct Slots<K>(Mutex<HashMap<K, Slot>>);
 

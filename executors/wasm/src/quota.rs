@@ -14,7 +14,6 @@ use crate::ticker::Ticker;
 use futures::future::BoxFuture;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -89,11 +88,8 @@ impl Meter {
 
     /// Charges a poll. Returns how long to pause before the next one.
     fn charge(&self, used: Duration) -> Duration {
-        let charged = |bucket: &Arc<Mutex<Bucket>>| {
-            let mut bucket = bucket.lock();
-            bucket.charge(self.clock.now(), used)
-        };
-        self.bucket.as_ref().map_or(Duration::ZERO, charged)
+        let Some(bucket) = &self.bucket else { return Duration::ZERO };
+        bucket.lock().charge(self.clock.now(), used)
     }
 }
 

@@ -8,7 +8,6 @@ use crate::program::CommandPre;
 use futures::future::{BoxFuture, FutureExt};
 use quorate_executor::{ExitCause, ExitRecord};
 use quorate_seams::SharedClock;
-use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use wasmtime::component::Accessor;

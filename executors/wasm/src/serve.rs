@@ -24,7 +24,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioTimer;
-use quorate_seams::{SharedClock, Task, TaskSet, spawn};
+use quorate_seams::{Task, TaskSet, spawn};
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -57,7 +57,6 @@ pub(crate) struct Service {
     engine: Engine,
     context: TaskContext,
     meter: Meter,
-    clock: SharedClock,
     idle: IdleInstances,
     requests: Arc<Semaphore>,
     /// Whether connections should close after the current response.
@@ -96,12 +95,11 @@ impl Service {
         meter: Meter,
         tasks: &Arc<TaskSet>,
     ) -> wasmtime::Result<Arc<Self>> {
-        let clock = meter.clock.clone();
         let (requests, leaving) =
             (Arc::new(Semaphore::new(MAX_REQUESTS)), watch::Sender::new(false));
         let tasks = Arc::downgrade(tasks);
-        let idle = IdleInstances::new(&context.spec, clock.clone())?;
-        Ok(Arc::new(Self { pre, engine, context, meter, clock, idle, requests, leaving, tasks }))
+        let idle = IdleInstances::new(&context.spec, meter.clock.clone())?;
+        Ok(Arc::new(Self { pre, engine, context, meter, idle, requests, leaving, tasks }))
     }
 
     /// Answers requests until the task is stopped, and then finishes the pending ones.
@@ -114,7 +112,7 @@ impl Service {
         let this = Arc::clone(&self);
         self.spawn(async move { this.idle.expire().await });
         self.context.control.left().await;
-        self.clock.sleep(LINGER).await;
+        self.meter.clock.sleep(LINGER).await;
         self.leaving.send_replace(true);
         // Returns when all senders have been dropped.
         let _ = idle.recv().await;
@@ -141,7 +139,7 @@ impl Service {
                 Ok((stream, _)) => {
                     self.spawn(Arc::clone(&self).serve_connection(stream, place, busy.clone()));
                 }
-                Err(_) => self.clock.sleep(ACCEPT_RETRY_DELAY).await,
+                Err(_) => self.meter.clock.sleep(ACCEPT_RETRY_DELAY).await,
             }
         }
     }
@@ -214,11 +212,9 @@ impl Service {
                 Err(Refusal::broken(format!("the component returned the error {code:?}")))
             }
             Err(_) => Err(match run.join().await {
-                Some(Ok(())) => {
-                    Refusal::broken("the component ended without a response".to_owned())
-                }
+                Some(Ok(())) => Refusal::broken("the component ended without a response"),
                 Some(Err(error)) => Refusal::of(&error),
-                None => Refusal::broken("the engine failed".to_owned()),
+                None => Refusal::broken("the engine failed"),
             }),
         }
     }
@@ -263,8 +259,8 @@ struct Refusal {
 
 impl Refusal {
     /// The fault of the component or of the executor.
-    fn broken(reason: String) -> Self {
-        Self { status: StatusCode::INTERNAL_SERVER_ERROR, reason }
+    fn broken(reason: impl Into<String>) -> Self {
+        Self { status: StatusCode::INTERNAL_SERVER_ERROR, reason: reason.into() }
     }
 
     /// The response for a guest that has failed.
@@ -276,7 +272,7 @@ impl Refusal {
             End::NeverRan(reason) => Self { status: StatusCode::SERVICE_UNAVAILABLE, reason },
             End::Code(code) => Self::broken(format!("the component exited with code {code}")),
             End::Trap(reason) => Self::broken(reason),
-            End::Signal(_) | End::Lost => Self::broken("the engine failed".to_owned()),
+            End::Signal(_) | End::Lost => Self::broken("the engine failed"),
         }
     }
 }

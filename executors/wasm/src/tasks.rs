@@ -59,7 +59,7 @@ pub(crate) enum Start {
 
 /// The tasks of one directory.
 pub(crate) struct Tasks {
-    records: Records,
+    pub(crate) records: Records,
     table: Mutex<BTreeMap<TaskId, State>>,
     hints: Hints,
 }
@@ -86,10 +86,6 @@ impl Tasks {
             table.insert(task, state);
         }
         Ok(Self { records, table: Mutex::new(table), hints: Hints::default() })
-    }
-
-    pub(crate) fn records(&self) -> &Records {
-        &self.records
     }
 
     /// Registers a task. If it is registered already, nothing changes.
@@ -177,9 +173,7 @@ impl Tasks {
         let mut table = self.table.lock();
         match table.get(task) {
             None => return Ok(()),
-            Some(State::Running(_)) => {
-                return Err(Error::still_runs(task));
-            }
+            Some(State::Running(_)) => return Err(Error::still_runs(task)),
             Some(_) => {}
         }
         let removed = self.records.remove(task);
@@ -212,12 +206,6 @@ impl Tasks {
     /// The hints from now on.
     pub(crate) fn events(&self) -> BoxStream<'static, Event> {
         self.hints.events()
-    }
-}
-
-impl std::fmt::Debug for Tasks {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Tasks").field("records", &self.records).finish_non_exhaustive()
     }
 }
 

@@ -5,7 +5,6 @@
 
 use quorate_seams::Thread;
 use quorate_seams::sync::{Condvar, Mutex};
-use std::fmt;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,11 +79,5 @@ impl Drop for Ticker {
         self.shared.0.lock().ended = true;
         self.shared.1.notify_one();
         self.thread.join();
-    }
-}
-
-impl fmt::Debug for Ticker {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Ticker")
     }
 }

@@ -18,12 +18,13 @@ mod worker;
 
 pub use worker::maybe_worker;
 
-use crate::WasmExecutor;
-use crate::executor::{KIND, done};
+use crate::executor::{KIND, blocking};
+use crate::{WasmExecutor, image};
 use futures::stream::BoxStream;
 use orders::{State, WorkerDirs, WorkerSpec};
+use quorate_executor::ExitCause::StartFailed;
 use quorate_executor::{
-    Capabilities, Error, Event, Executor, ExitCause, ExitRecord, Found, Health, Observed, Pull,
+    Capabilities, Error, Event, Executor, ExitRecord, Found, Health, Observed, Pull,
     SharedExecutor, Started, Stop, TaskConfig, TaskId, Usage,
 };
 use quorate_macros::async_impl;
@@ -68,7 +69,7 @@ impl WasmWorkers {
         program: impl Into<PathBuf>,
         processes: SharedExecutor,
     ) -> Result<Arc<Self>, Error> {
-        let dir = compiler.options().dir.join("workers");
+        let dir = compiler.shared.options.dir.join("workers");
         let orders = WorkerDirs::open(dir)
             .map_err(|error| Error::io("opening the directory of the workers", error))?;
         let turns = (0..LOCK_STRIPES).map(|_| Arc::default()).collect();
@@ -92,12 +93,14 @@ impl WasmWorkers {
 
     async fn order(&self, spec: &TaskConfig) -> Result<WorkerSpec, Error> {
         let mut spec = spec.clone();
-        let is_fetched = !spec.image.is_empty() && !crate::image::is_file(&spec.image);
+        let is_fetched = !spec.image.is_empty() && !image::is_file(&spec.image);
         if !spec.image.is_empty() {
-            let file = self.compiler.file(&spec.image).await?;
+            let file =
+                image::file(&self.compiler.shared.images, &spec.image, &Pull::default()).await;
+            let file = file.map_err(|failure| failure.of_image(&spec.image))?;
             spec.image = format!("file://{}", file.display());
         }
-        Ok(WorkerSpec::new(spec, is_fetched, self.compiler.options()))
+        Ok(WorkerSpec::new(spec, is_fetched, &self.compiler.shared.options))
     }
 
     /// Writes the order for a worker, unless a concurrent creation has already led to one. The next
@@ -113,8 +116,8 @@ impl WasmWorkers {
         // Move the guard into the write: if this call is cancelled, the lock is held until
         // everything is written.
         let orders = self.orders.clone();
-        let written = spawn_blocking(move || orders.write(&order).map(|()| turn)).await;
-        done(written.map(|it| it.map_err(|error| Error::io("writing the task of a worker", error))))
+        let failed = |error| Error::io("writing the task of a worker", error);
+        blocking(move || orders.write(&order).map(|()| turn).map_err(failed)).await
     }
 
     async fn state(&self, task: &TaskId) -> Option<State> {
@@ -178,7 +181,7 @@ impl Executor for WasmWorkers {
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         let spec = &WasmExecutor::resolve(spec).await?;
         self.compiler.admit(spec).await?;
-        self.compiler.modules().pin(spec.id.pod.as_str(), &spec.image).await;
+        self.compiler.shared.images.pin(spec.id.pod.as_str(), &spec.image).await;
         // If the worker already exists, its order must not change.
         let _turn = match self.processes.observe(&spec.id).await {
             Observed::Absent => Some(self.give(self.order(spec).await?).await?),
@@ -188,14 +191,12 @@ impl Executor for WasmWorkers {
     }
 
     async fn start(&self, task: &TaskId) -> Result<Started, Error> {
-        let failed = |reason| {
-            let (task, command) = (task.clone(), String::new());
-            Err(Error::Start { task, command, reason })
-        };
+        let failed =
+            |reason| Err(Error::Start { task: task.clone(), command: String::new(), reason });
         let started = match (self.processes.start(task).await, self.state(task).await) {
             (Ok(started), _) => named(task, started),
-            (Err(_), Some(State::Ended(record))) if never_ran(&record.cause).is_some() => {
-                return failed(never_ran(&record.cause).unwrap_or_default());
+            (Err(_), Some(State::Ended(ExitRecord { cause: StartFailed(reason), .. }))) => {
+                return failed(reason);
             }
             (Err(error), _) => return Err(error),
         };
@@ -209,17 +210,17 @@ impl Executor for WasmWorkers {
             let works = matches!(worker, Observed::Running(_));
             match self.state(task).await {
                 Some(State::Runs) => return Ok(started),
-                Some(State::Ended(record)) => match never_ran(&record.cause) {
-                    None => return Ok(started),
+                Some(State::Ended(record)) => match record.cause {
                     // The task can be removed only after its worker has ended.
-                    Some(reason) if !works => return failed(reason),
-                    Some(_) => {}
+                    StartFailed(_) if works => {}
+                    StartFailed(reason) => return failed(reason),
+                    _ => return Ok(started),
                 },
                 // The worker was killed. The next observation reports how.
                 None if !works => return Ok(started),
                 None => {}
             }
-            self.compiler.clock().sleep(POLL_INTERVAL).await;
+            self.compiler.shared.seams.clock.sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -235,16 +236,13 @@ impl Executor for WasmWorkers {
     async fn remove(&self, task: &TaskId) -> Result<(), Error> {
         self.processes.remove(task).await?;
         let (orders, task) = (self.orders.clone(), task.clone());
-        let removed = spawn_blocking(move || orders.remove(&task)).await;
-        done(
-            removed
-                .map(|it| it.map_err(|error| Error::io("removing the files of a worker", error))),
-        )
+        let failed = |error| Error::io("removing the files of a worker", error);
+        blocking(move || orders.remove(&task).map_err(failed)).await
     }
 
     async fn remove_pod(&self, pod: &Uid) -> Result<(), Error> {
         self.processes.remove_pod(pod).await?;
-        self.compiler.modules().unpin(pod.as_str()).await;
+        self.compiler.shared.images.unpin(pod.as_str()).await;
         Ok(())
     }
 
@@ -275,13 +273,5 @@ impl Executor for WasmWorkers {
 
     async fn usage(&self, task: &TaskId) -> Result<Usage, Error> {
         self.processes.usage(task).await
-    }
-}
-
-/// Why a guest could not be started, if that is how it ended.
-fn never_ran(cause: &ExitCause) -> Option<String> {
-    match cause {
-        ExitCause::StartFailed(reason) => Some(reason.clone()),
-        _ => None,
     }
 }

@@ -5,9 +5,7 @@
 
 use crate::records::Records;
 use crate::{Network, WasmOptions};
-use quorate_executor::{
-    ExitRecord, TaskConfig, TaskId, is_plain_name, memory, record, remove_tree,
-};
+use quorate_executor::{ExitRecord, TaskConfig, TaskId, memory, record, remove_tree};
 use quorate_seams::disk::{OsDisk, replace};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -103,14 +101,14 @@ impl WorkerDirs {
 
     /// The last state that a worker has written; `None` if it is missing, unreadable or damaged.
     pub(super) fn state(&self, task: &TaskId) -> Option<State> {
-        if !is_plain_name(task.pod.as_str(), 64) || !is_plain_name(&task.name, 128) {
+        if !task.is_possible() {
             return None;
         }
         record::read(&self.dir(task).join("state")).ok()?
     }
 
     pub(super) fn remove(&self, task: &TaskId) -> io::Result<()> {
-        if !is_plain_name(task.pod.as_str(), 64) || !is_plain_name(&task.name, 128) {
+        if !task.is_possible() {
             return Ok(());
         }
         let dir = self.dir(task);

@@ -2,24 +2,30 @@
 
 use crate::support::{Bench, options, start};
 use quorate_executor::{Error, Executor};
+use quorate_images::Digest;
 use quorate_seams::Seams;
 use quorate_test_support::eventually;
 use quorate_wasm::{BlobDir, WasmExecutor};
-use ring::digest::{SHA256, digest};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-fn hex(bytes: &[u8]) -> String {
-    digest(&SHA256, bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+/// An executor that has compiled a module, and the module's image.
+async fn precompiled() -> (Bench, String) {
+    let bench = Bench::new();
+    let image = bench.wat("ok.wasm", &start(""));
+    bench.executor.precompile(&image).await.unwrap();
+    (bench, image)
 }
 
-/// The same directory with a new executor, which has no programs in memory.
-async fn reopened(bench: Bench) -> Bench {
+/// Runs an image in the same directory with a new executor, which has no programs in memory.
+async fn run_reopened(bench: Bench, image: &str) -> Bench {
     bench.executor.close().await;
     let Bench { dir, executor } = bench;
     drop(executor);
     let executor = WasmExecutor::open(options(dir.path()), Seams::system()).unwrap();
-    Bench { dir, executor }
+    let bench = Bench { dir, executor };
+    assert!(bench.run_out(&bench.task(image)).await.succeeded());
+    bench
 }
 
 /// The only compiled program of this test.
@@ -33,9 +39,7 @@ fn entry(bench: &Bench) -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_changed_entry_is_never_run() {
-    let mut bench = Bench::new();
-    let image = bench.wat("ok.wasm", &start(""));
-    bench.executor.precompile(&image).await.unwrap();
+    let (mut bench, image) = precompiled().await;
     let path = entry(&bench);
     let genuine = std::fs::read(&path).unwrap();
     // Whichever byte changes, the module is compiled again, and the entry is restored.
@@ -43,41 +47,31 @@ async fn a_changed_entry_is_never_run() {
         let mut changed = genuine.clone();
         changed[at] ^= 0x80;
         std::fs::write(&path, &changed).unwrap();
-        bench = reopened(bench).await;
-        assert!(bench.run_out(&bench.task(&image)).await.succeeded());
+        bench = run_reopened(bench, &image).await;
         assert_eq!(std::fs::read(&path).unwrap(), genuine, "byte {at}");
     }
     std::fs::write(&path, &genuine[32..]).unwrap();
-    let bench = reopened(bench).await;
-    assert!(bench.run_out(&bench.task(&image)).await.succeeded());
+    let _bench = run_reopened(bench, &image).await;
     assert_eq!(std::fs::read(&path).unwrap(), genuine);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn another_nodes_entry_is_never_run() {
-    let (one, two) = (Bench::new(), Bench::new());
-    let text = start("");
-    let image = one.wat("ok.wasm", &text);
-    one.executor.precompile(&image).await.unwrap();
-    let image = two.wat("ok.wasm", &text);
-    two.executor.precompile(&image).await.unwrap();
+    let (one, _) = precompiled().await;
+    let (two, image) = precompiled().await;
     let (theirs, mine) = (entry(&one), entry(&two));
     assert_eq!(theirs.file_name(), mine.file_name());
     let genuine = std::fs::read(&mine).unwrap();
     std::fs::copy(&theirs, &mine).unwrap();
-    let two = reopened(two).await;
-    assert!(two.run_out(&two.task(&image)).await.succeeded());
+    let _two = run_reopened(two, &image).await;
     assert_eq!(std::fs::read(&mine).unwrap(), genuine);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_executor_reuses_compiled_programs() {
-    let bench = Bench::new();
-    let image = bench.wat("ok.wasm", &start(""));
-    bench.executor.precompile(&image).await.unwrap();
+    let (bench, image) = precompiled().await;
     let written = std::fs::metadata(entry(&bench)).unwrap();
-    let bench = reopened(bench).await;
-    assert!(bench.run_out(&bench.task(&image)).await.succeeded());
+    let bench = run_reopened(bench, &image).await;
     use std::os::unix::fs::MetadataExt;
     let found = std::fs::metadata(entry(&bench)).unwrap();
     assert_eq!(found.ino(), written.ino(), "the entry was not written again");
@@ -87,7 +81,7 @@ async fn a_restarted_executor_reuses_compiled_programs() {
 async fn a_blob_is_verified_against_its_digest() {
     let blobs = tempfile::tempdir().unwrap();
     let module = wat::parse_str(start("")).unwrap();
-    let (digest, other) = (hex(&module), hex(b"other"));
+    let (digest, other) = (Digest::of(&module).hex(), Digest::of(b"other").hex());
     std::fs::write(blobs.path().join(&digest), &module).unwrap();
     std::fs::write(blobs.path().join(&other), &module).unwrap();
     let source = BlobDir::new(blobs.path());
@@ -101,7 +95,9 @@ async fn a_blob_is_verified_against_its_digest() {
     bench.executor.remove_unused_images().await.unwrap();
     assert!(bench.executor.images().await.unwrap().is_empty());
     assert_eq!(bench.path("wasm/programs").read_dir().unwrap().count(), 1, "only the key is left");
-    for (digest, reason) in [(other, "digest mismatch"), (hex(b"none"), "does not exist")] {
+    for (digest, reason) in
+        [(other, "digest mismatch"), (Digest::of(b"none").hex(), "does not exist")]
+    {
         let image = format!("blob://sha256:{digest}");
         let refused = bench.executor.precompile(&image).await.unwrap_err();
         assert!(matches!(refused, Error::Artifact { .. }), "{refused}");

@@ -1,10 +1,9 @@
 //! The conformance suite for executors.
 
-use crate::support::{options, probe};
+use crate::support::{Bench, probe};
 use quorate_conformance::{Subject, Wasi, cases, run};
 use quorate_executor::SharedExecutor;
-use quorate_seams::Seams;
-use quorate_wasm::{Network, WasmExecutor};
+use quorate_wasm::WasmExecutor;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -15,16 +14,10 @@ pub(crate) async fn hold_to_the_contract(
     open: fn(&Path, &Arc<WasmExecutor>) -> SharedExecutor,
 ) {
     let Some(probe) = probe(form) else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let mut options = options(dir.path());
-    options.network = Network { inbound: true, ..Network::default() };
     // One for all cases, because tasks end with it.
-    let executor = WasmExecutor::open(options, Seams::system()).unwrap();
+    let Bench { dir, executor } = Bench::with(|it| it.network.inbound = true);
     let path = dir.path().to_owned();
-    let open = Subject::opener(move || {
-        let opened = open(&path, &executor);
-        async move { Ok(opened) }
-    });
+    let open = Subject::opener(move || std::future::ready(Ok(open(&path, &executor))));
     let image = format!("file://{}", probe.path().display());
     let mut subject = Subject::new(open, image, probe.path(), dir.path().join("kit"));
     subject.unix = false;

@@ -17,10 +17,7 @@ async fn allocate(pool: u32, next: &str) -> ExitRecord {
           (local.set $count (i32.add (local.get $count) (i32.const 1)))
           (br_if 0 (i32.lt_u (local.get $count) (i32.const 1000))))))"#
     );
-    let bench = Bench::with(|options| options.pool = pool);
-    let mut spec = bench.task(&bench.wat("gc.wasm", &text));
-    spec.resources.memory_bytes = Some(LIMIT);
-    bench.run_out(&spec).await
+    Bench::with(|options| options.pool = pool).run_within(LIMIT, &text).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,6 +14,11 @@ fn text(name: &'static str, text: &str, why: &'static str) -> Bad {
     Bad(name, wat::parse_str(text).unwrap_or_else(|error| panic!("{name}: {error}")), why)
 }
 
+/// A core module with these items, and an entry point with this body.
+fn command(items: &str, body: &str) -> String {
+    format!(r#"(module {items} (func (export "_start") {body}))"#)
+}
+
 /// Builds a core module from sections, given as id and content.
 fn sections(sections: &[(u8, &[u8])]) -> Vec<u8> {
     let mut bytes = b"\0asm\x01\0\0\0".to_vec();
@@ -61,16 +66,8 @@ fn malformed() -> Vec<Bad> {
         text("a branch out of its function", &start("(br 9)"), why),
         text("an unknown function", &start("(call 9)"), why),
         text("an unknown local", &start("(drop (local.get 9))"), why),
-        text(
-            "an unknown memory",
-            r#"(module (func (export "_start") (drop (i32.load (i32.const 0)))))"#,
-            why,
-        ),
-        text(
-            "a start function with parameters",
-            r#"(module (func $s (param i32)) (start $s))"#,
-            why,
-        ),
+        text("an unknown memory", &command("", "(drop (i32.load (i32.const 0)))"), why),
+        text("a start function with parameters", "(module (func $s (param i32)) (start $s))", why),
     ]
 }
 
@@ -89,74 +86,40 @@ fn excessive() -> Vec<Bad> {
         (7, &[2, 1, b'a', 0, 0, 1, b'a', 0, 0]),
         (10, &[1, 2, 0, 0x0b]),
     ]);
-    let tables =
-        format!(r#"(module {} (func (export "_start")))"#, "(table 1 funcref)".repeat(101));
-    let memories = format!(r#"(module {} (func (export "_start")))"#, "(memory 1)".repeat(101));
+    let with = |name, items: &str| text(name, &command(items, ""), why);
+    let atomic = "(drop (i32.atomic.load (i32.const 0)))";
     vec![
         Bad("an export twice", twice, why),
         Bad("a memory beyond 4 GiB", sections(&[(5, b"\x01\x00\x81\x80\x04")]), why),
         Bad("a memory that ends before it begins", sections(&[(5, &[1, 1, 2, 1])]), why),
-        text(
-            "a table of 4 thousand million entries",
-            r#"(module (table 4000000000 funcref) (func (export "_start")))"#,
-            why,
-        ),
-        text("a hundred tables", &tables, why),
-        text("a hundred memories", &memories, why),
-        text(
-            "a 64-bit memory of an exbibyte",
-            r#"(module (memory i64 0x100000000000) (func (export "_start")))"#,
-            why,
-        ),
-        text(
-            "a memory of threads",
-            r#"(module (memory 1 1 shared) (func (export "_start") (drop (i32.atomic.load (i32.const 0)))))"#,
-            why,
-        ),
+        with("a table of 4 thousand million entries", "(table 4000000000 funcref)"),
+        with("a hundred tables", &"(table 1 funcref)".repeat(101)),
+        with("a hundred memories", &"(memory 1)".repeat(101)),
+        with("a 64-bit memory of an exbibyte", "(memory i64 0x100000000000)"),
+        text("a memory of threads", &command("(memory 1 1 shared)", atomic), why),
     ]
 }
 
 fn unlinked() -> Vec<Bad> {
     let link = "cannot be linked";
-    let import = |module: &str, item: &str| {
-        format!(r#"(module (import "{module}" {item}) (func (export "_start")))"#)
+    let (wasi, control) = ("wasi_snapshot_preview1", "quorate:task/control@0.1.0");
+    let import = |name, module: &str, item: &str| {
+        text(name, &command(&format!(r#"(import "{module}" {item})"#), ""), link)
     };
+    let entry =
+        |name, item: &str| text(name, &format!("(module {item})"), "not a function of type");
     vec![
-        text("an unknown import", &import("env", r#""system" (func)"#), link),
-        text("a memory of another's", &import("env", r#""memory" (memory 1)"#), link),
-        text("a table of another's", &import("env", r#""table" (table 1 funcref)"#), link),
-        text("a global of another's", &import("env", r#""base" (global i32)"#), link),
-        text(
-            "a call that WASI has not",
-            &import("wasi_snapshot_preview1", r#""fork" (func)"#),
-            link,
-        ),
-        text(
-            "a call of another type",
-            &import("wasi_snapshot_preview1", r#""fd_write" (func (param i64))"#),
-            link,
-        ),
-        text(
-            "an earlier WASI",
-            &import("wasi_unstable", r#""proc_exit" (func (param i32))"#),
-            link,
-        ),
-        text(
-            "a stop of another type",
-            &import("quorate:task/control@0.1.0", r#""stop-requested" (func (param i32))"#),
-            link,
-        ),
+        import("an unknown import", "env", r#""system" (func)"#),
+        import("a memory of another's", "env", r#""memory" (memory 1)"#),
+        import("a table of another's", "env", r#""table" (table 1 funcref)"#),
+        import("a global of another's", "env", r#""base" (global i32)"#),
+        import("a call that WASI has not", wasi, r#""fork" (func)"#),
+        import("a call of another type", wasi, r#""fd_write" (func (param i64))"#),
+        import("an earlier WASI", "wasi_unstable", r#""proc_exit" (func (param i32))"#),
+        import("a stop of another type", control, r#""stop-requested" (func (param i32))"#),
         text("no entry point", "(module)", "exports no _start"),
-        text(
-            "an entry point with parameters",
-            r#"(module (func (export "_start") (param i32)))"#,
-            "not a function of type",
-        ),
-        text(
-            "an entry point that is a memory",
-            r#"(module (memory (export "_start") 1))"#,
-            "not a function of type",
-        ),
+        entry("an entry point with parameters", r#"(func (export "_start") (param i32))"#),
+        entry("an entry point that is a memory", r#"(memory (export "_start") 1)"#),
         text("a component without an entry point", "(component)", "neither a wasi:cli/command"),
         text(
             "a component with an unknown import",
@@ -253,11 +216,15 @@ fn out_of_memory(record: &ExitRecord) -> bool {
         && record.signal == Some(9)
 }
 
-fn module(rest: &str) -> String {
-    format!(r#"(module (memory (export "memory") 1) {rest})"#)
+/// A [`command`] that also exports a memory.
+fn module(items: &str, body: &str) -> String {
+    command(&format!(r#"(memory (export "memory") 1) {items}"#), body)
 }
 
 fn faults() -> Vec<Ends> {
+    let table = "(table 1 funcref)";
+    let call = |items, at: u32| module(items, &format!("(call_indirect (i32.const {at}))"));
+    let compute = |value: &str| start(&format!("(drop {value})"));
     let pages = "(loop (drop (memory.grow (i32.const 1))) (br 0))";
     let entries = "(loop (drop (table.grow (ref.null func) (i32.const 1000))) (br 0))";
     vec![
@@ -265,74 +232,51 @@ fn faults() -> Vec<Ends> {
         trap("endless recursion", start("(call 0)"), "call stack exhausted"),
         trap(
             "a division by zero",
-            start("(drop (i32.div_u (i32.const 1) (i32.const 0)))"),
+            compute("(i32.div_u (i32.const 1) (i32.const 0))"),
             "divide by zero",
         ),
-        trap(
-            "an overflow",
-            start("(drop (i32.trunc_f64_s (f64.const 1e300)))"),
-            "integer overflow",
-        ),
-        trap("a read outside", start("(drop (i32.load (i32.const -4)))"), "out of bounds memory"),
+        trap("an overflow", compute("(i32.trunc_f64_s (f64.const 1e300))"), "integer overflow"),
+        trap("a read outside", compute("(i32.load (i32.const -4))"), "out of bounds memory"),
         trap(
             "a write outside",
             start("(memory.fill (i32.const 1) (i32.const 7) (i32.const -1))"),
             "out of bounds memory",
         ),
-        trap(
-            "a call of nothing",
-            module(r#"(table 1 funcref) (func (export "_start") (call_indirect (i32.const 0)))"#),
-            "uninitialized element",
-        ),
-        trap(
-            "a call outside",
-            module(r#"(table 1 funcref) (func (export "_start") (call_indirect (i32.const 7)))"#),
-            "out of bounds table",
-        ),
+        trap("a call of nothing", call(table, 0), "uninitialized element"),
+        trap("a call outside", call(table, 7), "out of bounds table"),
         trap(
             "a call of the wrong type",
-            module(
-                r#"(table funcref (elem $f)) (func $f (param i32)) (func (export "_start") (call_indirect (i32.const 0)))"#,
-            ),
+            call("(table funcref (elem $f)) (func $f (param i32))", 0),
             "type mismatch",
         ),
         trap(
             "a start function that traps",
-            module(r#"(func $s unreachable) (start $s) (func (export "_start"))"#),
+            module("(func $s unreachable) (start $s)", ""),
             "unreachable",
         ),
         trap(
             "data beyond its memory",
-            module(r#"(data (i32.const 65530) "too long for it") (func (export "_start"))"#),
+            module(r#"(data (i32.const 65530) "too long for it")"#, ""),
             "out of bounds memory",
         ),
         trap(
             "elements beyond their table",
-            module(
-                r#"(table 1 funcref) (elem (i32.const 5) $f) (func $f) (func (export "_start"))"#,
-            ),
+            module("(table 1 funcref) (elem (i32.const 5) $f) (func $f)", ""),
             "out of bounds table",
         ),
         ends("all memory, page by page", start(pages), out_of_memory),
         ends("all memory at once", start("(drop (memory.grow (i32.const 60000)))"), out_of_memory),
-        ends(
-            "a table without end",
-            module(&format!(r#"(table 1 funcref) (func (export "_start") {entries})"#)),
-            |r| {
-                // A table in the pool has its own maximum size. Beyond it, growing fails, and the
-                // guest tries forever.
-                out_of_memory(r) || r.signal == Some(9)
-            },
-        ),
-        ends(
-            "4 GiB to begin with",
-            r#"(module (memory 65536) (func (export "_start")))"#.into(),
-            out_of_memory,
-        ),
+        ends("a table without end", module(table, entries), |r| {
+            // A table in the pool has its own maximum size. Beyond it, growing fails, and the
+            // guest tries forever.
+            out_of_memory(r) || r.signal == Some(9)
+        }),
+        ends("4 GiB to begin with", command("(memory 65536)", ""), out_of_memory),
         ends(
             "a memory that may not grow",
             module(
-                r#"(memory $m 1 2) (func (export "_start") (if (i32.ne (memory.grow $m (i32.const 9)) (i32.const -1)) (then unreachable)))"#,
+                "(memory $m 1 2)",
+                "(if (i32.ne (memory.grow $m (i32.const 9)) (i32.const -1)) (then unreachable))",
             ),
             ExitRecord::succeeded,
         ),
@@ -354,44 +298,27 @@ fn bad_call(case: &'static str, name: &str, params: &str, call: &str) -> Ends {
 
 /// Host calls with invalid arguments: they return an error or end the guest.
 fn lies() -> Vec<Ends> {
-    let far = "(i32.const -8)";
-    let all = |count: usize| [far].repeat(count).join(" ");
+    let far = -8;
+    let call = |case, name, args: &[i32]| {
+        let values: Vec<String> = args.iter().map(|arg| format!("(i32.const {arg})")).collect();
+        bad_call(case, name, &"i32 ".repeat(args.len()), &values.join(" "))
+    };
     vec![
-        bad_call(
-            "output from nowhere",
-            "fd_write",
-            "i32 i32 i32 i32",
-            &format!("(i32.const 1) {}", all(3)),
-        ),
-        bad_call(
-            "output without end",
-            "fd_write",
-            "i32 i32 i32 i32",
-            "(i32.const 1) (i32.const 0) (i32.const 0x7fffffff) (i32.const 0)",
-        ),
-        bad_call(
-            "input to nowhere",
-            "fd_read",
-            "i32 i32 i32 i32",
-            &format!("(i32.const 0) {}", all(3)),
-        ),
-        bad_call("chance without end", "random_get", "i32 i32", "(i32.const 0) (i32.const -1)"),
-        bad_call(
-            "waiting for everything",
-            "poll_oneoff",
-            "i32 i32 i32 i32",
-            "(i32.const 0) (i32.const 0) (i32.const 0x7fffffff) (i32.const 0)",
-        ),
-        bad_call("arguments to nowhere", "args_get", "i32 i32", &all(2)),
-        bad_call("variables to nowhere", "environ_get", "i32 i32", &all(2)),
-        bad_call("an unknown descriptor", "fd_close", "i32", "(i32.const 12345)"),
+        call("output from nowhere", "fd_write", &[1, far, far, far]),
+        call("output without end", "fd_write", &[1, 0, i32::MAX, 0]),
+        call("input to nowhere", "fd_read", &[0, far, far, far]),
+        call("chance without end", "random_get", &[0, -1]),
+        call("waiting for everything", "poll_oneoff", &[0, 0, i32::MAX, 0]),
+        call("arguments to nowhere", "args_get", &[far, far]),
+        call("variables to nowhere", "environ_get", &[far, far]),
+        call("an unknown descriptor", "fd_close", &[12345]),
         bad_call(
             "a directory that is not there",
             "path_open",
             "i32 i32 i32 i32 i32 i64 i64 i32 i32",
             "(i32.const 3) (i32.const 0) (i32.const 0) (i32.const 5) (i32.const 0) (i64.const -1) (i64.const -1) (i32.const 0) (i32.const 64)",
         ),
-        bad_call("a signal to itself", "proc_raise", "i32", "(i32.const 9)"),
+        call("a signal to itself", "proc_raise", &[9]),
     ]
 }
 
@@ -433,10 +360,7 @@ async fn endless_modules_can_be_killed() {
         (loop (drop (call $w (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8))) (br 0))))"#;
     for (name, text) in [
         ("a loop", start("(loop (br 0))")),
-        (
-            "a start function that loops",
-            module(r#"(func $s (loop (br 0))) (start $s) (func (export "_start"))"#),
-        ),
+        ("a start function that loops", module("(func $s (loop (br 0))) (start $s)", "")),
         ("much output", write.to_owned()),
         (
             "much copying",

@@ -4,7 +4,7 @@ use crate::support::{Bench, lines, start};
 use quorate_executor::{Error, Executor, ExitCause, Observed, Stop, TaskConfig};
 use quorate_seams::spawn_blocking;
 use quorate_test_support::eventually;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
@@ -34,11 +34,7 @@ fn request(address: SocketAddr, path: &str) -> TcpStream {
 
 /// Status and body of a response.
 async fn get(address: SocketAddr, path: &'static str) -> (String, String) {
-    let answer = spawn_blocking(move || {
-        let mut answer = String::new();
-        request(address, path).read_to_string(&mut answer).unwrap();
-        answer
-    });
+    let answer = spawn_blocking(move || std::io::read_to_string(request(address, path)).unwrap());
     let answer = answer.await.unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     let status = head.split(' ').nth(1).unwrap().to_owned();

@@ -19,10 +19,7 @@ async fn two_memories_and_a_table_share_the_limit() {
         (if (i32.eq (memory.grow $b (i32.const 7)) (i32.const -1)) (then unreachable))
         (drop (table.grow $t (ref.null func) (i32.const GROW)))))"#;
     for (grow, over) in [("60000", false), ("70000", true)] {
-        let image = bench.wat(&format!("{grow}.wasm"), &text.replace("GROW", grow));
-        let mut spec = bench.task(&image);
-        spec.resources.memory_bytes = Some(2 * MIB);
-        let record = bench.run_out(&spec).await;
+        let record = bench.run_within(2 * MIB, &text.replace("GROW", grow)).await;
         let limit_bytes = Some(2 * MIB);
         let cause = if over { ExitCause::OutOfMemory { limit_bytes } } else { ExitCause::Normal };
         assert_eq!(record.cause, cause, "{record:?}");
@@ -32,21 +29,16 @@ async fn two_memories_and_a_table_share_the_limit() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_limit_is_exact_to_a_page() {
     let bench = Bench::new();
-    let image = bench.wat("m.wasm", &start("(drop (memory.grow (i32.const 15)))"));
+    let text = start("(drop (memory.grow (i32.const 15)))");
     for (limit, code) in [(16 * 65_536, Some(0)), (16 * 65_536 - 1, None)] {
-        let mut spec = bench.task(&image);
-        spec.resources.memory_bytes = Some(limit);
-        assert_eq!(bench.run_out(&spec).await.code, code, "{limit} bytes");
+        assert_eq!(bench.run_within(limit, &text).await.code, code, "{limit} bytes");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_guest_that_starts_beyond_its_limit_is_out_of_memory() {
     let bench = Bench::new();
-    let image = bench.wat("m.wasm", r#"(module (memory 100) (func (export "_start")))"#);
-    let mut spec = bench.task(&image);
-    spec.resources.memory_bytes = Some(MIB);
-    let record = bench.run_out(&spec).await;
+    let record = bench.run_within(MIB, r#"(module (memory 100) (func (export "_start")))"#).await;
     assert_eq!(record.cause, ExitCause::OutOfMemory { limit_bytes: Some(MIB) });
 }
 

@@ -1,12 +1,11 @@
 //! Host names that guests look up: they are resolved like in their pod.
 
-use crate::support::{Bench, args, lines};
+use crate::support::{Bench, args};
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{RData, Record, RecordType};
 use quorate_seams::{TaskSet, unused_loopback};
 use quorate_test_support::{Need, require};
-use quorate_wasm::Network;
 use std::io::{self};
 use std::net::IpAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -67,10 +66,7 @@ async fn a_guest_resolves_names_like_a_process_of_its_pod() {
     let Some((server, _answering)) = require(Need::Privilege("port 53"), server().await) else {
         return;
     };
-    let bench = Bench::with(|options| {
-        let outbound = vec!["10.0.0.0/8:80".parse().unwrap()];
-        options.network = Network { outbound, inbound: false };
-    });
+    let bench = Bench::with(|it| it.network.outbound = vec!["10.0.0.0/8:80".parse().unwrap()]);
     let settings = format!(
         "nameserver {server}\nsearch shop.svc.cluster.local svc.cluster.local\noptions ndots:5\n"
     );
@@ -79,10 +75,10 @@ async fn a_guest_resolves_names_like_a_process_of_its_pod() {
     let mut spec = bench.task(&bench.wat("names.wasm", GUEST));
     let known = ["web", "web.shop", "web.shop.svc.cluster.local", "db", "old", "10.0.0.1"];
     spec.args = args(&[&known[..], &["nobody", "no name"]].concat());
-    assert!(bench.run_out(&spec).await.succeeded());
+    let found = bench.output(&spec).await;
     let (web, db) = ("0a000007", "0a0000080a000009");
     // The last two are the error codes for an unknown name and for a malformed one.
-    assert_eq!(lines(&spec), [web, web, web, db, "0a010203", "0a000001", "12", "03"]);
+    assert_eq!(found, [web, web, web, db, "0a010203", "0a000001", "12", "03"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -91,6 +87,5 @@ async fn a_guest_without_network_access_resolves_no_names() {
     std::fs::write(bench.path("etc-hosts"), "10.1.2.3 old\n").unwrap();
     let mut spec = bench.task(&bench.wat("names.wasm", GUEST));
     spec.args = args(&["old"]);
-    assert!(bench.run_out(&spec).await.succeeded());
-    assert_eq!(lines(&spec), ["14"]);
+    assert_eq!(bench.output(&spec).await, ["14"]);
 }

@@ -1,6 +1,6 @@
 //! Executors that restart: the tasks of the previous one are reported correctly.
 
-use crate::support::{Bench, SLEEPER, args, lines, options, probe, start};
+use crate::support::{Bench, SLEEPER, lines, options, start};
 use quorate_conformance::Wasi;
 use quorate_conformance::testing::exit;
 use quorate_executor::{Error, Executor, ExitCause, Observed};
@@ -44,9 +44,7 @@ async fn a_directory_has_one_executor() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_of_a_lost_task_keeps_every_whole_line() {
     let bench = Bench::new();
-    let Some(probe) = probe(Wasi::P1) else { return };
-    let mut spec = bench.task(&format!("file://{}", probe.path().display()));
-    spec.args = args(&["lines=2000", "out=up", "hang"]);
+    let Some(spec) = bench.probing(Wasi::P1, &["lines=2000", "out=up", "hang"]) else { return };
     bench.run(&spec).await;
     bench.said(&spec, "up").await;
     bench.executor.close().await;

@@ -1,23 +1,14 @@
 //! A guest can access what its task specifies, and nothing else.
 
-use crate::support::{Bench, args, lines, probe};
+use crate::support::{Bench, args};
 use quorate_conformance::Wasi;
-use quorate_executor::{Error, Executor, Security, TaskConfig, TaskMount};
-use quorate_wasm::Network;
+use quorate_executor::{Error, Executor, Security, TaskMount};
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 fn mount(host: &Path, task: &str, read_only: bool) -> TaskMount {
     TaskMount::new(host, task).with_read_only(read_only)
-}
-
-/// A task that runs the probe; `None` if the probe cannot be built.
-fn probing(bench: &Bench, form: Wasi, steps: &[&str]) -> Option<TaskConfig> {
-    let probe = probe(form)?;
-    let mut spec = bench.task(&format!("file://{}", probe.path().display()));
-    spec.args = args(steps);
-    Some(spec)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -42,10 +33,9 @@ async fn no_path_leads_out_of_a_mount() {
             "/proc/self/environ",
         ] {
             let refused = format!("refused={path}");
-            let Some(mut spec) = probing(&bench, form, &[&refused]) else { return };
+            let Some(mut spec) = bench.probing(form, &[&refused]) else { return };
             spec.mounts = vec![mount(&volume, "/volume", false)];
-            assert!(bench.run_out(&spec).await.succeeded());
-            assert_eq!(lines(&spec), ["refused"], "{path}");
+            assert_eq!(bench.output(&spec).await, ["refused"], "{path}");
             spec.id.attempt += 1;
             spec.args = args(&[&format!("read={path}")]);
             assert!(!bench.run_out(&spec).await.succeeded(), "{path} was read");
@@ -63,13 +53,12 @@ async fn a_read_only_mount_rejects_writes() {
         let volume = bench.path("volume");
         std::fs::create_dir(&volume).unwrap();
         std::fs::write(volume.join("old"), "kept").unwrap();
-        let Some(mut spec) = probing(&bench, form, &["refused=/volume/new", "refused=/volume/old"])
+        let Some(mut spec) = bench.probing(form, &["refused=/volume/new", "refused=/volume/old"])
         else {
             return;
         };
         spec.mounts = vec![mount(&volume, "/volume", true)];
-        assert!(bench.run_out(&spec).await.succeeded());
-        assert_eq!(lines(&spec), ["refused"; 2]);
+        assert_eq!(bench.output(&spec).await, ["refused"; 2]);
         assert_eq!(std::fs::read_to_string(volume.join("old")).unwrap(), "kept");
         assert!(!volume.join("new").exists());
     }
@@ -90,14 +79,11 @@ async fn privileges_are_rejected_and_restrictions_have_no_effect() {
     }
     let volume = bench.path("volume");
     std::fs::create_dir(&volume).unwrap();
-    let Some(mut less) = probing(&bench, Wasi::P1, &["write=/volume/made:text"]) else { return };
+    let Some(mut less) = bench.probing(Wasi::P1, &["write=/volume/made:text"]) else { return };
     less.mounts = vec![mount(&volume, "/volume", false)];
-    less.security = Security {
-        user: Some(4321),
-        read_only_root: true,
-        no_new_privileges: true,
-        ..Security::default()
-    };
+    less.security.user = Some(4321);
+    less.security.read_only_root = true;
+    less.security.no_new_privileges = true;
     assert!(bench.run_out(&less).await.succeeded());
     let made = volume.join("made").metadata().unwrap();
     assert_eq!(made.uid(), volume.metadata().unwrap().uid(), "a guest is no user");
@@ -135,20 +121,17 @@ async fn a_guest_connects_where_it_is_allowed_to() {
         (Some("127.0.0.1:1".to_owned()), "not connected"),
         (Some(format!("127.0.0.2:{}", address.port())), "not connected"),
     ] {
-        let bench = Bench::with(|options| {
-            let outbound = outbound.iter().map(|end| end.parse().unwrap()).collect();
-            options.network = Network { outbound, inbound: false };
-        });
-        let Some(spec) = probing(&bench, Wasi::P2, &[&connect, "exit=0"]) else { return };
-        assert!(bench.run_out(&spec).await.succeeded());
-        assert_eq!(lines(&spec), [said], "{outbound:?}");
+        let endpoints = outbound.iter().map(|end| end.parse().unwrap());
+        let bench = Bench::with(|options| options.network.outbound.extend(endpoints));
+        let Some(spec) = bench.probing(Wasi::P2, &[&connect, "exit=0"]) else { return };
+        assert_eq!(bench.output(&spec).await, [said], "{outbound:?}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_guest_listens_only_where_it_is_allowed_to() {
     let bench = Bench::new();
-    let Some(spec) = probing(&bench, Wasi::P2, &["listen=0"]) else { return };
+    let Some(spec) = bench.probing(Wasi::P2, &["listen=0"]) else { return };
     assert!(!bench.run_out(&spec).await.succeeded());
 }
 

@@ -59,7 +59,30 @@ impl Bench {
 
     /// A task that runs this image.
     pub(crate) fn task(&self, image: &str) -> TaskConfig {
-        task(self.dir.path(), image)
+        let pod = pod();
+        let mut task = TaskConfig::new(task_id(&pod, "main"), image, self.dir.path());
+        task.log_path = self.path(&format!("{pod}.log"));
+        task
+    }
+
+    /// A task that runs the probe; `None` if the probe cannot be built.
+    pub(crate) fn probing(&self, form: Wasi, steps: &[&str]) -> Option<TaskConfig> {
+        let mut spec = self.task(&format!("file://{}", probe(form)?.path().display()));
+        spec.args = args(steps);
+        Some(spec)
+    }
+
+    /// Runs a module in text format to its end, with a memory limit.
+    pub(crate) async fn run_within(&self, memory_bytes: u64, text: &str) -> ExitRecord {
+        let mut spec = self.task(&self.wat("limited.wasm", text));
+        spec.resources.memory_bytes = Some(memory_bytes);
+        self.run_out(&spec).await
+    }
+
+    /// Runs a task that must succeed. Returns the lines of its log.
+    pub(crate) async fn output(&self, spec: &TaskConfig) -> Vec<String> {
+        assert!(self.run_out(spec).await.succeeded(), "{:?}", lines(spec));
+        lines(spec)
     }
 
     pub(crate) async fn run(&self, spec: &TaskConfig) -> Started {
@@ -100,13 +123,6 @@ impl Bench {
 
 pub(crate) fn options(dir: &Path) -> WasmOptions {
     WasmOptions { pool: 64, threads: 2, ..WasmOptions::new(dir.join("wasm")) }
-}
-
-pub(crate) fn task(dir: &Path, image: &str) -> TaskConfig {
-    let pod = pod();
-    let mut task = TaskConfig::new(task_id(&pod, "main"), image, dir);
-    task.log_path = dir.join(format!("{pod}.log"));
-    task
 }
 
 pub(crate) fn args(words: &[&str]) -> Vec<String> {

@@ -1,7 +1,7 @@
 //! Guests in separate processes.
 
 use crate::conformance::hold_to_the_contract;
-use crate::support::{SLEEPER, options, start, task};
+use crate::support::{Bench, SLEEPER, options, start};
 use quorate_conformance::Wasi;
 use quorate_conformance::testing::{exit, kill_task, run_task};
 use quorate_executor::{Observed, SharedExecutor};
@@ -13,11 +13,8 @@ use std::sync::Arc;
 
 /// Opens the executor like an agent that starts. The compiler of the modules stays the same.
 fn open(dir: &Path, compiler: &Arc<WasmExecutor>) -> SharedExecutor {
-    let shim = testing::shim_program().unwrap();
-    let processes = ProcessOptions {
-        shim: ShimCommand::Program(shim),
-        ..ProcessOptions::new(dir.join("processes"))
-    };
+    let shim = ShimCommand::Program(testing::shim_program().unwrap());
+    let processes = ProcessOptions { shim, ..ProcessOptions::new(dir.join("processes")) };
     let processes = ProcessExecutor::new(processes, Seams::system()).unwrap();
     let program = env!("CARGO_BIN_EXE_quorate-wasm-worker");
     WasmWorkers::new(Arc::clone(compiler), program, processes).unwrap()
@@ -35,16 +32,11 @@ async fn with_workers_for_components_the_executor_holds_to_the_contract() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn guests_outlive_the_agent_and_one_worker_harms_no_other() {
-    let dir = tempfile::tempdir().unwrap();
-    let compiler = WasmExecutor::open(options(dir.path()), Seams::system()).unwrap();
-    let module = |name: &str, text: &str| {
-        let path = dir.path().join(name);
-        std::fs::write(&path, wat::parse_str(text).unwrap()).unwrap();
-        format!("file://{}", path.display())
-    };
-    let sleeper = module("sleeper.wasm", SLEEPER);
-    let (kept, killed) = (task(dir.path(), &sleeper), task(dir.path(), &sleeper));
-    let trapping = task(dir.path(), &module("trap.wasm", &start("unreachable")));
+    let bench = Bench::new();
+    let sleeper = bench.wat("sleeper.wasm", SLEEPER);
+    let (kept, killed) = (bench.task(&sleeper), bench.task(&sleeper));
+    let trapping = bench.task(&bench.wat("trap.wasm", &start("unreachable")));
+    let Bench { dir, executor: compiler } = bench;
     let executor = open(dir.path(), &compiler);
     for spec in [&kept, &killed, &trapping] {
         run_task(&*executor, spec).await;
