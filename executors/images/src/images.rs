@@ -12,7 +12,6 @@ use quorate_executor::{Pull, PullPolicy, is_plain_name};
 use quorate_seams::{SharedClock, spawn_blocking};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::future::Future;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -198,14 +197,8 @@ impl Images {
             let manifest = Manifest::read(&what, &bytes)?;
             #[cfg(feature = "layers")]
             if self.options.platform == Platform::wasm() && manifest.is_container() {
-                return Box::pin(self.of_container(
-                    &what,
-                    (digest, &manifest),
-                    pull,
-                    needed,
-                    &visit,
-                ))
-                .await;
+                let module = self.of_container(&what, (digest, &manifest), pull, needed, &visit);
+                return Box::pin(module).await;
             }
             match manifest.part(&what, &self.options.platform)? {
                 Part::Manifest(next) => digest = next,
@@ -251,8 +244,5 @@ fn file(path: &Path) -> Result<PathBuf, Failure> {
 }
 
 pub(crate) fn panicked() -> Failure {
-    Failure::Io {
-        what: "storing the image".to_owned(),
-        source: io::Error::other("a call panicked"),
-    }
+    Failure::io("storing the image")(io::Error::other("a call panicked"))
 }

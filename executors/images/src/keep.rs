@@ -186,12 +186,11 @@ mod tests {
             File::open(path).unwrap().set_modified(time).unwrap();
             digests.push(digest);
         }
-        let kept: Vec<bool> = digests.iter().map(|digest| keep.path(digest).exists()).collect();
-        assert_eq!(kept, [false, true, true]);
+        let kept = || Vec::from_iter(digests.iter().map(|digest| keep.path(digest).exists()));
+        assert_eq!(kept(), [false, true, true]);
         keep.find(&digests[1]).unwrap();
         keep.put(&Digest::of(b"0123"), b"0123").unwrap();
         keep.put(&Digest::of(b"4567"), b"4567").unwrap();
-        let kept: Vec<bool> = digests.iter().map(|digest| keep.path(digest).exists()).collect();
-        assert_eq!(kept, [false, true, false], "what was used last stays");
+        assert_eq!(kept(), [false, true, false], "what was used last stays");
     }
 }

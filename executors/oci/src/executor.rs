@@ -65,22 +65,16 @@ impl OciExecutor {
         )?;
         requirements::check_shims(shims.capabilities()).map_err(unfit)?;
         let copies = root_copy::is_needed(&dir).map_err(failed)?;
+        let containers = dir.join("containers");
         // These also tell whoever stops the pods of a node that this executor has worked there, and with what.
-        fs::create_dir_all(dir.join("containers")).map_err(failed)?;
+        fs::create_dir_all(&containers).map_err(failed)?;
         let link = dir.join("runtime");
         if !link.read_link().is_ok_and(|known| known == runtime) {
             // If a link stays, the next call fails.
             let _ = fs::remove_file(&link);
             symlink(&runtime, link).map_err(failed)?;
         }
-        Ok(Arc::new(Self {
-            handler,
-            runtime,
-            containers: dir.join("containers"),
-            copies,
-            images,
-            shims,
-        }))
+        Ok(Arc::new(Self { handler, runtime, containers, copies, images, shims }))
     }
 
     fn dir(&self, task: &TaskId) -> Option<PathBuf> {

@@ -11,8 +11,7 @@ use hyper::header::{
 };
 use hyper::{HeaderMap, Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
-use quorate_http::resolve_location;
-use quorate_http::{Connection, Io};
+use quorate_http::{Connection, Io, resolve_location};
 use quorate_seams::{SharedClock, timeout};
 use std::collections::HashMap;
 use std::fmt;
@@ -265,16 +264,20 @@ fn broken(error: hyper::Error) -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_seams::SystemClock;
-    use quorate_seams::spawn;
+    use quorate_seams::{SystemClock, Task, spawn};
     use rustls::ServerConfig;
-    use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+    use rustls::pki_types::PrivateKeyDer;
+    use std::path::Path;
     use std::sync::Arc;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{TcpListener, TcpStream};
     use tokio_rustls::TlsAcceptor;
 
     impl Client {
+        fn direct(authorities: Option<PathBuf>) -> Self {
+            Self::new(SystemClock::shared(), authorities, Proxies::read(|_| None))
+        }
+
         async fn get(&self, url: Uri, limit: u64) -> io::Result<Vec<u8>> {
             self.send(HttpRequest::get(url)).await?.bytes(limit).await
         }
@@ -282,7 +285,7 @@ mod tests {
 
     #[test]
     fn a_redirect_leaves_tls_only_for_an_allowed_server() {
-        let mut client = Client::new(SystemClock::shared(), None, Proxies::read(|_| None));
+        let mut client = Client::direct(None);
         client.insecure.push(Origin::of(&Uri::from_static("http://allowed.test")).unwrap());
         for (from, to, expected) in [
             ("https://a.test", "https://b.test", true),
@@ -312,25 +315,28 @@ mod tests {
             // Sends nothing more while the client is connected.
             let _ = stream.read_to_end(&mut Vec::new()).await;
         });
-        let client = Client::new(SystemClock::shared(), None, Proxies::read(|_| None));
-        let refused = client.get(url, 999).await.unwrap_err();
+        let refused = Client::direct(None).get(url, 999).await.unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::FileTooLarge);
     }
 
-    /// Responds to every connection over TLS with two letters.
-    async fn greet(
-        listener: TcpListener,
-        cert: CertificateDer<'static>,
-        key: PrivateKeyDer<'static>,
-    ) {
+    /// A server with a self-signed certificate for this host, which it writes to `pem`. It responds
+    /// to every connection with two letters. Returns its port.
+    async fn greeter(host: &str, pem: &Path) -> (u16, Task<()>) {
+        let made = rcgen::generate_simple_self_signed([host.to_owned()]).unwrap();
+        std::fs::write(pem, made.cert.pem()).unwrap();
+        let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
         let provider = quorate_tls::provider();
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            .with_single_cert(vec![cert], key)
+            .with_single_cert(vec![made.cert.der().clone()], key)
             .unwrap();
-        let tls = TlsAcceptor::from(Arc::new(config));
+        let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        (listener.local_addr().unwrap().port(), spawn(greet(listener, Arc::new(config).into())))
+    }
+
+    async fn greet(listener: TcpListener, tls: TlsAcceptor) {
         while let Ok((stream, _)) = listener.accept().await {
             // A client that does not trust the certificate disconnects.
             let Ok(mut stream) = tls.accept(stream).await else { continue };
@@ -343,21 +349,11 @@ mod tests {
     #[tokio::test]
     async fn server_certificates_are_verified() {
         let dir = tempfile::tempdir().unwrap();
-        let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
         let authorities = dir.path().join("authorities.pem");
-        std::fs::write(&authorities, made.cert.pem()).unwrap();
-        let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-        let _greeting = spawn(greet(listener, made.cert.der().clone(), key));
+        let (port, _greeting) = greeter("localhost", &authorities).await;
         let get = async |host: &str, authorities: &PathBuf| {
             let url = format!("https://{host}:{port}/").parse().unwrap();
-            let client = Client::new(
-                SystemClock::shared(),
-                Some(authorities.clone()),
-                Proxies::read(|_| None),
-            );
-            client.get(url, 10).await
+            Client::direct(Some(authorities.clone())).get(url, 10).await
         };
         assert_eq!(get("localhost", &authorities).await.unwrap(), b"hi");
         assert!(get("127.0.0.1", &authorities).await.is_err(), "it is not called that");
@@ -390,15 +386,11 @@ mod tests {
     #[tokio::test]
     async fn a_registry_is_reached_through_a_proxy_with_a_login() {
         let dir = tempfile::tempdir().unwrap();
-        let made = rcgen::generate_simple_self_signed(["registry.test".to_owned()]).unwrap();
         let authorities = dir.path().join("authorities.pem");
-        std::fs::write(&authorities, made.cert.pem()).unwrap();
-        let registry = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let (port, _greeting) = greeter("registry.test", &authorities).await;
         let proxy = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-        let (port, at) = (registry.local_addr().unwrap().port(), proxy.local_addr().unwrap());
-        let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-        let _servers =
-            (spawn(greet(registry, made.cert.der().clone(), key)), spawn(forward(proxy, port)));
+        let at = proxy.local_addr().unwrap();
+        let _forwarding = spawn(forward(proxy, port));
         let get = async |login: &str, url: &'static str| {
             let value =
                 |name: &str| name.starts_with("HTTP").then(|| format!("http://{login}@{at}"));

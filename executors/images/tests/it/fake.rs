@@ -4,7 +4,8 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::Response;
 use hyper::header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderName};
-use quorate_images::{Digest, ImageOptions, Images, Platform, Reference};
+use quorate_executor::Pull;
+use quorate_images::{Digest, Failure, ImageOptions, Images, Platform, Reference};
 use quorate_seams::{SystemClock, Task, TaskSet, spawn};
 use std::io;
 use std::net::SocketAddr;
@@ -69,6 +70,13 @@ impl Registry {
     pub(crate) async fn of(content: &[Bytes]) -> Self {
         let content = content.to_vec();
         Self::start(move |asked| held(&content, asked)).await
+    }
+
+    /// The program of a manifest, as a new node fetches it.
+    pub(crate) async fn fetch(&self, manifest: &[u8], pull: &Pull) -> Result<Vec<u8>, Failure> {
+        let dir = tempfile::tempdir().unwrap();
+        let path = images(dir.path()).fetch(&self.reference(manifest), pull).await?;
+        Ok(std::fs::read(path).unwrap())
     }
 
     pub(crate) fn asked(&self) -> Vec<RecordedRequest> {

@@ -1,6 +1,6 @@
 //! Artifacts from registries.
 
-use crate::fake::{Answer, Registry, held, images, manifest, status, with_header};
+use crate::fake::{Answer, RecordedRequest, Registry, held, images, manifest, status, with_header};
 use bytes::Bytes;
 use futures::future::join_all;
 use hyper::Response;
@@ -14,6 +14,11 @@ fn login(registry: &str, password: &str) -> Pull {
     let login =
         Login { registry: registry.into(), user: "team".into(), password: password.to_owned() };
     Pull { logins: vec![login], ..Pull::default() }
+}
+
+/// Answers as a registry that has [`PROGRAM`] and its manifest.
+fn artefact(asked: &RecordedRequest) -> Answer {
+    held(&[manifest(PROGRAM), PROGRAM.into()], asked)
 }
 
 fn challenge(header: &str) -> Answer {
@@ -46,28 +51,24 @@ async fn an_artefact_is_fetched_once_and_cached() {
 
 #[tokio::test]
 async fn an_index_resolves_to_the_manifest_of_the_platform() {
-    let dir = tempfile::tempdir().unwrap();
     let inner = manifest(PROGRAM);
     let digest = Digest::of(&inner);
     let index = Bytes::from(format!(
         r#"{{"manifests":[{{"digest":"{digest}","platform":{{"os":"wasip1","architecture":"wasm"}}}}]}}"#
     ));
     let registry = Registry::of(&[index.clone(), inner, Bytes::from_static(PROGRAM)]).await;
-    let path = images(dir.path()).fetch(&registry.reference(&index), &Pull::default()).await;
-    assert_eq!(std::fs::read(path.unwrap()).unwrap(), PROGRAM);
+    assert_eq!(registry.fetch(&index, &Pull::default()).await.unwrap(), PROGRAM);
 }
 
 #[tokio::test]
 async fn a_digest_mismatch_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    let manifest = manifest(PROGRAM);
-    let answer = manifest.clone();
-    let registry = Registry::start(move |asked| match asked.path.contains("/manifests/") {
-        true => Response::new(answer.clone().into()),
+    let registry = Registry::start(|asked| match asked.path.contains("/manifests/") {
+        true => Response::new(manifest(PROGRAM).into()),
         false => Response::new(Bytes::from_static(b"another").into()),
     })
     .await;
-    let (images, reference) = (images(dir.path()), registry.reference(&manifest));
+    let (images, reference) = (images(dir.path()), registry.reference(&manifest(PROGRAM)));
     let refused = images.fetch(&reference, &Pull::default()).await.unwrap_err();
     assert!(matches!(refused, Failure::Damaged { .. }), "{refused}");
     let lost = images.fetch(&registry.reference(b"no manifest"), &Pull::default()).await;
@@ -78,7 +79,6 @@ async fn a_digest_mismatch_is_rejected() {
 async fn a_bearer_challenge_gets_a_token_from_its_realm() {
     let dir = tempfile::tempdir().unwrap();
     let manifest = manifest(PROGRAM);
-    let content = [manifest.clone(), Bytes::from_static(PROGRAM)];
     // `Basic` of team:secret.
     let known = "Basic dGVhbTpzZWNyZXQ=";
     let tokens = Registry::start(move |asked| match asked.authorization.as_deref() {
@@ -91,7 +91,7 @@ async fn a_bearer_challenge_gets_a_token_from_its_realm() {
         tokens.address
     );
     let registry = Registry::start(move |asked| match asked.authorization.as_deref() {
-        Some("Bearer t1") => held(&content, asked),
+        Some("Bearer t1") => artefact(asked),
         _ => challenge(&realm),
     })
     .await;
@@ -105,33 +105,25 @@ async fn a_bearer_challenge_gets_a_token_from_its_realm() {
     assert!(elsewhere.to_string().contains("name a pull secret"), "{elsewhere}");
     images.fetch(&reference, &login(&host, "secret")).await.unwrap();
     assert_eq!(tokens.asked()[0].path, "/token?service=web&scope=repository:team/web:pull");
-    let shown = registry.asked().into_iter().filter_map(|asked| asked.authorization);
-    assert!(
-        shown.clone().all(|shown| shown == "Bearer t1"),
-        "the password is for who gives tokens"
-    );
-    assert_eq!(shown.count(), 2);
+    let shown: Vec<_> =
+        registry.asked().into_iter().filter_map(|asked| asked.authorization).collect();
+    assert_eq!(shown, ["Bearer t1"; 2], "the password is for who gives tokens");
 }
 
 #[tokio::test]
 async fn an_overloaded_token_server_is_not_a_denial() {
-    let dir = tempfile::tempdir().unwrap();
     let tokens = Registry::start(|_| with_header(429, RETRY_AFTER, "0")).await;
     let realm = format!("Bearer realm=\"http://{}/token\"", tokens.address);
     let registry = Registry::start(move |_| challenge(&realm)).await;
-    let failed = images(dir.path()).fetch(&registry.reference(b"x"), &Pull::default()).await;
-    let failed = failed.unwrap_err();
+    let failed = registry.fetch(b"x", &Pull::default()).await.unwrap_err();
     assert!(failed.is_transient() && failed.to_string().contains("429"), "{failed}");
 }
 
 #[tokio::test]
 async fn of_several_logins_for_a_registry_each_is_tried() {
-    let dir = tempfile::tempdir().unwrap();
-    let content = [manifest(PROGRAM), Bytes::from_static(PROGRAM)];
-    let first = content[0].clone();
     // `Basic` of team:secret.
     let registry = Registry::start(move |asked| match asked.authorization.as_deref() {
-        Some("Basic dGVhbTpzZWNyZXQ=") => held(&content, asked),
+        Some("Basic dGVhbTpzZWNyZXQ=") => artefact(asked),
         Some(_) => status(403),
         None => challenge("Basic"),
     })
@@ -140,44 +132,32 @@ async fn of_several_logins_for_a_registry_each_is_tried() {
     let mut pull = login(&format!("{host}/others"), "never shown");
     pull.logins.extend(login(&host, "guess").logins);
     pull.logins.extend(login(&format!("{host}/team"), "secret").logins);
-    images(dir.path()).fetch(&registry.reference(&first), &pull).await.unwrap();
+    registry.fetch(&manifest(PROGRAM), &pull).await.unwrap();
     assert_eq!(registry.asked().len(), 4, "the login that works is kept for the program");
 }
 
 #[tokio::test]
 async fn credentials_are_not_sent_to_a_redirect_target() {
-    let dir = tempfile::tempdir().unwrap();
-    let manifest = manifest(PROGRAM);
     let storage = Registry::of(&[Bytes::from_static(PROGRAM)]).await;
-    let (answer, elsewhere) = (manifest.clone(), storage.address);
-    let registry = Registry::start(move |asked| {
-        let Some(_) = &asked.authorization else {
-            return challenge("Basic");
-        };
-        if asked.path.contains("/manifests/") {
-            return Response::new(answer.clone().into());
-        }
-        let digest = Digest::of(PROGRAM);
-        let place = format!("http://{elsewhere}/store/{digest}");
-        let sent = Response::builder().status(307).header(LOCATION, place);
-        sent.body(Bytes::new().into()).unwrap()
+    let place = format!("http://{}/store/{}", storage.address, Digest::of(PROGRAM));
+    let registry = Registry::start(move |asked| match asked.authorization {
+        None => challenge("Basic"),
+        Some(_) if asked.path.contains("/manifests/") => artefact(asked),
+        Some(_) => with_header(307, LOCATION, &place),
     })
     .await;
     let pull = login(&registry.address.to_string(), "secret");
-    let path = images(dir.path()).fetch(&registry.reference(&manifest), &pull).await.unwrap();
-    assert_eq!(std::fs::read(path).unwrap(), PROGRAM);
+    assert_eq!(registry.fetch(&manifest(PROGRAM), &pull).await.unwrap(), PROGRAM);
     let asked = storage.asked();
     assert_eq!((asked.len(), &asked[0].authorization), (1, &None));
 }
 
 #[tokio::test]
 async fn bearer_is_preferred_to_basic_authentication() {
-    let dir = tempfile::tempdir().unwrap();
     let tokens = Registry::start(|_| Response::new(Bytes::from(r#"{"token":"t1"}"#).into())).await;
-    let (content, realm) = ([manifest(PROGRAM), Bytes::from_static(PROGRAM)], tokens.address);
-    let (answers, first) = (content.to_vec(), content[0].clone());
+    let realm = tokens.address;
     let registry = Registry::start(move |asked| match asked.authorization.as_deref() {
-        Some("Bearer t1") => held(&answers, asked),
+        Some("Bearer t1") => artefact(asked),
         _ => {
             let refused = Response::builder().status(401).header(WWW_AUTHENTICATE, "Basic realm=x");
             let bearer = format!("Bearer realm=\"http://{realm}/token\"");
@@ -185,7 +165,7 @@ async fn bearer_is_preferred_to_basic_authentication() {
         }
     })
     .await;
-    images(dir.path()).fetch(&registry.reference(&first), &Pull::default()).await.unwrap();
+    registry.fetch(&manifest(PROGRAM), &Pull::default()).await.unwrap();
 }
 
 #[tokio::test]
@@ -202,26 +182,18 @@ async fn an_unreachable_registry_is_transient_and_a_missing_artefact_is_not() {
 
 #[tokio::test]
 async fn a_public_artefact_is_fetched_despite_an_expired_login() {
-    let dir = tempfile::tempdir().unwrap();
     let tokens = Registry::start(|asked| match asked.authorization {
         Some(_) => status(401),
         None => Response::new(r#"{"token":"public"}"#.into()),
     })
     .await;
-    let realm = format!("Bearer realm=\"http://{}/token\"", tokens.address);
-    let content = [manifest(PROGRAM), Bytes::from_static(PROGRAM)];
-    let registry = Registry::start(move |asked| match asked.authorization {
-        Some(_) => held(&content, asked),
-        None => challenge(&realm),
-    })
-    .await;
+    let registry = behind(&tokens, "public").await;
     let pull = login(&registry.address.to_string(), "expired");
-    images(dir.path()).fetch(&registry.reference(&manifest(PROGRAM)), &pull).await.unwrap();
+    registry.fetch(&manifest(PROGRAM), &pull).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_redirect_target_cannot_ask_for_the_login() {
-    let dir = tempfile::tempdir().unwrap();
     let tokens = Registry::start(|_| Response::new(r#"{"token":"public"}"#.into())).await;
     let other = behind(&tokens, "public").await;
     let at = other.address;
@@ -229,7 +201,7 @@ async fn a_redirect_target_cannot_ask_for_the_login() {
         Registry::start(move |asked| with_header(307, LOCATION, &format!("//{at}{}", asked.path)))
             .await;
     let pull = login(&registry.address.to_string(), "secret");
-    images(dir.path()).fetch(&registry.reference(&manifest(PROGRAM)), &pull).await.unwrap();
+    registry.fetch(&manifest(PROGRAM), &pull).await.unwrap();
     for asked in [tokens.asked(), registry.asked()].concat() {
         assert_eq!((asked.authorization, &*asked.body), (None, ""));
     }
@@ -238,9 +210,9 @@ async fn a_redirect_target_cannot_ask_for_the_login() {
 /// A registry that wants this token, and names no scope.
 async fn behind(tokens: &Registry, token: &str) -> Registry {
     let realm = format!("Bearer realm=\"http://{}/token\",service=web", tokens.address);
-    let (content, valid) = ([manifest(PROGRAM), PROGRAM.into()], Some(format!("Bearer {token}")));
+    let valid = Some(format!("Bearer {token}"));
     Registry::start(move |asked| match asked.authorization == valid {
-        true => held(&content, asked),
+        true => artefact(asked),
         false => challenge(&realm),
     })
     .await
@@ -257,7 +229,7 @@ async fn a_large_token_is_requested_with_get_or_oauth_and_always_with_a_scope() 
             format!("POST /token grant_type=refresh_token&refresh_token=a%2Bb&{rest}"),
         ),
     ] {
-        let (dir, token) = (tempfile::tempdir().unwrap(), "t".repeat(200_000));
+        let token = "t".repeat(200_000);
         let body = format!(r#"{{"token":"","access_token":"{token}"}}"#);
         let tokens = Registry::start(move |it| {
             match format!("{} {} {}", it.method, it.path, it.body) == request {
@@ -269,19 +241,19 @@ async fn a_large_token_is_requested_with_get_or_oauth_and_always_with_a_scope() 
         let registry = behind(&tokens, &token).await;
         let mut pull = login(&registry.address.to_string(), "a+b");
         pull.logins[0].user = user.to_owned();
-        images(dir.path()).fetch(&registry.reference(&manifest(PROGRAM)), &pull).await.unwrap();
+        registry.fetch(&manifest(PROGRAM), &pull).await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn an_identity_token_is_not_redirected_to_another_server() {
-    let (dir, other) = (tempfile::tempdir().unwrap(), Registry::of(&[]).await);
+    let other = Registry::of(&[]).await;
     let place = format!("http://{}/token", other.address);
     let tokens = Registry::start(move |_| with_header(307, LOCATION, &place)).await;
     let registry = behind(&tokens, "t").await;
     let mut pull = login(&registry.address.to_string(), "secret");
     pull.logins[0].user = Login::IDENTITY_TOKEN_USER.to_owned();
-    images(dir.path()).fetch(&registry.reference(b"x"), &pull).await.unwrap_err();
+    registry.fetch(b"x", &pull).await.unwrap_err();
     assert_eq!((tokens.asked().len(), other.asked().len()), (1, 0));
 }
 

@@ -1,8 +1,6 @@
 //! Downloads from servers that break connections, mishandle ranges or are overloaded.
 
-use crate::fake::{
-    Answer, BreakAfter, Registry, extended, images, manifest, partial, status, with_header,
-};
+use crate::fake::{Answer, BreakAfter, Registry, extended, manifest, partial, status, with_header};
 use hyper::Response;
 use hyper::header::{LOCATION, RETRY_AFTER, WWW_AUTHENTICATE};
 use quorate_executor::Pull;
@@ -13,15 +11,14 @@ const PROGRAM: &[u8] = b"0123456789";
 
 /// Gives these answers for the program, and returns the offsets that were asked for.
 async fn fetch(answers: Vec<Answer>) -> (Result<(), Failure>, Vec<usize>) {
-    let (dir, answers) = (tempfile::tempdir().unwrap(), Mutex::new(answers.into_iter()));
+    let answers = Mutex::new(answers.into_iter());
     let registry = Registry::start(move |asked| match asked.path.contains("/manifests/") {
         true => Response::new(manifest(PROGRAM).into()),
         false => answers.lock().unwrap().next().unwrap_or_else(|| status(404)),
     })
     .await;
-    let path =
-        images(dir.path()).fetch(&registry.reference(&manifest(PROGRAM)), &Pull::default()).await;
-    let done = path.map(|path| assert_eq!(std::fs::read(path).unwrap(), PROGRAM));
+    let done = registry.fetch(&manifest(PROGRAM), &Pull::default()).await;
+    let done = done.map(|program| assert_eq!(program, PROGRAM));
     (done, registry.asked()[1..].iter().map(|asked| asked.offset).collect())
 }
 

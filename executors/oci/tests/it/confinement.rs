@@ -1,16 +1,15 @@
 //! What confines a container, with both runtimes. Processes have the same system calls and capabilities.
 
 use crate::containers::open;
-use crate::support::{IMAGE, archives, configuration, dir, save, store, tar};
+use crate::layers::unpacked;
+use crate::support::{IMAGE, configuration, dir, save, tar};
 use futures::StreamExt;
 use libc::{ENOSYS, EPERM, c_long};
 use quorate_conformance::Probe;
 use quorate_conformance::testing::{kill_task, pod, run_out, run_task, task_id};
 use quorate_executor::{
-    ExecEvent, ExecSpec, Pull, PullPolicy, Seccomp, Security, SharedExecutor, TaskConfig, TaskId,
-    TaskMount,
+    ExecConfig, ExecEvent, Seccomp, Security, SharedExecutor, TaskConfig, TaskId, TaskMount,
 };
-use quorate_oci::OciOptions;
 use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate_seams::Seams;
 use quorate_test_support::installed;
@@ -60,9 +59,7 @@ fn nodes() -> Option<(TempDir, [Node; 3])> {
 
 impl Node {
     fn oci(dir: &Path, name: &'static str, runtime: &Path) -> Self {
-        let mut options = OciOptions::default();
-        (options.images, options.runtime) = (archives(dir), Some(runtime.to_owned()));
-        let (executor, logs) = (open(&dir.join(name), &options).unwrap(), TempDir::new().unwrap());
+        let (executor, logs) = (open(&dir.join(name), dir, runtime), TempDir::new().unwrap());
         Self { name, executor, image: IMAGE.to_owned(), probe: Probe::IN_IMAGE.to_owned(), logs }
     }
 
@@ -85,12 +82,11 @@ impl Node {
     }
 
     async fn exec(&self, task: &TaskId, step: &str) -> String {
-        let exec =
-            ExecSpec { command: vec![self.probe.clone(), step.to_owned()], ..ExecSpec::default() };
-        let (mut session, mut said) =
-            (self.executor.exec_task(task, &exec.config()).await.unwrap(), String::new());
+        let exec = ExecConfig::new(vec![self.probe.clone(), step.to_owned()]);
+        let mut events = self.executor.exec_task(task, &exec).await.unwrap().events;
+        let mut said = String::new();
         while let Some(Ok(ExecEvent::Stdout(bytes) | ExecEvent::Stderr(bytes))) =
-            session.events.next().await
+            events.next().await
         {
             said += &String::from_utf8_lossy(&bytes);
         }
@@ -166,21 +162,15 @@ async fn a_user_gets_an_added_capability_from_a_file_and_in_no_other_way() {
         ] {
             let mut spec = node.task("read=/proc/self/status");
             spec.command[0] += suffix;
-            spec.security = Security {
-                user: Some(100_000),
-                no_new_privileges,
-                ..only("NET_BIND_SERVICE KILL")
-            };
+            spec.security = Security { no_new_privileges, ..only("NET_BIND_SERVICE KILL") };
+            spec.security.user = Some(100_000);
             spec.isolated = isolated;
             let held =
                 if suffix.is_empty() || (isolated && node.name == "process") { 0 } else { 0x400 };
             let log = node.run(&spec).await;
             for (set, bits) in [("Eff", held), ("Prm", held), ("Inh", 0), ("Amb", 0)] {
-                assert!(
-                    log.contains(&format!("Cap{set}:\t{bits:016x}")),
-                    "{}: {set}: {log}",
-                    node.name
-                );
+                let line = format!("Cap{set}:\t{bits:016x}");
+                assert!(log.contains(&line), "{}: {set}: {log}", node.name);
             }
         }
     }
@@ -211,11 +201,9 @@ async fn a_container_and_its_commands_have_its_cgroup_filter_and_masks_and_no_de
         }
         kill_task(&*node.executor, &spec.id).await;
         node.executor.remove_pod(&spec.id.pod).await.unwrap();
-        assert!(
-            said.iter().all(|(text, expected)| text.contains(expected)),
-            "{}: {said:?}",
-            node.name
-        );
+        for (text, expected) in said {
+            assert!(text.contains(expected), "{}: {expected}: {text}", node.name);
+        }
         assert!(groups.contains(spec.id.pod.as_str()), "{groups}");
         for kind in ["sysfs", "cgroup", "cgroup2"] {
             assert!(!mounts.contains(&format!(" {kind} rw")), "{mounts}");
@@ -282,9 +270,7 @@ async fn a_layer_changes_no_owner_or_mode_through_a_link() {
             link("c"),
             ("c", Regular, b"x"),
         ]);
-        save(dir, &configuration(&[&layer], &json!({})), &[&layer]);
-        let always = Pull { policy: PullPolicy::Always, logins: Vec::new() };
-        store(dir, archives(dir)).pull(IMAGE, &always).await.unwrap();
+        unpacked(dir, &[&layer]).await;
         assert_eq!(state(), before);
     }
 }

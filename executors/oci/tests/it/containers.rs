@@ -3,25 +3,27 @@
 use crate::support::{IMAGE, archives, configuration, dir, save, save_probe, tar};
 use quorate_conformance::testing::{exit, pod, run_out, task_id};
 use quorate_conformance::{Case, Probe, Subject, cases, run_side_by_side};
-use quorate_executor::{Error, Seccomp, SharedExecutor, TaskConfig, TaskId};
+use quorate_executor::{Seccomp, SharedExecutor, TaskConfig, TaskId};
 use quorate_oci::{OciExecutor, OciOptions};
 use quorate_seams::Seams;
 use quorate_test_support::installed;
 use serde_json::{Value, json};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use tar::EntryType::{Regular, Symlink};
+use tempfile::TempDir;
 
-/// The variable `RUNC` may name another runtime.
-pub(crate) fn options(dir: &Path) -> Option<OciOptions> {
+/// An executor with its files in `dir`, for the archives in `images`.
+pub(crate) fn open(dir: &Path, images: &Path, runtime: &Path) -> SharedExecutor {
     let mut options = OciOptions::default();
-    (options.images, options.runtime) = (archives(dir), Some(installed("runc")?));
-    Some(options)
+    (options.images, options.runtime) = (archives(images), Some(runtime.to_owned()));
+    OciExecutor::new(dir.join("run"), options, Seams::system()).unwrap()
 }
 
-pub(crate) fn open(dir: &Path, options: &OciOptions) -> Result<SharedExecutor, Error> {
-    Ok(OciExecutor::new(dir.join("run"), options.clone(), Seams::system())?)
+/// Requires root and runc. The variable `RUNC` may name another runtime.
+fn with_runc() -> Option<(TempDir, PathBuf)> {
+    Some((dir()?, installed("runc")?))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -47,23 +49,19 @@ async fn current_runtimes_pass_the_cases_that_depend_on_a_runtime() {
 
 async fn run_suite(runtime: &str, cases: &[Case]) {
     let Some((dir, runtime)) = dir().zip(installed(runtime)) else { return };
-    let mut options = OciOptions::default();
-    (options.images, options.runtime) = (archives(dir.path()), Some(runtime));
     save_probe(dir.path());
     let subjects = ["a", "b", "c", "d"].map(|name| {
-        let (dir, options) = (dir.path().join(name), options.clone());
+        let (images, runtime) = (dir.path().to_owned(), runtime.clone());
+        let dir = images.join(name);
         let kit = dir.join("kit");
-        let opener = Subject::opener(move || std::future::ready(open(&dir, &options)));
+        let opener = Subject::opener(move || std::future::ready(Ok(open(&dir, &images, &runtime))));
         let mut subject = Subject::new(opener, IMAGE, Path::new(Probe::IN_IMAGE), kit);
         subject.missing_image = "localhost/missing:1".to_owned();
         subject
     });
     let report = run_side_by_side(&subjects, cases).await;
-    assert!(
-        report.failures().next().is_none() && report.passed() > cases.len() * 2 / 3,
-        "{:?}: {report}",
-        options.runtime
-    );
+    assert!(report.failures().next().is_none(), "{runtime:?}: {report}");
+    assert!(report.passed() > cases.len() * 2 / 3, "{runtime:?}: {report}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -73,7 +71,7 @@ async fn a_container_has_the_files_and_the_user_of_its_image_and_is_confined() {
 }
 
 pub(crate) async fn run_layered_image(dir: &Path) {
-    let Some(options) = options(dir) else { return };
+    let Some(runtime) = installed("runc") else { return };
     let probe = Probe::build(dir).unwrap().rootfs().unwrap();
     let lower = tar(&[
         ("etc/passwd", Regular, b"web:x:7:8::/:\n"),
@@ -100,7 +98,7 @@ pub(crate) async fn run_layered_image(dir: &Path) {
     let config = json!({ "Entrypoint": [Probe::IN_IMAGE], "Cmd": steps, "User": "web", "WorkingDir": "/srv" });
     let layers = [&probe[..], &lower, &probe, &upper];
     save(dir, &configuration(&layers, &config), &layers);
-    let (executor, pod) = (open(dir, &options).unwrap(), pod());
+    let (executor, pod) = (open(dir, dir, &runtime), pod());
     for attempt in 0..2 {
         let spec =
             TaskConfig::new(TaskId { pod: pod.clone(), name: "main".into(), attempt }, IMAGE, dir);
@@ -133,11 +131,10 @@ pub(crate) async fn run_layered_image(dir: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_seccomp_profile_of_the_node_applies_or_is_refused() {
-    let Some(dir) = dir() else { return };
+    let Some((dir, runtime)) = with_runc() else { return };
     let dir = dir.path();
-    let Some(options) = options(dir) else { return };
     save_probe(dir);
-    let (executor, pod) = (open(dir, &options).unwrap(), pod());
+    let (executor, pod) = (open(dir, dir, &runtime), pod());
     let (file, listener) = (dir.join("profile.json"), TcpListener::bind("127.0.0.1:0").unwrap());
     let mut spec = TaskConfig::new(task_id(&pod, "main"), IMAGE, dir);
     spec.args = vec![format!("connect={}", listener.local_addr().unwrap())];
@@ -164,9 +161,8 @@ async fn a_seccomp_profile_of_the_node_applies_or_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn volumes_of_the_image_are_writable_and_the_host_name_is_the_pod_s() {
-    let Some(dir) = dir() else { return };
+    let Some((dir, runtime)) = with_runc() else { return };
     let dir = dir.path();
-    let Some(options) = options(dir) else { return };
     let probe = Probe::build(dir).unwrap().rootfs().unwrap();
     let files = tar(&[
         ("etc/hostname", Regular, b"builder"),
@@ -183,7 +179,7 @@ async fn volumes_of_the_image_are_writable_and_the_host_name_is_the_pod_s() {
     ];
     let config = json!({ "Entrypoint": [Probe::IN_IMAGE], "Cmd": steps, "Volumes": { "/data": {}, "new/dir": {} } });
     save(dir, &configuration(&[&probe, &files], &config), &[&probe, &files]);
-    let executor = open(dir, &options).unwrap();
+    let executor = open(dir, dir, &runtime);
     for user_namespace in [false, true] {
         let mut spec = TaskConfig::new(task_id(&pod(), "main"), IMAGE, dir);
         spec.id.attempt = user_namespace.into();
@@ -191,9 +187,9 @@ async fn volumes_of_the_image_are_writable_and_the_host_name_is_the_pod_s() {
         (spec.host_name, spec.user_namespace) = (Some("web-0".to_owned()), user_namespace);
         let code = run_out(&*executor, &spec).await.code;
         let log = std::fs::read_to_string(&spec.log_path).unwrap();
+        assert_eq!(code, Some(0), "{log}");
         assert!(
-            code == Some(0)
-                && ["F refused\n", "read kept", "read web-0"].iter().all(|it| log.contains(it)),
+            ["F refused\n", "read kept", "read web-0"].iter().all(|it| log.contains(it)),
             "{log}"
         );
         let hosts = std::fs::read_to_string(spec.pod_dir.join(TaskConfig::HOSTS)).unwrap();
@@ -216,16 +212,14 @@ exec RUNTIME "$@"
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrapper_of_the_runtime_acts_on_create_and_may_fail_at_either_call() {
-    let Some(dir) = dir() else { return };
+    let Some((dir, runtime)) = with_runc() else { return };
     let dir = dir.path();
-    let Some(mut options) = options(dir) else { return };
     let wrapper = dir.join("wrapper");
-    let runtime = options.runtime.replace(wrapper.clone()).unwrap();
     std::fs::write(&wrapper, WRAPPER.replace("RUNTIME", runtime.to_str().unwrap())).unwrap();
-    std::fs::set_permissions(wrapper, PermissionsExt::from_mode(0o755)).unwrap();
+    std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755)).unwrap();
     let layer = Probe::build(dir).unwrap().rootfs().unwrap();
     save(dir, &configuration(&[&layer], &json!({ "Cmd": [Probe::IN_IMAGE, "exit=1"] })), &[&layer]);
-    let (executor, pod) = (open(dir, &options).unwrap(), pod());
+    let (executor, pod) = (open(dir, dir, &wrapper), pod());
     for (failing, code) in [("create", None), ("start", None), ("neither", Some(7))] {
         std::fs::write(dir.join("fail"), failing).unwrap();
         let spec = TaskConfig::new(task_id(&pod, failing), IMAGE, dir);

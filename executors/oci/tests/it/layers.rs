@@ -79,7 +79,7 @@ async fn a_layer_keeps_its_owners_and_stays_while_it_is_pinned() {
     assert_eq!(stored(dir), 0);
 }
 
-async fn unpacked(dir: &Path, layers: &[&[u8]]) -> Vec<std::path::PathBuf> {
+pub(crate) async fn unpacked(dir: &Path, layers: &[&[u8]]) -> Vec<std::path::PathBuf> {
     save(dir, &configuration(layers, &json!({})), layers);
     let (store, always) =
         (store(dir, archives(dir)), Pull { policy: PullPolicy::Always, logins: Vec::new() });

@@ -1,17 +1,16 @@
 //! What containers share with their pod and their node: processes, users and mounts.
 
-use crate::containers::{open, options};
+use crate::containers::open;
 use crate::support::{IMAGE, dir, save_probe};
 use futures::StreamExt;
 use quorate_conformance::Probe;
 use quorate_conformance::testing::{kill_task, pod, run_task, task_id};
 use quorate_executor::{
-    Error, ExecEvent, ExecSpec, MountPropagation, NamespaceMode, SharedExecutor, TaskConfig,
+    Error, ExecConfig, ExecEvent, MountPropagation, NamespaceMode, SharedExecutor, TaskConfig,
     TaskId, TaskMount,
 };
-use quorate_test_support::installed;
 use quorate_test_support::netns::run;
-use quorate_test_support::until;
+use quorate_test_support::{installed, until};
 use quorate_types::Uid;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -24,16 +23,10 @@ struct Node {
 }
 
 impl Node {
-    fn new() -> Option<Self> {
-        Self::with_runtime(installed("runc")?)
-    }
-
-    fn with_runtime(runtime: PathBuf) -> Option<Self> {
-        let dir = dir()?;
-        let mut options = options(dir.path())?;
-        options.runtime = Some(runtime);
+    fn new(runtime: &str) -> Option<Self> {
+        let (runtime, dir) = (installed(runtime)?, dir()?);
         save_probe(dir.path());
-        Some(Self { executor: open(dir.path(), &options).unwrap(), dir })
+        Some(Self { executor: open(dir.path(), dir.path(), &runtime), dir })
     }
 
     fn task(&self, pod: &Uid, name: &str, steps: &[&str]) -> TaskConfig {
@@ -94,7 +87,7 @@ fn visible(process: &Path) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_shared_process_namespace_keeps_no_orphans_and_does_not_lead_to_the_node() {
-    let Some(node) = Node::new() else { return };
+    let Some(node) = Node::new("runc") else { return };
     let pod = pod();
     let (mut main, mut sidecar) =
         (node.task(&pod, "main", &[]), node.task(&pod, "sidecar", &["daemon"]));
@@ -124,7 +117,7 @@ async fn a_shared_process_namespace_keeps_no_orphans_and_does_not_lead_to_the_no
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_debugger_sees_the_processes_of_its_target_while_that_runs() {
-    let Some(node) = Node::new() else { return };
+    let Some(node) = Node::new("runc") else { return };
     for user_namespace in [false, true] {
         let pod = pod();
         let task = |name, steps| {
@@ -151,9 +144,8 @@ async fn a_debugger_sees_the_processes_of_its_target_while_that_runs() {
 #[tokio::test(flavor = "multi_thread")]
 async fn pods_with_their_own_users_are_not_root_on_the_node_and_own_their_files() {
     for runtime in ["runc", "runc-current", "crun-current"] {
-        if let Some(node) = installed(runtime).and_then(Node::with_runtime) {
-            run_with_own_users(&node).await;
-        }
+        let Some(node) = Node::new(runtime) else { continue };
+        run_with_own_users(&node).await;
     }
 }
 
@@ -171,10 +163,8 @@ async fn run_with_own_users(node: &Node) {
         assert_eq!([owner(&format!("root{}", Probe::IN_IMAGE)), owner("fd/1")], [owner("."); 2]);
         users.push(owner("."));
     }
-    assert!(
-        users[0] == users[1] && users[0].abs_diff(users[2]) >= 1 << 16 && !users.contains(&0),
-        "{users:?}"
-    );
+    assert_eq!(users[0], users[1]);
+    assert!(users[0].abs_diff(users[2]) >= 1 << 16 && !users.contains(&0), "{users:?}");
     assert_eq!(volume.join("file").metadata().unwrap().uid(), 0);
     let mut spec = node.task(&one, "d", &[]);
     (spec.user_namespace, spec.pid_namespace) = (true, NamespaceMode::Pod);
@@ -185,7 +175,7 @@ async fn run_with_own_users(node: &Node) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_bidirectional_mount_is_a_peer_of_the_node_s() {
-    let Some(node) = Node::new() else { return };
+    let Some(node) = Node::new("runc") else { return };
     let volume = node.dir.path().join("volume");
     let source = volume.to_str().unwrap();
     fs::create_dir(&volume).unwrap();
@@ -212,7 +202,7 @@ async fn only_a_bidirectional_mount_is_a_peer_of_the_node_s() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_may_open_its_streams_and_leave_them_to_a_background_process() {
     for runtime in ["runc", "crun", "runc-current", "crun-current"] {
-        let Some(node) = installed(runtime).and_then(Node::with_runtime) else { continue };
+        let Some(node) = Node::new(runtime) else { continue };
         for (user_namespace, user) in [(false, 101), (true, 0), (true, 101)] {
             let mut spec = node.task(&pod(), &format!("{user_namespace}-{user}"), &[]);
             (spec.security.user, spec.user_namespace) = (Some(user), user_namespace);
@@ -224,9 +214,9 @@ async fn a_command_may_open_its_streams_and_leave_them_to_a_background_process()
                 "write=/dev/stderr:c",
                 "spawn=wait=/dev/shm/go flood=200000 err=more write=/dev/shm/done:x",
             ];
-            let command = command.map(str::to_owned).into();
-            let exec = ExecSpec { command, stdin: true, ..ExecSpec::default() };
-            let session = node.executor.exec_task(&spec.id, &exec.config()).await.unwrap();
+            let mut exec = ExecConfig::new(command.map(str::to_owned).into());
+            exec.stdin = true;
+            let session = node.executor.exec_task(&spec.id, &exec).await.unwrap();
             let events: Vec<_> = session.events.map(Result::unwrap).collect().await;
             assert_eq!(
                 events.last(),
@@ -234,11 +224,8 @@ async fn a_command_may_open_its_streams_and_leave_them_to_a_background_process()
                 "{runtime}, {}: {events:?}",
                 spec.id
             );
-            let go = [Probe::IN_IMAGE, "write=/dev/shm/go:x"].map(str::to_owned).into();
-            node.executor
-                .exec_task(&spec.id, &ExecSpec { command: go, ..exec }.config())
-                .await
-                .unwrap();
+            exec.command = [Probe::IN_IMAGE, "write=/dev/shm/go:x"].map(str::to_owned).into();
+            node.executor.exec_task(&spec.id, &exec).await.unwrap();
             until("the background process has printed", || shm.join("done").exists());
         }
         node.clear().await;

@@ -5,11 +5,12 @@ use quorate_executor::{Pull, PullPolicy};
 use quorate_images::Digest;
 use quorate_images::layers::ImageSources;
 use quorate_test_support::installed;
+use quorate_test_support::process::Process;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use tar::EntryType::Regular;
 
 fn link(kind: &str, bytes: &[u8]) -> Value {
@@ -29,23 +30,11 @@ fn blobs() -> [Vec<u8>; 4] {
     let manifest = manifest.to_string().into_bytes();
     let mut entry = link("manifest.v1+json", &manifest);
     entry["platform"] = json!({ "os": "linux", "architecture": about["architecture"] });
-    [
-        layer,
-        config,
-        manifest,
-        json!({ "schemaVersion": 2, "manifests": [entry] }).to_string().into(),
-    ]
+    let index = json!({ "schemaVersion": 2, "manifests": [entry] });
+    [layer, config, manifest, index.to_string().into()]
 }
 
-struct Registry(Child);
-
-impl Drop for Registry {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
-
-fn write(path: PathBuf, bytes: &[u8]) {
+fn write(path: PathBuf, bytes: impl AsRef<[u8]>) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, bytes).unwrap();
 }
@@ -62,19 +51,16 @@ async fn an_image_is_pulled_from_a_mirror_and_verified() {
         let [layer, manifest] =
             ["_layers", "_manifests/revisions"].map(|it| format!("{it}/sha256/{hex}"));
         for place in [&*layer, &manifest, "_manifests/tags/1/current"] {
-            write(
-                root.join(format!("repositories/test/{place}/link")),
-                format!("sha256:{hex}").as_bytes(),
-            );
+            write(root.join(format!("repositories/test/{place}/link")), format!("sha256:{hex}"));
         }
     }
     let storage = json!({ "filesystem": { "rootdirectory": dir } });
     let settings =
         json!({ "version": "0.1", "storage": storage, "http": { "addr": "127.0.0.1:0" } });
-    write(dir.join("settings"), settings.to_string().as_bytes());
+    write(dir.join("settings"), settings.to_string());
     let mut command = Command::new(program);
     command.arg("serve").arg(dir.join("settings")).stdout(Stdio::null()).stderr(Stdio::piped());
-    let mut registry = Registry(command.spawn().unwrap());
+    let mut registry = Process::spawn(&mut command);
     let mut log = BufReader::new(registry.0.stderr.take().unwrap()).lines();
     let address =
         |line: String| Some(line.split_once("listening on ")?.1.split_once('"')?.0.to_owned());
@@ -86,7 +72,7 @@ async fn an_image_is_pulled_from_a_mirror_and_verified() {
     let (store, usual, layer) =
         (store(dir, sources), Pull::default(), data(&Digest::of(&blobs[0]).hex()));
 
-    write(layer.clone(), &vec![0; blobs[0].len()]);
+    write(layer.clone(), vec![0; blobs[0].len()]);
     for (image, why) in [(IMAGE, "digest mismatch"), ("localhost/test:2", "does not exist")] {
         let failure = store.pull(image, &usual).await.unwrap_err();
         assert!(failure.to_string().contains(why) && stored(dir) == 0, "{failure}");
@@ -112,7 +98,7 @@ async fn an_image_is_found_in_an_oci_archive_by_its_short_name() {
     let mut entries = vec![("index.json", Regular, index.as_bytes())];
     entries
         .extend(names.iter().zip(&blobs).map(|(name, blob)| (name.as_str(), Regular, &blob[..])));
-    write(dir.path().join("image.tar"), &tar(&entries));
+    write(dir.path().join("image.tar"), tar(&entries));
     let store = store(dir.path(), archives(dir.path()));
     let layers = store.layers(&store.pull("test", &Pull::default()).await.unwrap());
     assert_eq!(fs::read(layers[0].join("file")).unwrap(), b"text");
