@@ -1,10 +1,8 @@
 //! Access control as users experience it: for web pages, request bodies that are too large, pods
 //! that could take over their node, and nodes.
 
-use super::harness::{MiniKube, image, text};
-use quorate_test_support::installed;
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use super::harness::{MiniKube, TestDir, failed, image, read_json, succeeded, text};
+use quorate_test_support::tcp;
 use std::path::Path;
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
@@ -38,28 +36,22 @@ spec:
 
 /// The address of a cluster without TLS, whatever its host name is.
 fn address(kube: &MiniKube) -> String {
-    let config = std::fs::read_to_string(&kube.kubeconfig).unwrap();
-    let config: serde_json::Value = serde_json::from_str(&config).unwrap();
+    let config = read_json(&kube.kubeconfig);
     let url = config["clusters"][0]["cluster"]["server"].as_str().unwrap();
     format!("127.0.0.1:{}", url.rsplit_once(':').unwrap().1)
 }
 
 /// Sends a request with this head and body. Returns the first line of the response.
-fn ask(address: &str, head: &str, body: &[u8]) -> String {
-    let mut stream = TcpStream::connect(address).unwrap();
+fn ask(address: &str, head: &str, body: &str) -> String {
     let length = body.len();
-    write!(stream, "{head}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n").unwrap();
-    stream.write_all(body).unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).unwrap();
-    text(&answer).lines().next().unwrap_or_default().to_owned()
+    let request = format!("{head}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}");
+    tcp::exchange(address, &request).unwrap().lines().next().unwrap_or_default().to_owned()
 }
 
 #[test]
 fn cross_origin_requests_and_oversized_bodies_are_rejected() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let kube = MiniKube::start(dir.path(), &kubectl, &["--agents", "0", "--host", "dev.test"]);
+    let Some(dir) = TestDir::new() else { return };
+    let kube = dir.dev("--agents 0 --host dev.test");
     let address = address(&kube);
     let post = |host: &str, origin: &str| {
         let origin = if origin.is_empty() { "" } else { &format!("\r\norigin: {origin}") };
@@ -67,7 +59,7 @@ fn cross_origin_requests_and_oversized_bodies_are_rejected() {
         let head = format!("POST {PODS}?dryRun=All HTTP/1.1\r\nhost: {host}\r\n{json}{origin}");
         let pod = r#"{"apiVersion":"v1","kind":"Pod","metadata":{"name":"p"},
             "spec":{"containers":[{"name":"c","image":"sh"}]}}"#;
-        ask(&address, &head, pod.as_bytes())
+        ask(&address, &head, pod)
     };
     assert!(post(&address, "").contains("201"), "{}", post(&address, ""));
     assert!(post("dev.test", "http://dev.test").contains("201"));
@@ -76,59 +68,47 @@ fn cross_origin_requests_and_oversized_bodies_are_rejected() {
     assert!(post(&address, "https://evil.example").contains("403"));
 
     let head = format!("POST {PODS} HTTP/1.1\r\nhost: {address}\r\ncontent-type: application/json");
-    let refused = ask(&address, &head, &vec![b' '; 5 << 20]);
+    let refused = ask(&address, &head, &" ".repeat(5 << 20));
     assert!(refused.contains("413"), "{refused}");
 }
 
 #[test]
 fn pod_security_labels_reject_privileged_pods() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let kube = MiniKube::start(dir.path(), &kubectl, &["--agents", "0"]);
+    let Some(dir) = TestDir::new() else { return };
+    let kube = dir.dev("--agents 0");
     kube.ok("create namespace shop", "");
     let refused = kube.run("label namespace shop pod-security.kubernetes.io/enforce=none", "");
-    assert!(text(&refused.stderr).contains("must be one of"), "{}", text(&refused.stderr));
+    failed(&refused, "must be one of");
     kube.ok("label namespace shop pod-security.kubernetes.io/enforce=baseline", "");
     let process = kube.run("run web --image sh -n shop", "");
-    let told = text(&process.stderr);
-    assert!(!process.status.success(), "{told}");
-    assert!(
-        told.contains("violates PodSecurity \"baseline:latest\": pod runs as a process"),
-        "{told}"
-    );
+    failed(&process, "violates PodSecurity \"baseline:latest\": pod runs as a process");
 
     kube.ok("label namespace shop pod-security.kubernetes.io/warn=baseline", "");
     let made = kube.run("apply -n shop -f -", DEPLOYMENT);
-    assert!(made.status.success(), "{}", text(&made.stderr));
     let told = text(&made.stderr);
+    assert!(made.status.success(), "{told}");
     assert!(told.contains("Warning: would violate PodSecurity \"baseline:latest\""), "{told}");
     kube.ok("run web --image sh -n default", "");
 }
 
 #[test]
 fn a_namespace_editor_cannot_run_host_processes() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let options = ["--tls", "--agents", "0", "--pod-security", "baseline"];
-    let kube = MiniKube::start(dir.path(), &kubectl, &options);
+    let Some(dir) = TestDir::new() else { return };
+    let kube = dir.dev("--tls --agents 0 --pod-security baseline");
     kube.ok("create namespace shop", "");
     kube.ok("create rolebinding alice --clusterrole edit --user alice -n shop", "");
     let alice = |line: &str| kube.run(&format!("{line} -n shop --as alice"), "");
-    let allowed = alice("create configmap settings");
-    assert!(allowed.status.success(), "{}", text(&allowed.stderr));
-    let process = text(&alice("run web --image sh").stderr);
-    assert!(process.contains("pod runs as a process"), "{process}");
+    succeeded("create", &alice("create configmap settings"));
+    failed(&alice("run web --image sh"), "pod runs as a process");
     let privileged = "pod-security.kubernetes.io/enforce=privileged";
-    let unlocked = text(&alice(&format!("label --overwrite namespace shop {privileged}")).stderr);
-    assert!(unlocked.contains("forbidden"), "{unlocked}");
+    failed(&alice(&format!("label --overwrite namespace shop {privileged}")), "forbidden");
 }
 
 #[test]
 fn a_node_reads_only_objects_referenced_by_its_pods() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let Some(dir) = TestDir::new() else { return };
     image(dir.path(), "sh", Path::new("/bin/sh"));
-    let kube = MiniKube::start(dir.path(), &kubectl, &["--tls"]);
+    let kube = dir.dev("--tls");
     for name in ["own", "other"] {
         kube.ok(&format!("create secret generic {name} --from-literal key={name}"), "");
     }
@@ -141,8 +121,7 @@ fn a_node_reads_only_objects_referenced_by_its_pods() {
     assert!(of(&node, "get secret own").status.success());
     assert!(of(&node, &format!("get node {node}")).status.success());
     for line in ["get secret other", "get secrets", "get secrets -A", "get pods"] {
-        let refused = of(&node, line);
-        assert!(text(&refused.stderr).contains("orbidden"), "{line}: {refused:?}");
+        failed(&of(&node, line), "orbidden");
     }
     assert!(!of("elsewhere", "get secret own").status.success());
     let reserved = format!("label node {node} node-restriction.kubernetes.io/fips=true");

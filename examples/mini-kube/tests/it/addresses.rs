@@ -67,10 +67,8 @@ fn servers_and_nodes_move_together_to_addresses_that_are_free() {
     let other = tempfile::NamedTempFile::new().unwrap();
     registry.enter(old, &RangeOwner { file: other.path().to_owned(), cluster: None });
     // The node starts first and finds its pods at their old addresses.
-    world.agents[0].restart();
-    world.agents[0].ready();
-    world.servers[0].restart();
-    world.servers[0].ready();
+    world.agents[0].restart().ready();
+    world.servers[0].restart().ready();
 
     let moved = until("the pod moves", || Some(answering(&world)).filter(|it| range(it.1) != old));
     let new = range(moved.0);

@@ -4,17 +4,10 @@
 
 use super::harness::http_get;
 use super::processes::World;
+use super::runtimes::MANIFESTS;
 use quorate_test_support::process::processes;
 use quorate_test_support::until;
 use std::fs;
-
-const MANIFESTS: &str = concat!(
-    include_str!("../../../quickstart/manifests/01-namespace.yaml"),
-    "---\n",
-    include_str!("../../../quickstart/manifests/02-config.yaml"),
-    "---\n",
-    include_str!("../../../quickstart/manifests/03-hello.yaml"),
-);
 
 const BEACON: &str = "apiVersion: v1
 kind: Pod
@@ -36,7 +29,7 @@ fn servers_and_agents_are_killed_and_everything_converges() {
     let Some(mut world) = World::start(3, 3) else { return };
     world.kubectl(0, "wait node --all --for=condition=Ready --timeout=120s", "");
     assert_eq!(world.kubectl(1, "get nodes -o name", "").lines().count(), 3);
-    world.kubectl(1, "apply -f -", MANIFESTS);
+    world.kubectl(1, "apply -f -", &MANIFESTS.join("---\n"));
     let rolled_out = "rollout status deployment/hello -n quickstart --timeout=170s";
     world.kubectl(2, rolled_out, "");
     assert!(answer(&world).contains("version: 1.0"));

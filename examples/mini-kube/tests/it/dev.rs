@@ -1,8 +1,9 @@
 //! A cluster in one process, used only through kubectl: applied objects run, deleted ones
 //! disappear, and a restart with the same directory finds everything again.
 
-use super::harness::{MiniKube, text};
-use quorate_test_support::installed;
+use super::harness::{MiniKube, TestDir, failed, read_json, text};
+use quorate_test_support::until;
+use serde_json::json;
 use std::os::unix::fs::PermissionsExt;
 
 const WEB: &str = r#"
@@ -52,21 +53,16 @@ fn pods(of: &MiniKube) -> Vec<String> {
 
 /// The complete output of a pod.
 fn followed(of: &MiniKube, pod: &str) -> String {
-    for _ in 0..2000 {
+    until("the pod has run", || {
         let output = of.run(&format!("logs -f {pod}"), "");
-        if output.status.success() {
-            return text(&output.stdout);
-        }
-        // The pod has not run yet. Each request takes a few milliseconds.
-    }
-    panic!("pod {pod} does not run");
+        output.status.success().then(|| text(&output.stdout))
+    })
 }
 
 #[test]
 fn rbac_is_enforced_with_tls() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let kube = MiniKube::start(dir.path(), &kubectl, &["--tls"]);
+    let Some(dir) = TestDir::new() else { return };
+    let kube = dir.dev("--tls");
     let mode = std::fs::metadata(&kube.kubeconfig).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600, "the administrator's key is the owner's alone");
     assert!(kube.ok("auth whoami", "").contains("system:masters"));
@@ -75,32 +71,21 @@ fn rbac_is_enforced_with_tls() {
     kube.ok("create serviceaccount viewer", "");
     kube.ok("create rolebinding viewer --clusterrole view --serviceaccount default:viewer", "");
     let token = kube.ok("create token viewer", "");
-    let as_viewer = |line: &str| {
-        // The administrator's certificate would take precedence over the token.
-        let text = std::fs::read_to_string(&kube.kubeconfig).unwrap();
-        let mut config: serde_json::Value = serde_json::from_str(&text).unwrap();
-        config["users"][0]["user"] = serde_json::json!({ "token": token.trim() });
-        let file = dir.path().join("viewer");
-        std::fs::write(&file, config.to_string()).unwrap();
-        kube.run(&format!("--kubeconfig {} {line}", file.display()), "")
-    };
+    // The administrator's certificate would take precedence over the token.
+    let as_viewer = |line| dir.run_as("data/kubeconfig", json!({ "token": token.trim() }), line);
     assert!(as_viewer("get pods").status.success());
     let refused = as_viewer("create configmap settings");
-    assert!(!refused.status.success());
-    let told = text(&refused.stderr);
-    let who = "User \"system:serviceaccount:default:viewer\" cannot";
-    assert!(told.contains("forbidden") && told.contains(who), "{told}");
+    failed(&refused, "forbidden");
+    failed(&refused, "User \"system:serviceaccount:default:viewer\" cannot");
     let certificate = |of: &MiniKube| {
-        let config = std::fs::read_to_string(&of.kubeconfig).unwrap();
-        let config: serde_json::Value = serde_json::from_str(&config).unwrap();
-        config["users"][0]["user"]["client-certificate-data"].clone()
+        read_json(&of.kubeconfig)["users"][0]["user"]["client-certificate-data"].clone()
     };
     let before = certificate(&kube);
     kube.stop();
 
     // Even without the flag, a restart keeps TLS, the certificate authority and the service
     // accounts. It renews the administrator's certificate.
-    let again = MiniKube::start(dir.path(), &kubectl, &[]);
+    let again = dir.dev("");
     assert!(again.ok("config view", "").contains("server: https://"));
     assert!(text(&again.run("get secrets --as nobody", "").stderr).contains("forbidden"));
     assert_ne!(certificate(&again), before);
@@ -110,14 +95,8 @@ fn rbac_is_enforced_with_tls() {
 
 #[test]
 fn a_deployment_rolls_out_on_hundreds_of_simulated_nodes() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let bounds = ["--history", "1m", "--quota", "1Gi"];
-    let kube = MiniKube::start(
-        dir.path(),
-        &kubectl,
-        &[&["--simulated-nodes", "300"], &bounds[..]].concat(),
-    );
+    let Some(dir) = TestDir::new() else { return };
+    let kube = dir.dev("--simulated-nodes 300 --history 1m --quota 1Gi");
     let nodes = kube.ok("get nodes --no-headers", "");
     assert_eq!((nodes.lines().count(), nodes.matches(" Ready ").count()), (300, 300));
     kube.ok("create deployment web --image web --replicas 100", "");
@@ -127,17 +106,15 @@ fn a_deployment_rolls_out_on_hundreds_of_simulated_nodes() {
 
 #[test]
 fn kubectl_alone_runs_a_deployment() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let first = MiniKube::start(dir.path(), &kubectl, &[]);
+    let Some(dir) = TestDir::new() else { return };
+    let first = dir.dev("");
     assert!(first.ok("get nodes", "").contains("Ready"));
     first.ok("apply -f -", WEB);
     first.ok("rollout status deployment/web --timeout=120s", "");
     let table = first.ok("get pods", "");
     assert_eq!(table.matches("1/1     Running").count(), 2, "{table}");
     assert_eq!(first.ok("logs deployment/web", "").trim(), "ready to serve");
-    let wrong = first.run("logs deployment/web -c none", "");
-    assert!(text(&wrong.stderr).contains("container none"), "{wrong:?}");
+    failed(&first.run("logs deployment/web -c none", ""), "container none");
     first.ok("apply -f -", BRIEF);
     assert_eq!(followed(&first, "brief"), "one\ntwo\n");
     first.ok("scale deployment/web --replicas=3", "");
@@ -146,7 +123,7 @@ fn kubectl_alone_runs_a_deployment() {
     assert_eq!(before.len(), 3);
     first.stop();
 
-    let second = MiniKube::start(dir.path(), &kubectl, &[]);
+    let second = dir.dev("");
     second.ok("wait pod -l app=web --for=condition=Ready --timeout=120s", "");
     assert_eq!(pods(&second), before, "the same pods, found again");
     second.ok("delete deployment/web service/web --cascade=foreground --timeout=120s", "");

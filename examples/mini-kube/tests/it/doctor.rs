@@ -1,32 +1,35 @@
 //! `mini-kube doctor` on a machine with real faults, which is a network namespace.
 
-use super::harness::{mini_kube, succeeded, text};
+use super::harness::{mini_kube, ok, program, text};
 use quorate_test_support::netns::{own_network, run};
 use quorate_test_support::{Need, require};
 use std::net::TcpListener;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-fn machine() -> Option<()> {
+/// Enters a new machine. Returns a directory for its data.
+fn machine() -> Option<tempfile::TempDir> {
     require(Need::Privilege("CAP_SYS_ADMIN, for network namespaces"), own_network())?;
-    require(Need::Peer("nft"), Command::new("nft").arg("--version").output()).map(drop)
+    require(Need::Peer("nft"), Command::new("nft").arg("--version").output())?;
+    Some(tempfile::tempdir().unwrap())
 }
 
-/// Whether a line of the report has this severity and check, and contains a text.
-fn has(report: &str, head: [&str; 2], part: &str) -> bool {
-    report.lines().any(|line| line.split_whitespace().take(2).eq(head) && line.contains(part))
+/// Checks that a line of the report has this severity and check, and contains a text.
+#[track_caller]
+fn has(report: &str, head: [&str; 2], part: &str) {
+    let fits = |line: &str| line.split_whitespace().take(2).eq(head) && line.contains(part);
+    assert!(report.lines().any(fits), "no {head:?} with {part:?}: {report}");
 }
 
 #[test]
 fn a_fit_machine_passes_and_stays_as_it_was() {
-    let Some(()) = machine() else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let Some(dir) = machine() else { return };
     let state = || ["ip address", "ip route show table all", "nft list ruleset"].map(run);
     let before = state();
     let line = format!("doctor --data-dir {}/new/data", dir.path().display());
-    let report = succeeded(&line, &mini_kube(&line));
-    assert!(has(&report, ["ok", "kernel"], "networks of their own"), "{report}");
-    assert!(has(&report, ["ok", "ports"], "6443/tcp"), "{report}");
+    let report = ok(&line);
+    has(&report, ["ok", "kernel"], "networks of their own");
+    has(&report, ["ok", "ports"], "6443/tcp");
     for check in ["cgroups", "firewall", "clock", "engine", "fsync"] {
         assert!(report.contains(check), "{check}: {report}");
     }
@@ -35,8 +38,7 @@ fn a_fit_machine_passes_and_stays_as_it_was() {
 
 #[test]
 fn a_taken_port_a_firewall_and_a_missing_engine_fail_with_their_causes() {
-    let Some(()) = machine() else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let Some(dir) = machine() else { return };
     let _taken = TcpListener::bind("127.0.0.1:6443").unwrap();
     run("nft add table inet filter");
     run("nft add chain inet filter input { type filter hook input priority 0 ; policy drop ; }");
@@ -45,21 +47,20 @@ fn a_taken_port_a_firewall_and_a_missing_engine_fail_with_their_causes() {
     let report = text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{report}");
     let holder = format!("(process {})", std::process::id());
-    assert!(has(&report, ["FAILED", "ports"], &holder), "{report}");
-    assert!(has(&report, ["warning", "firewall"], "6443"), "{report}");
-    assert!(has(&report, ["FAILED", "engine"], "engine.sock"), "{report}");
+    has(&report, ["FAILED", "ports"], &holder);
+    has(&report, ["warning", "firewall"], "6443");
+    has(&report, ["FAILED", "engine"], "engine.sock");
     let report = text(&mini_kube(&format!("doctor agent {line}")).stdout);
-    assert!(has(&report, ["FAILED", "firewall"], "10250"), "{report}");
+    has(&report, ["FAILED", "firewall"], "10250");
     assert!(!report.contains("6443"), "an agent does not need it: {report}");
 }
 
 #[test]
 fn the_doctor_and_a_start_find_the_same_faults_in_the_options() {
-    let Some(()) = machine() else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let Some(dir) = machine() else { return };
     let without_programs = |line: String| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-        command.args(line.split_whitespace()).current_dir(&dir).env("PATH", dir.path());
+        let mut command = program(&line);
+        command.current_dir(&dir).env("PATH", dir.path());
         let output = command.env_remove("RUST_LOG").output().unwrap();
         assert_eq!(output.status.code(), Some(1), "{line}: {output:?}");
         text(&[output.stdout, output.stderr].concat())
@@ -79,15 +80,11 @@ fn the_doctor_and_a_start_find_the_same_faults_in_the_options() {
     for (options, cause) in faults {
         let report = without_programs(format!("doctor agent --data-dir data {options}"));
         let start = without_programs(format!("dev --tls --data-dir data {options}"));
-        assert!(
-            has(&report, ["FAILED", "options"], cause) && start.contains(cause),
-            "{report}{start}"
-        );
+        has(&report, ["FAILED", "options"], cause);
+        assert!(start.contains(cause), "{start}");
         for path in options.split(' ').filter(|word| word.starts_with('/')) {
-            assert!(
-                has(&report, ["warning", "options"], path) && start.contains(path),
-                "{report}{start}"
-            );
+            has(&report, ["warning", "options"], path);
+            assert!(start.contains(path), "{start}");
         }
     }
     assert!(!dir.path().join("data").exists());
@@ -95,47 +92,44 @@ fn the_doctor_and_a_start_find_the_same_faults_in_the_options() {
 
 #[test]
 fn a_port_that_is_set_has_to_be_free_and_serve_one_purpose() {
-    let Some(()) = machine() else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let Some(dir) = machine() else { return };
     let _taken = TcpListener::bind("0.0.0.0:10250").unwrap();
     for (options, severity, cause) in [
         ("", "warning", "would take another"),
         ("--kubelet-port 10250", "FAILED", "in use"),
         ("--kubelet-port 6445", "FAILED", "both"),
     ] {
-        let report = text(
-            &mini_kube(&format!("doctor --data-dir {} {options}", dir.path().display())).stdout,
-        );
-        assert!(has(&report, [severity, "ports"], cause), "{report}");
+        let line = format!("doctor --data-dir {} {options}", dir.path().display());
+        has(&text(&mini_kube(&line).stdout), [severity, "ports"], cause);
     }
 }
 
 #[test]
 fn another_user_learns_what_needs_root() {
-    let Some(()) = machine() else { return };
+    let Some(_) = machine() else { return };
     // That user may not be able to enter the directory of the program.
-    let program = std::fs::File::open(env!("CARGO_BIN_EXE_mini-kube")).unwrap();
+    let file = std::fs::File::open(env!("CARGO_BIN_EXE_mini-kube")).unwrap();
     let mut command = Command::new("/proc/self/fd/0");
-    command.args(["doctor", "--data-dir", "/usr/data"]).stdin(program).current_dir("/");
+    command.args(["doctor", "--data-dir", "/usr/data"]).stdin(file).current_dir("/");
     let output = command.uid(65534).gid(65534).output().unwrap();
     let report = text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{report}{}", text(&output.stderr));
-    assert!(has(&report, ["warning", "kernel"], "share the machine's network"), "{report}");
-    assert!(has(&report, ["skipped", "firewall"], "root"), "{report}");
-    assert!(has(&report, ["FAILED", "disk"], "cannot write in /usr"), "{report}");
-    assert!(has(&report, ["skipped", "options"], "containers need root"), "{report}");
+    has(&report, ["warning", "kernel"], "share the machine's network");
+    has(&report, ["skipped", "firewall"], "root");
+    has(&report, ["FAILED", "disk"], "cannot write in /usr");
+    has(&report, ["skipped", "options"], "containers need root");
 }
 
 #[test]
 fn servers_are_shown_with_their_round_trips_and_one_has_to_answer() {
-    let Some(()) = machine() else { return };
-    let (dir, up) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:7001").unwrap());
+    let Some(dir) = machine() else { return };
+    let up = TcpListener::bind("127.0.0.1:7001").unwrap();
     let servers = "--server https://127.0.0.1:7001,https://127.0.0.1:7002";
     let line = format!("doctor agent --data-dir {} {servers}", dir.path().display());
     let report = text(&mini_kube(&line).stdout);
     assert!(report.contains("7001: round trip of"), "{report}");
-    assert!(has(&report, ["warning", "servers"], "7002"), "{report}");
+    has(&report, ["warning", "servers"], "7002");
     drop(up);
     let report = text(&mini_kube(&line).stdout);
-    assert!(has(&report, ["FAILED", "servers"], "7002"), "{report}");
+    has(&report, ["FAILED", "servers"], "7002");
 }

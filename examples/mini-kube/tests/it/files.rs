@@ -1,10 +1,9 @@
 //! The files of a cluster: only their owner can read them, and the cluster does not start if its
 //! log is lost.
 
-use super::harness::{MiniKube, below, mini_kube, succeeded, text};
-use quorate_test_support::netns::own_network;
+use super::harness::{TestDir, below, failed, mini_kube, ok};
 use quorate_test_support::process::kill_all;
-use quorate_test_support::{Need, installed, require, until};
+use quorate_test_support::{Need, require, until};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::PathBuf;
@@ -12,10 +11,9 @@ use std::process::Command;
 
 #[test]
 fn data_is_private_and_a_missing_raft_log_is_reported() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let Some(dir) = TestDir::new() else { return };
     let data = dir.path().join("data");
-    let kube = MiniKube::start(dir.path(), &kubectl, &["--tls", "--agents", "0"]);
+    let kube = dir.dev("--tls --agents 0");
     kube.ok("create secret generic keys --from-literal key=value", "");
     kube.stop();
     let open = |path: &&PathBuf| {
@@ -29,22 +27,20 @@ fn data_is_private_and_a_missing_raft_log_is_reported() {
     let log = data.join("members/1/log");
     fs::remove_dir_all(&log).unwrap();
     let ended = mini_kube(&format!("dev --port 0 --tls --agents 0 --data-dir {}", data.display()));
-    let told = text(&ended.stderr);
-    assert!(!ended.status.success(), "{told}");
-    assert!(told.contains(log.to_str().unwrap()) && told.contains("missing"), "{told}");
+    failed(&ended, log.to_str().unwrap());
+    failed(&ended, "missing");
 }
 
 #[test]
 fn root_can_only_uninstall_the_directory_of_another_user() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let Some(dir) = TestDir::new() else { return };
     let (data, at) = (dir.path().join("data"), dir.path().display());
     let give = || below(&data).iter().try_for_each(|path| lchown(path, Some(4711), None));
     // While it is unused, it may be anybody's.
     fs::create_dir(&data).unwrap();
     let Some(()) = require(Need::Privilege("root, for chown"), give()) else { return };
-    let kube = MiniKube::start(dir.path(), &kubectl, &["--agents", "0"]);
-    succeeded("backup", &mini_kube(&format!("store backup {at}/backup --data-dir {at}/data")));
+    let kube = dir.dev("--agents 0");
+    ok(&format!("store backup {at}/backup --data-dir {at}/data"));
     kube.stop();
     give().unwrap();
     let changed = |path: &PathBuf| path.metadata().unwrap().modified().unwrap();
@@ -52,11 +48,10 @@ fn root_can_only_uninstall_the_directory_of_another_user() {
     let before = times();
     let restore = format!("restore --in-place {at}/backup dev");
     for line in [&*restore, "force-new-cluster", "dev --port 0 --disable-oci"] {
-        let told = text(&mini_kube(&format!("{line} --data-dir {at}/data")).stderr);
-        assert!(told.contains("belongs to user 4711"), "{line}: {told}");
+        failed(&mini_kube(&format!("{line} --data-dir {at}/data")), "belongs to user 4711");
     }
     assert_eq!(times(), before);
-    succeeded("uninstall", &mini_kube(&format!("uninstall --delete-data --data-dir {at}/data")));
+    ok(&format!("uninstall --delete-data --data-dir {at}/data"));
     assert!(!data.exists());
 }
 
@@ -79,10 +74,8 @@ spec:
 
 #[test]
 fn modes_do_not_depend_on_the_umask() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let Some(()) = require(Need::Privilege("root, for networks"), own_network()) else { return };
     for umask in ["000", "077"] {
-        let dir = tempfile::tempdir().unwrap();
+        let Some(dir) = TestDir::isolated() else { return };
         let host = dir.path().join("host");
         fs::create_dir(&host).unwrap();
         let line = format!(
@@ -90,7 +83,7 @@ fn modes_do_not_depend_on_the_umask() {
         );
         let mut command = Command::new("sh");
         command.args(["-c", &line, env!("CARGO_BIN_EXE_mini-kube")]).current_dir(dir.path());
-        let kube = MiniKube::spawn(&mut command, dir.path(), &kubectl);
+        let kube = dir.spawn(&mut command);
         kube.ok("create -f -", &READER.replace("HOST", host.to_str().unwrap()));
         kube.ok("wait pod/reader --for=jsonpath={.status.phase}=Succeeded --timeout=60s", "");
         kube.stop();
@@ -106,10 +99,8 @@ fn modes_do_not_depend_on_the_umask() {
 
 #[test]
 fn metrics_have_the_size_and_quota_of_each_member() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let kube =
-        MiniKube::start(dir.path(), &kubectl, &["--agents=0", "--members=3", "--quota=64Mi"]);
+    let Some(dir) = TestDir::new() else { return };
+    let kube = dir.dev("--agents=0 --members=3 --quota=64Mi");
     let values = |name: &str| -> Vec<u64> {
         let page = kube.ok("get --raw /metrics", "");
         page.lines()

@@ -5,12 +5,84 @@
 
 use quorate_test_support::netns::own_network;
 use quorate_test_support::process::{Process, Signal};
-use quorate_test_support::tcp;
+use quorate_test_support::{Need, installed, require, tcp};
+use serde_json::Value;
 use std::io::{self, Write};
 use std::net::ToSocketAddrs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+
+/// A temporary directory in which clusters are started, and the kubectl that talks to them.
+pub(crate) struct TestDir {
+    dir: tempfile::TempDir,
+    pub(crate) kubectl: PathBuf,
+}
+
+impl TestDir {
+    /// Requires kubectl.
+    pub(crate) fn new() -> Option<Self> {
+        Some(Self::with_kubectl(installed("kubectl")?))
+    }
+
+    /// Also requires a network of its own.
+    pub(crate) fn isolated() -> Option<Self> {
+        require(Need::Privilege("a network namespace"), own_network())?;
+        Self::new()
+    }
+
+    pub(crate) fn with_kubectl(kubectl: PathBuf) -> Self {
+        Self { dir: tempfile::tempdir().unwrap(), kubectl }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.dir.path()
+    }
+
+    /// Starts `mini-kube dev`. The programs in `images` are available as images.
+    pub(crate) fn dev(&self, options: &str) -> MiniKube {
+        self.spawn(&mut self.dev_command(options))
+    }
+
+    /// The command of [`Self::dev`].
+    pub(crate) fn dev_command(&self, options: &str) -> Command {
+        own_network();
+        let (at, has_images) = (self.path().display(), self.path().join("images").is_dir());
+        // The names of images must not be looked up in registries.
+        let images = if has_images { &format!("--images {at}/images") } else { "--disable-oci" };
+        program(&format!("dev --port 0 --data-dir {at}/data {options} {images}"))
+    }
+
+    /// Starts `mini-kube server` with the data directory `data`.
+    pub(crate) fn server(&self, data: &str, options: &str) -> MiniKube {
+        let at = self.path().display();
+        self.spawn(&mut program(&format!("server --disable-oci --data-dir {at}/{data} {options}")))
+    }
+
+    pub(crate) fn spawn(&self, command: &mut Command) -> MiniKube {
+        let mut process = Process::spawn(command.stdout(Stdio::piped()));
+        let kubeconfig = process
+            .lines()
+            .find_map(|line| line.strip_prefix("export KUBECONFIG=").map(str::to_owned))
+            .expect("mini-kube says where it serves");
+        MiniKube { process, kubeconfig, dir: self.path().to_owned(), kubectl: self.kubectl.clone() }
+    }
+
+    /// Runs kubectl with a kubeconfig in this directory.
+    pub(crate) fn run(&self, kubeconfig: &str, line: &str, input: &str) -> Output {
+        let [kubeconfig, home] = [kubeconfig, "home"].map(|name| self.path().join(name));
+        let mut kubectl = client(&self.kubectl, &kubeconfig, &home);
+        finish(kubectl.args(line.split_whitespace()), input.as_bytes())
+    }
+
+    /// Runs kubectl with these credentials instead of those in a kubeconfig.
+    pub(crate) fn run_as(&self, kubeconfig: &str, user: Value, line: &str) -> Output {
+        let mut config = read_json(self.path().join(kubeconfig));
+        config["users"][0]["user"] = user;
+        std::fs::write(self.path().join("other.kubeconfig"), config.to_string()).unwrap();
+        self.run("other.kubeconfig", line, "")
+    }
+}
 
 /// A running mini-kube, which ends when this value is dropped.
 pub(crate) struct MiniKube {
@@ -22,48 +94,7 @@ pub(crate) struct MiniKube {
 }
 
 impl MiniKube {
-    /// Starts `mini-kube dev`. The programs in `dir/images` are available as images.
-    pub(crate) fn start(dir: &Path, kubectl: &Path, more: &[&str]) -> Self {
-        Self::start_with(dir, kubectl, more, |command| command)
-    }
-
-    /// The same, with changes to the command.
-    pub(crate) fn start_with(
-        dir: &Path,
-        kubectl: &Path,
-        more: &[&str],
-        change: impl FnOnce(&mut Command) -> &mut Command,
-    ) -> Self {
-        own_network();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-        command.args(["dev", "--port", "0", "--data-dir"]).arg(dir.join("data")).args(more);
-        let images = dir.join("images");
-        if images.is_dir() {
-            command.arg("--images").arg(images);
-        } else {
-            // The names of images must not be looked up in registries.
-            command.arg("--disable-oci");
-        }
-        Self::spawn(change(&mut command), dir, kubectl)
-    }
-
-    /// Starts `mini-kube server` with the data directory `data` in `dir`.
-    pub(crate) fn server(dir: &Path, kubectl: &Path, data: &str, options: &str) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-        command.args(["server", "--disable-oci", "--data-dir"]).arg(dir.join(data));
-        Self::spawn(command.args(options.split_whitespace()), dir, kubectl)
-    }
-
-    pub(crate) fn spawn(command: &mut Command, dir: &Path, kubectl: &Path) -> Self {
-        let mut process = Process::spawn(command.stdout(Stdio::piped()));
-        let kubeconfig = process
-            .lines()
-            .find_map(|line| line.strip_prefix("export KUBECONFIG=").map(str::to_owned))
-            .expect("mini-kube says where it serves");
-        Self { process, kubeconfig, dir: dir.to_owned(), kubectl: kubectl.to_owned() }
-    }
-
-    /// Prepares a program that connects to this cluster as to any other, with its output piped.
+    /// Prepares a program that connects to this cluster as to any other.
     pub(crate) fn command(&self, program: &Path) -> Command {
         client(program, Path::new(&self.kubeconfig), &self.dir.join("home"))
     }
@@ -102,19 +133,15 @@ impl MiniKube {
 /// Prepares a program that finds the cluster through its environment.
 pub(crate) fn client(program: &Path, kubeconfig: &Path, home: &Path) -> Command {
     let mut command = Command::new(program);
-    command
-        .env("KUBECONFIG", kubeconfig)
-        .env("HOME", home)
-        // It ends before its garbage matters.
-        .env("GOGC", "1000")
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
+    command.env("KUBECONFIG", kubeconfig).env("HOME", home);
+    // It ends before its garbage matters.
+    command.env("GOGC", "1000");
     command
 }
 
 /// Runs a program until it exits.
 pub(crate) fn finish(command: &mut Command, input: &[u8]) -> Output {
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     let mut stdin = child.stdin.take().unwrap();
     std::thread::scope(|scope| {
@@ -132,6 +159,25 @@ pub(crate) fn succeeded(what: &str, output: &Output) -> String {
     text(&output.stdout)
 }
 
+/// Checks that a program has failed, and has given this reason.
+#[track_caller]
+pub(crate) fn failed(output: &Output, reason: &str) {
+    let told = text(&output.stderr).contains(reason);
+    assert!(!output.status.success() && told, "no failure with {reason:?}: {output:?}");
+}
+
+pub(crate) fn read_json(file: impl AsRef<Path>) -> Value {
+    serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap()
+}
+
+/// Requires a Python that can import a module.
+pub(crate) fn python_with(module: &str) -> Option<PathBuf> {
+    let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
+    let known = Command::new(&python).args(["-c", &format!("import {module}")]).output();
+    let found = known.is_ok_and(|output| output.status.success()).then(|| python.into());
+    require(Need::Peer(&format!("PYTHON with the module {module}")), found)
+}
+
 pub(crate) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
@@ -144,9 +190,21 @@ pub(crate) fn http_get(address: impl ToSocketAddrs, path: &str) -> io::Result<St
     )
 }
 
+/// Prepares mini-kube with the words of a line as its arguments.
+pub(crate) fn program(line: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
+    command.args(line.split_whitespace());
+    command
+}
+
 /// Runs mini-kube until it exits.
 pub(crate) fn mini_kube(line: &str) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_mini-kube")).args(line.split_whitespace()).output().unwrap()
+    program(line).output().unwrap()
+}
+
+/// The output of mini-kube, which has to succeed.
+pub(crate) fn ok(line: &str) -> String {
+    succeeded(line, &mini_kube(line))
 }
 
 /// Copies a program to the place where mini-kube looks for images.

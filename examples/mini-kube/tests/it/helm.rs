@@ -1,6 +1,6 @@
 //! Helm installs, upgrades, rolls back and uninstalls three charts, and waits for the results.
 
-use super::harness::{MiniKube, finish, image, succeeded, text};
+use super::harness::{MiniKube, TestDir, failed, finish, image, succeeded, text};
 use quorate_test_support::{installed, until};
 use std::path::{Path, PathBuf};
 use std::process::Output;
@@ -8,13 +8,14 @@ use std::process::Output;
 struct Helm {
     kube: MiniKube,
     program: PathBuf,
+    _dir: TestDir,
 }
 
 impl Helm {
-    fn start(dir: &Path) -> Option<Self> {
-        let (program, kubectl) = (installed("helm")?, installed("kubectl")?);
-        image(dir, "sh", Path::new("/bin/sh"));
-        Some(Self { kube: MiniKube::start(dir, &kubectl, &["--tls"]), program })
+    fn start() -> Option<Self> {
+        let (program, dir) = (installed("helm")?, TestDir::new()?);
+        image(dir.path(), "sh", Path::new("/bin/sh"));
+        Some(Self { kube: dir.dev("--tls"), program, _dir: dir })
     }
 
     fn run(&self, line: &str) -> Output {
@@ -30,8 +31,7 @@ impl Helm {
 
 #[test]
 fn a_release_is_upgraded_and_rolled_back() {
-    let dir = tempfile::tempdir().unwrap();
-    let Some(helm) = Helm::start(dir.path()) else { return };
+    let Some(helm) = Helm::start() else { return };
     let kube = &helm.kube;
     let told = helm.ok("install corner ./shop --wait --timeout 120s -n market --create-namespace");
     assert!(told.contains("corner says good day, revision 1"), "{told}");
@@ -55,8 +55,7 @@ fn a_release_is_upgraded_and_rolled_back() {
     says("welcome", "3");
     // Helm itself rolls back a release that does not become ready.
     let broken = "upgrade corner ./shop --atomic --timeout 10s -n market --set image.tag=none";
-    let refused = helm.run(broken);
-    assert!(text(&refused.stderr).contains("rolled back due to atomic being set"), "{refused:?}");
+    failed(&helm.run(broken), "rolled back due to atomic being set");
     assert_eq!(replicas(), "3");
     helm.ok("rollback corner 1 --wait --timeout 120s -n market");
     kube.ok("rollout status deployment/corner -n market --timeout 120s", "");
@@ -72,8 +71,7 @@ fn a_release_is_upgraded_and_rolled_back() {
 
 #[test]
 fn hooks_run_tests_pass_and_secrets_are_kept() {
-    let dir = tempfile::tempdir().unwrap();
-    let Some(helm) = Helm::start(dir.path()) else { return };
+    let Some(helm) = Helm::start() else { return };
     let kube = &helm.kube;
     helm.ok("install daily ./reports --wait --timeout 120s");
     assert_eq!(kube.ok("logs job/daily-prepare", "").trim(), "prepared revision 1");
@@ -94,16 +92,14 @@ fn hooks_run_tests_pass_and_secrets_are_kept() {
 
 #[test]
 fn a_chart_installs_its_crd() {
-    let dir = tempfile::tempdir().unwrap();
-    let Some(helm) = Helm::start(dir.path()) else { return };
+    let Some(helm) = Helm::start() else { return };
     let kube = &helm.kube;
     helm.ok("install home ./sites --wait --timeout 120s");
     let pages = || kube.ok("get site home -o jsonpath={.spec.pages}", "");
     assert_eq!((pages().as_str(), kube.ok("logs home-1", "").trim()), ("1", "1 pages"));
     helm.ok("upgrade home ./sites --wait --timeout 120s --set pages=2");
     assert_eq!((pages().as_str(), kube.ok("logs home-0", "").trim()), ("2", "2 pages"));
-    let refused = text(&helm.run("upgrade home ./sites --set pages=0").stderr);
-    assert!(refused.contains("spec.pages"), "{refused}");
+    failed(&helm.run("upgrade home ./sites --set pages=0"), "spec.pages");
     helm.ok("rollback home 1 --wait --timeout 120s");
     assert_eq!(pages(), "1");
     helm.ok("uninstall home --wait --timeout 120s");

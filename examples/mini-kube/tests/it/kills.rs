@@ -154,7 +154,7 @@ async fn a_killed_agent_neither_loses_nor_duplicates_containers() {
     let (kills, seed) = (number("QUORATE_AGENT_KILLS", 10), number("QUORATE_SEED", 1));
     let Some(mut world) = World::start(1, 1) else { return };
     world.kubectl(0, "wait node --all --for=condition=Ready --timeout=120s", "");
-    let (_proxy, client) = proxy(&world.kubectl, &world.root.path().join("a/kubeconfig"));
+    let (_proxy, client) = proxy(&world.root.kubectl, &world.root.path().join("a/kubeconfig"));
     let marks = world.root.path().join("marks");
     fs::create_dir(&marks).unwrap();
     let random = SeededRandom::new(seed);

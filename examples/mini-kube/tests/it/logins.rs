@@ -1,12 +1,10 @@
 //! The logins of a node reach a registry, whichever executor pulls.
 
-use super::harness::MiniKube;
-use quorate_test_support::netns::own_network;
-use quorate_test_support::{Need, installed, require, until};
+use super::harness::{TestDir, program};
+use quorate_test_support::{installed, until};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
-use std::process::Command;
 use std::sync::mpsc;
 
 const PROVIDERS: &str = "
@@ -44,17 +42,14 @@ fn registry() -> mpsc::Receiver<String> {
 
 #[test]
 fn logins_come_from_credential_providers_and_from_the_kubelets_directory() {
-    let Some(kubectl) = installed("runc").and(installed("kubectl")) else { return };
-    let Some(()) = require(Need::Privilege("a network namespace"), own_network()) else { return };
-    let (dir, accepted) = (tempfile::tempdir().unwrap(), registry());
+    let Some(dir) = installed("runc").and_then(|_| TestDir::isolated()) else { return };
+    let accepted = registry();
     fs::write(dir.path().join("providers.yaml"), PROVIDERS.replace("RESPONSE", RESPONSE)).unwrap();
     let config = r#"{"auths": {"127.0.0.1:5000/filed": {"auth": "dTpw"}}}"#;
     fs::write(dir.path().join("config.json"), config).unwrap();
     let line = "dev --port 0 --oci --kubelet-dir . --pod-logs-dir none --image-credential-provider-bin-dir /bin \
                 --image-credential-provider-config providers.yaml --data-dir";
-    let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-    command.args(line.split_whitespace()).arg(dir.path().join("data")).current_dir(&dir);
-    let cluster = MiniKube::spawn(&mut command, dir.path(), &kubectl);
+    let cluster = dir.spawn(program(line).arg(dir.path().join("data")).current_dir(dir.path()));
     for (class, source) in
         [("oci", "filed"), ("oci", "provided"), ("process", "provided"), ("wasm", "provided")]
     {

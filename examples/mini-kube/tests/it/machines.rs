@@ -1,28 +1,26 @@
 //! Servers and agents on machines that share one network, and have their default routes in another.
 
-use super::harness::{client, finish, mini_kube, succeeded, text};
+use super::harness::{TestDir, ok, succeeded, text};
 use super::processes::{Program, Release};
-use quorate_test_support::netns::{self, own_network, run};
-use quorate_test_support::{Need, installed, require, until};
+use quorate_test_support::netns::{self, run};
+use quorate_test_support::until;
 use std::fs::{self, File};
 use std::net::{TcpListener, TcpStream};
-use std::path::PathBuf;
-use std::process::Output;
 
 const ADDRESSES: &str = "get nodes -o jsonpath={.items[*].status.addresses[0].address}";
+const JOIN: &str =
+    "server --name b --join https://192.168.7.1:6443 --token-file DIR/1/server-token";
 
 /// The machine N has 192.168.7.N, fd00:7::N and the data directory `N`. The test's thread is on the one that has
 /// started a program last.
 struct Network {
     machines: Vec<File>,
-    dir: tempfile::TempDir,
-    kubectl: PathBuf,
+    dir: TestDir,
 }
 
 impl Network {
     fn new() -> Option<Self> {
-        let kubectl = installed("kubectl")?;
-        require(Need::Privilege("CAP_SYS_ADMIN, for network namespaces"), own_network())?;
+        let dir = TestDir::isolated()?;
         run("ip link add name lan up type bridge");
         let mut machines = vec![netns::current()];
         for n in 1..=3 {
@@ -39,7 +37,7 @@ impl Network {
             machines.push(machine);
             run(&format!("ip link set to{n} master lan up"));
         }
-        Some(Self { machines, dir: tempfile::tempdir().unwrap(), kubectl })
+        Some(Self { machines, dir })
     }
 
     fn enter(&self, machine: usize) {
@@ -59,14 +57,13 @@ impl Network {
         Program::start(&Release::current(), &line, self.dir.path().join(format!("{machine}.log")))
     }
 
-    fn kubectl(&self, line: &str) -> Output {
-        let mut command =
-            client(&self.kubectl, &self.dir.path().join("1/kubeconfig"), self.dir.path());
-        finish(command.args(line.split_whitespace()), b"")
+    /// Runs a kubectl command, which has to succeed.
+    fn kubectl(&self, line: &str, input: &str) {
+        succeeded(line, &self.dir.run("1/kubeconfig", line, input));
     }
 
     fn shows(&self, line: &str, expected: &str) {
-        until(expected, || text(&self.kubectl(line).stdout).contains(expected));
+        until(expected, || text(&self.dir.run("1/kubeconfig", line, "").stdout).contains(expected));
     }
 }
 
@@ -103,10 +100,7 @@ fn the_first_server_learns_its_card_from_the_second() {
     run(
         "nft add table nat { chain out { type nat hook output priority 0; ip daddr 192.168.7.100 dnat to 192.168.7.1; }; }",
     );
-    let _b = network.start(
-        2,
-        "server --name b --join https://192.168.7.1:6443 --token-file DIR/1/server-token",
-    );
+    let _b = network.start(2, JOIN);
     network.shows(ADDRESSES, "192.168.7.1 192.168.7.2");
     network.shows("get endpointslices -o jsonpath=<{..addresses[0]}>", "<192.168.7.1 192.168.7.2>");
 }
@@ -126,19 +120,14 @@ fn a_service_gets_a_port_of_the_machine_only_once_it_is_released() {
 
     let _second = start();
     for (port, file) in [22, 23].into_iter().zip(files) {
-        succeeded(
-            "create",
-            &network.kubectl(&format!("create service loadbalancer s{port} --tcp {port}")),
-        );
+        network.kubectl(&format!("create service loadbalancer s{port} --tcp {port}"), "");
         // Without an endpoint, the Service would refuse connections anyway.
-        let manifest = network.dir.path().join("slice.yaml");
         let slice = format!(
             "apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\naddressType: IPv4\n\
              metadata: {{name: s{port}, labels: {{kubernetes.io/service-name: s{port}}}}}\n\
              endpoints: [{{addresses: [192.168.7.1]}}]\nports: [{{name: '{port}', port: 8080}}]"
         );
-        fs::write(&manifest, slice).unwrap();
-        succeeded("create", &network.kubectl(&format!("create -f {}", manifest.display())));
+        network.kubectl("create -f -", &slice);
         network.shows("get events", &format!("delete {}", file.display()));
         let is_served = || TcpStream::connect(("192.168.7.1", port)).is_ok();
         assert!(!is_served());
@@ -156,7 +145,7 @@ fn an_ingress_gets_a_port_of_the_machine_only_once_it_is_released() {
     let _a = network.start(1, "server --name a --advertise 192.168.7.1");
     until("the port is recorded", || file.exists());
     drop(program);
-    succeeded("create", &network.kubectl("create ingress web --rule web.test/=web:80"));
+    network.kubectl("create ingress web --rule web.test/=web:80", "");
     network.shows("get events", &format!("delete {}", file.display()));
     let is_served = || TcpStream::connect("192.168.7.1:80").is_ok();
     assert!(!is_served());
@@ -168,14 +157,12 @@ fn an_ingress_gets_a_port_of_the_machine_only_once_it_is_released() {
 fn a_server_that_joins_says_which_card_the_first_has_to_advertise() {
     let Some(network) = Network::new() else { return };
     let a = network.start(1, "server --name a");
-    let join = "server --name b --join https://192.168.7.1:6443 --token-file DIR/1/server-token";
-    let (b, remedy) = (network.spawn(2, join), "--advertise 192.168.7.1:6443");
-    let log = || fs::read_to_string(network.dir.path().join("2.log")).unwrap();
-    until("the way out is named", || log().contains(remedy));
-    assert!(log().contains("advertises 10.0.2.15:6445"), "{}", log());
+    let (b, remedy) = (network.spawn(2, JOIN), "--advertise 192.168.7.1:6443");
+    until("the way out is named", || b.log().contains(remedy));
+    assert!(b.log().contains("advertises 10.0.2.15:6445"), "{}", b.log());
     drop((a, b));
     let _a = network.start(1, &format!("server --name a {remedy}"));
-    let _b = network.start(2, join);
+    let _b = network.start(2, JOIN);
     network.shows(ADDRESSES, "192.168.7.1 192.168.7.2");
 }
 
@@ -185,12 +172,12 @@ fn a_backup_replaces_a_fresh_cluster_that_had_other_ranges() {
     let dir = network.dir.path().display();
     let lost =
         network.start(2, "server --name a --advertise 192.168.7.2 --cluster-cidr 172.28.0.0/16");
-    succeeded("backup", &mini_kube(&format!("store backup {dir}/backup --data-dir {dir}/2")));
+    ok(&format!("store backup {dir}/backup --data-dir {dir}/2"));
     drop(lost);
     let server = "server --name b --advertise 192.168.7.1";
     drop(network.start(1, server));
     let restore = format!("restore --in-place {dir}/backup {server} --data-dir {dir}/1");
-    succeeded("restore", &mini_kube(&restore));
+    ok(&restore);
     let _restored = network.start(1, server);
     let range = fs::read_to_string(format!("{dir}/1/nodes/b/pod-addresses")).unwrap();
     assert!(range.starts_with("172.28."), "{range}");
@@ -204,12 +191,12 @@ fn a_server_that_loses_its_agent_warns_of_the_pods_that_are_left() {
     let first = network.start(1, server);
     let spec =
         r#"{"spec":{"containers":[{"name":"main","image":"file:///bin/sleep","args":["120"]}]}}"#;
-    succeeded("run", &network.kubectl(&format!("run idle --image sleep --overrides {spec}")));
+    network.kubectl(&format!("run idle --image sleep --overrides {spec}"), "");
     network.shows("get pod idle", "Running");
     drop(first);
     let logs =
         ["", "--disable-agent"].map(|more| network.start(1, &format!("{server} {more}")).log());
     let remedy = format!("stop-pods --data-dir {}/1", network.dir.path().display());
-    succeeded("stop-pods", &mini_kube(&remedy));
+    ok(&remedy);
     assert_eq!(logs.map(|log| log.contains(&remedy)), [false, true]);
 }

@@ -1,14 +1,10 @@
 //! Cluster administration with only the command line: lost members, backups and leaders.
 
-use super::harness::{MiniKube, client, finish, mini_kube, succeeded, text};
+use super::harness::{TestDir, client, failed, finish, mini_kube, ok, succeeded, text};
 use super::processes::{NAMES, Program, World};
 use quorate_test_support::{installed, until};
 use std::fs;
 use std::path::Path;
-
-fn ok(line: &str) -> String {
-    succeeded(line, &mini_kube(line))
-}
 
 /// Asks a server until it lists a member with a matching name and role. Returns the name.
 fn until_listed(dir: &Path, fits: impl Fn(&str, &str) -> bool) -> String {
@@ -39,24 +35,19 @@ fn member_replace_recovers_a_server_that_lost_its_disk() {
         fs::remove_dir_all(&c).unwrap();
     };
     lost(&mut world);
-    world.servers[2].restart();
-    assert!(!world.servers[2].ended().success());
-    let told = world.servers[2].log();
-    assert!(told.contains("its data directory was emptied"), "{told}");
+    world.servers[2].restart().fails("its data directory was emptied");
     lost(&mut world);
 
     // The lost member may have been the leader.
     until_listed(&a, |name, role| name != "c" && role == "leader");
     ok(&format!("member replace c --data-dir {}", a.display()));
-    world.servers[2].restart_with("--join");
-    world.servers[2].ready();
+    world.servers[2].restart_with("--join").ready();
     // The other servers may still list the lost member under that name.
     until_listed(&c, |name, role| name == "c" && votes(role));
     world.kubectl(2, "create configmap after --from-literal=at=2", "");
     // It can be restarted like any other member, and counts towards the majority.
     world.servers[2].kill();
-    world.servers[2].restart();
-    world.servers[2].ready();
+    world.servers[2].restart().ready();
     until_listed(&c, |_, role| role == "leader");
     world.servers[0].kill();
     until_listed(&c, |name, role| name != "a" && role == "leader");
@@ -65,15 +56,14 @@ fn member_replace_recovers_a_server_that_lost_its_disk() {
 
 #[test]
 fn an_online_backup_restores_to_a_new_cluster() {
-    let Some(kubectl) = installed("kubectl") else { return };
+    let Some(dir) = TestDir::new() else { return };
     let Some(world) = World::start(3, 0) else { return };
     world.kubectl(1, "create configmap kept --from-literal=at=1", "");
     let [a, b] = ["a", "b"].map(|name| world.root.path().join(name));
-    let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("backup");
     ok(&format!("store backup {} --data-dir {}", file.display(), a.display()));
     let again = mini_kube(&format!("store backup {} --data-dir {}", file.display(), b.display()));
-    assert!(text(&again.stderr).contains("exists"), "{again:?}");
+    failed(&again, "exists");
 
     ok(&format!("store compact --data-dir {}", b.display()));
     let status = ok(&format!("store status --data-dir {}", b.display()));
@@ -82,14 +72,12 @@ fn an_online_backup_restores_to_a_new_cluster() {
 
     let data = dir.path().join("data");
     ok(&format!("restore {} dev --data-dir {}", file.display(), data.display()));
-    let kube = MiniKube::start(dir.path(), &kubectl, &["--agents", "0"]);
+    let kube = dir.dev("--agents 0");
     assert_eq!(kube.ok("get configmap kept -o jsonpath={.data.at}", ""), "1");
     let restore = format!("restore {} dev --data-dir {}", file.display(), data.display());
-    let running = mini_kube(&format!("{restore} --in-place"));
-    assert!(text(&running.stderr).contains("is in use"), "{running:?}");
+    failed(&mini_kube(&format!("{restore} --in-place")), "is in use");
     kube.stop();
-    let used = mini_kube(&restore);
-    assert!(text(&used.stderr).contains("not used yet"), "{used:?}");
+    failed(&mini_kube(&restore), "not used yet");
 }
 
 #[test]
@@ -103,7 +91,7 @@ fn leadership_is_transferred_and_the_old_leader_removed() {
 
     until_listed(&root.join(third), |name, role| name == first && role == "leader");
     let refused = mini_kube(&format!("member move-leader {next} {}", at_server(third)));
-    assert!(text(&refused.stderr).contains("is not the leader"), "{refused:?}");
+    failed(&refused, "is not the leader");
     ok(&format!("member move-leader {next} {}", at_server(&first)));
     until_listed(&root.join(third), |name, role| name == next && role == "leader");
 
@@ -127,24 +115,19 @@ fn force_new_cluster_recovers_from_quorum_loss() {
     world.kubectl(0, "get configmap kept", "");
     let [a, b, c] = ["a", "b", "c"].map(|name| world.root.path().join(name));
     world.servers[2].kill();
-    let (list, warning) = (
-        format!("member list --data-dir {}", a.display()),
-        format!("{} does not answer", world.peer(2)),
-    );
+    let list = format!("member list --data-dir {}", a.display());
+    let warning = format!("{} does not answer", world.peer(2));
     until("the list warns of the lost server", || {
         text(&mini_kube(&list).stderr).contains(&warning)
     });
     world.servers[..2].iter_mut().for_each(Program::kill);
-    let options = world.servers[0].arguments()[1..].join(" ");
-    ok(&format!("force-new-cluster {options}"));
-    world.servers[0].restart();
-    world.servers[0].ready();
+    ok(&world.servers[0].line.replacen("server", "force-new-cluster", 1));
+    world.servers[0].restart().ready();
     for (at, dir) in [(1, &b), (2, &c)] {
         fs::remove_dir_all(dir).unwrap();
         let (name, address) = (NAMES[at], world.peer(at));
         ok(&format!("member add {name}={address} --data-dir {}", a.display()));
-        world.servers[at].restart_with("--join");
-        world.servers[at].ready();
+        world.servers[at].restart_with("--join").ready();
         until_listed(&a, |listed, role| listed == name && votes(role));
     }
     assert!(world.kubectl(2, "get configmap kept -o name", "").contains("kept"));
@@ -160,7 +143,7 @@ fn servers_that_have_all_lost_their_disks_are_restored_from_a_backup() {
     world.servers.iter_mut().for_each(Program::kill);
     for (server, name) in world.servers.iter_mut().zip(NAMES) {
         fs::remove_dir_all(world.root.path().join(name)).unwrap();
-        ok(&format!("restore {backup} {}", server.arguments().join(" ")));
+        ok(&format!("restore {backup} {}", server.line));
         server.restart();
     }
     world.servers.iter_mut().for_each(Program::ready);

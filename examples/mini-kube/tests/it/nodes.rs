@@ -1,7 +1,7 @@
 //! Nodes join with a token, in exchange for which they get a certificate. A node that cannot join
 //! reports why.
 
-use super::harness::{mini_kube, succeeded, text};
+use super::harness::{failed, ok, succeeded};
 use super::processes::World;
 use super::revocation::KEEPER;
 use quorate_test_support::process::processes;
@@ -11,58 +11,56 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Output;
 
 /// Runs `mini-kube token` for the first server's cluster.
-fn token(world: &World, line: &str) -> Output {
-    mini_kube(&format!("token {line} --data-dir {}", world.root.path().join("a").display()))
+fn token(world: &World, line: &str) -> String {
+    ok(&format!("token {line} --data-dir {}", world.root.path().join("a").display()))
 }
 
 /// Checks that a user can neither read Secrets nor get the token of a service account.
 fn assert_powerless(run: impl Fn(&str) -> Output) {
     for line in ["get secrets -A", "create token default"] {
-        let refused = text(&run(line).stderr);
-        assert!(refused.contains("orbidden"), "{line}: {refused}");
+        failed(&run(line), "orbidden");
     }
 }
 
 #[test]
 fn a_join_token_bootstraps_the_certificate_of_one_node() {
     let Some(mut world) = World::start(1, 1) else { return };
-    let joined = succeeded("token create", &token(&world, "create --description demo"));
+    let joined = token(&world, "create --description demo");
     let mut edge = world.agent("edge", joined.trim());
     edge.ready();
     world.kubectl(0, "wait node --all --for=condition=Ready --timeout=60s", "");
-    for (node, own) in [("edge", "edge"), ("node-a", "node-a")] {
+    for node in ["edge", "node-a"] {
         let known = world.run_as_node(node, "auth whoami -o jsonpath={.status.userInfo.username}");
-        assert_eq!(succeeded("whoami", &known), format!("system:node:{own}"));
-        assert!(world.run_as_node(node, &format!("get node {own}")).status.success());
+        assert_eq!(succeeded("whoami", &known), format!("system:node:{node}"));
+        assert!(world.run_as_node(node, &format!("get node {node}")).status.success());
         assert_powerless(|line| world.run_as_node(node, line));
     }
     let file = world.root.path().join("a/join-token");
     let shared = std::fs::read_to_string(&file).unwrap();
     for join_token in [&joined, &shared] {
         let (secret, _) = join_token.split_once('.').unwrap();
-        assert_powerless(|line| world.run_with_credentials(json!({ "token": secret }), line));
+        assert_powerless(|line| {
+            world.root.run_as("a/kubeconfig", json!({ "token": secret }), line)
+        });
     }
     for path in ["edge", "edge/node.pem"] {
         let mode = world.root.path().join(path).metadata().unwrap().permissions().mode();
         assert_eq!(mode & 0o077, 0, "others can read {path}: {mode:o}");
     }
 
-    let listed = succeeded("token list", &token(&world, "list"));
+    let listed = token(&world, "list");
     let line = listed.lines().find(|line| line.ends_with("demo")).unwrap();
     assert!(line.contains("edge"), "{line}");
-    let mut other = world.agent("other", joined.trim());
-    assert!(!other.ended().success());
-    assert!(other.log().contains("is for node"), "{}", other.log());
+    world.agent("other", joined.trim()).fails("is for node");
     let id = line.split_whitespace().next().unwrap();
-    succeeded("token delete", &token(&world, &format!("delete {id}")));
-    assert!(!succeeded("token list", &token(&world, "list")).contains("demo"));
+    token(&world, &format!("delete {id}"));
+    assert!(!token(&world, "list").contains("demo"));
 
     // A server replaces its shared token when it restarts after a deletion. The node that has
     // joined with the old one stays.
-    succeeded("token delete", &token(&world, &format!("delete {}", &shared[..6])));
+    token(&world, &format!("delete {}", &shared[..6]));
     world.servers[0].kill();
-    world.servers[0].restart();
-    world.servers[0].ready();
+    world.servers[0].restart().ready();
     assert_ne!(std::fs::read_to_string(&file).unwrap(), shared);
     let known = world.run_as_node("node-a", "get node node-a");
     succeeded("get node", &known);
@@ -94,12 +92,10 @@ fn a_node_moves_to_another_directory_only_once_its_pods_are_stopped() {
     world.kubectl(0, "delete node edge", "");
 
     let (mut second, remedy) = (agent("new"), format!("stop-pods --data-dir {root}/former"));
-    assert!(!second.ended().success());
-    assert!(second.log().contains(&remedy), "{}", second.log());
-    succeeded("stop-pods", &mini_kube(&remedy));
+    second.fails(&remedy);
+    ok(&remedy);
     assert!(processes(&mark).is_empty());
-    second.restart();
-    second.ready();
+    second.restart().ready();
 }
 
 #[test]
@@ -111,9 +107,6 @@ fn the_directory_of_a_node_is_refused_under_another_name() {
     first.ready();
     first.kill();
 
-    let mut renamed = agent("other");
-    assert!(!renamed.ended().success());
-    assert!(renamed.log().contains("belongs to the node edge"), "{}", renamed.log());
-    first.restart();
-    first.ready();
+    agent("other").fails("belongs to the node edge");
+    first.restart().ready();
 }

@@ -1,9 +1,8 @@
 //! Containers without an engine: Debian's nginx and PostgreSQL, packed into an image.
 
-use super::harness::{MiniKube, finish, http_get, succeeded};
-use quorate_test_support::netns::own_network;
-use quorate_test_support::{Need, installed, require, until};
-use std::path::{Path, PathBuf};
+use super::harness::{MiniKube, TestDir, finish, http_get, python_with, succeeded};
+use quorate_test_support::{installed, until};
+use std::path::Path;
 use std::process::Command;
 
 const BUILD: &str = r#"
@@ -82,9 +81,8 @@ const SQL: &str = "exec -i db -- psql -At postgres";
 
 /// A directory with the image and an installed program.
 struct Machine {
-    dir: tempfile::TempDir,
+    dir: TestDir,
     memory: tempfile::TempDir,
-    kubectl: PathBuf,
     is_root: bool,
     /// What starts the program without root, as in the manual.
     unshare: &'static str,
@@ -93,14 +91,12 @@ struct Machine {
 impl Machine {
     /// The variable `QUORATE_OCI_FROM` may name another build of `mini-kube` to begin with.
     fn new(is_root: bool) -> Option<Self> {
-        let kubectl = installed("runc").and(installed("kubectl"))?;
-        require(Need::Privilege("a network namespace"), own_network())?;
-        let (dir, memory) =
-            (tempfile::tempdir().unwrap(), tempfile::tempdir_in("/dev/shm").unwrap());
-        let built = Command::new("sh").args(["-ec", BUILD]).current_dir(&dir).output().unwrap();
-        succeeded("packing nginx and PostgreSQL", &built);
+        let dir = installed("runc").and_then(|_| TestDir::isolated())?;
+        let memory = tempfile::tempdir_in("/dev/shm").unwrap();
+        let built = Command::new("sh").args(["-ec", BUILD]).current_dir(dir.path()).output();
+        succeeded("packing nginx and PostgreSQL", &built.unwrap());
         let unshare = "unshare --map-auto --map-root-user --mount --ipc";
-        let machine = Self { dir, memory, kubectl, is_root, unshare };
+        let machine = Self { dir, memory, is_root, unshare };
         machine.install(std::env::var_os("QUORATE_OCI_FROM").as_ref().map(Path::new));
         Some(machine)
     }
@@ -122,15 +118,14 @@ impl Machine {
         command.arg("./mini-kube").args(line.split_whitespace());
         command.arg("--data-dir").arg(self.dir.path().join("data"));
         command
-            .current_dir(&self.dir)
+            .current_dir(self.dir.path())
             .env("QUORATE_MEMORY_DIR", self.memory.path())
             .env("HOME", self.dir.path());
         command
     }
 
     fn start(&self, options: &str) -> MiniKube {
-        let mut command = self.command(&format!("dev --port 0 --tls {options}"));
-        MiniKube::spawn(&mut command, self.dir.path(), &self.kubectl)
+        self.dir.spawn(&mut self.command(&format!("dev --port 0 --tls {options}")))
     }
 
     /// Starts a cluster with both servers, and writes to the database.
@@ -172,7 +167,7 @@ fn nginx_serves_and_postgresql_outlives_its_agent() {
     let script = ": </var/run/secrets/kubernetes.io/serviceaccount/token; read _ _ ids </proc/self/uid_map; echo $ids";
     assert_eq!(cluster.ok("exec -i tenant -- sh -e", script).trim(), "65536");
     let in_terminal = |program: &str, typed: &str| {
-        let line = format!("{} exec -it web -- {program}", machine.kubectl.display());
+        let line = format!("{} exec -it web -- {program}", machine.dir.kubectl.display());
         finish(
             cluster.command(Path::new("script")).args(["-qec", &line, "/dev/null"]),
             typed.as_bytes(),
@@ -225,19 +220,16 @@ fn rootless_containers_listen_on_the_same_port() {
 
 #[test]
 fn a_node_answers_its_clients_as_a_kubelet_does() {
-    let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
-    let known = Command::new(&python).args(["-c", "import kubernetes"]).output();
-    let known = known.is_ok_and(|output| output.status.success());
-    let Some(()) = require(Need::Peer("PYTHON with the package kubernetes"), known) else { return };
+    let Some(python) = python_with("kubernetes") else { return };
     let Some(machine) = Machine::new(true) else { return };
     let dir = machine.dir.path().display();
     let mut command = machine.command(&format!("dev --port 0 --tls --oci --image-archives archives --agents 1 --pod-networks --pod-logs-dir {dir}/log/pods --kubelet-dir none"
     ));
     command.env("PATH", format!("{dir}:{}", std::env::var("PATH").unwrap()));
-    let cluster = MiniKube::spawn(&mut command, machine.dir.path(), &machine.kubectl);
+    let cluster = machine.dir.spawn(&mut command);
     let checks = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/node_clients.py");
-    let mut script = cluster.command(Path::new(&python));
-    let output = finish(script.arg("-B").arg(checks).current_dir(&machine.dir), b"");
+    let mut script = cluster.command(&python);
+    let output = finish(script.arg("-B").arg(checks).current_dir(machine.dir.path()), b"");
     cluster.stop();
     machine.uninstall();
     succeeded("node_clients.py", &output);

@@ -1,34 +1,23 @@
 //! Login with the ID tokens of a provider that starts after the cluster.
 
-use super::harness::{MiniKube, finish, succeeded};
-use quorate_test_support::netns::own_network;
-use quorate_test_support::{Need, installed, require};
+use super::harness::{TestDir, finish, succeeded};
+use quorate_test_support::installed;
 use std::path::Path;
 use std::process::Command;
 
 const CERTIFICATE: &str = "req -x509 -newkey rsa:2048 -nodes -keyout key -out certificate -subj /CN=provider \
     -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
-const OPTIONS: [&str; 5] = [
-    "--tls",
-    "--oidc-issuer-url=https://127.0.0.1:8443",
-    "--oidc-client-id=kube",
-    "--oidc-groups-claim=teams",
-    "--oidc-ca-file=certificate",
-];
+const OPTIONS: &str = "--tls --oidc-issuer-url=https://127.0.0.1:8443 --oidc-client-id=kube \
+    --oidc-groups-claim=teams --oidc-ca-file=certificate";
 
 #[test]
 fn only_valid_tokens_of_the_provider_name_a_user() {
-    let [Some(kubectl), Some(openssl), Some(python)] =
-        ["kubectl", "openssl", "python3"].map(installed)
-    else {
-        return;
-    };
-    let Some(()) = require(Need::Privilege("a network namespace"), own_network()) else { return };
-    let temporary = tempfile::tempdir().unwrap();
+    let [Some(openssl), Some(python)] = ["openssl", "python3"].map(installed) else { return };
+    let Some(temporary) = TestDir::isolated() else { return };
     let dir = temporary.path();
     let made = Command::new(openssl).args(CERTIFICATE.split(' ')).current_dir(dir).output();
     succeeded("openssl", &made.unwrap());
-    let kube = MiniKube::start_with(dir, &kubectl, &OPTIONS, |command| command.current_dir(dir));
+    let kube = temporary.spawn(temporary.dev_command(OPTIONS).current_dir(dir));
     let login = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/oidc_login.py");
     succeeded("oidc_login.py", &finish(kube.command(&python).arg(login).current_dir(dir), b""));
 }

@@ -43,8 +43,7 @@ fn a_server_gets_a_new_certificate_and_counts_towards_the_majority_again() {
 
     world.servers[2].kill();
     issue("c");
-    world.servers[2].restart();
-    world.servers[2].ready();
+    world.servers[2].restart().ready();
     let shown = text(&shell(dir, &format!("openssl s_client -connect {}", world.peer(2))).stdout);
     assert!(shown.contains(&fs::read_to_string(dir.join("c.crt")).unwrap()), "{shown}");
 

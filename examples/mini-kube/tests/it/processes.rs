@@ -1,10 +1,10 @@
 //! Servers and agents as separate processes, which can be killed one by one.
 
-use super::harness::{client, finish, image, succeeded};
+use super::harness::{TestDir, image, succeeded};
+use quorate_test_support::built;
 use quorate_test_support::netns::own_network;
 use quorate_test_support::process::{Process, Signal, kill_all};
-use quorate_test_support::{built, installed};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
@@ -24,32 +24,32 @@ impl Release {
         Self { program: env!("CARGO_BIN_EXE_mini-kube").into(), cluster_version: None }
     }
 
-    fn spawn(&self, arguments: &[String], log: &Path) -> Process {
+    fn spawn(&self, line: &str, log: &Path) -> Process {
         let log = File::options().create(true).append(true).open(log).unwrap();
         let mut command = Command::new(&self.program);
         command.envs(self.cluster_version.map(|version| ("QUORATE_CLUSTER_VERSION", version)));
-        command.args(arguments).env("RUST_LOG", "info,openraft=warn");
+        command.args(line.split_whitespace()).env("RUST_LOG", "info,openraft=warn");
         Process::spawn(command.stdout(Stdio::piped()).stderr(log))
     }
 }
 
 /// A program that is killed when this value is dropped.
 pub(crate) struct Program {
-    arguments: Vec<String>,
+    /// The arguments with which the program was started.
+    pub(crate) line: String,
     log: PathBuf,
     process: Process,
 }
 
 impl Program {
     pub(crate) fn start(release: &Release, line: &str, log: PathBuf) -> Self {
-        let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        Self { process: release.spawn(&arguments, &log), arguments, log }
+        Self { process: release.spawn(line, &log), line: line.to_owned(), log }
     }
 
     /// Waits until the program reports that it is running.
     pub(crate) fn ready(&mut self) {
         let ready = self.process.lines().any(|line| line.starts_with("mini-kube "));
-        assert!(ready, "{:?} has ended; {}", self.arguments, tail(&self.log));
+        assert!(ready, "{:?} has ended; {}", self.line, tail(&self.log));
     }
 
     /// Kills the program with SIGKILL, so that it can neither flush nor notify others.
@@ -57,26 +57,26 @@ impl Program {
         self.process.kill();
     }
 
-    pub(crate) fn restart(&mut self) {
-        self.process = Release::current().spawn(&self.arguments, &self.log);
+    pub(crate) fn restart(&mut self) -> &mut Self {
+        self.restart_with("")
     }
 
-    /// Restarts the program with an additional option, for this run only.
-    pub(crate) fn restart_with(&mut self, option: &str) {
-        let arguments = [&self.arguments[..], &[option.to_owned()]].concat();
-        self.process = Release::current().spawn(&arguments, &self.log);
+    /// Restarts the program with additional options, for this run only.
+    pub(crate) fn restart_with(&mut self, options: &str) -> &mut Self {
+        self.process = Release::current().spawn(&format!("{} {options}", self.line), &self.log);
+        self
     }
 
     /// Stops the program in order, and restarts it as another release with the same options.
     pub(crate) fn switch_to(&mut self, release: &Release) {
         self.process.stop(Signal::TERM);
-        self.process = release.spawn(&self.arguments, &self.log);
+        self.process = release.spawn(&self.line, &self.log);
         self.ready();
     }
 
-    /// The arguments with which the program was started.
-    pub(crate) fn arguments(&self) -> &[String] {
-        &self.arguments
+    /// Checks that the program ends with an error, and that its log has this reason.
+    pub(crate) fn fails(&mut self, reason: &str) {
+        assert!(!self.ended().success() && self.log().contains(reason), "{}", self.log());
     }
 
     /// Waits until the program exits by itself.
@@ -91,11 +91,10 @@ impl Program {
 }
 
 pub(crate) struct World {
-    pub(crate) kubectl: PathBuf,
     urls: String,
     pub(crate) servers: Vec<Program>,
     pub(crate) agents: Vec<Program>,
-    pub(crate) root: tempfile::TempDir,
+    pub(crate) root: TestDir,
 }
 
 /// Pods outlive the other processes, so everything that is left of this test is killed here.
@@ -137,9 +136,8 @@ impl World {
         servers: usize,
         more: impl Fn(&str) -> String,
     ) -> Option<Self> {
-        let kubectl = installed("kubectl")?;
+        let root = TestDir::new()?;
         own_network();
-        let root = tempfile::tempdir().unwrap();
         image(root.path(), "sh", Path::new("/bin/sh"));
         let addresses = quorate_seams::unused_loopback(2 * servers).unwrap();
         let (peers, apis) = addresses.split_at(servers);
@@ -153,12 +151,12 @@ impl World {
         let mut servers: Vec<Program> = NAMES.iter().zip(apis).map(server).collect();
         servers.iter_mut().for_each(Program::ready);
         let urls: Vec<String> = apis.iter().map(|api| format!("https://{api}")).collect();
-        Some(Self { kubectl, urls: urls.join(","), servers, agents: Vec::new(), root })
+        Some(Self { urls: urls.join(","), servers, agents: Vec::new(), root })
     }
 
     /// The address of a server for the other servers.
     pub(crate) fn peer(&self, server: usize) -> String {
-        let peers = self.servers[server].arguments.last().unwrap();
+        let peers = self.servers[server].line.rsplit(' ').next().unwrap();
         let own = format!("{}=", NAMES[server]);
         peers.split(',').find_map(|peer| peer.strip_prefix(&own)).unwrap().to_owned()
     }
@@ -176,28 +174,14 @@ impl World {
 
     /// Runs kubectl against one of the servers.
     pub(crate) fn run(&self, server: usize, line: &str, input: &str) -> Output {
-        self.run_with(&self.root.path().join(NAMES[server]).join("kubeconfig"), line, input)
-    }
-
-    /// Runs kubectl with these credentials instead of the administrator's.
-    pub(crate) fn run_with_credentials(&self, user: Value, line: &str) -> Output {
-        let text = fs::read_to_string(self.root.path().join("a/kubeconfig")).unwrap();
-        let mut config: Value = serde_json::from_str(&text).unwrap();
-        config["users"][0]["user"] = user;
-        let kubeconfig = self.root.path().join("other.kubeconfig");
-        fs::write(&kubeconfig, config.to_string()).unwrap();
-        self.run_with(&kubeconfig, line, "")
+        self.root.run(&format!("{}/kubeconfig", NAMES[server]), line, input)
     }
 
     /// Runs kubectl with the certificate of a node.
     pub(crate) fn run_as_node(&self, node: &str, line: &str) -> Output {
         let file = self.root.path().join(node).join("node.pem");
-        self.run_with_credentials(json!({ "client-certificate": file, "client-key": file }), line)
-    }
-
-    fn run_with(&self, kubeconfig: &Path, line: &str, input: &str) -> Output {
-        let mut kubectl = client(&self.kubectl, kubeconfig, &self.root.path().join("home"));
-        finish(kubectl.args(line.split_whitespace()), input.as_bytes())
+        let user = json!({ "client-certificate": file, "client-key": file });
+        self.root.run_as("a/kubeconfig", user, line)
     }
 
     /// The output of a kubectl command, which has to succeed.

@@ -1,6 +1,6 @@
 //! Access ends on all servers: for a revoked certificate, and for a deleted node.
 
-use super::harness::{mini_kube, succeeded, text};
+use super::harness::{failed, mini_kube, ok, succeeded};
 use super::processes::World;
 use quorate_test_support::process::processes;
 use quorate_test_support::until;
@@ -23,11 +23,9 @@ fn a_revoked_kubeconfig_is_refused_by_all_servers() {
     let at = world.root.path().display();
     let revoke =
         |by: &str| mini_kube(&format!("certificate revoke {at}/b/kubeconfig --data-dir {at}/{by}"));
-    let refused = text(&revoke("b").stderr);
-    assert!(refused.contains("with which this request is made"), "{refused}");
+    failed(&revoke("b"), "with which this request is made");
     succeeded("certificate revoke", &revoke("a"));
-    let listed = mini_kube(&format!("certificate list-revoked --data-dir {at}/c"));
-    assert!(succeeded("certificate list-revoked", &listed).contains("system:admin"));
+    assert!(ok(&format!("certificate list-revoked --data-dir {at}/c")).contains("system:admin"));
     until("it is refused", || !world.run(1, "get namespace default", "").status.success());
     world.kubectl(0, "get namespace default", "");
 }
@@ -37,8 +35,7 @@ fn a_deleted_node_loses_its_access_and_stops_its_pods_until_it_has_a_new_token()
     let Some(world) = World::start(1, 0) else { return };
     let root = world.root.path();
     let agent = || {
-        let created = mini_kube(&format!("token create --data-dir {}/a", root.display()));
-        let token = succeeded("token create", &created);
+        let token = ok(&format!("token create --data-dir {}/a", root.display()));
         let options = format!("{} --images {}/images", token.trim(), root.display());
         let mut agent = world.agent("edge", &options);
         agent.ready();

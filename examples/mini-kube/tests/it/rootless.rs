@@ -1,10 +1,9 @@
 //! `mini-kube dev --rootless`, as a user with nothing but user namespaces, and as one with `slirp4netns`.
 
-use super::harness::{MiniKube, succeeded, text};
-use quorate_test_support::netns::{own_network, run};
-use quorate_test_support::{Need, installed, require, until};
+use super::harness::{MiniKube, TestDir, succeeded, text};
+use quorate_test_support::netns::run;
+use quorate_test_support::{installed, until};
 use std::net::TcpListener;
-use std::path::PathBuf;
 use std::process::Command;
 
 /// Runs its arguments as `nobody`, with a `/dev/net/tun` that has the mode `$TUN`, and a name server on loopback.
@@ -38,29 +37,26 @@ spec:
 "#;
 
 struct Machine {
-    dir: tempfile::TempDir,
-    kubectl: PathBuf,
+    dir: TestDir,
     tun_mode: &'static str,
 }
 
 impl Machine {
     fn new(tun_mode: &'static str) -> Option<Self> {
-        let kubectl = installed("python3").and(installed("kubectl"))?;
-        require(Need::Privilege("a network namespace"), own_network())?;
-        Some(Self { dir: tempfile::tempdir().unwrap(), kubectl, tun_mode })
+        installed("python3")?;
+        Some(Self { dir: TestDir::isolated()?, tun_mode })
     }
 
     fn command(&self, line: &str) -> Command {
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-ec", AS_NOBODY, env!("CARGO_BIN_EXE_mini-kube")]);
         command.args(line.split_whitespace()).arg("--data-dir").arg(self.dir.path().join("data"));
-        command.current_dir(&self.dir).env("HOME", self.dir.path()).env("TUN", self.tun_mode);
+        command.current_dir(self.dir.path()).env("HOME", self.dir.path()).env("TUN", self.tun_mode);
         command
     }
 
     fn start(&self, options: &str) -> MiniKube {
-        let mut command = self.command(&format!("dev --port 0 --disable-oci {options}"));
-        MiniKube::spawn(&mut command, self.dir.path(), &self.kubectl)
+        self.dir.spawn(&mut self.command(&format!("dev --port 0 --disable-oci {options}")))
     }
 
     fn refusal(&self, line: &str) -> String {
@@ -93,12 +89,7 @@ fn evaluate(cluster: &MiniKube, pod: &str, expression: &str) -> Option<String> {
 
 fn answer(cluster: &MiniKube, from: &str, service: &str) -> String {
     let call = format!("create_connection(('{service}', 80), 5).recv(99).decode()");
-    let mut answer = None;
-    until("the Service answers", || {
-        answer = evaluate(cluster, from, &call);
-        answer.is_some()
-    });
-    answer.unwrap()
+    until("the Service answers", || evaluate(cluster, from, &call))
 }
 
 #[test]

@@ -1,13 +1,12 @@
 //! The quickstart's manifests on the other executors. Only the runtime class, the image and the
 //! grace period differ.
 
-use super::harness::{MiniKube, http_get, succeeded};
-use quorate_test_support::netns::own_network;
+use super::harness::{MiniKube, TestDir, http_get, succeeded};
 use quorate_test_support::{Need, installed, require, until};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-const MANIFESTS: [&str; 3] = [
+pub(crate) const MANIFESTS: [&str; 3] = [
     include_str!("../../../quickstart/manifests/01-namespace.yaml"),
     include_str!("../../../quickstart/manifests/02-config.yaml"),
     include_str!("../../../quickstart/manifests/03-hello.yaml"),
@@ -53,11 +52,10 @@ fn hello(dir: &Path, how: &[&str]) -> Option<PathBuf> {
 
 #[test]
 fn the_quickstart_runs_as_webassembly() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let Some(dir) = TestDir::new() else { return };
     let service = dir.path().join("service.wasm");
     std::fs::write(&service, wat::parse_str(SERVICE).unwrap()).unwrap();
-    let kube = MiniKube::start(dir.path(), &kubectl, &[]);
+    let kube = dir.dev("");
     quickstart(&kube, "wasm", &format!("file://{}", service.display()), "hello from wasm");
     let hello = hello(dir.path(), &["--target", "wasm32-wasip2"]);
     let Some(hello) = require(Need::Platform("the Rust target wasm32-wasip2"), hello) else {
@@ -83,7 +81,6 @@ impl Image {
         let mut docker = Command::new("docker");
         let change = format!("ENTRYPOINT [\"/{}\"]", name.display());
         docker.args(["import", "--change", &change, "-", &image.0]);
-        docker.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         succeeded("docker import", &super::harness::finish(&mut docker, &tar.stdout));
         image
     }
@@ -91,14 +88,13 @@ impl Image {
 
 #[test]
 fn the_quickstart_runs_in_containers() {
-    let (Some(kubectl), Some(docker)) = (installed("kubectl"), installed("docker")) else { return };
+    let (Some(dir), Some(docker)) = (TestDir::new(), installed("docker")) else { return };
     let answers = Command::new(docker).arg("info").output().unwrap().status.success();
     let Some(()) = require(Need::Peer("Docker Engine"), answers) else { return };
-    let dir = tempfile::tempdir().unwrap();
     let hello = hello(dir.path(), &["-C", "target-feature=+crt-static"]);
     let Some(hello) = require(Need::Platform("static linking"), hello) else { return };
     let image = Image::of(&hello);
-    let kube = MiniKube::start(dir.path(), &kubectl, &["--docker", ENGINE]);
+    let kube = dir.dev(&format!("--docker {ENGINE}"));
     quickstart(&kube, "null", &image.0, GREETING);
     let classes = "-n quickstart get pods -o jsonpath={.items[0].spec.runtimeClassName}";
     assert_eq!(kube.ok(classes, ""), "docker");
@@ -107,11 +103,8 @@ fn the_quickstart_runs_in_containers() {
 
 #[test]
 fn a_node_that_uses_the_api_runs_a_pod_with_the_handler_of_its_class() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let network = own_network().then_some(());
-    let Some(()) = require(Need::Privilege("a network namespace"), network) else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let kube = MiniKube::server(dir.path(), &kubectl, "data", "--advertise 127.0.0.1");
+    let Some(dir) = TestDir::isolated() else { return };
+    let kube = dir.server("data", "--advertise 127.0.0.1");
     let manifest = r#"---
 {apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: native}, handler: process}
 ---

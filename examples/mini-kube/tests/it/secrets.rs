@@ -1,9 +1,9 @@
 //! Secrets do not appear in plain text on the disk or in logs.
 
-use super::harness::{MiniKube, below, image, mini_kube, succeeded, text};
+use super::harness::{MiniKube, TestDir, below, failed, image, mini_kube, ok};
 use quorate_test_support::netns::own_network;
 use quorate_test_support::process::kill_all;
-use quorate_test_support::{installed, until};
+use quorate_test_support::until;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -37,24 +37,20 @@ fn configure(dir: &Path, keys: &[(&str, char)]) -> String {
 
 #[test]
 fn secrets_are_encrypted_at_rest_and_keys_rotate() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let start = |more: &[&str]| {
-        let usual = ["--tls", "--agents", "0"];
-        MiniKube::start(dir.path(), &kubectl, &[&usual[..], more].concat())
-    };
+    let Some(dir) = TestDir::new() else { return };
     let data = dir.path().join("data");
     let read = |kube: &MiniKube, field: &str| {
         kube.ok(&format!("get secret door -o jsonpath={{{field}}}"), "")
     };
 
     // This Secret exists before the configuration does, and is encrypted as soon as there is one.
-    let kube = start(&[]);
+    let kube = dir.dev("--tls --agents 0");
     kube.ok("create secret generic old --from-literal key=old", "");
     let before = kube.ok("get secret old -o jsonpath={.metadata.resourceVersion}", "");
     kube.stop();
     let file = configure(dir.path(), &[("one", 'A')]);
-    let kube = start(&["--encryption-provider-config", &file]);
+    let encrypted = format!("--tls --agents 0 --encryption-provider-config {file}");
+    let kube = dir.dev(&encrypted);
     kube.ok(&format!("create secret generic door --from-literal key={SECRET}"), "");
     kube.ok("create configmap open --from-literal key=everybody-may-read-this", "");
     until("the old secret is encrypted", || {
@@ -62,8 +58,7 @@ fn secrets_are_encrypted_at_rest_and_keys_rotate() {
     });
     assert_eq!(read(&kube, ".data.key"), ENCODED);
     let backup = dir.path().join("data/backup");
-    let line = format!("store backup {} --data-dir {}", backup.display(), data.display());
-    succeeded(&line, &mini_kube(&line));
+    ok(&format!("store backup {} --data-dir {}", backup.display(), data.display()));
     let before = read(&kube, ".metadata.resourceVersion");
     kube.stop();
     assert!(!holding(&data, "everybody-may-read-this").is_empty(), "this finds what is there");
@@ -73,18 +68,11 @@ fn secrets_are_encrypted_at_rest_and_keys_rotate() {
 
     let refused =
         mini_kube(&format!("dev --port 0 --tls --agents 0 --data-dir {}", data.display()));
-    let told = text(&refused.stderr);
-    assert!(
-        !refused.status.success() && told.contains("the store holds encrypted values"),
-        "{told}"
-    );
+    failed(&refused, "the store holds encrypted values");
 
     configure(dir.path(), &[("two", 'E'), ("one", 'A')]);
     let log = dir.path().join("log");
-    let options = ["--tls", "--agents", "0", "--encryption-provider-config", &file];
-    let kube = MiniKube::start_with(dir.path(), &kubectl, &options, |command| {
-        command.stderr(File::create(&log).unwrap())
-    });
+    let kube = dir.spawn(dir.dev_command(&encrypted).stderr(File::create(&log).unwrap()));
     assert_eq!(read(&kube, ".data.key"), ENCODED);
     // The log says when the first key may go.
     until("all are re-encrypted", || {
@@ -93,7 +81,7 @@ fn secrets_are_encrypted_at_rest_and_keys_rotate() {
     assert_ne!(read(&kube, ".metadata.resourceVersion"), before);
     kube.stop();
     configure(dir.path(), &[("two", 'E')]);
-    let kube = start(&["--encryption-provider-config", &file]);
+    let kube = dir.dev(&encrypted);
     assert_eq!(read(&kube, ".data.key"), ENCODED, "the first key is not needed any more");
 }
 
@@ -110,15 +98,13 @@ rules:
 
 #[test]
 fn the_audit_log_records_users_and_verbs_but_no_secret() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let Some(dir) = TestDir::new() else { return };
     let (policy, log) = (dir.path().join("policy.yaml"), dir.path().join("audit.log"));
     // As saved by an editor on Windows.
     fs::write(&policy, format!("\u{feff}{}", POLICY.replace('\n', "\r\n"))).unwrap();
     let [policy, path] = [&policy, &log].map(|path| path.to_str().unwrap());
-    let audit = ["--audit-policy-file", policy, "--audit-log-path", path];
-    let kube =
-        MiniKube::start(dir.path(), &kubectl, &[&["--tls", "--agents", "0"], &audit[..]].concat());
+    let audit = format!("--audit-policy-file {policy} --audit-log-path {path}");
+    let kube = dir.dev(&format!("--tls --agents 0 {audit}"));
     kube.ok(&format!("create secret generic door --from-literal key={SECRET}"), "");
     kube.ok(
         "create configmap open --from-literal key=seen --as alice --as-group system:masters",
@@ -175,13 +161,11 @@ spec:
 
 #[test]
 fn trace_logs_contain_no_secret() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let Some(dir) = TestDir::new() else { return };
     let log = dir.path().join("log");
     image(dir.path(), "sh", Path::new("/bin/sh"));
-    let kube = MiniKube::start_with(dir.path(), &kubectl, &["--tls"], |command| {
-        command.env("RUST_LOG", "quorate=trace").stderr(File::create(&log).unwrap())
-    });
+    let mut dev = dir.dev_command("--tls");
+    let kube = dir.spawn(dev.env("RUST_LOG", "quorate=trace").stderr(File::create(&log).unwrap()));
     kube.ok(&format!("create secret generic door --from-literal key={SECRET}"), "");
     // One pod runs, one has no image, and one refers to a missing key of the Secret.
     let pods = [pod("runs", "sh", "key"), pod("pulls", "none", "key"), pod("misses", "sh", "none")];
@@ -208,11 +192,11 @@ fn trace_logs_contain_no_secret() {
 
 #[test]
 fn a_server_with_keys_cannot_join_a_cluster_without() {
-    let Some(kubectl) = installed("kubectl") else { return };
+    let Some(dir) = TestDir::new() else { return };
     own_network();
-    let (dir, hosts) = (tempfile::tempdir().unwrap(), quorate_seams::unused_loopback(6).unwrap());
+    let hosts = quorate_seams::unused_loopback(6).unwrap();
     let options = |host| format!("--disable-agent --advertise {host} --listen {host}");
-    let first = MiniKube::server(dir.path(), &kubectl, "a", &options(hosts[0]));
+    let first = dir.server("a", &options(hosts[0]));
     let (at, keys) = (dir.path().display(), configure(dir.path(), &[("one", 'A')]));
     let join = format!(
         "{} --name b --join https://{} --token-file {at}/a/server-token",
@@ -221,7 +205,7 @@ fn a_server_with_keys_cannot_join_a_cluster_without() {
     );
     let refused =
         mini_kube(&format!("server --data-dir {at}/b {join} --encryption-provider-config {keys}"));
-    assert!(text(&refused.stderr).contains("does not encrypt"), "{refused:?}");
+    failed(&refused, "does not encrypt");
     first.ok("create secret generic s --from-literal a=b", "");
-    MiniKube::server(dir.path(), &kubectl, "b", &join).ok("get secret s", "");
+    dir.server("b", &join).ok("get secret s", "");
 }

@@ -1,7 +1,6 @@
 //! What the program and the init system tell each other. `make vm-test` checks the rest with systemd.
 
-use super::harness::MiniKube;
-use quorate_test_support::installed;
+use super::harness::TestDir;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 
@@ -20,11 +19,10 @@ fn pod(dir: &Path, name: &str, delay: u8, more: &str) -> String {
 
 #[test]
 fn a_cluster_says_when_it_is_ready_and_stops_its_pods_in_order_at_sigpwr() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let root = tempfile::tempdir().unwrap();
+    let Some(root) = TestDir::new() else { return };
     let (dir, socket) = (root.path(), root.path().join("notify"));
     let systemd = UnixDatagram::bind(&socket).unwrap();
-    let cluster = MiniKube::start_with(dir, &kubectl, &[], |it| it.env("NOTIFY_SOCKET", &socket));
+    let cluster = root.spawn(root.dev_command("").env("NOTIFY_SOCKET", &socket));
     let mut state = [0; 7];
     systemd.set_nonblocking(true).unwrap();
     systemd.recv(&mut state).unwrap();

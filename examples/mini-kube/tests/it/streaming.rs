@@ -2,12 +2,12 @@
 //! `attach`, `run`, `cp` and `port-forward`. They use this machine's kubectl and, if available,
 //! that of Kubernetes 1.20.
 
-use super::harness::{MiniKube, finish, image, text};
+use super::harness::{MiniKube, TestDir, failed, finish, image, text};
 use quorate_test_support::netns::own_network;
+use quorate_test_support::process::Process;
 use quorate_test_support::{Need, built, installed, require, tcp, until};
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::Output;
+use std::process::{Output, Stdio};
 
 const PODS: &str = r#"
 apiVersion: v1
@@ -59,6 +59,11 @@ fn run(kube: &MiniKube, arguments: &[&str], input: &[u8]) -> Output {
     finish(kube.kubectl().args(arguments), input)
 }
 
+/// Starts kubectl with an input that stays open.
+fn spawn(kube: &MiniKube, arguments: &[&str]) -> Process {
+    Process::spawn(kube.kubectl().args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()))
+}
+
 /// Runs a shell command in a terminal of 111 by 33 characters, where `$K` is kubectl. Returns what
 /// the terminal shows.
 fn at_terminal(kube: &MiniKube, script: &Path, line: &str, input: &[u8]) -> String {
@@ -73,24 +78,21 @@ fn commands(kube: &MiniKube) {
     let script = "echo $COLOUR; echo a complaint >&2; exit 7";
     let output = run(kube, &["exec", "box", "-c", "main", "--", "sh", "-c", script], b"");
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(7), "green\n".to_owned()));
-    assert!(text(&output.stderr).contains("a complaint"), "{output:?}");
+    failed(&output, "a complaint");
     let input: Vec<u8> = (0..3_000_000_u32).map(|at| at.to_le_bytes()[1]).collect();
     let output = run(kube, &["exec", "-i", "box", "-c", "main", "--", "cat"], &input);
     assert!(output.status.success() && output.stdout == input, "{} bytes", output.stdout.len());
     let output = run(kube, &["exec", "box", "-c", "main", "--", "no-such-program"], b"");
-    assert!(text(&output.stderr).contains("no-such-program"), "{output:?}");
+    failed(&output, "no-such-program");
 }
 
 /// If the client of a command is killed, the command sees the end of its input.
 fn leaving(kube: &MiniKube) {
     let arguments = ["exec", "-i", "box", "-c", "main", "--", "sh", "-c", "echo $$; exec cat"];
-    let mut client = kube.kubectl().args(arguments).spawn().unwrap();
-    let mut line = String::new();
-    BufReader::new(client.stdout.take().unwrap()).read_line(&mut line).unwrap();
-    let process = Path::new("/proc").join(line.trim());
+    let mut client = spawn(kube, &arguments);
+    let process = Path::new("/proc").join(client.lines().next().unwrap());
     assert!(process.exists());
-    client.kill().unwrap();
-    client.wait().unwrap();
+    client.kill();
     until("the command ends", || !process.exists());
 }
 
@@ -133,8 +135,8 @@ fn runs(kube: &MiniKube) {
 
 fn ports(kube: &MiniKube, pod: &str) {
     let arguments = ["port-forward", "--address", "127.0.0.1", pod, ":8080"];
-    let mut client = kube.kubectl().args(arguments).spawn().unwrap();
-    let mut lines = BufReader::new(client.stdout.take().unwrap()).lines().map_while(Result::ok);
+    let mut client = spawn(kube, &arguments);
+    let mut lines = client.lines();
     let line = lines.next().expect("kubectl says where it listens");
     let address = line.split(' ').nth(2).unwrap().to_owned();
     // kubectl prints a line per connection, which has to be read.
@@ -143,17 +145,16 @@ fn ports(kube: &MiniKube, pod: &str) {
         let answer = tcp::exchange(&address, "GET / HTTP/1.1\r\nhost: web\r\n\r\n").unwrap();
         assert!(answer.starts_with("HTTP/1.1 200 OK") && answer.contains("good day"), "{answer}");
     }
-    client.kill().unwrap();
-    client.wait().unwrap();
+    client.kill();
     assert!(reading.join().unwrap() >= 20);
 }
 
 fn everything(name: &str) {
     let (Some(kubectl), Some(hello)) = (installed(name), built("hello")) else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let dir = TestDir::with_kubectl(kubectl);
     image(dir.path(), "sh", Path::new("/bin/sh"));
     image(dir.path(), "hello", &hello);
-    let kube = MiniKube::start(dir.path(), &kubectl, &["--tls"]);
+    let kube = dir.dev("--tls");
     kube.ok("apply -f -", PODS);
     kube.ok("wait pod/box pod/web --for=condition=Ready --timeout=120s", "");
     commands(&kube);

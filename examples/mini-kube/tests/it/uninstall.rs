@@ -1,9 +1,8 @@
 //! `mini-kube uninstall` beside another cluster. `make vm-test` covers the services of the package.
 
-use super::harness::{MiniKube, mini_kube, succeeded, text};
+use super::harness::{MiniKube, TestDir, failed, mini_kube, ok, program, succeeded, text};
 use quorate::network::RangeRegistry;
-use quorate_test_support::netns::own_network;
-use quorate_test_support::{Need, installed, netns, require};
+use quorate_test_support::{installed, netns};
 use std::fs;
 use std::os::unix::fs::chown;
 use std::path::Path;
@@ -25,8 +24,8 @@ spec:
 ";
 
 /// A cluster with a running pod, and the pod's uid.
-fn start(dir: &Path, kubectl: &Path) -> (MiniKube, String) {
-    let kube = MiniKube::start(dir, kubectl, &["--pod-networks"]);
+fn start(dir: &TestDir) -> (MiniKube, String) {
+    let kube = dir.dev("--pod-networks");
     kube.ok("apply -f -", POD);
     kube.ok("wait --for=condition=Ready pod/idle --timeout=120s", "");
     let uid = kube.ok("get pod idle -o jsonpath={.metadata.uid}", "");
@@ -59,18 +58,15 @@ fn traces(uid: &str) -> [bool; 3] {
 
 #[test]
 fn uninstall_removes_one_cluster_and_spares_its_neighbour() {
-    let (Some(kubectl), Some(_)) = (installed("kubectl"), installed("nft")) else { return };
-    let Some(()) = require(Need::Privilege("root, for networks"), own_network()) else { return };
-    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let [staying, leaving, copy] = [0, 1, 2].map(|at| dirs[at].path().join("data"));
-    let (neighbour, neighbour_pod) = start(dirs[0].path(), &kubectl);
+    let Some(dir) = installed("nft").and_then(|_| TestDir::isolated()) else { return };
+    let [second, third] = [(); 2].map(|()| TestDir::with_kubectl(dir.kubectl.clone()));
+    let [staying, leaving, copy] = [&dir, &second, &third].map(|dir| dir.path().join("data"));
+    let (neighbour, neighbour_pod) = start(&dir);
     let before = network();
-    let (kube, pod) = start(dirs[1].path(), &kubectl);
+    let (kube, pod) = start(&second);
 
-    let refused = text(&uninstall(&leaving, "--delete-data").stderr);
-    assert!(refused.contains("is in use"), "{refused}");
-    let refused = text(&uninstall(&leaving.join("nodes/node-1"), "").stderr);
-    assert!(refused.contains("is part of a cluster"), "{refused}");
+    failed(&uninstall(&leaving, "--delete-data"), "is in use");
+    failed(&uninstall(&leaving.join("nodes/node-1"), ""), "is part of a cluster");
     kube.stop();
     assert!(traces(&pod) == [true; 3] && network() != before);
 
@@ -88,8 +84,7 @@ fn uninstall_removes_one_cluster_and_spares_its_neighbour() {
     }
     let journal = copy.join(node).join("journal");
     chown(&journal, Some(65534), None).unwrap();
-    let refused = text(&uninstall(&copy, "").stderr);
-    assert!(refused.contains("belongs to user 65534"), "{refused}");
+    failed(&uninstall(&copy, ""), "belongs to user 65534");
     chown(&journal, Some(0), None).unwrap();
     let addresses = netns::run("ip -4 -brief address");
     succeeded("uninstall of a copy", &uninstall(&copy, "--delete-data"));
@@ -118,16 +113,14 @@ fn uninstall_removes_one_cluster_and_spares_its_neighbour() {
 
 #[test]
 fn the_pod_network_goes_with_the_pods_and_comes_back_with_them() {
-    let (Some(kubectl), Some(_)) = (installed("kubectl"), installed("nft")) else { return };
-    let Some(()) = require(Need::Privilege("root, for networks"), own_network()) else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let Some(dir) = installed("nft").and_then(|_| TestDir::isolated()) else { return };
     let data = dir.path().join("data");
-    start(dir.path(), &kubectl).0.stop();
+    start(&dir).0.stop();
     assert_ne!(network(), [""; 0]);
-    succeeded("stop-pods", &mini_kube(&format!("stop-pods --data-dir {}", data.display())));
+    ok(&format!("stop-pods --data-dir {}", data.display()));
     assert_eq!(network(), [""; 0]);
 
-    let (kube, _) = start(dir.path(), &kubectl);
+    let (kube, _) = start(&dir);
     let restarted = "jsonpath={.status.containerStatuses[0].restartCount}=1";
     kube.ok(&format!("wait --for={restarted} pod/idle --timeout=120s"), "");
     kube.stop();
@@ -139,14 +132,11 @@ fn the_pod_network_goes_with_the_pods_and_comes_back_with_them() {
 fn uninstall_deletes_no_directory_of_anything_else() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("cluster.json"), "{}").unwrap();
-    let refused = text(&uninstall(dir.path(), "--delete-data").stderr);
-    assert!(refused.contains("is not the data directory"), "{refused}");
+    failed(&uninstall(dir.path(), "--delete-data"), "is not the data directory");
 
     fs::create_dir(dir.path().join("members")).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-    command.args(["uninstall", "--delete-data", "--data-dir", "."]).current_dir(dir.path());
-    let refused = text(&command.output().unwrap().stderr);
-    assert!(refused.contains("the current directory"), "{refused}");
+    let output = program("uninstall --delete-data --data-dir .").current_dir(dir.path()).output();
+    failed(&output.unwrap(), "the current directory");
     assert!(dir.path().join("cluster.json").exists());
 }
 

@@ -4,7 +4,7 @@
 //! In an ordinary run, the first release is simulated by this program, restricted to the formats
 //! that the first release can read. `make upgrade FROM=c816afe` builds the real one.
 
-use super::harness::{mini_kube, succeeded, text};
+use super::harness::{ok, succeeded, text};
 use super::processes::{NAMES, Release, World};
 use quorate_test_support::{Need, require, until};
 use std::collections::BTreeSet;
@@ -163,13 +163,10 @@ fn a_backup_of_the_older_release_is_restored() {
     let kubeconfig = fs::read(data.join("kubeconfig")).unwrap();
     fs::remove_dir_all(&data).unwrap();
 
-    let restore =
-        format!("restore {} {}", backup.display(), world.servers[0].arguments().join(" "));
-    for line in [format!("{restore} --dry-run"), restore] {
-        succeeded(&line, &mini_kube(&line));
-    }
-    world.servers[0].restart();
-    world.servers[0].ready();
+    let restore = format!("restore {} {}", backup.display(), world.servers[0].line);
+    ok(&format!("{restore} --dry-run"));
+    ok(&restore);
+    world.servers[0].restart().ready();
     // The credentials from before still work.
     fs::write(data.join("kubeconfig"), kubeconfig).unwrap();
     assert_eq!(world.kubectl(0, read, ""), before);

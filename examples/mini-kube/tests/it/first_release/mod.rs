@@ -4,21 +4,16 @@
 //! `record` has made `cluster.tar.gz` with the program of commit `c816afe`. The keys in it are for
 //! this test only. Its CA and its token expire at the end of 2036; run `record` again by then.
 
-use super::harness::{MiniKube, mini_kube, succeeded};
+use super::harness::{MiniKube, TestDir, ok, succeeded};
 use quorate_test_support::netns::own_network;
-use quorate_test_support::{installed, until};
+use quorate_test_support::until;
 use serde_json::Value;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/first_release/cluster.tar.gz");
 /// The pods that ran: two of a Deployment, one of a StatefulSet and one of a DaemonSet.
 const RUNNING: usize = 4;
-
-fn start(dir: &Path, kubectl: &Path) -> MiniKube {
-    MiniKube::start(dir, kubectl, &["--tls", "--shared-network"])
-}
 
 /// Checks that `now` has everything that `before` has. It may have more, such as new defaults.
 fn assert_contains(now: &Value, before: &Value, path: &str) {
@@ -65,29 +60,29 @@ fn until_restarted(kube: &MiniKube) {
     until("all restart", || kube.ok(states, "").split(',').filter(is_back).count() == RUNNING);
 }
 
-fn unpacked() -> tempfile::TempDir {
-    let dir = tempfile::tempdir().unwrap();
+fn unpacked() -> Option<TestDir> {
+    let dir = TestDir::new()?;
     let mut tar = Command::new("tar");
     tar.args(["--no-same-owner", "-xzf", ARCHIVE, "-C"]).arg(dir.path());
     succeeded("tar", &tar.output().unwrap());
-    dir
+    Some(dir)
 }
 
 #[test]
 fn a_cluster_of_the_first_release_grows_to_three_servers() {
-    let Some(kubectl) = installed("kubectl") else { return };
+    let Some(dir) = unpacked() else { return };
     own_network();
-    let (dir, hosts) = (unpacked(), quorate_seams::unused_loopback(9).unwrap());
+    let hosts = quorate_seams::unused_loopback(9).unwrap();
     let at = dir.path().display();
     let server = |data, number: usize, join: &str| {
         let host = hosts[3 * number];
         let options = format!("--shared-network --advertise {host} --listen {host} {join}");
-        MiniKube::server(dir.path(), &kubectl, data, &options)
+        dir.server(data, &options)
     };
     let first = server("data", 0, "");
     let join = format!("--join https://{}", hosts[0]);
     let second = server("b", 1, &format!("{join} --token-file {at}/data/server-token"));
-    let token = succeeded("token", &mini_kube(&format!("token create-server --data-dir {at}/b")));
+    let token = ok(&format!("token create-server --data-dir {at}/b"));
     let third = server("c", 2, &format!("{join} --token {token}"));
     first.stop();
 
@@ -101,9 +96,8 @@ fn a_cluster_of_the_first_release_grows_to_three_servers() {
 
 #[test]
 fn a_data_directory_of_the_first_release_still_works() {
-    let Some(kubectl) = installed("kubectl") else { return };
-    let dir = unpacked();
-    let kube = start(dir.path(), &kubectl);
+    let Some(dir) = unpacked() else { return };
+    let kube = dir.dev("--tls --shared-network");
     until_restarted(&kube);
     assert_objects_are_kept(&kube);
     assert_eq!(kube.ok("logs -n shop job/once", ""), "done\n", "it has not run again");
@@ -115,7 +109,7 @@ fn a_data_directory_of_the_first_release_still_works() {
 
     kube.ok(r#"patch game chess -n shop --type merge -p {"spec":{"players":3}}"#, "");
     kube.stop();
-    let kube = start(dir.path(), &kubectl);
+    let kube = dir.dev("--tls --shared-network");
     assert_eq!(kube.ok("get game chess -n shop -o jsonpath={.spec.players}", ""), "3");
     kube.ok("delete namespace shop --timeout 60s", "");
 }

@@ -1,19 +1,13 @@
 //! What plugins, scrapers and other controllers expect of a node. Each script starts its own cluster.
 
-use super::harness::{client, finish, image, succeeded};
-use quorate_test_support::netns::own_network;
-use quorate_test_support::{Need, installed, require};
+use super::harness::{TestDir, client, finish, image, python_with, succeeded};
+use quorate_test_support::installed;
 use std::path::Path;
-use std::process::Command;
 
 fn run(script: &str) {
-    let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
-    let known = Command::new(&python).args(["-c", "import grpc"]).output();
-    let known = known.is_ok_and(|output| output.status.success());
-    let Some(()) = require(Need::Peer("PYTHON with the package grpcio"), known) else { return };
-    let Some(unshare) = installed("kubectl").and(installed("unshare")) else { return };
-    let Some(()) = require(Need::Privilege("a network namespace"), own_network()) else { return };
-    let temporary = tempfile::tempdir().unwrap();
+    let Some(python) = python_with("grpc") else { return };
+    let Some(unshare) = installed("unshare") else { return };
+    let Some(temporary) = TestDir::isolated() else { return };
     let dir = temporary.path();
     image(dir, "sh", Path::new("/bin/sh"));
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/kubelet").join(script);

@@ -1,9 +1,8 @@
 //! MinIO with TLS, in a network that leads nowhere else. The tests look into it with curl.
 
-use crate::harness::succeeded;
-use quorate_test_support::netns::own_network;
+use crate::harness::{TestDir, succeeded};
 use quorate_test_support::process::Process;
-use quorate_test_support::{Need, installed, require, until};
+use quorate_test_support::{installed, until};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -18,20 +17,20 @@ const CERTIFY: &str = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -no
 pub(super) struct Minio {
     process: Process,
     curl: PathBuf,
-    pub(super) dir: tempfile::TempDir,
+    pub(super) dir: TestDir,
 }
 
 impl Minio {
     pub(super) fn start() -> Option<Self> {
         let (minio, curl, openssl) =
             (installed("minio")?, installed("curl")?, installed("openssl")?);
-        require(Need::Privilege("CAP_SYS_ADMIN, for a network namespace"), own_network())?;
-        let dir = tempfile::tempdir().unwrap();
-        let certify = Command::new(openssl).args(CERTIFY.split(' ')).current_dir(&dir).output();
+        let dir = TestDir::isolated()?;
+        let certify =
+            Command::new(openssl).args(CERTIFY.split(' ')).current_dir(dir.path()).output();
         succeeded("openssl", &certify.unwrap());
         let process = Command::new(minio)
             .args(["server", "objects", "--quiet", "--certs-dir", ".", "--address", ADDRESS])
-            .current_dir(&dir)
+            .current_dir(dir.path())
             .env_clear()
             .env("HOME", dir.path())
             .envs([("MINIO_ROOT_USER", ID), ("MINIO_ROOT_PASSWORD", SECRET)])

@@ -2,11 +2,11 @@
 
 mod minio;
 
-use super::harness::{MiniKube, succeeded, text};
+use super::harness::{program, succeeded, text};
 use minio::{ADDRESS, ID, Minio, REGION, SECRET};
 use quorate::store::{KeyRange, RangeRequest, Txn};
 use quorate::{BackupSchedule, Cluster, S3Options};
-use quorate_test_support::{installed, until};
+use quorate_test_support::until;
 use std::fs::{self, File};
 use std::io::Read;
 use std::net::TcpListener;
@@ -15,15 +15,15 @@ use std::time::Duration;
 
 /// mini-kube with the credentials, and with no other variable.
 fn command(minio: &Minio, line: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_mini-kube"));
-    command.args(line.split_whitespace()).current_dir(&minio.dir).env_clear();
+    let mut command = program(line);
+    command.current_dir(minio.dir.path()).env_clear();
     command.envs([("AWS_ACCESS_KEY_ID", ID), ("AWS_SECRET_ACCESS_KEY", SECRET)]);
     command
 }
 
 #[test]
 fn a_server_copies_its_backups_to_s3_and_is_restored_from_there() {
-    let Some((minio, kubectl)) = Minio::start().zip(installed("kubectl")) else { return };
+    let Some(minio) = Minio::start() else { return };
     let (dir, data) = (minio.dir.path(), minio.dir.path().join("data"));
     let server = format!(
         "server --data-dir {} --name a --listen 127.0.0.1:6443 --disable-agent --shared-network \
@@ -32,7 +32,7 @@ fn a_server_copies_its_backups_to_s3_and_is_restored_from_there() {
         data.display()
     );
     let log = File::create(dir.join("log")).unwrap();
-    let kube = MiniKube::spawn(command(&minio, &server).stderr(log), dir, &kubectl);
+    let kube = minio.dir.spawn(command(&minio, &server).stderr(log));
     kube.ok("create configmap kept --from-literal=at=1", "");
 
     // Without the bucket, backups go only to the directory.
@@ -81,7 +81,7 @@ fn a_server_copies_its_backups_to_s3_and_is_restored_from_there() {
     succeeded("restore", &restore(&newest));
     succeeded("restore in place", &restore(&format!("{newest} --in-place")));
     assert!(!data.join(".download").exists());
-    let kube = MiniKube::spawn(&mut command(&minio, &server), dir, &kubectl);
+    let kube = minio.dir.spawn(&mut command(&minio, &server));
     assert_eq!(kube.ok("get configmap kept -o jsonpath={.data.at}", ""), "1");
 }
 
