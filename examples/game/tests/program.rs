@@ -63,7 +63,7 @@ fn the_program_serves_its_pod_stops_on_signals_and_readopts_it() {
     assert!(!path.starts_with(nodes.join("node-1")), "{path:?}");
     let process = text.trim_end().rsplit_once(' ').unwrap().1;
     if let Some(kubectl) = installed("kubectl") {
-        let answers = |words, text| answers(&kubectl, dir.path(), words, text).then_some(());
+        let answers = |words, text| answers(&kubectl, dir.path(), words, text);
         until("its log is read", || answers("logs chess", "game on"));
         until("a command runs in it", || {
             answers("exec chess -- /bin/echo checkmate", "checkmate\n")
@@ -81,5 +81,5 @@ fn the_program_serves_its_pod_stops_on_signals_and_readopts_it() {
     assert_eq!(logs(&nodes), found, "nothing was started anew");
 
     dir.close().unwrap();
-    until("the pod ends with its folder", || (!runs(process)).then_some(()));
+    until("the pod ends with its folder", || !runs(process));
 }

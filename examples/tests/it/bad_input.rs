@@ -1,23 +1,14 @@
 //! Mistakes of users, on a whole cluster: each error names the mistake, and everything else keeps working.
 
+use super::support::{TIMEOUT, builder, container, remove, start};
 use futures::future::BoxFuture;
 use quorate::Cluster;
 use quorate::kinds::{ConfigMap, Pod};
 use quorate::seams::{Clock, Monotonic, Seams, SharedClock, SystemClock, WallTime};
-use quorate::types::{GroupKind, ObjectKey};
+use quorate::types::ObjectKey;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// A cluster with one member. Its pods use the program `host` as their shim, which its `main` supports.
-async fn cluster(data: &Path, agents: u8) -> Result<Cluster, quorate::Error> {
-    let builder = Cluster::builder().data_dir(data).agents(agents);
-    let cluster = builder.shim(env!("CARGO_BIN_EXE_host")).start().await?;
-    cluster.ready(TIMEOUT).await?;
-    Ok(cluster)
-}
 
 fn pod(name: &str, image: &str) -> String {
     format!(
@@ -27,13 +18,14 @@ fn pod(name: &str, image: &str) -> String {
     )
 }
 
+fn config_map(metadata: &str, rest: &str) -> String {
+    format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{{metadata}}}\n{rest}")
+}
+
 /// The reason and the message that explain why the pod's container waits.
 async fn waiting(cluster: &Cluster, name: &str) -> (String, String) {
-    let key = ObjectKey::namespaced("default", name);
     let reason = cluster.until(TIMEOUT, |snapshot| {
-        let pod = snapshot.get::<Pod>(&key)?;
-        let status = pod.status.as_ref()?.container_statuses.as_ref()?.first()?.clone();
-        let waiting = status.state?.waiting?;
+        let waiting = container(snapshot, name)?.state?.waiting?;
         let (reason, message) = (waiting.reason?, waiting.message?);
         (reason != "ContainerCreating").then_some((reason, message))
     });
@@ -50,19 +42,10 @@ async fn runs(cluster: &Cluster, name: &str) {
     running.await.unwrap_or_else(|| panic!("pod {name} does not run"));
 }
 
-/// Deletes a pod and waits until it is gone.
-async fn remove(cluster: &Cluster, name: &str) {
-    let (kind, key) = (GroupKind::new("", "Pod"), ObjectKey::namespaced("default", name));
-    let _ = cluster.objects().delete(&kind, &key, Default::default()).await.unwrap();
-    let gone =
-        cluster.until(TIMEOUT, |snapshot| snapshot.object(&kind, &key).is_none().then_some(()));
-    gone.await.unwrap_or_else(|| panic!("pod {name} does not go"));
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_executable_is_named_in_the_pods_status_and_the_rest_runs() {
     let dir = tempfile::tempdir().unwrap();
-    let cluster = cluster(dir.path(), 1).await.unwrap();
+    let cluster = start(builder(dir.path())).await;
     cluster.apply("missing.yaml", &pod("missing", "file:///no/such/program")).await.unwrap();
     cluster.apply("sleeper.yaml", &pod("sleeper", "file:///bin/sleep")).await.unwrap();
     runs(&cluster, "sleeper").await;
@@ -79,35 +62,20 @@ async fn a_missing_executable_is_named_in_the_pods_status_and_the_rest_runs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn apply_stops_at_an_invalid_document_and_keeps_earlier_ones() {
-    const GOOD: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: good, namespace: default}\ndata: {a: b}\n";
+    let good = config_map("name: good, namespace: default", "data: {a: b}\n");
     let bad = [
-        ("spec: [", "line"),
-        ("apiVersion: v1\nkind: Cauldron\nmetadata: {name: bad}\n", "Cauldron"),
-        (
-            "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: bad, namespace: default}\ndate: {a: b}\n",
-            "date",
-        ),
-        (
-            "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: bad, namespace: default}\ndata: {a: [1]}\n",
-            "data.a",
-        ),
-        (
-            "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: bad, namespace: nowhere}\ndata: {a: b}\n",
-            "nowhere",
-        ),
-        (
-            "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: Bad_Name, namespace: default}\n",
-            "metadata.name",
-        ),
-        (
-            "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: bad, namespace: default, labels: {a: \"no spaces\"}}\n",
-            "labels",
-        ),
+        ("spec: [".to_owned(), "line"),
+        ("apiVersion: v1\nkind: Cauldron\nmetadata: {name: bad}\n".to_owned(), "Cauldron"),
+        (config_map("name: bad, namespace: default", "date: {a: b}\n"), "date"),
+        (config_map("name: bad, namespace: default", "data: {a: [1]}\n"), "data.a"),
+        (config_map("name: bad, namespace: nowhere", "data: {a: b}\n"), "nowhere"),
+        (config_map("name: Bad_Name, namespace: default", ""), "metadata.name"),
+        (config_map("name: bad, namespace: default, labels: {a: \"no spaces\"}", ""), "labels"),
     ];
     let cluster = Cluster::builder().start().await.unwrap();
     for (number, (text, expected)) in bad.into_iter().enumerate() {
         let file = format!("case-{number}.yaml");
-        let error = cluster.apply(&file, &format!("{GOOD}---\n{text}")).await.unwrap_err();
+        let error = cluster.apply(&file, &format!("{good}---\n{text}")).await.unwrap_err();
         let error = error.to_string();
         assert!(error.contains(&file), "{error:?} names the file {file}");
         assert!(error.contains("document 2"), "{error:?} names the document");
@@ -121,10 +89,8 @@ async fn apply_stops_at_an_invalid_document_and_keeps_earlier_ones() {
             snapshot.list::<ConfigMap>().map(|map| map.metadata().name.clone()).collect();
         assert_eq!(names, ["good"], "nothing of the bad document of case {number}");
     }
-    let huge = format!(
-        "{GOOD}---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: huge, namespace: default}}\ndata: {{a: {}}}\n",
-        "x".repeat(10 << 20)
-    );
+    let data = format!("data: {{a: {}}}\n", "x".repeat(10 << 20));
+    let huge = format!("{good}---\n{}", config_map("name: huge, namespace: default", &data));
     let error = cluster.apply("huge.yaml", &huge).await.unwrap_err().to_string();
     assert!(
         error.contains("huge.yaml") && error.len() < 1000,
@@ -136,23 +102,17 @@ async fn apply_stops_at_an_invalid_document_and_keeps_earlier_ones() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_of_another_cluster_or_in_use_is_refused_and_goes_on_working() {
     let dir = tempfile::tempdir().unwrap();
-    let first = cluster(dir.path(), 0).await.unwrap();
-    let error = cluster(dir.path(), 0).await.unwrap_err().to_string();
+    let first = start(builder(dir.path()).agents(0)).await;
+    let error = builder(dir.path()).agents(0).start().await.unwrap_err().to_string();
     assert!(error.contains("in use") || error.contains("127."), "{error}");
-    first
-        .apply(
-            "map.yaml",
-            "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: kept, namespace: default}\n",
-        )
-        .await
-        .unwrap();
+    first.apply("map.yaml", &config_map("name: kept, namespace: default", "")).await.unwrap();
     first.shutdown().await.unwrap();
 
     let other = Cluster::builder().data_dir(dir.path()).members(3).start().await;
     let error = other.unwrap_err().to_string();
     assert!(error.contains("cluster of 1 members, but 3 are configured"), "{error}");
 
-    let again = cluster(dir.path(), 0).await.unwrap();
+    let again = start(builder(dir.path()).agents(0)).await;
     let key = ObjectKey::namespaced("default", "kept");
     let kept = again.until(TIMEOUT, |snapshot| snapshot.get::<ConfigMap>(&key));
     assert!(kept.await.is_some(), "what was there is still there");
@@ -166,7 +126,7 @@ async fn a_data_directory_that_cannot_be_used_is_named_with_the_reason() {
     std::fs::write(&file, "mine").unwrap();
     // Nobody can create files in /sys, not even root.
     for path in [file.as_path(), &file.join("below"), Path::new("/sys/quorate-data")] {
-        let error = cluster(path, 1).await.unwrap_err().to_string();
+        let error = builder(path).start().await.unwrap_err().to_string();
         let names = error.contains(path.to_str().unwrap());
         assert!(names && error.contains("choose another directory"), "{error}");
     }
@@ -176,20 +136,19 @@ async fn a_data_directory_that_cannot_be_used_is_named_with_the_reason() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_clock_that_was_set_back_a_day_stops_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let first = cluster(dir.path(), 1).await.unwrap();
+    let first = start(builder(dir.path())).await;
     first.apply("kept.yaml", &pod("kept", "file:///bin/sleep")).await.unwrap();
     runs(&first, "kept").await;
-    let process = container_id(&first, "kept");
+    let process = container(&first.snapshot(), "kept").unwrap().container_id;
     first.shutdown().await.unwrap();
 
     let seams = Seams { clock: Arc::new(DayBefore(SystemClock::shared())), ..Seams::system() };
-    let builder = Cluster::builder().data_dir(dir.path()).agents(1).seams(seams);
-    let again = builder.shim(env!("CARGO_BIN_EXE_host")).start().await.unwrap();
-    again.ready(TIMEOUT).await.unwrap();
+    let again = start(builder(dir.path()).seams(seams)).await;
     again.apply("new.yaml", &pod("new", "file:///bin/sleep")).await.unwrap();
     runs(&again, "new").await;
     runs(&again, "kept").await;
-    assert_eq!(container_id(&again, "kept"), process, "it was not restarted");
+    let found = container(&again.snapshot(), "kept").unwrap().container_id;
+    assert_eq!(found, process, "it was not restarted");
     for name in ["kept", "new"] {
         remove(&again, name).await;
     }
@@ -212,9 +171,4 @@ impl Clock for DayBefore {
     fn sleep_until(&self, deadline: Monotonic) -> BoxFuture<'static, ()> {
         self.0.sleep_until(deadline)
     }
-}
-
-fn container_id(cluster: &Cluster, name: &str) -> Option<String> {
-    let pod = cluster.snapshot().get::<Pod>(&ObjectKey::namespaced("default", name))?;
-    pod.status.as_ref()?.container_statuses.as_ref()?.first()?.container_id.clone()
 }

@@ -1,17 +1,13 @@
 //! Faults of a data directory while its cluster runs: each one is named, and no pod is left without an owner.
 
-use quorate::kinds::Pod;
+use super::support::{Host, TIMEOUT, builder, container, start};
+use quorate::Cluster;
 use quorate::seams::{Random, SeededRandom, SystemClock, timeout};
 use quorate::store::{RangeRequest, Txn};
-use quorate::types::ObjectKey;
-use quorate::{Cluster, Error};
 use quorate_test_support::{Need, eventually, require};
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const POD: &str = "
 apiVersion: v1
 kind: Pod
@@ -21,46 +17,27 @@ spec:
   containers: [{name: main, image: 'file:///bin/sleep', args: ['3600']}]
 ";
 
-/// A cluster with one member and one node. Its pods use the program `host` as their shim, which its `main` supports.
-async fn start(data: &Path) -> Result<Cluster, Error> {
-    let builder = Cluster::builder().data_dir(data).agents(1);
-    let cluster = builder.shim(env!("CARGO_BIN_EXE_host")).start().await?;
-    cluster.ready(TIMEOUT).await?;
-    Ok(cluster)
-}
-
 /// The ID of the pod's container, once it runs, and the number of its restarts.
 async fn running(cluster: &Cluster) -> (String, i32) {
-    let key = ObjectKey::namespaced("default", "sleeper");
-    let container = cluster.until(TIMEOUT, |snapshot| {
-        let pod = snapshot.get::<Pod>(&key)?;
-        let status = pod.status.as_ref()?.container_statuses.as_ref()?.first()?.clone();
+    let running = cluster.until(TIMEOUT, |snapshot| {
+        let status = container(snapshot, "sleeper")?;
         status.state?.running?;
         Some((status.container_id?, status.restart_count))
     });
-    container.await.expect("the pod runs")
+    running.await.expect("the pod runs")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_locked_directory_is_refused_and_names_its_holder() {
     let dir = tempfile::tempdir().unwrap();
-    let mut other = Command::new(env!("CARGO_BIN_EXE_host"))
-        .arg(dir.path())
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut ready = String::new();
-    BufReader::new(other.stdout.take().unwrap()).read_line(&mut ready).unwrap();
-    assert_eq!(ready, "ready\n");
-    let error = start(dir.path()).await.unwrap_err().to_string();
+    let other = Host::start(dir.path());
+    let error = builder(dir.path()).start().await.unwrap_err().to_string();
     assert!(error.contains(dir.path().to_str().unwrap()), "{error}");
-    assert!(error.contains(&format!("is in use by process {}", other.id())), "{error}");
-    other.kill().unwrap();
-    other.wait().unwrap();
+    assert!(error.contains(&format!("is in use by process {}", other.process.0.id())), "{error}");
+    drop(other);
 
-    let first = start(dir.path()).await.unwrap();
-    let error = start(dir.path()).await.unwrap_err().to_string();
+    let first = start(builder(dir.path())).await;
+    let error = builder(dir.path()).start().await.unwrap_err().to_string();
     assert!(error.contains("is in use by this process"), "{error}");
     first.apply("pod.yaml", POD).await.unwrap();
     running(&first).await;
@@ -71,11 +48,11 @@ async fn a_locked_directory_is_refused_and_names_its_holder() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dropped_cluster_starts_again_and_finds_its_pods() {
     let dir = tempfile::tempdir().unwrap();
-    let first = start(dir.path()).await.unwrap();
+    let first = start(builder(dir.path())).await;
     first.apply("pod.yaml", POD).await.unwrap();
     let before = running(&first).await;
     drop(first);
-    let again = start(dir.path()).await.unwrap();
+    let again = start(builder(dir.path())).await;
     assert_eq!(running(&again).await, before);
     again.kill_node("node-1").await.unwrap();
     again.shutdown().await.unwrap();
@@ -85,7 +62,7 @@ async fn a_dropped_cluster_starts_again_and_finds_its_pods() {
 async fn a_removed_directory_ends_the_cluster_and_its_pods() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
-    let cluster = start(&data).await.unwrap();
+    let cluster = start(builder(&data)).await;
     cluster.apply("pod.yaml", POD).await.unwrap();
     let (container, _) = running(&cluster).await;
     std::fs::remove_dir_all(&data).unwrap();
@@ -131,11 +108,11 @@ impl Drop for SmallDisk<'_> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_ends_the_cluster_with_the_reason_and_its_next_start_finds_the_pods() {
     let dir = tempfile::tempdir().unwrap();
-    start(dir.path()).await.unwrap().shutdown().await.unwrap();
+    start(builder(dir.path())).await.shutdown().await.unwrap();
     let state = dir.path().join("members/1/state");
     let disk = SmallDisk::replace(&state, 16);
     let Some(disk) = require(Need::Privilege("root, to mount a tmpfs"), disk) else { return };
-    let cluster = start(dir.path()).await.unwrap();
+    let cluster = start(builder(dir.path())).await;
     cluster.apply("pod.yaml", POD).await.unwrap();
     let before = running(&cluster).await;
 
@@ -155,7 +132,7 @@ async fn a_full_disk_ends_the_cluster_with_the_reason_and_its_next_start_finds_t
     assert!(error.contains("disk is full"), "{error}");
 
     assert!(disk.mount(&["-o", "remount,size=1g"]), "the disk grows");
-    let again = start(dir.path()).await.unwrap();
+    let again = start(builder(dir.path())).await;
     for number in 0..written {
         let found = again.store().range(RangeRequest::key(format!("/fill/{number}"))).await;
         assert_eq!(found.unwrap().count, 1, "write {number} of {written} was acknowledged");

@@ -14,3 +14,4 @@ mod readme;
 mod readoption;
 mod released;
 mod signals;
+mod support;

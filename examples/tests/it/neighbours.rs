@@ -1,22 +1,12 @@
 //! Several clusters on one machine: none is ever reached through the addresses of another.
 
+use super::support::{TIMEOUT, builder, remove, start};
 use quorate::Cluster;
 use quorate::kinds::{Pod, Service};
 use quorate::network::{LoopbackRange, RangeClaim, RangeRegistry};
 use quorate::types::ObjectKey;
 use quorate_test_support::{eventually, tcp};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::path::Path;
-use std::time::Duration;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-async fn start(data: &Path, members: u64) -> Cluster {
-    let builder = Cluster::builder().data_dir(data).members(members).agents(1);
-    let cluster = builder.shim(env!("CARGO_BIN_EXE_host")).start().await.unwrap();
-    cluster.ready(TIMEOUT).await.unwrap();
-    cluster
-}
 
 /// A pod that sends a word on each connection, behind a Service.
 async fn serve(cluster: &Cluster, word: &str) {
@@ -64,29 +54,26 @@ async fn answer(cluster: &Cluster) -> String {
 
 /// Deletes the pod and stops the cluster.
 async fn end(cluster: Cluster) {
-    let kind = quorate::types::GroupKind::new("", "Pod");
-    let _ = cluster.objects().delete(&kind, &web(), Default::default()).await.unwrap();
-    let gone = cluster.until(TIMEOUT, |all| all.object(&kind, &web()).is_none().then_some(()));
-    gone.await.expect("the pod goes");
+    remove(&cluster, "web").await;
     cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_cluster_keeps_its_addresses_and_its_running_pods() {
     let dir = tempfile::tempdir().unwrap();
-    let first = start(&dir.path().join("first"), 1).await;
+    let first = start(builder(&dir.path().join("first"))).await;
     serve(&first, "first").await;
     let before = (service(&first).await, pod(&first, 0).await);
     assert_eq!(answer(&first).await, "first");
     first.shutdown().await.unwrap();
 
-    let second = start(&dir.path().join("second"), 1).await;
+    let second = start(builder(&dir.path().join("second"))).await;
     serve(&second, "second").await;
     pod(&second, 0).await;
     let other = service(&second).await;
     assert_ne!(other.octets()[1], before.0.octets()[1], "it has a range of its own");
 
-    let first = start(&dir.path().join("first"), 1).await;
+    let first = start(builder(&dir.path().join("first"))).await;
     for _ in 0..20 {
         assert_eq!(answer(&first).await, "first");
         assert_eq!(answer(&second).await, "second");
@@ -99,7 +86,7 @@ async fn a_stopped_cluster_keeps_its_addresses_and_its_running_pods() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_whose_range_was_taken_moves_with_its_members_pods_and_services() {
     let dir = tempfile::tempdir().unwrap();
-    let cluster = start(dir.path(), 3).await;
+    let cluster = start(builder(dir.path()).members(3)).await;
     serve(&cluster, "moved").await;
     let (old_service, old_pod) = (service(&cluster).await, pod(&cluster, 0).await);
     cluster.shutdown().await.unwrap();
@@ -107,7 +94,7 @@ async fn a_cluster_whose_range_was_taken_moves_with_its_members_pods_and_service
     // A program that does not know the registry would do the same.
     let old = LoopbackRange::containing(old_service).unwrap();
     let taken = RangeClaim::hold(old).unwrap();
-    let cluster = start(dir.path(), 3).await;
+    let cluster = start(builder(dir.path()).members(3)).await;
     let new = LoopbackRange::containing(service(&cluster).await).unwrap();
     assert_ne!(new, old);
     assert_eq!(Some(service(&cluster).await), new.counterpart(old_service, old));
@@ -122,7 +109,7 @@ async fn a_cluster_whose_range_was_taken_moves_with_its_members_pods_and_service
 
     // The cluster stays in its new range although the old one is free again, and its members find each other there.
     cluster.shutdown().await.unwrap();
-    let cluster = start(dir.path(), 3).await;
+    let cluster = start(builder(dir.path()).members(3)).await;
     let leader = cluster.leader().unwrap();
     cluster.kill_member(leader).await.unwrap();
     cluster.restart_member(leader).await.unwrap();
@@ -136,15 +123,15 @@ async fn a_cluster_whose_range_was_taken_moves_with_its_members_pods_and_service
 async fn a_copied_data_directory_is_a_cluster_of_its_own() {
     let dir = tempfile::tempdir().unwrap();
     let (original, copy) = (dir.path().join("original"), dir.path().join("copy"));
-    let first = start(&original, 3).await;
+    let first = start(builder(&original).members(3)).await;
     serve(&first, "word").await;
     let address = pod(&first, 0).await;
     first.shutdown().await.unwrap();
     let copied = std::process::Command::new("cp").arg("-a").args([&original, &copy]).status();
     assert!(copied.unwrap().success());
 
-    let first = start(&original, 3).await;
-    let second = start(&copy, 3).await;
+    let first = start(builder(&original).members(3)).await;
+    let second = start(builder(&copy).members(3)).await;
     assert_ne!(service(&first).await, service(&second).await);
     assert_ne!(pod(&second, 1).await, address);
     assert_eq!((answer(&first).await, answer(&second).await), ("word".into(), "word".into()));

@@ -1,20 +1,15 @@
 //! Examples are safe to copy: the README's pods serve no file of the machine, and can be stopped.
 
 use super::manual::{blocks, files, here, manual};
+use super::support::builder;
 use quorate::kinds::{Pod, Service};
 use quorate::prelude::*;
-use quorate_test_support::{Need, eventually, require};
+use quorate_test_support::{Need, eventually, require, tcp};
 use std::fs;
 use std::path::Path;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 const LIMIT: Duration = Duration::from_secs(120);
 const README: &str = include_str!("../../../README.md");
-
-fn builder(data: &Path) -> ClusterBuilder {
-    Cluster::builder().data_dir(data).agents(3).shim(env!("CARGO_BIN_EXE_host"))
-}
 
 /// Waits until three pods are ready after this many restarts. Returns their entries in `/proc`.
 async fn processes(cluster: &Cluster, restarts: i32) -> Vec<String> {
@@ -32,12 +27,8 @@ async fn processes(cluster: &Cluster, restarts: i32) -> Vec<String> {
 
 /// The response to a request, as soon as the Service has an endpoint.
 async fn get(address: &str, path: &str) -> String {
-    let attempt = async || {
-        let (mut stream, mut response) =
-            (TcpStream::connect((address, 8080)).await.ok()?, String::new());
-        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.ok()?;
-        (stream.read_to_string(&mut response).await.ok()? > 0).then_some(response)
-    };
+    let request = format!("GET {path} HTTP/1.0\r\n\r\n");
+    let attempt = async || tcp::exchange((address, 8080), &request);
     eventually(&format!("{address} responds"), attempt).await
 }
 
@@ -49,7 +40,7 @@ async fn the_readme_pods_serve_no_file_of_the_machine_and_can_be_stopped() {
     let (data, private) = (dir.path().join("data"), dir.path().join("private"));
     fs::write(&private, "for nobody else").unwrap();
     let manifest = blocks(README, "```yaml\n")[0];
-    let cluster = builder(&data).start().await.unwrap();
+    let cluster = builder(&data).agents(3).start().await.unwrap();
     cluster.apply("app.yaml", manifest).await.unwrap();
     let first = processes(&cluster, 0).await;
     let service = cluster.snapshot().get::<Service>(&ObjectKey::namespaced("default", "web"));
@@ -69,7 +60,7 @@ async fn the_readme_pods_serve_no_file_of_the_machine_and_can_be_stopped() {
     assert_eq!(running(&first), 0);
     assert_eq!(builder(&data).stop_pods().await.unwrap(), 0);
 
-    let cluster = builder(&data).start().await.unwrap();
+    let cluster = builder(&data).agents(3).start().await.unwrap();
     let second = processes(&cluster, 1).await;
     cluster.shutdown().await.unwrap();
     // A node in a process of its own has such a directory.

@@ -1,20 +1,12 @@
 //! A process with one member and one node with 20 pods is killed. When it starts again, it finds all pods: the running
 //! ones still run, none was restarted, and those that have ended meanwhile have the right exit codes.
 
-use quorate_test_support::process::Process;
+use super::support::Host;
 use quorate_test_support::until;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{ChildStdin, ChildStdout, Command, Stdio};
-
-struct Host {
-    process: Process,
-    input: ChildStdin,
-    output: BufReader<ChildStdout>,
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Container {
@@ -23,33 +15,16 @@ struct Container {
     what: String,
 }
 
+/// The container of each pod, by the name of the pod.
+type Pods = BTreeMap<String, Container>;
+
 impl Host {
-    fn start(data: &Path) -> Self {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_host"))
-            .arg(data)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("host starts");
-        let input = process.stdin.take().expect("stdin is piped");
-        let output = BufReader::new(process.stdout.take().expect("stdout is piped"));
-        let mut host = Self { process: Process(process), input, output };
-        assert_eq!(host.line(), "ready");
-        host
-    }
-
-    fn line(&mut self) -> String {
-        let mut line = String::new();
-        self.output.read_line(&mut line).expect("host answers");
-        line.trim_end().to_owned()
-    }
-
     fn ask(&mut self, command: &str) -> String {
-        writeln!(self.input, "{command}").expect("host listens");
+        self.send(command);
         self.line()
     }
 
-    fn pods(&mut self) -> BTreeMap<String, Container> {
+    fn pods(&mut self) -> Pods {
         let mut pods = BTreeMap::new();
         let mut line = self.ask("pods");
         while line != "end" {
@@ -63,11 +38,7 @@ impl Host {
         pods
     }
 
-    fn until(
-        &mut self,
-        what: &str,
-        wanted: impl Fn(&BTreeMap<String, Container>) -> bool,
-    ) -> BTreeMap<String, Container> {
+    fn until(&mut self, what: &str, wanted: impl Fn(&Pods) -> bool) -> Pods {
         until(what, || {
             let pods = self.pods();
             if wanted(&pods) { Ok(pods) } else { Err(format!("{pods:#?}")) }
@@ -115,7 +86,7 @@ fn a_killed_host_finds_all_twenty_pods_again_and_restarts_none() {
 
     let mut host = Host::start(&data);
     assert_eq!(host.ask(&format!("apply {}", file.display())), "applied 21");
-    let running = |pods: &BTreeMap<String, Container>| {
+    let running = |pods: &Pods| {
         pods.len() == 20
             && pods.values().all(|pod| pod.phase == "Running" && pod.what.starts_with("pid="))
     };
@@ -123,19 +94,11 @@ fn a_killed_host_finds_all_twenty_pods_again_and_restarts_none() {
     host.process.kill();
 
     fs::write(&go, "").expect("the word to end");
-    let ending: Vec<&str> = before
-        .iter()
-        .filter(|(name, _)| name.as_str() >= "pod-10")
-        .map(|(_, pod)| pid(pod))
-        .collect();
+    let ending: Vec<&str> = before.values().skip(10).map(pid).collect();
     until("the tasks end", || !ending.iter().any(|pid| is_alive(pid)));
 
     let mut host = Host::start(&data);
-    let settled = |pods: &BTreeMap<String, Container>| {
-        pods.iter()
-            .filter(|(name, _)| name.as_str() >= "pod-10")
-            .all(|(_, pod)| pod.what.starts_with("exit="))
-    };
+    let settled = |pods: &Pods| pods.values().skip(10).all(|pod| pod.what.starts_with("exit="));
     let after = host.until("ten exit codes", settled);
     assert_eq!(after.len(), 20);
     for (number, (name, pod)) in after.iter().enumerate() {
@@ -150,9 +113,9 @@ fn a_killed_host_finds_all_twenty_pods_again_and_restarts_none() {
     }
 
     assert_eq!(host.ask("delete crash"), "deleted");
-    for (name, pod) in before.iter().filter(|(name, _)| name.as_str() < "pod-10") {
+    for (name, pod) in before.iter().take(10) {
         assert!(!is_alive(pid(pod)), "{name} is gone with its namespace");
     }
-    writeln!(host.input, "quit").expect("host listens");
+    host.send("quit");
     assert!(host.process.wait().success());
 }

@@ -9,7 +9,7 @@ use movie_recommender_guest::{Source, serve};
 use quorate::Cluster;
 use quorate::kinds::{Pod, Service};
 use quorate::types::ObjectKey;
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, eventually, require};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -122,23 +122,13 @@ async fn two_lines_of_the_manifest_make_serving_webassembly() {
     apply(&changed).await;
     let address = address("serving").await;
     let url = format!("http://{address}/recommendations/viewer-0042");
-    let answered = async || {
-        let answer = HttpClient::default().get(&url).await.ok()?;
-        answer.status.is_success().then_some(answer.body)
+    let statuses =
+        || Vec::from_iter(cluster.snapshot().list_in::<Pod>(NAMESPACE).map(|it| it.status.clone()));
+    let answered = async || match HttpClient::default().get(&url).await {
+        Ok(answer) if answer.status.is_success() => Ok(answer.body),
+        _ => Err(format!("{:?}", statuses())),
     };
-    let clock = quorate_seams::SystemClock::shared();
-    let end = clock.now() + TIMEOUT;
-    let body = loop {
-        if let Some(body) = answered().await {
-            break body;
-        }
-        if clock.now() > end {
-            let snapshot = cluster.snapshot();
-            let pods = snapshot.list_in::<Pod>(NAMESPACE).map(|pod| pod.status.clone());
-            panic!("nobody answers: {:?}", pods.collect::<Vec<_>>());
-        }
-        clock.sleep(Duration::from_millis(50)).await;
-    };
+    let body = eventually("a pod answers", answered).await;
     let found: Value = serde_json::from_slice(&body).unwrap();
     assert_eq!((&found["model"], found["films"].as_array().unwrap().len()), (&model.into(), 20));
     cluster.shutdown().await.unwrap();
