@@ -1,5 +1,6 @@
 //! Administering a cluster with nothing but its kubeconfig.
 
+use crate::support::says;
 use quorate::client::JoinToken;
 use quorate::server::access::NewJoinToken;
 use quorate::{AdminClient, Cluster, ClusterBuilder, ServeOptions};
@@ -27,14 +28,12 @@ async fn an_administrator_sees_the_store_and_takes_a_backup() {
     admin.defragment().await.unwrap();
     let report = admin.verify().await.unwrap();
     assert!(report.same && report.members[0].hash.is_some(), "{report:?}");
-    let refused = admin.remove_member("a").await.unwrap_err().to_string();
-    assert!(refused.contains("share one process"), "{refused}");
+    says(admin.remove_member("a").await.unwrap_err(), "share one process");
 
     let file = dir.path().join("backup");
     let bytes = admin.backup(&file).await.unwrap();
     assert_eq!(bytes, std::fs::metadata(&file).unwrap().len());
-    let again = admin.backup(&file).await.unwrap_err().to_string();
-    assert!(again.contains("exists"), "{again}");
+    says(admin.backup(&file).await.unwrap_err(), "exists");
     // This fails if the backup is damaged or incomplete.
     drop(cluster(&dir.path().join("restored")).restore(&file).await.unwrap());
     served.shutdown().await.unwrap();
@@ -62,8 +61,7 @@ async fn join_tokens_are_created_listed_and_revoked() {
 
     let open = start("open", ServeOptions::new("127.0.0.1:0")).await.unwrap();
     let admin = AdminClient::open(open.kubeconfig().unwrap()).unwrap();
-    let refused = admin.create_join_token(NewJoinToken::new()).await.unwrap_err().to_string();
-    assert!(refused.contains("only join with TLS"), "{refused}");
+    says(admin.create_join_token(NewJoinToken::new()).await.unwrap_err(), "only join with TLS");
     assert!(admin.join_tokens().await.unwrap().is_empty());
     open.shutdown().await.unwrap();
 }

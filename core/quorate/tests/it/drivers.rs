@@ -1,18 +1,16 @@
 //! A volume driver that the application provides.
 
+use crate::support::{LIMIT, delete, runs};
 use quorate::agent::csi::{
     NodePublishVolumeRequest, NodeUnpublishVolumeRequest, Result, VolumeDriver,
 };
-use quorate::kinds::{PersistentVolumeClaim, Pod};
-use quorate::types::{GroupKind, ObjectKey};
+use quorate::kinds::PersistentVolumeClaim;
+use quorate::types::ObjectKey;
 use quorate::{Cluster, async_trait};
 use quorate_test_support::built;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
-use std::time::Duration;
-
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// Volumes are directories.
 #[derive(Debug)]
@@ -72,24 +70,17 @@ async fn a_claim_is_bound_to_a_volume_of_the_applications_driver() {
     let driver = Directories(shared.path().to_owned());
     let cluster = cluster.volume_driver(driver).start().await.unwrap();
     cluster.apply("volumes.yaml", MANIFEST).await.unwrap();
-    let key = |name: &str| ObjectKey::namespaced("default", name);
-    let runs = cluster.until(LIMIT, |snapshot| {
-        let claim = snapshot.get::<PersistentVolumeClaim>(&key("data"))?;
-        let pod = snapshot.get::<Pod>(&key("web"))?;
-        let runs = pod.status.as_ref()?.phase.as_deref() == Some("Running");
-        let volume = claim.spec.as_ref()?.volume_name.clone()?;
-        Some((pod.metadata().uid.clone()?, volume)).filter(|_| runs)
+    let uid = runs(&cluster, "web").await.metadata().uid.clone().unwrap();
+    let claim = ObjectKey::namespaced("default", "data");
+    let volume = cluster.until(LIMIT, |snapshot| {
+        snapshot.get::<PersistentVolumeClaim>(&claim)?.spec.as_ref()?.volume_name.clone()
     });
-    let (uid, volume) = runs.await.expect("the pod runs");
-    assert_eq!(volume, "shared");
+    assert_eq!(volume.await.unwrap(), "shared");
     let seen = dir.path().join("nodes/node-1/pods").join(uid.as_str()).join("volumes/data");
     let volume = shared.path().join("one").canonicalize().unwrap();
     assert_eq!(seen.canonicalize().unwrap(), volume);
 
-    let kind = GroupKind::new("", "Pod");
-    cluster.objects().delete(&kind, &key("web"), Default::default()).await.unwrap();
-    let gone = cluster.until(LIMIT, |s| s.get::<Pod>(&key("web")).is_none().then_some(()));
-    gone.await.expect("the pod is gone");
+    delete(&cluster, "web").await;
     assert!(volume.exists() && !seen.exists());
     cluster.shutdown().await.unwrap();
 }

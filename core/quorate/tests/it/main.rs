@@ -21,3 +21,5 @@ mod serve;
 mod shim;
 #[cfg(all(feature = "raft", feature = "server"))]
 mod shutdown;
+#[allow(dead_code, reason = "some helpers are only for the tests of a feature")]
+mod support;

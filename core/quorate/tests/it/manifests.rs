@@ -1,5 +1,6 @@
 //! Applying files, folders and pipes.
 
+use crate::support::says;
 use quorate::resources::{Action, Api, Kind, KindInfo, Metadata};
 use quorate::types::{GroupKind, ObjectKey};
 use quorate::{Cluster, Error};
@@ -57,8 +58,7 @@ async fn a_folder_is_applied_in_the_order_of_its_files() {
     let cluster = Cluster::builder().bare().start().await.unwrap();
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
-    let refused = cluster.apply_file(dir.path()).await.unwrap_err().to_string();
-    assert!(refused.contains("no .yaml, .yml or .json files"), "{refused}");
+    says(cluster.apply_file(dir.path()).await.unwrap_err(), "no .yaml, .yml or .json files");
     write("0-later.yaml", "# nothing yet\n");
     let refused = cluster.apply_file(dir.path()).await.unwrap_err().to_string();
     assert!(refused.contains("0-later.yaml: no objects passed to apply"), "{refused}");

@@ -1,29 +1,28 @@
 //! An application that serves the Kubernetes API: responses, authentication, and the errors of `start` if it cannot
 //! serve.
 
+use crate::support::{ask, delete, get, refusal, runs, says};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate::agent::csi::{
     self, NodeGetInfoResponse, NodePublishVolumeRequest, NodeUnpublishVolumeRequest, VolumeDriver,
 };
-use quorate::kinds::Pod;
 use quorate::types::{GroupKind, ObjectKey};
-use quorate::{Cluster, ClusterBuilder, ServeOptions, TlsFiles, Worker, async_trait};
+use quorate::{Cluster, ServeOptions, TlsFiles, Worker, async_trait};
 use quorate_test_support::built;
-use quorate_tls::AnyServer;
+use quorate_tls::{AnyServer, client_builder};
+use rustls::client::WantsClientCert;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
-
-const LIMIT: Duration = Duration::from_secs(60);
+use tokio_rustls::client::TlsStream;
 
 /// A pod with a shell, bound to a node.
 fn pod(name: &str, node: &str) -> String {
@@ -32,37 +31,6 @@ fn pod(name: &str, node: &str) -> String {
          terminationGracePeriodSeconds: 1\n  containers:\n    - name: main\n      \
          image: file:///bin/sh\n      args: ['-c', 'echo ready to serve; exec sleep 1000']\n"
     )
-}
-
-async fn runs(cluster: &Cluster, pod: &str) {
-    let key = ObjectKey::namespaced("default", pod);
-    let phase = cluster.until(LIMIT, |snapshot| {
-        let pod = snapshot.get::<Pod>(&key)?;
-        let status = pod.status.as_ref()?;
-        (status.phase.as_deref() == Some("Running")).then_some(())
-    });
-    phase.await.expect("the pod runs");
-}
-
-async fn delete(cluster: &Cluster, pod: &str) {
-    let (kind, key) = (GroupKind::new("", "Pod"), ObjectKey::namespaced("default", pod));
-    cluster.objects().delete(&kind, &key, Default::default()).await.unwrap();
-    let gone = cluster.until(LIMIT, |s| s.get::<Pod>(&key).is_none().then_some(()));
-    gone.await.expect("the pod is gone");
-}
-
-/// Sends a request, and returns the raw response once the connection has ended.
-async fn ask(mut io: impl AsyncRead + AsyncWrite + Unpin, path: &str, more: &str) -> String {
-    let request = format!("GET {path} HTTP/1.1\r\nhost: test\r\n{more}\r\n");
-    io.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = Vec::new();
-    // Servers need not end the TLS session properly.
-    let _ = io.read_to_end(&mut answer).await;
-    String::from_utf8_lossy(&answer).into_owned()
-}
-
-async fn get(address: SocketAddr, path: &str) -> String {
-    ask(TcpStream::connect(address).await.unwrap(), path, "connection: close\r\n").await
 }
 
 /// Finds the file with this name in a directory tree.
@@ -98,8 +66,7 @@ async fn the_rate_limit_of_users_can_be_set() {
     let address = cluster.api_address().unwrap();
     let none = "\napiserver_client_throttled_seconds_total 0\n";
     assert!(get(address, "/metrics").await.contains(none));
-    let other =
-        "connection: close\r\nimpersonate-user: bob\r\nimpersonate-group: system:masters\r\n";
+    let other = "impersonate-user: bob\r\nimpersonate-group: system:masters\r\n";
     let list = ask(TcpStream::connect(address).await.unwrap(), "/api/v1/namespaces", other);
     let throttled = async { while get(address, "/metrics").await.contains(none) {} };
     tokio::select! {
@@ -121,8 +88,7 @@ async fn an_address_is_enough_for_get_logs_and_exec() {
     let address = cluster.api_address().unwrap();
     let pods = get(address, "/api/v1/namespaces/default/pods").await;
     assert!(pods.starts_with("HTTP/1.1 200 OK") && pods.contains(r#""name":"web""#), "{pods}");
-    let log = get(address, "/api/v1/namespaces/default/pods/web/log").await;
-    assert!(log.contains("ready to serve"), "{log}");
+    says(get(address, "/api/v1/namespaces/default/pods/web/log").await, "ready to serve");
     exec(address, "web", "command=/bin/echo&command=hello", "hello\n").await;
     let metrics = get(address, "/metrics").await;
     assert!(metrics.contains("\nquorate_cluster_version{member="), "{metrics}");
@@ -175,34 +141,36 @@ async fn metrics_count_panics_of_plugins() {
     cluster.shutdown().await.unwrap();
 }
 
-/// Connects with the credentials of the kubeconfig, or anonymously.
-async fn connect(
-    kubeconfig: &Path,
+/// Connects with TLS, and with the certificate and the key in a PEM text, if there is one.
+async fn handshake(
+    builder: ConfigBuilder<ClientConfig, WantsClientCert>,
+    identity: Option<Vec<u8>>,
     address: SocketAddr,
-    known: bool,
-) -> impl AsyncRead + AsyncWrite {
+) -> TlsStream<TcpStream> {
+    let config = match identity {
+        Some(pem) => {
+            let chain = vec![CertificateDer::from_pem_slice(&pem).unwrap()];
+            let key = PrivateKeyDer::from_pem_slice(&pem).unwrap();
+            builder.with_client_auth_cert(chain, key).unwrap()
+        }
+        None => builder.with_no_client_auth(),
+    };
+    let stream = TcpStream::connect(address).await.unwrap();
+    let name = ServerName::try_from("localhost").unwrap();
+    TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap()
+}
+
+/// Connects with the credentials of the kubeconfig, or anonymously.
+async fn connect(kubeconfig: &Path, address: SocketAddr, known: bool) -> TlsStream<TcpStream> {
     let config = std::fs::read_to_string(kubeconfig).unwrap();
     let config: Value = serde_json::from_str(&config).unwrap();
     let pem = |pointer: &str| STANDARD.decode(config.pointer(pointer).unwrap().as_str().unwrap());
     let authority = pem("/clusters/0/cluster/certificate-authority-data").unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(&authority).unwrap()).unwrap();
-    let provider = quorate_tls::provider();
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(roots);
-    let config = if known {
-        let certificate = pem("/users/0/user/client-certificate-data").unwrap();
-        let key = pem("/users/0/user/client-key-data").unwrap();
-        let chain = vec![CertificateDer::from_pem_slice(&certificate).unwrap()];
-        builder.with_client_auth_cert(chain, PrivateKeyDer::from_pem_slice(&key).unwrap()).unwrap()
-    } else {
-        builder.with_no_client_auth()
-    };
-    let stream = TcpStream::connect(address).await.unwrap();
-    let name = ServerName::try_from("localhost").unwrap();
-    TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap()
+    let own = |part| pem(&format!("/users/0/user/client-{part}-data")).unwrap();
+    let identity = known.then(|| [own("certificate"), own("key")].join(&b'\n'));
+    handshake(client_builder().unwrap().with_root_certificates(roots), identity, address).await
 }
 
 /// The address at which a node answers servers.
@@ -217,26 +185,11 @@ async fn node_address(cluster: &Cluster, node: &str) -> SocketAddr {
 
 /// Asks a node for the log of the pod `web`, with a certificate from a file or with a header.
 async fn ask_node(address: SocketAddr, certificate: Option<&Path>, header: &str) -> String {
-    let provider = quorate_tls::provider();
-    let any = Arc::new(AnyServer::new(Arc::clone(&provider)));
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .dangerous()
-        .with_custom_certificate_verifier(any);
-    let config = match certificate.map(|file| std::fs::read(file).unwrap()) {
-        Some(pem) => {
-            let chain = vec![CertificateDer::from_pem_slice(&pem).unwrap()];
-            let key = PrivateKeyDer::from_pem_slice(&pem).unwrap();
-            builder.with_client_auth_cert(chain, key).unwrap()
-        }
-        None => builder.with_no_client_auth(),
-    };
-    let stream = TcpStream::connect(address).await.unwrap();
-    let name = ServerName::try_from("localhost").unwrap();
-    let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap();
-    let more = format!("connection: close\r\n{header}");
-    ask(stream, "/containerLogs/default/web/main", &more).await
+    let any = Arc::new(AnyServer::new(quorate_tls::provider()));
+    let builder = client_builder().unwrap().dangerous().with_custom_certificate_verifier(any);
+    let identity = certificate.map(|file| std::fs::read(file).unwrap());
+    let stream = handshake(builder, identity, address).await;
+    ask(stream, "/containerLogs/default/web/main", header).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -249,9 +202,7 @@ async fn tls_admits_only_the_administrator_and_joined_nodes() {
     };
     let cluster = start("127.0.0.1:0".into()).await;
     let (address, file) = (cluster.api_address().unwrap(), cluster.kubeconfig().unwrap());
-    let ask_as = async |known, path: &str| {
-        ask(Box::pin(connect(file, address, known).await), path, "connection: close\r\n").await
-    };
+    let ask_as = async |known, path: &str| ask(connect(file, address, known).await, path, "").await;
     let nodes = "/api/v1/nodes";
     let refused = ask_as(false, nodes).await;
     assert!(
@@ -311,21 +262,15 @@ async fn a_provided_certificate_is_served_and_an_invalid_one_is_reported() {
         Cluster::builder().data_dir(path("data")).serve(options).start()
     };
     for key in ["missing.key", "wrong.key"] {
-        let error = start(key).await.unwrap_err().to_string();
-        assert!(error.contains(key), "{error}");
+        says(start(key).await.unwrap_err(), key);
     }
     let cluster = start("tls.key").await.unwrap();
     let address = cluster.api_address().unwrap();
     assert_eq!(cluster.api_url().unwrap(), format!("https://localhost:{}", address.port()));
     let connection = connect(cluster.kubeconfig().unwrap(), address, true).await;
-    let listed = ask(Box::pin(connection), "/api/v1/nodes", "connection: close\r\n").await;
+    let listed = ask(connection, "/api/v1/nodes", "").await;
     assert!(listed.starts_with("HTTP/1.1 200 OK"), "{listed}");
     cluster.shutdown().await.unwrap();
-}
-
-/// The error with which a cluster does not start.
-async fn refusal(builder: ClusterBuilder) -> String {
-    builder.start().await.unwrap_err().to_string()
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! A test runs pods as any program does: without a call in `main`, and without the program `quorate-shim`.
 
+use crate::support::says;
 use quorate::Cluster;
 use quorate::kinds::Pod;
 use quorate::types::ObjectKey;
@@ -62,7 +63,6 @@ async fn a_shutdown_stops_pods_only_if_asked_to() {
 async fn a_program_that_is_no_shim_is_an_error_before_anything_begins() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = Cluster::builder().data_dir(dir.path().join("data")).agents(1);
-    let error = nodes.shim("/bin/true").start().await.unwrap_err().to_string();
-    assert!(error.contains("/bin/true does not become a shim"), "{error}");
+    says(nodes.shim("/bin/true").start().await.unwrap_err(), "/bin/true does not become a shim");
     assert!(!dir.path().join("data").exists(), "nothing was begun");
 }

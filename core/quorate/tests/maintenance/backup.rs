@@ -1,6 +1,6 @@
 //! Backups, and clusters that are restored from them.
 
-use crate::noise;
+use crate::{eventually, noise, read, refusal, says};
 use quorate::store::{RangeRequest, Txn};
 use quorate::{BackupSchedule, Cluster};
 use std::os::unix::fs::PermissionsExt;
@@ -9,8 +9,7 @@ use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_becomes_a_cluster_of_another_size() {
-    let _alone = crate::alone();
-    let dir = tempfile::tempdir().unwrap();
+    let (_alone, dir) = crate::alone();
     let old = Cluster::builder().data_dir(dir.path().join("old")).bare().start().await.unwrap();
     let written = old.store().txn(Txn::put("key", noise(100_000))).await.unwrap().revision;
     let file = dir.path().join("backup");
@@ -18,8 +17,7 @@ async fn a_backup_becomes_a_cluster_of_another_size() {
     let found = std::fs::metadata(&file).unwrap();
     assert_eq!(bytes, found.len());
     assert_eq!(found.permissions().mode() & 0o777, 0o600, "it holds Secrets");
-    let again = old.maintenance().backup(&file).await.unwrap_err().to_string();
-    assert!(again.contains("exists"), "{again}");
+    says(old.maintenance().backup(&file).await.unwrap_err(), "exists");
     let (copy, bytes) = old.maintenance().backup_to(Vec::new()).await.unwrap();
     assert_eq!(bytes, copy.len() as u64);
     // A pipe can be read only once.
@@ -38,8 +36,7 @@ async fn a_backup_becomes_a_cluster_of_another_size() {
         assert!(cluster.store().status().compacted > written, "old watches do not go on");
         assert_eq!(cluster.maintenance().members().await.len() as u64, members);
         cluster.shutdown().await.unwrap();
-        let used = builder().restore(&file).await.unwrap_err().to_string();
-        assert!(used.contains("not used yet"), "{used}");
+        says(builder().restore(&file).await.unwrap_err(), "not used yet");
         builder().start().await.unwrap().shutdown().await.unwrap();
     }
 }
@@ -54,14 +51,14 @@ fn names(dir: &Path) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_restore_changes_nothing_and_one_in_place_keeps_the_old_store() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let [data, new, good, cut] = ["data", "new", "good", "cut"].map(|name| dir.path().join(name));
     let at = |data: &Path| Cluster::builder().data_dir(data).bare();
     let value = async |builder: quorate::ClusterBuilder| {
         let cluster = builder.start().await.unwrap();
-        let found = cluster.store().range(RangeRequest::key("key")).await.unwrap();
+        let found = read(&cluster).await;
         cluster.shutdown().await.unwrap();
-        found.kvs[0].value.clone()
+        found
     };
     let cluster = at(&data).start().await.unwrap();
     cluster.store().txn(Txn::put("key", "before")).await.unwrap();
@@ -85,7 +82,7 @@ async fn a_failed_restore_changes_nothing_and_one_in_place_keeps_the_old_store()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scheduled_backups_replace_only_their_own_and_report_failures() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let (folder, foreign) =
         (dir.path().join("backups"), "20260101T000000Z-local-0000000000000007.backup");
     std::fs::write(&folder, "not a directory").unwrap();
@@ -97,10 +94,7 @@ async fn scheduled_backups_replace_only_their_own_and_report_failures() {
         let text = cluster.maintenance().metrics().await.unwrap();
         text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
     };
-    crate::eventually("a failure", async || {
-        metric("quorate_backup_failures_total").await > Some(0)
-    })
-    .await;
+    eventually("a failure", async || metric("quorate_backup_failures_total").await > Some(0)).await;
     assert_eq!(metric("quorate_backup_age_seconds").await, None);
 
     std::fs::remove_file(&folder).unwrap();
@@ -111,9 +105,9 @@ async fn scheduled_backups_replace_only_their_own_and_report_failures() {
             names(&folder).into_iter().filter(|it| it.ends_with(".backup") && it != foreign),
         )
     };
-    crate::eventually("a backup", async || !own().is_empty()).await;
+    eventually("a backup", async || !own().is_empty()).await;
     let first = own().remove(0);
-    crate::eventually("two later ones", async || !own().contains(&first) && own().len() == 2).await;
+    eventually("two later ones", async || !own().contains(&first) && own().len() == 2).await;
     assert!(metric("quorate_backup_age_seconds").await.is_some());
     cluster.shutdown().await.unwrap();
     assert!(folder.join(foreign).exists());
@@ -133,20 +127,15 @@ async fn a_cluster_in_memory_refuses_disk_maintenance() {
     assert!(maintenance.members().await.is_empty());
     let refused = maintenance.backup("/nowhere").await.unwrap_err().to_string();
     assert!(refused.contains("in memory") && refused.contains("data_dir"), "{refused}");
-    let refused = maintenance.remove_member("b").await.unwrap_err().to_string();
-    assert!(refused.contains("share one process"), "{refused}");
+    says(maintenance.remove_member("b").await.unwrap_err(), "share one process");
     cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test]
 async fn impossible_settings_are_named() {
     let _alone = crate::alone();
-    let told = async |builder: quorate::ClusterBuilder| {
-        builder.bare().start().await.unwrap_err().to_string()
-    };
-    let builder = Cluster::builder;
-    let short = told(builder().history(Duration::ZERO)).await;
-    assert!(short.contains("history: must be a second"), "{short}");
-    assert!(told(builder().history_revisions(0)).await.contains("history_revisions: must be 1"));
-    assert!(told(builder().quota(1000)).await.contains("quota: must be 16 MiB"));
+    let builder = || Cluster::builder().bare();
+    says(refusal(builder().history(Duration::ZERO)).await, "history: must be a second");
+    assert!(refusal(builder().history_revisions(0)).await.contains("history_revisions: must be 1"));
+    assert!(refusal(builder().quota(1000)).await.contains("quota: must be 16 MiB"));
 }

@@ -1,12 +1,11 @@
 //! Many times the quota is written.
 
-use crate::{LIMIT, MIB, bytes_below, eventually, noise, revision};
+use crate::{LIMIT, MIB, bytes_below, eventually, noise};
 use futures::StreamExt;
 use futures::future::try_join_all;
 use quorate::Cluster;
 use quorate::store::{KeyRange, RangeRequest, Txn, WatchRequest};
-use quorate::types::Revision;
-use quorate_seams::{SystemClock, spawn};
+use quorate_seams::spawn;
 use std::time::Duration;
 
 const VALUE: usize = 256 * 1024;
@@ -48,8 +47,7 @@ async fn each_of_three_members_stays_within_the_quota() {
 
 /// Writes a multiple of each member's quota.
 async fn write(members: u64, quota: u64, times: u64) {
-    let _alone = crate::alone();
-    let dir = tempfile::tempdir().unwrap();
+    let (_alone, dir) = crate::alone();
     let builder = Cluster::builder().data_dir(dir.path()).members(members).bare().quota(quota);
     let cluster = builder.start().await.unwrap();
     let (store, noise) = (cluster.store(), noise(8 * VALUE));
@@ -91,8 +89,7 @@ async fn write(members: u64, quota: u64, times: u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn caches_survive_compaction() {
-    let _alone = crate::alone();
-    let dir = tempfile::tempdir().unwrap();
+    let (_alone, dir) = crate::alone();
     let builder = Cluster::builder().data_dir(dir.path()).bare();
     let cluster = builder.history(Duration::from_secs(1)).start().await.unwrap();
     let store = cluster.store();
@@ -105,11 +102,8 @@ async fn caches_survive_compaction() {
     .await;
     let past = store.range(RangeRequest::key("key").at(first)).await;
     assert!(matches!(past, Err(quorate::store::Error::Compacted { .. })), "{past:?}");
-    let cache = cluster.cache();
-    let now = Revision(revision(&store));
-    let clock = SystemClock::shared();
-    let caught_up =
-        cache.until(&clock, LIMIT, |cache| (cache.revision() >= now).then_some(())).await;
+    let now = store.status().revision;
+    let caught_up = cluster.until(LIMIT, |cache| (cache.revision() >= now).then_some(())).await;
     assert!(caught_up.is_some(), "the cache goes on");
     cluster.shutdown().await.unwrap();
 }

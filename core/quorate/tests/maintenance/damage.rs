@@ -1,6 +1,6 @@
 //! Damage in the files of a running member.
 
-use crate::{LIMIT, eventually, noise};
+use crate::{LIMIT, addresses, eventually, noise};
 use quorate::store::{RangeRequest, Txn};
 use quorate::{Cluster, Peers};
 use quorate_seams::{SystemClock, timeout};
@@ -35,10 +35,8 @@ fn flip(dir: &Path) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corruption_is_reported_with_member_file_and_a_working_remedy() {
-    let _alone = crate::alone();
-    let dir = tempfile::tempdir().unwrap();
-    let address = quorate_seams::unused_loopback(1).unwrap()[0];
-    let peers = Peers::new("a", [("a".to_owned(), address)].into());
+    let (_alone, dir) = crate::alone();
+    let peers = Peers::new("a", addresses(&["a"]));
     let start = || Cluster::builder().data_dir(dir.path()).peers(peers.clone()).bare().start();
     fill(start().await.unwrap()).await;
     let cluster = start().await.unwrap();
@@ -58,8 +56,7 @@ async fn corruption_is_reported_with_member_file_and_a_working_remedy() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_members_in_one_process_go_on_when_one_is_damaged() {
-    let _alone = crate::alone();
-    let dir = tempfile::tempdir().unwrap();
+    let (_alone, dir) = crate::alone();
     let start = || Cluster::builder().data_dir(dir.path()).members(3).bare().start();
     fill(start().await.unwrap()).await;
     let cluster = start().await.unwrap();

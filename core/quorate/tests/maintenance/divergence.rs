@@ -1,7 +1,7 @@
 //! A state machine that is not deterministic leaves the objects of its server alone.
 
-use crate::eventually;
-use crate::servers::{joining, server, shut_down};
+use crate::servers::{joining, server};
+use crate::{eventually, shut_down};
 use futures::StreamExt;
 use quorate::kinds::ConfigMap;
 use quorate::machine::{State, StateMachine};
@@ -27,7 +27,7 @@ impl StateMachine for Limited {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_alone_rejects_a_command_keeps_the_objects_of_the_others() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let limited = |name, limit| server(dir.path(), name).machine(Limited(limit));
     let a = limited("a", 100).start().await.unwrap();
     let b = joining(limited("b", 100), &a).start().await.unwrap();
@@ -51,7 +51,7 @@ async fn a_server_that_alone_rejects_a_command_keeps_the_objects_of_the_others()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_watch_of_a_machine_ends_with_its_cluster() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let cluster =
         Cluster::builder().data_dir(dir.path()).bare().machine(Limited(1)).start().await.unwrap();
     let mut events = cluster.handle().machine::<Limited>().unwrap().watch("");

@@ -1,9 +1,10 @@
 //! A store that was filled on purpose: pods keep running, and it can recover.
 
 use crate::fake::FakeExecutor;
-use crate::{LIMIT, MIB, eventually};
+use crate::{LIMIT, MIB, eventually, says};
 use quorate::kinds::{ConfigMap, Event, Lease, Pod};
-use quorate::resources::{Api, DeleteOptions, Error};
+use quorate::reconcile::Snapshot;
+use quorate::resources::{DeleteOptions, Error, Typed};
 use quorate::types::{ObjectKey, Selector};
 use quorate::{Cluster, NodeTiming};
 use std::collections::BTreeMap;
@@ -50,10 +51,6 @@ impl Machines {
     }
 }
 
-fn api<K: quorate::resources::Kind>(cluster: &Cluster, namespace: &str) -> Api<K> {
-    Api::new(cluster.objects().clone(), Some(namespace))
-}
-
 fn large(number: usize) -> ConfigMap {
     let noise = crate::noise(500_000);
     let text = noise.iter().map(|byte| char::from(b' ' + byte % 64)).collect();
@@ -65,7 +62,7 @@ fn large(number: usize) -> ConfigMap {
 
 /// Creates objects, starting with this number, until the store is full. Returns how many there are.
 async fn fill(cluster: &Cluster, from: usize) -> usize {
-    let maps = api::<ConfigMap>(cluster, "default");
+    let maps = cluster.handle().api::<ConfigMap>(Some("default"));
     for number in from..200 {
         if let Err(error) = maps.create(&large(number)).await {
             let full = matches!(error, Error::Store(quorate::store::Error::NoSpace));
@@ -77,34 +74,28 @@ async fn fill(cluster: &Cluster, from: usize) -> usize {
 }
 
 async fn renewals(cluster: &Cluster) -> Vec<Option<quorate::kinds::MicroTime>> {
-    let leases = api::<Lease>(cluster, "kube-node-lease").list(&Selector::everything()).await;
-    let leases = leases.unwrap().1;
+    let leases = cluster.handle().api::<Lease>(Some("kube-node-lease"));
+    let leases = leases.list(&Selector::everything()).await.unwrap().1;
     assert_eq!(leases.len(), 2);
-    let renewed = |lease: &quorate::resources::Typed<Lease>| lease.spec.clone()?.renew_time;
+    let renewed = |lease: &Typed<Lease>| lease.spec.clone()?.renew_time;
     leases.iter().map(renewed).collect()
 }
 
-async fn pods_run(cluster: &Cluster) -> BTreeMap<String, Option<String>> {
-    let running = |snapshot: &quorate::reconcile::Snapshot| {
-        let pods: Vec<_> = ["one", "two"]
-            .iter()
-            .filter_map(|name| snapshot.get::<Pod>(&ObjectKey::namespaced("default", *name)))
-            .filter(|pod| {
-                pod.status.as_ref().is_some_and(|s| s.phase.as_deref() == Some("Running"))
-            })
-            .map(|pod| {
-                (pod.metadata().name.clone(), pod.metadata().uid.as_ref().map(ToString::to_string))
-            })
-            .collect();
-        (pods.len() == 2).then(|| pods.into_iter().collect())
+/// The uids of both pods, once they run.
+async fn pods_run(cluster: &Cluster) -> [String; 2] {
+    let uid = |snapshot: &Snapshot, name| {
+        let pod = snapshot.get::<Pod>(&ObjectKey::namespaced("default", name))?;
+        let runs = pod.status.as_ref()?.phase.as_deref() == Some("Running");
+        pod.metadata().uid.as_ref().filter(|_| runs).map(ToString::to_string)
     };
-    cluster.until(LIMIT, running).await.expect("both pods run")
+    let both = cluster.until(LIMIT, |all| Some([uid(all, "one")?, uid(all, "two")?]));
+    both.await.expect("both pods run")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_store_keeps_pods_and_leases_starts_again_and_recovers() {
-    let _alone = crate::alone();
-    let (dir, machines) = (tempfile::tempdir().unwrap(), Machines::default());
+    let (_alone, dir) = crate::alone();
+    let machines = Machines::default();
     let cluster = machines.start(dir.path()).await;
     cluster.apply("pods.yaml", PODS).await.unwrap();
     let pods = pods_run(&cluster).await;
@@ -115,23 +106,16 @@ async fn a_full_store_keeps_pods_and_leases_starts_again_and_recovers() {
     let sizes = cluster.maintenance().sizes().await.unwrap();
     assert!(sizes.iter().all(|size| size.full && size.quota == QUOTA), "{sizes:?}");
     assert_eq!(cluster.maintenance().alarms().await.len(), 1);
-    assert!(
-        cluster.maintenance().metrics().await.unwrap().contains("quorate_full{member=\"1\"} 1")
-    );
-    let reported = |snapshot: &quorate::reconcile::Snapshot| {
-        snapshot
-            .list_in::<Event>("default")
-            .find(|event| event.reason.as_deref() == Some("StoreFull"))
-    };
+    says(cluster.maintenance().metrics().await.unwrap(), "quorate_full{member=\"1\"} 1");
+    let is_full = |event: &Typed<Event>| event.reason.as_deref() == Some("StoreFull");
+    let reported = |snapshot: &Snapshot| snapshot.list_in::<Event>("default").find(is_full);
     let event =
         cluster.until(LIMIT, reported).await.expect("an event tells that the store is full");
     assert!(event.message.as_ref().unwrap().contains("quota"), "{event:?}");
-    let on_nodes = |snapshot: &quorate::reconcile::Snapshot| {
-        let full = |event: &quorate::resources::Typed<Event>| {
-            event.reason.as_deref() == Some("StoreFull")
-                && event.involved_object.kind.as_deref() == Some("Node")
-        };
-        (snapshot.list_in::<Event>("default").filter(full).count() == 2).then_some(())
+    let on_nodes = |snapshot: &Snapshot| {
+        let full = snapshot.list_in::<Event>("default").filter(is_full);
+        let of_nodes = full.filter(|event| event.involved_object.kind.as_deref() == Some("Node"));
+        (of_nodes.count() == 2).then_some(())
     };
     cluster.until(LIMIT, on_nodes).await.expect("both nodes say so");
     let before = renewals(&cluster).await;
@@ -149,7 +133,7 @@ async fn a_full_store_keeps_pods_and_leases_starts_again_and_recovers() {
     let cluster = machines.start(dir.path()).await;
     assert_eq!(pods_run(&cluster).await, pods);
     assert_eq!(machines.starts(), 2, "no container was started again");
-    let maps = api::<ConfigMap>(&cluster, "default");
+    let maps = cluster.handle().api::<ConfigMap>(Some("default"));
     // A start frees some space, which may be enough for another object.
     let filled = fill(&cluster, filled).await;
 

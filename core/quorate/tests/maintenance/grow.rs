@@ -1,13 +1,12 @@
 //! Clusters that grow out of the form in which they began.
 
-use crate::servers::{joining, members, read, refusal, replicates, server, shut_down};
-use crate::{LIMIT, eventually};
+use crate::servers::{joining, members, replicates, server};
+use crate::{LIMIT, addresses, eventually, read, refusal, shut_down};
 use futures::StreamExt;
 use quorate::executor::{ExecEvent, ExecSpec};
 use quorate::kinds::{Node, Pod};
 use quorate::types::ObjectKey;
 use quorate::{AdminClient, Cluster, Peers, ServeOptions};
-use std::collections::BTreeMap;
 
 /// A pod on a node that says who it is, and then waits.
 fn pod(name: &str, node: &str) -> String {
@@ -28,8 +27,9 @@ async fn logged(cluster: &Cluster, pod: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_one_process_grows_with_its_data_its_pods_and_its_certificates() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
-    let alone = || Cluster::builder().data_dir(dir.path().join("a")).agents(1);
+    let (_alone, dir) = crate::alone();
+    let at = |name: &str| Cluster::builder().data_dir(dir.path().join(name));
+    let alone = || at("a").agents(1);
     let first = alone().serve(ServeOptions::new("127.0.0.1:0").tls()).start().await.unwrap();
     replicates(&first, &first, "alone").await;
     first.apply("pod", &pod("old", "node-1")).await.unwrap();
@@ -62,12 +62,8 @@ async fn a_cluster_of_one_process_grows_with_its_data_its_pods_and_its_certifica
     a.apply("pod", &pod("new", "b")).await.unwrap();
     logged(&a, "new").await;
     logged(&b, "old").await;
-    let echo = ExecSpec {
-        command: ["/bin/echo", "hello"].map(str::to_owned).into(),
-        tty: false,
-        stdin: false,
-        size: None,
-    };
+    let command = ["/bin/echo", "hello"].map(str::to_owned).into();
+    let echo = ExecSpec { command, ..ExecSpec::default() };
     let mut events = b.handle().exec(&key, "main", &echo).await.unwrap().events;
     assert!(matches!(events.next().await, Some(Ok(ExecEvent::Stdout(text))) if text == "hello\n"));
     assert_eq!(running(&b.snapshot()), Some(before));
@@ -75,16 +71,13 @@ async fn a_cluster_of_one_process_grows_with_its_data_its_pods_and_its_certifica
 
     assert!(refusal(alone()).await.contains("start it with `advertise`"));
     for name in ["a", "b"] {
-        assert_eq!(
-            Cluster::builder().data_dir(dir.path().join(name)).stop_pods().await.unwrap(),
-            1
-        );
+        assert_eq!(at(name).stop_pods().await.unwrap(), 1);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_members_of_one_process_become_the_first_server() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let first =
         Cluster::builder().data_dir(dir.path().join("a")).bare().members(3).start().await.unwrap();
     // The member that remains is behind.
@@ -105,14 +98,12 @@ async fn three_members_of_one_process_become_the_first_server() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_fixed_peers_a_cluster_grows_to_four_and_its_servers_run_pods() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let at = |name: &str| Cluster::builder().data_dir(dir.path().join(name));
     let first = at("a").start().await.unwrap();
     replicates(&first, &first, "alone").await;
     first.shutdown().await.unwrap();
-    let names = ["a", "b", "c", "d"].map(str::to_owned);
-    let all: BTreeMap<_, _> =
-        names.into_iter().zip(quorate_seams::unused_loopback(4).unwrap()).collect();
+    let all = addresses(&["a", "b", "c", "d"]);
     let peers = |name: &str| Peers::new(name, all.clone());
     assert!(refusal(at("b").peers(peers("b"))).await.contains("1, 3 or 5"));
 

@@ -32,11 +32,10 @@ fn name(pod: &Value) -> String {
 
 /// Repeats the request while there is no leader.
 async fn list(api: &Api, query: &str) -> (i64, Pods) {
-    let mut list = Value::Null;
-    eventually("a list is answered", async || {
+    let list = eventually("a list is answered", async || {
         let body = api.handle(request(query)).await.into_body().collect().await.unwrap();
-        list = serde_json::from_slice(&body.to_bytes()).unwrap();
-        list["kind"] == "PodList"
+        let list: Value = serde_json::from_slice(&body.to_bytes()).unwrap();
+        (list["kind"] == "PodList").then_some(list)
     })
     .await;
     let pods = list["items"].as_array().unwrap().iter();
@@ -63,7 +62,7 @@ async fn change(cluster: &Cluster, random: &SeededRandom) -> i64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn indexed_lists_and_watches_equal_a_scan_across_changes_of_leader() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let builder = Cluster::builder().data_dir(dir.path()).members(3).bare();
     let timing =
         MemberTiming { heartbeat: Duration::from_millis(30), election: Duration::from_millis(300) };
@@ -72,10 +71,13 @@ async fn indexed_lists_and_watches_equal_a_scan_across_changes_of_leader() {
     let indexed = Api::new(cluster.objects().clone()).with_cache(cluster.cache().clone());
     let random = SeededRandom::new(1);
     let (first, mut last) = (change(&cluster, &random).await, 0);
+    let watch = async |selector: &str, from: i64| {
+        let query = format!("{selector}&watch=true&resourceVersion={from}");
+        indexed.handle(request(&query)).await.into_body()
+    };
     let mut watches = Vec::new();
     for selector in SELECTORS {
-        let query = format!("{selector}&watch=true&resourceVersion={first}");
-        watches.push((selector, indexed.handle(request(&query)).await.into_body()));
+        watches.push((selector, watch(selector, first).await));
     }
 
     let mut stopped = None;
@@ -84,11 +86,7 @@ async fn indexed_lists_and_watches_equal_a_scan_across_changes_of_leader() {
             if let Some(member) = stopped.take() {
                 cluster.restart_member(member).await.unwrap();
             }
-            eventually("there is a leader", async || {
-                stopped = cluster.leader();
-                stopped.is_some()
-            })
-            .await;
+            stopped = Some(eventually("there is a leader", async || cluster.leader()).await);
             cluster.kill_member(stopped.unwrap()).await.unwrap();
         }
         last = change(&cluster, &random).await;
@@ -110,11 +108,7 @@ async fn indexed_lists_and_watches_equal_a_scan_across_changes_of_leader() {
                 match body.frame().await {
                     Some(Ok(frame)) => text.extend_from_slice(&frame.into_data().unwrap()),
                     // A watch may end with its member. Clients resume it.
-                    _ => {
-                        let query = format!("{selector}&watch=true&resourceVersion={seen}");
-                        (body, text) =
-                            (indexed.handle(request(&query)).await.into_body(), Vec::new());
-                    }
+                    _ => (body, text) = (watch(selector, seen).await, Vec::new()),
                 }
             }
             let end = text.iter().position(|byte| *byte == b'\n').unwrap();

@@ -1,9 +1,10 @@
 //! Joining with a token, and what can go wrong with it.
 
-use crate::eventually;
-use crate::servers::{host, joining, members, read, refusal, replicates, server, shut_down};
+use crate::servers::{host, joining, members, replicates, server};
+use crate::{eventually, read, refusal, says, shut_down};
 use futures::future::join_all;
 use quorate::client::JoinToken;
+use quorate::kinds::Node;
 use quorate::machine::{State, StateMachine};
 use quorate::server::Kubeconfig;
 use quorate::{AdminClient, Cluster, Worker};
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn four_servers_join_at_once_and_leave_again() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let a = server(dir.path(), "a").start().await.unwrap();
     replicates(&a, &a, "first").await;
     let names = ["b", "c", "d", "e"];
@@ -38,7 +39,7 @@ async fn four_servers_join_at_once_and_leave_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wrong_used_and_expired_tokens_are_refused() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let a = server(dir.path(), "a").start().await.unwrap();
     let stranger = server(dir.path(), "stranger").start().await.unwrap();
     let admin = AdminClient::open(a.kubeconfig().unwrap()).unwrap();
@@ -47,8 +48,7 @@ async fn wrong_used_and_expired_tokens_are_refused() {
     // A request that is refused for another reason does not use the token up.
     let taken =
         Cluster::builder().data_dir(dir.path().join("b")).advertise(host()).server_name("a");
-    let taken = refusal(taken.join(a.api_url(), &once)).await;
-    assert!(taken.contains("the name \"a\" belongs to"), "{taken}");
+    says(refusal(taken.join(a.api_url(), &once)).await, "the name \"a\" belongs to");
     let b = with("b", &once).start().await.unwrap();
     for (token, cause) in [
         (once.clone(), "has used this token"),
@@ -65,8 +65,7 @@ async fn wrong_used_and_expired_tokens_are_refused() {
     assert_eq!(members(&a).await, ["a", "b"]);
 
     stranger.shutdown().await.unwrap();
-    let error = refusal(joining(server(dir.path(), "stranger"), &a)).await;
-    assert!(error.contains("belongs to another cluster"), "{error}");
+    says(refusal(joining(server(dir.path(), "stranger"), &a)).await, "belongs to another cluster");
     // A member needs its token only once.
     let c = joining(server(dir.path(), "c"), &b).start().await.unwrap();
     b.shutdown().await.unwrap();
@@ -78,7 +77,7 @@ async fn wrong_used_and_expired_tokens_are_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_two_servers_with_one_name_one_joins() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let a = server(dir.path(), "a").start().await.unwrap();
     let twin = |name| joining(server(dir.path(), name).server_name("twin"), &a).start();
     let (joined, refused) = match tokio::join!(twin("b"), twin("c")) {
@@ -92,7 +91,7 @@ async fn of_two_servers_with_one_name_one_joins() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_fails_half_way_gets_no_vote_and_can_try_again() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let (a, at) = (server(dir.path(), "a").start().await.unwrap(), host());
     let b = || joining(server(dir.path(), "b").advertise(&at), &a);
     // This fails after its member has caught up.
@@ -103,11 +102,7 @@ async fn a_server_that_fails_half_way_gets_no_vote_and_can_try_again() {
         replicates(&a, &a, "without b").await;
         if is_emptied {
             std::fs::remove_dir_all(dir.path().join("b")).unwrap();
-            a.handle()
-                .api::<quorate::kinds::Node>(None)
-                .delete("b", Default::default())
-                .await
-                .unwrap();
+            a.handle().api::<Node>(None).delete("b", Default::default()).await.unwrap();
         }
     }
     let b = b().start().await.unwrap();
@@ -118,7 +113,7 @@ async fn a_server_that_fails_half_way_gets_no_vote_and_can_try_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_encryption_a_backup_has_no_token_of_servers() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let (file, key) = (dir.path().join("encryption.yaml"), format!("{}=", "A".repeat(43)));
     let provider = format!("{{ aesgcm: {{ keys: [{{ name: one, secret: {key} }}] }} }}");
     let head = "apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionConfiguration";
@@ -140,8 +135,7 @@ async fn with_encryption_a_backup_has_no_token_of_servers() {
     let backup = dir.path().join("backup");
     std::fs::write(&backup, &stored).unwrap();
     Cluster::builder().encryption_config(&file).check_backup(&backup).await.unwrap();
-    let keyless = Cluster::builder().check_backup(&backup).await.unwrap_err().to_string();
-    assert!(keyless.contains("encrypted values"), "{keyless}");
+    says(Cluster::builder().check_backup(&backup).await.unwrap_err(), "encrypted values");
     assert!(!a.server_token().unwrap().secret().as_bytes()[7..].windows(12).any(contains));
     shut_down([b, a]).await;
 
@@ -172,22 +166,20 @@ impl StateMachine for Counter {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_needs_the_state_machines_of_its_cluster_and_a_backup_has_them() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let count = async |cluster: &Cluster| {
         cluster.handle().machine::<Counter>().unwrap().execute(()).await.unwrap()
     };
     let a = server(dir.path(), "a").machine(Counter).start().await.unwrap();
     assert_eq!(count(&a).await, Ok(1));
-    let error = refusal(joining(server(dir.path(), "b"), &a)).await;
-    assert!(error.contains("counter"), "{error}");
+    says(refusal(joining(server(dir.path(), "b"), &a)).await, "counter");
     let b = joining(server(dir.path(), "b"), &a).machine(Counter).start().await.unwrap();
     assert_eq!(count(&b).await, Ok(2));
     let backup = dir.path().join("backup");
     b.maintenance().backup(&backup).await.unwrap();
     shut_down([b, a]).await;
 
-    let error = server(dir.path(), "restored").restore(&backup).await.unwrap_err().to_string();
-    assert!(error.contains("counter"), "{error}");
+    says(server(dir.path(), "restored").restore(&backup).await.unwrap_err(), "counter");
     let restored = server(dir.path(), "restored").machine(Counter).restore(&backup).await.unwrap();
     let restored = restored.start().await.unwrap();
     let c = joining(server(dir.path(), "c"), &restored).machine(Counter).start().await.unwrap();

@@ -1,7 +1,7 @@
 //! TLS between members: turning it on in a running cluster, and replacing its authority.
 
-use crate::eventually;
-use crate::servers::{host, joining, members, refusal, replicates, server, shut_down};
+use crate::servers::{host, joining, members, replicates, server};
+use crate::{addresses, eventually, refusal, says, shut_down};
 use futures::future::join_all;
 use quorate::member::net::{KeepAlive, TlsOptions, Url, describe};
 use quorate::{Cluster, ClusterBuilder, Peers};
@@ -22,9 +22,7 @@ struct Plain<'a> {
 
 impl<'a> Plain<'a> {
     async fn start(dir: &'a Path) -> Self {
-        let addresses =
-            NAMES.map(str::to_owned).into_iter().zip(quorate_seams::unused_loopback(3).unwrap());
-        let mut all = Self { dir, addresses: addresses.collect(), running: Vec::new() };
+        let mut all = Self { dir, addresses: addresses(&NAMES), running: Vec::new() };
         let founders =
             join_all(NAMES.map(|name| all.builder(name).peers(all.peers(name)).start())).await;
         all.running = founders.into_iter().map(Result::unwrap).collect();
@@ -69,7 +67,7 @@ impl<'a> Plain<'a> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fixed_peers_turn_tls_on_while_they_run() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let mut all = Plain::start(dir.path()).await;
     let made = rcgen::generate_simple_self_signed([all.addresses["a"].ip().to_string()]).unwrap();
     let file = dir.path().join("peer.pem");
@@ -90,11 +88,10 @@ async fn fixed_peers_turn_tls_on_while_they_run() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fixed_peers_change_over_to_tokens_while_they_run() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let mut all = Plain::start(dir.path()).await;
     all.running.remove(0).shutdown().await.unwrap();
-    let error = refusal(all.builder("a").advertise(host())).await;
-    assert!(error.contains("keep that call beside `advertise`"), "{error}");
+    says(refusal(all.builder("a").advertise(host())).await, "keep that call beside `advertise`");
     all.running.insert(0, all.builder("a").peers(all.peers("a")).start().await.unwrap());
 
     all.restart_each(|builder, peers| builder.peers(peers).advertise(host())).await;
@@ -116,7 +113,7 @@ fn authorities(dir: &Path, name: &str) -> (u64, usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_authority_waits_for_a_server_that_is_away() {
-    let (_alone, dir) = (crate::alone(), tempfile::tempdir().unwrap());
+    let (_alone, dir) = crate::alone();
     let dir = dir.path();
     let a = server(dir, "a").start().await.unwrap();
     let b = joining(server(dir, "b"), &a).start().await.unwrap();

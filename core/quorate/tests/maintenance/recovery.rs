@@ -1,7 +1,7 @@
 //! Whatever is restored, forced, wiped or copied, servers that join with a token stay one cluster.
 
-use crate::eventually;
-use crate::servers::{host, joining, members, read, refusal, replicates, server, shut_down};
+use crate::servers::{host, joining, members, replicates, server};
+use crate::{eventually, read, refusal, says, shut_down};
 use quorate::client::{Call, Channel, ClientOptions};
 use quorate::kinds::Namespace;
 use quorate::resources::Kind;
@@ -21,11 +21,8 @@ struct Site {
 impl Site {
     /// Also starts the servers a and b, and takes a backup between two writes.
     async fn start() -> (Self, [Cluster; 2]) {
-        let site = Self {
-            _alone: crate::alone(),
-            dir: tempfile::tempdir().unwrap(),
-            hosts: [host(), host(), host()],
-        };
+        let (_alone, dir) = crate::alone();
+        let site = Self { dir, hosts: [host(), host(), host()], _alone };
         let a = site.server("a").start().await.unwrap();
         let b = joining(site.server("b"), &a).start().await.unwrap();
         replicates(&a, &b, "before").await;
@@ -45,12 +42,6 @@ impl Site {
     async fn restore(&self, name: &str) -> ClusterBuilder {
         self.server(name).restore_in_place(self.path("backup")).await.unwrap()
     }
-}
-
-#[track_caller]
-fn says(error: impl ToString, text: &str) {
-    let error = error.to_string();
-    assert!(error.contains(text), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -145,15 +136,8 @@ async fn the_last_server_names_the_way_out_gives_a_backup_and_is_forced() {
     a.shutdown().await.unwrap();
 
     // The others learn this address only from `join`.
-    let a = site
-        .server("a")
-        .advertise(host())
-        .force_new_cluster()
-        .await
-        .unwrap()
-        .start()
-        .await
-        .unwrap();
+    let forced = site.server("a").advertise(host()).force_new_cluster().await.unwrap();
+    let a = forced.start().await.unwrap();
     assert!(a.store().status().compacted > seen, "old watches do not go on");
     let b = joining(site.server("b"), &a).start().await.unwrap();
     assert_eq!((members(&a).await.len(), &*read(&b).await), (2, "after"));

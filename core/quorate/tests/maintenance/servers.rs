@@ -1,5 +1,6 @@
 //! Servers that join with a token, for the tests about them.
 
+use crate::read;
 use quorate::member::Role;
 use quorate::store::{RangeRequest, Txn};
 use quorate::{Cluster, ClusterBuilder};
@@ -34,19 +35,4 @@ pub(crate) async fn replicates(from: &Cluster, to: &Cluster, value: &'static str
     crate::eventually("a write", async || from.store().txn(Txn::put("key", value)).await.is_ok())
         .await;
     assert_eq!(read(to).await, value);
-}
-
-pub(crate) async fn read(cluster: &Cluster) -> String {
-    let found = cluster.store().range(RangeRequest::key("key")).await.unwrap();
-    String::from_utf8_lossy(&found.kvs[0].value).into_owned()
-}
-
-pub(crate) async fn refusal(builder: ClusterBuilder) -> String {
-    builder.start().await.unwrap_err().to_string()
-}
-
-pub(crate) async fn shut_down(clusters: impl IntoIterator<Item = Cluster>) {
-    for cluster in clusters {
-        cluster.shutdown().await.unwrap();
-    }
 }

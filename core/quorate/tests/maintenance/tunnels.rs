@@ -1,8 +1,8 @@
 //! Nodes that no server can dial, and who may use their tunnels.
 
 use crate::fake::FakeExecutor;
-use crate::servers::{joining, server, shut_down};
-use crate::{LIMIT, eventually};
+use crate::servers::{joining, server};
+use crate::{LIMIT, eventually, shut_down};
 use quorate::agent::Ports;
 use quorate::client::{Call, Channel, ClientIdentity, ClientOptions};
 use quorate::executor::ExecSpec;

@@ -5,10 +5,11 @@ mod clients;
 mod fast_clock;
 mod worker;
 
+use crate::support::scales_to;
 use clients::Clients;
 use fast_clock::FastClock;
 use quorate::Cluster;
-use quorate::kinds::{HorizontalPodAutoscaler, Pod, Service};
+use quorate::kinds::{HorizontalPodAutoscaler, Service};
 use quorate::seams::{Seams, spawn};
 use quorate::types::ObjectKey;
 use quorate_test_support::built;
@@ -79,17 +80,10 @@ spec:
 
 /// Waits until there are this many pods, all of them running.
 async fn pods(cluster: &Cluster, wanted: usize) {
-    let there = cluster.until(LIMIT, |snapshot| {
-        let runs = |pod: &Pod| {
-            let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-            phase == Some("Running")
-        };
-        let count = snapshot.list::<Pod>().count();
-        (count == wanted && snapshot.list::<Pod>().all(|pod| runs(&pod))).then_some(())
-    });
+    let there = scales_to(cluster, wanted).await;
     let key = ObjectKey::namespaced("default", "web");
     let scaler = || cluster.snapshot().get::<HorizontalPodAutoscaler>(&key);
-    assert!(there.await.is_some(), "{wanted} pods: {:?}", scaler().map(|it| it.status.clone()));
+    assert!(there, "{wanted} pods: {:?}", scaler().map(|it| it.status.clone()));
 }
 
 async fn service(cluster: &Cluster) -> SocketAddr {

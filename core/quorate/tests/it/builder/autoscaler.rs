@@ -1,17 +1,14 @@
 //! Scaling from and to zero by a metric of the application.
 
+use crate::support::scales_to;
 use async_trait::async_trait;
 use quorate::Cluster;
 use quorate::controllers::{Metrics, MetricsError};
-use quorate::kinds::{LabelSelector, Pod};
+use quorate::kinds::LabelSelector;
 use quorate::seams::{RuntimeClock, Seams};
 use quorate::types::Quantity;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
-
-/// In virtual time.
-const LIMIT: Duration = Duration::from_secs(3600);
 
 const MANIFEST: &str = "
 apiVersion: apps/v1
@@ -61,16 +58,9 @@ async fn an_external_metric_scales_to_zero_and_back() {
     let builder = Cluster::builder().seams(seams).simulated_nodes(2).metrics(Queue(jobs.clone()));
     let cluster = builder.start().await.unwrap();
     cluster.apply("worker.yaml", MANIFEST).await.unwrap();
-    let ready =
-        |pod: &Pod| pod.status.as_ref().is_some_and(|it| it.phase.as_deref() == Some("Running"));
     for (waiting, wanted) in [(20, 2), (0, 0), (10, 1), (35, 4), (0, 0)] {
         jobs.store(waiting, Ordering::Relaxed);
-        let scaled = cluster.until(LIMIT, |snapshot| {
-            let mut pods = snapshot.list::<Pod>();
-            let count = snapshot.list::<Pod>().count();
-            (count == wanted && pods.all(|pod| ready(&pod))).then_some(())
-        });
-        assert!(scaled.await.is_some(), "{wanted} pods for {waiting} jobs");
+        assert!(scales_to(&cluster, wanted).await, "{wanted} pods for {waiting} jobs");
     }
     cluster.shutdown().await.unwrap();
 }

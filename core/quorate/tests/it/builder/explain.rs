@@ -1,10 +1,8 @@
 //! Why a pod has no node: the method, and the same over the API.
 
-use super::LIMIT;
+use crate::support::LIMIT;
 use quorate::prelude::*;
 use serde_json::Value;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 const MANIFEST: &str = "
 apiVersion: v1
@@ -20,11 +18,7 @@ spec: {containers: [{name: main, image: any}]}
 
 /// The status and the body of the response.
 async fn get(cluster: &Cluster, path: &str) -> (String, Value) {
-    let mut stream = TcpStream::connect(cluster.api_address().unwrap()).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
+    let answer = crate::support::get(cluster.api_address().unwrap(), path).await;
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     let status = head.split(' ').nth(1).unwrap().to_owned();
     (status, serde_json::from_str(body).unwrap())

@@ -8,12 +8,13 @@ mod explain;
 mod simulated;
 mod start;
 
+use crate::support::{LIMIT, refusal, says};
 use quorate::kinds::{ConfigMap, Deployment, ReplicaSet};
 use quorate::prelude::*;
+use quorate::resources::Action;
 use quorate::types::MemberId;
 use quorate_test_support::fake_executor as fake;
 
-const LIMIT: Duration = Duration::from_secs(60);
 const MAP: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: map}\n";
 
 #[derive(Debug)]
@@ -30,10 +31,6 @@ impl Filter for Anywhere {
     }
 }
 
-async fn refused(builder: ClusterBuilder) -> String {
-    builder.start().await.unwrap_err().to_string()
-}
-
 #[tokio::test]
 async fn invalid_settings_are_reported_before_anything_starts() {
     let dir = tempfile::tempdir().unwrap();
@@ -41,12 +38,11 @@ async fn invalid_settings_are_reported_before_anything_starts() {
     let nodes = || Cluster::builder().data_dir(&data).agents(1);
     let here = std::env::current_dir().unwrap().join("no-such-folder");
     let here = here.to_str().unwrap();
-    let error = refused(nodes().shim("no-such-folder")).await;
-    assert!(error.contains(here), "{error}");
-    let error = refused(Cluster::builder().controllers(["*", "-jobs"])).await;
+    says(refusal(nodes().shim("no-such-folder")).await, here);
+    let error = refusal(Cluster::builder().controllers(["*", "-jobs"])).await;
     assert!(error.contains("\"-jobs\"") && error.contains(" job,"), "{error}");
     #[expect(deprecated, reason = "programs of 0.1.0 call it")]
-    let error = refused(Cluster::builder().filter(Anywhere).bare()).await;
+    let error = refusal(Cluster::builder().filter(Anywhere).bare()).await;
     assert!(error.contains("filter") && error.contains("scheduler"), "{error}");
     assert!(!data.exists());
 }
@@ -98,15 +94,10 @@ async fn manifests_of_any_editor_are_applied_and_go_into_the_default_namespace()
         let applied = cluster.apply_file(&file).await.unwrap();
         let keys: Vec<_> = applied.iter().map(|one| one.object.key()).collect();
         assert_eq!(keys, [ObjectKey::namespaced("default", "map"), ObjectKey::cluster("own")]);
-        assert!(
-            applied
-                .iter()
-                .all(|one| (one.action == quorate::resources::Action::Created) == changed)
-        );
+        assert!(applied.iter().all(|one| (one.action == Action::Created) == changed));
     }
     let missing = dir.path().join("missing.yaml");
-    let error = cluster.apply_file(&missing).await.unwrap_err().to_string();
-    assert!(error.contains(missing.to_str().unwrap()), "{error}");
+    says(cluster.apply_file(&missing).await.unwrap_err(), missing.to_str().unwrap());
     let key = ObjectKey::namespaced("default", "map");
     let map = cluster.until(LIMIT, |snapshot| snapshot.get::<ConfigMap>(&key));
     assert!(map.await.is_some());

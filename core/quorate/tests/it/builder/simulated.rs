@@ -1,7 +1,7 @@
 //! Simulated nodes beside one with an agent.
 
-use super::LIMIT;
 use super::fake::FakeExecutor;
+use crate::support::{LIMIT, is_running};
 use quorate::Cluster;
 use quorate::kinds::{Lease, Node, Pod};
 use quorate::types::ObjectKey;
@@ -42,9 +42,7 @@ async fn pods_run_on_hundreds_of_nodes_and_those_with_agents_are_left_alone() {
 
     cluster.apply("pods.yaml", MANIFEST).await.unwrap();
     let running = cluster.until(LIMIT, |snapshot| {
-        let pods = snapshot.list::<Pod>().filter(|pod| {
-            pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Running"))
-        });
+        let pods = snapshot.list::<Pod>().filter(is_running);
         let address = |pod: &Pod| pod.status.as_ref()?.pod_ip.clone();
         let addresses: BTreeSet<_> = pods.filter_map(|pod| address(&pod)).collect();
         (addresses.len() == 301).then_some(())

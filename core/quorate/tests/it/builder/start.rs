@@ -1,7 +1,7 @@
 //! A cluster with a part that cannot start.
 
-use super::LIMIT;
 use super::fake::FakeExecutor;
+use crate::support::LIMIT;
 use quorate::{Cluster, Error};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
