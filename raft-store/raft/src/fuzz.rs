@@ -96,8 +96,9 @@ pub fn snapshot(data: &[u8], scratch: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::snapshot::tests::chunk;
     use crate::types::{Payload, Proposal, Vote};
-    use crate::wire::{Chunk, File, Header, LogIdMsg};
+    use crate::wire::File;
     use quorate_test_support::fuzz::feed;
     use std::path::PathBuf;
 
@@ -134,18 +135,7 @@ mod tests {
             length: *length,
             ..File::default()
         };
-        Frame::Header(Header {
-            vote: Vote::new_committed(3, 1),
-            last: LogIdMsg { term: 2, index: 9 },
-            membership: Bytes::new(),
-            files: names.iter().map(file).collect(),
-            incarnation: 0,
-        })
-    }
-
-    fn chunk(file: u32, offset: u64, data: &'static [u8]) -> Frame {
-        let crc = crc32c::crc32c(data);
-        Frame::Chunk(Chunk { file, offset, data: Bytes::from_static(data), crc })
+        crate::snapshot::tests::header(names.iter().map(file).collect())
     }
 
     /// Regenerates the committed corpora; they change only with the format.

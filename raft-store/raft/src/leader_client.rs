@@ -197,11 +197,9 @@ impl LeaderClient {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{UnaryTransport, first_of, follow};
+    use crate::tests::member::{UnaryTransport, simulate};
     use crate::wire::{HelloResponse, Reply};
     use quorate_macros::async_impl;
-    use quorate_mvcc::MemoryDb;
-    use quorate_seams::World;
     use std::sync::atomic::{AtomicU64, Ordering};
 
     /// The incarnation of member 2's log when it becomes a voter.
@@ -233,12 +231,10 @@ mod tests {
 
     #[test]
     fn only_the_leaders_incarnation_answers_forwarded_requests() {
-        let (world, scratch) = (World::new(5), tempfile::tempdir().unwrap());
-        let played = world.block_on(async {
+        simulate(5, async |stage| {
             let log = Arc::new(AtomicU64::new(RECORDED));
-            let leader = Leader(Arc::clone(&log));
-            let consensus = first_of(2, &world, MemoryDb::new(), leader, scratch.path()).await;
-            follow(MemberId(2), &consensus, &world).await;
+            let consensus = stage.first_of(2, Leader(Arc::clone(&log))).await;
+            stage.follow(MemberId(2), &consensus).await;
 
             let here = || -> BoxFuture<'_, Attempt<Bytes>> {
                 Box::pin(std::future::ready(Attempt::Refused("member 1 follows".to_owned())))
@@ -249,6 +245,5 @@ mod tests {
             let emptied = ask().await;
             assert!(emptied.is_err(), "a cluster of its own has answered: {emptied:?}");
         });
-        assert_eq!(played, Ok(()));
     }
 }

@@ -373,10 +373,9 @@ fn answer_of(result: ClientWriteResult<TypeConfig>) -> Attempt<Answer> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{NoPeers, first_of};
+    use crate::tests::member::{NoPeers, simulate};
     use futures::future::join_all;
-    use quorate_mvcc::{MemoryDb, Reply};
-    use quorate_seams::World;
+    use quorate_mvcc::Reply;
     use quorate_store::Txn;
     use quorate_types::MemberId;
 
@@ -393,9 +392,8 @@ mod tests {
 
     #[test]
     fn each_caller_gets_its_own_outcome_whether_alone_or_among_many() {
-        let (world, scratch) = (World::new(7), tempfile::tempdir().unwrap());
-        let played = world.block_on(async {
-            let consensus = first_of(1, &world, MemoryDb::new(), NoPeers, scratch.path()).await;
+        simulate(7, async |stage| {
+            let consensus = stage.first_of(1, NoPeers).await;
             for alone in 2..12 {
                 let outcome = consensus.propose(put(alone.to_string())).await;
                 assert_eq!(revision(outcome), alone);
@@ -409,7 +407,6 @@ mod tests {
             }
             assert_eq!(revision(consensus.propose(put("still leads".into())).await), 62);
         });
-        assert_eq!(played, Ok(()));
     }
 
     fn queued(bytes: usize) -> Queued {

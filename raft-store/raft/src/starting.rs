@@ -95,16 +95,13 @@ impl fmt::Debug for StartingInbound {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{NoPeers, first_of};
+    use crate::tests::member::{NoPeers, simulate};
     use crate::wire::HelloRequest;
-    use quorate_mvcc::MemoryDb;
-    use quorate_seams::{Host, World};
 
     #[test]
     fn another_starting_member_is_answered_at_once_and_all_others_wait() {
-        let (world, scratch) = (World::new(1), tempfile::tempdir().unwrap());
-        let ended = world.block_on(async {
-            let inbound = StartingInbound::new(Timing::default(), world.clock(Host::HARNESS));
+        simulate(1, async |stage| {
+            let inbound = StartingInbound::new(Timing::default(), stage.clock());
             let check = wire::encode_hello_request(&HelloRequest { member: 2, incarnation: 5 });
             let answer = inbound.call(Method::Hello, check).now_or_never().unwrap().unwrap();
             assert_eq!(wire::decode_hello_response(answer).unwrap().seen(), None);
@@ -112,10 +109,9 @@ mod tests {
 
             let mut waiting = inbound.call(Method::Hello, Bytes::new());
             assert_eq!((&mut waiting).now_or_never(), None);
-            let consensus = first_of(1, &world, MemoryDb::new(), NoPeers, scratch.path()).await;
+            let consensus = stage.first_of(1, NoPeers).await;
             inbound.started(Arc::new(consensus));
             waiting.await.unwrap();
         });
-        ended.unwrap();
     }
 }

@@ -3,7 +3,7 @@
 use crate::consensus::Consensus;
 use crate::node::log_store::from_log;
 use crate::options::Retention;
-use crate::tests::member::{NoPeers, UnaryTransport, follow, options_of, start};
+use crate::tests::member::{NoPeers, Stage, UnaryTransport, options_of, simulate};
 use crate::transport::{CallError, Inbound, Method, Peer, Transport};
 use crate::types::members::MembershipChange;
 use crate::types::{Entry, Payload, Proposal, TypeConfig, Vote, log_id};
@@ -16,11 +16,10 @@ use openraft::raft::AppendEntriesRequest;
 use quorate_log::RaftLog;
 use quorate_macros::async_impl;
 use quorate_mvcc::{Alarm, AlarmKind, Command, MemoryDb};
-use quorate_seams::{Host, Moment, World, sleep_until};
+use quorate_seams::{Moment, sleep_until};
 use quorate_store::{Error, Txn};
 use quorate_types::{LeaseId, MemberId, Revision};
 use std::cell::Cell;
-use std::path::Path;
 use std::time::Duration;
 
 const VALUE: usize = 1024;
@@ -40,15 +39,10 @@ pub(crate) async fn stall() {
     }
 }
 
-async fn member(
-    members: u64,
-    world: &World,
-    transport: impl Transport,
-    scratch: &Path,
-) -> (Consensus, RaftLog) {
-    let mut options = options_of(members, scratch);
+async fn member(stage: &Stage, members: u64, transport: impl Transport) -> (Consensus, RaftLog) {
+    let mut options = options_of(members, stage.scratch.path());
     options.retention = RETENTION;
-    start(options, world, MemoryDb::new(), transport).await
+    stage.start(options, MemoryDb::new(), transport).await
 }
 
 fn put() -> Bytes {
@@ -75,16 +69,15 @@ async fn fill(consensus: &Consensus) {
 
 #[test]
 fn a_leader_holds_writes_until_a_stalled_flush_ends() {
-    let (world, scratch) = (World::new(1), tempfile::tempdir().unwrap());
-    let played = world.block_on(async {
-        let (consensus, log) = member(1, &world, NoPeers, scratch.path()).await;
+    simulate(1, async |stage| {
+        let (consensus, log) = member(stage, 1, NoPeers).await;
         fill(&consensus).await;
         let many = || join_all((0..20).map(|_| consensus.propose(put())));
         assert_eq!(many().await, vec![Err(Error::Timeout); 20]);
         assert!(is_within(&log, 80));
 
         let end = async {
-            world.clock(Host::HARNESS).sleep(Duration::from_secs(1)).await;
+            stage.clock().sleep(Duration::from_secs(1)).await;
             STALLED.set(false);
         };
         let (held, ()) = join(many(), end).await;
@@ -94,14 +87,12 @@ fn a_leader_holds_writes_until_a_stalled_flush_ends() {
             assert!(is_within(&log, 112));
         }
     });
-    assert_eq!(played, Ok(()));
 }
 
 #[test]
 fn maintenance_passes_the_writes_that_are_held() {
-    let (world, scratch) = (World::new(2), tempfile::tempdir().unwrap());
-    let played = world.block_on(async {
-        let (consensus, _log) = member(1, &world, NoPeers, scratch.path()).await;
+    simulate(2, async |stage| {
+        let (consensus, _log) = member(stage, 1, NoPeers).await;
         fill(&consensus).await;
         let (id, lease) = (MemberId(1), LeaseId(5));
         let alarm = Alarm { member: id, kind: AlarmKind::NoSpace };
@@ -123,7 +114,6 @@ fn maintenance_passes_the_writes_that_are_held() {
         assert_eq!(held, Err(Error::Timeout));
         STALLED.set(false);
     });
-    assert_eq!(played, Ok(()));
 }
 
 /// Member 2, whose entries the test sends.
@@ -158,10 +148,9 @@ async fn replicate(consensus: &Consensus, log: &RaftLog, committed: bool) -> Res
 
 #[test]
 fn a_follower_refuses_entries_until_a_stalled_flush_ends() {
-    let (world, scratch) = (World::new(3), tempfile::tempdir().unwrap());
-    let played = world.block_on(async {
-        let (consensus, log) = member(2, &world, Leader, scratch.path()).await;
-        follow(MemberId(2), &consensus, &world).await;
+    simulate(3, async |stage| {
+        let (consensus, log) = member(stage, 2, Leader).await;
+        stage.follow(MemberId(2), &consensus).await;
         STALLED.set(true);
         let mut refusal = None;
         for _ in 0..200 {
@@ -171,7 +160,7 @@ fn a_follower_refuses_entries_until_a_stalled_flush_ends() {
         assert!(is_within(&log, 150) && !is_within(&log, 120));
 
         STALLED.set(false);
-        world.clock(Host::HARNESS).sleep(Duration::from_millis(500)).await;
+        stage.clock().sleep(Duration::from_millis(500)).await;
         assert!(is_within(&log, 16));
         // No flush makes room for entries that are not committed: only further entries do.
         for _ in 0..200 {
@@ -179,5 +168,4 @@ fn a_follower_refuses_entries_until_a_stalled_flush_ends() {
         }
         replicate(&consensus, &log, true).await.unwrap();
     });
-    assert_eq!(played, Ok(()));
 }

@@ -1,20 +1,15 @@
 use super::{directory, file};
 use crate::scratch::Scratch;
+use crate::snapshot::tests::state_with;
 use crate::snapshot::{Checksums, OutgoingSnapshot};
 use crate::types::Vote;
-use quorate_mvcc::{ApplyEntry, Command, EntryKind, MemoryDb, Mvcc};
 use quorate_seams::disk::Unfinished;
-use quorate_store::Txn;
-use quorate_types::{LogIndex, Term};
 use std::os::unix::fs::PermissionsExt;
-use std::sync::Arc;
 
 #[test]
 fn only_its_owner_can_read_a_backup_in_a_directory() {
     let root = tempfile::tempdir().unwrap();
-    let state = Mvcc::open(Arc::new(MemoryDb::new()), quorate_mvcc::Options::default()).unwrap();
-    let put = EntryKind::Command(Command::Txn(Txn::put("key", "secret")).encode().unwrap());
-    state.apply(vec![ApplyEntry { index: LogIndex(1), term: Term(1), kind: put }]).unwrap();
+    let state = state_with(1);
     let scratch = Scratch::open(&root.path().join("scratch")).unwrap();
     let (checksums, vote) = (Checksums::default(), Vote::new_committed(1, 1));
     let copied = OutgoingSnapshot::copy(&state, &scratch, &checksums, vote, 0).unwrap();

@@ -218,33 +218,22 @@ fn text(error: impl ToString) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{NoPeers, first_of};
-    use crate::types::{TypeConfig, Vote};
+    use crate::tests::member::{NoPeers, heartbeat, simulate};
     use crate::wire::Envelope;
-    use openraft::raft::{AppendEntriesRequest, AppendError};
-    use quorate_mvcc::MemoryDb;
-    use quorate_seams::World;
+    use openraft::raft::AppendError;
 
     #[test]
     fn a_stream_of_appends_ends_with_the_first_that_is_refused() {
-        let (world, scratch) = (World::new(3), tempfile::tempdir().unwrap());
-        let replies = world.block_on(async {
-            let consensus = first_of(1, &world, MemoryDb::new(), NoPeers, scratch.path()).await;
+        simulate(3, async |stage| {
+            let consensus = stage.first_of(1, NoPeers).await;
             consensus.read_barrier().await.unwrap();
-            let deposed = AppendEntriesRequest::<TypeConfig> {
-                vote: Vote::new_committed(0, 2),
-                prev_log_id: None,
-                entries: Vec::new(),
-                leader_commit: None,
-            };
-            let request = wire::encode_append(&deposed, &Envelope::default());
+            let request = heartbeat(0, 2, &Envelope::default());
             // Its sender waits for the replies.
             let requests = stream::iter([request.clone(), request]).chain(stream::pending());
-            consensus.append(requests.boxed()).collect::<Vec<_>>().await
+            let replies = consensus.append(requests.boxed()).collect::<Vec<_>>().await;
+            let [Ok(reply)] = &replies[..] else { panic!("{replies:?}") };
+            let refusal = wire::decode_append_reply(reply.clone()).unwrap();
+            assert!(matches!(refusal, Err(AppendError::HigherVote(_))), "{refusal:?}");
         });
-        let replies = replies.unwrap();
-        let [Ok(reply)] = &replies[..] else { panic!("{replies:?}") };
-        let refusal = wire::decode_append_reply(reply.clone()).unwrap();
-        assert!(matches!(refusal, Err(AppendError::HigherVote(_))), "{refusal:?}");
     }
 }

@@ -211,10 +211,9 @@ pub(crate) async fn read_index(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{UnaryTransport, first_of};
+    use crate::tests::member::{UnaryTransport, simulate};
     use quorate_macros::async_impl;
-    use quorate_mvcc::MemoryDb;
-    use quorate_seams::{Host, SharedClock, World, timeout};
+    use quorate_seams::{SharedClock, timeout};
 
     /// Reaches a member whose state takes a minute to read.
     #[derive(Debug)]
@@ -231,13 +230,10 @@ mod tests {
 
     #[test]
     fn a_member_has_time_to_read_a_large_state() {
-        let (world, scratch) = (World::new(5), tempfile::tempdir().unwrap());
-        let played = world.block_on(async {
-            let large = SlowTransport(world.clock(Host::HARNESS));
-            let consensus = first_of(1, &world, MemoryDb::new(), large, scratch.path()).await;
+        simulate(5, async |stage| {
+            let consensus = stage.first_of(1, SlowTransport(stage.clock())).await;
             let asked = consensus.ask_member(MemberId(2), "m2", Method::HashKv, Bytes::new());
             assert_eq!(asked.await.unwrap(), "hash");
         });
-        assert_eq!(played, Ok(()));
     }
 }

@@ -170,14 +170,10 @@ fn compare(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{NoPeers, first_of};
+    use crate::tests::member::{NoPeers, heartbeat, simulate};
     use crate::transport::{Inbound, Method};
-    use crate::types::Vote;
-    use crate::types::{TypeConfig, log_id};
+    use crate::types::log_id;
     use crate::wire::Envelope;
-    use openraft::raft::AppendEntriesRequest;
-    use quorate_mvcc::MemoryDb;
-    use quorate_seams::World;
 
     fn progress(term: u64, last: Option<(u64, u64)>) -> LogProgress {
         LogProgress { term, last: last.map(|(term, index)| log_id(term, index)) }
@@ -204,26 +200,18 @@ mod tests {
 
     #[test]
     fn a_running_member_ends_if_a_leader_remembers_more_of_its_log() {
-        let (world, scratch) = (World::new(1), tempfile::tempdir().unwrap());
-        let heartbeat = |term, leader, seen| {
-            let request = AppendEntriesRequest::<TypeConfig> {
-                vote: Vote::new_committed(term, leader),
-                prev_log_id: None,
-                entries: Vec::new(),
-                leader_commit: None,
-            };
-            wire::encode_append(&request, &Envelope { seen: Some(seen), ..Envelope::default() })
-        };
-        let ended = world.block_on(async {
-            let member = first_of(1, &world, MemoryDb::new(), NoPeers, scratch.path()).await;
+        let remembering = |seen| Envelope { seen: Some(seen), ..Envelope::default() };
+        simulate(1, async |stage| {
+            let member = stage.first_of(1, NoPeers).await;
             member.read_barrier().await.unwrap();
-            member.call(Method::Append, heartbeat(5, 2, progress(1, Some((1, 1))))).await.unwrap();
-            let ahead = heartbeat(6, 3, progress(5, Some((5, 9))));
+            let behind = heartbeat(5, 2, &remembering(progress(1, Some((1, 1)))));
+            member.call(Method::Append, behind).await.unwrap();
+            let ahead = heartbeat(6, 3, &remembering(progress(5, Some((5, 9)))));
             member.call(Method::Append, ahead).await.unwrap_err();
-            member.ended().await
+            let reason = member.ended().await.unwrap_err().to_string();
+            assert!(reason.contains("rolled back"), "{reason}");
+            assert!(reason.contains("member 3 has seen"), "{reason}");
         });
-        let reason = ended.unwrap().unwrap_err().to_string();
-        assert!(reason.contains("rolled back") && reason.contains("member 3 has seen"), "{reason}");
     }
 
     #[test]

@@ -91,10 +91,8 @@ impl SoleLeader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{NoPeers, first_of};
+    use crate::tests::member::{NoPeers, simulate};
     use futures::FutureExt;
-    use quorate_mvcc::MemoryDb;
-    use quorate_seams::{Host, World};
     use std::collections::BTreeSet;
     use std::time::Duration;
 
@@ -146,10 +144,9 @@ mod tests {
 
     #[test]
     fn a_lone_member_reads_without_waiting_until_it_stops() {
-        let (world, scratch) = (World::new(7), tempfile::tempdir().unwrap());
-        let played = world.block_on(async {
-            let consensus = first_of(1, &world, MemoryDb::new(), NoPeers, scratch.path()).await;
-            let clock = world.clock(Host::HARNESS);
+        simulate(7, async |stage| {
+            let consensus = stage.first_of(1, NoPeers).await;
+            let clock = stage.clock();
             while consensus.confirm_leadership().await.is_none() {
                 clock.sleep(Duration::from_millis(10)).await;
             }
@@ -157,6 +154,5 @@ mod tests {
             consensus.shutdown().await;
             assert!(matches!(consensus.read_barrier().now_or_never(), Some(Err(_))));
         });
-        assert_eq!(played, Ok(()));
     }
 }

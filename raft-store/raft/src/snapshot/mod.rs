@@ -15,7 +15,7 @@ mod fetch;
 mod receiver;
 mod sender;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod traffic;
 mod writer;
 

@@ -10,7 +10,6 @@ use futures::{StreamExt, stream};
 use quorate_mvcc::{ApplyEntry, Command, EntryKind, MemoryDb, Mvcc};
 use quorate_store::Txn;
 use quorate_types::{LogIndex, Term};
-use std::path::Path;
 use std::sync::Arc;
 
 fn file(name: &str, bytes: &[u8]) -> File {
@@ -18,7 +17,7 @@ fn file(name: &str, bytes: &[u8]) -> File {
     File { name: name.to_owned(), length, crc, from: 0 }
 }
 
-fn header(files: Vec<File>) -> Frame {
+pub(crate) fn header(files: Vec<File>) -> Frame {
     Frame::Header(Header {
         vote: Vote::new_committed(3, 1),
         last: LogIdMsg { term: 2, index: 9 },
@@ -28,15 +27,15 @@ fn header(files: Vec<File>) -> Frame {
     })
 }
 
-fn chunk(file: u32, offset: u64, data: &'static [u8]) -> Frame {
+pub(crate) fn chunk(file: u32, offset: u64, data: &'static [u8]) -> Frame {
     let crc = crc32c::crc32c(data);
     Frame::Chunk(Chunk { file, offset, data: Bytes::from_static(data), crc })
 }
 
-fn receiver(dir: &Path) -> (SnapshotReceiver, Traffic) {
-    let traffic = Traffic::default();
-    let scratch = Scratch::open(&dir.join("scratch")).unwrap();
-    (SnapshotReceiver::new(scratch, None, Checksums::default(), traffic.clone()), traffic)
+fn receiver() -> (tempfile::TempDir, SnapshotReceiver, Traffic) {
+    let (dir, traffic) = (tempfile::tempdir().unwrap(), Traffic::default());
+    let scratch = Scratch::open(&dir.path().join("scratch")).unwrap();
+    (dir, SnapshotReceiver::new(scratch, None, Checksums::default(), traffic.clone()), traffic)
 }
 
 async fn receive(receiver: &SnapshotReceiver, frames: Vec<Frame>) -> Result<ScratchDir, String> {
@@ -47,22 +46,25 @@ async fn receive(receiver: &SnapshotReceiver, frames: Vec<Frame>) -> Result<Scra
     received.map(|incoming| incoming.copy).map_err(|error| error.to_string())
 }
 
+/// How many bytes of each of these files the receiver has.
+async fn held(receiver: &SnapshotReceiver, files: &[File]) -> Vec<u64> {
+    receiver.offer(files.to_vec()).await.unwrap()
+}
+
 fn content(copy: &ScratchDir, name: &str) -> Vec<u8> {
     std::fs::read(copy.join("state").join(name)).unwrap()
 }
 
 #[tokio::test]
 async fn a_transfer_resumes_even_if_more_files_are_sent() {
-    let dir = tempfile::tempdir().unwrap();
-    let (receiver, traffic) = receiver(dir.path());
+    let (_dir, receiver, traffic) = receiver();
     let (a, b, c) = (file("a", b"abcd"), file("b", b"efgh"), file("c", b""));
-    assert_eq!(receiver.offer(vec![a.clone(), b.clone()]).await.unwrap(), [0, 0]);
+    assert_eq!(held(&receiver, &[a.clone(), b.clone()]).await, [0, 0]);
     let broken = vec![header(vec![a.clone(), b.clone()]), chunk(0, 0, b"abcd"), chunk(1, 0, b"ef")];
     assert_eq!(receive(&receiver, broken).await.err().unwrap(), "connection reset");
 
     // The next copy of the state has one more file.
-    let held = receiver.offer(vec![a.clone(), b.clone(), c.clone()]).await.unwrap();
-    assert_eq!(held, [4, 2, 0]);
+    assert_eq!(held(&receiver, &[a.clone(), b.clone(), c.clone()]).await, [4, 2, 0]);
     let files = vec![File { from: 4, ..a }, File { from: 2, ..b }, c];
     let rest = vec![header(files), chunk(1, 2, b"gh"), Frame::End];
     let copy = receive(&receiver, rest).await.unwrap();
@@ -75,8 +77,7 @@ async fn a_transfer_resumes_even_if_more_files_are_sent() {
 
 #[tokio::test]
 async fn a_newer_offer_takes_over_from_a_transfer_that_hangs() {
-    let dir = tempfile::tempdir().unwrap();
-    let (receiver, traffic) = receiver(dir.path());
+    let (_dir, receiver, traffic) = receiver();
     let a = file("a", b"abcd");
     let sent = vec![header(vec![a.clone()]), chunk(0, 0, b"ab")];
     let sent = stream::iter(sent.into_iter().map(|frame| Ok(frame.encode())));
@@ -87,29 +88,20 @@ async fn a_newer_offer_takes_over_from_a_transfer_that_hangs() {
         while traffic.so_far().received_bytes < 2 {
             tokio::task::yield_now().await;
         }
-        receiver.offer(vec![a]).await.unwrap()
+        held(&receiver, &[a]).await
     };
-    let (hung, held) = futures::future::join(hanging, again).await;
+    let (hung, kept) = futures::future::join(hanging, again).await;
     assert!(hung.err().unwrap().to_string().contains("newer transfer"));
-    assert_eq!(held, [2]);
+    assert_eq!(kept, [2]);
 }
 
 #[tokio::test]
 async fn a_partial_file_with_other_content_is_not_reused() {
-    let dir = tempfile::tempdir().unwrap();
-    let (receiver, _) = receiver(dir.path());
+    let (_dir, receiver, _) = receiver();
     let broken = vec![header(vec![file("a", b"abcd")]), chunk(0, 0, b"ab")];
     receive(&receiver, broken).await.err().unwrap();
-    assert_eq!(
-        receiver.offer(vec![file("a", b"wxyz")]).await.unwrap(),
-        [0],
-        "same name and length"
-    );
-    assert_eq!(
-        receiver.offer(vec![file("a", b"abcd")]).await.unwrap(),
-        [0],
-        "it made room for the other"
-    );
+    assert_eq!(held(&receiver, &[file("a", b"wxyz")]).await, [0], "same name and length");
+    assert_eq!(held(&receiver, &[file("a", b"abcd")]).await, [0], "it made room for the other");
 
     let gone = vec![header(vec![File { from: 2, ..file("a", b"abcd") }]), chunk(0, 2, b"cd")];
     let error = receive(&receiver, gone).await.err().unwrap();
@@ -118,22 +110,20 @@ async fn a_partial_file_with_other_content_is_not_reused() {
 
 #[tokio::test]
 async fn a_file_with_a_wrong_checksum_is_refused_and_resent() {
-    let dir = tempfile::tempdir().unwrap();
-    let (receiver, _) = receiver(dir.path());
+    let (_dir, receiver, _) = receiver();
     let a = file("a", b"abcd");
     // Every chunk is correct, but one belongs to another file.
     let wrong = vec![header(vec![a.clone()]), chunk(0, 0, b"ab"), chunk(0, 2, b"xx"), Frame::End];
     let error = receive(&receiver, wrong).await.err().unwrap();
     assert!(error.contains("does not match its checksum"), "{error}");
-    assert_eq!(receiver.offer(vec![a.clone()]).await.unwrap(), [0]);
+    assert_eq!(held(&receiver, std::slice::from_ref(&a)).await, [0]);
     let right = vec![header(vec![a]), chunk(0, 0, b"abcd"), Frame::End];
     assert_eq!(content(&receive(&receiver, right).await.unwrap(), "a"), b"abcd");
 }
 
 #[tokio::test]
 async fn a_sender_that_knows_no_offers_and_no_sums_is_served() {
-    let dir = tempfile::tempdir().unwrap();
-    let (receiver, _) = receiver(dir.path());
+    let (_dir, receiver, _) = receiver();
     let old = File { crc: None, ..file("a", b"abcd") };
     let broken = vec![header(vec![old.clone()]), chunk(0, 0, b"ab")];
     receive(&receiver, broken).await.err().unwrap();
@@ -143,8 +133,7 @@ async fn a_sender_that_knows_no_offers_and_no_sums_is_served() {
 
 #[tokio::test]
 async fn invalid_frames_are_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    let (receiver, _) = receiver(dir.path());
+    let (_dir, receiver, _) = receiver();
     let a = || header(vec![file("a", b"abcd")]);
     let Frame::Chunk(mut flipped) = chunk(0, 0, b"abcd") else { unreachable!() };
     flipped.crc ^= 1;
@@ -162,15 +151,11 @@ async fn invalid_frames_are_refused() {
     for (expected, frames) in cases {
         let error = receive(&receiver, frames).await.err().unwrap();
         assert!(error.contains(expected), "{expected}: {error}");
-        assert_eq!(
-            receiver.offer(Vec::new()).await.unwrap(),
-            [0_u64; 0],
-            "nothing is kept for the next case"
-        );
+        assert_eq!(held(&receiver, &[]).await, [0_u64; 0], "nothing is kept for the next case");
     }
 }
 
-fn state_with(keys: u64) -> Arc<Mvcc> {
+pub(crate) fn state_with(keys: u64) -> Arc<Mvcc> {
     let mvcc = Mvcc::open(Arc::new(MemoryDb::new()), quorate_mvcc::Options::default()).unwrap();
     let entry = |index: u64| ApplyEntry {
         index: LogIndex(index),
@@ -199,8 +184,8 @@ async fn whole_files_are_taken_from_the_receivers_own_state() {
     };
     let equal: Vec<File> =
         files_of(5).into_iter().map(|file| File { name: "other-name".into(), ..file }).collect();
-    assert_eq!(receiver.offer(equal.clone()).await.unwrap(), [equal[0].length]);
-    assert_eq!(receiver.offer(files_of(6)).await.unwrap(), [0], "another state shares nothing");
+    assert_eq!(held(&receiver, &equal).await, [equal[0].length]);
+    assert_eq!(held(&receiver, &files_of(6)).await, [0], "another state shares nothing");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Three members with a round trip between them that is longer than their election timeouts. All
 //! times are virtual.
 
-use super::member::{options_of, start};
+use super::member::{options_of, simulate};
 use crate::{
     CallError, Consensus, Inbound, MembershipChange, Method, Options, Peer, Retention, Timing,
     Transport,
@@ -14,7 +14,7 @@ use openraft::ChangeMembers;
 use quorate_log::RaftLog;
 use quorate_mvcc::{Command, MemoryDb};
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Host, Moment, SharedClock, World, sleep_until, timeout};
+use quorate_seams::{Moment, SharedClock, sleep_until, timeout};
 use quorate_store::Txn;
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
@@ -112,18 +112,17 @@ impl Transport for Line {
 
 /// Runs a test with the ids of the leader and a follower.
 fn far_apart(test: impl AsyncFnOnce(&Cluster, u64, u64)) {
-    let (world, scratch) = (World::new(1), tempfile::tempdir().unwrap());
-    let played = world.block_on(async {
+    simulate(1, async |stage| {
         let cluster = Arc::<Cluster>::default();
         for id in [3, 2, 1] {
             let options = Options {
                 id: MemberId(id),
                 timing: Timing { heartbeat: TRIP / 4, ..Timing::fast() },
                 retention: Retention { snapshot_bytes: LOG_BYTES, keep_bytes: LOG_BYTES },
-                ..options_of(3, &scratch.path().join(id.to_string()))
+                ..options_of(3, &stage.scratch.path().join(id.to_string()))
             };
-            let line = Line(id, cluster.clone(), world.clock(Host::HARNESS));
-            let started = start(options, &world, MemoryDb::new(), line).await;
+            let line = Line(id, cluster.clone(), stage.clock());
+            let started = stage.start(options, MemoryDb::new(), line).await;
             cluster.members.lock().insert(id, started);
         }
         sleep(20 * TRIP).await;
@@ -131,7 +130,6 @@ fn far_apart(test: impl AsyncFnOnce(&Cluster, u64, u64)) {
         let leader = cluster.member(1).leadership().borrow().leader.unwrap().0;
         test(&cluster, leader, leader % 3 + 1).await;
     });
-    assert_eq!(played, Ok(()));
 }
 
 #[test]

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use openraft::raft::AppendEntriesRequest;
 use quorate_log::{Identity, RaftLog};
-use quorate_mvcc::{Mvcc, StateDb};
-use quorate_seams::{Host, Seams, SimDisk, World};
+use quorate_mvcc::{MemoryDb, Mvcc, StateDb};
+use quorate_seams::{Host, Seams, SharedClock, SimDisk, World};
 use quorate_types::{ClusterId, MemberId};
 use std::path::Path;
 use std::sync::Arc;
@@ -75,49 +75,64 @@ pub(crate) fn options_of(members: u64, scratch: &Path) -> Options {
     }
 }
 
-/// Starts member 1 of a new cluster of this size.
-pub(crate) async fn first_of(
-    members: u64,
-    world: &World,
-    db: impl StateDb,
-    transport: impl Transport,
-    scratch: &Path,
-) -> Consensus {
-    start(options_of(members, scratch), world, db, transport).await.0
+/// A simulated world, and the scratch directory of its members.
+pub(crate) struct Stage {
+    world: World,
+    pub(crate) scratch: tempfile::TempDir,
 }
 
-/// Starts a member with these options; also returns its log.
-pub(crate) async fn start(
-    options: Options,
-    world: &World,
-    db: impl StateDb,
-    transport: impl Transport,
-) -> (Consensus, RaftLog) {
-    let (disk, clock) = (SimDisk::new().shared(), world.clock(Host::HARNESS));
-    let identity = Identity { cluster: options.cluster, member: options.id };
-    let log =
-        RaftLog::open(disk.clone(), Path::new("/log"), identity, quorate_log::Options::default())
-            .unwrap();
-    let state = Mvcc::open(Arc::new(db), quorate_mvcc::Options::default()).unwrap();
-    let seams = Seams { clock, random: world.random("member"), disk };
-    let parts = Parts { log: log.clone(), state, transport: Arc::new(transport), seams };
-    (Consensus::start(options, parts).await.unwrap(), log)
+/// Runs a test in a new world, which must not get stuck.
+pub(crate) fn simulate(seed: u64, test: impl AsyncFnOnce(&Stage)) {
+    let stage = Stage { world: World::new(seed), scratch: tempfile::tempdir().unwrap() };
+    assert_eq!(stage.world.block_on(test(&stage)), Ok(()));
 }
 
-/// Makes a member follow another one, once it knows the incarnation of that one's log.
-pub(crate) async fn follow(leader: MemberId, consensus: &Consensus, world: &World) {
-    let clock = world.clock(Host::HARNESS);
-    while !consensus.recognises(leader) {
-        clock.sleep(Duration::from_millis(1)).await;
+impl Stage {
+    pub(crate) fn clock(&self) -> SharedClock {
+        self.world.clock(Host::HARNESS)
     }
-    let heartbeat = AppendEntriesRequest::<TypeConfig> {
-        vote: Vote::new_committed(5, leader.0),
+
+    /// Starts member 1 of a new cluster of this size.
+    pub(crate) async fn first_of(&self, members: u64, transport: impl Transport) -> Consensus {
+        self.start(options_of(members, self.scratch.path()), MemoryDb::new(), transport).await.0
+    }
+
+    /// Starts a member with these options; also returns its log.
+    pub(crate) async fn start(
+        &self,
+        options: Options,
+        db: impl StateDb,
+        transport: impl Transport,
+    ) -> (Consensus, RaftLog) {
+        let (disk, clock) = (SimDisk::new().shared(), self.clock());
+        let identity = Identity { cluster: options.cluster, member: options.id };
+        let log =
+            RaftLog::open(disk.clone(), Path::new("/log"), identity, Default::default()).unwrap();
+        let state = Mvcc::open(Arc::new(db), quorate_mvcc::Options::default()).unwrap();
+        let seams = Seams { clock, random: self.world.random("member"), disk };
+        let parts = Parts { log: log.clone(), state, transport: Arc::new(transport), seams };
+        (Consensus::start(options, parts).await.unwrap(), log)
+    }
+
+    /// Makes a member follow another one, once it knows the incarnation of that one's log.
+    pub(crate) async fn follow(&self, leader: MemberId, consensus: &Consensus) {
+        while !consensus.recognises(leader) {
+            self.clock().sleep(Duration::from_millis(1)).await;
+        }
+        let heartbeat = heartbeat(5, leader.0, &Envelope::default());
+        consensus.call(Method::Append, heartbeat).await.unwrap();
+        let mut known = consensus.leadership();
+        known.wait_for(|view| view.leader == Some(leader)).await.unwrap();
+    }
+}
+
+/// A request of a leader without entries.
+pub(crate) fn heartbeat(term: u64, leader: u64, envelope: &Envelope) -> Bytes {
+    let request = AppendEntriesRequest::<TypeConfig> {
+        vote: Vote::new_committed(term, leader),
         prev_log_id: None,
         entries: Vec::new(),
         leader_commit: None,
     };
-    let heartbeat = wire::encode_append(&heartbeat, &Envelope::default());
-    consensus.call(Method::Append, heartbeat).await.unwrap();
-    let mut known = consensus.leadership();
-    known.wait_for(|view| view.leader == Some(leader)).await.unwrap();
+    wire::encode_append(&request, envelope)
 }

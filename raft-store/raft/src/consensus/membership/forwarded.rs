@@ -63,14 +63,12 @@ fn decode_seen(body: &Bytes) -> Result<Option<LogId>, WireError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{first_of, follow};
+    use crate::tests::member::simulate;
     use crate::transport::{CallError, Method, Peer, Transport};
     use crate::types::attempt::Attempt;
     use crate::types::log_id;
     use futures::stream::BoxStream;
     use quorate_macros::async_impl;
-    use quorate_mvcc::MemoryDb;
-    use quorate_seams::World;
     use quorate_store::{Certainty, Error};
     use quorate_types::MemberId;
     use std::sync::atomic::{AtomicUsize, Ordering};
@@ -142,21 +140,17 @@ mod tests {
 
     #[test]
     fn a_request_that_arrives_again_does_not_undo_a_removal() {
-        let (world, scratch) = (World::new(5), tempfile::tempdir().unwrap());
-        let played = world.block_on(async {
-            let second = FakePeer::default();
-            let leader = first_of(1, &world, MemoryDb::new(), second, scratch.path()).await;
+        simulate(5, async |stage| {
+            let leader = stage.first_of(1, FakePeer::default()).await;
             leader.read_barrier().await.unwrap();
             let serve = async |request: Bytes| match leader.serve_change(request).await {
                 Attempt::Done(answer) => decode_answer(answer).unwrap(),
                 other => panic!("{other:?}"),
             };
+            let has_two = |it: &Answer| matches!(it, Answer::Changed(Ok(all)) if all.len() == 2);
             let request = encode_request(&add(), leader.inner.members.log_id());
             let added = serve(request.clone()).await;
-            assert!(
-                matches!(&added, Answer::Changed(Ok(members)) if members.len() == 2),
-                "{added:?}"
-            );
+            assert!(has_two(&added), "{added:?}");
             let remove = MembershipChange::Remove { id: MemberId(2), force: false };
             leader.change_members(remove).await.unwrap();
 
@@ -164,21 +158,15 @@ mod tests {
             assert_eq!(leader.members().len(), 1, "{late:?}");
             let Answer::Outdated(newest) = late else { panic!("{late:?}") };
             let meant = serve(encode_request(&add(), Some(newest))).await;
-            assert!(
-                matches!(&meant, Answer::Changed(Ok(members)) if members.len() == 2),
-                "{meant:?}"
-            );
+            assert!(has_two(&meant), "{meant:?}");
         });
-        assert_eq!(played, Ok(()));
     }
 
     #[test]
     fn a_change_that_may_have_been_made_and_undone_is_not_made_again() {
-        let (world, scratch) = (World::new(5), tempfile::tempdir().unwrap());
-        let played = world.block_on(async {
-            let second = FakePeer::default();
-            let asker = first_of(2, &world, MemoryDb::new(), second, scratch.path()).await;
-            follow(MemberId(2), &asker, &world).await;
+        simulate(5, async |stage| {
+            let asker = stage.first_of(2, FakePeer::default()).await;
+            stage.follow(MemberId(2), &asker).await;
             let add =
                 MembershipChange::Add { id: MemberId(3), addr: "m3".to_owned(), joining: false };
             let unknown = asker.change_members(add.clone()).await;
@@ -188,7 +176,6 @@ mod tests {
             assert_eq!(certainty, Certainty::Unknown);
             assert_eq!(asker.change_members(add).await, Ok(Vec::new()), "nothing was lost");
         });
-        assert_eq!(played, Ok(()));
     }
 
     #[test]

@@ -1,5 +1,5 @@
 use super::*;
-use crate::tests::member::{NoPeers, first_of};
+use crate::tests::member::{NoPeers, options_of, simulate};
 use bytes::Bytes;
 use futures::FutureExt;
 use quorate_log::Identity;
@@ -8,8 +8,8 @@ use quorate_mvcc::{
     Command, Machine, MachineEffects, MachineError, MachineView, Machines, MemoryDb, Options,
     StateDb,
 };
+use quorate_seams::SimDisk;
 use quorate_seams::sync::Mutex;
-use quorate_seams::{SimDisk, World};
 use quorate_store::{Op, RangeRequest, Txn};
 use quorate_types::{ClusterId, MemberId, Revision};
 use std::path::Path;
@@ -211,17 +211,16 @@ async fn a_panic_leaves_a_reason() {
 /// machine is gone.
 #[test]
 fn a_member_whose_state_fails_says_why() {
-    let (world, scratch) = (World::new(1), tempfile::tempdir().unwrap());
     let db = FaultyDb::default();
     let broken = Arc::clone(&db.broken);
-    let played = world.block_on(async {
-        let consensus = first_of(1, &world, db, NoPeers, scratch.path()).await;
-        let put = || Command::Txn(Txn::put("k", "v")).encode().unwrap();
+    simulate(1, async |stage| {
+        let (consensus, _) = stage.start(options_of(1, stage.scratch.path()), db, NoPeers).await;
+        let put = || put().encode().unwrap();
         consensus.propose(put()).await.unwrap();
         broken.store(true, Ordering::Relaxed);
         consensus.propose(put()).await.unwrap_err();
-        consensus.ended().await.unwrap_err().to_string()
+        let error = consensus.ended().await.unwrap_err().to_string();
+        let reason = "applying committed entries: state database failed to write: the disk broke";
+        assert_eq!(error, format!("member 1 no longer takes part in consensus: {reason}"));
     });
-    let reason = "applying committed entries: state database failed to write: the disk broke";
-    assert_eq!(played.unwrap(), format!("member 1 no longer takes part in consensus: {reason}"));
 }
