@@ -1,6 +1,8 @@
 //! Group commit, the order of callbacks, and the counters.
 
-use crate::support::{DIR, TIMEOUT, append, callback, entries, id, identity, open, small, wait};
+use crate::support::{
+    DIR, TIMEOUT, append, callback, entries, fresh, id, identity, open, small, submit, wait,
+};
 use quorate_log::{Error, Options, RaftLog};
 use quorate_seams::{Crash, SimDisk};
 use quorate_types::LogIndex;
@@ -10,8 +12,7 @@ use std::sync::{Arc, Mutex};
 
 #[test]
 fn calls_queued_during_a_sync_share_the_next_one_and_are_answered_in_order() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     let (groups, syncs) = (log.stats().groups, disk.data_syncs());
     let order = Arc::new(Mutex::new(Vec::new()));
     let (all, ended) = channel();
@@ -48,8 +49,7 @@ fn calls_queued_during_a_sync_share_the_next_one_and_are_answered_in_order() {
 
 #[test]
 fn a_lone_entry_is_durable_and_answered_when_the_call_returns() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     for index in 1..=30 {
         log.save_committed(Some(id(1, index - 1))).unwrap();
         let (done, result) = callback();
@@ -76,11 +76,9 @@ fn a_lone_entry_is_durable_and_answered_when_the_call_returns() {
 
 #[test]
 fn an_entry_that_is_not_alone_waits_for_the_thread_and_not_for_the_disk() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     disk.hold_syncs();
-    let (first, first_result) = callback();
-    log.append(entries(1, 1, 1, 10), first).unwrap();
+    let first_result = submit(&log, entries(1, 1, 1, 10));
     assert!(disk.wait_for_held_sync(TIMEOUT));
     let (second, second_result) = callback();
     log.append_at_once(entries(1, 2, 1, 10), second).unwrap();
@@ -93,8 +91,7 @@ fn an_entry_that_is_not_alone_waits_for_the_thread_and_not_for_the_disk() {
 
 #[test]
 fn callers_and_the_thread_write_in_the_order_of_the_calls() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     let order = Arc::new(Mutex::new(Vec::new()));
     for index in 1..=500 {
         let order = Arc::clone(&order);
@@ -115,8 +112,7 @@ fn callers_and_the_thread_write_in_the_order_of_the_calls() {
 
 #[test]
 fn committed_causes_no_sync_and_rides_with_the_next_group() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     append(&log, entries(1, 1, 3, 10)).unwrap();
     let groups = log.stats().groups;
     log.save_committed(Some(id(1, 1))).unwrap();
@@ -130,10 +126,8 @@ fn committed_causes_no_sync_and_rides_with_the_next_group() {
 
 #[test]
 fn closing_syncs_everything_and_refuses_later_calls() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
-    let (done, result) = callback();
-    log.append(entries(1, 1, 2, 10), done).unwrap();
+    let (disk, log) = fresh();
+    let result = submit(&log, entries(1, 1, 2, 10));
     log.save_committed(Some(id(1, 2))).unwrap();
     log.close();
     result.try_recv().unwrap().unwrap();
@@ -147,8 +141,7 @@ fn closing_syncs_everything_and_refuses_later_calls() {
 
 #[test]
 fn a_callback_may_drop_the_last_handle_or_panic_without_harm() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     log.append(entries(1, 1, 1, 10), Box::new(|_| panic!("this panic is part of the test")))
         .unwrap();
     append(&log, entries(1, 2, 1, 10)).unwrap();
@@ -171,8 +164,7 @@ fn a_callback_may_drop_the_last_handle_or_panic_without_harm() {
 
 #[test]
 fn an_append_that_does_not_continue_the_log_changes_nothing() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (_disk, log) = fresh();
     append(&log, entries(1, 5, 2, 10)).unwrap();
     let mut torn = entries(1, 7, 2, 10);
     torn[1].id.index = LogIndex(9);
@@ -188,8 +180,7 @@ fn an_append_that_does_not_continue_the_log_changes_nothing() {
 
 #[test]
 fn reads_give_every_entry_or_say_which_one_is_missing() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     let written = entries(1, 0, 40, 300);
     for entry in &written {
         append(&log, vec![entry.clone()]).unwrap();

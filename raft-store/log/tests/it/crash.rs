@@ -10,6 +10,8 @@ use quorate_types::LogIndex;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
+const CRASHES: [Crash; 4] = [Crash::KeepAll, Crash::LoseAll, Crash::Prefix, Crash::Tear];
+
 #[derive(Clone, Debug)]
 enum Step {
     Append { new_term: bool, count: u64, size: usize },
@@ -48,12 +50,7 @@ fn any_step() -> impl Strategy<Value = Step> {
 
 fn any_life() -> impl Strategy<Value = Life> {
     let bursts = proptest::collection::vec(proptest::collection::vec(any_step(), 1..4), 0..10);
-    let crash = prop_oneof![
-        Just(Crash::KeepAll),
-        Just(Crash::LoseAll),
-        Just(Crash::Prefix),
-        Just(Crash::Tear)
-    ];
+    let crash = prop::sample::select(&CRASHES[..]);
     let power = prop_oneof![1 => Just(None), 3 => (0u64..60).prop_map(Some)];
     (bursts, power, any::<bool>(), crash, any::<u64>()).prop_map(
         |(bursts, power_off_after, close, crash, seed)| Life {
@@ -204,20 +201,31 @@ fn live(disk: &SimDisk, history: &mut History, life: &Life) -> SimDisk {
     disk.crash(life.crash, life.seed)
 }
 
+/// Plays lives on a new disk, and checks the log that the last one leaves.
+fn play(lives: &[Life]) {
+    let mut history = History { term: 1, possible: vec![Model::default()] };
+    let disk = lives.iter().fold(SimDisk::new(), |disk, life| live(&disk, &mut history, life));
+    let found = Model::of(&open(&disk).unwrap());
+    assert!(history.possible.contains(&found), "{found:?} of {:?}: {lives:?}", history.possible);
+}
+
+/// Plays one life with every kind of crash after each of the first changes of the disk.
+fn lose_power_at_each(changes: u64, bursts: &[Vec<Step>], close: bool) {
+    for seed in 0..changes {
+        for crash in CRASHES {
+            let bursts = bursts.to_vec();
+            play(&[Life { bursts, power_off_after: Some(seed), close, crash, seed }]);
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
     #[test]
     fn after_any_crash_the_log_is_a_prefix_with_all_acknowledged_entries(
         lives in proptest::collection::vec(any_life(), 1..5),
     ) {
-        let mut disk = SimDisk::new();
-        let mut history = History { term: 1, possible: vec![Model::default()] };
-        for life in &lives {
-            disk = live(&disk, &mut history, life);
-        }
-        let log = open(&disk).unwrap();
-        let found = Model::of(&log);
-        prop_assert!(history.possible.contains(&found), "{:?} of {:?}", found, history.possible);
+        play(&lives);
     }
 }
 
@@ -234,17 +242,7 @@ fn power_lost_at_any_change_of_a_fixed_history_loses_nothing_acknowledged() {
             ]
         })
         .collect();
-    for power_off_after in 0..260 {
-        for crash in [Crash::LoseAll, Crash::Prefix, Crash::Tear, Crash::KeepAll] {
-            let mut history = History { term: 1, possible: vec![Model::default()] };
-            let (bursts, seed) = (bursts.clone(), power_off_after);
-            let life =
-                Life { bursts, power_off_after: Some(power_off_after), close: true, crash, seed };
-            let disk = live(&SimDisk::new(), &mut history, &life);
-            let found = Model::of(&open(&disk).unwrap());
-            assert!(history.possible.contains(&found), "power off after {power_off_after}");
-        }
-    }
+    lose_power_at_each(260, &bursts, true);
 }
 
 #[test]
@@ -256,14 +254,5 @@ fn a_truncation_of_everything_needs_no_segment_that_held_the_entries() {
         vec![append()],
         vec![Step::TruncateAll],
     ];
-    for power_off_after in 0..70 {
-        for crash in [Crash::LoseAll, Crash::KeepAll, Crash::Prefix, Crash::Tear] {
-            let mut history = History { term: 1, possible: vec![Model::default()] };
-            let (bursts, seed) = (bursts.clone(), power_off_after);
-            let power_off_after = Some(power_off_after);
-            let life = Life { bursts, power_off_after, close: false, crash, seed };
-            let disk = live(&SimDisk::new(), &mut history, &life);
-            assert!(history.possible.contains(&Model::of(&open(&disk).unwrap())));
-        }
-    }
+    lose_power_at_each(70, &bursts, false);
 }

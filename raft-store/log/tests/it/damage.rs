@@ -1,15 +1,16 @@
 //! Torn tails are cut off, damage is refused, nothing is overwritten.
 
 use crate::support::{
-    DIR, Model, append, callback, entries, id, identity, open, segment, small, wait,
+    DIR, Model, append, entries, fresh, id, identity, open, segment, small, submit, wait,
 };
-use quorate_log::{Error, RaftLog};
+use quorate_log::{Error, Identity, RaftLog};
 use quorate_seams::disk::read;
 use quorate_seams::{Crash, Disk, SimDisk};
 use quorate_types::{ClusterId, MemberId};
+use std::fmt::Debug;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
-use tracing::field::{Field, Visit};
+use tracing::field::Field;
 
 /// Three segments with every kind of frame.
 fn history(disk: &SimDisk) -> RaftLog {
@@ -128,10 +129,8 @@ fn another_cluster_or_member_or_format_is_refused_and_nothing_overwritten() {
     let disk = SimDisk::new();
     history(&disk).close();
     let before = files(&disk);
-    let mut other_cluster = identity();
-    other_cluster.cluster = ClusterId(9);
-    let mut other_member = identity();
-    other_member.member = MemberId(9);
+    let other_cluster = Identity { cluster: ClusterId(9), ..identity() };
+    let other_member = Identity { member: MemberId(9), ..identity() };
     for foreign in [other_cluster, other_member] {
         let error = RaftLog::open(disk.shared(), Path::new(DIR), foreign, small()).unwrap_err();
         assert!(matches!(error, Error::Foreign { expected, .. } if expected == foreign), "{error}");
@@ -144,12 +143,10 @@ fn another_cluster_or_member_or_format_is_refused_and_nothing_overwritten() {
 
 #[test]
 fn a_torn_tail_is_cut_and_the_cut_is_logged() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     append(&log, entries(1, 1, 2, 100)).unwrap();
     disk.hold_syncs();
-    let (done, result) = callback();
-    log.append(entries(1, 3, 2, 1500), done).unwrap();
+    let result = submit(&log, entries(1, 3, 2, 1500));
     assert!(disk.wait_for_held_sync(crate::support::TIMEOUT));
     // The first sectors of the group are written, the last ones are not.
     let crashed = (0..100).map(|seed| disk.survivor(Crash::Prefix, seed)).find_map(|disk| {
@@ -181,18 +178,11 @@ impl tracing::Subscriber for Recorder {
     fn record(&self, _: &tracing::span::Id, _: &tracing::span::Record<'_>) {}
     fn record_follows_from(&self, _: &tracing::span::Id, _: &tracing::span::Id) {}
     fn event(&self, event: &tracing::Event<'_>) {
-        let mut text = Text(String::new());
-        event.record(&mut text);
-        self.0.lock().unwrap().push(text.0);
+        let mut text = String::new();
+        event
+            .record(&mut |field: &Field, value: &dyn Debug| text += &format!("{field}={value:?} "));
+        self.0.lock().unwrap().push(text);
     }
     fn enter(&self, _: &tracing::span::Id) {}
     fn exit(&self, _: &tracing::span::Id) {}
-}
-
-struct Text(String);
-
-impl Visit for Text {
-    fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
-        self.0 += &format!("{field}={value:?} ");
-    }
 }

@@ -1,21 +1,18 @@
 //! Failed writes, failed syncs, a full disk.
 
-use crate::support::{TIMEOUT, append, callback, entries, id, open, wait};
+use crate::support::{TIMEOUT, append, entries, fresh, id, open, submit, wait};
 use quorate_log::Error;
 use quorate_seams::{Crash, SimDisk};
 
 #[test]
 fn the_first_failed_sync_ends_all_acknowledgements() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     append(&log, entries(1, 1, 1, 10)).unwrap();
     disk.fail_sync_after(0);
     disk.hold_syncs();
-    let (first, first_result) = callback();
-    let (second, second_result) = callback();
-    log.append(entries(1, 2, 1, 10), first).unwrap();
+    let first_result = submit(&log, entries(1, 2, 1, 10));
     assert!(disk.wait_for_held_sync(TIMEOUT));
-    log.append(entries(1, 3, 1, 10), second).unwrap();
+    let second_result = submit(&log, entries(1, 3, 1, 10));
     disk.release_syncs();
     for result in [first_result, second_result] {
         let result = result.recv_timeout(TIMEOUT).unwrap();
@@ -32,8 +29,7 @@ fn the_first_failed_sync_ends_all_acknowledgements() {
 
 #[test]
 fn entries_recovered_after_a_failed_sync_are_synced_before_use() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     disk.fail_sync_after(0);
     append(&log, entries(1, 1, 1, 2000)).unwrap_err();
     log.close();
@@ -48,11 +44,9 @@ fn entries_recovered_after_a_failed_sync_are_synced_before_use() {
 fn recovered_entries_are_synced_before_a_rotation_at_start() {
     let mut rotated = 0;
     for size in (3000..3800).step_by(32) {
-        let disk = SimDisk::new();
-        let log = open(&disk).unwrap();
+        let (disk, log) = fresh();
         disk.hold_syncs();
-        let (done, _result) = callback();
-        log.append(entries(1, 1, 1, size), done).unwrap();
+        let _result = submit(&log, entries(1, 1, 1, size));
         assert!(disk.wait_for_held_sync(TIMEOUT));
         // The process dies between write and sync; the machine dies during the next start.
         let found = disk.survivor(Crash::KeepAll, 0);
@@ -78,8 +72,7 @@ fn recovered_entries_are_synced_before_a_rotation_at_start() {
 #[test]
 fn a_spare_whose_length_a_failed_sync_lost_is_not_used_again() {
     for count in 0..12 {
-        let disk = SimDisk::new();
-        let log = open(&disk).unwrap();
+        let (disk, log) = fresh();
         disk.fail_sync_after(count);
         let mut last = (1..20).take_while(|index| append(&log, entries(1, *index, 1, 900)).is_ok());
         assert!(last.by_ref().count() < 19, "a sync has failed");
@@ -121,8 +114,7 @@ fn a_full_disk_is_named_and_nothing_acknowledged_is_lost() {
 
 #[test]
 fn bit_rot_in_an_entry_is_a_read_error() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     append(&log, entries(1, 1, 1, 900)).unwrap();
     append(&log, entries(1, 2, 1, 900)).unwrap();
     assert_eq!(log.read(1..2).unwrap().len(), 1);

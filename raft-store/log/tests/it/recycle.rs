@@ -1,15 +1,14 @@
 //! Rotation, purging and recycled segments.
 
-use crate::support::{DIR, append, entries, id, open, wait};
+use crate::support::{DIR, append, entries, fresh, id, open, wait};
 use bytes::Bytes;
 use quorate_log::Error;
-use quorate_seams::{Crash, Disk, SimDisk};
+use quorate_seams::{Crash, Disk};
 use std::path::Path;
 
 #[test]
 fn vote_and_committed_survive_the_purge_of_the_segments_they_were_written_in() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     wait(|done| log.save_vote("for two".into(), done)).unwrap();
     log.save_committed(Some(id(1, 1))).unwrap();
     for index in 1..40 {
@@ -27,8 +26,7 @@ fn vote_and_committed_survive_the_purge_of_the_segments_they_were_written_in() {
 
 #[test]
 fn purged_segments_are_overwritten_and_their_stale_frames_never_read() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     // Every group has the same length and payload in every round, so stale ones match byte for
     // byte.
     for index in 1..200 {
@@ -49,8 +47,7 @@ fn purged_segments_are_overwritten_and_their_stale_frames_never_read() {
 
 #[test]
 fn one_call_larger_than_a_segment_gets_one_of_its_own() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (disk, log) = fresh();
     append(&log, entries(1, 1, 3, 50_000)).unwrap();
     append(&log, entries(1, 4, 1, 10)).unwrap();
     drop(log);
@@ -63,8 +60,7 @@ fn one_call_larger_than_a_segment_gets_one_of_its_own() {
 
 #[test]
 fn a_read_that_a_purge_overtakes_says_missing_and_never_gives_other_bytes() {
-    let disk = SimDisk::new();
-    let log = open(&disk).unwrap();
+    let (_disk, log) = fresh();
     let reader = log.clone();
     append(&log, entries(1, 1, 5, 500)).unwrap();
     let thread = std::thread::spawn(move || {

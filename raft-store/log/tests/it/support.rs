@@ -26,6 +26,13 @@ pub(crate) fn open(disk: &SimDisk) -> Result<RaftLog, Error> {
     RaftLog::open(disk.shared(), Path::new(DIR), identity(), small())
 }
 
+/// A new log on a new disk.
+pub(crate) fn fresh() -> (SimDisk, RaftLog) {
+    let disk = SimDisk::new();
+    let log = open(&disk).unwrap();
+    (disk, log)
+}
+
 pub(crate) fn id(term: u64, index: u64) -> LogId {
     LogId { term: Term(term), index: LogIndex(index) }
 }
@@ -52,6 +59,13 @@ pub(crate) fn wait(call: impl FnOnce(Done) -> Result<(), Error>) -> Result<(), E
 
 pub(crate) fn append(log: &RaftLog, entries: Vec<Entry>) -> Result<(), Error> {
     wait(|done| log.append(entries, done))
+}
+
+/// Appends without waiting. Returns the receiver for the result.
+pub(crate) fn submit(log: &RaftLog, entries: Vec<Entry>) -> Receiver<Result<(), Error>> {
+    let (done, result) = callback();
+    log.append(entries, done).unwrap();
+    result
 }
 
 pub(crate) fn segment(sequence: u64) -> PathBuf {

@@ -9,7 +9,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_store::{
-    Error as Refusal, KeyRange, Op, OpResponse, PutOp, RangeRequest, Txn, WatchRequest,
+    Error as Refusal, KeyRange, Op, OpResponse, PutOp, RangeRequest, RequestId, Txn, WatchRequest,
 };
 use quorate_types::{ClusterId, LeaseId, LogIndex, MemberId, Revision, Term};
 use std::sync::Arc;
@@ -49,13 +49,17 @@ impl Bench {
     }
 
     fn size(&self, family: Family) -> usize {
-        let mut size = 0;
-        let mut count = |_: &[u8], _: &[u8]| {
-            size += 1;
+        self.rows(family).len()
+    }
+
+    fn rows(&self, family: Family) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let mut rows = Vec::new();
+        let mut take = |key: &[u8], value: &[u8]| {
+            rows.push((key.to_vec(), value.to_vec()));
             Ok(Step::Next)
         };
-        self.db.view().scan(family, &[], None, &mut count).unwrap();
-        size
+        self.db.view().scan(family, &[], None, &mut take).unwrap();
+        rows
     }
 }
 
@@ -242,15 +246,7 @@ fn overwriting_a_key_is_the_same_with_and_without_the_cache() {
                 bench.mvcc = Mvcc::open(Arc::clone(&bench.db) as _, Options::default()).unwrap();
             }
         }
-        let mut all = Vec::new();
-        for family in Family::ALL {
-            let mut take = |key: &[u8], value: &[u8]| {
-                all.push((family, key.to_vec(), value.to_vec()));
-                Ok(Step::Next)
-            };
-            bench.db.view().scan(family, &[], None, &mut take).unwrap();
-        }
-        all
+        Family::ALL.map(|family| bench.rows(family))
     };
     assert_eq!(all_after(false), all_after(true));
 }
@@ -260,12 +256,7 @@ fn the_history_has_etcds_bytes() {
     let mut bench = Bench::new();
     bench.run(Command::Txn(Txn::ops([Op::put("a", "1"), Op::put("b", "2")]))).unwrap();
     bench.run(Command::Txn(Txn::delete("a"))).unwrap();
-    let mut history = Vec::new();
-    let mut take = |key: &[u8], value: &[u8]| {
-        history.push((key.to_vec(), value.to_vec()));
-        Ok(Step::Next)
-    };
-    bench.db.view().scan(Family::Rev, &[], None, &mut take).unwrap();
+    let history = bench.rows(Family::Rev);
     let expected: [(&[u8], &[u8]); 3] = [
         (b"\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0", b"\x0a\x01a\x10\x02\x18\x02\x20\x01\x2a\x011"),
         (b"\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\x01", b"\x0a\x01b\x10\x02\x18\x02\x20\x01\x2a\x012"),
@@ -426,7 +417,6 @@ fn sweeping_apart_from_entries_leaves_the_same_state() {
 
 #[test]
 fn the_window_of_requests_forgets_the_oldest_and_no_other() {
-    use quorate_store::RequestId;
     use quorate_types::limits::REQUEST_WINDOW;
     let named = |id: u64| Txn::put("k", id.to_string()).identified(RequestId(id.into()));
     let mut bench = Bench::new();
@@ -445,7 +435,6 @@ fn the_window_of_requests_forgets_the_oldest_and_no_other() {
 
 #[test]
 fn a_response_too_large_to_cache_is_reported_as_already_applied() {
-    use quorate_store::RequestId;
     let mut bench = Bench::new();
     bench.run(Command::Txn(Txn::put("large", vec![7; 10_000]))).unwrap();
     let read = Op::Range(RangeRequest::key("large"));

@@ -39,17 +39,16 @@ fn request() -> impl Strategy<Value = RangeRequest> {
         RevisionFilter { min_mod, max_mod, min_create, max_create }
     });
     let filter = prop_oneof![Just(RevisionFilter::default()), filter];
-    (key_range(), revision(), 0usize..100, any::<[bool; 3]>(), option::of(sort()), filter).prop_map(
-        |(range, revision, limit, [serializable, keys_only, count_only], sort, filter)| {
+    let consistency =
+        prop::sample::select(vec![Consistency::Linearizable, Consistency::Serializable]);
+    let only = any::<[bool; 2]>();
+    (key_range(), revision(), 0usize..100, consistency, only, option::of(sort()), filter).prop_map(
+        |(range, revision, limit, consistency, [keys_only, count_only], sort, filter)| {
             RangeRequest {
                 range,
                 revision,
                 limit,
-                consistency: if serializable {
-                    Consistency::Serializable
-                } else {
-                    Consistency::Linearizable
-                },
+                consistency,
                 keys_only,
                 count_only,
                 sort,
@@ -205,24 +204,20 @@ fn op_response() -> impl Strategy<Value = OpResponse> {
         (any::<u64>(), vec(key_value(), 0..3))
             .prop_map(|(deleted, prev_kvs)| OpResponse::Delete { deleted, prev_kvs }),
     ]
-    .prop_recursive(3, 8, 3, |inner| {
-        (revision(), any::<bool>(), vec(inner, 0..3)).prop_map(
-            |(revision, succeeded, responses)| {
-                OpResponse::Txn(TxnResponse { revision, succeeded, responses })
-            },
-        )
+    .prop_recursive(3, 8, 3, |inner| txn_response(vec(inner, 0..3)).prop_map(OpResponse::Txn))
+}
+
+fn txn_response(of: impl Strategy<Value = Vec<OpResponse>>) -> impl Strategy<Value = TxnResponse> {
+    (revision(), any::<bool>(), of).prop_map(|(revision, succeeded, responses)| TxnResponse {
+        revision,
+        succeeded,
+        responses,
     })
 }
 
 fn reply() -> impl Strategy<Value = Reply> {
     prop_oneof![
-        (revision(), any::<bool>(), vec(op_response(), 0..4)).prop_map(
-            |(revision, succeeded, responses)| Reply::Txn(TxnResponse {
-                revision,
-                succeeded,
-                responses
-            })
-        ),
+        txn_response(vec(op_response(), 0..4)).prop_map(Reply::Txn),
         revision().prop_map(|revision| Reply::Compacted { revision }),
         revision().prop_map(|revision| Reply::LeaseRevoked { revision }),
         any::<u64>().prop_map(|known| Reply::LeaseCheckpointed { known }),

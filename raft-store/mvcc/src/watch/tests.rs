@@ -9,9 +9,7 @@ mod waking;
 
 use super::set::SharedDelivery;
 use super::waking::yield_now;
-use crate::db::{Batch, Family, SharedView, StateDb, View, Visit};
-use crate::{ApplyEntry, Command, Error, MemoryDb, Mvcc, Options, WatchItem, WatchSet};
-use bytes::Bytes;
+use crate::{ApplyEntry, Command, MemoryDb, Mvcc, Options, WatchItem, WatchSet};
 use futures::{FutureExt, StreamExt};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -22,14 +20,13 @@ use quorate_store::{
 };
 use quorate_types::Revision;
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Wake, Waker};
 
-fn open(db: &Arc<MemoryDb>, ring_events: usize) -> Arc<Mvcc> {
+fn open(ring_events: usize) -> Arc<Mvcc> {
     let options = Options { ring_events, compaction_step: 4, ..Options::default() };
-    Mvcc::open(Arc::clone(db) as Arc<dyn StateDb>, options).unwrap()
+    Mvcc::open(Arc::new(MemoryDb::new()), options).unwrap()
 }
 
 fn apply(mvcc: &Mvcc, commands: &[Command]) {

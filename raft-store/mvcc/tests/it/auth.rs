@@ -12,35 +12,34 @@ use quorate_store::{
 use quorate_types::{LeaseId, Revision};
 use std::sync::{Arc, Mutex};
 
+const DENIED: Outcome = Err(Error::Auth(AuthError::PermissionDenied));
+
 fn memory() -> Arc<Mvcc> {
     Mvcc::open(Arc::new(MemoryDb::new()), Options::default()).unwrap()
 }
 
-fn change(change: AuthChange) -> Command {
-    Command::Auth(change)
-}
-
 fn grant(access: Access, range: KeyRange) -> Command {
-    change(AuthChange::grant("role", Permission::new(access, range)))
+    Command::Auth(AuthChange::grant("role", Permission::new(access, range)))
 }
 
 /// `alice` may read and write `a/…`; everything else is reserved to root.
 fn secured() -> Vec<Command> {
     vec![
-        change(AuthChange::add_user("root", "hash")),
-        change(AuthChange::grant_role("root", "root")),
-        change(AuthChange::add_user("alice", "hash")),
-        change(AuthChange::add_role("role")),
+        Command::Auth(AuthChange::add_user("root", "hash")),
+        Command::Auth(AuthChange::grant_role("root", "root")),
+        Command::Auth(AuthChange::add_user("alice", "hash")),
+        Command::Auth(AuthChange::add_role("role")),
         grant(Access::ReadWrite, KeyRange::prefix("a/")),
-        change(AuthChange::grant_role("alice", "role")),
-        change(AuthChange::Enable),
+        Command::Auth(AuthChange::grant_role("alice", "role")),
+        Command::Auth(AuthChange::Enable),
     ]
 }
 
-fn setup(mvcc: &Mvcc) {
-    for outcome in apply(mvcc, &secured()) {
+fn secure(mvcc: Arc<Mvcc>) -> Arc<Mvcc> {
+    for outcome in apply(&mvcc, &secured()) {
         outcome.unwrap().unwrap();
     }
+    mvcc
 }
 
 fn by(caller: Caller, command: Command) -> Command {
@@ -70,8 +69,7 @@ fn key(key: &'static str) -> PutOp {
 
 #[test]
 fn a_nested_transaction_is_no_way_around_permissions() {
-    let mvcc = memory();
-    setup(&mvcc);
+    let mvcc = secure(memory());
     run(&mvcc, put("secret", "1")).unwrap();
     let before = mvcc.revision();
     let inner = [
@@ -85,11 +83,7 @@ fn a_nested_transaction_is_no_way_around_permissions() {
         let unlikely = Txn::ops([]).when(Compare::present("a/never"));
         let untaken = Txn { failure: vec![], success: vec![Op::Txn(inner.clone())], ..unlikely };
         for txn in [inner, nested, untaken] {
-            assert_eq!(
-                as_alice(&mvcc, txn.clone()),
-                refused(AuthError::PermissionDenied),
-                "{txn:?}"
-            );
+            assert_eq!(as_alice(&mvcc, txn.clone()), DENIED, "{txn:?}");
         }
     }
     assert_eq!(mvcc.revision(), before, "a refusal has no effect");
@@ -97,22 +91,20 @@ fn a_nested_transaction_is_no_way_around_permissions() {
 
 #[test]
 fn a_previous_value_is_a_read() {
-    let mvcc = memory();
-    setup(&mvcc);
+    let mvcc = secure(memory());
     run(&mvcc, grant(Access::Write, KeyRange::prefix("w/"))).unwrap();
     as_alice(&mvcc, Txn::ops([Op::Put(key("w/1"))])).unwrap();
     let with = |op: Op| as_alice(&mvcc, Txn::ops([Op::Txn(Txn::ops([op]))]));
     let put = Op::Put(PutOp { prev_kv: true, ..key("w/1") });
-    assert_eq!(with(put), refused(AuthError::PermissionDenied));
+    assert_eq!(with(put), DENIED);
     let delete = |prev_kv| Op::Delete { range: KeyRange::prefix("w/"), prev_kv };
-    assert_eq!(with(delete(true)), refused(AuthError::PermissionDenied));
+    assert_eq!(with(delete(true)), DENIED);
     assert!(matches!(with(delete(false)), Ok(Reply::Txn(TxnResponse { succeeded: true, .. }))));
 }
 
 #[test]
 fn a_key_cannot_be_attached_to_a_lease_with_keys_of_others() {
-    let mvcc = memory();
-    setup(&mvcc);
+    let mvcc = secure(memory());
     run(&mvcc, Command::LeaseGrant { id: LeaseId(5), ttl_seconds: 60 }).unwrap();
     let attach = |key_of: &'static str| PutOp { lease: LeaseId(5), ..key(key_of) };
     // Allowed, because the lease has no keys of others yet.
@@ -122,11 +114,11 @@ fn a_key_cannot_be_attached_to_a_lease_with_keys_of_others() {
         Txn::ops([Op::Put(attach("a/2"))]),
         Txn::ops([Op::Txn(Txn::ops([Op::Put(attach("a/2"))]))]),
     ] {
-        assert_eq!(as_alice(&mvcc, txn), refused(AuthError::PermissionDenied));
+        assert_eq!(as_alice(&mvcc, txn), DENIED);
     }
     let revoke = || Command::LeaseRevoke { ids: vec![LeaseId(5)] };
     let alice = now(&mvcc, "alice");
-    assert_eq!(run(&mvcc, by(alice.clone(), revoke())), refused(AuthError::PermissionDenied));
+    assert_eq!(run(&mvcc, by(alice.clone(), revoke())), DENIED);
     as_alice(&mvcc, Txn::ops([Op::Put(key("a/1"))])).unwrap();
     run(&mvcc, Command::Txn(Txn::delete("secret"))).unwrap();
     run(&mvcc, by(alice, revoke())).unwrap();
@@ -134,17 +126,16 @@ fn a_key_cannot_be_attached_to_a_lease_with_keys_of_others() {
 
 #[test]
 fn authorization_uses_the_state_at_the_log_index() {
-    let mvcc = memory();
-    setup(&mvcc);
+    let mvcc = secure(memory());
     let alice = now(&mvcc, "alice");
     let write = |caller: &Caller| by(caller.clone(), Command::Txn(Txn::put("a/1", "v")));
     let revoke = AuthChange::RoleRevoke { role: "role".into(), range: KeyRange::prefix("a/") };
     // One entry for all three, as for proposals that are batched.
-    let batch = Command::Batch(vec![write(&alice), change(revoke), write(&alice)]);
+    let batch = Command::Batch(vec![write(&alice), Command::Auth(revoke), write(&alice)]);
     let Reply::Batch(outcomes) = run(&mvcc, batch).unwrap() else { panic!("a batch") };
     assert!(outcomes[0].is_ok());
     assert_eq!(outcomes[2], refused(AuthError::OldRevision), "known before the revocation");
-    assert_eq!(run(&mvcc, write(&now(&mvcc, "alice"))), refused(AuthError::PermissionDenied));
+    assert_eq!(run(&mvcc, write(&now(&mvcc, "alice"))), DENIED);
 }
 
 #[test]
@@ -153,7 +144,7 @@ fn a_request_proposed_before_auth_was_enabled_is_refused() {
     let anonymous = |command| by(Caller::anonymous(), command);
     let write = || anonymous(Command::Txn(Txn::put("k", "v")));
     run(&mvcc, write()).unwrap();
-    setup(&mvcc);
+    let mvcc = secure(mvcc);
     for command in [
         Command::Txn(Txn::put("k", "v")),
         Command::Txn(Txn::ops([Op::Range(RangeRequest::key("k"))])),
@@ -171,8 +162,7 @@ fn a_request_proposed_before_auth_was_enabled_is_refused() {
 
 #[test]
 fn only_root_changes_users_compacts_and_commands_machines() {
-    let mvcc = memory();
-    setup(&mvcc);
+    let mvcc = secure(memory());
     run(&mvcc, put("k", "v")).unwrap();
     let alice = now(&mvcc, "alice");
     for command in [
@@ -184,7 +174,7 @@ fn only_root_changes_users_compacts_and_commands_machines() {
         Command::Custom { machine: "m".into(), body: Bytes::new() },
     ] {
         let outcome = run(&mvcc, by(alice.clone(), command.clone()));
-        assert_eq!(outcome, refused(AuthError::PermissionDenied), "{command:?}");
+        assert_eq!(outcome, DENIED, "{command:?}");
     }
     let root = now(&mvcc, "root");
     run(&mvcc, by(root.clone(), Command::Compact { revision: Revision(2) })).unwrap();
@@ -195,11 +185,10 @@ fn only_root_changes_users_compacts_and_commands_machines() {
 #[test]
 fn a_cached_response_is_not_returned_to_another_user() {
     use quorate_store::RequestId;
-    let mvcc = memory();
-    setup(&mvcc);
+    let mvcc = secure(memory());
     let txn = Txn::ops([Op::Range(RangeRequest::key("secret"))]).identified(RequestId(1));
     run(&mvcc, Command::Txn(txn.clone())).unwrap();
-    assert_eq!(as_alice(&mvcc, txn), refused(AuthError::PermissionDenied));
+    assert_eq!(as_alice(&mvcc, txn), DENIED);
 }
 
 /// Records the token changes that it receives.
@@ -226,9 +215,9 @@ fn token_changes_are_reported_in_log_order() {
     let told = Arc::new(TokenRecorder::default());
     assert!(mvcc.follow_tokens(Arc::clone(&told) as _));
     assert!(!mvcc.follow_tokens(Arc::new(TokenRecorder::default())), "only one is told");
-    setup(&mvcc);
+    let mvcc = secure(mvcc);
     let sign_in = |user: &str, prefix: &str, revision| {
-        change(AuthChange::SignIn { user: user.into(), revision, prefix: prefix.into() })
+        Command::Auth(AuthChange::SignIn { user: user.into(), revision, prefix: prefix.into() })
     };
     let revision = mvcc.auth().revision();
     let answer = run(&mvcc, sign_in("alice", "p", revision));
@@ -236,10 +225,10 @@ fn token_changes_are_reported_in_log_order() {
     assert_eq!(answer, Ok(Reply::Auth { revision: mvcc.revision(), token }));
     assert_eq!(run(&mvcc, sign_in("nobody", "p", revision)), refused(AuthError::Failed));
     let password = AuthChange::UserChangePassword { name: "alice".into(), password: "new".into() };
-    run(&mvcc, change(password)).unwrap();
+    run(&mvcc, Command::Auth(password)).unwrap();
     // The password has changed since it was compared.
     assert_eq!(run(&mvcc, sign_in("alice", "q", revision)), refused(AuthError::OldRevision));
-    run(&mvcc, change(AuthChange::Disable)).unwrap();
+    run(&mvcc, Command::Auth(AuthChange::Disable)).unwrap();
     assert_eq!(run(&mvcc, sign_in("alice", "q", revision)), refused(AuthError::NotEnabled));
     assert_eq!(*told.0.lock().unwrap(), ["p.8=alice", "-alice", "clear"]);
 }
@@ -251,8 +240,7 @@ fn summary(auth: &AuthState) -> String {
 #[test]
 fn users_survive_a_restart_and_move_with_the_state() {
     let dir = tempfile::tempdir().unwrap();
-    let source = open(&dir.path().join("source"));
-    setup(&source);
+    let source = secure(open(&dir.path().join("source")));
     let expected = summary(&source.auth());
     source.flush().unwrap();
     drop(source);
@@ -264,13 +252,13 @@ fn users_survive_a_restart_and_move_with_the_state() {
     let told = Arc::new(TokenRecorder::default());
     target.follow_tokens(Arc::clone(&told) as _);
     for user in ["alice", "gone"] {
-        run(&target, change(AuthChange::add_user(user, "hash"))).unwrap();
+        run(&target, Command::Auth(AuthChange::add_user(user, "hash"))).unwrap();
     }
     let copy = dir.path().join("copy");
     source.checkpoint(&copy).unwrap();
     target.install(&copy).unwrap();
     assert_eq!(summary(&target.auth()), expected);
-    assert_eq!(as_alice(&target, Txn::put("secret", "v")), refused(AuthError::PermissionDenied));
+    assert_eq!(as_alice(&target, Txn::put("secret", "v")), DENIED);
     assert_eq!(*told.0.lock().unwrap(), ["-gone"], "alice's password is the same");
 }
 
@@ -281,7 +269,7 @@ fn replay_gives_the_same_auth_state() {
     history.extend([
         by(alice.clone(), Command::Txn(Txn::put("a/1", "v"))),
         by(alice.clone(), Command::Txn(Txn::put("b/1", "v"))),
-        change(AuthChange::RoleDelete { name: "role".into() }),
+        Command::Auth(AuthChange::RoleDelete { name: "role".into() }),
         by(alice, Command::Txn(Txn::put("a/1", "v"))),
     ]);
     let dir = tempfile::tempdir().unwrap();

@@ -3,6 +3,7 @@
 use crate::script::{apply, put, raise_version};
 use crate::test_db::TestDb;
 use crate::twins::events;
+use futures::StreamExt;
 use quorate_mvcc::{Command, Mvcc, Options};
 use quorate_store::{Compare, KeyRange, Op, RangeRequest, Sort, SortTarget, Txn, WatchRequest};
 use quorate_types::{LeaseId, Revision};
@@ -174,4 +175,30 @@ fn old_changes_leave_the_ring_and_are_watched_from_the_history() {
     let (from_history, rows) = watch_after_release();
     assert_eq!(from_history, from_ring);
     assert_ne!(rows, 0);
+}
+
+#[tokio::test]
+async fn watchers_that_resume_share_one_pass_and_read_nothing_themselves() {
+    let db = Arc::new(TestDb::default());
+    let mvcc = Mvcc::open(Arc::clone(&db) as _, Options::default()).unwrap();
+    let txn = Command::Txn(Txn::ops((0..100).map(|key| Op::put(format!("{key}/k"), "v"))));
+    apply(&mvcc, &vec![txn; 90]);
+    db.read.store(0, Relaxed);
+    db.scans.store(0, Relaxed);
+    let serving = mvcc.serve_watchers(quorate_seams::ManualClock::new());
+    let mut watchers = Vec::from_iter((2..62).rev().map(|from| {
+        let range = KeyRange::prefix(format!("{}/", from % 3));
+        (from, mvcc.watch(WatchRequest::new(range).from(Revision(from))))
+    }));
+    assert!(watchers.iter_mut().all(|(_, stream)| events(stream).is_empty()));
+    assert_eq!(db.read.load(Relaxed), 0);
+    let _serving = quorate_seams::spawn(serving);
+    for (from, mut stream) in watchers {
+        for revision in from..92 {
+            let batch = stream.next().await.unwrap().unwrap();
+            assert_eq!((batch.revision.0, batch.events.len()), (revision, 1));
+        }
+    }
+    let read = db.read.load(Relaxed) - db.scans.load(Relaxed);
+    assert!(read < 9000 + 3 * 90 + 10, "{read} reads");
 }

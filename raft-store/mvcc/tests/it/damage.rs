@@ -3,11 +3,11 @@
 use crate::durability::open;
 use crate::script::{apply, put};
 use quorate_mvcc::{Command, Error, Mvcc, Options, RocksDb, RocksOptions, ScrubPosition};
-use quorate_seams::{Random, SeededRandom, SystemClock, timeout};
+use quorate_seams::{Random, SeededRandom};
+use quorate_test_support::until;
 use quorate_types::LogIndex;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// Opens a state of 40 keys, and flips a bit in the middle of its large files.
 fn damaged(dir: &Path) -> Arc<Mvcc> {
@@ -61,8 +61,8 @@ fn damage_that_a_scrub_has_found_makes_the_next_start_read_a_large_state() {
     assert!(matches!(Mvcc::open(db, Options::default()), Err(Error::Corrupt { .. })));
 }
 
-#[tokio::test]
-async fn damage_that_a_background_compaction_has_found_is_reported() {
+#[test]
+fn damage_that_a_background_compaction_has_found_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let mvcc = damaged(dir.path());
     // With the eighth file, RocksDB begins to compact. These overlap the damaged one.
@@ -72,12 +72,6 @@ async fn damage_that_a_background_compaction_has_found_is_reported() {
         // The last flush may already fail.
         assert!(mvcc.flush().is_ok() || round == 6);
     }
-    let clock = SystemClock::shared();
-    let reported = async {
-        while mvcc.check().is_ok() {
-            clock.sleep(Duration::from_millis(5)).await;
-        }
-    };
-    timeout(&*clock, Duration::from_secs(60), reported).await.expect("it is reported");
+    until("it is reported", || mvcc.check().is_err());
     assert!(matches!(mvcc.check(), Err(Error::Corrupt { .. })));
 }

@@ -10,16 +10,15 @@ use bytes::Bytes;
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use quorate_mvcc::{Command, MemoryDb, Mvcc, Options, Outcome, Reply};
-use quorate_seams::{SystemClock, timeout};
 use quorate_store::{
     Compare, CompareOp, CompareTarget, KeyRange, KeyValue, Op, OpResponse, PutOp, RangeRequest,
     SortTarget, Txn, TxnResponse,
 };
 use quorate_test_support::etcd::{Etcd, Etcdctl};
+use quorate_test_support::eventually;
 use quorate_types::Revision;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// A running etcd, and its client.
 struct Upstream {
@@ -30,14 +29,8 @@ struct Upstream {
 impl Upstream {
     async fn start() -> Option<Self> {
         let (etcdctl, etcd) = (Etcdctl::find()?, Etcd::start(&[]).await?);
-        let clock = SystemClock::shared();
-        let up = async {
-            while !matches!(etcd.post("/v3/maintenance/status", &json!({})), Ok((200, _))) {
-                clock.sleep(Duration::from_millis(50)).await;
-            }
-        };
-        let came = timeout(&*clock, Duration::from_secs(30), up).await;
-        assert!(came.is_some(), "etcd does not come up");
+        let status = || etcd.post("/v3/maintenance/status", &json!({}));
+        eventually("etcd comes up", async || matches!(status(), Ok((200, _)))).await;
         Some(Self { etcd, etcdctl })
     }
 

@@ -18,11 +18,10 @@ fn empty(compaction_step: usize) -> Arc<Mvcc> {
 /// The exported changes of a state.
 fn told(state: &Mvcc) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut changes = Vec::new();
-    let tell = |key: &[u8], value: &[u8]| {
+    let mut tell = |key: &[u8], value: &[u8]| {
         changes.push((key.to_vec(), value.to_vec()));
         ControlFlow::Continue(())
     };
-    let mut tell = tell;
     state.history(|history| history.changes(&mut tell)).unwrap();
     changes
 }

@@ -2,7 +2,7 @@
 
 use crate::durability::open;
 use crate::script::{apply, put};
-use quorate_mvcc::{Error, LeaseUpdate, Mvcc, Options, RocksDb, RocksOptions};
+use quorate_mvcc::{Error, HashKv, LeaseUpdate, Mvcc, Options, RocksDb, RocksOptions};
 use quorate_store::{KeyRange, RangeRequest};
 use quorate_types::{ClusterId, LogIndex, Revision};
 use std::path::Path;
@@ -33,13 +33,8 @@ fn a_checkpoint_installed_elsewhere_is_the_same_state_and_survives_a_crash() {
     assert!(!received.exists(), "the received directory is consumed");
     assert_eq!(target.durable_index(), Some(LogIndex(50)));
     assert_eq!(changes.try_next(), Some(LeaseUpdate::Reload));
-    assert_eq!(
-        target.hash_kv(Revision::NONE).unwrap(),
-        source
-            .hash_kv(Revision(51))
-            .map(|hash| quorate_mvcc::HashKv { current: Revision(51), ..hash })
-            .unwrap()
-    );
+    let copied = HashKv { current: Revision(51), ..source.hash_kv(Revision(51)).unwrap() };
+    assert_eq!(target.hash_kv(Revision::NONE).unwrap(), copied);
     assert_eq!(target.range(&RangeRequest::key("late")).unwrap().count, 0);
     // A key that exists in both states at different versions.
     let next = [put("late", "1"), put("k0", "again")];

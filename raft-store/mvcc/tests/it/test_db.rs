@@ -13,15 +13,21 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 pub(crate) struct TestDb {
     db: MemoryDb,
     pub(crate) read: Arc<AtomicUsize>,
+    /// The scans among the reads.
+    pub(crate) scans: Arc<AtomicUsize>,
     pub(crate) written: AtomicUsize,
 }
 
-struct TestView(SharedView, Arc<AtomicUsize>);
+struct TestView {
+    view: SharedView,
+    read: Arc<AtomicUsize>,
+    scans: Arc<AtomicUsize>,
+}
 
 impl View for TestView {
     fn value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.1.fetch_add(1, Relaxed);
-        match self.0.value(family, key)? {
+        self.read.fetch_add(1, Relaxed);
+        match self.view.value(family, key)? {
             Some(value) if value.ends_with(b"unreadable") => {
                 Err(Error::Database { operation: "read", reason: "bad sector".into() })
             }
@@ -37,9 +43,10 @@ impl View for TestView {
         end: Option<&[u8]>,
         visit: &mut Visit<'_>,
     ) -> Result<(), Error> {
-        self.1.fetch_add(1, Relaxed);
-        self.0.scan(family, start, end, &mut |key, value| {
-            self.1.fetch_add(1, Relaxed);
+        self.read.fetch_add(1, Relaxed);
+        self.scans.fetch_add(1, Relaxed);
+        self.view.scan(family, start, end, &mut |key, value| {
+            self.read.fetch_add(1, Relaxed);
             visit(key, value)
         })
     }
@@ -53,7 +60,8 @@ impl StateDb for TestDb {
     }
 
     fn view(&self) -> SharedView {
-        Arc::new(TestView(self.db.view(), Arc::clone(&self.read)))
+        let (read, scans) = (Arc::clone(&self.read), Arc::clone(&self.scans));
+        Arc::new(TestView { view: self.db.view(), read, scans })
     }
 
     fn flush(&self) -> Result<(), Error> {

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn late_events_are_delivered_once_and_never_to_a_newer_watch() {
-    let mvcc = open(&Arc::default(), 100);
+    let mvcc = open(100);
     let mut before = mvcc.watch(WatchRequest::new(KeyRange::all()));
     let entry = ApplyEntry::of(1, &put("a", "1"));
     let (_, announcement) = mvcc.apply_quietly(vec![entry]).unwrap();
@@ -24,7 +24,7 @@ fn late_events_are_delivered_once_and_never_to_a_newer_watch() {
 
 #[test]
 fn a_watch_opened_before_the_announcement_reads_the_history() {
-    let mvcc = open(&Arc::default(), 100);
+    let mvcc = open(100);
     apply(&mvcc, &[put("a", "0")]);
     let entry = ApplyEntry::of(2, &put("a", "1"));
     let (_, announcement) = mvcc.apply_quietly(vec![entry]).unwrap();
@@ -43,7 +43,7 @@ fn a_watch_opened_before_the_announcement_reads_the_history() {
 
 #[test]
 fn a_progress_request_is_answered_once_after_all_earlier_events() {
-    let mvcc = open(&Arc::default(), 2);
+    let mvcc = open(2);
     let requester = ProgressRequester::new();
     let mut stream = mvcc.watch(all_from(1).with_progress_requester(&requester));
     let mut deaf = mvcc.watch(all_from(1));
@@ -68,7 +68,7 @@ fn ring_and_history_agree_on_a_key_changed_twice_in_a_revision() {
         nested(Txn::ops([Op::delete("new"), Op::delete("old")])),
     ];
     for ring in [0, 100] {
-        let mvcc = open(&Arc::default(), ring);
+        let mvcc = open(ring);
         apply(&mvcc, &[put("old", "1"), Command::Txn(Txn::ops(ops.clone()))]);
         let told = batches(&mut mvcc.watch(all_from(3))).remove(0).events;
         let before: Vec<_> =
@@ -79,7 +79,7 @@ fn ring_and_history_agree_on_a_key_changed_twice_in_a_revision() {
 
 #[test]
 fn a_watch_without_a_revision_begins_with_the_next_one() {
-    let mvcc = open(&Arc::default(), 100);
+    let mvcc = open(100);
     apply(&mvcc, &[put("a", "1")]);
     let mut stream = mvcc.watch(WatchRequest::new(KeyRange::all()));
     assert!(drain(&mut stream).is_empty());
@@ -89,7 +89,7 @@ fn a_watch_without_a_revision_begins_with_the_next_one() {
 
 #[test]
 fn a_watch_from_the_revision_of_an_empty_store_reports_progress_and_waits() {
-    let mvcc = open(&Arc::default(), 100);
+    let mvcc = open(100);
     let request = WatchRequest::new(KeyRange::all()).from(Revision(1));
     let mut silent = mvcc.watch(request.clone());
     assert!(drain(&mut silent).is_empty());
@@ -102,7 +102,7 @@ fn a_watch_from_the_revision_of_an_empty_store_reports_progress_and_waits() {
 
 #[test]
 fn neither_writes_nor_further_requests_starve_a_progress_request() {
-    let mvcc = open(&Arc::default(), 100);
+    let mvcc = open(100);
     let mut set = mvcc.watch_set();
     set.add(0, WatchRequest::new(KeyRange::all()));
     let told = [(); 4].map(|()| {

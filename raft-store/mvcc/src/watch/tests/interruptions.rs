@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn a_watch_from_the_compacted_revision_knows_previous_values_and_an_older_one_ends() {
-    let mvcc = open(&Arc::default(), 0);
+    let mvcc = open(0);
     apply(&mvcc, &[put("a", "1"), put("a", "2"), put("a", "3")]);
     let mut lagging = mvcc.watch(WatchRequest::new(KeyRange::all()).from(Revision(2)));
     apply(&mvcc, &[Command::Compact { revision: Revision(3) }]);
@@ -25,7 +25,7 @@ fn a_watch_from_the_compacted_revision_knows_previous_values_and_an_older_one_en
 
 #[test]
 fn a_watch_from_the_compacted_revision_gets_its_deletion() {
-    let mvcc = open(&Arc::default(), 0);
+    let mvcc = open(0);
     let compact = Command::Compact { revision: Revision(3) };
     apply(&mvcc, &[put("a", "1"), Command::Txn(Txn::delete("a")), compact]);
     while mvcc.sweep(100).unwrap() {}
@@ -37,7 +37,7 @@ fn a_watch_from_the_compacted_revision_gets_its_deletion() {
 
 #[test]
 fn a_watcher_whose_keys_do_not_change_loses_nothing_to_compaction() {
-    let mvcc = open(&Arc::default(), 1);
+    let mvcc = open(1);
     let requester = ProgressRequester::new();
     let mut stream = mvcc
         .watch(WatchRequest::new(KeyRange::Key("b".into())).with_progress_requester(&requester));
@@ -52,7 +52,7 @@ fn a_watcher_whose_keys_do_not_change_loses_nothing_to_compaction() {
 
 #[test]
 fn watchers_end_with_an_error_when_the_member_stops() {
-    let mvcc = open(&Arc::default(), 100);
+    let mvcc = open(100);
     let mut stream = mvcc.watch(WatchRequest::new(KeyRange::all()));
     assert!(drain(&mut stream).is_empty());
     drop(mvcc);
@@ -62,8 +62,8 @@ fn watchers_end_with_an_error_when_the_member_stops() {
 
 #[test]
 fn watchers_go_on_without_a_gap_when_a_snapshot_is_installed() {
-    let leader = open(&Arc::default(), 100);
-    let behind = open(&Arc::default(), 100);
+    let leader = open(100);
+    let behind = open(100);
     for mvcc in [&leader, &behind] {
         apply(mvcc, &[put("a", "1"), put("b", "1")]);
     }
@@ -85,13 +85,13 @@ fn watchers_go_on_without_a_gap_when_a_snapshot_is_installed() {
 
 #[test]
 fn watchers_end_when_their_future_is_replaced_by_an_older_state() {
-    let other = open(&Arc::default(), 100);
+    let other = open(100);
     apply(&other, &[put("x", "1")]);
     let dir = tempfile::tempdir().unwrap();
     let received = dir.path().join("received");
     other.checkpoint(&received).unwrap();
 
-    let mvcc = open(&Arc::default(), 100);
+    let mvcc = open(100);
     let mut stream = mvcc.watch(WatchRequest::new(KeyRange::all()));
     apply(&mvcc, &[put("a", "1"), put("a", "2")]);
     assert_eq!(batches(&mut stream).len(), 2);

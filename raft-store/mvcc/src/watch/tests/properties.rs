@@ -55,7 +55,7 @@ fn expected(all: &[Event], request: &WatchRequest) -> Vec<Event> {
 
 /// All events of these transactions.
 fn all_events(commands: &[Command]) -> Vec<Event> {
-    let reference = open(&Arc::default(), usize::MAX);
+    let reference = open(usize::MAX);
     let mut all = reference.watch(all_from(1));
     for command in commands {
         apply(&reference, std::slice::from_ref(command));
@@ -102,7 +102,7 @@ proptest! {
     ) {
         let commands: Vec<_> = txns.into_iter().map(|ops| Command::Txn(Txn::ops(ops))).collect();
         let all = all_events(&commands);
-        let mvcc = open(&Arc::default(), ring);
+        let mvcc = open(ring);
         let mut set = mvcc.watch_set();
         let mut seen: BTreeMap<i64, Vec<WatchBatch>> = BTreeMap::new();
         let add = |set: &mut WatchSet, turn: Option<usize>| {
@@ -142,7 +142,7 @@ proptest! {
         // Two puts of the same key are refused, which is fine here.
         let commands: Vec<_> = txns.into_iter().map(|ops| Command::Txn(Txn::ops(ops))).collect();
         let all = all_events(&commands);
-        let mvcc = open(&Arc::default(), ring);
+        let mvcc = open(ring);
         let mut streams: Vec<_> =
             watchers.iter().map(|(request, _)| (mvcc.watch(request.clone()), Vec::new())).collect();
         for (turn, group) in commands.chunks(group).enumerate() {

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn the_watches_of_a_set_wake_it_once_report_progress_when_asked_and_end_by_themselves() {
-    let mvcc = open(&Arc::default(), 100);
+    let mvcc = open(100);
     let mut set = mvcc.watch_set();
     let wakes = Arc::new(Wakes::default());
     for number in 0..3 {
@@ -41,7 +41,7 @@ fn the_watches_of_a_set_wake_it_once_report_progress_when_asked_and_end_by_thems
 
 #[test]
 fn watches_with_the_same_events_are_delivered_together() {
-    let mvcc = open(&Arc::default(), 100);
+    let mvcc = open(100);
     let mut set = mvcc.watch_set();
     let of_a = || WatchRequest::new(KeyRange::Key("a".into()));
     apply(&mvcc, &[put("a", "1")]);

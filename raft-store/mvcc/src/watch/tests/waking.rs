@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn a_change_wakes_only_the_watchers_of_its_key() {
-    let mvcc = open(&Arc::default(), 100);
+    let mvcc = open(100);
     let ranges = [
         KeyRange::Key("a/1".into()),
         KeyRange::prefix("a/"),
@@ -45,7 +45,7 @@ fn waiting(mvcc: &Arc<Mvcc>, many: usize) -> (Vec<WatchStream>, Arc<Wakes>) {
 async fn watchers_are_woken_in_batches_that_yield_in_between() {
     const MANY: usize = 1000;
     let turns = spawn_detached(async {
-        let mvcc = open(&Arc::default(), 100);
+        let mvcc = open(100);
         let (_watchers, wakes) = waiting(&mvcc, MANY);
         apply(&mvcc, &[put("a", "1")]);
         let (mut before, mut most) = (0, 0);
@@ -63,7 +63,7 @@ async fn watchers_are_woken_in_batches_that_yield_in_between() {
 
 #[test]
 fn without_a_runtime_all_watchers_are_woken_at_once() {
-    let mvcc = open(&Arc::default(), 100);
+    let mvcc = open(100);
     let (_watchers, wakes) = waiting(&mvcc, 1000);
     apply(&mvcc, &[put("a", "1")]);
     assert_eq!(wakes.0.load(Ordering::Relaxed), 1000);
