@@ -2,9 +2,9 @@
 
 use crate::Outcome;
 
-/// CPU seconds of a process so far: user and system, fields 14 and 15 of `/proc/<pid>/stat`.
-pub(crate) fn cpu_seconds(pid: u32) -> Outcome<f64> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
+/// CPU seconds of this process so far: user and system, fields 14 and 15 of `/proc/<pid>/stat`.
+pub(crate) fn cpu_seconds() -> Outcome<f64> {
+    let stat = std::fs::read_to_string("/proc/self/stat")?;
     let (_, rest) = stat.rsplit_once(')').ok_or("/proc/<pid>/stat has another form")?;
     let ticks = rest.split_whitespace().skip(11).take(2).map(str::parse::<f64>);
     // On every architecture, Linux reports CPU times to user space in hundredths of a second.

@@ -49,17 +49,10 @@ resources:
 
 pub(crate) async fn all() -> Outcome<()> {
     let served = Servers::start().await?;
-    let get = |server: SocketAddr, path: &str| RepeatedRequest {
-        server,
-        path: path.to_owned(),
-        body: None,
-    };
-    let path = "/api/v1/namespaces/strict/pods?dryRun=All".to_owned();
+    let path = "/api/v1/namespaces/strict/pods?dryRun=All";
     let create = RepeatedRequest { server: served.open, path, body: Some(pod().to_string()) };
-    let roles = served
-        .extra([get(served.open, CONFIG_MAP_PATH), get(served.alice, CONFIG_MAP_PATH)])
-        .await?;
-    let node = served.extra([get(served.open, SECRET_PATH), get(served.node, SECRET_PATH)]).await?;
+    let roles = served.extra(served.alice, CONFIG_MAP_PATH).await?;
+    let node = served.extra(served.node, SECRET_PATH).await?;
     let standards = served.standards(&create).await?;
     print("a user's roles, of a get's CPU", "%", roles);
     print("a node's pods, of a get's CPU", "%", node);
@@ -68,25 +61,11 @@ pub(crate) async fn all() -> Outcome<()> {
     Ok(())
 }
 
-/// A request that is repeated.
+/// A request that is repeated: a POST if it has a body, otherwise a GET.
 struct RepeatedRequest {
     server: SocketAddr,
-    path: String,
+    path: &'static str,
     body: Option<String>,
-}
-
-impl RepeatedRequest {
-    async fn often(&self, objects: &Objects) -> Outcome<()> {
-        let mut connection = Connection::open(self.server, READ_BUFFER_BYTES).await?;
-        let (method, body) = self.body.as_deref().map_or(("GET", ""), |body| ("POST", body));
-        for number in 0..REQUESTS {
-            if number % CHANGES == 0 {
-                objects.store().txn(Txn::put("/bench/changes", number.to_string())).await?;
-            }
-            connection.ask(method, &self.path, body).await?;
-        }
-        Ok(())
-    }
 }
 
 /// Servers that share a store and run on one separate thread.
@@ -125,14 +104,23 @@ impl Servers {
     /// CPU seconds of the servers' thread for all repetitions of a request.
     async fn cost(&self, ask: &RepeatedRequest) -> Outcome<f64> {
         let before = self.time().await?;
-        ask.often(&self.objects).await?;
+        let mut connection = Connection::open(ask.server, READ_BUFFER_BYTES).await?;
+        let (method, body) = ask.body.as_deref().map_or(("GET", ""), |body| ("POST", body));
+        for number in 0..REQUESTS {
+            if number % CHANGES == 0 {
+                self.objects.store().txn(Txn::put("/bench/changes", number.to_string())).await?;
+            }
+            connection.ask(method, ask.path, body).await?;
+        }
+        drop(connection);
         Ok((self.time().await? - before).as_secs_f64())
     }
 
-    /// By how many percent the second request costs more than the first, in each round.
-    async fn extra(&self, asks: [RepeatedRequest; 2]) -> Outcome<Vec<f64>> {
+    /// By how many percent a get costs more at this server than at the open one, in each round.
+    async fn extra(&self, server: SocketAddr, path: &'static str) -> Outcome<Vec<f64>> {
+        let asks = [self.open, server].map(|server| RepeatedRequest { server, path, body: None });
         for ask in &asks {
-            ask.often(&self.objects).await?;
+            self.cost(ask).await?;
         }
         let mut values = Vec::new();
         for round in 0..ROUNDS {
@@ -199,9 +187,7 @@ async fn serve(
 
 /// The CPU time of this thread so far.
 fn processor_time() -> Duration {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    let nanos = u32::try_from(time.tv_nsec).unwrap_or(0);
-    Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), nanos)
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
 async fn servers() -> Outcome<(Vec<Server>, Objects)> {

@@ -10,7 +10,6 @@ use quorate::Cluster;
 use quorate::kinds::Node;
 use quorate::resources::Object;
 use quorate::types::{GroupKind, ObjectKey};
-use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::Instant;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -46,7 +45,10 @@ async fn in_cluster(cluster: &Cluster, extent: Rounds) -> Outcome<()> {
     let (mut times, mut lost, mut ended) = (Vec::new(), 0_u32, 0_u32);
     for round in 0..extent.rounds * 30 {
         let next = (round + 1) % 2;
-        let mut open = OpenConnection::to(address).await?;
+        // This connection should stay open.
+        let mut open = TcpStream::connect(address).await?;
+        open.write_all(&[ECHO]).await?;
+        echo(&mut open).await?;
         let begin = Instant::now();
         lead_to(cluster, address, &pods[next]).await?;
         let told = Instant::now();
@@ -62,7 +64,7 @@ async fn in_cluster(cluster: &Cluster, extent: Rounds) -> Outcome<()> {
             }
         }
         times.push(begin.elapsed().as_secs_f64() * 1e3);
-        ended += u32::from(open.answers().await.is_err());
+        ended += u32::from(limited(WAIT_TIMEOUT, echo(&mut open)).await.is_err());
     }
     print("endpoint change until it counts, p99", "ms", [quantile(&times, 0.99)]);
     print("the same", "ms", times);
@@ -92,24 +94,8 @@ async fn who(address: SocketAddrV4) -> Outcome<u8> {
     .await
 }
 
-/// A connection that should stay open.
-struct OpenConnection(TcpStream);
-
-impl OpenConnection {
-    async fn to(address: SocketAddrV4) -> io::Result<Self> {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(&[ECHO]).await?;
-        let mut open = Self(stream);
-        open.exchange().await?;
-        Ok(open)
-    }
-
-    async fn answers(&mut self) -> Outcome<()> {
-        limited(WAIT_TIMEOUT, async { Ok(self.exchange().await?) }).await
-    }
-
-    async fn exchange(&mut self) -> io::Result<()> {
-        self.0.write_all(b"?").await?;
-        self.0.read_u8().await.map(drop)
-    }
+/// Sends a byte to a pod that echoes, and waits until it returns.
+async fn echo(stream: &mut TcpStream) -> Outcome<()> {
+    stream.write_all(b"?").await?;
+    Ok(stream.read_u8().await.map(drop)?)
 }

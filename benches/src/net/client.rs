@@ -7,7 +7,7 @@ use crate::figure::quantile;
 use crate::http::Connection;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, SocketAddrV4, TcpStream, UdpSocket};
-use std::thread::{JoinHandle, spawn};
+use std::thread::spawn;
 use std::time::{Duration, Instant};
 
 /// How long a server may send nothing.
@@ -36,16 +36,11 @@ pub(super) async fn run(words: &[&str]) -> Outcome<()> {
     Ok(())
 }
 
-fn connected(address: SocketAddrV4) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect_timeout(&address.into(), IO_TIMEOUT)?;
+fn open(address: SocketAddrV4, request: u8) -> io::Result<TcpStream> {
+    let mut stream = TcpStream::connect_timeout(&address.into(), IO_TIMEOUT)?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(IO_TIMEOUT))?;
     stream.set_write_timeout(Some(IO_TIMEOUT))?;
-    Ok(stream)
-}
-
-fn open(address: SocketAddrV4, request: u8) -> io::Result<TcpStream> {
-    let mut stream = connected(address)?;
     stream.write_all(&[request])?;
     Ok(stream)
 }
@@ -61,7 +56,7 @@ fn stream(address: SocketAddrV4, time: Duration) -> io::Result<f64> {
                 length => bytes += length,
             }
         }
-        Ok(float(bytes) / begin.elapsed().as_secs_f64())
+        Ok(bytes as f64 / begin.elapsed().as_secs_f64())
     };
     // First give both sides time to adjust the TCP window.
     read(time / 5)?;
@@ -71,12 +66,14 @@ fn stream(address: SocketAddrV4, time: Duration) -> io::Result<f64> {
 /// The median of a round trip in microseconds, and the number of round trips per second.
 fn echo(address: SocketAddrV4, time: Duration) -> io::Result<Vec<f64>> {
     let (mut stream, mut word) = (open(address, ECHO)?, [7; 64]);
-    let begin = Instant::now();
-    let times = measure(begin, time, || {
+    let (begin, mut times) = (Instant::now(), Vec::new());
+    while begin.elapsed() < time {
+        let sent = Instant::now();
         stream.write_all(&word)?;
-        stream.read_exact(&mut word)
-    })?;
-    Ok(vec![median(times.clone()), float(times.len()) / begin.elapsed().as_secs_f64()])
+        stream.read_exact(&mut word)?;
+        times.push(sent.elapsed().as_secs_f64() * 1e6);
+    }
+    Ok(vec![median(times.clone()), times.len() as f64 / begin.elapsed().as_secs_f64()])
 }
 
 /// The median time from connecting until the first byte from a pod, in microseconds.
@@ -124,10 +121,10 @@ fn ask(address: SocketAddr, time: Duration, services: usize) -> Outcome<Vec<f64>
     let clients: Vec<_> = (0..CLIENTS).map(|at| spawn(move || client(at * 1000))).collect();
     let (mut answers, mut known) = (0, 0);
     for client in clients {
-        let (more, knew) = ended(client)?;
+        let (more, knew) = client.join().map_err(|_| "a client has panicked")??;
         (answers, known) = (answers + more, known + knew);
     }
-    Ok(vec![float(answers) / time.as_secs_f64(), float(known) / float(answers.max(1))])
+    Ok(vec![answers as f64 / time.as_secs_f64(), known as f64 / answers.max(1) as f64])
 }
 
 /// A query for the address of a Service.
@@ -159,7 +156,7 @@ async fn get(address: SocketAddr, time: Duration) -> Outcome<Vec<f64>> {
     for client in clients {
         times.extend(client.join().await.ok_or("a client has panicked")??);
     }
-    Ok(vec![float(times.len()) / time.as_secs_f64(), median(times)])
+    Ok(vec![times.len() as f64 / time.as_secs_f64(), median(times)])
 }
 
 /// Opens idle connections, and keeps them open until standard input ends.
@@ -180,30 +177,6 @@ fn hold(address: SocketAddrV4, count: usize) -> Outcome<()> {
     Ok(())
 }
 
-/// Repeats something for a time. Returns how many microseconds each repetition took.
-fn measure(
-    begin: Instant,
-    time: Duration,
-    mut work: impl FnMut() -> io::Result<()>,
-) -> io::Result<Vec<f64>> {
-    let mut times = Vec::new();
-    while begin.elapsed() < time {
-        let one = Instant::now();
-        work()?;
-        times.push(one.elapsed().as_secs_f64() * 1e6);
-    }
-    Ok(times)
-}
-
-fn ended<T>(client: JoinHandle<io::Result<T>>) -> Outcome<T> {
-    Ok(client.join().map_err(|_| "a client has panicked")??)
-}
-
 fn median(times: Vec<f64>) -> f64 {
     quantile(&times, 0.5)
-}
-
-#[allow(clippy::cast_precision_loss, reason = "a figure has three digits")]
-pub(super) fn float(count: usize) -> f64 {
-    count as f64
 }

@@ -3,10 +3,10 @@
 //! A connection takes two of the proxy's file descriptors. So several proxies share the
 //! connections. Each runs in its own process, where nothing else happens, with its own pod.
 
-use super::client::float;
 use super::machine::{HeldProcess, Machine, Pod, ProxiedServices};
 use super::{ROLE, many, print, until};
 use crate::Outcome;
+use crate::usage::mib;
 use quorate::network::ProxyMode;
 use std::env;
 use std::net::SocketAddrV4;
@@ -31,7 +31,7 @@ pub(super) async fn run() -> Outcome<()> {
         let (first, pod) = (number * SERVICES, machine.pod("a").await?);
         let role = format!("proxy {first} {}", pod.address);
         let mut proxy = Command::new(env::current_exe()?);
-        proxy.arg("net").env(ROLE, &role).kill_on_drop(true);
+        proxy.arg("net").env(ROLE, &role);
         let (limit, mut proxy) = HeldProcess::start(proxy, &role).await?;
         // The proxy reserves a part of its limit for other Services.
         let most = limit.trim().parse::<usize>()? * SERVICES / (SERVICES + 1);
@@ -45,7 +45,7 @@ pub(super) async fn run() -> Outcome<()> {
         if added == 0 {
             return Err("no connection was accepted".into());
         }
-        sizes.push((after - before) / float(added));
+        sizes.push((after - before) / added as f64);
         all += begun + added;
         kept.push((pod, proxy, clients));
     }
@@ -53,7 +53,7 @@ pub(super) async fn run() -> Outcome<()> {
         println!("{all} connections: more take a higher limit of open files (ulimit -Hn)");
     }
     print("an idle connection through the proxy", "KiB", sizes);
-    print("idle connections", "", [float(all)]);
+    print("idle connections", "", [all as f64]);
     Ok(())
 }
 
@@ -84,7 +84,7 @@ pub(super) async fn serve(first: usize, pod: SocketAddrV4) -> Outcome<()> {
         line?;
         let (mut last, mut same) = (own_kib()?, 0);
         let settled = until("the memory of a proxy stays the same", async || {
-            let now = own_kib().unwrap_or(0);
+            let now = own_kib().unwrap_or(0.0);
             same = if now == last { same + 1 } else { 0 };
             last = now;
             same >= STABLE_READINGS
@@ -96,9 +96,6 @@ pub(super) async fn serve(first: usize, pod: SocketAddrV4) -> Outcome<()> {
 }
 
 /// Memory of this process, excluding file mappings.
-fn own_kib() -> Outcome<usize> {
-    let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
-    let line = line.ok_or("/proc/self/status does not tell a process's own memory")?;
-    Ok(line.trim().trim_end_matches(" kB").parse()?)
+fn own_kib() -> Outcome<f64> {
+    Ok(mib("/proc/self/status", "RssAnon:")? * 1024.0)
 }

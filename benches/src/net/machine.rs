@@ -66,14 +66,9 @@ impl Machine {
         let address = Ipv4Addr::from_bits(self.node.first().to_bits() + 1 + u32::from(self.pods));
         let mut process = Command::new("unshare");
         process.arg("--net").arg(env::current_exe()?).arg("net").env(ROLE, format!("pod {name}"));
-        let mut process = process.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
-        let output = process.stdout.take().ok_or("a pod has no output")?;
-        let mut said = BufReader::new(output).lines();
-        // Wait until the pod is listening.
-        limited(WAIT_TIMEOUT, async { Ok(said.next_line().await?) })
-            .await?
-            .ok_or("a pod has ended")?;
-        let number = process.id().ok_or("a pod has ended")?;
+        // The pod prints a line once it is listening.
+        let (_, process) = HeldProcess::start(process, name).await?;
+        let number = process.process.id().ok_or("a pod has ended")?;
         let namespace = format!("/proc/{number}/ns/net");
         let begin = Instant::now();
         self.network.connect(File::open(&namespace)?, address)?;
@@ -91,7 +86,7 @@ pub(super) struct Pod {
     /// How long it took to connect the pod to the network, in milliseconds.
     pub(super) connected: f64,
     namespace: String,
-    _process: Child,
+    _process: HeldProcess,
 }
 
 impl Pod {
@@ -128,17 +123,18 @@ impl Pod {
 pub(super) struct HeldProcess {
     input: ChildStdin,
     output: Lines<BufReader<ChildStdout>>,
-    _process: Child,
+    process: Child,
 }
 
 impl HeldProcess {
     /// Starts the process. Returns the first line that it prints.
     pub(super) async fn start(mut program: Command, role: &str) -> Outcome<(String, Self)> {
-        let mut process = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        program.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+        let mut process = program.spawn()?;
         let pipes = process.stdin.take().zip(process.stdout.take());
         let (input, output) = pipes.ok_or("a process has no input and output")?;
         let output = BufReader::new(output).lines();
-        let mut held = Self { input, output, _process: process };
+        let mut held = Self { input, output, process };
         let said = held.said().await.map_err(|error| format!("{role:?}: {error}"))?;
         Ok((said, held))
     }
@@ -217,7 +213,8 @@ impl ProxiedServices {
         let proxy = Proxy::start_in(mode, Arc::clone(&cache), policies, seams, Default::default());
         let mut served = Self { proxy, cache, feeder, after: 0.0 };
         if mode == ProxyMode::Nftables {
-            served.in_kernel(addresses.len()).await?;
+            let has_all = async || served.proxy.in_kernel() == addresses.len();
+            until("the kernel takes over Services", has_all).await?;
         } else {
             for address in addresses {
                 reached(*address).await?;
@@ -236,9 +233,5 @@ impl ProxiedServices {
             until(&format!("nobody answers at {address}"), is_gone).await?;
         }
         Ok(())
-    }
-
-    async fn in_kernel(&self, count: usize) -> Outcome<()> {
-        until("the kernel takes over Services", async || self.proxy.in_kernel() == count).await
     }
 }

@@ -34,32 +34,22 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
         ),
     ] {
         let (mut few, mut many, mut after) = (Vec::new(), Vec::new(), Vec::new());
-        for _ in 0..extent.rounds {
-            match round(mode, &pods, &client).await {
-                Ok([of_few, of_many, begun]) => {
-                    few.push(of_few);
-                    many.push(of_many);
-                    after.push(begun);
-                }
-                Err(error) => {
-                    outcome = Err(error);
-                    break;
-                }
+        let rounds = async {
+            for _ in 0..extent.rounds {
+                let (of_few, _) = turn(mode, FEW, &pods, &client).await?;
+                let (of_many, begun) = turn(mode, MANY, &pods, &client).await?;
+                few.push(of_few);
+                many.push(of_many);
+                after.push(begun);
             }
-        }
+            Outcome::Ok(())
+        };
+        outcome = rounds.await.and(outcome);
         print(names[1], "%", ratios(&many, &few));
         print(names[0], "us", few);
         print(names[2], "ms", after);
     }
     outcome
-}
-
-/// Microseconds per connection with few and with many Services, and milliseconds until the many
-/// were served.
-async fn round(mode: ProxyMode, pods: &[Pod; 3], client: &Pod) -> Outcome<[f64; 3]> {
-    let (of_few, _) = turn(mode, FEW, pods, client).await?;
-    let (of_many, after) = turn(mode, MANY, pods, client).await?;
-    Ok([of_few, of_many, after])
 }
 
 /// Microseconds per connection with this many Services, and milliseconds until all were served.

@@ -126,10 +126,6 @@ fn busy() -> Outcome<f64> {
     Ok(spent.map(|(_, ticks)| ticks).sum::<f64>() / 100.0)
 }
 
-async fn pause() {
-    tokio::time::sleep(Duration::from_millis(5)).await;
-}
-
 /// Adds a time limit to a future.
 async fn limited<T>(limit: Duration, work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
     let done = timeout(&*SystemClock::shared(), limit, work).await;
@@ -143,7 +139,7 @@ async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) -> Outcome<()> 
         if begin.elapsed() > WAIT_TIMEOUT {
             return Err(format!("{what}: not within {WAIT_TIMEOUT:?}").into());
         }
-        pause().await;
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 
 use super::machine::{Machine, Pod, ProxiedServices};
 use super::{Rounds, busy, print, ratios, relay, start};
-use crate::Outcome;
+use crate::{Failure, Outcome};
 use quorate::network::ProxyMode;
 use std::net::SocketAddrV4;
 
@@ -29,8 +29,8 @@ struct Route {
 }
 
 impl Route {
-    fn new(name: &'static str, address: SocketAddrV4, begun: Outcome<()>) -> Self {
-        let failed = begun.err().map(|error| error.to_string());
+    fn new(name: &'static str, address: SocketAddrV4, failure: Option<&Failure>) -> Self {
+        let failed = failure.map(ToString::to_string);
         let [rate, rate_cost, trip, trip_cost, connect] = [(); 5].map(|()| Vec::new());
         Self { name, address, failed, rate, rate_cost, trip, trip_cost, connect }
     }
@@ -60,16 +60,14 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
     let at = |address: [u8; 4], port| SocketAddrV4::new(address.into(), port);
     let [kernel, process] = [1, 2].map(|last| at([10, 77, 130, last], 80));
     let relayed = at([10, 77, 1, 1], 9000);
+    // Keep both until the end, because they serve the connections.
     let by_kernel = ProxiedServices::start(ProxyMode::Nftables, &[kernel], &[&server]).await;
     let by_process = ProxiedServices::start(ProxyMode::Userspace, &[process], &[&server]).await;
-    // Keep both until the end, because they serve the connections.
-    let (by_kernel, _kernel) = apart(by_kernel);
-    let (by_process, _process) = apart(by_process);
     let mut ways = [
-        Route::new("direct connection", server.address, Ok(())),
-        Route::new("nftables", kernel, by_kernel),
-        Route::new("proxy", process, by_process),
-        Route::new("splice relay", relayed, relay::start(relayed, server.address)),
+        Route::new("direct connection", server.address, None),
+        Route::new("nftables", kernel, by_kernel.as_ref().err()),
+        Route::new("proxy", process, by_process.as_ref().err()),
+        Route::new("splice relay", relayed, relay::start(relayed, server.address).as_ref().err()),
     ];
     for _ in 0..extent.rounds {
         for way in ways.iter_mut().filter(|way| way.failed.is_none()) {
@@ -104,12 +102,4 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
     let failed = failed.chain(started).map(|(name, reason)| format!("{name}: {reason}"));
     let failed: Vec<String> = failed.collect();
     if failed.is_empty() { Ok(()) } else { Err(failed.join("; ").into()) }
-}
-
-/// Separates a result into its status and its value.
-fn apart<T>(begun: Outcome<T>) -> (Outcome<()>, Option<T>) {
-    match begun {
-        Ok(begun) => (Ok(()), Some(begun)),
-        Err(error) => (Err(error), None),
-    }
 }

@@ -262,12 +262,11 @@ pub(crate) struct Stopwatch {
 
 impl Stopwatch {
     pub(crate) fn now() -> Outcome<Self> {
-        Ok(Self { at: Instant::now(), cpu: cpu_seconds(std::process::id())? })
+        Ok(Self { at: Instant::now(), cpu: cpu_seconds()? })
     }
 
     pub(crate) fn passed(self) -> Outcome<Elapsed> {
-        let (seconds, cpu) =
-            (self.at.elapsed().as_secs_f64(), cpu_seconds(std::process::id())? - self.cpu);
+        let (seconds, cpu) = (self.at.elapsed().as_secs_f64(), cpu_seconds()? - self.cpu);
         Ok(Elapsed { pods: 0, seconds, cpu })
     }
 }

@@ -10,8 +10,6 @@ pub(crate) struct Load {
     pub(crate) clients: u64,
     /// How long to measure, after a warm-up of half as long.
     pub(crate) duration: Duration,
-    /// The process whose CPU time counts.
-    pub(crate) pid: u32,
 }
 
 /// The results of one round.
@@ -30,12 +28,12 @@ impl Load {
         request: impl Fn(u64) -> F + Clone + Send + 'static,
     ) -> Outcome<Sample> {
         self.latencies(self.duration / 2, request.clone()).await?;
-        let (begin, cpu) = (Instant::now(), cpu_seconds(self.pid)?);
+        let (begin, cpu) = (Instant::now(), cpu_seconds()?);
         let latencies = self.latencies(self.duration, request).await?;
         let count = latencies.len() as f64;
         Ok(Sample {
             per_second: count / begin.elapsed().as_secs_f64(),
-            cpu_us: (cpu_seconds(self.pid)? - cpu) * 1e6 / count,
+            cpu_us: (cpu_seconds()? - cpu) * 1e6 / count,
             p50_ms: quantile(&latencies, 0.5),
             p99_ms: quantile(&latencies, 0.99),
         })

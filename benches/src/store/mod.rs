@@ -34,8 +34,7 @@ pub(crate) struct Options {
 impl Options {
     /// A load on members in this process.
     fn load(&self, clients: u64) -> Load {
-        let duration = Duration::from_secs(self.seconds);
-        Load { clients, duration, pid: std::process::id() }
+        Load { clients, duration: Duration::from_secs(self.seconds) }
     }
 }
 

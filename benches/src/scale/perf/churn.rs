@@ -22,15 +22,12 @@ pub(crate) enum Churn {
 
 /// Runs until a write fails, and returns its error.
 pub(super) async fn run(world: &World<'_>, churn: Churn) -> Failure {
-    let failed = match churn {
+    let Err(error) = match churn {
         Churn::Nothing => pending().await,
         Churn::Create(template, interval) => create(world, template, interval).await,
         Churn::Recreate(interval) => recreate(world, interval).await,
     };
-    match failed {
-        Err(error) => error,
-        Ok(never) => match never {},
-    }
+    error
 }
 
 async fn create(world: &World<'_>, template: Template, interval: Duration) -> Outcome<Infallible> {
