@@ -35,9 +35,9 @@ pub fn requires_attachment(driver: &Object) -> bool {
 /// The condition of a claim whose volume has grown, and has yet to be expanded by a node.
 pub const RESIZE_PENDING: &str = "FileSystemResizePending";
 
-/// Whether a claim has a condition.
+/// Whether an object, such as a claim, has a condition that is true.
 #[must_use]
-pub fn has_condition(claim: &Object, name: &str) -> bool {
-    let all = claim.pointer("/status/conditions").and_then(Value::as_array);
+pub fn has_condition(object: &Object, name: &str) -> bool {
+    let all = object.pointer("/status/conditions").and_then(Value::as_array);
     all.into_iter().flatten().any(|it| it["type"] == name && it["status"] == "True")
 }

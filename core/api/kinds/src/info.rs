@@ -38,6 +38,11 @@ fn built_in<K: Kind>() -> KindInfo {
     KindInfo { check: canonical::check::<K>, ..KindInfo::of::<K>() }
 }
 
+/// Pods, services and workloads: `kubectl get all` lists them, and they share their merge keys.
+fn workload_kind<K: Kind>() -> KindInfo {
+    KindInfo { merge_keys: crate::merge::KEYS, categories: short(&["all"]), ..built_in::<K>() }
+}
+
 /// The scale subresource of workloads.
 const SCALE: ScalePaths = ScalePaths {
     spec_replicas: Cow::Borrowed("/spec/replicas"),

@@ -63,6 +63,8 @@ mod selection;
 #[cfg(feature = "schemas")]
 mod support;
 mod template_generation;
+#[cfg(test)]
+mod tests;
 mod toleration;
 mod types;
 mod usage;

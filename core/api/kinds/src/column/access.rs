@@ -1,4 +1,4 @@
-//! Columns of service accounts, roles and bindings.
+//! Columns of service accounts and role bindings.
 
 use super::text::{at, count, field, items};
 use super::{AGE, NAME};
@@ -7,9 +7,6 @@ use serde_json::json;
 
 pub(crate) const SERVICE_ACCOUNTS: &[Column] =
     &[NAME, Column::new("Secrets", |account, _| json!(count(account, "/secrets"))).integer(), AGE];
-
-pub(crate) const ROLES: &[Column] =
-    &[NAME, Column::new("Created At", |role, _| json!(role.metadata.creation_timestamp))];
 
 pub(crate) const ROLE_BINDINGS: &[Column] = &[
     NAME,

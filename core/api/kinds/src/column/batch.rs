@@ -1,9 +1,11 @@
 //! Columns of jobs and cron jobs.
 
-use super::text::{at, count, field, items, or_none, selector, since};
+use super::text::{at, containers, count, is_true, or_none, selector, since};
+use super::workload::{CONTAINERS, IMAGES, SELECTOR};
 use super::{AGE, NAME, number, text};
+use crate::csi::has_condition;
 use quorate_resources::{Column, Object, timestamp};
-use serde_json::{Value, json};
+use serde_json::json;
 
 pub(crate) const JOBS: &[Column] = &[
     NAME,
@@ -11,9 +13,9 @@ pub(crate) const JOBS: &[Column] = &[
     Column::new("Completions", |job, _| json!(completions(job))),
     Column::new("Duration", |job, now| json!(duration(job, now))),
     AGE,
-    Column::new("Containers", |job, _| json!(names(job, "/spec/template", "name"))).wide(),
-    Column::new("Images", |job, _| json!(names(job, "/spec/template", "image"))).wide(),
-    Column::new("Selector", |job, _| json!(selector(job, "/spec/selector"))).wide(),
+    CONTAINERS,
+    IMAGES,
+    SELECTOR,
 ];
 
 const TEMPLATE: &str = "/spec/jobTemplate/spec/template";
@@ -23,8 +25,7 @@ pub(crate) const CRON_JOBS: &[Column] = &[
     Column::new("Schedule", |cron, _| json!(at(cron, "/spec/schedule"))),
     Column::new("Timezone", |cron, _| json!(or_none(at(cron, "/spec/timeZone")))),
     Column::new("Suspend", |cron, _| {
-        let suspended = cron.pointer("/spec/suspend") == Some(&Value::Bool(true));
-        json!(if suspended { "True" } else { "False" })
+        json!(if is_true(cron, "/spec/suspend") { "True" } else { "False" })
     }),
     Column::new("Active", |cron, _| json!(count(cron, "/status/active"))).integer(),
     Column::new("Last Schedule", |cron, now| match at(cron, "/status/lastScheduleTime") {
@@ -32,33 +33,19 @@ pub(crate) const CRON_JOBS: &[Column] = &[
         time => json!(since(time, now)),
     }),
     AGE,
-    Column::new("Containers", |cron, _| json!(names(cron, TEMPLATE, "name"))).wide(),
-    Column::new("Images", |cron, _| json!(names(cron, TEMPLATE, "image"))).wide(),
+    Column::new("Containers", |cron, _| json!(containers(cron, TEMPLATE, "name"))).wide(),
+    Column::new("Images", |cron, _| json!(containers(cron, TEMPLATE, "image"))).wide(),
     Column::new("Selector", |cron, _| json!(selector(cron, "/spec/jobTemplate/spec/selector")))
         .wide(),
 ];
 
 /// The first condition that is true, of those that end or suspend a job.
 fn status(job: &Object) -> &'static str {
-    let holds = |kind: &str| {
-        let mut conditions = items(job, "/status/conditions");
-        conditions.any(|it| field(it, "type") == kind && field(it, "status") == "True")
-    };
-    if holds("Complete") {
-        "Complete"
-    } else if holds("Failed") {
-        "Failed"
-    } else if job.metadata.is_deleting() {
-        "Terminating"
-    } else if holds("Suspended") {
-        "Suspended"
-    } else if holds("FailureTarget") {
-        "FailureTarget"
-    } else if holds("SuccessCriteriaMet") {
-        "SuccessCriteriaMet"
-    } else {
-        "Running"
-    }
+    let holds = |kind: &&str| has_condition(job, kind);
+    let ended = ["Complete", "Failed"].into_iter().find(holds);
+    let stopping = ["Suspended", "FailureTarget", "SuccessCriteriaMet"].into_iter().find(holds);
+    let deleted = job.metadata.is_deleting().then_some("Terminating");
+    ended.or(deleted).or(stopping).unwrap_or("Running")
 }
 
 fn completions(job: &Object) -> String {
@@ -74,11 +61,4 @@ fn duration(job: &Object, now: i64) -> String {
     let start = timestamp::parse(at(job, "/status/startTime"));
     let end = timestamp::parse(at(job, "/status/completionTime"));
     start.map_or_else(String::new, |start| text::duration(end.unwrap_or(now) - start))
-}
-
-fn names(object: &Object, template: &str, name: &str) -> String {
-    let pointer = format!("{template}/spec/containers");
-    let containers = items(object, &pointer);
-    let names: Vec<String> = containers.map(|it| field(it, name).to_owned()).collect();
-    or_none(&names.join(",")).to_owned()
 }

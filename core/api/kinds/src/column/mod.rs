@@ -61,7 +61,7 @@ pub(crate) const SECRETS: &[Column] = &[
 ];
 pub(crate) const LEASES: &[Column] =
     &[NAME, Column::new("Holder", |lease, _| json!(at(lease, "/spec/holderIdentity"))), AGE];
-pub(crate) const DEFINITIONS: &[Column] =
+pub(crate) const NAME_AND_CREATION: &[Column] =
     &[NAME, Column::new("Created At", |object, _| json!(object.metadata.creation_timestamp))];
 pub(crate) const RUNTIME_CLASSES: &[Column] =
     &[NAME, Column::new("Handler", |class, _| json!(at(class, "/handler"))), AGE];

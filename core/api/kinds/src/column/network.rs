@@ -1,10 +1,11 @@
 //! Columns of ingresses, their classes, and network policies.
 
-use super::text::{at, field, items, or_none, selector};
+use super::text::{at, class_name, field, items, or_none, selector};
 use super::{AGE, NAME};
 use quorate_resources::{Column, Object};
 use serde_json::{Value, json};
 
+const DEFAULT_CLASS: &str = "ingressclass.kubernetes.io/is-default-class";
 /// How many hosts a row shows.
 const SHOWN: usize = 3;
 
@@ -21,15 +22,7 @@ pub(crate) const INGRESSES: &[Column] = &[
 ];
 
 pub(crate) const CLASSES: &[Column] = &[
-    Column {
-        format: "name",
-        ..Column::new("Name", |class, _| {
-            let default = "ingressclass.kubernetes.io/is-default-class";
-            let is_default = class.metadata.annotations.get(default).is_some_and(|it| it == "true");
-            let name = &class.metadata.name;
-            json!(if is_default { format!("{name} (default)") } else { name.clone() })
-        })
-    },
+    Column { cell: |class, _| class_name(class, DEFAULT_CLASS), ..NAME },
     Column::new("Controller", |class, _| json!(at(class, "/spec/controller"))),
     Column::new("Parameters", |class, _| json!(parameters(class))),
     AGE,

@@ -1,9 +1,9 @@
 //! Columns of nodes.
 
-use super::text::{at, field, items, or_none};
+use super::text::{at, field, is_true, items, or_none};
 use super::{AGE, NAME};
 use quorate_resources::{Column, Object};
-use serde_json::{Value, json};
+use serde_json::json;
 
 const ROLE: &str = "node-role.kubernetes.io/";
 
@@ -32,7 +32,7 @@ fn status(node: &Object) -> String {
         None => "Unknown",
     }
     .to_owned();
-    if node.pointer("/spec/unschedulable") == Some(&Value::Bool(true)) {
+    if is_true(node, "/spec/unschedulable") {
         status += ",SchedulingDisabled";
     }
     status

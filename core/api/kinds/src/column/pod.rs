@@ -3,6 +3,7 @@
 
 use super::text::{at, field, items, or_none, since};
 use super::{AGE, NAME};
+use crate::csi::has_condition;
 use quorate_resources::{Column, Object, timestamp};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -62,7 +63,7 @@ fn running(pod: &Object) -> Option<String> {
         .filter(|it| it["state"]["terminated"]["exitCode"].as_i64().is_some_and(|code| code != 0))
         .find_map(reason);
     match failed {
-        _ if runs && condition(pod, "Ready") => Some("Running".to_owned()),
+        _ if runs && has_condition(pod, "Ready") => Some("Running".to_owned()),
         Some(reason) => Some(reason),
         None if runs => Some("NotReady".to_owned()),
         None => Some(first),
@@ -87,7 +88,7 @@ fn initialising(pod: &Object) -> Option<String> {
 
 /// Whether all init containers have completed, regardless of the later state of sidecars.
 fn is_initialised(pod: &Object) -> bool {
-    condition(pod, "Initialized") || at(pod, "/status/phase") == "Succeeded"
+    has_condition(pod, "Initialized") || at(pod, "/status/phase") == "Succeeded"
 }
 
 /// Tells whether a status is that of an init container that runs as long as the pod.
@@ -99,11 +100,6 @@ fn sidecar_test(pod: &Object) -> impl Fn(&Value) -> bool {
 
 fn is_ready(status: &Value) -> bool {
     status["ready"] == true && status["state"]["running"].is_object()
-}
-
-fn condition(pod: &Object, kind: &str) -> bool {
-    items(pod, "/status/conditions")
-        .any(|it| field(it, "type") == kind && field(it, "status") == "True")
 }
 
 /// The number of ready containers out of all that run as long as the pod.

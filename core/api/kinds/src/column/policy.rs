@@ -1,6 +1,6 @@
-//! Columns of disruption budgets, priority classes, quotas and limit ranges.
+//! Columns of disruption budgets, priority classes and quotas.
 
-use super::text::at;
+use super::text::{at, is_true};
 use super::{AGE, NAME, number};
 use quorate_resources::{Column, Object};
 use serde_json::{Value, json};
@@ -19,9 +19,7 @@ pub(crate) const DISRUPTION_BUDGETS: &[Column] = &[
 pub(crate) const PRIORITY_CLASSES: &[Column] = &[
     NAME,
     Column::new("Value", |class, _| json!(number(class, "/value"))).integer(),
-    Column::new("Global-Default", |class, _| {
-        json!(class.pointer("/globalDefault") == Some(&Value::Bool(true)))
-    }),
+    Column::new("Global-Default", |class, _| json!(is_true(class, "/globalDefault"))),
     AGE,
     Column::new("PreemptionPolicy", |class, _| json!(at(class, "/preemptionPolicy"))),
 ];
@@ -32,9 +30,6 @@ pub(crate) const RESOURCE_QUOTAS: &[Column] = &[
     Column::new("Limit", |quota, _| json!(usage(quota, true))),
     AGE,
 ];
-
-pub(crate) const LIMIT_RANGES: &[Column] =
-    &[NAME, Column::new("Created At", |range, _| json!(range.metadata.creation_timestamp))];
 
 fn share(object: &Object, pointer: &str) -> String {
     match object.pointer(pointer) {

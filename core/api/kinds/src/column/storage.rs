@@ -1,11 +1,11 @@
 //! Columns of claims, volumes and storage classes.
 
-use super::text::{at, items};
+use super::text::{at, class_name, is_true, items, or_unset};
 use super::{AGE, NAME};
 use quorate_resources::{Column, Object};
 use serde_json::{Value, json};
 
-const UNSET: &str = "<unset>";
+const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
 pub(crate) const CLAIMS: &[Column] = &[
     NAME,
@@ -46,21 +46,11 @@ pub(crate) const VOLUMES: &[Column] = &[
 ];
 
 pub(crate) const CLASSES: &[Column] = &[
-    Column {
-        format: "name",
-        ..Column::new("Name", |class, _| {
-            let default = "storageclass.kubernetes.io/is-default-class";
-            let is_default = class.metadata.annotations.get(default).is_some_and(|it| it == "true");
-            let name = &class.metadata.name;
-            json!(if is_default { format!("{name} (default)") } else { name.clone() })
-        })
-    },
+    Column { cell: |class, _| class_name(class, DEFAULT_CLASS), ..NAME },
     Column::new("Provisioner", |class, _| json!(at(class, "/provisioner"))),
     Column::new("ReclaimPolicy", |class, _| json!(at(class, "/reclaimPolicy"))),
     Column::new("VolumeBindingMode", |class, _| json!(at(class, "/volumeBindingMode"))),
-    Column::new("AllowVolumeExpansion", |class, _| {
-        json!(class.pointer("/allowVolumeExpansion") == Some(&Value::Bool(true)))
-    }),
+    Column::new("AllowVolumeExpansion", |class, _| json!(is_true(class, "/allowVolumeExpansion"))),
     AGE,
 ];
 
@@ -69,10 +59,7 @@ fn phase(object: &Object) -> &str {
 }
 
 fn attributes(object: &Object) -> &str {
-    match at(object, "/spec/volumeAttributesClassName") {
-        "" => UNSET,
-        name => name,
-    }
+    or_unset(at(object, "/spec/volumeAttributesClassName"))
 }
 
 /// Access modes with their usual abbreviations.

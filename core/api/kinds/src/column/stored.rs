@@ -1,15 +1,9 @@
 //! Columns of kinds that are only stored, for other programs.
 
-use super::text::{at, count, field, items, or_none};
+use super::text::{at, count, field, is_true, items, or_none, or_unset};
 use super::{AGE, NAME, number};
 use quorate_resources::{Column, Object};
 use serde_json::{Value, json};
-
-const UNSET: &str = "<unset>";
-
-fn is_true(object: &Object, pointer: &str) -> bool {
-    object.pointer(pointer) == Some(&Value::Bool(true))
-}
 
 pub(crate) const DRIVERS: &[Column] = &[
     NAME,
@@ -18,8 +12,7 @@ pub(crate) const DRIVERS: &[Column] = &[
     Column::new("StorageCapacity", |driver, _| json!(is_true(driver, "/spec/storageCapacity"))),
     Column::new("TokenRequests", |driver, _| {
         let audiences = items(driver, "/spec/tokenRequests").map(|it| field(it, "audience"));
-        let audiences = audiences.collect::<Vec<_>>().join(",");
-        json!(if audiences.is_empty() { UNSET.to_owned() } else { audiences })
+        json!(or_unset(&audiences.collect::<Vec<_>>().join(",")))
     }),
     Column::new("RequiresRepublish", |driver, _| json!(is_true(driver, "/spec/requiresRepublish"))),
     Column::new("Modes", |driver, _| {
@@ -35,12 +28,7 @@ pub(crate) const NODES: &[Column] =
 pub(crate) const CAPACITIES: &[Column] = &[
     NAME,
     Column::new("StorageClassName", |capacity, _| json!(at(capacity, "/storageClassName"))),
-    Column::new("Capacity", |capacity, _| {
-        json!(match at(capacity, "/capacity") {
-            "" => UNSET,
-            amount => amount,
-        })
-    }),
+    Column::new("Capacity", |capacity, _| json!(or_unset(at(capacity, "/capacity")))),
     AGE,
 ];
 

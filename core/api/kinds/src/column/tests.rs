@@ -69,70 +69,31 @@ fn a_pod_is_in_the_state_that_kubectl_names() {
         state(false, json!({ "terminated": { "exitCode": code, "reason": reason } }))
     };
     let waits = |reason: &str| state(false, json!({ "waiting": { "reason": reason } }));
-    let condition = |kind: &str| json!([{ "type": kind, "status": "True" }]);
-    let cases = [
-        (
-            "Running",
-            json!([ended(0, "Completed"), runs()]),
-            json!([]),
-            condition("Ready"),
-            "Running",
-        ),
-        ("Running", json!([ended(0, "Completed"), runs()]), json!([]), json!([]), "NotReady"),
-        (
-            "Failed",
-            json!([ended(0, "Completed"), ended(2, "Error")]),
-            json!([]),
-            json!([]),
-            "Error",
-        ),
-        (
-            "Running",
-            json!([waits("CrashLoopBackOff"), waits("Other")]),
-            json!([]),
-            json!([]),
-            "CrashLoopBackOff",
-        ),
-        ("Pending", json!([waits("PodInitializing")]), json!([runs()]), json!([]), "Init:0/1"),
-        (
-            "Pending",
-            json!([waits("PodInitializing")]),
-            json!([ended(3, "Error")]),
-            json!([]),
-            "Init:Error",
-        ),
-        (
-            "Pending",
-            json!([waits("ErrImagePull")]),
-            json!([ended(0, "Completed")]),
-            json!([]),
-            "ErrImagePull",
-        ),
-        (
-            "Succeeded",
-            json!([ended(0, "Completed")]),
-            json!([ended(143, "Error")]),
-            condition("Initialized"),
-            "Completed",
-        ),
-        ("Pending", json!([]), json!([]), json!([]), "Pending"),
-        (
-            "Pending",
-            json!([]),
-            json!([]),
-            json!([{ "type": "PodScheduled", "status": "False", "reason": "SchedulingGated" }]),
-            "SchedulingGated",
-        ),
-    ];
-    for (phase, containers, init, conditions, expected) in cases {
+    let condition = |kind: &str| [json!({ "type": kind, "status": "True" })];
+    let shown = |phase: &str, containers: &[Value], init: &[Value], conditions: &[Value]| {
         let cells = row(json!({
             "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "a" },
             "spec": { "containers": [{ "name": "x" }], "initContainers": [{ "name": "i" }] },
             "status": { "phase": phase, "containerStatuses": containers,
                 "initContainerStatuses": init, "conditions": conditions },
         }));
-        assert_eq!(cells[2], expected, "{phase} {containers} {init}");
-    }
+        cells[2].clone()
+    };
+    let done = || ended(0, "Completed");
+    assert_eq!(shown("Running", &[done(), runs()], &[], &condition("Ready")), "Running");
+    assert_eq!(shown("Running", &[done(), runs()], &[], &[]), "NotReady");
+    assert_eq!(shown("Failed", &[done(), ended(2, "Error")], &[], &[]), "Error");
+    let crashing = [waits("CrashLoopBackOff"), waits("Other")];
+    assert_eq!(shown("Running", &crashing, &[], &[]), "CrashLoopBackOff");
+    let initializing = [waits("PodInitializing")];
+    assert_eq!(shown("Pending", &initializing, &[runs()], &[]), "Init:0/1");
+    assert_eq!(shown("Pending", &initializing, &[ended(3, "Error")], &[]), "Init:Error");
+    assert_eq!(shown("Pending", &[waits("ErrImagePull")], &[done()], &[]), "ErrImagePull");
+    let killed = [ended(143, "Error")];
+    assert_eq!(shown("Succeeded", &[done()], &killed, &condition("Initialized")), "Completed");
+    assert_eq!(shown("Pending", &[], &[], &[]), "Pending");
+    let gated = json!({ "type": "PodScheduled", "status": "False", "reason": "SchedulingGated" });
+    assert_eq!(shown("Pending", &[], &[], &[gated]), "SchedulingGated");
 }
 
 #[test]

@@ -27,6 +27,11 @@ pub(super) fn field<'v>(value: &'v Value, name: &str) -> &'v str {
     value.get(name).and_then(Value::as_str).unwrap_or_default()
 }
 
+/// Whether the flag at a JSON pointer is set.
+pub(super) fn is_true(object: &Object, pointer: &str) -> bool {
+    object.pointer(pointer) == Some(&Value::Bool(true))
+}
+
 /// The age of an object.
 pub(super) fn age(object: &Object, now: i64) -> Value {
     json!(since(object.metadata.creation_timestamp.as_deref().unwrap_or_default(), now))
@@ -66,6 +71,25 @@ pub(super) fn duration(seconds: i64) -> String {
 /// The text, or `<none>` if it is empty.
 pub(super) fn or_none(text: &str) -> &str {
     if text.is_empty() { "<none>" } else { text }
+}
+
+/// The text, or `<unset>` if it is empty.
+pub(super) fn or_unset(text: &str) -> &str {
+    if text.is_empty() { "<unset>" } else { text }
+}
+
+/// One field of all containers of the pod template at a JSON pointer.
+pub(super) fn containers(object: &Object, template: &str, name: &str) -> String {
+    let pointer = format!("{template}/spec/containers");
+    let names: Vec<&str> = items(object, &pointer).map(|it| field(it, name)).collect();
+    or_none(&names.join(",")).to_owned()
+}
+
+/// The name of a class, marked if this annotation makes it the default.
+pub(super) fn class_name(class: &Object, annotation: &str) -> Value {
+    let is_default = class.metadata.annotations.get(annotation).is_some_and(|it| it == "true");
+    let name = &class.metadata.name;
+    json!(if is_default { format!("{name} (default)") } else { name.clone() })
 }
 
 fn pairs(labels: Option<&Value>) -> Vec<String> {

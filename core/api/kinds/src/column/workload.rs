@@ -1,14 +1,16 @@
 //! Columns of workloads.
 
-use super::text::{field, items, labels, or_none, selector};
+use super::text::{containers, labels, selector};
 use super::{AGE, NAME, number};
 use quorate_resources::{Column, Object};
 use serde_json::{Value, json};
 
-const CONTAINERS: Column =
-    Column::new("Containers", |object, _| json!(names(object, "name"))).wide();
-const IMAGES: Column = Column::new("Images", |object, _| json!(names(object, "image"))).wide();
-const SELECTOR: Column =
+pub(super) const CONTAINERS: Column =
+    Column::new("Containers", |object, _| json!(containers(object, "/spec/template", "name")))
+        .wide();
+pub(super) const IMAGES: Column =
+    Column::new("Images", |object, _| json!(containers(object, "/spec/template", "image"))).wide();
+pub(super) const SELECTOR: Column =
     Column::new("Selector", |object, _| json!(selector(object, "/spec/selector"))).wide();
 
 /// How many of the wanted replicas are ready.
@@ -52,8 +54,8 @@ pub(crate) const REPLICATION_CONTROLLERS: &[Column] = &[
 
 pub(crate) const TEMPLATES: &[Column] = &[
     NAME,
-    Column::new("Containers", |object, _| json!(template(object, "name"))),
-    Column::new("Images", |object, _| json!(template(object, "image"))),
+    Column::new("Containers", |object, _| json!(containers(object, "/template", "name"))),
+    Column::new("Images", |object, _| json!(containers(object, "/template", "image"))),
     Column::new("Pod Labels", |object, _| json!(labels(object, "/template/metadata/labels"))),
 ];
 
@@ -98,19 +100,4 @@ const fn status(name: &'static str, cell: fn(&Object, i64) -> Value) -> Column {
 
 fn wanted(object: &Object) -> i64 {
     object.pointer("/spec/replicas").and_then(Value::as_i64).unwrap_or(1)
-}
-
-fn names(object: &Object, name: &str) -> String {
-    listed(object, "/spec/template/spec/containers", name)
-}
-
-/// The same as [`names`], for an object that consists of a template only.
-fn template(object: &Object, name: &str) -> String {
-    listed(object, "/template/spec/containers", name)
-}
-
-fn listed(object: &Object, pointer: &str, name: &str) -> String {
-    let containers = items(object, pointer);
-    let names: Vec<&str> = containers.map(|container| field(container, name)).collect();
-    or_none(&names.join(",")).to_owned()
 }

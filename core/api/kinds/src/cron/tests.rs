@@ -1,75 +1,44 @@
 use super::*;
 use quorate_resources::timestamp;
 
-fn times(schedule: &str, zone: Option<&str>, from: &str, count: usize) -> Vec<String> {
-    let schedule = Schedule::parse(schedule, zone).unwrap();
+/// Checks the next times after a moment.
+fn fires(text: &str, zone: Option<&str>, from: &str, expected: &[&str]) {
+    let schedule = Schedule::parse(text, zone).unwrap();
     let mut at = timestamp::parse(from).unwrap();
-    (0..count)
-        .map(|_| {
-            at = schedule.next_after(at).unwrap();
-            timestamp::from_unix(at)
-        })
-        .collect()
+    for time in expected {
+        at = schedule.next_after(at).unwrap();
+        assert_eq!(timestamp::from_unix(at), *time, "{text} {zone:?}");
+    }
 }
 
 #[test]
 fn schedules_fire_at_their_times() {
     // 2026-01-01 is a Thursday.
-    let table: &[(&str, Option<&str>, &str, &[&str])] = &[
-        (
-            "*/15 * * * *",
-            None,
-            "2026-01-01T00:07:30Z",
-            &["2026-01-01T00:15:00Z", "2026-01-01T00:30:00Z"],
-        ),
-        ("@hourly", None, "2026-01-01T00:00:00Z", &["2026-01-01T01:00:00Z"]),
-        ("@daily", None, "2026-01-01T00:00:00Z", &["2026-01-02T00:00:00Z"]),
-        ("@weekly", None, "2026-01-01T00:00:00Z", &["2026-01-04T00:00:00Z"]),
-        ("@monthly", None, "2026-01-01T00:00:00Z", &["2026-02-01T00:00:00Z"]),
-        ("@yearly", None, "2026-01-01T00:00:00Z", &["2027-01-01T00:00:00Z"]),
-        (
-            "@every 1h30m",
-            None,
-            "2026-01-01T00:00:00Z",
-            &["2026-01-01T01:30:00Z", "2026-01-01T03:00:00Z"],
-        ),
-        ("@every 1.5h500ms", None, "2026-01-01T00:00:00Z", &["2026-01-01T01:30:00Z"]),
-        ("@every 0", None, "2026-01-01T00:00:00Z", &["2026-01-01T00:00:01Z"]),
-        ("30 9 * * MON-fri", None, "2026-01-02T10:00:00Z", &["2026-01-05T09:30:00Z"]),
-        ("0 0 29 feb ?", None, "2026-01-01T00:00:00Z", &["2028-02-29T00:00:00Z"]),
-        // One of the days has to match if both are restricted.
-        (
-            "0 0 13 * 5",
-            None,
-            "2026-01-01T00:00:00Z",
-            &["2026-01-02T00:00:00Z", "2026-01-09T00:00:00Z", "2026-01-13T00:00:00Z"],
-        ),
-        (
-            "0 0 */2 * 5",
-            None,
-            "2026-01-01T00:00:00Z",
-            &["2026-01-02T00:00:00Z", "2026-01-03T00:00:00Z"],
-        ),
-        (
-            "50/5 23 31 12 *",
-            None,
-            "2026-01-01T00:00:00Z",
-            &["2026-12-31T23:50:00Z", "2026-12-31T23:55:00Z", "2027-12-31T23:50:00Z"],
-        ),
-        // Clocks go forward: 2:30 does not exist on that day.
-        ("30 2 * * *", Some("Europe/Berlin"), "2026-03-28T02:00:00Z", &["2026-03-30T00:30:00Z"]),
-        // Clocks go back: 2:30 occurs twice.
-        (
-            "30 2 * * *",
-            Some("Europe/Berlin"),
-            "2026-10-24T12:00:00Z",
-            &["2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z", "2026-10-26T01:30:00Z"],
-        ),
-        ("0 9 * * *", Some("Asia/Kathmandu"), "2026-01-01T00:00:00Z", &["2026-01-01T03:15:00Z"]),
-    ];
-    for (schedule, zone, from, expected) in table {
-        assert_eq!(times(schedule, *zone, from, expected.len()), *expected, "{schedule} {zone:?}");
-    }
+    let new_year = "2026-01-01T00:00:00Z";
+    let times = ["2026-01-01T00:15:00Z", "2026-01-01T00:30:00Z"];
+    fires("*/15 * * * *", None, "2026-01-01T00:07:30Z", &times);
+    fires("@hourly", None, new_year, &["2026-01-01T01:00:00Z"]);
+    fires("@daily", None, new_year, &["2026-01-02T00:00:00Z"]);
+    fires("@weekly", None, new_year, &["2026-01-04T00:00:00Z"]);
+    fires("@monthly", None, new_year, &["2026-02-01T00:00:00Z"]);
+    fires("@yearly", None, new_year, &["2027-01-01T00:00:00Z"]);
+    fires("@every 1h30m", None, new_year, &["2026-01-01T01:30:00Z", "2026-01-01T03:00:00Z"]);
+    fires("@every 1.5h500ms", None, new_year, &["2026-01-01T01:30:00Z"]);
+    fires("@every 0", None, new_year, &["2026-01-01T00:00:01Z"]);
+    fires("30 9 * * MON-fri", None, "2026-01-02T10:00:00Z", &["2026-01-05T09:30:00Z"]);
+    fires("0 0 29 feb ?", None, new_year, &["2028-02-29T00:00:00Z"]);
+    // One of the days has to match if both are restricted.
+    let times = ["2026-01-02T00:00:00Z", "2026-01-09T00:00:00Z", "2026-01-13T00:00:00Z"];
+    fires("0 0 13 * 5", None, new_year, &times);
+    fires("0 0 */2 * 5", None, new_year, &["2026-01-02T00:00:00Z", "2026-01-03T00:00:00Z"]);
+    let times = ["2026-12-31T23:50:00Z", "2026-12-31T23:55:00Z", "2027-12-31T23:50:00Z"];
+    fires("50/5 23 31 12 *", None, new_year, &times);
+    // Clocks go forward: 2:30 does not exist on that day.
+    fires("30 2 * * *", Some("Europe/Berlin"), "2026-03-28T02:00:00Z", &["2026-03-30T00:30:00Z"]);
+    // Clocks go back: 2:30 occurs twice.
+    let times = ["2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z", "2026-10-26T01:30:00Z"];
+    fires("30 2 * * *", Some("Europe/Berlin"), "2026-10-24T12:00:00Z", &times);
+    fires("0 9 * * *", Some("Asia/Kathmandu"), new_year, &["2026-01-01T03:15:00Z"]);
 }
 
 #[test]

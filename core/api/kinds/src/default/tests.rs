@@ -1,3 +1,4 @@
+use crate::tests::manifest;
 use quorate_resources::Object;
 use serde_json::{Value, json};
 
@@ -13,6 +14,10 @@ fn defaulted(value: Value) -> Object {
     object
 }
 
+fn with_spec(kind: &str, spec: Value) -> Object {
+    defaulted(manifest(kind, spec))
+}
+
 fn get<'o>(object: &'o Object, pointer: &str) -> &'o Value {
     object.pointer(pointer).unwrap_or(&Value::Null)
 }
@@ -23,15 +28,14 @@ fn metadata() -> Value {
 
 #[test]
 fn a_pod_gets_the_defaults_of_kubernetes() {
-    let pod = defaulted(
-        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata(), "spec": {
+    let spec = json!({
         "containers": [{ "name": "a", "image": "web", "ports": [{ "containerPort": 80 }],
             "readinessProbe": { "httpGet": { "port": 80 } },
             "env": [{ "name": "IP", "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } } }],
             "resources": { "limits": { "cpu": "1", "memory": "1Gi" }, "requests": { "cpu": "250m" } } },
           { "name": "b", "image": "host:5000/web:1.2", "imagePullPolicy": "Never" }],
-        "volumes": [{ "name": "v", "configMap": { "name": "c" } }] } }),
-    );
+        "volumes": [{ "name": "v", "configMap": { "name": "c" } }] });
+    let pod = with_spec("Pod", spec);
     for (pointer, expected) in [
         ("/spec/restartPolicy", json!("Always")),
         ("/spec/terminationGracePeriodSeconds", json!(30)),
@@ -65,19 +69,16 @@ fn the_pull_policy_follows_the_tag() {
         ("host:5000/web", "Always"),
         ("web@sha256:00", "IfNotPresent"),
     ] {
-        let pod = defaulted(json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata(),
-            "spec": { "containers": [{ "name": "a", "image": image }] } }));
+        let pod = with_spec("Pod", json!({ "containers": [{ "name": "a", "image": image }] }));
         assert_eq!(get(&pod, "/spec/containers/0/imagePullPolicy"), policy, "{image}");
     }
 }
 
 #[test]
 fn a_deployment_and_its_template_are_filled_in() {
-    let deployment = defaulted(
-        json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata(),
-        "spec": { "selector": { "matchLabels": { "a": "b" } }, "template": {
-            "metadata": { "labels": { "a": "b" } }, "spec": { "containers": [{ "name": "a" }] } } } }),
-    );
+    let spec = json!({ "selector": { "matchLabels": { "a": "b" } }, "template": {
+            "metadata": { "labels": { "a": "b" } }, "spec": { "containers": [{ "name": "a" }] } } });
+    let deployment = with_spec("Deployment", spec);
     assert_eq!(get(&deployment, "/spec/replicas"), 1);
     assert_eq!(get(&deployment, "/spec/revisionHistoryLimit"), 10);
     assert_eq!(get(&deployment, "/spec/progressDeadlineSeconds"), 600);
@@ -88,11 +89,9 @@ fn a_deployment_and_its_template_are_filled_in() {
 
 #[test]
 fn defaults_do_not_override_set_fields() {
-    let deployment = defaulted(
-        json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata(),
-        "spec": { "replicas": 0, "strategy": { "type": "Recreate" },
-            "selector": {}, "template": { "spec": { "containers": [], "terminationGracePeriodSeconds": 0 } } } }),
-    );
+    let spec = json!({ "replicas": 0, "strategy": { "type": "Recreate" },
+            "selector": {}, "template": { "spec": { "containers": [], "terminationGracePeriodSeconds": 0 } } });
+    let deployment = with_spec("Deployment", spec);
     assert_eq!(get(&deployment, "/spec/replicas"), 0);
     assert_eq!(get(&deployment, "/spec/strategy"), &json!({ "type": "Recreate" }));
     assert_eq!(get(&deployment, "/spec/template/spec/terminationGracePeriodSeconds"), 0);
@@ -100,8 +99,9 @@ fn defaults_do_not_override_set_fields() {
 
 #[test]
 fn a_service_targets_the_port_it_offers() {
-    let service = defaulted(json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata(),
-        "spec": { "ports": [{ "port": 80 }, { "name": "x", "port": 81, "targetPort": "http" }] } }));
+    let spec =
+        json!({ "ports": [{ "port": 80 }, { "name": "x", "port": 81, "targetPort": "http" }] });
+    let service = with_spec("Service", spec);
     assert_eq!(get(&service, "/spec/type"), "ClusterIP");
     assert_eq!(get(&service, "/spec/sessionAffinity"), "None");
     assert_eq!(
@@ -166,10 +166,8 @@ fn a_job_without_labels_has_those_of_its_template() {
 
 #[test]
 fn limits_of_containers_follow_from_each_other() {
-    let range = defaulted(
-        json!({ "apiVersion": "v1", "kind": "LimitRange", "metadata": metadata(),
-        "spec": { "limits": [{ "type": "Container", "max": { "cpu": "2" }, "min": { "memory": "1Mi" } }] } }),
-    );
+    let spec = json!({ "limits": [{ "type": "Container", "max": { "cpu": "2" }, "min": { "memory": "1Mi" } }] });
+    let range = with_spec("LimitRange", spec);
     let limit = get(&range, "/spec/limits/0");
     assert_eq!(limit["default"], json!({ "cpu": "2" }));
     assert_eq!(limit["defaultRequest"], json!({ "cpu": "2", "memory": "1Mi" }));
@@ -191,8 +189,7 @@ fn new_objects_get_an_initial_status() {
     }
 }
 
-/// Every field with a default, set to an empty value as Helm charts render it: version and kind,
-/// the spec with the empty fields, and the expected defaults.
+/// Every field with a default, set to an empty value as Helm charts render it.
 #[test]
 fn an_empty_value_gets_the_default_of_a_missing_one() {
     let container = json!({ "name": "a", "image": "a:1", "imagePullPolicy": "",
@@ -203,81 +200,52 @@ fn an_empty_value_gets_the_default_of_a_missing_one() {
         "env": [{ "name": "A", "valueFrom": { "fieldRef": { "fieldPath": "x", "apiVersion": "" } } }] });
     let pod = json!({ "restartPolicy": "", "dnsPolicy": "", "schedulerName": "",
         "containers": [container], "volumes": [{ "name": "v", "emptyDir": null }, { "name": "w" }] });
-    let cases = [
-        (
-            "v1",
-            "Pod",
-            pod,
-            vec![
-                ("restartPolicy", json!("Always")),
-                ("dnsPolicy", json!("ClusterFirst")),
-                ("schedulerName", json!("default-scheduler")),
-                ("containers/0/imagePullPolicy", json!("IfNotPresent")),
-                ("containers/0/terminationMessagePath", json!("/dev/termination-log")),
-                ("containers/0/terminationMessagePolicy", json!("File")),
-                ("containers/0/ports/0/protocol", json!("TCP")),
-                ("containers/0/readinessProbe/periodSeconds", json!(10)),
-                ("containers/0/readinessProbe/timeoutSeconds", json!(1)),
-                ("containers/0/readinessProbe/successThreshold", json!(1)),
-                ("containers/0/readinessProbe/failureThreshold", json!(3)),
-                ("containers/0/readinessProbe/httpGet/path", json!("/")),
-                ("containers/0/readinessProbe/httpGet/scheme", json!("HTTP")),
-                ("containers/0/env/0/valueFrom/fieldRef/apiVersion", json!("v1")),
-                ("volumes/0/emptyDir", json!({})),
-                ("volumes/1/emptyDir", json!({})),
-            ],
-        ),
-        (
-            "v1",
-            "Service",
-            json!({ "type": "", "sessionAffinity": "",
-            "ports": [{ "port": 80, "protocol": "", "targetPort": 0 }, { "port": 81, "targetPort": "" }] }),
-            vec![
-                ("type", json!("ClusterIP")),
-                ("sessionAffinity", json!("None")),
-                ("ports/0/protocol", json!("TCP")),
-                ("ports/0/targetPort", json!(80)),
-                ("ports/1/targetPort", json!(81)),
-            ],
-        ),
-        (
-            "apps/v1",
-            "Deployment",
-            json!({ "strategy": { "type": "" } }),
-            vec![("strategy/type", json!("RollingUpdate"))],
-        ),
-        (
-            "apps/v1",
-            "StatefulSet",
-            json!({ "podManagementPolicy": "", "updateStrategy": { "type": "" },
-            "persistentVolumeClaimRetentionPolicy": { "whenScaled": "" } }),
-            vec![
-                ("podManagementPolicy", json!("OrderedReady")),
-                ("updateStrategy/type", json!("RollingUpdate")),
-                ("persistentVolumeClaimRetentionPolicy/whenScaled", json!("Retain")),
-            ],
-        ),
-        (
-            "batch/v1",
-            "CronJob",
-            json!({ "concurrencyPolicy": "" }),
-            vec![("concurrencyPolicy", json!("Allow"))],
-        ),
-        (
-            "v1",
-            "PersistentVolume",
-            json!({ "persistentVolumeReclaimPolicy": "", "rbd": { "pool": "" } }),
-            vec![("persistentVolumeReclaimPolicy", json!("Retain")), ("rbd/pool", json!("rbd"))],
-        ),
-    ];
-    for (version, kind, spec, expected) in cases {
-        let object =
-            json!({ "apiVersion": version, "kind": kind, "metadata": metadata(), "spec": spec });
-        let object = defaulted(object);
-        for (pointer, value) in expected {
-            assert_eq!(get(&object, &format!("/spec/{pointer}")), &value, "{kind} {pointer}");
-        }
-    }
+    let pod = with_spec("Pod", pod);
+    assert_eq!(get(&pod, "/spec/restartPolicy"), "Always");
+    assert_eq!(get(&pod, "/spec/dnsPolicy"), "ClusterFirst");
+    assert_eq!(get(&pod, "/spec/schedulerName"), "default-scheduler");
+    assert_eq!(get(&pod, "/spec/containers/0/imagePullPolicy"), "IfNotPresent");
+    assert_eq!(get(&pod, "/spec/containers/0/terminationMessagePath"), "/dev/termination-log");
+    assert_eq!(get(&pod, "/spec/containers/0/terminationMessagePolicy"), "File");
+    assert_eq!(get(&pod, "/spec/containers/0/ports/0/protocol"), "TCP");
+    assert_eq!(get(&pod, "/spec/containers/0/readinessProbe/periodSeconds"), 10);
+    assert_eq!(get(&pod, "/spec/containers/0/readinessProbe/timeoutSeconds"), 1);
+    assert_eq!(get(&pod, "/spec/containers/0/readinessProbe/successThreshold"), 1);
+    assert_eq!(get(&pod, "/spec/containers/0/readinessProbe/failureThreshold"), 3);
+    assert_eq!(get(&pod, "/spec/containers/0/readinessProbe/httpGet/path"), "/");
+    assert_eq!(get(&pod, "/spec/containers/0/readinessProbe/httpGet/scheme"), "HTTP");
+    assert_eq!(get(&pod, "/spec/containers/0/env/0/valueFrom/fieldRef/apiVersion"), "v1");
+    assert_eq!(get(&pod, "/spec/volumes/0/emptyDir"), &json!({}));
+    assert_eq!(get(&pod, "/spec/volumes/1/emptyDir"), &json!({}));
+
+    let spec = json!({ "type": "", "sessionAffinity": "",
+        "ports": [{ "port": 80, "protocol": "", "targetPort": 0 }, { "port": 81, "targetPort": "" }] });
+    let service = with_spec("Service", spec);
+    assert_eq!(get(&service, "/spec/type"), "ClusterIP");
+    assert_eq!(get(&service, "/spec/sessionAffinity"), "None");
+    assert_eq!(get(&service, "/spec/ports/0/protocol"), "TCP");
+    assert_eq!(get(&service, "/spec/ports/0/targetPort"), 80);
+    assert_eq!(get(&service, "/spec/ports/1/targetPort"), 81);
+
+    let deployment = with_spec("Deployment", json!({ "strategy": { "type": "" } }));
+    assert_eq!(get(&deployment, "/spec/strategy/type"), "RollingUpdate");
+
+    let spec = json!({ "podManagementPolicy": "", "updateStrategy": { "type": "" },
+        "persistentVolumeClaimRetentionPolicy": { "whenScaled": "" } });
+    let set = with_spec("StatefulSet", spec);
+    assert_eq!(get(&set, "/spec/podManagementPolicy"), "OrderedReady");
+    assert_eq!(get(&set, "/spec/updateStrategy/type"), "RollingUpdate");
+    assert_eq!(get(&set, "/spec/persistentVolumeClaimRetentionPolicy/whenScaled"), "Retain");
+
+    let cron = with_spec("CronJob", json!({ "concurrencyPolicy": "" }));
+    assert_eq!(get(&cron, "/spec/concurrencyPolicy"), "Allow");
+
+    let volume = with_spec(
+        "PersistentVolume",
+        json!({ "persistentVolumeReclaimPolicy": "", "rbd": { "pool": "" } }),
+    );
+    assert_eq!(get(&volume, "/spec/persistentVolumeReclaimPolicy"), "Retain");
+    assert_eq!(get(&volume, "/spec/rbd/pool"), "rbd");
     let secret =
         json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata(), "type": "" });
     assert_eq!(get(&defaulted(secret), "/type"), "Opaque");
@@ -285,10 +253,10 @@ fn an_empty_value_gets_the_default_of_a_missing_one() {
 
 #[test]
 fn a_zero_that_is_a_value_stays() {
-    let pod =
-        defaulted(json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata(), "spec": {
+    let spec = json!({
         "terminationGracePeriodSeconds": 0, "enableServiceLinks": false, "containers": [],
-        "volumes": [{ "name": "v", "secret": { "secretName": "s", "defaultMode": 0 } }] } }));
+        "volumes": [{ "name": "v", "secret": { "secretName": "s", "defaultMode": 0 } }] });
+    let pod = with_spec("Pod", spec);
     assert_eq!(get(&pod, "/spec/terminationGracePeriodSeconds"), 0);
     assert_eq!(get(&pod, "/spec/enableServiceLinks"), false);
     assert_eq!(get(&pod, "/spec/volumes/0/secret/defaultMode"), 0);
@@ -323,10 +291,9 @@ fn a_new_pod_gets_what_follows_from_its_metadata() {
 fn a_pod_with_limits_requests_what_its_containers_do() {
     let container =
         json!({ "name": "a", "resources": { "requests": { "memory": "1G", "cpu": "100u" } } });
-    let pod = defaulted(
-        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata(), "spec": {
-        "resources": { "limits": { "cpu": "1", "hugepages-2Mi": "2Mi" } }, "containers": [container, container] } }),
-    );
+    let spec = json!({
+        "resources": { "limits": { "cpu": "1", "hugepages-2Mi": "2Mi" } }, "containers": [container, container] });
+    let pod = with_spec("Pod", spec);
     let expected = json!({ "cpu": "2m", "memory": "2000000000", "hugepages-2Mi": "2Mi" });
     assert_eq!(get(&pod, "/spec/resources/requests"), &expected);
 }
@@ -337,10 +304,10 @@ fn gated_fields_are_dropped_unless_they_have_an_effect() {
         json!({ "name": "a", "restartPolicy": policy, "lifecycle": { "stopSignal": signal },
             "volumeMounts": [{ "name": "v", "mountPath": "/v" }] })
     };
-    let pod =
-        defaulted(json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata(), "spec": {
+    let spec = json!({
         "hostnameOverride": "a", "volumes": [{ "name": "v", "image": { "reference": "a" } }],
-        "containers": [container("Never", "SIGINT"), container("Maybe", "soft")] } }));
+        "containers": [container("Never", "SIGINT"), container("Maybe", "soft")] });
+    let pod = with_spec("Pod", spec);
     for (pointer, expected) in [
         ("/spec/hostnameOverride", Value::Null),
         ("/spec/volumes/0", Value::Null),
@@ -373,14 +340,10 @@ fn a_job_made_from_the_output_of_another_selects_its_own_pods() {
 fn requests_are_not_defaulted_in_templates() {
     let (limits, yes) = (json!({ "memory": "64Mi" }), json!(true));
     let spec = json!({ "containers": [{ "name": "a", "image": "a:1", "resources": { "limits": limits } }] });
-    for (version, kind, place) in
-        [("apps/v1", "Deployment", "/spec/template/spec"), ("v1", "Pod", "/spec")]
-    {
+    for (kind, place) in [("Deployment", "/spec/template/spec"), ("Pod", "/spec")] {
         let own =
             if kind == "Pod" { spec.clone() } else { json!({ "template": { "spec": spec } }) };
-        let object =
-            json!({ "apiVersion": version, "kind": kind, "metadata": metadata(), "spec": own });
-        let object = defaulted(object);
+        let object = with_spec(kind, own);
         let requests = get(&object, &format!("{place}/containers/0/resources/requests"));
         let links = get(&object, &format!("{place}/enableServiceLinks"));
         let expected = if kind == "Pod" { (&limits, &yes) } else { (&Value::Null, &Value::Null) };
@@ -390,8 +353,7 @@ fn requests_are_not_defaulted_in_templates() {
 
 #[test]
 fn a_headless_service_has_none_in_both_fields() {
-    let service = defaulted(json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata(),
-        "spec": { "clusterIP": "None", "ports": [{ "port": 80 }] } }));
+    let service = with_spec("Service", json!({ "clusterIP": "None", "ports": [{ "port": 80 }] }));
     assert_eq!(get(&service, "/spec/clusterIPs"), &json!(["None"]));
 }
 
@@ -400,11 +362,9 @@ fn host_network_defaults_host_ports() {
     let spec = json!({ "hostNetwork": true, "containers": [
         { "name": "a", "image": "a:1", "ports": [{ "containerPort": 80 }] }] });
     let template = json!({ "template": { "spec": spec } });
-    let pod = defaulted(
-        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata(), "spec": spec }),
-    );
+    let pod = with_spec("Pod", spec);
     assert_eq!(get(&pod, "/spec/containers/0/ports/0/hostPort"), &json!(80));
-    let set = json!({ "apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": metadata(), "spec": template });
+    let set = with_spec("DaemonSet", template);
     let port = "/spec/template/spec/containers/0/ports/0/hostPort";
-    assert_eq!(get(&defaulted(set), port), &Value::Null, "a template has none");
+    assert_eq!(get(&set, port), &Value::Null, "a template has none");
 }

@@ -17,7 +17,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             status: false,
             name_rule: validate::path_segment,
             validate: |it, old| validate::role(it, old).into(),
-            columns: column::access::ROLES,
+            columns: column::NAME_AND_CREATION,
             ..built_in::<types::Role>()
         },
         KindInfo {
@@ -32,7 +32,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             status: false,
             name_rule: validate::path_segment,
             validate: |it, old| validate::cluster_role(it, old).into(),
-            columns: column::access::ROLES,
+            columns: column::NAME_AND_CREATION,
             ..built_in::<types::ClusterRole>()
         },
         KindInfo {

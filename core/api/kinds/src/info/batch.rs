@@ -1,7 +1,7 @@
 //! Jobs and cron jobs.
 
-use super::{built_in, short};
-use crate::{column, default, merge, types, validate};
+use super::{short, workload_kind};
+use crate::{column, default, types, validate};
 use quorate_resources::KindInfo;
 use quorate_types::name::{self, NameError};
 
@@ -10,21 +10,17 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         KindInfo {
             default: default::job,
             validate: |it, old| validate::job(it, old).into(),
-            merge_keys: merge::KEYS,
-            categories: short(&["all"]),
             columns: column::batch::JOBS,
             selectable: &["status.successful"],
-            ..built_in::<types::Job>()
+            ..workload_kind::<types::Job>()
         },
         KindInfo {
             short_names: short(&["cj"]),
             name_rule: cron_job_name,
             default: default::cron_job,
             validate: |it, old| validate::cron_job(it, old).into(),
-            merge_keys: merge::KEYS,
-            categories: short(&["all"]),
             columns: column::batch::CRON_JOBS,
-            ..built_in::<types::CronJob>()
+            ..workload_kind::<types::CronJob>()
         },
     ]
 }

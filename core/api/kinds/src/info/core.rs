@@ -1,7 +1,7 @@
 //! The kinds that every cluster uses: most of the core group, deployments, leases and definitions.
 
-use super::{SCALE, built_in, short};
-use crate::{NodeUsage, column, default, merge, types, validate};
+use super::{SCALE, built_in, short, workload_kind};
+use crate::{NodeUsage, column, default, types, validate};
 use quorate_resources::{KindInfo, Object};
 use quorate_types::name;
 use serde_json::Value;
@@ -58,22 +58,18 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::pod,
             validate: |it, old| validate::pod(it, old).into(),
             graceful_delete: pod_grace,
-            merge_keys: merge::KEYS,
-            categories: short(&["all"]),
             columns: column::pod::COLUMNS,
             selectable: POD_FIELDS,
-            ..built_in::<types::Pod>()
+            ..workload_kind::<types::Pod>()
         },
         KindInfo {
             short_names: short(&["svc"]),
             name_rule: name::check_dns_1035_label,
             default: default::service,
             validate: |it, old| validate::service(it, old).into(),
-            merge_keys: merge::KEYS,
-            categories: short(&["all"]),
             columns: column::service::COLUMNS,
             selectable: &["spec.clusterIP", "spec.type"],
-            ..built_in::<types::Service>()
+            ..workload_kind::<types::Service>()
         },
         KindInfo {
             short_names: short(&["ep"]),
@@ -111,22 +107,18 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             short_names: short(&["deploy"]),
             default: default::deployment,
             validate: |it, old| validate::deployment(it, old).into(),
-            merge_keys: merge::KEYS,
-            categories: short(&["all"]),
             columns: column::workload::DEPLOYMENTS,
             scale: Some(SCALE),
-            ..built_in::<types::Deployment>()
+            ..workload_kind::<types::Deployment>()
         },
         KindInfo {
             short_names: short(&["rs"]),
             default: default::replica_set,
             validate: |it, old| validate::replica_set(it, old).into(),
-            merge_keys: merge::KEYS,
-            categories: short(&["all"]),
             columns: column::workload::REPLICA_SETS,
             selectable: &["status.replicas"],
             scale: Some(SCALE),
-            ..built_in::<types::ReplicaSet>()
+            ..workload_kind::<types::ReplicaSet>()
         },
         KindInfo {
             status: false,
@@ -153,7 +145,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             default: default::definition,
             validate: |it, old| validate::definition(it, old).into(),
             categories: short(&["api-extensions"]),
-            columns: column::DEFINITIONS,
+            columns: column::NAME_AND_CREATION,
             ..built_in::<types::CustomResourceDefinition>()
         },
         KindInfo { status: false, columns: column::NODE_USAGES, ..KindInfo::of::<NodeUsage>() },

@@ -42,7 +42,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             status: false,
             default: default::limit_range,
             validate: |it, old| validate::limit_range(it, old).into(),
-            columns: column::policy::LIMIT_RANGES,
+            columns: column::NAME_AND_CREATION,
             ..built_in::<types::LimitRange>()
         },
     ]

@@ -1,6 +1,6 @@
 //! Workloads other than deployments, the history of their templates, and stored pod templates.
 
-use super::{SCALE, built_in, short};
+use super::{SCALE, built_in, short, workload_kind};
 use crate::{column, default, merge, types, validate};
 use quorate_resources::KindInfo;
 
@@ -10,21 +10,17 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             short_names: short(&["ds"]),
             default: default::daemon_set,
             validate: |it, old| validate::daemon_set(it, old).into(),
-            merge_keys: merge::KEYS,
-            categories: short(&["all"]),
             columns: column::workload::DAEMON_SETS,
-            ..built_in::<types::DaemonSet>()
+            ..workload_kind::<types::DaemonSet>()
         },
         KindInfo {
             short_names: short(&["sts"]),
             name_rule: quorate_types::name::check_dns_label,
             default: default::stateful_set,
             validate: |it, old| validate::stateful_set(it, old).into(),
-            merge_keys: merge::KEYS,
-            categories: short(&["all"]),
             columns: column::workload::STATEFUL_SETS,
             scale: Some(SCALE),
-            ..built_in::<types::StatefulSet>()
+            ..workload_kind::<types::StatefulSet>()
         },
         KindInfo {
             status: false,
@@ -36,12 +32,10 @@ pub(super) fn kinds() -> Vec<KindInfo> {
             short_names: short(&["rc"]),
             default: default::replication_controller,
             validate: |it, old| validate::replication_controller(it, old).into(),
-            merge_keys: merge::KEYS,
-            categories: short(&["all"]),
             columns: column::workload::REPLICATION_CONTROLLERS,
             selectable: &["status.replicas"],
             scale: Some(SCALE),
-            ..built_in::<types::ReplicationController>()
+            ..workload_kind::<types::ReplicationController>()
         },
         KindInfo {
             status: false,

@@ -4,18 +4,7 @@
 //! Types and descriptions come from `k8s-openapi`, which takes them from the published documents. The
 //! extensions of lists come from `quorate-resources`.
 
-use crate::NodeUsage;
-use crate::types::{
-    APIService, CSIDriver, CSINode, CSIStorageCapacity, CertificateSigningRequest, ClusterRole,
-    ClusterRoleBinding, ConfigMap, ControllerRevision, CronJob, CustomResourceDefinition,
-    DaemonSet, Deployment, EndpointSlice, Endpoints, Event, FlowSchema, HorizontalPodAutoscaler,
-    Ingress, IngressClass, Job, Lease, LimitRange, MutatingWebhookConfiguration, Namespace,
-    NetworkPolicy, Node, PersistentVolume, PersistentVolumeClaim, Pod, PodDisruptionBudget,
-    PodTemplate, PriorityClass, PriorityLevelConfiguration, ReplicaSet, ReplicationController,
-    ResourceQuota, Role, RoleBinding, RuntimeClass, Secret, Service, ServiceAccount, StatefulSet,
-    StorageClass, ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
-    ValidatingWebhookConfiguration, VolumeAttachment,
-};
+use crate::{NodeUsage, types};
 use k8s_openapi::api::{authentication, authorization, autoscaling, events};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, ListMeta, Patch, Status};
 use quorate_resources::schema::{REFERENCE, Schemas, annotate_lists};
@@ -40,25 +29,25 @@ fn generate() -> Schemas {
     let mut generator = SchemaGenerator::new(settings);
     let mut kinds = Vec::new();
     let found = &mut generator;
-    add::<Namespace>(found, &mut kinds);
-    add::<Node>(found, &mut kinds);
-    add::<Pod>(found, &mut kinds);
-    add::<Service>(found, &mut kinds);
-    add::<Endpoints>(found, &mut kinds);
-    add::<ConfigMap>(found, &mut kinds);
-    add::<Secret>(found, &mut kinds);
-    add::<Event>(found, &mut kinds);
-    add::<Deployment>(found, &mut kinds);
-    add::<ReplicaSet>(found, &mut kinds);
-    add::<EndpointSlice>(found, &mut kinds);
-    add::<Lease>(found, &mut kinds);
-    add::<RuntimeClass>(found, &mut kinds);
-    add::<ServiceAccount>(found, &mut kinds);
-    add::<Role>(found, &mut kinds);
-    add::<RoleBinding>(found, &mut kinds);
-    add::<ClusterRole>(found, &mut kinds);
-    add::<ClusterRoleBinding>(found, &mut kinds);
-    add::<CustomResourceDefinition>(found, &mut kinds);
+    add::<types::Namespace>(found, &mut kinds);
+    add::<types::Node>(found, &mut kinds);
+    add::<types::Pod>(found, &mut kinds);
+    add::<types::Service>(found, &mut kinds);
+    add::<types::Endpoints>(found, &mut kinds);
+    add::<types::ConfigMap>(found, &mut kinds);
+    add::<types::Secret>(found, &mut kinds);
+    add::<types::Event>(found, &mut kinds);
+    add::<types::Deployment>(found, &mut kinds);
+    add::<types::ReplicaSet>(found, &mut kinds);
+    add::<types::EndpointSlice>(found, &mut kinds);
+    add::<types::Lease>(found, &mut kinds);
+    add::<types::RuntimeClass>(found, &mut kinds);
+    add::<types::ServiceAccount>(found, &mut kinds);
+    add::<types::Role>(found, &mut kinds);
+    add::<types::RoleBinding>(found, &mut kinds);
+    add::<types::ClusterRole>(found, &mut kinds);
+    add::<types::ClusterRoleBinding>(found, &mut kinds);
+    add::<types::CustomResourceDefinition>(found, &mut kinds);
     workloads(found, &mut kinds);
     stored(found, &mut kinds);
     admission(found, &mut kinds);
@@ -86,51 +75,51 @@ fn older(found: &mut SchemaGenerator) -> Vec<Root> {
 
 /// Workloads other than deployments, and the kinds that restrict them.
 fn workloads(found: &mut SchemaGenerator, kinds: &mut Vec<Root>) {
-    add::<Job>(found, kinds);
-    add::<CronJob>(found, kinds);
-    add::<DaemonSet>(found, kinds);
-    add::<StatefulSet>(found, kinds);
-    add::<ControllerRevision>(found, kinds);
-    add::<PodDisruptionBudget>(found, kinds);
-    add::<HorizontalPodAutoscaler>(found, kinds);
-    add::<PriorityClass>(found, kinds);
-    add::<ResourceQuota>(found, kinds);
-    add::<LimitRange>(found, kinds);
-    add::<PersistentVolumeClaim>(found, kinds);
-    add::<PersistentVolume>(found, kinds);
-    add::<StorageClass>(found, kinds);
+    add::<types::Job>(found, kinds);
+    add::<types::CronJob>(found, kinds);
+    add::<types::DaemonSet>(found, kinds);
+    add::<types::StatefulSet>(found, kinds);
+    add::<types::ControllerRevision>(found, kinds);
+    add::<types::PodDisruptionBudget>(found, kinds);
+    add::<types::HorizontalPodAutoscaler>(found, kinds);
+    add::<types::PriorityClass>(found, kinds);
+    add::<types::ResourceQuota>(found, kinds);
+    add::<types::LimitRange>(found, kinds);
+    add::<types::PersistentVolumeClaim>(found, kinds);
+    add::<types::PersistentVolume>(found, kinds);
+    add::<types::StorageClass>(found, kinds);
 }
 
 /// Kinds that are only stored, for other programs.
 fn stored(found: &mut SchemaGenerator, kinds: &mut Vec<Root>) {
-    add::<Ingress>(found, kinds);
-    add::<IngressClass>(found, kinds);
-    add::<NetworkPolicy>(found, kinds);
-    add::<ReplicationController>(found, kinds);
-    add::<PodTemplate>(found, kinds);
-    add::<CSIDriver>(found, kinds);
-    add::<CSINode>(found, kinds);
-    add::<CSIStorageCapacity>(found, kinds);
-    add::<VolumeAttachment>(found, kinds);
-    add::<FlowSchema>(found, kinds);
-    add::<PriorityLevelConfiguration>(found, kinds);
-    add::<crate::VolumeAttributesClass>(found, kinds);
-    add::<crate::ServiceCIDR>(found, kinds);
-    add::<crate::IPAddress>(found, kinds);
-    add::<crate::DeviceClass>(found, kinds);
-    add::<crate::ResourceClaim>(found, kinds);
-    add::<crate::ResourceClaimTemplate>(found, kinds);
-    add::<crate::ResourceSlice>(found, kinds);
+    add::<types::Ingress>(found, kinds);
+    add::<types::IngressClass>(found, kinds);
+    add::<types::NetworkPolicy>(found, kinds);
+    add::<types::ReplicationController>(found, kinds);
+    add::<types::PodTemplate>(found, kinds);
+    add::<types::CSIDriver>(found, kinds);
+    add::<types::CSINode>(found, kinds);
+    add::<types::CSIStorageCapacity>(found, kinds);
+    add::<types::VolumeAttachment>(found, kinds);
+    add::<types::FlowSchema>(found, kinds);
+    add::<types::PriorityLevelConfiguration>(found, kinds);
+    add::<types::VolumeAttributesClass>(found, kinds);
+    add::<types::ServiceCIDR>(found, kinds);
+    add::<types::IPAddress>(found, kinds);
+    add::<types::DeviceClass>(found, kinds);
+    add::<types::ResourceClaim>(found, kinds);
+    add::<types::ResourceClaimTemplate>(found, kinds);
+    add::<types::ResourceSlice>(found, kinds);
 }
 
 /// Kinds that take part in admission.
 fn admission(found: &mut SchemaGenerator, kinds: &mut Vec<Root>) {
-    add::<MutatingWebhookConfiguration>(found, kinds);
-    add::<ValidatingWebhookConfiguration>(found, kinds);
-    add::<ValidatingAdmissionPolicy>(found, kinds);
-    add::<ValidatingAdmissionPolicyBinding>(found, kinds);
-    add::<CertificateSigningRequest>(found, kinds);
-    add::<APIService>(found, kinds);
+    add::<types::MutatingWebhookConfiguration>(found, kinds);
+    add::<types::ValidatingWebhookConfiguration>(found, kinds);
+    add::<types::ValidatingAdmissionPolicy>(found, kinds);
+    add::<types::ValidatingAdmissionPolicyBinding>(found, kinds);
+    add::<types::CertificateSigningRequest>(found, kinds);
+    add::<types::APIService>(found, kinds);
 }
 
 /// The schema of a value of any type.

@@ -1,5 +1,6 @@
 use super::table::{TYPES, short};
 use super::walk::{reference, warnings};
+use crate::tests::manifest;
 use quorate_resources::Object;
 use quorate_resources::schema::Schemas;
 use serde_json::{Value, json};
@@ -59,10 +60,8 @@ fn the_table_has_every_field_of_every_kind() {
     assert!(seen.len() > 150, "{}", seen.len());
 }
 
-fn told(kind: &str, version: &str, spec: Value) -> Vec<String> {
-    let object =
-        json!({ "apiVersion": version, "kind": kind, "metadata": { "name": "a" }, "spec": spec });
-    warnings(&crate::schemas(), &Object::from_value(object).unwrap())
+fn told(kind: &str, spec: Value) -> Vec<String> {
+    warnings(&crate::schemas(), &Object::from_value(manifest(kind, spec)).unwrap())
 }
 
 #[test]
@@ -70,7 +69,7 @@ fn unsupported_fields_cause_warnings_at_any_depth() {
     let pod = json!({ "containers": [{ "name": "a", "securityContext": { "seLinuxOptions": { "type": "t" } } }],
         "volumes": [{ "name": "v", "cinder": { "volumeID": "a" } }] });
     let deployment = json!({ "template": { "spec": pod } });
-    let found = told("Deployment", "apps/v1", deployment);
+    let found = told("Deployment", deployment);
     let [selinux, cinder] = &found[..] else { panic!("{found:?}") };
     let containers = "spec.template.spec.containers[0].securityContext.seLinuxOptions: accepted without effect: ";
     assert!(selinux.starts_with(containers), "{selinux}");
@@ -79,24 +78,23 @@ fn unsupported_fields_cause_warnings_at_any_depth() {
         "{cinder}"
     );
     let resource = json!({ "defaultBackend": { "resource": { "kind": "Bucket", "name": "a" } } });
-    let ingress = told("Ingress", "networking.k8s.io/v1", resource);
+    let ingress = told("Ingress", resource);
     assert_eq!(ingress.len(), 1, "{ingress:?}");
 }
 
 #[test]
 fn supported_values_cause_no_warning() {
-    let service = |protocol: &str| {
-        told("Service", "v1", json!({ "ports": [{ "protocol": protocol }] })).len()
-    };
+    let service =
+        |protocol: &str| told("Service", json!({ "ports": [{ "protocol": protocol }] })).len();
     assert_eq!(service("UDP"), 0);
     assert_eq!(service("SCTP"), 1);
     let pod = json!({ "containers": [{ "name": "a", "image": "a:1" }], "dnsPolicy": "ClusterFirst",
         "readinessGates": [], "hostUsers": true });
-    assert_eq!(told("Pod", "v1", pod), [""; 0]);
+    assert_eq!(told("Pod", pod), [""; 0]);
 }
 
 #[test]
 fn a_host_port_causes_no_warning() {
     let ports = json!([{ "containerPort": 80, "hostPort": 8080, "hostIP": "127.0.0.1" }]);
-    assert_eq!(told("Pod", "v1", json!({ "containers": [{ "ports": ports }] })), [""; 0]);
+    assert_eq!(told("Pod", json!({ "containers": [{ "ports": ports }] })), [""; 0]);
 }

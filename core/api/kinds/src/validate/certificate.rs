@@ -5,7 +5,7 @@ use super::table::Rule::{
     AtLeast, Distinct, Fields, If, OneOf, Optional, Required, Text, Unique, With,
 };
 use super::table::{self, Table};
-use super::{Faults, formats, unaltered};
+use super::{Faults, formats, same_spec};
 use crate::json::At;
 use quorate_resources::Object;
 use quorate_types::name::{NameError, check_dns_subdomain};
@@ -53,8 +53,8 @@ const REQUEST: Table = &[
 
 pub(crate) fn signing_request(object: &Object, old: Option<&Object>) -> Faults {
     let mut faults = table::check(object, REQUEST);
+    same_spec(object, old, &mut faults);
     let Some(old) = old else { return faults };
-    unaltered(&At::top(object, "spec"), &At::top(old, "spec"), &mut faults);
     let (now, before) = (At::top(object, "status"), At::top(old, "status"));
     let conditions = now.field("conditions");
     for kind in FINAL {

@@ -4,8 +4,8 @@ use super::rule::Check::{Each, Forbidden, OneOf, With};
 use super::rule::{DNS_LABEL, PORT, Rules, duplicate, follow, if_set, optional, required};
 use super::volume::Volumes;
 use super::{
-    Faults, chosen, environment, ephemeral, keyed, mount, port_name, probe, resources, security,
-    unique,
+    Faults, chosen, environment, ephemeral, mount, port_name, probe, resources, security, unique,
+    unique_names,
 };
 use crate::amounts::COMPUTE;
 use crate::json::At;
@@ -29,7 +29,7 @@ const CONTAINER: Rules = &[
     required("imagePullPolicy", OneOf(&["Always", "IfNotPresent", "Never"])),
     required("terminationMessagePolicy", OneOf(&["File", "FallbackToLogsOnError"])),
     optional("ports", Each(PORTS)),
-    optional("ports", With(|ports, faults| unique(keyed(ports, "name"), faults))),
+    optional("ports", With(unique_names)),
     optional("env", With(environment::variables)),
     optional("envFrom", With(environment::sources)),
 ];
@@ -154,10 +154,10 @@ fn same_ports(at: &At<'_>, faults: &mut Faults) {
 }
 
 /// The host ports of a container, each with protocol and address as the key that must be unique.
-fn host_ports<'v>(at: &At<'v>) -> impl Iterator<Item = (At<'v>, String)> + use<'v> {
+fn host_ports<'v>(at: &At<'v>) -> impl Iterator<Item = (String, At<'v>)> + use<'v> {
     at.field("ports").items().filter_map(|port| {
         let number = port.field("hostPort").integer().filter(|number| *number != 0)?;
         let (protocol, address) = (port.field("protocol").text(), port.field("hostIP").text());
-        Some((port.field("hostPort"), format!("{protocol}/{address}/{number}")))
+        Some((format!("{protocol}/{address}/{number}"), port.field("hostPort")))
     })
 }

@@ -5,7 +5,7 @@ use super::persistent_volume::INLINE_SPEC;
 use super::resource_list::NOT_NEGATIVE;
 use super::table::Rule::{As, AtLeast, AtMost, Between, OneOf, Required, Text, Unique, With};
 use super::table::{self, Rule, Table};
-use super::{Faults, formats, immutable, unaltered};
+use super::{Faults, formats, immutable, same_spec};
 use crate::json::{At, same};
 use quorate_resources::Object;
 
@@ -94,9 +94,7 @@ const ATTACHMENT: Table = &[
 
 pub(crate) fn volume_attachment(object: &Object, old: Option<&Object>) -> Faults {
     let mut faults = table::check(object, ATTACHMENT);
-    if let Some(old) = old {
-        unaltered(&At::top(object, "spec"), &At::top(old, "spec"), &mut faults);
-    }
+    same_spec(object, old, &mut faults);
     faults
 }
 

@@ -6,7 +6,7 @@ use super::table::Rule::{
     Unique, With,
 };
 use super::table::{self, Rule, Table};
-use super::{Faults, fixed, formats, unaltered};
+use super::{Faults, fixed, formats, same_spec};
 use crate::json::{At, same};
 use quorate_resources::Object;
 use quorate_types::name::{NameError, check_dns_subdomain};
@@ -178,8 +178,8 @@ pub(crate) fn resource_claim(object: &Object, old: Option<&Object>) -> Faults {
     }
     let devices = table::at(object, "status.devices").items();
     table::no_repeats(devices.map(|it| (id(&it).join("/"), it.field("deviceID"))), &mut faults);
+    same_spec(object, old, &mut faults);
     if let Some(old) = old {
-        unaltered(&At::top(object, "spec"), &At::top(old, "spec"), &mut faults);
         let before = table::at(old, "status.allocation");
         if before.is_set() && allocation.is_set() && !same(allocation.value, before.value) {
             faults.push(fixed(&allocation));
@@ -196,9 +196,7 @@ const CLAIM_TEMPLATE: Table = &[
 
 pub(crate) fn claim_template(object: &Object, old: Option<&Object>) -> Faults {
     let mut faults = table::check(object, CLAIM_TEMPLATE);
-    if let Some(old) = old {
-        unaltered(&At::top(object, "spec"), &At::top(old, "spec"), &mut faults);
-    }
+    same_spec(object, old, &mut faults);
     faults
 }
 

@@ -1,6 +1,7 @@
 //! Validates the environment of containers, and the references to the pod that it shares with
 //! volumes. A variable may be set twice: the last value counts.
 
+use super::formats::data_key;
 use super::rule::Check::{Any, Fields, Name, OneOf, Text, With};
 use super::rule::{Check, Rules, SUBDOMAIN, follow, if_set, optional, required};
 use super::{Faults, unsupported};
@@ -34,7 +35,8 @@ const NAME: Check = Text(
     |name| name.bytes().all(|byte| matches!(byte, b' '..=b'~') && byte != b'='),
     "must consist only of printable ASCII characters other than '='",
 );
-const KEY: Check = Text(is_key, "must be at most 253 letters, digits, '-', '_' or '.'");
+const KEY: Check =
+    Text(|key| data_key(key).is_ok(), "must be at most 253 letters, digits, '-', '_' or '.'");
 const KEY_REFERENCE: Check = Fields(&[required("name", SUBDOMAIN), required("key", KEY)]);
 const VARIABLE: Rules = &[required("name", NAME), if_set("valueFrom", Fields(VALUE_FROM))];
 const VALUE_FROM: Rules = &[
@@ -121,12 +123,6 @@ fn divisor(reference: &At<'_>, faults: &mut Faults) {
         let message = format!("{}: only the divisors {units} are supported", divisor.value);
         faults.push(divisor.invalid(message));
     }
-}
-
-/// Whether a text can be a key of a ConfigMap or a Secret.
-fn is_key(key: &str) -> bool {
-    let is_plain = key.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
-    is_plain && key.len() <= 253 && key != "." && !key.starts_with("..")
 }
 
 /// Checks the name of an object, which may end with a dash here.

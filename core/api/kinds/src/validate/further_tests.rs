@@ -1,6 +1,7 @@
 //! Tests for jobs, daemon sets, stateful sets, storage, and the kinds that restrict pods.
 
-use super::tests::{expect, faults};
+use super::tests::{Part, changed, expect, faults, paths};
+use crate::tests::manifest;
 use quorate_resources::FieldReason::{
     self, Forbidden, Immutable, Invalid, NotFound, NotSupported, Required,
 };
@@ -16,53 +17,32 @@ fn pod_template(policy: &str) -> Value {
 
 fn good(kind: &str) -> Value {
     let selector = json!({ "matchLabels": { "app": "web" } });
-    let (version, spec) = match kind {
-        "Job" => ("batch/v1", json!({ "template": pod_template("Never") })),
-        "CronJob" => (
-            "batch/v1",
-            json!({ "schedule": "@hourly",
-                "jobTemplate": { "spec": { "template": pod_template("OnFailure") } } }),
-        ),
-        "DaemonSet" => {
-            ("apps/v1", json!({ "selector": selector, "template": pod_template("Always") }))
-        }
+    let (modes, size) = (json!(["ReadWriteOnce"]), json!({ "storage": "1Gi" }));
+    let claim = json!({ "accessModes": modes, "resources": { "requests": size } });
+    let spec = match kind {
+        "Job" => json!({ "template": pod_template("Never") }),
+        "CronJob" => json!({ "schedule": "@hourly",
+            "jobTemplate": { "spec": { "template": pod_template("OnFailure") } } }),
+        "DaemonSet" => json!({ "selector": selector, "template": pod_template("Always") }),
         "StatefulSet" => {
             let mut template = pod_template("Always");
             template["spec"].as_object_mut().unwrap().remove("volumes");
-            let claims = json!([{ "metadata": { "name": "data" }, "spec": {
-                "accessModes": ["ReadWriteOnce"],
-                "resources": { "requests": { "storage": "1Gi" } } } }]);
-            (
-                "apps/v1",
-                json!({ "selector": selector, "template": template, "serviceName": "web",
-                    "volumeClaimTemplates": claims }),
-            )
+            json!({ "selector": selector, "template": template, "serviceName": "web",
+                "volumeClaimTemplates": [{ "metadata": { "name": "data" }, "spec": claim }] })
         }
-        "PodDisruptionBudget" => ("policy/v1", json!({ "minAvailable": 1, "selector": selector })),
-        "HorizontalPodAutoscaler" => (
-            "autoscaling/v2",
-            json!({ "maxReplicas": 3, "scaleTargetRef": { "kind": "Deployment", "name": "web",
-                "apiVersion": "apps/v1" }, "behavior": { "scaleDown": {} } }),
-        ),
-        "ResourceQuota" => ("v1", json!({ "hard": { "pods": "3" } })),
-        "LimitRange" => (
-            "v1",
-            json!({ "limits": [{ "type": "Container", "max": { "cpu": "2" }, "min": { "cpu": "1" } }] }),
-        ),
-        "PersistentVolumeClaim" => (
-            "v1",
-            json!({ "accessModes": ["ReadWriteOnce"],
-                "resources": { "requests": { "storage": "1Gi" } } }),
-        ),
-        "PersistentVolume" => (
-            "v1",
-            json!({ "accessModes": ["ReadWriteOnce"], "capacity": { "storage": "1Gi" },
-                "hostPath": { "path": "/data" } }),
-        ),
+        "PodDisruptionBudget" => json!({ "minAvailable": 1, "selector": selector }),
+        "HorizontalPodAutoscaler" => json!({ "maxReplicas": 3, "behavior": { "scaleDown": {} },
+            "scaleTargetRef": { "kind": "Deployment", "name": "web", "apiVersion": "apps/v1" } }),
+        "ResourceQuota" => json!({ "hard": { "pods": "3" } }),
+        "LimitRange" => json!({ "limits": [
+            { "type": "Container", "max": { "cpu": "2" }, "min": { "cpu": "1" } }] }),
+        "PersistentVolumeClaim" => claim,
+        "PersistentVolume" => {
+            json!({ "accessModes": modes, "capacity": size, "hostPath": { "path": "/data" } })
+        }
         other => panic!("{other}"),
     };
-    let metadata = json!({ "name": "web", "namespace": "shop", "uid": "u" });
-    json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec })
+    changed(manifest(kind, spec), "metadata.uid", json!("u"))
 }
 
 const KINDS: &[&str] = &[
@@ -79,17 +59,8 @@ const KINDS: &[&str] = &[
 ];
 
 /// The valid object of a kind, with one field of its spec changed.
-fn with(kind: &str, pointer: &str, value: Value) -> Value {
-    let mut object = good(kind);
-    let mut at = &mut object["spec"];
-    for name in pointer.split('/') {
-        at = match name.parse::<usize>() {
-            Ok(index) => &mut at[index],
-            Err(_) => &mut at[name],
-        };
-    }
-    *at = value;
-    object
+fn with(kind: &str, field: &str, value: Value) -> Value {
+    changed(good(kind), &format!("spec.{field}"), value)
 }
 
 #[test]
@@ -107,192 +78,110 @@ fn the_group_of_a_data_source_is_checked_only_in_a_new_claim() {
         with("PersistentVolumeClaim", "dataSourceRef", source)
     };
     expect(claim("Not valid!"), None, ("spec.dataSource.apiGroup", Invalid));
-    let found = faults(claim("Not valid!"), Some(claim("example.com")));
-    assert_eq!(found.iter().map(|fault| &fault.path).collect::<Vec<_>>(), ["spec"]);
+    assert_eq!(paths(claim("Not valid!"), Some(claim("example.com"))), ["spec"]);
 }
 
 #[test]
 fn every_rule_names_its_field() {
-    let cases: Vec<(&str, &str, Value, &str, FieldReason)> = vec![
-        ("Job", "parallelism", json!(-1), "spec.parallelism", Invalid),
-        ("Job", "completionMode", json!("Odd"), "spec.completionMode", NotSupported),
-        (
-            "Job",
-            "template/spec/restartPolicy",
-            json!("Always"),
-            "spec.template.spec.restartPolicy",
-            Required,
-        ),
-        (
-            "Job",
-            "template/spec/restartPolicy",
-            json!("Sometimes"),
-            "spec.template.spec.restartPolicy",
-            NotSupported,
-        ),
-        ("Job", "backoffLimitPerIndex", json!(1), "spec.backoffLimitPerIndex", Invalid),
-        (
-            "Job",
-            "podFailurePolicy",
-            json!({ "rules": [{ "action": "Run", "onExitCodes": { "operator": "In", "values": [1] } }] }),
-            "spec.podFailurePolicy.rules[0].action",
-            NotSupported,
-        ),
-        (
-            "Job",
-            "podFailurePolicy",
-            json!({ "rules": [{ "action": "Ignore", "onExitCodes": { "operator": "In", "values": [0] } }] }),
-            "spec.podFailurePolicy.rules[0].onExitCodes.values[0]",
-            Invalid,
-        ),
-        (
-            "Job",
-            "podFailurePolicy",
-            json!({ "rules": [{ "action": "Ignore" }] }),
-            "spec.podFailurePolicy.rules[0]",
-            Invalid,
-        ),
-        ("CronJob", "schedule", json!("* *"), "spec.schedule", Invalid),
-        ("CronJob", "timeZone", json!("Mars/Base"), "spec.timeZone", Invalid),
-        ("CronJob", "concurrencyPolicy", json!("Maybe"), "spec.concurrencyPolicy", NotSupported),
-        (
-            "CronJob",
-            "jobTemplate/spec/parallelism",
-            json!(-1),
-            "spec.jobTemplate.spec.parallelism",
-            Invalid,
-        ),
-        (
-            "DaemonSet",
-            "updateStrategy",
-            json!({ "rollingUpdate": { "maxUnavailable": 0 } }),
-            "spec.updateStrategy.rollingUpdate.maxUnavailable",
-            Invalid,
-        ),
-        (
-            "DaemonSet",
-            "updateStrategy",
-            json!({ "rollingUpdate": { "maxSurge": 1 } }),
-            "spec.updateStrategy.rollingUpdate.maxSurge",
-            Invalid,
-        ),
-        (
-            "DaemonSet",
-            "template/metadata/labels/app",
-            json!("db"),
-            "spec.template.metadata.labels",
-            Invalid,
-        ),
-        ("StatefulSet", "replicas", json!(-1), "spec.replicas", Invalid),
-        (
-            "StatefulSet",
-            "podManagementPolicy",
-            json!("Random"),
-            "spec.podManagementPolicy",
-            NotSupported,
-        ),
-        (
-            "StatefulSet",
-            "updateStrategy",
-            json!({ "rollingUpdate": { "partition": -1 } }),
-            "spec.updateStrategy.rollingUpdate.partition",
-            Invalid,
-        ),
-        (
-            "StatefulSet",
-            "volumeClaimTemplates/0/metadata/name",
-            json!("other"),
-            "spec.template.spec.containers[0].volumeMounts[0].name",
-            NotFound,
-        ),
-        (
-            "StatefulSet",
-            "volumeClaimTemplates/0/spec/accessModes",
-            json!([]),
-            "spec.volumeClaimTemplates[0].spec.accessModes",
-            Required,
-        ),
-        ("PodDisruptionBudget", "maxUnavailable", json!(1), "spec", Invalid),
-        ("PodDisruptionBudget", "minAvailable", json!("many"), "spec.minAvailable", Invalid),
-        ("PodDisruptionBudget", "minAvailable", json!("120%"), "spec.minAvailable", Invalid),
-        ("HorizontalPodAutoscaler", "maxReplicas", json!(0), "spec.maxReplicas", Invalid),
-        ("HorizontalPodAutoscaler", "minReplicas", json!(4), "spec.maxReplicas", Invalid),
-        ("HorizontalPodAutoscaler", "minReplicas", json!(-1), "spec.minReplicas", Invalid),
-        ("HorizontalPodAutoscaler", "minReplicas", json!(0), "spec.minReplicas", Invalid),
-        (
-            "HorizontalPodAutoscaler",
-            "scaleTargetRef/name",
-            json!(""),
-            "spec.scaleTargetRef.name",
-            Required,
-        ),
-        (
-            "HorizontalPodAutoscaler",
-            "metrics",
-            json!([{ "type": "Resource" }]),
-            "spec.metrics[0].resource",
-            Required,
-        ),
-        (
-            "HorizontalPodAutoscaler",
-            "metrics",
-            json!([{ "type": "Resource", "resource": { "name": "cpu", "target": { "type": "Utilization" } } }]),
-            "spec.metrics[0].resource.target.averageUtilization",
-            Required,
-        ),
-        (
-            "HorizontalPodAutoscaler",
-            "behavior/scaleDown/stabilizationWindowSeconds",
-            json!(4000),
-            "spec.behavior.scaleDown.stabilizationWindowSeconds",
-            Invalid,
-        ),
-        ("ResourceQuota", "hard/pods", json!("-1"), "spec.hard[pods]", Invalid),
-        ("ResourceQuota", "hard/pod", json!("1"), "spec.hard[pod]", Invalid),
-        ("ResourceQuota", "scopes", json!(["Sometimes"]), "spec.scopes", Invalid),
-        ("LimitRange", "limits/0/min/cpu", json!("3"), "spec.limits[0].min[cpu]", Invalid),
-        (
-            "PersistentVolumeClaim",
-            "resources/requests",
-            json!({}),
-            "spec.resources[storage]",
-            Required,
-        ),
-        ("PersistentVolumeClaim", "accessModes", json!(["Some"]), "spec.accessModes", NotSupported),
-        ("PersistentVolume", "local", json!({ "path": "/x" }), "spec.local", Forbidden),
-    ];
-    for (kind, pointer, value, path, reason) in cases {
-        expect(with(kind, pointer, value), None, (path, reason));
-    }
+    let job = Part::of(good("Job"), "spec.");
+    job.refuses("parallelism", json!(-1), Invalid);
+    job.refuses("completionMode", json!("Odd"), NotSupported);
+    job.refuses("template.spec.restartPolicy", json!("Always"), Required);
+    job.refuses("template.spec.restartPolicy", json!("Sometimes"), NotSupported);
+    job.refuses("backoffLimitPerIndex", json!(1), Invalid);
+    let policy = json!({ "rules": [{ "action": "Run", "onExitCodes": { "operator": "In", "values": [1] } }] });
+    job.refuses_at("podFailurePolicy", policy, "podFailurePolicy.rules[0].action", NotSupported);
+    let reported = "podFailurePolicy.rules[0].onExitCodes.values[0]";
+    let policy = json!({ "rules": [{ "action": "Ignore", "onExitCodes": { "operator": "In", "values": [0] } }] });
+    job.refuses_at("podFailurePolicy", policy, reported, Invalid);
+    let policy = json!({ "rules": [{ "action": "Ignore" }] });
+    job.refuses_at("podFailurePolicy", policy, "podFailurePolicy.rules[0]", Invalid);
+
+    let cron = Part::of(good("CronJob"), "spec.");
+    cron.refuses("schedule", json!("* *"), Invalid);
+    cron.refuses("timeZone", json!("Mars/Base"), Invalid);
+    cron.refuses("concurrencyPolicy", json!("Maybe"), NotSupported);
+    cron.refuses("jobTemplate.spec.parallelism", json!(-1), Invalid);
+
+    let daemons = Part::of(good("DaemonSet"), "spec.");
+    let reported = "updateStrategy.rollingUpdate.maxUnavailable";
+    let strategy = json!({ "rollingUpdate": { "maxUnavailable": 0 } });
+    daemons.refuses_at("updateStrategy", strategy, reported, Invalid);
+    let reported = "updateStrategy.rollingUpdate.maxSurge";
+    let strategy = json!({ "rollingUpdate": { "maxSurge": 1 } });
+    daemons.refuses_at("updateStrategy", strategy, reported, Invalid);
+    let reported = "template.metadata.labels";
+    daemons.refuses_at("template.metadata.labels.app", json!("db"), reported, Invalid);
+
+    let set = Part::of(good("StatefulSet"), "spec.");
+    set.refuses("replicas", json!(-1), Invalid);
+    set.refuses("podManagementPolicy", json!("Random"), NotSupported);
+    let strategy = json!({ "rollingUpdate": { "partition": -1 } });
+    set.refuses_at("updateStrategy", strategy, "updateStrategy.rollingUpdate.partition", Invalid);
+    let reported = "template.spec.containers[0].volumeMounts[0].name";
+    set.refuses_at("volumeClaimTemplates[0].metadata.name", json!("other"), reported, NotFound);
+    set.refuses("volumeClaimTemplates[0].spec.accessModes", json!([]), Required);
+
+    let budget = Part::of(good("PodDisruptionBudget"), "");
+    budget.refuses_at("spec.maxUnavailable", json!(1), "spec", Invalid);
+    budget.refuses("spec.minAvailable", json!("many"), Invalid);
+    budget.refuses("spec.minAvailable", json!("120%"), Invalid);
+
+    let scaler = Part::of(good("HorizontalPodAutoscaler"), "spec.");
+    scaler.refuses("maxReplicas", json!(0), Invalid);
+    scaler.refuses_at("minReplicas", json!(4), "maxReplicas", Invalid);
+    scaler.refuses("minReplicas", json!(-1), Invalid);
+    scaler.refuses("minReplicas", json!(0), Invalid);
+    scaler.refuses("scaleTargetRef.name", json!(""), Required);
+    scaler.refuses_at("metrics", json!([{ "type": "Resource" }]), "metrics[0].resource", Required);
+    let reported = "metrics[0].resource.target.averageUtilization";
+    let metrics = json!([{ "type": "Resource", "resource": { "name": "cpu", "target": { "type": "Utilization" } } }]);
+    scaler.refuses_at("metrics", metrics, reported, Required);
+    scaler.refuses("behavior.scaleDown.stabilizationWindowSeconds", json!(4000), Invalid);
+
+    let quota = Part::of(good("ResourceQuota"), "spec.");
+    quota.refuses("hard[pods]", json!("-1"), Invalid);
+    quota.refuses("hard[pod]", json!("1"), Invalid);
+    quota.refuses("scopes", json!(["Sometimes"]), Invalid);
+
+    let range = Part::of(good("LimitRange"), "spec.");
+    range.refuses("limits[0].min[cpu]", json!("3"), Invalid);
+
+    let claim = Part::of(good("PersistentVolumeClaim"), "spec.");
+    claim.refuses_at("resources.requests", json!({}), "resources[storage]", Required);
+    claim.refuses("accessModes", json!(["Some"]), NotSupported);
+
+    let volume = Part::of(good("PersistentVolume"), "spec.");
+    volume.refuses("local", json!({ "path": "/x" }), Forbidden);
 }
 
 #[test]
 fn immutable_fields_cannot_be_updated() {
     let cases: Vec<(&str, &str, Value, &str, FieldReason)> = vec![
         ("Job", "completions", json!(2), "spec.completions", Immutable),
-        ("Job", "template/spec/containers/0/image", json!("web:2"), "spec.template", Immutable),
+        ("Job", "template.spec.containers[0].image", json!("web:2"), "spec.template", Immutable),
         ("StatefulSet", "serviceName", json!("db"), "spec", Forbidden),
         ("StatefulSet", "podManagementPolicy", json!("Parallel"), "spec", Forbidden),
-        ("PersistentVolumeClaim", "resources/requests/storage", json!("1Mi"), "spec", Forbidden),
+        ("PersistentVolumeClaim", "resources.requests.storage", json!("1Mi"), "spec", Forbidden),
         (
             "PersistentVolume",
-            "hostPath/path",
+            "hostPath.path",
             json!("/other"),
             "spec.persistentvolumesource",
             Forbidden,
         ),
     ];
-    for (kind, pointer, value, path, reason) in cases {
-        expect(with(kind, pointer, value), Some(good(kind)), (path, reason));
+    for (kind, field, value, path, reason) in cases {
+        expect(with(kind, field, value), Some(good(kind)), (path, reason));
     }
-    for (kind, pointer, value) in [
+    for (kind, field, value) in [
         ("Job", "backoffLimit", json!(3)),
         ("Job", "suspend", json!(true)),
         ("StatefulSet", "replicas", json!(5)),
-        ("StatefulSet", "template/spec/containers/0/image", json!("web:2")),
+        ("StatefulSet", "template.spec.containers[0].image", json!("web:2")),
         ("PersistentVolumeClaim", "volumeName", json!("v1")),
     ] {
-        assert_eq!(faults(with(kind, pointer, value), Some(good(kind))), [], "{kind} {pointer}");
+        assert_eq!(faults(with(kind, field, value), Some(good(kind))), [], "{kind} {field}");
     }
 }
 
@@ -301,8 +190,7 @@ fn an_indexed_job_requires_completions() {
     let mut job = with("Job", "completionMode", json!("Indexed"));
     assert_eq!(faults(job.clone(), None), [], "one, if nothing is said");
     job["spec"]["parallelism"] = json!(2);
-    let found = &faults(job, None)[0];
-    assert_eq!((found.path.as_str(), found.reason), ("spec.completions", Required));
+    expect(job, None, ("spec.completions", Required));
 }
 
 #[test]

@@ -78,7 +78,7 @@ pub(crate) use storage::{attributes_class, claim, storage_class};
 pub(crate) use workload::{deployment, pod_template, replica_set, replication_controller};
 
 use crate::json::{At, same};
-use quorate_resources::{FieldError, FieldReason};
+use quorate_resources::{FieldError, FieldReason, Object};
 
 /// The errors found so far.
 pub(crate) type Faults = quorate_resources::field::Causes;
@@ -167,25 +167,19 @@ fn checked_share(at: &At<'_>, faults: &mut Faults) -> i64 {
 }
 
 /// Checks that the keys of the items are unique.
-fn unique<'v>(items: impl Iterator<Item = (At<'v>, String)>, faults: &mut Faults) {
+fn unique<'v>(items: impl Iterator<Item = (String, At<'v>)>, faults: &mut Faults) {
     let mut seen = std::collections::BTreeSet::new();
-    for (at, key) in items {
+    for (key, at) in items {
         if !key.is_empty() && !seen.insert(key.clone()) {
             faults.push(at.fault(FieldReason::Duplicate, format!("{key:?} occurs twice")));
         }
     }
 }
 
-/// A field of each item, with its text as the key.
-fn keyed<'v>(
-    list: &At<'v>,
-    name: &'static str,
-) -> impl Iterator<Item = (At<'v>, String)> + use<'v> {
-    list.items().map(move |item| {
-        let field = item.field(name);
-        let key = field.text().to_owned();
-        (field, key)
-    })
+/// Checks that the names of the items are unique.
+fn unique_names(list: &At<'_>, faults: &mut Faults) {
+    let names = list.items().map(|item| item.field("name"));
+    unique(names.map(|name| (name.text().to_owned(), name)), faults);
 }
 
 /// Checks that an immutable field has not changed. Texts are compared as they are, because an empty one often
@@ -197,10 +191,11 @@ fn immutable(new: &At<'_>, old: &At<'_>, faults: &mut Faults) {
     }
 }
 
-/// Checks that an immutable structure has not changed. A missing field equals an empty one.
-fn unaltered(new: &At<'_>, old: &At<'_>, faults: &mut Faults) {
-    if !same(new.value, old.value) {
-        faults.push(fixed(new));
+/// Checks that an immutable spec has not changed. A missing field equals an empty one.
+fn same_spec(object: &Object, old: Option<&Object>, faults: &mut Faults) {
+    let spec = At::top(object, "spec");
+    if old.is_some_and(|old| !same(spec.value, At::top(old, "spec").value)) {
+        faults.push(fixed(&spec));
     }
 }
 

@@ -16,7 +16,8 @@ const SECRET: &[Rule] = &[Fields(&[("name", NEEDED), ("namespace", NEEDED)])];
 const CSI_SECRET: &[Rule] =
     &[Fields(&[("name", &[Required, SUBDOMAIN]), ("namespace", &[Required, DNS_LABEL])])];
 const DIRECTORY: (&str, &[Rule]) = ("path", &[Required, Text(formats::no_backsteps)]);
-const FILE_TYPES: &[&str] = &[
+/// The types of a `hostPath`. The first one stands for any.
+pub(super) const FILE_TYPES: &[&str] = &[
     "",
     "BlockDevice",
     "CharDevice",

@@ -168,17 +168,16 @@ pub(super) fn toleration(at: &At<'_>, faults: &mut Faults) {
 #[cfg(test)]
 mod tests {
     use super::{PREFERRED, REQUIRED};
-    use crate::validate::tests::{expect, faults};
+    use crate::tests::manifest;
+    use crate::validate::tests::{Part, expect, faults};
     use quorate_resources::FieldReason::{Duplicate, Invalid, NotSupported, Required};
     use quorate_resources::Object;
     use serde_json::{Value, json};
 
     /// A pod with this field in its spec.
     fn pod(field: &str, rules: Value) -> Value {
-        let mut spec = json!({ "containers": [{ "name": "web", "image": "web:1" }] });
-        spec[field] = rules;
-        let metadata = json!({ "name": "web", "namespace": "shop" });
-        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec })
+        let spec = json!({ "containers": [{ "name": "web", "image": "web:1" }], field: rules });
+        manifest("Pod", spec)
     }
 
     #[test]
@@ -200,39 +199,19 @@ mod tests {
             json!({ "matchExpressions": [{ "key": "a", "operator": "in" }] });
         let light = json!([{ "weight": 101, "podAffinityTerm": near }]);
         let nowhere = json!([{ "labelSelector": {} }]);
-        for (kind, when, rules, path, reason) in [
-            ("podAntiAffinity", REQUIRED, nowhere, "[0].topologyKey", Required),
-            (
-                "podAntiAffinity",
-                REQUIRED,
-                json!([misspelt]),
-                "[0].labelSelector.matchExpressions[0].operator",
-                Invalid,
-            ),
-            ("podAffinity", PREFERRED, light, "[0].weight", Invalid),
-            ("nodeAffinity", REQUIRED, json!({}), ".nodeSelectorTerms", Required),
-            (
-                "nodeAffinity",
-                REQUIRED,
-                nodes("Near", json!(["1"])),
-                ".nodeSelectorTerms[0].matchExpressions[0].operator",
-                Invalid,
-            ),
-            (
-                "nodeAffinity",
-                REQUIRED,
-                nodes("Lt", json!([])),
-                ".nodeSelectorTerms[0].matchExpressions[0].values",
-                Required,
-            ),
-        ] {
-            let path = format!("spec.affinity.{kind}.{when}{path}");
-            expect(
-                pod("affinity", json!({ kind: { when: rules } })),
-                None,
-                (path.as_str(), reason),
-            );
-        }
+        let part = |kind: &str, when: &str| {
+            Part::of(pod("affinity", json!({})), &format!("spec.affinity.{kind}.{when}"))
+        };
+        part("podAffinity", PREFERRED).refuses_at("", light, "[0].weight", Invalid);
+        let apart = part("podAntiAffinity", REQUIRED);
+        apart.refuses_at("", nowhere, "[0].topologyKey", Required);
+        let operator = "[0].labelSelector.matchExpressions[0].operator";
+        apart.refuses_at("", json!([misspelt]), operator, Invalid);
+        let node = part("nodeAffinity", REQUIRED);
+        node.refuses_at("", json!({}), ".nodeSelectorTerms", Required);
+        let first = ".nodeSelectorTerms[0].matchExpressions[0]";
+        node.refuses_at("", nodes("Near", json!(["1"])), &format!("{first}.operator"), Invalid);
+        node.refuses_at("", nodes("Lt", json!([])), &format!("{first}.values"), Required);
     }
 
     #[test]
@@ -248,23 +227,15 @@ mod tests {
         let at = "spec.topologySpreadConstraints";
         assert_eq!(faults(spread("nodeTaintsPolicy", json!("Honor")), None), []);
         assert_eq!(faults(spread("topologyKey", json!("any text")), None), []);
-        for (field, value, reason) in [
-            ("maxSkew", json!(-1), Invalid),
-            ("topologyKey", json!(""), Required),
-            ("whenUnsatisfiable", json!("Never"), NotSupported),
-            ("minDomains", json!(2), Invalid),
-            ("nodeAffinityPolicy", json!("Maybe"), NotSupported),
-        ] {
-            let path = format!("{at}[0].{field}");
-            expect(spread(field, value), None, (path.as_str(), reason));
-        }
+        let constraint = Part::of(spread("maxSkew", json!(1)), &format!("{at}[0]."));
+        constraint.refuses("maxSkew", json!(-1), Invalid);
+        constraint.refuses("topologyKey", json!(""), Required);
+        constraint.refuses("whenUnsatisfiable", json!("Never"), NotSupported);
+        constraint.refuses("minDomains", json!(2), Invalid);
+        constraint.refuses("nodeAffinityPolicy", json!("Maybe"), NotSupported);
         let one = spread("maxSkew", json!(1))["spec"]["topologySpreadConstraints"][0].clone();
         let twice = pod("topologySpreadConstraints", json!([one, one]));
-        expect(
-            twice,
-            None,
-            ("spec.topologySpreadConstraints[0].{topologyKey, whenUnsatisfiable}", Duplicate),
-        );
+        expect(twice, None, (&format!("{at}[0].{{topologyKey, whenUnsatisfiable}}"), Duplicate));
     }
 
     #[test]

@@ -6,8 +6,8 @@ use super::rule::{
     required, texts,
 };
 use super::{
-    Faults, annotations, container, dns, keyed, placement, pod_update, resources, security, status,
-    unique, volume,
+    Faults, annotations, container, dns, placement, pod_update, resources, security, status,
+    unique_names, volume,
 };
 use crate::failover;
 use crate::json::{At, is_empty};
@@ -145,5 +145,5 @@ fn resource_claims(claims: &At<'_>, faults: &mut Faults) {
             faults.push(claim.invalid(rule));
         }
     }
-    unique(keyed(claims, "name"), faults);
+    unique_names(claims, faults);
 }

@@ -4,7 +4,7 @@
 use super::rule::Check::{Between, Each, Fields, Forbidden, Items, OneOf, Text, With};
 use super::rule::{Check, Rules, SUBDOMAIN, follow, if_set, optional, required};
 use super::volume::RELATIVE;
-use super::{Faults, container, dns, keyed, unique};
+use super::{Faults, container, dns, unique_names};
 use crate::app_armor;
 use crate::json::At;
 use serde_json::Value;
@@ -159,7 +159,7 @@ fn profile(at: &At<'_>, name_check: Check, faults: &mut Faults) {
 
 /// Parameters of a namespace that the pod shares would change the node.
 fn sysctls(list: &At<'_>, pod: &Value, faults: &mut Faults) {
-    unique(keyed(list, "name"), faults);
+    unique_names(list, faults);
     for name in list.items().map(|sysctl| sysctl.field("name")) {
         let mut words = name.text().split(['.', '/']);
         let namespace = match (words.next(), words.next(), words.next()) {

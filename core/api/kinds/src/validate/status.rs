@@ -4,7 +4,7 @@ use super::rule::Check::{Each, Items, With};
 use super::rule::{
     NOT_NEGATIVE, QUALIFIED_NAME, Rules, SUBDOMAIN, duplicate, follow, optional, texts,
 };
-use super::{Faults, dns, fixed, job_policy, keyed, not_negative, unique};
+use super::{Faults, dns, fixed, job_policy, not_negative, unique_names};
 use crate::address::parse_ip;
 use crate::json::At;
 use quorate_resources::Object;
@@ -64,7 +64,7 @@ pub(super) fn pod(status: &Status<'_>, faults: &mut Faults) {
     for name in claims.items().map(|it| it.field("name")).filter(|it| !known.contains(it.text())) {
         faults.push(name.invalid("must match the name of an entry in `spec.resourceClaims`"));
     }
-    unique(keyed(&claims, "name"), faults);
+    unique_names(&claims, faults);
 }
 
 fn condition_type(condition: &At<'_>, faults: &mut Faults) {

@@ -1,3 +1,4 @@
+use crate::tests::manifest;
 use quorate_resources::{FieldError, FieldReason, Object};
 use serde_json::{Value, json};
 
@@ -32,12 +33,10 @@ fn good(kind: &str) -> Value {
         "resources": { "limits": { "cpu": "1" }, "requests": { "cpu": "500m" } } }],
         "volumes": [{ "name": "v", "emptyDir": {} }] } });
     let selector = json!({ "matchLabels": { "app": "web" } });
+    let port = json!({ "port": 80, "targetPort": "http" });
     match kind {
-        "Pod" => {
-            json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": template["spec"] })
-        }
-        "Service" => json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata,
-            "spec": { "selector": { "app": "web" }, "ports": [{ "port": 80, "targetPort": "http" }] } }),
+        "Pod" => manifest(kind, template["spec"].clone()),
+        "Service" => manifest(kind, json!({ "selector": { "app": "web" }, "ports": [port] })),
         "ConfigMap" => {
             json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata, "data": { "a": "b" } })
         }
@@ -45,22 +44,52 @@ fn good(kind: &str) -> Value {
             json!({ "apiVersion": "discovery.k8s.io/v1", "kind": kind, "metadata": metadata,
             "addressType": "IPv4", "endpoints": [{ "addresses": ["127.0.0.1"] }], "ports": [{ "port": 80 }] })
         }
-        _ => json!({ "apiVersion": "apps/v1", "kind": kind, "metadata": metadata,
-            "spec": { "selector": selector, "template": template } }),
+        _ => manifest(kind, json!({ "selector": selector, "template": template })),
     }
 }
 
-/// The valid object of a kind, with one value changed.
-fn with(kind: &str, pointer: &str, value: Value) -> Value {
-    let mut object = good(kind);
-    let (parent, name) = pointer.rsplit_once('/').unwrap();
-    let parent = object.pointer_mut(parent).unwrap();
-    match parent {
-        Value::Array(items) if name == "-" => items.push(value),
-        Value::Array(items) => items[name.parse::<usize>().unwrap()] = value,
-        other => other[name] = value,
+/// Sets the value at a path such as `spec.ports[0].name`. A list grows as needed.
+pub(super) fn changed(mut object: Value, path: &str, value: Value) -> Value {
+    let mut at = &mut object;
+    for name in path.split(['.', '[', ']']).filter(|name| !name.is_empty()) {
+        at = match (at, name.parse::<usize>()) {
+            (Value::Array(items), Ok(index)) => {
+                items.resize(items.len().max(index + 1), Value::Null);
+                &mut items[index]
+            }
+            (fields, _) => &mut fields[name],
+        };
     }
+    *at = value;
     object
+}
+
+/// The valid object of a kind, with one value changed.
+fn with(kind: &str, path: &str, value: Value) -> Value {
+    changed(good(kind), path, value)
+}
+
+/// The fields of a valid object whose paths have a prefix.
+pub(super) struct Part {
+    object: Value,
+    prefix: String,
+}
+
+impl Part {
+    pub(super) fn of(object: Value, prefix: &str) -> Self {
+        Self { object, prefix: prefix.to_owned() }
+    }
+
+    /// Expects that a value makes its field the first error.
+    pub(super) fn refuses(&self, field: &str, value: Value, reason: FieldReason) {
+        self.refuses_at(field, value, field, reason);
+    }
+
+    /// The same for an error that is reported at another path.
+    pub(super) fn refuses_at(&self, field: &str, value: Value, at: &str, reason: FieldReason) {
+        let [field, at] = [field, at].map(|path| format!("{}{path}", self.prefix));
+        expect(changed(self.object.clone(), &field, value), None, (&at, reason));
+    }
 }
 
 #[test]
@@ -74,237 +103,79 @@ fn good_objects_have_no_faults() {
 #[test]
 fn every_rule_names_its_field() {
     use FieldReason::{Duplicate, Forbidden, Invalid, NotFound, NotSupported, Required};
-    let second = json!({ "name": "web", "image": "x" });
-    let c = "/spec/containers/0";
-    let cases: Vec<(&str, String, Value, &str, FieldReason)> = vec![
-        ("Pod", "/spec/containers".into(), json!([]), "spec.containers", Required),
-        ("Pod", "/spec/containers/-".into(), second, "spec.containers[1].name", Duplicate),
-        ("Pod", format!("{c}/name"), json!("Web"), "spec.containers[0].name", Invalid),
-        ("Pod", format!("{c}/image"), json!(""), "spec.containers[0].image", Required),
-        (
-            "Pod",
-            "/spec/restartPolicy".into(),
-            json!("Sometimes"),
-            "spec.restartPolicy",
-            NotSupported,
-        ),
-        ("Pod", "/spec/nodeSelector".into(), json!({ "a b": "c" }), "spec.nodeSelector", Invalid),
-        (
-            "Pod",
-            format!("{c}/ports"),
-            json!([{ "containerPort": 80, "hostPort": 80 }, { "containerPort": 81, "hostPort": 80 }]),
-            "spec.containers[0].ports[1].hostPort",
-            Duplicate,
-        ),
-        (
-            "Pod",
-            format!("{c}/ports/-"),
-            json!({ "containerPort": 81, "name": "http" }),
-            "spec.containers[0].ports[1].name",
-            Duplicate,
-        ),
-        (
-            "Pod",
-            format!("{c}/ports/0/containerPort"),
-            json!(70000),
-            "spec.containers[0].ports[0].containerPort",
-            Invalid,
-        ),
-        (
-            "Pod",
-            format!("{c}/ports/0/protocol"),
-            json!("FTP"),
-            "spec.containers[0].ports[0].protocol",
-            NotSupported,
-        ),
-        (
-            "Pod",
-            "/spec/ephemeralContainers".into(),
-            json!([{ "name": "debug", "image": "a:1" }]),
-            "spec.ephemeralContainers",
-            Forbidden,
-        ),
-        ("Pod", format!("{c}/env/0/name"), json!("A=B"), "spec.containers[0].env[0].name", Invalid),
-        (
-            "Pod",
-            format!("{c}/env/0/valueFrom"),
-            json!({}),
-            "spec.containers[0].env[0].valueFrom",
-            Invalid,
-        ),
-        (
-            "Pod",
-            format!("{c}/resources/limits/memory"),
-            json!("1Qi"),
-            "spec.containers[0].resources.limits[memory]",
-            Invalid,
-        ),
-        (
-            "Pod",
-            format!("{c}/resources/requests/cpu"),
-            json!("2"),
-            "spec.containers[0].resources.requests",
-            Invalid,
-        ),
-        (
-            "Pod",
-            format!("{c}/readinessProbe/exec"),
-            json!({ "command": ["x"] }),
-            "spec.containers[0].readinessProbe.httpGet",
-            Forbidden,
-        ),
-        (
-            "Pod",
-            format!("{c}/livenessProbe"),
-            json!({}),
-            "spec.containers[0].livenessProbe",
-            Required,
-        ),
-        (
-            "Pod",
-            format!("{c}/readinessProbe/periodSeconds"),
-            json!(-1),
-            "spec.containers[0].readinessProbe.periodSeconds",
-            Invalid,
-        ),
-        (
-            "Pod",
-            format!("{c}/volumeMounts/0/name"),
-            json!("w"),
-            "spec.containers[0].volumeMounts[0].name",
-            NotFound,
-        ),
-        (
-            "Pod",
-            "/spec/volumes/0/configMap".into(),
-            json!({ "name": "c" }),
-            "spec.volumes[0].configMap",
-            Forbidden,
-        ),
-        (
-            "Pod",
-            "/spec/volumes/0".into(),
-            json!({ "name": "v", "configMap": {} }),
-            "spec.volumes[0].configMap.name",
-            Required,
-        ),
-        (
-            "Pod",
-            "/spec/volumes/0".into(),
-            json!({ "name": "v", "hostPath": { "path": "/a/../b" } }),
-            "spec.volumes[0].hostPath.path",
-            Invalid,
-        ),
-        (
-            "Pod",
-            "/spec/volumes/0".into(),
-            json!({ "name": "v", "hostPath": { "path": "/a", "type": "Folder" } }),
-            "spec.volumes[0].hostPath.type",
-            NotSupported,
-        ),
-        (
-            "Pod",
-            "/spec/volumes/0".into(),
-            json!({ "name": "v", "secret": { "secretName": "s", "items": [{ "key": "a", "path": "/a" }] } }),
-            "spec.volumes[0].secret.items[0].path",
-            Invalid,
-        ),
-        (
-            "Pod",
-            format!("{c}/volumeMounts/0/subPath"),
-            json!("../a"),
-            "spec.containers[0].volumeMounts.subPath",
-            Invalid,
-        ),
-        (
-            "Pod",
-            format!("{c}/env/0"),
-            json!({ "name": "A", "valueFrom": { "fieldRef": { "fieldPath": "status.phase" } } }),
-            "spec.containers[0].env[0].valueFrom.fieldRef.fieldPath",
-            NotSupported,
-        ),
-        (
-            "Pod",
-            format!("{c}/securityContext"),
-            json!({ "privileged": true, "allowPrivilegeEscalation": false }),
-            "spec.containers[0].securityContext",
-            Invalid,
-        ),
-        (
-            "Pod",
-            "/spec/initContainers".into(),
-            json!([{ "name": "a", "image": "a:1", "livenessProbe": { "tcpSocket": { "port": 80 } } }]),
-            "spec.initContainers[0].livenessProbe",
-            Forbidden,
-        ),
-        (
-            "Pod",
-            "/spec/tolerations".into(),
-            json!([{ "operator": "Exists", "tolerationSeconds": 5 }]),
-            "spec.tolerations[0].effect",
-            Invalid,
-        ),
-        ("Deployment", "/spec/replicas".into(), json!(-1), "spec.replicas", Invalid),
-        ("Deployment", "/spec/selector".into(), json!({}), "spec.selector", Invalid),
-        (
-            "Deployment",
-            "/spec/template/metadata/labels/app".into(),
-            json!("db"),
-            "spec.template.metadata.labels",
-            Invalid,
-        ),
-        (
-            "Deployment",
-            "/spec/template/spec/restartPolicy".into(),
-            json!("Never"),
-            "spec.template.spec.restartPolicy",
-            NotSupported,
-        ),
-        (
-            "Deployment",
-            "/spec/strategy".into(),
-            json!({ "rollingUpdate": { "maxSurge": 0, "maxUnavailable": "0%" } }),
-            "spec.strategy.rollingUpdate.maxUnavailable",
-            Invalid,
-        ),
-        (
-            "Deployment",
-            "/spec/strategy".into(),
-            json!({ "rollingUpdate": { "maxSurge": "many" } }),
-            "spec.strategy.rollingUpdate.maxSurge",
-            Invalid,
-        ),
-        (
-            "Deployment",
-            "/spec/strategy".into(),
-            json!({ "type": "Recreate", "rollingUpdate": {} }),
-            "spec.strategy.rollingUpdate",
-            Forbidden,
-        ),
-        ("Service", "/spec/ports".into(), json!([]), "spec.ports", Required),
-        ("Service", "/spec/ports/0/port".into(), json!(0), "spec.ports[0].port", Invalid),
-        ("Service", "/spec/ports/-".into(), json!({ "port": 81 }), "spec.ports[0].name", Required),
-        ("Service", "/spec/type".into(), json!("Magic"), "spec.type", NotSupported),
-        ("Service", "/spec/clusterIP".into(), json!("here"), "spec.clusterIPs[0]", Invalid),
-        (
-            "Service",
-            "/spec/ports/0/nodePort".into(),
-            json!(30_080),
-            "spec.ports[0].nodePort",
-            Forbidden,
-        ),
-        ("ConfigMap", "/data".into(), json!({ "a b": "c" }), "data[a b]", Invalid),
-        (
-            "EndpointSlice",
-            "/endpoints/0/addresses".into(),
-            json!(["::1"]),
-            "endpoints[0].addresses",
-            Invalid,
-        ),
-    ];
-    for (kind, pointer, value, path, reason) in cases {
-        expect(with(kind, &pointer, value), None, (path, reason));
-    }
+    let pod = Part::of(good("Pod"), "spec.");
+    pod.refuses("containers", json!([]), Required);
+    let container = json!({ "name": "web", "image": "x" });
+    pod.refuses_at("containers[1]", container, "containers[1].name", Duplicate);
+    pod.refuses("restartPolicy", json!("Sometimes"), NotSupported);
+    pod.refuses("nodeSelector", json!({ "a b": "c" }), Invalid);
+    pod.refuses("ephemeralContainers", json!([{ "name": "debug", "image": "a:1" }]), Forbidden);
+    pod.refuses("volumes[0].configMap", json!({ "name": "c" }), Forbidden);
+    let volume = json!({ "name": "v", "configMap": {} });
+    pod.refuses_at("volumes[0]", volume, "volumes[0].configMap.name", Required);
+    let volume = json!({ "name": "v", "hostPath": { "path": "/a/../b" } });
+    pod.refuses_at("volumes[0]", volume, "volumes[0].hostPath.path", Invalid);
+    let volume = json!({ "name": "v", "hostPath": { "path": "/a", "type": "Folder" } });
+    pod.refuses_at("volumes[0]", volume, "volumes[0].hostPath.type", NotSupported);
+    let volume = json!({ "name": "v", "secret": { "secretName": "s", "items": [{ "key": "a", "path": "/a" }] } });
+    pod.refuses_at("volumes[0]", volume, "volumes[0].secret.items[0].path", Invalid);
+    let containers =
+        json!([{ "name": "a", "image": "a:1", "livenessProbe": { "tcpSocket": { "port": 80 } } }]);
+    pod.refuses_at("initContainers", containers, "initContainers[0].livenessProbe", Forbidden);
+    let tolerations = json!([{ "operator": "Exists", "tolerationSeconds": 5 }]);
+    pod.refuses_at("tolerations", tolerations, "tolerations[0].effect", Invalid);
+
+    let container = Part::of(good("Pod"), "spec.containers[0].");
+    container.refuses("name", json!("Web"), Invalid);
+    container.refuses("image", json!(""), Required);
+    let ports =
+        json!([{ "containerPort": 80, "hostPort": 80 }, { "containerPort": 81, "hostPort": 80 }]);
+    container.refuses_at("ports", ports, "ports[1].hostPort", Duplicate);
+    let port = json!({ "containerPort": 81, "name": "http" });
+    container.refuses_at("ports[1]", port, "ports[1].name", Duplicate);
+    container.refuses("ports[0].containerPort", json!(70000), Invalid);
+    container.refuses("ports[0].protocol", json!("FTP"), NotSupported);
+    container.refuses("env[0].name", json!("A=B"), Invalid);
+    container.refuses("env[0].valueFrom", json!({}), Invalid);
+    container.refuses("resources.limits[memory]", json!("1Qi"), Invalid);
+    container.refuses_at("resources.requests.cpu", json!("2"), "resources.requests", Invalid);
+    let exec = json!({ "command": ["x"] });
+    container.refuses_at("readinessProbe.exec", exec, "readinessProbe.httpGet", Forbidden);
+    container.refuses("livenessProbe", json!({}), Required);
+    container.refuses("readinessProbe.periodSeconds", json!(-1), Invalid);
+    container.refuses("volumeMounts[0].name", json!("w"), NotFound);
+    container.refuses_at("volumeMounts[0].subPath", json!("../a"), "volumeMounts.subPath", Invalid);
+    let env = json!({ "name": "A", "valueFrom": { "fieldRef": { "fieldPath": "status.phase" } } });
+    container.refuses_at("env[0]", env, "env[0].valueFrom.fieldRef.fieldPath", NotSupported);
+    let context = json!({ "privileged": true, "allowPrivilegeEscalation": false });
+    container.refuses("securityContext", context, Invalid);
+
+    let deployment = Part::of(good("Deployment"), "spec.");
+    deployment.refuses("replicas", json!(-1), Invalid);
+    deployment.refuses("selector", json!({}), Invalid);
+    let reported = "template.metadata.labels";
+    deployment.refuses_at("template.metadata.labels.app", json!("db"), reported, Invalid);
+    deployment.refuses("template.spec.restartPolicy", json!("Never"), NotSupported);
+    let strategy = json!({ "rollingUpdate": { "maxSurge": 0, "maxUnavailable": "0%" } });
+    deployment.refuses_at("strategy", strategy, "strategy.rollingUpdate.maxUnavailable", Invalid);
+    let strategy = json!({ "rollingUpdate": { "maxSurge": "many" } });
+    deployment.refuses_at("strategy", strategy, "strategy.rollingUpdate.maxSurge", Invalid);
+    let strategy = json!({ "type": "Recreate", "rollingUpdate": {} });
+    deployment.refuses_at("strategy", strategy, "strategy.rollingUpdate", Forbidden);
+
+    let service = Part::of(good("Service"), "spec.");
+    service.refuses("ports", json!([]), Required);
+    service.refuses("ports[0].port", json!(0), Invalid);
+    service.refuses_at("ports[1]", json!({ "port": 81 }), "ports[0].name", Required);
+    service.refuses("type", json!("Magic"), NotSupported);
+    service.refuses_at("clusterIP", json!("here"), "clusterIPs[0]", Invalid);
+    service.refuses("ports[0].nodePort", json!(30_080), Forbidden);
+
+    let map = Part::of(good("ConfigMap"), "");
+    map.refuses_at("data", json!({ "a b": "c" }), "data[a b]", Invalid);
+
+    let slice = Part::of(good("EndpointSlice"), "");
+    slice.refuses("endpoints[0].addresses", json!(["::1"]), Invalid);
 }
 
 #[test]
@@ -324,34 +195,21 @@ fn a_process_needs_no_image_but_an_absolute_command() {
 #[test]
 fn immutable_fields_cannot_be_updated() {
     use FieldReason::{Forbidden, Immutable};
-    let mut bound = good("Pod");
-    bound["spec"]["nodeName"] = json!("n1");
+    let bound = with("Pod", "spec.nodeName", json!("n1"));
     assert_eq!(faults(bound.clone(), Some(good("Pod"))), [], "a pod may be bound");
-    let mut moved = good("Pod");
-    moved["spec"]["nodeName"] = json!("n2");
-    let fault = &faults(moved, Some(bound))[0];
-    assert_eq!((fault.path.as_str(), fault.reason), ("spec", Forbidden));
-    let image = with("Pod", "/spec/containers/0/image", json!("web:2"));
+    let moved = with("Pod", "spec.nodeName", json!("n2"));
+    expect(moved, Some(bound), ("spec", Forbidden));
+    let image = with("Pod", "spec.containers[0].image", json!("web:2"));
     assert_eq!(faults(image, Some(good("Pod"))), [], "an image may change");
-    let mut addressed = good("Service");
-    addressed["spec"]["clusterIP"] = json!("127.1.0.1");
+    let addressed = with("Service", "spec.clusterIP", json!("127.1.0.1"));
     assert_eq!(faults(addressed, Some(good("Service"))), [], "an address may be given");
-    let cases = [
-        (with("Pod", "/spec/containers/0/env/0/value", json!("c")), good("Pod"), "spec", Forbidden),
-        (with("Pod", "/spec/restartPolicy", json!("Never")), good("Pod"), "spec", Forbidden),
-        (
-            with(
-                "Deployment",
-                "/spec/selector/matchExpressions",
-                json!([{ "key": "app", "operator": "Exists" }]),
-            ),
-            good("Deployment"),
-            "spec.selector",
-            Immutable,
-        ),
-    ];
-    for (new, old, path, reason) in cases {
-        let found = faults(new, Some(old));
+    let exists = json!([{ "key": "app", "operator": "Exists" }]);
+    for (kind, field, value, path, reason) in [
+        ("Pod", "spec.containers[0].env[0].value", json!("c"), "spec", Forbidden),
+        ("Pod", "spec.restartPolicy", json!("Never"), "spec", Forbidden),
+        ("Deployment", "spec.selector.matchExpressions", exists, "spec.selector", Immutable),
+    ] {
+        let found = faults(with(kind, field, value), Some(good(kind)));
         let fault = found.first().unwrap_or_else(|| panic!("{path}: no fault"));
         assert_eq!((fault.path.as_str(), fault.reason), (path, reason), "{fault}");
         let words = if reason == Forbidden { "pod updates may not" } else { "field is immutable" };
@@ -366,22 +224,21 @@ fn an_equivalent_pod_spec_is_a_valid_update() {
     bound["spec"]["hostname"] = json!("");
     bound["spec"]["tolerations"] = json!([]);
     assert_eq!(faults(good("Pod"), Some(bound)), []);
-    let mut gated = good("Pod");
-    gated["spec"]["schedulingGates"] = json!([{ "name": "example.com/queue" }]);
-    let placed = with("Pod", "/spec/nodeSelector", json!({ "zone": "a" }));
+    let gated = with("Pod", "spec.schedulingGates", json!([{ "name": "example.com/queue" }]));
+    let placed = with("Pod", "spec.nodeSelector", json!({ "zone": "a" }));
     assert_eq!(faults(placed.clone(), Some(gated)), [], "what waits may still be placed");
     assert_eq!(faults(placed, Some(good("Pod")))[0].path, "spec");
 }
 
 #[test]
 fn permitted_duplicates_are_accepted() {
-    let variable = with("Pod", "/spec/containers/0/env/-", json!({ "name": "A", "value": "c" }));
+    let variable = with("Pod", "spec.containers[0].env[1]", json!({ "name": "A", "value": "c" }));
     assert_eq!(faults(variable, None), []);
-    let port = with("Pod", "/spec/containers/0/ports/-", json!({ "containerPort": 80 }));
+    let port = with("Pod", "spec.containers[0].ports[1]", json!({ "containerPort": 80 }));
     assert_eq!(faults(port, None), []);
 }
 
-fn paths(value: Value, old: Option<Value>) -> Vec<String> {
+pub(super) fn paths(value: Value, old: Option<Value>) -> Vec<String> {
     faults(value, old).into_iter().map(|fault| fault.path).collect()
 }
 

@@ -1,6 +1,7 @@
 //! Validates the source of a pod's volume. Most of these cannot be mounted here, but a manifest
 //! that is accepted should also be accepted by Kubernetes.
 
+use super::persistent_volume::FILE_TYPES;
 use super::rule::Check::{Any, Between, Fields, Name, OneOf, Text, With};
 use super::rule::{Check, DNS_LABEL, Rules, SUBDOMAIN, follow, if_set, optional, required};
 use super::volume::{self, NO_WAY_BACK, RELATIVE};
@@ -12,15 +13,6 @@ use quorate_types::Quantity;
 
 const BYTE: Check = Between(0, 255);
 const NAMED: Check = Fields(&[required("name", Any)]);
-const HOST_PATH_TYPE: Check = OneOf(&[
-    "BlockDevice",
-    "CharDevice",
-    "Directory",
-    "DirectoryOrCreate",
-    "File",
-    "FileOrCreate",
-    "Socket",
-]);
 const ISCSI_NAME: Check = Text(is_iscsi_name, "must be a valid name starting with iqn, eui or naa");
 
 /// The sources, in the order in which Kubernetes takes the first one that is set.
@@ -114,7 +106,7 @@ fn size_limit(at: &At<'_>, faults: &mut Faults) {
 fn host_path(at: &At<'_>, faults: &mut Faults) {
     follow(at, HOST_PATH, faults);
     if !at.field("path").is_empty() && !at.field("type").is_empty() {
-        HOST_PATH_TYPE.apply(&at.field("type"), faults);
+        OneOf(&FILE_TYPES[1..]).apply(&at.field("type"), faults);
     }
 }
 

@@ -125,8 +125,7 @@ pub(super) fn topology(object: &Object, found: &mut Warnings) {
         check(&format!("nodeTopology.matchLabels.{label}"), label);
     }
     for key in topology.field("matchExpressions").items().map(|item| item.field("key")) {
-        let message = labels::renamed(key.text());
-        found.extend(message.map(|message| format!("{}: {} is {message}", key.path, key.text())));
+        labels::key(&key, found);
     }
 }
 
