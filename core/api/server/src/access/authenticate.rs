@@ -46,10 +46,6 @@ pub struct Authenticated {
     pub audiences: Vec<String>,
 }
 
-/// The former name of [`Authenticated`].
-#[deprecated(note = "renamed to `Authenticated`")]
-pub type Known = Authenticated;
-
 impl From<User> for Authenticated {
     fn from(user: User) -> Self {
         Self { user, audiences: Vec::new() }

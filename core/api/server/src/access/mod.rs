@@ -56,12 +56,12 @@ mod tokens;
 mod validity;
 mod write;
 
+#[expect(deprecated, reason = "the former name stays usable")]
+pub use crate::legacy::Known;
 pub use crate::protocol::action::{Action, ResourceAction, Target};
 pub use crate::protocol::field_selector::FieldSelector;
 pub use crate::protocol::user::User;
 pub use accounts::{AccountTokens, BoundObject, TokenError};
-#[expect(deprecated, reason = "the former name stays usable")]
-pub use authenticate::Known;
 pub use authenticate::{AuthenticateError, Authenticated, Authenticator};
 pub use authorize::{Authorizer, Verdict};
 pub use certificates::{CertificateError, Certificates};
@@ -381,4 +381,4 @@ fn internal(_: Panicked) -> Error {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -8,9 +8,10 @@ mod subresources;
 use super::*;
 use quorate_seams::{ManualClock, OsDisk, Seams, SeededRandom};
 use quorate_store::MemoryStore;
+use rcgen::KeyPair;
 use serde_json::{Value, json};
 
-pub(super) fn objects() -> (Arc<ManualClock>, quorate_resources::Objects) {
+pub(crate) fn objects() -> (Arc<ManualClock>, quorate_resources::Objects) {
     let clock = ManualClock::new();
     let seams = Seams {
         clock: clock.clone(),
@@ -22,9 +23,31 @@ pub(super) fn objects() -> (Arc<ManualClock>, quorate_resources::Objects) {
     (clock, quorate_resources::Objects::new(store, registry, seams))
 }
 
-pub(super) async fn create(objects: &quorate_resources::Objects, value: Value) -> Value {
+pub(crate) async fn create(objects: &quorate_resources::Objects, value: Value) -> Value {
     let object = quorate_resources::Object::from_value(value).unwrap();
     json!(objects.create(object).await.unwrap())
+}
+
+/// An object of the core group, in this namespace if its kind has one.
+pub(crate) fn named_in(namespace: &str, kind: &str, name: &str) -> Value {
+    let is_namespaced = !matches!(kind, "Namespace" | "Node" | "PersistentVolume");
+    let metadata = json!({ "name": name, "namespace": is_namespaced.then_some(namespace) });
+    json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata })
+}
+
+pub(super) fn in_shop(kind: &str, name: &str) -> Value {
+    named_in("shop", kind, name)
+}
+
+/// The Node of an agent.
+pub(super) fn joined(name: &str) -> Value {
+    let metadata =
+        json!({ "name": name, "annotations": { "quorate.dev/agent-certificate": "00" } });
+    json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata })
+}
+
+pub(super) fn new_key() -> KeyPair {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()
 }
 
 fn tokens() -> Access {

@@ -101,30 +101,22 @@ fn ready(slice: &EndpointSlice, wanted: &ServicePort) -> Vec<Endpoint> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_resources::Object;
-    use quorate_seams::Seams;
-    use quorate_store::MemoryStore;
-    use serde_json::{Value, json};
+    use crate::access::tests::{create, named_in, objects};
+    use serde_json::json;
 
     #[tokio::test]
     async fn a_port_leads_to_endpoints_that_are_ready() {
-        let seams = Seams::system();
-        let store = MemoryStore::new(seams.clock.clone());
-        let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
-        let create = async |value: Value| {
-            objects.create(Object::from_value(value).unwrap()).await.unwrap();
-        };
-        create(json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "a" } }))
-            .await;
+        let (_, objects) = objects();
+        create(&objects, named_in("", "Namespace", "a")).await;
         let metadata = json!({ "name": "hook", "namespace": "a" });
         let ports =
             json!([{ "name": "x", "port": 443, "targetPort": 9443 }, { "name": "y", "port": 80 }]);
-        create(json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": { "ports": ports } })).await;
+        create(&objects, json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": { "ports": ports } })).await;
         let key = ObjectKey::namespaced("a", "hook");
         let none = resolve(&objects, &key, "443").await.unwrap();
         assert_eq!(none, Destination::Endpoints(Vec::new()));
         let pod = json!({ "kind": "Pod", "namespace": "a", "name": "p" });
-        create(json!({ "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+        create(&objects, json!({ "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
             "metadata": { "name": "s", "namespace": "a", "labels": { OWNER: "hook" } },
             "ports": [{ "name": "y", "port": 1 }, { "name": "x", "port": 9443 }],
             "endpoints": [{ "addresses": ["10.0.0.1"], "conditions": { "ready": false } },

@@ -24,7 +24,7 @@ const STREAM_VERBS: &[&str] = &["create", "get"];
 const PROXY_VERBS: &[&str] = &["create", "delete", "get", "patch", "update"];
 
 /// A resource.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Resource {
     name: String,
     singular: String,
@@ -103,24 +103,17 @@ fn of_review(review: &targets::Review) -> Resource {
         kind: review.kind.to_owned(),
         namespaced: review.namespaced,
         verbs: CREATE,
-        short_names: Vec::new(),
-        categories: Vec::new(),
-        parts: Vec::new(),
-        stored: None,
+        ..Resource::default()
     }
 }
 
 fn of_usage(plural: &str, kind: &str) -> Resource {
     Resource {
         name: plural.to_owned(),
-        singular: String::new(),
         kind: kind.to_owned(),
         namespaced: kind == "PodMetrics",
         verbs: &["get", "list"],
-        short_names: Vec::new(),
-        categories: Vec::new(),
-        parts: Vec::new(),
-        stored: None,
+        ..Resource::default()
     }
 }
 
@@ -133,12 +126,9 @@ fn of_components() -> Resource {
         name: targets::COMPONENT_PLURAL.to_owned(),
         singular: targets::COMPONENT_KIND.to_lowercase(),
         kind: targets::COMPONENT_KIND.to_owned(),
-        namespaced: false,
         verbs: &["get", "list"],
         short_names: vec!["cs".to_owned()],
-        categories: Vec::new(),
-        parts: Vec::new(),
-        stored: None,
+        ..Resource::default()
     }
 }
 
@@ -151,33 +141,27 @@ fn parts(info: &KindInfo, group: &str, version: &str) -> Vec<Part> {
         verbs,
     };
     let own = |name, verbs| part(name, group, version, &info.kind, verbs);
-    let mut parts = Vec::new();
-    if info.group.is_empty() && info.kind == "Pod" {
-        parts.push(part("attach", "", "v1", "PodAttachOptions", STREAM_VERBS));
-        parts.push(part("binding", "", "v1", "Binding", CREATE));
-        parts.push(own("ephemeralcontainers", PART_VERBS));
-        parts.push(part("eviction", "policy", "v1", "Eviction", CREATE));
-        parts.push(part("exec", "", "v1", "PodExecOptions", STREAM_VERBS));
-        parts.push(part("log", "", "v1", "Pod", &["get"]));
-        parts.push(part("portforward", "", "v1", "PodPortForwardOptions", STREAM_VERBS));
-        parts.push(part("proxy", "", "v1", "PodProxyOptions", PROXY_VERBS));
-        parts.push(own("resize", PART_VERBS));
-    }
-    if info.group.is_empty() && info.kind == "Node" {
-        parts.push(part("proxy", "", "v1", "NodeProxyOptions", &["get"]));
-    }
-    if info.group.is_empty() && info.kind == "Service" {
-        parts.push(part("proxy", "", "v1", "ServiceProxyOptions", PROXY_VERBS));
-    }
-    if info.group.is_empty() && info.kind == "ServiceAccount" {
-        parts.push(part("token", "authentication.k8s.io", "v1", "TokenRequest", CREATE));
-    }
-    if info.group.is_empty() && info.kind == "Namespace" {
-        parts.push(own("finalize", &["update"]));
-    }
-    if info.group == "certificates.k8s.io" && info.kind == "CertificateSigningRequest" {
-        parts.push(own("approval", PART_VERBS));
-    }
+    let mut parts = match (info.group.as_str(), info.kind.as_str()) {
+        ("", "Pod") => vec![
+            part("attach", "", "v1", "PodAttachOptions", STREAM_VERBS),
+            part("binding", "", "v1", "Binding", CREATE),
+            own("ephemeralcontainers", PART_VERBS),
+            part("eviction", "policy", "v1", "Eviction", CREATE),
+            part("exec", "", "v1", "PodExecOptions", STREAM_VERBS),
+            part("log", "", "v1", "Pod", &["get"]),
+            part("portforward", "", "v1", "PodPortForwardOptions", STREAM_VERBS),
+            part("proxy", "", "v1", "PodProxyOptions", PROXY_VERBS),
+            own("resize", PART_VERBS),
+        ],
+        ("", "Node") => vec![part("proxy", "", "v1", "NodeProxyOptions", &["get"])],
+        ("", "Service") => vec![part("proxy", "", "v1", "ServiceProxyOptions", PROXY_VERBS)],
+        ("", "ServiceAccount") => {
+            vec![part("token", "authentication.k8s.io", "v1", "TokenRequest", CREATE)]
+        }
+        ("", "Namespace") => vec![own("finalize", &["update"])],
+        ("certificates.k8s.io", "CertificateSigningRequest") => vec![own("approval", PART_VERBS)],
+        _ => Vec::new(),
+    };
     if info.scale.is_some() {
         parts.push(part("scale", "autoscaling", "v1", "Scale", PART_VERBS));
     }

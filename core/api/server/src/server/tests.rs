@@ -1,13 +1,8 @@
 use super::*;
-use quorate_resources::Objects;
-use quorate_seams::Seams;
-use quorate_store::MemoryStore;
 
 #[tokio::test]
 async fn the_future_of_a_connection_is_small() {
-    let seams = Seams::system();
-    let store = MemoryStore::new(seams.clock.clone());
-    let api = Api::new(Objects::new(store, quorate_kinds::registry().into(), seams));
+    let api = Api::new(crate::access::tests::objects().1);
     let (connections, table) = (Arc::default(), ConnectionTable::new(1));
     let stopping = Arc::new(watch::Sender::new(false));
     let leader = LeaderMonitor::default();

@@ -1,11 +1,6 @@
 use super::*;
-use crate::access::tests::{create, objects};
+use crate::access::tests::{create, in_shop, new_key, objects};
 use std::sync::Arc;
-
-/// A key that is used in these tests only.
-fn key() -> String {
-    rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem()
-}
 
 const ISSUER: &str = "https://cluster.test";
 
@@ -19,15 +14,16 @@ impl World {
     async fn new() -> Self {
         let (clock, objects) = objects();
         for value in [
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),
-            json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": { "name": "robot", "namespace": "shop" } }),
-            json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "s", "namespace": "shop" } }),
+            in_shop("Namespace", "shop"),
+            in_shop("ServiceAccount", "robot"),
+            in_shop("Secret", "s"),
             pod("own", Some("robot")),
             pod("other", None),
         ] {
             create(&objects, value).await;
         }
-        let tokens = AccountTokens::new(objects.clone(), key().as_bytes(), ISSUER).unwrap();
+        let key = new_key().serialize_pem();
+        let tokens = AccountTokens::new(objects.clone(), key.as_bytes(), ISSUER).unwrap();
         Self { clock, objects, tokens }
     }
 
@@ -72,7 +68,7 @@ async fn a_token_is_valid_until_expiry_or_account_recreation() {
     assert!(known.user.extra["authentication.kubernetes.io/credential-id"][0].starts_with("JTI="));
     world.delete("ServiceAccount", "robot").await;
     assert!(world.known(&token).await.is_err(), "the account is gone");
-    create(&world.objects, json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": { "name": "robot", "namespace": "shop" } })).await;
+    create(&world.objects, in_shop("ServiceAccount", "robot")).await;
     assert!(world.known(&token).await.is_err(), "the account is another one");
     let token = world.token(&[], None).await;
     world.clock.advance(Duration::from_secs(3599));
@@ -122,10 +118,11 @@ async fn a_token_is_for_its_audiences_and_its_issuer_only() {
     let asked = Credentials { audiences, ..Credentials::token(token) };
     assert_eq!(world.tokens.authenticate(&asked).await.unwrap().unwrap().audiences, ["bank"]);
     let token = world.token(&[], None).await;
-    let other = AccountTokens::new(world.objects.clone(), key().as_bytes(), ISSUER).unwrap();
+    let key = new_key().serialize_pem();
+    let other = AccountTokens::new(world.objects.clone(), key.as_bytes(), ISSUER).unwrap();
     let shown = Credentials::token(token);
     assert!(other.authenticate(&shown).await.unwrap().is_none(), "another key");
-    let own = key();
+    let own = new_key().serialize_pem();
     let of =
         |issuer: &str| AccountTokens::new(world.objects.clone(), own.as_bytes(), issuer).unwrap();
     let token = of("https://other.test")

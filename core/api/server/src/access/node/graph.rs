@@ -364,16 +364,14 @@ fn unavailable(reason: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::tests::{create, objects};
+    use crate::access::tests::{create, in_shop, objects};
     use quorate_resources::DeleteOptions;
     use serde_json::json;
 
     #[tokio::test]
     async fn edges_follow_the_references_of_pods() {
         let (_, objects) = objects();
-        let space =
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } });
-        create(&objects, space).await;
+        create(&objects, in_shop("Namespace", "shop")).await;
         let graph = NodeGraph::new(objects.clone());
         let keys = place("Secret", "shop", "keys");
         let nodes = async || {
@@ -385,16 +383,12 @@ mod tests {
         for (name, node) in [("a", "one"), ("b", "one"), ("c", "two"), ("d", "")] {
             let container = json!({ "name": "main", "image": "web",
                 "envFrom": [{ "secretRef": { "name": "keys" } }] });
-            let mut spec = json!({ "containers": [container] });
+            let mut pod = in_shop("Pod", name);
+            pod["spec"] = json!({ "containers": [container] });
             if !node.is_empty() {
-                spec["nodeName"] = json!(node);
+                pod["spec"]["nodeName"] = json!(node);
             }
-            let metadata = json!({ "name": name, "namespace": "shop" });
-            create(
-                &objects,
-                json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec }),
-            )
-            .await;
+            create(&objects, pod).await;
         }
         // The graph may find the first node before it has the others.
         let all = async || {
@@ -421,16 +415,11 @@ mod tests {
     #[tokio::test]
     async fn a_lookup_does_not_wait_for_unrelated_changes() {
         let (_, objects) = objects();
-        let space =
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } });
-        create(&objects, space).await;
-        create(
-            &objects,
-            json!({ "apiVersion": "v1", "kind": "Pod",
-                "metadata": { "name": "a", "namespace": "shop" },
-                "spec": { "nodeName": "one", "containers": [{ "name": "main", "image": "web" }] } }),
-        )
-        .await;
+        create(&objects, in_shop("Namespace", "shop")).await;
+        let mut pod = in_shop("Pod", "a");
+        pod["spec"] =
+            json!({ "nodeName": "one", "containers": [{ "name": "main", "image": "web" }] });
+        create(&objects, pod).await;
         let graph = NodeGraph::new(objects);
         let pod = ObjectKey::namespaced("shop", "a");
         let known = async || graph.find(|edges| edges.node_of(&pod).map(str::to_owned)).await;

@@ -104,20 +104,18 @@ mod tests {
         Object::from_value(all().into_iter().find(is_meant).unwrap()).unwrap()
     }
 
+    fn parsed(values: Vec<Value>) -> Vec<Object> {
+        values.into_iter().map(|it| Object::from_value(it).unwrap()).collect()
+    }
+
     fn policy(more: &[Value]) -> Policy {
-        let objects: Vec<Object> = all()
-            .into_iter()
-            .chain(more.to_vec())
-            .map(|it| Object::from_value(it).unwrap())
-            .collect();
-        Policy::new(&objects)
+        Policy::new(&parsed([all(), more.to_vec()].concat()))
     }
 
     #[test]
     fn default_roles_and_bindings_are_valid() {
         let registry = quorate_kinds::registry();
-        for value in all() {
-            let mut object = Object::from_value(value).unwrap();
+        for mut object in parsed(all()) {
             let info = registry.resolve(&object.api_version, &object.kind).unwrap();
             (info.check)(&object).unwrap();
             info.fill(&mut object);
@@ -187,7 +185,7 @@ mod tests {
         old.body["rules"].as_array_mut().unwrap().truncate(8);
         objects.create(old).await.unwrap();
         run(&objects).await.unwrap();
-        for wanted in all().into_iter().map(|it| Object::from_value(it).unwrap()) {
+        for wanted in parsed(all()) {
             let live = objects.get(&wanted.group_kind(), &wanted.key()).await.unwrap();
             let lacks = missing(&rules_of(&live).unwrap(), &rules_of(&wanted).unwrap());
             assert_eq!(lacks, [], "{}", wanted.metadata.name);
@@ -202,8 +200,7 @@ mod tests {
         let node = User::new("system:node:a").with_group(NODES);
         let list = Action::resource("list", "", "secrets");
         assert!(matches!(policy(&[]).decide(&node, &list), Verdict::Allow(_)));
-        let mut objects: Vec<Object> =
-            all().into_iter().map(|it| Object::from_value(it).unwrap()).collect();
+        let mut objects = parsed(all());
         objects.iter_mut().for_each(unbind_nodes);
         let policy = Policy::new(&objects);
         assert!(policy.rules(&node, "").is_empty());

@@ -1,6 +1,6 @@
 //! An API with the access rules of a server with TLS, and its clients.
 
-use super::{create, objects};
+use super::{create, joined, named_in, new_key, objects};
 use crate::access::{
     Access, AccountTokens, Certificates, JoinTokens, NewJoinToken, NodeAuthorizer, NodeSigner,
     PeerCertificates, Rbac, User,
@@ -69,14 +69,9 @@ impl Paths for Network {
     }
 }
 
-pub(super) fn new_key() -> KeyPair {
-    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()
-}
-
 /// An object of the core group, in the namespace `default` if its kind has one.
 pub(super) fn named(kind: &str, name: &str) -> Value {
-    let namespace = (!matches!(kind, "Namespace" | "Node")).then_some("default");
-    json!({ "apiVersion": "v1", "kind": kind, "metadata": { "name": name, "namespace": namespace } })
+    named_in("default", kind, name)
 }
 
 /// A pod on a node that needs the Secret `keys`.
@@ -232,9 +227,7 @@ impl Cluster {
 
     /// Creates the Node of an agent.
     pub(super) async fn register(&self, client: &Client, name: &str) -> u16 {
-        let mut node = named("Node", name);
-        node["metadata"]["annotations"] = json!({ "quorate.dev/agent-certificate": "00" });
-        self.send(client, "POST", "/api/v1/nodes", &node).await.0
+        self.send(client, "POST", "/api/v1/nodes", &joined(name)).await.0
     }
 
     /// A node that has joined with the shared token, and registered.

@@ -1,6 +1,7 @@
 //! What nodes and join tokens can do, and when that ends.
 
-use super::cluster::{Client, Cluster, NETWORK, REQUESTS, SHARED, named, new_key, pod};
+use super::cluster::{Client, Cluster, NETWORK, REQUESTS, SHARED, named, pod};
+use super::{joined, new_key};
 use crate::access::User;
 use crate::pki::Leaf;
 use base64::Engine;
@@ -12,13 +13,6 @@ use serde_json::{Value, json};
 const KEYS: &str = "/api/v1/namespaces/default/secrets/keys";
 const PODS: &str = "/api/v1/namespaces/default/pods";
 const SERVICES: &str = "/api/v1/services";
-
-/// The Node of an agent.
-fn joined(name: &str) -> Value {
-    let mut node = named("Node", name);
-    node["metadata"]["annotations"] = json!({ "quorate.dev/agent-certificate": "00" });
-    node
-}
 
 async fn assert_ended(cluster: &Cluster, node: &Client) {
     for path in [KEYS, NETWORK, SERVICES, "/api/v1/nodes/a"] {

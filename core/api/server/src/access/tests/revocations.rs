@@ -1,6 +1,7 @@
 //! Revocation of client certificates.
 
-use super::cluster::{Client, Cluster, SHARED, named, new_key};
+use super::cluster::{Client, Cluster, SHARED, named};
+use super::new_key;
 use crate::access::{Revocation, User};
 use quorate_seams::Clock;
 use serde_json::{Value, json};

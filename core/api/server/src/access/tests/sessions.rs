@@ -2,6 +2,7 @@
 
 use super::cluster::{Client, Cluster, NETWORK, SHARED, binding, named, pod};
 use super::revocations::{of, revoke};
+use super::{joined, named_in};
 use crate::access::{
     Access, AccountTokens, AuthenticateError, Authenticated, Authenticator, Credentials, User,
 };
@@ -78,14 +79,10 @@ async fn a_node_watches_a_secret_only_while_a_pod_needs_it() {
 #[tokio::test]
 async fn a_watch_ends_with_the_shared_token() {
     let cluster = Cluster::new().await;
-    let mut old = named("Node", "old");
-    old["metadata"]["annotations"] = json!({ "quorate.dev/agent-certificate": "00" });
-    cluster.create(old).await;
+    cluster.create(joined("old")).await;
     cluster.create(pod("web", "old")).await;
     let body = stream(&cluster, &Client::token(SHARED), KEYS).await;
-    let mut secret = named("Secret", "bootstrap-token-012345");
-    secret["metadata"]["namespace"] = json!("kube-system");
-    cluster.delete(secret).await;
+    cluster.delete(named_in("kube-system", "Secret", "bootstrap-token-012345")).await;
     assert_aborted(body).await;
 }
 

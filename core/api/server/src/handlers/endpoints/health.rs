@@ -43,16 +43,12 @@ pub(crate) async fn health(
     })
 }
 
-/// Whether the server is ready.
-pub(crate) async fn is_ready(served: &Served, call: &Call) -> bool {
-    holds(served, call, "store").await
+async fn holds(served: &Served, call: &Call, check: &str) -> bool {
+    check != "store" || is_ready(served, call).await
 }
 
-/// The store is healthy if a linearizable read succeeds in time.
-async fn holds(served: &Served, call: &Call, check: &str) -> bool {
-    if check != "store" {
-        return true;
-    }
+/// Whether a linearizable read from the store succeeds in time.
+pub(crate) async fn is_ready(served: &Served, call: &Call) -> bool {
     let objects = served.objects(false);
     let read = objects.store().range(RangeRequest::key("/health").count_only());
     let clock = &objects.seams().clock;

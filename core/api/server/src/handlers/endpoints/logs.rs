@@ -159,10 +159,7 @@ impl SentOutput {
     const END_BYTES: usize = 4096;
 
     fn of(text: &str) -> Self {
-        let mut begin = text.len().saturating_sub(Self::END_BYTES);
-        while !text.is_char_boundary(begin) {
-            begin += 1;
-        }
+        let begin = text.ceil_char_boundary(text.len().saturating_sub(Self::END_BYTES));
         Self { length: text.len(), end: text[begin..].to_owned() }
     }
 

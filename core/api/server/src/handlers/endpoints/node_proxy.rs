@@ -12,7 +12,7 @@ use crate::served::Served;
 use hyper::Method;
 use quorate_kinds::{ContainerUsage, Node, NodeUsage, Pod};
 use quorate_resources::{Error, Kind, Object, ObjectKey, Objects, Selector, timestamp};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 pub(crate) async fn answer(
     served: &Served,
@@ -71,29 +71,23 @@ async fn summary(objects: &Objects, node: &ObjectKey) -> Result<Value, Error> {
     let stats = used.clone().map(|pod| {
         let containers = pod.containers.iter().map(|one| {
             let mut container = figures(std::iter::once(one), &time);
-            container.insert("name".to_owned(), json!(one.name));
+            container["name"] = json!(one.name);
             container
         });
-        let containers: Vec<Map<String, Value>> = containers.collect();
         let mut stats = figures(pod.containers.iter(), &time);
         let (namespace, name) = (&pod.namespace, &pod.name);
-        stats.insert(
-            "podRef".to_owned(),
-            json!({ "namespace": namespace, "name": name, "uid": uid(namespace, name) }),
-        );
-        stats.insert("containers".to_owned(), json!(containers));
+        stats["podRef"] =
+            json!({ "namespace": namespace, "name": name, "uid": uid(namespace, name) });
+        stats["containers"] = containers.collect();
         stats
     });
-    let stats: Vec<Map<String, Value>> = stats.collect();
+    let stats: Vec<Value> = stats.collect();
     let mut whole = figures(used.flat_map(|pod| &pod.containers), &time);
-    whole.insert("nodeName".to_owned(), json!(node.name));
+    whole["nodeName"] = json!(node.name);
     Ok(json!({ "node": whole, "pods": stats }))
 }
 
-fn figures<'u>(
-    containers: impl Iterator<Item = &'u ContainerUsage>,
-    time: &str,
-) -> Map<String, Value> {
+fn figures<'u>(containers: impl Iterator<Item = &'u ContainerUsage>, time: &str) -> Value {
     let (mut micros, mut bytes) = (0u64, 0u64);
     for container in containers {
         micros = micros.saturating_add(container.cpu_micros);
@@ -101,5 +95,5 @@ fn figures<'u>(
     }
     let cpu = json!({ "time": time, "usageNanoCores": micros.saturating_mul(1000) });
     let memory = json!({ "time": time, "usageBytes": bytes, "workingSetBytes": bytes });
-    Map::from_iter([("cpu".to_owned(), cpu), ("memory".to_owned(), memory)])
+    json!({ "cpu": cpu, "memory": memory })
 }

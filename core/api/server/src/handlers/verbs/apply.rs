@@ -1,12 +1,12 @@
 //! Server-side apply.
 
-use super::change::{MAX_ATTEMPTS, after_update, is_pod, object_warnings, read, store};
+use super::change::{MAX_ATTEMPTS, after_update, confine, is_pod, object_warnings, read, store};
 use super::incoming::Incoming;
 use super::managed::manager;
 use super::written::Written;
-use super::{approval, ephemeral, incoming, namespace, status};
+use super::{Context, approval, incoming};
 use crate::access::{self, may_write};
-use crate::handlers::{Call, conversion};
+use crate::handlers::conversion;
 use crate::protocol::request::Target;
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
@@ -21,19 +21,13 @@ use std::sync::Arc;
 const MAX_REPORTED: usize = 100;
 
 /// Creates an object, or merges the applied configuration into the existing one.
-pub(super) async fn apply(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-    part: &str,
-) -> Result<Reply, Failure> {
-    let (config, Incoming { object: sent, mut warnings }) = config(api, call, target, key).await?;
-    let force = call.query.flag("force")?;
+pub(super) async fn apply(cx: &Context<'_>, key: &ObjectKey, part: &str) -> Result<Reply, Failure> {
+    let (config, Incoming { object: sent, mut warnings }) = config(cx, key).await?;
+    let force = cx.call.query.flag("force")?;
     let mut attempts = 0;
     loop {
         attempts += 1;
-        let outcome = once(api, call, target, key, part, &config, force).await;
+        let outcome = once(cx, key, part, &config, force).await;
         match outcome {
             Err(Failure::Objects(Error::Conflict { .. } | Error::AlreadyExists { .. }))
                 if attempts < MAX_ATTEMPTS && sent.metadata.resource_version.is_none() => {}
@@ -41,13 +35,13 @@ pub(super) async fn apply(
             Ok(Outcome { written, live }) => {
                 let should_warn = part.is_empty() && !live.as_deref().is_some_and(is_pod);
                 let new_warnings =
-                    if should_warn { object_warnings(api, &sent) } else { Vec::new() };
+                    if should_warn { object_warnings(cx.api, &sent) } else { Vec::new() };
                 let code = if live.is_some() { 200 } else { 201 };
                 warnings.extend(match live {
-                    Some(live) => after_update(api, new_warnings, &written, &live),
+                    Some(live) => after_update(cx.api, new_warnings, &written, &live),
                     None => new_warnings,
                 });
-                let answer = written.answer(api, call, target.info, code).await?;
+                let answer = written.answer(cx, code).await?;
                 return Ok(reply::warn(answer, &warnings));
             }
         }
@@ -62,12 +56,8 @@ struct Outcome {
 }
 
 /// The applied configuration without defaults: with its nulls and empty maps, which have owners, and as an object.
-async fn config(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-) -> Result<(Value, Incoming), Failure> {
+async fn config(cx: &Context<'_>, key: &ObjectKey) -> Result<(Value, Incoming), Failure> {
+    let Context { api, call, target } = *cx;
     let info = target.info;
     if call.query.text("fieldManager").is_none() {
         return Err(
@@ -82,11 +72,11 @@ async fn config(
         drop_nulls(metadata);
     }
     let live = match info.evolves() || info.keeps_nulls() {
-        true => find(api, target, key).await?,
+        true => find(cx, key).await?,
         false => None,
     };
     let mut config = conversion::stored(api, call, info, sent.value, live.as_ref()).await?;
-    let unknown = incoming::prune_unknown(api, call, info, &mut config, live.as_ref())?;
+    let unknown = incoming::prune_unknown(cx, &mut config, live.as_ref())?;
     if info.evolves() {
         // Unknown fields are no error: another release of the application may have them.
         info.drop_applied_nulls(&mut config, live.as_ref());
@@ -132,22 +122,21 @@ fn fits_schema(
     if faults.is_empty() { Ok(()) } else { Err(Failure::Untyped(faults)) }
 }
 
-async fn find(api: &Served, target: &Target<'_>, key: &ObjectKey) -> Result<Option<Object>, Error> {
-    match api.objects(false).get(&target.info.group_kind(), key).await {
+async fn find(cx: &Context<'_>, key: &ObjectKey) -> Result<Option<Object>, Error> {
+    match cx.api.objects(false).get(&cx.target.info.group_kind(), key).await {
         Err(Error::NotFound { .. }) => Ok(None),
         found => found.map(Some),
     }
 }
 
 async fn once(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
+    cx: &Context<'_>,
     key: &ObjectKey,
     part: &str,
     config: &Value,
     force: bool,
 ) -> Result<Outcome, Failure> {
+    let Context { api, call, target } = *cx;
     let kind = target.info.group_kind();
     let live = match read(api, target.info, key).await {
         Ok(live) => Some(live),
@@ -163,7 +152,7 @@ async fn once(
         .or(live.as_deref())
         .map_or(Value::Null, |live| live.with_body(live.body.clone()).into_value());
     let entries = live.as_ref().map(|it| it.metadata.managed_fields.clone()).unwrap_or_default();
-    let mut manager = manager(api, call, target.info, part);
+    let mut manager = manager(cx, part);
     if target.info.custom.is_none() {
         // The configuration was converted, and its fields may have other names.
         manager.api_version = target.info.api_version();
@@ -175,12 +164,8 @@ async fn once(
     object.metadata.managed_fields = entries;
     match live {
         Some(live) => {
-            ephemeral::confine(target.info, part, &mut object, &live)?;
-            namespace::confine(target.info, part, &mut object, &live);
-            let now = api.objects(false).seams().clock.wall();
-            approval::confine(target.info, part, call, &mut object, &live, now);
-            status::confine(target.info, part, &mut object, &live);
-            let written = store(api, call, target.info, part, object, &live).await?;
+            confine(cx, part, &mut object, &live)?;
+            let written = store(cx, part, object, &live).await?;
             Ok(Outcome { written, live: Some(live) })
         }
         None => {
@@ -188,7 +173,7 @@ async fn once(
             approval::signed_by(target.info, &mut object, &call.caller.user)?;
             may_write(&call.caller, target.info, &object, None).await?;
             super::event::check(call, &object, None)?;
-            let written = Written::commit(api, call, "", Change::Create(object), None).await?;
+            let written = Written::commit(cx, "", Change::Create(object), None).await?;
             Ok(Outcome { written, live: None })
         }
     }

@@ -3,12 +3,11 @@
 //! This server is the signer `kubernetes.io/kube-apiserver-client`: it issues the certificate in the write that
 //! approves the request. All other signers run elsewhere, and write the certificate into the status.
 
+use super::Context;
 use crate::access::{Action, User};
 use crate::handlers::Call;
 use crate::pki::CertificateRequest;
-use crate::protocol::request::Target;
 use crate::protocol::response::Failure;
-use crate::served::Served;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_resources::{Error, FieldError, KindInfo, Object, ObjectKey, timestamp};
@@ -32,7 +31,7 @@ pub(super) fn is_request(info: &KindInfo) -> bool {
     info.group == GROUP && info.kind == "CertificateSigningRequest"
 }
 
-fn text<'o>(object: &'o Object, pointer: &str) -> &'o str {
+pub(super) fn text<'o>(object: &'o Object, pointer: &str) -> &'o str {
     object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
@@ -68,12 +67,11 @@ pub(super) fn signed_by(info: &KindInfo, object: &mut Object, user: &User) -> Re
 
 /// Fails unless the caller may `approve` or `sign` requests for the signer. Other objects have none.
 pub(super) async fn may_use_signer(
-    verb: &str,
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
+    cx: &Context<'_>,
     key: &ObjectKey,
+    verb: &str,
 ) -> Result<(), Failure> {
+    let Context { api, call, target } = *cx;
     if call.method == hyper::Method::GET || !is_request(target.info) {
         return Ok(());
     }
@@ -88,14 +86,8 @@ pub(super) async fn may_use_signer(
 }
 
 /// Limits a change to the approval or denial of a request, and issues the certificate if it is approved.
-pub(super) fn confine(
-    info: &KindInfo,
-    part: &str,
-    call: &Call,
-    object: &mut Object,
-    live: &Object,
-    now: WallTime,
-) {
+pub(super) fn confine(cx: &Context<'_>, part: &str, object: &mut Object, live: &Object) {
+    let (info, now) = (cx.target.info, cx.api.objects(false).seams().clock.wall());
     if let Some(spec) = live.body.get("spec").filter(|_| is_request(info)) {
         // As in Kubernetes, a change of the spec is ignored.
         object.body.insert("spec".to_owned(), spec.clone());
@@ -115,7 +107,7 @@ pub(super) fn confine(
         }
     }
     if is(status, "Approved") && !is(status, "Failed") && status["certificate"].is_null() {
-        issue(call, object, now);
+        issue(cx.call, object, now);
     }
 }
 

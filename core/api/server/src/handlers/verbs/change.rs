@@ -2,10 +2,9 @@
 
 use super::incoming::Incoming;
 use super::written::Written;
-use super::{approval, ephemeral, incoming, managed, namespace, status, undecodable};
+use super::{Context, approval, ephemeral, incoming, managed, namespace, status, undecodable};
 use crate::access::may_write;
-use crate::handlers::{Call, conversion};
-use crate::protocol::request::Target;
+use crate::handlers::conversion;
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_resources::{Change, Error, KindInfo, Object, ObjectKey};
@@ -58,39 +57,32 @@ pub(super) async fn read(
 }
 
 /// Replaces an object or a subresource.
-pub(super) async fn put(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-    part: &str,
-) -> Result<Reply, Failure> {
-    let sent = call.sent()?;
+pub(super) async fn put(cx: &Context<'_>, key: &ObjectKey, part: &str) -> Result<Reply, Failure> {
+    let sent = cx.call.sent()?;
     let mut parsed = Some(sent.value);
     let replace = |present: Present<'_>| {
         let mut next = match parsed.take() {
             Some(value) => value,
-            None => call.sent()?.value,
+            None => cx.call.sent()?.value,
         };
         quorate_kinds::keep_given(&mut next, &present.unmanaged());
         Ok(next)
     };
-    let (written, warnings) = edit(api, call, target, key, part, &sent.duplicates, replace).await?;
-    let answer = written.answer(api, call, target.info, 200).await?;
+    let (written, warnings) = edit(cx, key, part, &sent.duplicates, replace).await?;
+    let answer = written.answer(cx, 200).await?;
     Ok(reply::warn(answer, &warnings))
 }
 
 /// Edits the current object and writes the result. After a conflict, it edits the new version, unless
 /// the edit specifies a resource version.
 pub(super) async fn edit(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
+    cx: &Context<'_>,
     key: &ObjectKey,
     part: &str,
     duplicates: &[String],
     mut change: impl FnMut(Present<'_>) -> Result<Value, Failure>,
 ) -> Result<(Written, Vec<String>), Failure> {
+    let Context { api, call, target } = *cx;
     let mut attempts = 0;
     loop {
         attempts += 1;
@@ -101,7 +93,7 @@ pub(super) async fn edit(
             Some(object) => Incoming { object, warnings: Vec::new() },
             None => {
                 let sent = conversion::received(api, call, target.info, changed, Some(&live));
-                incoming::object(api, call, target, sent.await?, duplicates, Some(&live))?
+                incoming::object(cx, sent.await?, duplicates, Some(&live))?
             }
         };
         let own = live.metadata.resource_version;
@@ -109,11 +101,7 @@ pub(super) async fn edit(
         let pinned = given.is_some() && given != own;
         let Incoming { mut object, mut warnings } = incoming;
         same_name(&object, key)?;
-        ephemeral::confine(target.info, part, &mut object, &live)?;
-        namespace::confine(target.info, part, &mut object, &live);
-        let now = api.objects(false).seams().clock.wall();
-        approval::confine(target.info, part, call, &mut object, &live, now);
-        status::confine(target.info, part, &mut object, &live);
+        confine(cx, part, &mut object, &live)?;
         let new_warnings = if part.is_empty() && !is_pod(&live) {
             object_warnings(api, &object)
         } else {
@@ -122,8 +110,8 @@ pub(super) async fn edit(
         if given.is_none() {
             object.metadata.resource_version = own;
         }
-        managed::record(api, call, target.info, part, Some(&live), &mut object);
-        match store(api, call, target.info, part, object, &live).await {
+        managed::record(cx, part, Some(&live), &mut object);
+        match store(cx, part, object, &live).await {
             Err(Failure::Objects(Error::Conflict { .. })) if !pinned && attempts < MAX_ATTEMPTS => {
             }
             Ok(stored) => {
@@ -133,6 +121,20 @@ pub(super) async fn edit(
             Err(failure) => return Err(failure),
         }
     }
+}
+
+/// Limits a change to what may be written through this subresource, or through the object itself.
+pub(super) fn confine(
+    cx: &Context<'_>,
+    part: &str,
+    object: &mut Object,
+    live: &Object,
+) -> Result<(), Failure> {
+    ephemeral::confine(cx.target.info, part, object, live)?;
+    namespace::confine(cx.target.info, part, object, live);
+    approval::confine(cx, part, object, live);
+    status::confine(cx.target.info, part, object, live);
+    Ok(())
 }
 
 /// Those of the warnings about the content of an object that the client gets after an update. For pods there are none.
@@ -172,33 +174,32 @@ pub(super) fn object_warnings(api: &Served, object: &Object) -> Vec<String> {
 
 /// Writes the object, or its status.
 pub(super) async fn store(
-    api: &Served,
-    call: &Call,
-    info: &KindInfo,
+    cx: &Context<'_>,
     part: &str,
     mut object: Object,
     live: &Arc<Object>,
 ) -> Result<Written, Failure> {
+    let info = cx.target.info;
     if part != "status" {
         quorate_kinds::count_template_generation(&mut object, live);
     }
     super::claim::keep_source(&mut object, live);
-    may_write(&call.caller, info, &object, Some(live)).await?;
+    may_write(&cx.call.caller, info, &object, Some(live)).await?;
     let versions = object.metadata.resource_version.zip(live.metadata.resource_version);
     if let Some((given, current)) = versions.filter(|(given, current)| given > current) {
         // The object may get that version meanwhile, and the change was not checked against it.
         let reason = format!("resource version is {current}, {given} was given");
         return Err(Error::Conflict { kind: info.group_kind(), key: live.key(), reason }.into());
     }
-    super::event::check(call, &object, Some(live))?;
+    super::event::check(cx.call, &object, Some(live))?;
     let change = if matches!(part, "status" | approval::PART) {
         // The new status would not fit the other fields of an older version.
-        let upgraded = conversion::upgraded(api, call, info, live).await?;
+        let upgraded = conversion::upgraded(cx.api, cx.call, info, live).await?;
         Change::UpdateStatus { object, old: Some(upgraded.map_or_else(|| live.clone(), Arc::new)) }
     } else {
         Change::Update { object, old: Some(live.clone()) }
     };
-    Written::commit(api, call, part, change, Some(live)).await
+    Written::commit(cx, part, change, Some(live)).await
 }
 
 fn same_name(object: &Object, key: &ObjectKey) -> Result<(), Failure> {

@@ -2,24 +2,19 @@
 
 use super::change::object_warnings;
 use super::written::Written;
-use super::{approval, incoming, managed};
+use super::{Context, approval, incoming, managed};
 use crate::access::may_write;
-use crate::handlers::{Call, conversion};
-use crate::protocol::request::Target;
+use crate::handlers::conversion;
 use crate::protocol::response::{Failure, Reply, reply};
-use crate::served::Served;
 use quorate_resources::{Change, Error, FieldReason, Object};
 
-pub(super) async fn create(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-) -> Result<Reply, Failure> {
+pub(super) async fn create(cx: &Context<'_>) -> Result<Reply, Failure> {
+    let Context { api, call, target } = *cx;
     // An invalid option is reported before an invalid body.
     call.dry_run()?;
     let sent = call.sent()?;
     let value = conversion::received(api, call, target.info, sent.value, None).await?;
-    let mut incoming = incoming::object(api, call, target, value, &sent.duplicates, None)?;
+    let mut incoming = incoming::object(cx, value, &sent.duplicates, None)?;
     incoming.object.metadata.managed_fields.clear();
     // Accepts the manifest of an existing object: `kubectl get -o yaml | kubectl create -f -`.
     incoming.object.metadata.resource_version = None;
@@ -31,11 +26,11 @@ pub(super) async fn create(
         ));
     }
     incoming.warnings.extend(object_warnings(api, &incoming.object));
-    managed::record(api, call, target.info, "", None, &mut incoming.object);
+    managed::record(cx, "", None, &mut incoming.object);
     may_write(&call.caller, target.info, &incoming.object, None).await?;
     super::event::check(call, &incoming.object, None)?;
-    let created = Written::commit(api, call, "", Change::Create(incoming.object), None).await?;
-    let answer = created.answer(api, call, target.info, 201).await?;
+    let created = Written::commit(cx, "", Change::Create(incoming.object), None).await?;
+    let answer = created.answer(cx, 201).await?;
     Ok(reply::warn(answer, &incoming.warnings))
 }
 

@@ -1,8 +1,8 @@
 //! Deleting objects.
 
-use super::{list, namespace, render};
+use super::{Context, list, namespace, render};
 use crate::handlers::{Call, conversion};
-use crate::protocol::request::{Selection, Target, body};
+use crate::protocol::request::{Selection, body};
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_resources::custom::{definition_kind, served_kind};
@@ -33,12 +33,8 @@ fn returns_object(info: &KindInfo) -> bool {
     }
 }
 
-pub(super) async fn delete(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-) -> Result<Reply, Failure> {
+pub(super) async fn delete(cx: &Context<'_>, key: &ObjectKey) -> Result<Reply, Failure> {
+    let Context { api, call, target } = *cx;
     namespace::may_go(target.info, key)?;
     let options = options(call)?;
     let kind = target.info.group_kind();
@@ -56,7 +52,7 @@ pub(super) async fn delete(
             }
             Deleted::Removed(object) | Deleted::Terminating(object) => (object, 200),
         };
-    render::answer(api, call, target.info, object, code).await
+    render::answer(cx, object, code).await
 }
 
 /// As in Kubernetes, events have no dependents, whatever a deletion says.
@@ -116,16 +112,13 @@ async fn empty(api: &Served, definition: &Object) -> Result<(), Error> {
 }
 
 /// Deletes all selected objects; returns their last state.
-pub(super) async fn collection(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-) -> Result<Reply, Failure> {
+pub(super) async fn collection(cx: &Context<'_>) -> Result<Reply, Failure> {
+    let Context { api, call, target } = *cx;
     let options = options(call)?;
     let selection = Selection::of(&call.query, target)?;
     let kind = target.info.group_kind();
     let objects = deleting(api, call, &kind)?;
-    let (revision, found) = list::all(api, target, &selection).await?;
+    let (revision, found) = list::all(cx, &selection).await?;
     let found = conversion::selected(api, call, target.info, &selection, found).await?;
     for object in &found {
         match remove(api, &objects, &kind, &object.key(), options.clone()).await {

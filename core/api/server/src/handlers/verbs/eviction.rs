@@ -5,11 +5,10 @@
 //! of a Job distinguishes a disruption from a failure of the program. If a budget then forbids the deletion, the
 //! controllers remove the condition.
 
-use super::delete;
-use crate::handlers::Call;
-use crate::protocol::request::Target;
+use super::approval::text;
+use super::{Context, delete};
 use crate::protocol::response::{Failure, Reply, reply};
-use crate::served::Served;
+use quorate_kinds::csi::has_condition;
 use quorate_kinds::{LabelSelector, PodDisruptionBudget, label_selector};
 use quorate_resources::{
     Change, DeleteOptions, Error, GroupKind, Kind, Object, ObjectKey, Objects, PartRequest,
@@ -27,12 +26,8 @@ const RETRY_SECONDS: u32 = 10;
 /// The condition of pods that are deleted because of a disruption.
 const TARGET: &str = "DisruptionTarget";
 
-pub(super) async fn evict(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-) -> Result<Reply, Failure> {
+pub(super) async fn evict(cx: &Context<'_>, key: &ObjectKey) -> Result<Reply, Failure> {
+    let Context { api, call, target } = *cx;
     let eviction = call.object()?;
     let sent = eviction.get("deleteOptions").cloned().unwrap_or(Value::Null);
     let options = delete::from_value(&sent, call)?;
@@ -132,10 +127,6 @@ async fn marked(objects: &Objects, pod: Arc<Object>) -> Result<Arc<Object>, Fail
     Ok(written.map_or(pod, Arc::new))
 }
 
-fn text<'o>(pod: &'o Object, pointer: &str) -> &'o str {
-    pod.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
-}
-
 /// Pods that have ended, have not started or are being deleted are not protected by budgets.
 fn is_protected(pod: &Object) -> bool {
     let phase = text(pod, "/status/phase");
@@ -165,7 +156,7 @@ fn used(budget: &Arc<Object>, pod: &Object) -> Result<Option<Change>, Failure> {
     };
     let name = &budget.metadata.name;
     let (healthy, desired) = (number("currentHealthy"), number("desiredHealthy"));
-    if !is_ready(pod) {
+    if !has_condition(pod, "Ready") {
         let always = text(budget, "/spec/unhealthyPodEvictionPolicy") == "AlwaysAllow";
         if always || (desired > 0 && healthy >= desired) {
             return Ok(None);
@@ -187,12 +178,6 @@ fn used(budget: &Arc<Object>, pod: &Object) -> Result<Option<Change>, Failure> {
     let mut next = (**budget).clone();
     next.body["status"]["disruptionsAllowed"] = json!(allowed - 1);
     Ok(Some(Change::UpdateStatus { object: next, old: Some(Arc::clone(budget)) }))
-}
-
-fn is_ready(pod: &Object) -> bool {
-    let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
-    let mut conditions = conditions.into_iter().flatten();
-    conditions.any(|one| one["type"] == "Ready" && one["status"] == "True")
 }
 
 #[cfg(test)]

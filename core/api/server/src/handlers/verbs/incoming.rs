@@ -1,9 +1,9 @@
 //! Reads objects from clients.
 
+use super::Context;
 use crate::handlers::Call;
 use crate::protocol::request::{Target, Validation, body};
 use crate::protocol::response::Failure;
-use crate::served::Served;
 use hyper::Method;
 use quorate_resources::schema::{fill_texts, prune, prune_structural};
 use quorate_resources::{Error, FieldError, KindInfo, Object, confusable};
@@ -20,16 +20,14 @@ pub(super) struct Incoming {
 
 /// Checks kind, unknown and duplicate fields, and namespace. `live` is the object that it replaces.
 pub(super) fn object(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
+    cx: &Context<'_>,
     mut value: Value,
     duplicates: &[String],
     live: Option<&Object>,
 ) -> Result<Incoming, Failure> {
-    let unknown = prune_unknown(api, call, target.info, &mut value, live)?;
-    let mut warnings = field_validation(call, target.info, duplicates, &unknown)?;
-    let mut object = parse(target, value)?;
+    let unknown = prune_unknown(cx, &mut value, live)?;
+    let mut warnings = field_validation(cx.call, cx.target.info, duplicates, &unknown)?;
+    let mut object = parse(cx.target, value)?;
     warnings.extend(distinct_owners(&mut object));
     Ok(Incoming { object, warnings })
 }
@@ -134,18 +132,17 @@ fn identify(info: &KindInfo, value: &mut Value) -> Result<(), Failure> {
 
 /// Converts a value to the stored version, removes its unknown fields, and returns their paths.
 pub(super) fn prune_unknown(
-    api: &Served,
-    call: &Call,
-    info: &KindInfo,
+    cx: &Context<'_>,
     value: &mut Value,
     live: Option<&Object>,
 ) -> Result<Vec<String>, Failure> {
-    if let Some(served_version) = &call.served_version {
+    let info = cx.target.info;
+    if let Some(served_version) = &cx.call.served_version {
         served_version.to_stored(value);
     }
     identify(info, value)?;
     info.rename_fields(value);
-    let Some(schema) = api.schemas().of(&info.group_kind()) else { return Ok(Vec::new()) };
+    let Some(schema) = cx.api.schemas().of(&info.group_kind()) else { return Ok(Vec::new()) };
     if info.custom.is_none() {
         fill_texts(schema, value);
     }

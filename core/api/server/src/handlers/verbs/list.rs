@@ -2,7 +2,7 @@
 
 use super::chunks::{ChunkReader, OBJECT_BYTES, cost, following, newest, selected};
 use super::token::Token;
-use super::{render, streaming_list, undecodable};
+use super::{Context, render, streaming_list, undecodable};
 use crate::handlers::{Call, conversion};
 use crate::protocol::flow_control::CpuPool;
 use crate::protocol::request::{Selection, Target};
@@ -19,12 +19,8 @@ use std::sync::Arc;
 const PAGE_BYTES: usize = 4 << 20;
 
 /// Reads one object.
-pub(super) async fn get(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-) -> Result<Reply, Failure> {
+pub(super) async fn get(cx: &Context<'_>, key: &ObjectKey) -> Result<Reply, Failure> {
+    let Context { api, call, target } = *cx;
     if let Some(at_least) = version(call)?.filter(|version| version.0 > 0) {
         not_ahead(api, at_least).await?;
     }
@@ -39,7 +35,7 @@ pub(super) async fn get(
     }
     let object = objects.get(&kind, key).await?;
     let warnings = undecodable::warnings(target.info, std::slice::from_ref(&object));
-    Ok(reply::warn(Box::pin(render::answer(api, call, target.info, object, 200)).await?, &warnings))
+    Ok(reply::warn(Box::pin(render::answer(cx, object, 200)).await?, &warnings))
 }
 
 /// The `resourceVersion` parameter.
@@ -88,12 +84,8 @@ impl ListOptions {
     }
 }
 
-async fn options(
-    api: &Served,
-    call: &Call,
-    prefix: &str,
-    limit: usize,
-) -> Result<ListOptions, Failure> {
+async fn options(cx: &Context<'_>, prefix: &str, limit: usize) -> Result<ListOptions, Failure> {
+    let Context { api, call, .. } = *cx;
     let rule = call.query.text("resourceVersionMatch");
     let version = version(call)?;
     if call.query.text("sendInitialEvents").is_some() {
@@ -102,6 +94,8 @@ async fn options(
     let forbidden = |reason: &str| {
         Err(call.forbidden("resourceVersionMatch", &format!("resourceVersionMatch {reason}")))
     };
+    let consistency = Consistency::Linearizable;
+    let now = ListOptions { token: None, revision: Revision::NONE, consistency };
     if let Some(text) = call.query.text("continue") {
         if rule.is_some() {
             return forbidden("is forbidden when continue is provided");
@@ -110,18 +104,8 @@ async fn options(
         if version.is_some_and(|version| version.0 > 0) {
             return Err(Failure::bad("resourceVersion and continue must not be given together"));
         }
-        let revision = token.revision();
-        return Ok(ListOptions {
-            token: Some(token),
-            revision,
-            consistency: Consistency::Linearizable,
-        });
+        return Ok(ListOptions { revision: token.revision(), token: Some(token), ..now });
     }
-    let now = ListOptions {
-        token: None,
-        revision: Revision::NONE,
-        consistency: Consistency::Linearizable,
-    };
     match (version, rule) {
         (None, Some(_)) => forbidden("is forbidden unless resourceVersion is provided"),
         (None, None) => Ok(now),
@@ -129,13 +113,9 @@ async fn options(
             forbidden("\"exact\" is forbidden for resourceVersion \"0\"")
         }
         (Some(Revision(0)), _) => Ok(ListOptions { consistency: Consistency::Serializable, ..now }),
-        (Some(version), Some("Exact")) => {
-            not_ahead(api, version).await?;
-            Ok(ListOptions { revision: version, ..now })
-        }
         // As in older versions of the API, pages are exactly of the requested version, unless the client says
         // otherwise.
-        (Some(version), None) if limit > 0 => {
+        (Some(version), None | Some("Exact")) if rule.is_some() || limit > 0 => {
             not_ahead(api, version).await?;
             Ok(ListOptions { revision: version, ..now })
         }
@@ -150,18 +130,18 @@ async fn options(
 }
 
 /// Lists objects.
-pub(super) async fn list(api: &Served, call: &Call, target: &Target<'_>) -> Result<Reply, Failure> {
+pub(super) async fn list(cx: &Context<'_>) -> Result<Reply, Failure> {
+    let Context { api, call, target } = *cx;
     let selection = Arc::new(Selection::of(&call.query, target)?);
     let limit = call.query.number("limit")?.unwrap_or(0);
     // As in Kubernetes, a negative limit is none.
     let limit = usize::try_from(limit).unwrap_or(0);
-    let options = options(api, call, &prefix(target), limit).await?;
+    let options = options(cx, &prefix(target), limit).await?;
     if limit == 0 && one_key(target, &selection).is_none() {
-        let whole =
-            streaming_list::list(api, call, target, selection, options.request(target)).await;
+        let whole = streaming_list::list(cx, selection, options.request(target)).await;
         return whole.map_err(|failure| expired(failure, options.token.as_ref()));
     }
-    let read = page(api, call, target, &selection, &options, limit).await;
+    let read = page(cx, &selection, &options, limit).await;
     let page = read.map_err(|failure| expired(failure, options.token.as_ref()))?;
     let mut metadata = json!({ "resourceVersion": page.revision.to_string() });
     if let Some(next) = &page.next {
@@ -234,13 +214,12 @@ struct Page {
 
 /// Reads a page: as many objects as requested, or fewer if they are large.
 async fn page(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
+    cx: &Context<'_>,
     selection: &Arc<Selection>,
     options: &ListOptions,
     limit: usize,
 ) -> Result<Page, Failure> {
+    let Context { api, call, target } = *cx;
     // A request that selects one object by name has no limit and needs none.
     let limit = if limit == 0 { usize::MAX } else { limit };
     let info = api.registry().shared(&target.info.group_kind())?;
@@ -279,21 +258,16 @@ async fn page(
     let count = u64::try_from(items.len()).unwrap_or(u64::MAX);
     let remaining = match (next.as_ref().filter(|_| whole), before) {
         (Some(_), Some(before)) => before.saturating_sub(count),
-        (Some(next), None) => remaining(api, target, next, revision).await?,
+        (Some(next), None) => remaining(cx, next, revision).await?,
         (None, _) => 0,
     };
     Ok(Page { revision, items, bytes, next, remaining })
 }
 
 /// The number of objects from a position on.
-async fn remaining(
-    api: &Served,
-    target: &Target<'_>,
-    from: &Bytes,
-    revision: Revision,
-) -> Result<u64, Failure> {
-    let objects = api.objects(false);
-    let all = objects.key_range(&target.info.group_kind(), target.namespace.as_deref())?;
+async fn remaining(cx: &Context<'_>, from: &Bytes, revision: Revision) -> Result<u64, Failure> {
+    let objects = cx.api.objects(false);
+    let all = objects.key_range(&cx.target.info.group_kind(), cx.target.namespace.as_deref())?;
     let rest = match all.end() {
         Some(end) => KeyRange::Span(from.clone(), end),
         None => KeyRange::From(from.clone()),
@@ -309,12 +283,11 @@ fn after(target: &Target<'_>, object: &Object) -> Bytes {
 
 /// All selected objects, and the revision of the read.
 pub(super) async fn all(
-    api: &Served,
-    target: &Target<'_>,
+    cx: &Context<'_>,
     selection: &Selection,
 ) -> Result<(Revision, Vec<Object>), Failure> {
-    let mut chunks = ChunkReader::new(api, target, selection, everything(target)).await?;
-    let info = api.registry().shared(&target.info.group_kind())?;
+    let mut chunks = ChunkReader::new(cx.api, cx.target, selection, everything(cx.target)).await?;
+    let info = cx.api.registry().shared(&cx.target.info.group_kind())?;
     let selection = Arc::new(selection.clone());
     let mut items = Vec::new();
     while !chunks.is_over() {

@@ -1,9 +1,7 @@
 //! Records who owns the fields of a write other than an apply.
 
-use super::approval;
 use super::change::is_pod;
-use crate::handlers::Call;
-use crate::served::Served;
+use super::{Context, approval};
 use quorate_resources::canonical::canonicalize;
 use quorate_resources::ownership::{Manager, write_owned};
 use quorate_resources::{KindInfo, Object, timestamp};
@@ -23,24 +21,18 @@ const OWNED_AS_SENT: &[(&str, &[&str])] = &[
 const OF_CONTAINERS: &[&str] = &["restartPolicy", "restartPolicyRules"];
 
 /// The manager of the written fields.
-pub(super) fn manager(api: &Served, call: &Call, info: &KindInfo, part: &str) -> Manager {
+pub(super) fn manager(cx: &Context<'_>, part: &str) -> Manager {
     Manager {
-        name: call.manager(),
-        api_version: call.api_version(info),
+        name: cx.call.manager(),
+        api_version: cx.call.api_version(cx.target.info),
         subresource: part.to_owned(),
-        now: timestamp::format(api.objects(false).seams().clock.wall()),
+        now: timestamp::format(cx.api.objects(false).seams().clock.wall()),
     }
 }
 
 /// Sets the owners of fields in an object that replaces `live`, or is created.
-pub(super) fn record(
-    api: &Served,
-    call: &Call,
-    info: &KindInfo,
-    part: &str,
-    live: Option<&Object>,
-    sent: &mut Object,
-) {
+pub(super) fn record(cx: &Context<'_>, part: &str, live: Option<&Object>, sent: &mut Object) {
+    let info = cx.target.info;
     let entries = match (std::mem::take(&mut sent.metadata.managed_fields), live) {
         (_, None) => Vec::new(),
         (given, Some(live)) if given.is_empty() => live.metadata.managed_fields.clone(),
@@ -74,17 +66,16 @@ pub(super) fn record(
         before.body.remove("spec");
         after.body.remove("spec");
     }
-    let (schemas, mut forms) = (api.schemas(), [before, after].map(Object::into_value));
+    let (schemas, mut forms) = (cx.api.schemas(), [before, after].map(Object::into_value));
     let mut schema = schemas.of(&info.group_kind());
     if let Some(served) =
-        call.served_version.as_ref().filter(|it| it.listed && info.custom.is_none())
+        cx.call.served_version.as_ref().filter(|it| it.listed && info.custom.is_none())
     {
         forms.iter_mut().for_each(|form| served.to_served(form));
         let name = schemas.versioned(&served.group, &served.version, &info.kind);
         schema = name.and_then(|name| schemas.named(name));
     }
-    sent.metadata.managed_fields =
-        write_owned(entries, forms, schema, &manager(api, call, info, part));
+    sent.metadata.managed_fields = write_owned(entries, forms, schema, &manager(cx, part));
 }
 
 /// What every object of a kind has, which is no change.

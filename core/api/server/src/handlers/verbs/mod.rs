@@ -45,6 +45,13 @@ use quorate_resources::ObjectKey;
 const ENDPOINTS_DEPRECATED: &str =
     "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice";
 
+/// A request for objects, with the kinds that were served when it arrived.
+struct Context<'r> {
+    api: &'r Served,
+    call: &'r Call,
+    target: &'r Target<'r>,
+}
+
 /// Handles a request for objects, and warns about deprecated API versions.
 pub(crate) async fn objects(
     api: &Served,
@@ -54,7 +61,7 @@ pub(crate) async fn objects(
     if call.accepted.encoding == Encoding::Protobuf && target.info.custom.is_some() {
         return Err(Failure::NotAcceptable);
     }
-    let answer = encoded(call, answer(api, call, target).await?).await?;
+    let answer = encoded(call, answer(&Context { api, call, target }).await?).await?;
     let version =
         target.served_version.as_ref().map_or(&*target.info.version, |served| &*served.version);
     let custom = target.info.custom.as_ref();
@@ -75,47 +82,42 @@ async fn encoded(call: &Call, answer: Reply) -> Result<Reply, Failure> {
     }
 }
 
-async fn answer(api: &Served, call: &Call, target: &Target<'_>) -> Result<Reply, Failure> {
-    let Some(name) = &target.name else { return collection(api, call, target).await };
-    let key = ObjectKey { namespace: target.namespace.clone(), name: name.clone() };
-    match target.subresource {
-        None => object(api, call, target, &key).await,
-        Some(_) => Box::pin(subresource(api, call, target, key)).await,
+async fn answer(cx: &Context<'_>) -> Result<Reply, Failure> {
+    let Some(name) = &cx.target.name else { return collection(cx).await };
+    let key = ObjectKey { namespace: cx.target.namespace.clone(), name: name.clone() };
+    match cx.target.subresource {
+        None => object(cx, &key).await,
+        Some(_) => Box::pin(subresource(cx, key)).await,
     }
 }
 
-async fn subresource(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: ObjectKey,
-) -> Result<Reply, Failure> {
+async fn subresource(cx: &Context<'_>, key: ObjectKey) -> Result<Reply, Failure> {
+    let Context { call, target, .. } = *cx;
     match target.subresource.as_deref() {
         Some("status") if target.info.status => {
-            approval::may_use_signer("sign", api, call, target, &key).await?;
-            part(api, call, target, &key, "status").await
+            approval::may_use_signer(cx, &key, "sign").await?;
+            part(cx, &key, "status").await
         }
         Some(namespace::PART) if namespace::is_one(target.info) && call.method == Method::PUT => {
-            change::put(api, call, target, &key, namespace::PART).await
+            change::put(cx, &key, namespace::PART).await
         }
         Some(approval::PART) if approval::is_request(target.info) => {
-            approval::may_use_signer("approve", api, call, target, &key).await?;
-            part(api, call, target, &key, approval::PART).await
+            approval::may_use_signer(cx, &key, "approve").await?;
+            part(cx, &key, approval::PART).await
         }
-        Some("scale") if target.info.scale.is_some() => scale::scale(api, call, target, &key).await,
+        Some("scale") if target.info.scale.is_some() => scale::scale(cx, &key).await,
         Some("token") if is_account(target) && call.method == Method::POST => {
-            token_request::create(api, call, target, &key).await
+            token_request::create(cx, &key).await
         }
         Some("binding") if is_pod(target) && call.method == Method::POST => {
-            pods::bind(api, call, target, &key).await
+            pods::bind(cx, &key, &call.object()?).await
         }
         Some("eviction") if is_pod(target) && call.method == Method::POST => {
-            eviction::evict(api, call, target, &key).await
+            eviction::evict(cx, &key).await
         }
-        Some(ephemeral::PART) if is_pod(target) => {
-            part(api, call, target, &key, ephemeral::PART).await
+        Some(name @ (ephemeral::PART | resize::PART)) if is_pod(target) => {
+            part(cx, &key, name).await
         }
-        Some(resize::PART) if is_pod(target) => part(api, call, target, &key, resize::PART).await,
         _ => Err(Failure::NoSuchPath),
     }
 }
@@ -128,50 +130,37 @@ fn is_account(target: &Target<'_>) -> bool {
     target.info.group.is_empty() && target.info.kind == "ServiceAccount"
 }
 
-async fn collection(api: &Served, call: &Call, target: &Target<'_>) -> Result<Reply, Failure> {
-    let scoped = target.namespace.is_some() || !target.info.namespaced;
-    match call.method {
-        Method::GET if call.query.flag("watch")? => {
-            Box::pin(watch::watch(api, call, target, None)).await
-        }
-        Method::GET => Box::pin(list::list(api, call, target)).await,
-        Method::POST if scoped => Box::pin(create::create(api, call, target)).await,
-        Method::DELETE if scoped && !namespace::is_one(target.info) => {
-            Box::pin(delete::collection(api, call, target)).await
+async fn collection(cx: &Context<'_>) -> Result<Reply, Failure> {
+    let scoped = cx.target.namespace.is_some() || !cx.target.info.namespaced;
+    match cx.call.method {
+        Method::GET if cx.call.query.flag("watch")? => Box::pin(watch::watch(cx, None)).await,
+        Method::GET => Box::pin(list::list(cx)).await,
+        Method::POST if scoped => Box::pin(create::create(cx)).await,
+        Method::DELETE if scoped && !namespace::is_one(cx.target.info) => {
+            Box::pin(delete::collection(cx)).await
         }
         _ => Err(Failure::NoSuchVerb),
     }
 }
 
-async fn object(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-) -> Result<Reply, Failure> {
-    match call.method {
-        Method::GET if call.query.flag("watch")? => {
-            Box::pin(watch::watch(api, call, target, Some(&key.name))).await
+async fn object(cx: &Context<'_>, key: &ObjectKey) -> Result<Reply, Failure> {
+    match cx.call.method {
+        Method::GET if cx.call.query.flag("watch")? => {
+            Box::pin(watch::watch(cx, Some(&key.name))).await
         }
-        Method::GET => list::get(api, call, target, key).await,
-        Method::PUT => Box::pin(change::put(api, call, target, key, "")).await,
-        Method::PATCH => Box::pin(patch::patch(api, call, target, key, "")).await,
-        Method::DELETE => Box::pin(delete::delete(api, call, target, key)).await,
+        Method::GET => list::get(cx, key).await,
+        Method::PUT => Box::pin(change::put(cx, key, "")).await,
+        Method::PATCH => Box::pin(patch::patch(cx, key, "")).await,
+        Method::DELETE => Box::pin(delete::delete(cx, key)).await,
         _ => Err(Failure::NoSuchVerb),
     }
 }
 
-async fn part(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-    part: &'static str,
-) -> Result<Reply, Failure> {
-    match call.method {
-        Method::GET => list::get(api, call, target, key).await,
-        Method::PUT => change::put(api, call, target, key, part).await,
-        Method::PATCH => patch::patch(api, call, target, key, part).await,
+async fn part(cx: &Context<'_>, key: &ObjectKey, part: &str) -> Result<Reply, Failure> {
+    match cx.call.method {
+        Method::GET => list::get(cx, key).await,
+        Method::PUT => change::put(cx, key, part).await,
+        Method::PATCH => patch::patch(cx, key, part).await,
         _ => Err(Failure::NoSuchVerb),
     }
 }

@@ -1,10 +1,9 @@
 //! Patches objects, with the four patch types of Kubernetes.
 
-use super::{apply, change};
+use super::{Context, apply, change};
 use crate::handlers::Call;
-use crate::protocol::request::{Target, body};
+use crate::protocol::request::body;
 use crate::protocol::response::{Failure, Reply, reply};
-use crate::served::Served;
 use quorate_resources::{ObjectKey, Patch};
 
 const PATCH_TYPES: &str = "application/json-patch+json, application/merge-patch+json, \
@@ -32,19 +31,13 @@ fn needs_managed_fields(patch: &Patch) -> bool {
         .is_some_and(|it| it.keys().any(|name| name.ends_with("managedFields")))
 }
 
-pub(super) async fn patch(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-    part: &str,
-) -> Result<Reply, Failure> {
-    if call.media_type == body::APPLY {
-        return apply::apply(api, call, target, key, part).await;
+pub(super) async fn patch(cx: &Context<'_>, key: &ObjectKey, part: &str) -> Result<Reply, Failure> {
+    if cx.call.media_type == body::APPLY {
+        return apply::apply(cx, key, part).await;
     }
-    let (patch, duplicates) = read(call)?;
-    let schema = api.schemas().of(&target.info.group_kind());
-    let known = schema.is_some() && target.info.custom.is_none();
+    let (patch, duplicates) = read(cx.call)?;
+    let schema = cx.api.schemas().of(&cx.target.info.group_kind());
+    let known = schema.is_some() && cx.target.info.custom.is_none();
     if matches!(patch, Patch::Strategic(_)) && !known {
         return Err(Failure::MediaType { accepted: PATCH_TYPES });
     }
@@ -52,7 +45,7 @@ pub(super) async fn patch(
         let document = if needs_managed_fields(&patch) { live.whole() } else { live.unmanaged() };
         Ok(patch.apply(document, schema)?)
     };
-    let (written, warnings) = change::edit(api, call, target, key, part, &duplicates, edit).await?;
-    let answer = written.answer(api, call, target.info, 200).await?;
+    let (written, warnings) = change::edit(cx, key, part, &duplicates, edit).await?;
+    let answer = written.answer(cx, 200).await?;
     Ok(reply::warn(answer, &warnings))
 }

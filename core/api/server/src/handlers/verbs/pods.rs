@@ -1,6 +1,6 @@
 //! Binds pods to nodes.
 
-use super::change;
+use super::{Context, change};
 use crate::handlers::Call;
 use crate::protocol::request::Target;
 use crate::protocol::response::{Failure, Reply, reply};
@@ -16,16 +16,6 @@ pub(super) fn done() -> Value {
     })
 }
 
-/// Binds a pod to the node in the body.
-pub(super) async fn bind(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-) -> Result<Reply, Failure> {
-    assign(api, call, target, key, &call.object()?).await
-}
-
 /// Binds the pod that the body names: the older form of the request.
 pub(crate) async fn bindings(api: &Served, call: &Call, namespace: &str) -> Result<Reply, Failure> {
     if call.method != Method::POST {
@@ -37,13 +27,12 @@ pub(crate) async fn bindings(api: &Served, call: &Call, namespace: &str) -> Resu
     let key = ObjectKey::namespaced(namespace, name);
     let (namespace, name) = (key.namespace.clone(), Some(key.name.clone()));
     let target = Target { info, namespace, name, subresource: None, served_version: None };
-    assign(api, call, &target, &key, &binding).await
+    bind(&Context { api, call, target: &target }, &key, &binding).await
 }
 
-async fn assign(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
+/// Binds a pod to the node that a binding names.
+pub(super) async fn bind(
+    cx: &Context<'_>,
     key: &ObjectKey,
     binding: &Value,
 ) -> Result<Reply, Failure> {
@@ -56,7 +45,7 @@ async fn assign(
         let mut pod = live.unmanaged();
         if let Some(reason) = obstacle(&pod) {
             return Err(Failure::Objects(quorate_resources::Error::Conflict {
-                kind: target.info.group_kind(),
+                kind: cx.target.info.group_kind(),
                 key: key.clone(),
                 reason: reason.to_owned(),
             }));
@@ -64,8 +53,8 @@ async fn assign(
         pod["spec"]["nodeName"] = json!(node);
         Ok(pod)
     };
-    change::edit(api, call, target, key, "", &[], edit).await?;
-    Ok(reply::value(201, &done(), call.accepted.encoding))
+    change::edit(cx, key, "", &[], edit).await?;
+    Ok(reply::value(201, &done(), cx.call.accepted.encoding))
 }
 
 /// Why a pod cannot get a node.

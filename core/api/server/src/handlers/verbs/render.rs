@@ -1,5 +1,6 @@
 //! Presents objects as the client has requested.
 
+use super::Context;
 use super::list::position;
 use crate::handlers::verbs::table;
 use crate::handlers::verbs::table::{Include, Style};
@@ -40,31 +41,16 @@ fn text(object: &Object) -> String {
     object.metadata.resource_version.map(|version| version.to_string()).unwrap_or_default()
 }
 
-/// The response with one object.
-pub(super) fn object(
-    api: &Served,
-    call: &Call,
-    info: &KindInfo,
-    object: &Object,
-    code: u16,
-) -> Result<Reply, Failure> {
+/// The response with one object, in the version that the client uses.
+pub(super) async fn answer(cx: &Context<'_>, object: Object, code: u16) -> Result<Reply, Failure> {
+    let Context { api, call, .. } = *cx;
+    let info = cx.target.info;
+    let objects = conversion::shown(api, call, info, vec![object]).await?;
+    let object = objects.first().ok_or(Failure::NoSuchPath)?;
     if call.wants_objects() {
         return reply::direct(code, object, call.accepted.encoding);
     }
-    let value = value(api, call, info, object, true)?;
-    Ok(reply::value(code, &value, call.accepted.encoding))
-}
-
-/// The response with one object, in the version that the client uses.
-pub(super) async fn answer(
-    api: &Served,
-    call: &Call,
-    info: &KindInfo,
-    object: Object,
-    code: u16,
-) -> Result<Reply, Failure> {
-    let objects = conversion::shown(api, call, info, vec![object]).await?;
-    objects.first().map_or(Err(Failure::NoSuchPath), |one| self::object(api, call, info, one, code))
+    Ok(reply::value(code, &value(api, call, info, object, true)?, call.accepted.encoding))
 }
 
 /// The beginning of a list up to its first item; it ends with `]}`.

@@ -1,31 +1,25 @@
 //! The subresource `scale`: the number of replicas of any kind that can be scaled.
 
-use super::change;
-use crate::handlers::Call;
+use super::{Context, change};
 use crate::handlers::scale::scale_of;
-use crate::protocol::request::Target;
 use crate::protocol::response::{Failure, Reply, reply};
-use crate::served::Served;
 use hyper::Method;
 use quorate_resources::{FieldError, GroupKind, Object, ObjectKey, ScalePaths};
 use serde_json::{Map, Value, json};
 
-pub(super) async fn scale(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-) -> Result<Reply, Failure> {
+pub(super) async fn scale(cx: &Context<'_>, key: &ObjectKey) -> Result<Reply, Failure> {
+    let Context { api, call, target } = *cx;
     let Some(paths) = &target.info.scale else { return Err(Failure::NoSuchPath) };
-    let object = match call.method {
-        Method::GET => api.objects(false).get(&target.info.group_kind(), key).await?,
+    let answer =
+        |object: Object| reply::value(200, &scale_of(&object, paths), call.accepted.encoding);
+    let (written, _) = match call.method {
+        Method::GET => {
+            return Ok(answer(api.objects(false).get(&target.info.group_kind(), key).await?));
+        }
         Method::PUT => {
             let wanted = call.object()?;
             let edit = |live: change::Present<'_>| scaled(live.unmanaged(), &wanted, paths);
-            change::edit(api, call, target, key, "scale", &[], edit)
-                .await?
-                .0
-                .into_object(target.info)?
+            change::edit(cx, key, "scale", &[], edit).await?
         }
         Method::PATCH => {
             let (patch, _) = super::patch::read(call)?;
@@ -34,14 +28,11 @@ pub(super) async fn scale(
                 let wanted = patch.apply(of_value(&live, paths)?, None)?;
                 scaled(live, &wanted, paths)
             };
-            change::edit(api, call, target, key, "scale", &[], edit)
-                .await?
-                .0
-                .into_object(target.info)?
+            change::edit(cx, key, "scale", &[], edit).await?
         }
         _ => return Err(Failure::NoSuchVerb),
     };
-    Ok(reply::value(200, &scale_of(&object, paths), call.accepted.encoding))
+    Ok(answer(written.into_object(target.info)?))
 }
 
 fn of_value(live: &Value, paths: &ScalePaths) -> Result<Value, Failure> {

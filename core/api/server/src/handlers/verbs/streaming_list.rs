@@ -4,11 +4,11 @@
 //! Invariants: all objects are of one revision; an error after the start of the response aborts it.
 
 use super::chunks::{ChunkReader, cost, length, selected};
-use super::{render, undecodable};
+use super::{Context, render, undecodable};
 use crate::handlers::{Call, conversion};
 use crate::protocol::flow_control::Reservation;
 use crate::protocol::gzip::to_pack;
-use crate::protocol::request::{Selection, Target, selectable};
+use crate::protocol::request::{Selection, selectable};
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
 use bytes::Bytes;
@@ -117,12 +117,11 @@ impl Reader {
 
 /// Responds with a complete list.
 pub(super) async fn list(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
+    cx: &Context<'_>,
     selection: Arc<Selection>,
     request: PageRequest,
 ) -> Result<Reply, Failure> {
+    let Context { api, call, target } = *cx;
     let chunks = ChunkReader::new(api, target, &selection, request).await?;
     let info = api.registry().shared(&target.info.group_kind())?;
     let call = Arc::new(Call { body: Bytes::new(), flow: call.flow.take(), ..call.clone() });

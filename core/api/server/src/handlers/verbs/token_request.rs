@@ -1,32 +1,29 @@
 //! Issues service account tokens, for `kubectl create token` and for agents.
 
+use super::Context;
+use super::review::{text, texts};
 use crate::access::{AccountTokens, BoundObject, TokenError};
-use crate::handlers::Call;
 use crate::protocol::request::Target;
 use crate::protocol::response::{Failure, Reply, reply};
-use crate::served::Served;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
 use quorate_resources::{Error, FieldError, GroupKind, ObjectKey, timestamp};
 use serde_json::{Value, json};
 
 /// Issues the requested token.
-pub(super) async fn create(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    key: &ObjectKey,
-) -> Result<Reply, Failure> {
-    let accounts = call.caller.access.accounts().ok_or(Failure::NoSuchPath)?;
-    let request = call.object()?;
-    let audiences = request.pointer("/spec/audiences").and_then(Value::as_array);
-    let audiences = audiences.into_iter().flatten().filter_map(Value::as_str);
-    let audiences: Vec<String> = audiences.map(str::to_owned).collect();
+pub(super) async fn create(cx: &Context<'_>, key: &ObjectKey) -> Result<Reply, Failure> {
+    let accounts = cx.call.caller.access.accounts().ok_or(Failure::NoSuchPath)?;
+    let request = cx.call.object()?;
+    let audiences = texts(&request["spec"], "audiences");
     let seconds = request.pointer("/spec/expirationSeconds").and_then(Value::as_i64);
     let reference = request.pointer("/spec/boundObjectRef").filter(|it| it.is_object());
-    let bound = reference.map(bound);
+    let bound = reference.map(|it| BoundObject {
+        kind: text(it, "kind"),
+        name: text(it, "name"),
+        uid: text(it, "uid"),
+    });
     let issued = accounts.issue(key, &audiences, seconds, bound.as_ref()).await;
-    let issued = issued.map_err(|error| failure(error, target, key))?;
-    let now = timestamp::format(api.objects(false).seams().clock.wall());
+    let issued = issued.map_err(|error| failure(error, cx.target, key))?;
+    let now = timestamp::format(cx.api.objects(false).seams().clock.wall());
     let answer = json!({
         "kind": "TokenRequest", "apiVersion": "authentication.k8s.io/v1",
         "metadata": { "name": key.name, "namespace": key.namespace, "creationTimestamp": now },
@@ -38,7 +35,7 @@ pub(super) async fn create(
             "token": issued.token, "expirationTimestamp": timestamp::from_unix(issued.ends),
         },
     });
-    Ok(reply::value(201, &answer, call.accepted.encoding))
+    Ok(reply::value(201, &answer, cx.call.accepted.encoding))
 }
 
 impl AccountTokens {
@@ -60,12 +57,6 @@ impl AccountTokens {
         let seconds = request.expiration_seconds;
         self.issue(account, &audiences, seconds, bound.as_ref()).await.map(|issued| issued.token)
     }
-}
-
-fn bound(reference: &Value) -> BoundObject {
-    let text =
-        |field: &str| reference.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
-    BoundObject { kind: text("kind"), name: text("name"), uid: text("uid") }
 }
 
 fn failure(error: TokenError, target: &Target<'_>, key: &ObjectKey) -> Failure {

@@ -7,7 +7,7 @@
 //! as fast as the client reads. No event is skipped: a watch that fails sends an `ERROR` event and is aborted.
 
 use super::chunks::{CHUNK_BYTES, ChunkReader, length, selected};
-use super::{list, render};
+use super::{Context, list, render};
 use crate::handlers::{Call, conversion};
 use crate::protocol::leader::RequiresLeader;
 use crate::protocol::media::Form;
@@ -87,12 +87,8 @@ impl Options {
 
 /// Watches objects from a revision on. If the store no longer has that revision, or lost it when it was restored from a
 /// backup, the only event is an error: after an HTTP status, some clients would retry with the same revision for ever.
-pub(super) async fn watch(
-    api: &Served,
-    call: &Call,
-    target: &Target<'_>,
-    name: Option<&str>,
-) -> Result<Reply, Failure> {
+pub(super) async fn watch(cx: &Context<'_>, name: Option<&str>) -> Result<Reply, Failure> {
+    let Context { api, call, target } = *cx;
     let options = Options::parse(call)?;
     call.require_leader()?;
     let mut selection = Selection::of(&call.query, target)?;
@@ -100,7 +96,7 @@ pub(super) async fn watch(
         selection = selection.with_name(name);
     }
     let progress = options.bookmarks.then(ProgressRequester::new);
-    let mut lines = Lines::new(api, call, target.info, selection, &options)?;
+    let mut lines = Lines::new(cx, selection, &options)?;
     if let Some(from) = options.from
         && let Err(failure) = list::not_ahead(api, from).await
     {
@@ -161,13 +157,8 @@ struct Lines {
 }
 
 impl Lines {
-    fn new(
-        api: &Served,
-        call: &Call,
-        info: &KindInfo,
-        selection: Selection,
-        options: &Options,
-    ) -> Result<Self, Failure> {
+    fn new(cx: &Context<'_>, selection: Selection, options: &Options) -> Result<Self, Failure> {
+        let (api, call, info) = (cx.api, cx.call, cx.target.info);
         if let Form::Table(version) = call.accepted.form {
             render::style(api, call, version)?;
         }

@@ -1,9 +1,7 @@
 //! Commits the change of a request, and answers with the bytes that were stored, without encoding the object again.
 
-use super::render;
-use crate::handlers::Call;
+use super::{Context, render};
 use crate::protocol::response::{Failure, Reply, reply};
-use crate::served::Served;
 use quorate_resources::{Change, Error, KindInfo, Object, decode_stored, write_stored};
 use quorate_store::KeyValue;
 
@@ -18,18 +16,18 @@ pub(super) struct Written {
 impl Written {
     /// Commits a change of the object `live`, or a creation.
     pub(super) async fn commit(
-        api: &Served,
-        call: &Call,
+        cx: &Context<'_>,
         part: &str,
         change: Change,
         live: Option<&Object>,
     ) -> Result<Self, Failure> {
-        let dry_run = call.dry_run()?;
-        let (mut object, stored) = call.writing(api, part, dry_run).commit_stored(change).await?;
+        let dry_run = cx.call.dry_run()?;
+        let (mut object, stored) =
+            cx.call.writing(cx.api, part, dry_run).commit_stored(change).await?;
         if dry_run {
             object.metadata.resource_version = live.and_then(|it| it.metadata.resource_version);
         } else if live.is_none() && object.kind == "Node" {
-            Box::pin(crate::access::registered(&call.caller, &object)).await;
+            Box::pin(crate::access::registered(&cx.call.caller, &object)).await;
         }
         Ok(Self { object, stored: stored.filter(|_| !dry_run) })
     }
@@ -42,21 +40,16 @@ impl Written {
         self.stored.filter(|_| !info.evolves()).map_or(Ok(self.object), |kv| decode_stored(&kv))
     }
 
-    pub(super) async fn answer(
-        self,
-        api: &Served,
-        call: &Call,
-        info: &KindInfo,
-        code: u16,
-    ) -> Result<Reply, Failure> {
+    pub(super) async fn answer(self, cx: &Context<'_>, code: u16) -> Result<Reply, Failure> {
+        let info = cx.target.info;
         let Some(kv) =
-            self.stored.as_ref().filter(|_| call.wants_as_stored(info) && !info.evolves())
+            self.stored.as_ref().filter(|_| cx.call.wants_as_stored(info) && !info.evolves())
         else {
-            return Box::pin(render::answer(api, call, info, self.into_object(info)?, code)).await;
+            return Box::pin(render::answer(cx, self.into_object(info)?, code)).await;
         };
         let mut text = Vec::with_capacity(kv.value.len() + 64);
         write_stored(kv, &mut text)?;
         text.push(b'\n');
-        Ok(reply::written(code, text, call.accepted.encoding))
+        Ok(reply::written(code, text, cx.call.accepted.encoding))
     }
 }

@@ -336,31 +336,28 @@ fn object_message(error: &Error, registry: &Registry) -> String {
     }
 }
 
+/// The words with which a cause begins, and the name of its reason.
+fn cause_class(cause: &FieldError) -> (&'static str, &'static str) {
+    match cause.reason {
+        FieldReason::Required => ("Required value", "FieldValueRequired"),
+        FieldReason::Duplicate => ("Duplicate value", "FieldValueDuplicate"),
+        FieldReason::TooLong => ("Too long", "FieldValueTooLong"),
+        FieldReason::NotSupported => ("Unsupported value", "FieldValueNotSupported"),
+        FieldReason::Forbidden => ("Forbidden", "FieldValueForbidden"),
+        FieldReason::NotFound => ("Not found", "FieldValueNotFound"),
+        FieldReason::Type => ("Invalid value", "FieldValueTypeInvalid"),
+        _ => ("Invalid value", "FieldValueInvalid"),
+    }
+}
+
 fn cause_text(cause: &FieldError) -> String {
-    let class = match cause.reason {
-        FieldReason::Required => "Required value",
-        FieldReason::Duplicate => "Duplicate value",
-        FieldReason::TooLong => "Too long",
-        FieldReason::NotSupported => "Unsupported value",
-        FieldReason::Forbidden => "Forbidden",
-        FieldReason::NotFound => "Not found",
-        _ => "Invalid value",
-    };
+    let (class, _) = cause_class(cause);
     let path = if cause.path.is_empty() { "<object>" } else { &cause.path };
     format!("{path}: {class}: {}", cause.message)
 }
 
 fn cause(cause: &FieldError) -> Value {
-    let reason = match cause.reason {
-        FieldReason::Required => "FieldValueRequired",
-        FieldReason::Duplicate => "FieldValueDuplicate",
-        FieldReason::TooLong => "FieldValueTooLong",
-        FieldReason::NotSupported => "FieldValueNotSupported",
-        FieldReason::Forbidden => "FieldValueForbidden",
-        FieldReason::NotFound => "FieldValueNotFound",
-        FieldReason::Type => "FieldValueTypeInvalid",
-        _ => "FieldValueInvalid",
-    };
+    let (_, reason) = cause_class(cause);
     let text = cause_text(cause);
     let message = text.split_once(": ").map_or(text.as_str(), |(_, rest)| rest);
     // Kubernetes' name for the path of the whole object.

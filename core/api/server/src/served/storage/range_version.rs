@@ -5,7 +5,6 @@ use quorate_resources::Error;
 use quorate_seams::sync::Mutex;
 use quorate_store::{Consistency, KeyRange, RangeRequest, SharedStore, Sort, SortTarget};
 use quorate_types::Revision;
-use std::sync::MutexGuard;
 
 /// The number of objects in a range of keys, and the revision of their last change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,13 +27,9 @@ impl RangeVersionCache {
         Self { watcher: RangeWatcher::new(range.clone()), range, latest: Mutex::default() }
     }
 
-    fn latest(&self) -> MutexGuard<'_, (Revision, RangeVersion)> {
-        self.latest.lock()
-    }
-
     /// The current version, as this server's member of the store knows it.
     pub(crate) async fn now(&self, store: &SharedStore) -> Result<RangeVersion, Error> {
-        let (seen, version) = *self.latest();
+        let (seen, version) = *self.latest.lock();
         let wanted = store.status().revision;
         // Writes through this server count at once, even if the store is remote.
         let known = self.watcher.unchanged_until(seen, wanted).filter(|until| *until >= wanted);
@@ -46,7 +41,7 @@ impl RangeVersionCache {
                 (seen, version)
             }
         };
-        let mut latest = self.latest();
+        let mut latest = self.latest.lock();
         if seen > latest.0 {
             *latest = (seen, version);
         }

@@ -173,19 +173,21 @@ mod tests {
         Event { kind: EventKind::Put, kv: kv(revision, data), prev_kv: None }
     }
 
+    /// The line that two watches get for an event, which must exist only once.
+    fn shared_line(changes: &WatchCache, event: &Event, info: &KindInfo) -> Value {
+        let [first, second] = [(); 2].map(|()| changes.of(event));
+        let [line, same] = [&first, &second].map(|it| it.line(EventType::Added, info).unwrap());
+        assert!(Arc::ptr_eq(&first, &second) && line.as_ptr() == same.as_ptr());
+        serde_json::from_slice(line).unwrap()
+    }
+
     #[test]
     fn watches_share_one_decoded_event() {
         let (changes, registry) = (WatchCache::default(), quorate_kinds::registry());
         let info = registry.by_name("configmaps").unwrap();
-        let [first, second] = [(); 2].map(|()| changes.of(&put(2, "x")));
-        let [line, same] =
-            [&first, &second].map(|change| change.line(EventType::Added, info).unwrap());
-        assert!(Arc::ptr_eq(&first, &second) && line.as_ptr() == same.as_ptr());
-        let line: Value = serde_json::from_slice(line).unwrap();
-        assert_eq!(
-            (&line["type"], &line["object"]["metadata"]["resourceVersion"]),
-            (&json!("ADDED"), &json!("2"))
-        );
+        let line = shared_line(&changes, &put(2, "x"), info);
+        assert_eq!(line["type"], "ADDED");
+        assert_eq!(line["object"]["metadata"]["resourceVersion"], "2");
 
         let gone = KeyValue { key: "a".into(), mod_revision: Revision(3), ..KeyValue::default() };
         let gone = Event { kind: EventKind::Delete, kv: gone, prev_kv: Some(kv(2, "x")) };
@@ -210,12 +212,7 @@ mod tests {
             json!({ "apiVersion": "example.com/v1", "kind": "Site", "metadata": { "name": "a" } });
         let stored = KeyValue { value: site.to_string().into(), ..kv(2, "") };
         let event = Event { kind: EventKind::Put, kv: stored, prev_kv: None };
-        let changes = WatchCache::default();
-        let [first, second] = [(); 2].map(|()| changes.of(&event));
-        let [line, same] =
-            [&first, &second].map(|change| change.line(EventType::Added, &info).unwrap());
-        assert_eq!(line.as_ptr(), same.as_ptr());
-        let line: Value = serde_json::from_slice(line).unwrap();
+        let line = shared_line(&WatchCache::default(), &event, &info);
         assert_eq!((&line["type"], &line["object"]["size"]), (&json!("ADDED"), &json!(3)));
         assert_eq!(line["object"]["metadata"]["resourceVersion"], "2");
     }

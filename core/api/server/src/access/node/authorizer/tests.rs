@@ -1,5 +1,5 @@
 use super::*;
-use crate::access::tests::{create, objects};
+use crate::access::tests::{create, in_shop, joined, objects};
 use quorate_resources::Objects;
 use serde_json::json;
 
@@ -7,25 +7,15 @@ use serde_json::json;
 /// `robot`.
 async fn cluster() -> (NodeAuthorizer, Objects) {
     let (_, objects) = objects();
-    let named = |kind: &str, name: &str| {
-        let namespaced = !matches!(kind, "Namespace" | "Node" | "PersistentVolume");
-        let mut object = json!({ "apiVersion": "v1", "kind": kind, "metadata": { "name": name } });
-        if namespaced {
-            object["metadata"]["namespace"] = json!("shop");
-        }
-        object
-    };
-    create(&objects, named("Namespace", "shop")).await;
+    create(&objects, in_shop("Namespace", "shop")).await;
     for name in ["a", "b"] {
-        let mut node = named("Node", name);
-        node["metadata"]["annotations"] = json!({ "quorate.dev/agent-certificate": "00" });
-        create(&objects, node).await;
+        create(&objects, joined(name)).await;
     }
     for name in ["keys", "other"] {
-        create(&objects, named("Secret", name)).await;
+        create(&objects, in_shop("Secret", name)).await;
     }
     for (name, claim) in [("here", "data"), ("elsewhere", "other")] {
-        let mut volume = named("PersistentVolume", name);
+        let mut volume = in_shop("PersistentVolume", name);
         volume["spec"] = json!({
             "capacity": { "storage": "1Gi" }, "accessModes": ["ReadWriteOnce"],
             "hostPath": { "path": "/data" }, "claimRef": { "namespace": "shop", "name": claim },
@@ -33,7 +23,7 @@ async fn cluster() -> (NodeAuthorizer, Objects) {
         create(&objects, volume).await;
     }
     for (name, node) in [("web", "a"), ("db", "b")] {
-        let mut pod = named("Pod", name);
+        let mut pod = in_shop("Pod", name);
         let container = json!({ "name": "main", "image": "web" });
         pod["spec"] = json!({ "nodeName": node, "containers": [container] });
         if name == "web" {
@@ -144,15 +134,11 @@ async fn a_node_may_read_itself_its_pods_and_their_references() {
 async fn a_mirror_pod_gives_its_node_nothing() {
     let (nodes, objects) = cluster().await;
     let container = json!({ "name": "main", "image": "web", "envFrom": [{ "secretRef": { "name": "other" } }] });
-    let metadata = json!({ "name": "mirror", "namespace": "shop",
-        "annotations": { "kubernetes.io/config.mirror": "7" } });
-    let spec =
+    let mut pod = in_shop("Pod", "mirror");
+    pod["metadata"]["annotations"] = json!({ "kubernetes.io/config.mirror": "7" });
+    pod["spec"] =
         json!({ "nodeName": "a", "serviceAccountName": "default", "containers": [container] });
-    create(
-        &objects,
-        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec }),
-    )
-    .await;
+    create(&objects, pod).await;
     assert!(may(&nodes, "system:node:a", "get pods mirror").await);
     for request in ["create serviceaccounts/token default", "get secrets other"] {
         assert!(!may(&nodes, "system:node:a", request).await, "{request}");

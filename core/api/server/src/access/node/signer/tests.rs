@@ -1,6 +1,6 @@
 use super::*;
 use crate::access::node::joined::shares_token;
-use crate::access::tests::{create, objects};
+use crate::access::tests::{create, joined, named_in, new_key, objects};
 use crate::access::{Authenticator, Credentials, NewJoinToken};
 use quorate_auth::certificate::subject;
 use quorate_seams::ManualClock;
@@ -21,8 +21,7 @@ struct Fixture {
 impl Fixture {
     async fn open() -> Self {
         let (clock, objects) = objects();
-        let space = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "kube-system" } });
-        create(&objects, space).await;
+        create(&objects, named_in("", "Namespace", "kube-system")).await;
         let authority = Authority::create("test", objects.seams().clock.wall()).unwrap();
         let signer = NodeSigner::new(objects.clone(), authority);
         Self { clock, objects, signer }
@@ -55,11 +54,7 @@ impl Fixture {
 #[tokio::test]
 async fn a_join_token_gets_a_certificate_for_one_node() {
     let desk = Fixture::open().await;
-    let (token, key, other) = (
-        desk.token(NewJoinToken::new()).await,
-        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
-        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
-    );
+    let (token, key, other) = (desk.token(NewJoinToken::new()).await, new_key(), new_key());
     let got = desk.ask(&token, "system:node:a", &key).await.unwrap();
     assert_eq!(got, "system:nodes system:node:a");
     // The response may have been lost.
@@ -77,18 +72,10 @@ async fn a_join_token_gets_a_certificate_for_one_node() {
 #[tokio::test]
 async fn a_name_that_a_node_has_is_given_to_no_other() {
     let desk = Fixture::open().await;
-    let (key, other) = (
-        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
-        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
-    );
-    let node = |name: &str| {
-        let metadata =
-            json!({ "name": name, "annotations": { "quorate.dev/agent-certificate": "00" } });
-        json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata })
-    };
+    let (key, other) = (new_key(), new_key());
     let first = desk.token(NewJoinToken::new()).await;
     desk.ask(&first, "system:node:a", &key).await.unwrap();
-    create(&desk.objects, node("a")).await;
+    create(&desk.objects, joined("a")).await;
     let second = desk.token(NewJoinToken::new()).await;
     let error = desk.ask(&second, "system:node:a", &other).await.unwrap_err();
     assert!(error.contains("has joined already"), "{error}");
@@ -96,9 +83,7 @@ async fn a_name_that_a_node_has_is_given_to_no_other() {
     desk.ask(&this, "system:node:a", &other).await.unwrap();
     assert!(desk.ask(&this, "system:node:b", &other).await.is_err());
 
-    let metadata = json!({ "name": "server" });
-    create(&desk.objects, json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata }))
-        .await;
+    create(&desk.objects, named_in("", "Node", "server")).await;
     let mut server = desk.objects.get(&node_kind(), &ObjectKey::cluster("server")).await.unwrap();
     server.body.insert("status".to_owned(), json!({ "nodeInfo": { "kubeletVersion": "v1.34.0" } }));
     desk.objects.update_status(server).await.unwrap();
@@ -106,7 +91,7 @@ async fn a_name_that_a_node_has_is_given_to_no_other() {
     assert!(error.contains("runs in the process of a server"), "{error}");
 
     // A node of an earlier release, with the shared token.
-    create(&desk.objects, node("old")).await;
+    create(&desk.objects, joined("old")).await;
     assert!(desk.ask(&second, "system:node:old", &key).await.is_err());
     let shared =
         User::new("system:node").with_group("system:nodes").with_group("system:bootstrappers");
@@ -124,13 +109,10 @@ async fn a_name_that_a_node_has_is_given_to_no_other() {
 #[tokio::test]
 async fn a_node_that_was_off_for_longer_than_a_year_gets_in_with_a_new_token() {
     let desk = Fixture::open().await;
-    let [key, other] =
-        [(); 2].map(|()| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
+    let (key, other) = (new_key(), new_key());
     let first = desk.token(NewJoinToken::new()).await;
     desk.ask(&first, "system:node:a", &key).await.unwrap();
-    let metadata = json!({ "name": "a", "annotations": { "quorate.dev/agent-certificate": "00" } });
-    create(&desk.objects, json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata }))
-        .await;
+    create(&desk.objects, joined("a")).await;
     let second = desk.token(NewJoinToken::new()).await;
     assert!(desk.ask(&second, "system:node:a", &other).await.is_err(), "the certificate holds");
     desk.clock.advance(MAX_LIFETIME + Duration::from_secs(1));

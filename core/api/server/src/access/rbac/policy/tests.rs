@@ -22,6 +22,10 @@ fn bind(namespace: Option<&str>, name: &str, role: (&str, &str), subjects: Value
         "roleRef": { "kind": role.0, "name": role.1 }, "subjects": subjects }))
 }
 
+fn may_get(resource: &str) -> Value {
+    json!([{ "verbs": ["get"], "apiGroups": [""], "resources": [resource] }])
+}
+
 fn get(namespace: &str, resource: &str) -> Action {
     Action::resource("get", "", resource).in_namespace(namespace).on("x")
 }
@@ -32,7 +36,7 @@ fn allowed(policy: &Policy, user: &User, action: &Action) -> bool {
 
 #[test]
 fn a_binding_applies_in_its_scope() {
-    let pods = json!([{ "verbs": ["get"], "apiGroups": [""], "resources": ["pods"] }]);
+    let pods = may_get("pods");
     let alice = json!([{ "kind": "User", "name": "alice" }]);
     let robot = json!([{ "kind": "ServiceAccount", "name": "robot" }]);
     let policy = Policy::new(&[
@@ -63,11 +67,7 @@ fn a_binding_applies_in_its_scope() {
 #[test]
 fn aggregation_is_transitive_and_survives_cycles() {
     let gathering = |name: &str, wanted: &str, label: &str| {
-        let mut role = role(
-            None,
-            name,
-            json!([{ "verbs": ["get"], "apiGroups": [""], "resources": ["stale"] }]),
-        );
+        let mut role = role(None, name, may_get("stale"));
         role.body.insert(
             "aggregationRule".to_owned(),
             json!({ "clusterRoleSelectors": [{ "matchLabels": { "to": wanted } }] }),
@@ -75,14 +75,9 @@ fn aggregation_is_transitive_and_survives_cycles() {
         role.metadata.labels.insert("to".to_owned(), label.to_owned());
         role
     };
-    let mut pods =
-        role(None, "pods", json!([{ "verbs": ["get"], "apiGroups": [""], "resources": ["pods"] }]));
+    let mut pods = role(None, "pods", may_get("pods"));
     pods.metadata.labels.insert("to".to_owned(), "b".to_owned());
-    let mut foreign = role(
-        Some("a"),
-        "secrets",
-        json!([{ "verbs": ["get"], "apiGroups": [""], "resources": ["secrets"] }]),
-    );
+    let mut foreign = role(Some("a"), "secrets", may_get("secrets"));
     foreign.metadata.labels.insert("to".to_owned(), "b".to_owned());
     let policy = Policy::new(&[
         gathering("a", "a", "b"),
@@ -236,12 +231,7 @@ fn model(objects: &[Object], user: &User, action: &Action) -> bool {
 
 fn fits(rule: &Value, action: &Action) -> bool {
     let list = |field: &str| -> Vec<String> {
-        rule[field]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(|it| it.as_str().unwrap().to_owned())
-            .collect()
+        rule.get(field).map_or_else(Vec::new, |list| serde_json::from_value(list.clone()).unwrap())
     };
     let among = |field: &str, text: &str| list(field).iter().any(|it| it == "*" || it == text);
     if !among("verbs", &action.verb) {

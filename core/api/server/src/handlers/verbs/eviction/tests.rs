@@ -1,13 +1,9 @@
 use super::*;
 use quorate_kinds::Pod;
-use quorate_seams::Seams;
-use quorate_store::MemoryStore;
 use quorate_types::{Revision, Uid};
 
 async fn world() -> Objects {
-    let seams = Seams::system();
-    let store = MemoryStore::new(seams.clock.clone());
-    let objects = Objects::new(store, Arc::new(quorate_kinds::registry()), seams);
+    let (_, objects) = crate::access::tests::objects();
     create(&objects, "Namespace", json!({ "name": "shop" }), json!({}), json!({})).await;
     objects
 }

@@ -9,7 +9,7 @@ use crate::protocol::request::targets::{REVIEWS, Review};
 use crate::protocol::response::{Failure, Reply, reply};
 use hyper::Method;
 use quorate_resources::canonical::canonicalize_value;
-use quorate_resources::{Error, FieldError, GroupKind, ObjectKey};
+use quorate_resources::{FieldError, GroupKind};
 use serde_json::{Value, json};
 
 /// Handles a review.
@@ -49,20 +49,17 @@ pub(crate) async fn review(call: &Call, target: &ReviewTarget) -> Result<Reply, 
 
 /// An invalid review, and the field that is wrong.
 fn invalid(review: &Review, path: &str, message: &str) -> Failure {
-    Failure::Objects(Error::Invalid {
-        kind: GroupKind::new(review.group, review.kind),
-        key: ObjectKey::cluster(""),
-        causes: vec![FieldError::invalid(path, message)],
-    })
+    let kind = GroupKind::new(review.group, review.kind);
+    Failure::invalid(kind, "", FieldError::invalid(path, message))
 }
 
 /// The text in a field; empty if it is missing.
-fn text(value: &Value, field: &str) -> String {
+pub(super) fn text(value: &Value, field: &str) -> String {
     value.get(field).and_then(Value::as_str).unwrap_or_default().to_owned()
 }
 
 /// The texts in a field.
-fn texts(value: &Value, field: &str) -> Vec<String> {
+pub(super) fn texts(value: &Value, field: &str) -> Vec<String> {
     let list = value.get(field).and_then(Value::as_array).into_iter().flatten();
     list.filter_map(Value::as_str).map(str::to_owned).collect()
 }
