@@ -1,23 +1,25 @@
 //! A cluster with one node for the page to show: controllers over a store in memory, and an agent that derives the
 //! status of each pod from its image.
 
+use crate::base::{
+    admitted_objects, create, listen, namespace, pod, start_agent, start_controllers,
+};
 use crate::spike::Demand;
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::stream::BoxStream;
 use futures::{SinkExt, StreamExt, sink};
 use quorate_macros::async_impl;
-use quorate_reconcile::{Cache, Running, Runtime};
+use quorate_reconcile::Running;
 use quorate_resources::{GroupKind, Object, ObjectKey, Objects};
-use quorate_seams::{Seams, Task, spawn};
+use quorate_seams::Task;
 use quorate_server::access::Access;
 use quorate_server::{
     Api, LogQuery, PodCommand, PodConnection, PodLogs, PodOutput, PodSession, PodStreamError,
-    PodStreams, Server, TerminalSize,
+    PodStreams, Server,
 };
-use quorate_store::{EventKind, MemoryStore, Op, Txn, WatchRequest, WatchStream};
+use quorate_store::{Op, Txn};
 use serde_json::{Value, json};
-use std::convert::Infallible;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -43,28 +45,17 @@ impl Cluster {
 
     /// A cluster whose pods have this load. The access rules may depend on its objects.
     pub(crate) async fn under(access: impl FnOnce(&Objects) -> Access, demand: Demand) -> Self {
-        let seams = Seams::system();
-        let store = MemoryStore::new(seams.clock.clone());
-        let mut objects = Objects::new(store, Arc::new(quorate_kinds::registry()), seams);
-        for plugin in quorate_controllers::admission() {
-            objects = objects.with_admission(plugin);
-        }
-        let namespace =
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "default" } });
-        create(&objects, namespace).await;
+        let objects = admitted_objects();
+        create(&objects, namespace("default")).await;
         node(&objects).await;
-        let cache = Cache::start(objects.clone()).await.unwrap();
         let options = quorate_controllers::ControllerOptions::default();
-        let all = quorate_controllers::all(options.metrics(Arc::new(demand.clone())));
-        let controllers = Runtime::builder(objects.clone(), cache).reconcilers(all).start();
-        // It must watch before the first pod is created.
-        let range = objects.key_range(&GroupKind::new("", "Pod"), None).unwrap();
-        let changes = objects.store().watch(WatchRequest::new(range)).await.unwrap();
-        let agent = spawn(agent(objects.clone(), changes));
+        let options = options.metrics(Arc::new(demand.clone()));
+        let controllers = start_controllers(&objects, options).await;
+        let agent = start_agent(objects.clone(), act).await;
         let api = Api::new(objects.clone()).with_access(access(&objects));
         let api = api.with_metrics(Arc::new(demand));
         let api = api.with_logs(Arc::new(Containers)).with_streams(Arc::new(Containers));
-        let server = Server::start(api, "127.0.0.1:0").await.unwrap();
+        let server = listen(api).await;
         Self { objects, server, _controllers: controllers, _agent: agent }
     }
 
@@ -97,15 +88,11 @@ impl Cluster {
         let since = "2026-01-01T00:00:00Z";
         let put = |number: u32| {
             let name = format!("pod-{number:05}");
-            let metadata = json!({
-                "name": name, "namespace": "default", "uid": name, "creationTimestamp": since,
-            });
-            let spec =
-                json!({ "nodeName": "node-1", "containers": [{ "name": "main", "image": "any" }] });
-            let pod = json!({
-                "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec,
-                "status": running(&since),
-            });
+            let mut pod = pod(&name, "any");
+            pod["metadata"]["uid"] = json!(name);
+            pod["metadata"]["creationTimestamp"] = json!(since);
+            pod["spec"]["nodeName"] = json!("node-1");
+            pod["status"] = running(&since);
             let key = info.storage_key(&ObjectKey::namespaced("default", name));
             Op::put(key, pod.to_string())
         };
@@ -142,10 +129,6 @@ impl Cluster {
     }
 }
 
-pub(crate) async fn create(objects: &Objects, value: Value) -> Object {
-    objects.create(Object::from_value(value).unwrap()).await.unwrap()
-}
-
 async fn node(objects: &Objects) {
     let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "node-1" } });
     let mut node = create(objects, node).await;
@@ -159,21 +142,8 @@ async fn node(objects: &Objects) {
     objects.update_status(node).await.unwrap();
 }
 
-/// Gives every pod the status that its image stands for. After a conflict, the next change triggers this again.
-async fn agent(objects: Objects, mut changes: WatchStream) {
-    while let Some(Ok(batch)) = changes.next().await {
-        for event in batch.events.iter().filter(|event| event.kind == EventKind::Put) {
-            let pod = quorate_resources::decode_stored(&event.kv).unwrap();
-            let _ = act(&objects, pod).await;
-        }
-    }
-}
-
-async fn act(objects: &Objects, mut pod: Object) -> Result<(), quorate_resources::Error> {
-    if pod.metadata.is_deleting() {
-        let now = quorate_resources::DeleteOptions { grace_seconds: Some(0), ..Default::default() };
-        return objects.delete(&GroupKind::new("", "Pod"), &pod.key(), now).await.map(drop);
-    }
+/// Gives a pod the status that its image stands for.
+async fn act(objects: Objects, mut pod: Object) -> Result<(), quorate_resources::Error> {
     let image = pod.pointer("/spec/containers/0/image").and_then(Value::as_str).unwrap_or_default();
     let status = match image.split(':').next() {
         Some("large") => unscheduled(),
@@ -267,11 +237,9 @@ impl PodStreams for Containers {
         let (input, typed) = mpsc::channel::<Bytes>(4);
         let greeting = PodOutput::Stdout("\x1b[32mbox\x1b[0m> ".into());
         let echo = typed.map(|bytes| Ok(PodOutput::Stdout(bytes)));
-        let nowhere =
-            sink::drain::<TerminalSize>().sink_map_err(|never: Infallible| match never {});
         Ok(PodSession {
             input: Box::pin(input.sink_map_err(PodStreamError::of)),
-            resize: Box::pin(nowhere),
+            resize: Box::pin(sink::drain().sink_map_err(PodStreamError::of)),
             output: futures::stream::iter([Ok(greeting)]).chain(echo).boxed(),
         })
     }

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
+#[path = "../it/world/base.rs"]
+mod base;
 mod cluster;
 mod logic;
 mod many;

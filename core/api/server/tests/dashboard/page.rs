@@ -1,7 +1,8 @@
 //! What users do with the page.
 
+use crate::base::{create, pod};
 use crate::chromium::Page;
-use crate::cluster::{Cluster, LAST_WORDS, create};
+use crate::cluster::{Cluster, LAST_WORDS};
 use serde_json::json;
 
 async fn open(cluster: &Cluster, place: &str) -> Option<Page> {
@@ -39,12 +40,9 @@ window.fetch = async (url, options) => {
 #[tokio::test]
 async fn pods_that_wait_for_the_same_are_explained_together_by_nodes_that_are_read_later() {
     let cluster = Cluster::start().await;
-    let requests = json!({ "requests": { "cpu": "64" } });
-    let container = json!({ "name": "main", "image": "large:1", "resources": requests });
-    let spec = json!({ "containers": [container] });
     for name in ["hungry-1", "hungry-2"] {
-        let metadata = json!({ "name": name, "namespace": "default" });
-        let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec });
+        let mut pod = pod(name, "large:1");
+        pod["spec"]["containers"][0]["resources"] = json!({ "requests": { "cpu": "64" } });
         create(&cluster.objects, pod).await;
     }
     let Some(mut page) = open(&cluster, "#pods").await else { return };

@@ -1,8 +1,9 @@
 //! Credentials: the page shows only what they allow, and asks for new ones without losing its
 //! state.
 
+use crate::base::create;
 use crate::chromium::Page;
-use crate::cluster::{Cluster, create};
+use crate::cluster::Cluster;
 use crate::spike::Demand;
 use quorate_macros::async_impl;
 use quorate_resources::{DeleteOptions, GroupKind, ObjectKey, Objects};

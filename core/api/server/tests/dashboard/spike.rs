@@ -1,7 +1,8 @@
 //! A growing number of requests, the autoscaler's reaction, and how the page shows both.
 
+use crate::base::create;
 use crate::chromium::Page;
-use crate::cluster::{Cluster, create};
+use crate::cluster::Cluster;
 use quorate_controllers::{Metrics, MetricsError};
 use quorate_macros::async_impl;
 use quorate_resources::ObjectKey;

@@ -1,7 +1,8 @@
 //! Responses that end early.
 
-use crate::client::{Client, MAPS, map};
-use crate::world::{World, create};
+use crate::client::{Client, MAPS, map, raw_get};
+use crate::proxy::Ports;
+use crate::world::{World, create, listen, pod};
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, iter};
 use http_body_util::BodyExt;
@@ -10,8 +11,7 @@ use hyper::body::Incoming;
 use quorate_macros::async_impl;
 use quorate_resources::{GroupKind, ObjectKey};
 use quorate_server::{
-    Api, LogQuery, PathReply, PathRequest, Paths, PodCommand, PodConnection, PodLogs, PodSession,
-    PodStreamError, PodStreams, Server,
+    Api, LogQuery, PathReply, PathRequest, Paths, PodConnection, PodLogs, PodStreamError,
 };
 use quorate_store::Txn;
 use serde_json::json;
@@ -19,7 +19,6 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// A log whose second line cannot be read.
 #[derive(Debug)]
@@ -56,29 +55,13 @@ impl Paths for Truncated {
 }
 
 /// A pod that sends less than it announces.
-#[async_impl]
-impl PodStreams for Truncated {
-    async fn exec(
-        &self,
-        _: &ObjectKey,
-        _: &str,
-        _: &PodCommand,
-    ) -> Result<PodSession, PodStreamError> {
-        Err(PodStreamError("there is nothing to run".to_owned()))
-    }
-
-    async fn attach(&self, _: &ObjectKey, _: &str, _: bool) -> Result<PodSession, PodStreamError> {
-        Err(PodStreamError("there is nothing to join".to_owned()))
-    }
-
-    async fn connect(&self, _: &ObjectKey, _: u16) -> Result<PodConnection, PodStreamError> {
-        let (near, mut far) = tokio::io::duplex(4096);
-        drop(quorate_seams::spawn_detached(async move {
-            assert_ne!(far.read(&mut [0; 4096]).await.unwrap(), 0);
-            far.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 8\r\n\r\none\n").await.unwrap();
-        }));
-        Ok(Box::new(near))
-    }
+fn truncated_port(_: &ObjectKey, _: u16) -> Result<PodConnection, PodStreamError> {
+    let (near, mut far) = tokio::io::duplex(4096);
+    drop(quorate_seams::spawn_detached(async move {
+        assert_ne!(far.read(&mut [0; 4096]).await.unwrap(), 0);
+        far.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 8\r\n\r\none\n").await.unwrap();
+    }));
+    Ok(Box::new(near))
 }
 
 /// A log that can only be read as a whole, and only once.
@@ -103,13 +86,6 @@ async fn aborted(response: Response<Incoming>) -> Vec<u8> {
         bytes.extend_from_slice(&frame.into_data().unwrap());
     }
     bytes
-}
-
-async fn create_pod(world: &World) {
-    let metadata = json!({ "name": "web", "namespace": "default" });
-    let spec = json!({ "containers": [{ "name": "main", "image": "web" }] });
-    let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec });
-    create(&world.objects, pod).await;
 }
 
 /// Stores a ConfigMap that cannot be decoded, after all others.
@@ -152,10 +128,10 @@ async fn a_watch_that_cannot_send_an_event_is_aborted() {
 #[tokio::test]
 async fn a_truncated_proxied_response_is_aborted() {
     let world = World::start().await;
-    create_pod(&world).await;
+    create(&world.objects, pod("web", "web")).await;
     let api = Api::new(world.objects.clone()).with_logs(Arc::new(Once::default()));
-    let api = api.with_streams(Arc::new(Truncated)).with_paths(Arc::new(Truncated));
-    let server = Server::start(api, "127.0.0.1:0").await.unwrap();
+    let api = api.with_streams(Arc::new(Ports(truncated_port))).with_paths(Arc::new(Truncated));
+    let server = listen(api).await;
     let pod = "/api/v1/namespaces/default/pods/web";
     for path in [format!("{pod}/log?follow=true"), format!("{pod}/proxy/"), "/torn".to_owned()] {
         let response = Client::to(server.address()).await.send("GET", &path, &[], "").await;
@@ -167,14 +143,12 @@ async fn a_truncated_proxied_response_is_aborted() {
 #[tokio::test]
 async fn a_log_that_breaks_off_has_no_end() {
     let world = World::start().await;
-    create_pod(&world).await;
+    create(&world.objects, pod("web", "web")).await;
     let api = Api::new(world.objects.clone()).with_logs(Arc::new(Truncated));
-    let server = Server::start(api, "127.0.0.1:0").await.unwrap();
+    let server = listen(api).await;
     for query in ["", "?follow=true"] {
-        let mut stream = TcpStream::connect(server.address()).await.unwrap();
         let path = format!("/api/v1/namespaces/default/pods/web/log{query}");
-        let request = format!("GET {path} HTTP/1.1\r\nhost: test\r\n\r\n");
-        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut stream = raw_get(&server, &path).await;
         let mut answer = Vec::new();
         // The connection may also end with an error.
         let _ = stream.read_to_end(&mut answer).await;

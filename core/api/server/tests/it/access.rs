@@ -1,18 +1,18 @@
 //! Authentication and authorization, on the level of requests and responses, without a socket.
 
-use crate::captured_logs::CapturedLogs;
-use crate::client::{MAPS, map};
+use crate::captured_logs::{AuditFile, CapturedLogs};
+use crate::client::{APPLY, MAPS, assert_refused, map, read, request, respond};
 use crate::world::{self, create};
 use bytes::Bytes;
 use futures::FutureExt;
-use http_body_util::{BodyExt, Full, StreamBody};
+use futures::stream::{Pending, pending};
+use http_body_util::StreamBody;
 use hyper::Request;
 use hyper::body::Frame;
 use quorate_resources::Objects;
 use quorate_seams::Seams;
 use quorate_server::Api;
 use quorate_server::access::{Access, AccountTokens, Rbac, Tokens, User};
-use quorate_server::audit::{Audit, AuditLog, AuditPolicy};
 use quorate_server::pki::Pki;
 use serde_json::{Value, json};
 use std::convert::Infallible;
@@ -57,25 +57,9 @@ impl World {
         headers: &[(&str, &str)],
         body: Value,
     ) -> (u16, Value) {
-        let kind = match method {
-            "PATCH" => "application/merge-patch+json",
-            _ => "application/json",
-        };
-        let mut request = Request::builder().method(method).uri(path);
-        if !headers.iter().any(|(name, _)| *name == "content-type") {
-            request = request.header("content-type", kind);
-        }
-        if !token.is_empty() {
-            request = request.header("authorization", format!("Bearer {token}"));
-        }
-        for (name, value) in headers {
-            request = request.header(*name, *value);
-        }
-        let body = if body.is_null() { String::new() } else { body.to_string() };
-        let answer = self.api.handle(request.body(Full::new(Bytes::from(body))).unwrap()).await;
-        let code = answer.status().as_u16();
-        let bytes = answer.into_body().collect().await.unwrap().to_bytes();
-        (code, serde_json::from_slice(&bytes).unwrap_or(Value::Null))
+        let (bearer, mut headers) = (format!("Bearer {token}"), headers.to_vec());
+        headers.extend((!token.is_empty()).then_some(("authorization", bearer.as_str())));
+        read(self.api.handle(request(method, path, &headers, &body)).await).await
     }
 
     async fn review(&self, token: &str, path: &str, spec: Value) -> (u16, Value) {
@@ -199,13 +183,8 @@ async fn logs_and_errors_contain_no_secrets() {
 
 #[tokio::test]
 async fn pods_that_break_an_audited_standard_are_created_and_logged() {
-    let (dir, World { objects, api }) = (tempfile::tempdir().unwrap(), World::new().await);
-    let path = dir.path().join("audit.log");
-    let policy = json!({ "apiVersion": "audit.k8s.io/v1", "kind": "Policy",
-        "rules": [{ "level": "Metadata" }] });
-    let policy = AuditPolicy::parse(&policy).unwrap();
-    let audit = Audit::new(policy, AuditLog::new(&path), objects.seams().clone());
-    let world = World { objects, api: api.with_audit(Arc::new(audit)) };
+    let mut world = World::new().await;
+    let log = AuditFile::attach(&mut world.api, json!([{ "level": "Metadata" }]));
     let labels = json!({ "pod-security.kubernetes.io/audit": "baseline" });
     let metadata = json!({ "name": "shop", "labels": labels });
     let space = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
@@ -217,68 +196,59 @@ async fn pods_that_break_an_audited_standard_are_created_and_logged() {
     assert_eq!(code, 201, "{answer}");
     let heard = heard.text();
     assert!(heard.contains("violates PodSecurity"), "{heard}");
-    let written = std::fs::read_to_string(&path).unwrap();
-    let event: Value = serde_json::from_str(written.lines().last().unwrap()).unwrap();
+    let event = log.last();
     let violations = &event["annotations"]["pod-security.kubernetes.io/audit-violations"];
     let violations = violations.as_str().unwrap_or_default();
     assert!(violations.starts_with("would violate PodSecurity \"baseline:latest\": "), "{event}");
 }
 
+type BodyFrame = Result<Frame<Bytes>, Infallible>;
+
+/// A request whose body never arrives.
+fn endless(token: &str) -> Request<StreamBody<Pending<BodyFrame>>> {
+    let request = Request::post(MAPS).header("authorization", format!("Bearer {token}"));
+    request.body(StreamBody::new(pending())).unwrap()
+}
+
 #[tokio::test]
 async fn unauthenticated_and_cancelled_requests_are_audited_but_proxied_bodies_are_not() {
-    let (dir, World { objects, api }) = (tempfile::tempdir().unwrap(), World::new().await);
-    let path = dir.path().join("audit.log");
+    let mut world = World::new().await;
     let rules =
         json!([{ "level": "Request", "verbs": ["create"], "resources": [{ "group": "" }] }]);
-    let policy = json!({ "apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": rules });
-    let policy = AuditPolicy::parse(&policy).unwrap();
-    let audit = Audit::new(policy, AuditLog::new(&path), objects.seams().clone());
-    let world = World { objects, api: api.with_audit(Arc::new(audit)) };
-    let written = || std::fs::read_to_string(&path).unwrap_or_default();
-    let last = || serde_json::from_str::<Value>(written().lines().last().unwrap()).unwrap();
+    let log = AuditFile::attach(&mut world.api, rules);
 
     assert_eq!(world.ask("guessed", "POST", MAPS, map("a")).await.0, 401);
-    assert_eq!(last()["objectRef"]["resource"], "configmaps");
-    assert_eq!(last()["responseStatus"]["code"], 401);
+    assert_eq!(log.last()["objectRef"]["resource"], "configmaps");
+    assert_eq!(log.last()["responseStatus"]["code"], 401);
 
     // The client leaves before it has sent everything.
-    let request =
-        Request::builder().method("POST").uri(MAPS).header("authorization", "Bearer root");
-    let endless = futures::stream::pending::<Result<Frame<Bytes>, Infallible>>();
-    let mut answer = Box::pin(world.api.handle(request.body(StreamBody::new(endless)).unwrap()));
-    while !written().contains("RequestReceived") {
+    let mut answer = Box::pin(world.api.handle(endless("root")));
+    while !log.text().contains("RequestReceived") {
         assert!((&mut answer).now_or_never().is_none());
         tokio::task::yield_now().await;
     }
     drop(answer);
-    assert_eq!(last()["stage"], "ResponseComplete");
-    assert_eq!(last()["responseStatus"], Value::Null, "there was none");
+    assert_eq!(log.last()["stage"], "ResponseComplete");
+    assert_eq!(log.last()["responseStatus"], Value::Null, "there was none");
 
     let login = "/api/v1/namespaces/default/pods/web/proxy/login";
     world.ask("root", "POST", login, json!({ "password": "open-sesame" })).await;
-    assert_eq!(last()["objectRef"]["subresource"], "proxy");
-    assert!(!written().contains("open-sesame"), "{}", written());
+    assert_eq!(log.last()["objectRef"]["subresource"], "proxy");
+    assert!(!log.text().contains("open-sesame"), "{}", log.text());
 }
 
 #[tokio::test]
 async fn nothing_of_a_body_is_read_before_it_is_allowed() {
     let world = World::new().await;
     for (token, code) in [("guessed", 401), ("alice", 403)] {
-        let request = Request::builder().method("POST").uri(MAPS);
-        let request = request.header("authorization", format!("Bearer {token}"));
-        let endless = futures::stream::pending::<Result<Frame<Bytes>, Infallible>>();
-        let answer = world.api.handle(request.body(StreamBody::new(endless)).unwrap()).await;
-        assert_eq!(answer.status(), code);
+        assert_eq!(world.api.handle(endless(token)).await.status(), code);
     }
 }
 
 #[tokio::test]
 async fn clients_in_the_process_need_no_credentials_and_are_judged_all_the_same() {
     let world = World::new().await;
-    let ask = async |api: &Api| {
-        let request = Request::builder().uri(MAPS).body(Full::new(Bytes::new())).unwrap();
-        api.handle(request).await.status().as_u16()
-    };
+    let ask = async |api: &Api| respond(api, MAPS).await.status().as_u16();
     assert_eq!(ask(&world.api).await, 401);
     assert_eq!(ask(&world.api.on_behalf(User::new("alice"))).await, 403);
     assert_eq!(ask(&world.api.on_behalf(User::admin())).await, 200);
@@ -360,28 +330,28 @@ fn role(rules: Value) -> Value {
         "metadata": { "name": "r" }, "rules": rules })
 }
 
-/// Allows alice to write roles and to read one ConfigMap.
-async fn let_alice_write_roles(world: &World) {
-    let roles = "/apis/rbac.authorization.k8s.io/v1/namespaces/default";
-    let own = json!([
-        { "verbs": ["*"], "apiGroups": ["rbac.authorization.k8s.io"], "resources": ["roles"] },
-        { "verbs": ["get"], "apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["a"] },
-    ]);
-    let mut role = role(own);
-    // All verbs for roles, except those that would allow her to grant everything.
-    role["rules"][0]["verbs"] = json!(["create", "get", "update", "patch"]);
-    role["metadata"]["name"] = json!("own");
-    assert_eq!(world.ask("root", "POST", &format!("{roles}/roles"), role).await.0, 201);
+/// Gives alice a new role in the namespace `default`.
+async fn grant(world: &World, name: &str, rules: Value) {
+    let group = "/apis/rbac.authorization.k8s.io/v1/namespaces/default";
+    let mut role = role(rules);
+    role["metadata"]["name"] = json!(name);
+    assert_eq!(world.ask("root", "POST", &format!("{group}/roles"), role).await.0, 201);
     let binding = json!({ "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding",
-        "metadata": { "name": "own" }, "roleRef": { "kind": "Role", "name": "own" },
+        "metadata": { "name": name }, "roleRef": { "kind": "Role", "name": name },
         "subjects": [{ "kind": "User", "name": "alice" }] });
-    assert_eq!(world.ask("root", "POST", &format!("{roles}/rolebindings"), binding).await.0, 201);
+    assert_eq!(world.ask("root", "POST", &format!("{group}/rolebindings"), binding).await.0, 201);
 }
 
 #[tokio::test]
 async fn no_way_of_writing_a_role_gives_more_than_its_writer_has() {
     let world = World::new().await;
-    let_alice_write_roles(&world).await;
+    // All verbs for roles, except those that would allow her to grant everything.
+    let verbs = ["create", "get", "update", "patch"];
+    let rules = json!([
+        { "verbs": verbs, "apiGroups": ["rbac.authorization.k8s.io"], "resources": ["roles"] },
+        { "verbs": ["get"], "apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["a"] },
+    ]);
+    grant(&world, "own", rules).await;
     let all = "/apis/rbac.authorization.k8s.io/v1/namespaces/default/roles";
     let (one, own) = (format!("{all}/r"), format!("{all}/own"));
     let map = |names: Value| json!([{ "verbs": ["get"], "apiGroups": [""], "resources": ["configmaps"], "resourceNames": names }]);
@@ -404,9 +374,8 @@ async fn no_way_of_writing_a_role_gives_more_than_its_writer_has() {
             assert!(matches!(code, 400 | 403 | 422), "{method} {rules}: {status}");
         }
         let applied = format!("{one}?fieldManager=alice&force=true");
-        let headers = [("content-type", "application/apply-patch+yaml")];
         let (code, _) =
-            world.ask_with("alice", "PATCH", &applied, &headers, role(rules.clone())).await;
+            world.ask_with("alice", "PATCH", &applied, &[APPLY], role(rules.clone())).await;
         assert!(matches!(code, 400 | 403 | 422 | 500), "apply {rules}");
     }
     assert_eq!(world.objects.store().status().revision, before, "nothing was written");
@@ -419,20 +388,13 @@ async fn no_way_of_writing_a_role_gives_more_than_its_writer_has() {
 #[tokio::test]
 async fn an_apply_that_creates_needs_the_verb_create() {
     let world = World::new().await;
-    let group = "/apis/rbac.authorization.k8s.io/v1/namespaces/default";
     let patcher = json!([{ "verbs": ["patch"], "apiGroups": [""], "resources": ["configmaps"] }]);
-    assert_eq!(world.ask("root", "POST", &format!("{group}/roles"), role(patcher)).await.0, 201);
-    let binding = json!({ "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding",
-        "metadata": { "name": "r" }, "roleRef": { "kind": "Role", "name": "r" },
-        "subjects": [{ "kind": "User", "name": "alice" }] });
-    assert_eq!(world.ask("root", "POST", &format!("{group}/rolebindings"), binding).await.0, 201);
+    grant(&world, "r", patcher).await;
     let path = format!("{MAPS}/a?fieldManager=x");
-    let headers = [("content-type", "application/apply-patch+yaml")];
-    let (code, status) = world.ask_with("alice", "PATCH", &path, &headers, map("a")).await;
-    assert_eq!(code, 403);
-    assert!(status["message"].as_str().unwrap().contains("cannot create resource"), "{status}");
-    assert_eq!(world.ask_with("root", "PATCH", &path, &headers, map("a")).await.0, 201);
-    assert_eq!(world.ask_with("alice", "PATCH", &path, &headers, map("a")).await.0, 200);
+    let answer = world.ask_with("alice", "PATCH", &path, &[APPLY], map("a")).await;
+    assert_refused(answer, 403, "cannot create resource");
+    assert_eq!(world.ask_with("root", "PATCH", &path, &[APPLY], map("a")).await.0, 201);
+    assert_eq!(world.ask_with("alice", "PATCH", &path, &[APPLY], map("a")).await.0, 200);
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! API aggregation, with a TLS server on this machine that accepts only the front proxy's certificate.
 
-use crate::client::{Client, Events, MAPS, read};
+use crate::client::{Client, Events, MAPS, assert_refused, respond};
 use crate::extension::server_tls;
 use crate::script::Kubectl;
 use crate::world::{World, create, namespace};
@@ -106,8 +106,7 @@ impl Fixture {
             "versionPriority": 200, "caBundle": self.bundle, "service": { "namespace": "default", "name": "api" } });
         spec.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         let service = json!({ "metadata": { "name": format!("{version}.{group}") }, "spec": spec });
-        let (code, answer) = self.client.json("POST", SERVICES, service).await;
-        assert_eq!(code, 201, "{answer}");
+        self.client.create(SERVICES, service).await;
         format!("{SERVICES}/{version}.{group}")
     }
 
@@ -139,7 +138,7 @@ impl Fixture {
 
     /// The last group in aggregated discovery.
     async fn last_group(&mut self) -> Value {
-        let (_, list) = read(self.client.send("GET", "/apis", &[AGGREGATED], "").await).await;
+        let (_, list) = self.client.ask("GET", "/apis", &[AGGREGATED], "").await;
         list["items"].as_array().unwrap().last().unwrap().clone()
     }
 }
@@ -259,12 +258,11 @@ async fn requests_arrive_with_their_user_and_without_credentials() {
     let uri = format!("{FLUNDERS}/a%2Fb?dryRun=All");
     for method in ["POST", "PUT", "PATCH", "DELETE"] {
         let said = json!({ "method": method, "uri": uri, "headers": expected, "body": "{}" });
-        assert_eq!(read(client.send(method, &uri, &headers, "{}").await).await, (202, said));
+        assert_eq!(client.ask(method, &uri, &headers, "{}").await, (202, said));
     }
     let eve = [("authorization", "Bearer eve-token")];
-    let (code, status) = read(client.send("GET", FLUNDERS, &eve, "").await).await;
-    let message = status["message"].as_str().unwrap();
-    assert!(code == 403 && message.contains("cannot list resource \"flunders\""), "{status}");
+    let answer = client.ask("GET", FLUNDERS, &eve, "").await;
+    assert_refused(answer, 403, "cannot list resource \"flunders\"");
     let moved = client.send("GET", &format!("{FLUNDERS}/moved"), &headers[..1], "").await;
     assert!(moved.status() == 502 && !moved.headers().contains_key("location"));
 }
@@ -285,10 +283,8 @@ async fn watches_and_upgrades_are_passed_on() {
 #[tokio::test]
 async fn a_user_with_its_share_of_watches_is_refused_and_others_are_not() {
     let fixture = Fixture::available().await;
-    let watch = async |user: &str| {
-        let request = Request::get(format!("{FLUNDERS}?watch=true")).body(Full::<Bytes>::default());
-        fixture.api.on_behalf(User::new(user)).handle(request.unwrap()).await
-    };
+    let path = format!("{FLUNDERS}?watch=true");
+    let watch = async |user: &str| respond(&fixture.api.on_behalf(User::new(user)), &path).await;
     let mut open = vec![watch("eve").await];
     while open.len() <= 512 && open.last().unwrap().status() == 200 {
         open.push(watch("eve").await);
@@ -315,10 +311,8 @@ async fn a_group_is_in_discovery_and_openapi_for_as_long_as_it_is_registered() {
         "not what it claims"
     );
     let version = &fixture.last_group().await["versions"][0];
-    assert_eq!(
-        (&version["freshness"], &version["resources"][0]["resource"]),
-        (&json!("Current"), &json!("flunders"))
-    );
+    assert_eq!(version["freshness"], "Current");
+    assert_eq!(version["resources"][0]["resource"], "flunders");
 
     let index = fixture.wait_for("/openapi/v3", |_, it| it["paths"][&ROOT[1..]].is_object()).await;
     let url = index["paths"][&ROOT[1..]]["serverRelativeURL"].as_str().unwrap();
@@ -331,9 +325,9 @@ async fn a_group_is_in_discovery_and_openapi_for_as_long_as_it_is_registered() {
     );
 
     let patch = json!({ "spec": { "versionPriority": 400 } });
-    assert_eq!(fixture.client.json("PATCH", &service, patch).await.0, 200);
+    assert_eq!(fixture.client.patch(&service, patch).await.0, 200);
     assert_eq!(fixture.client.get(FLUNDERS).await.0, 202, "a change does not interrupt it");
-    assert_eq!(fixture.client.json("DELETE", &service, Value::Null).await.0, 200);
+    assert_eq!(fixture.client.delete(&service).await.0, 200);
     fixture.wait_for(FLUNDERS, |code, _| code == 404).await;
     assert_ne!(fixture.last_group().await["metadata"]["name"], GROUP);
 }
@@ -386,11 +380,7 @@ async fn the_condition_says_what_is_wrong() {
         assert!(message.contains(words), "{message}");
     }
     assert_eq!(fixture.client.get("/apis/apps/v1/deployments").await.1["kind"], "DeploymentList");
-    let (code, status) = fixture.client.get("/apis/c.example/v1/things").await;
-    assert!(
-        code == 503 && status["message"].as_str().unwrap().contains("no endpoints"),
-        "{status}"
-    );
+    assert_refused(fixture.client.get("/apis/c.example/v1/things").await, 503, "no endpoints");
 }
 
 #[tokio::test]
@@ -425,7 +415,7 @@ async fn a_server_that_hangs_delays_only_its_own_requests() {
         assert_eq!(fixture.client.get(path).await.0, 200, "{path}");
     }
     create(&fixture.world.objects, namespace("shop")).await;
-    assert_eq!(fixture.client.json("DELETE", "/api/v1/namespaces/shop", Value::Null).await.0, 200);
+    assert_eq!(fixture.client.delete("/api/v1/namespaces/shop").await.0, 200);
     fixture.wait_for("/api/v1/namespaces/shop", |code, _| code == 404).await;
     fixture.wait_for_request(&format!("DELETE {ROOT}/namespaces/shop/flunders")).await;
     assert!(!waiting.is_finished());

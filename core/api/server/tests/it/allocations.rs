@@ -4,7 +4,7 @@
 
 #![allow(unsafe_code, reason = "an allocator")]
 
-use crate::world::{create, empty_objects};
+use crate::world::{create, empty_objects, namespace};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use quorate_reconcile::Cache;
@@ -58,11 +58,7 @@ async fn writes_of_a_pod_stay_within_their_budgets() {
     let objects = quorate_controllers::admission()
         .into_iter()
         .fold(objects, Objects::with_built_in_admission);
-    create(
-        &objects,
-        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),
-    )
-    .await;
+    create(&objects, namespace("shop")).await;
     let cache = Cache::start(objects.clone()).await.unwrap();
     let api = Api::new(objects.clone()).with_cache(cache.clone());
     let write = async |path: &str, media_type: &str, body: Value| {

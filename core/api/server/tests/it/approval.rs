@@ -1,8 +1,7 @@
 //! Certificates for users: requested, approved, and accepted by the API.
 
+use crate::client::{APPLY, read, request, send};
 use crate::world::empty_objects;
-use http_body_util::{BodyExt, Full};
-use hyper::Request;
 use quorate_kinds::ByteString;
 use quorate_seams::Seams;
 use quorate_server::Api;
@@ -34,20 +33,7 @@ Z3jRBZP0GQnFkD8O+tB/lmfFDuM/UwU7LGHiPuxO+wGcm5IHOzF0
 -----END CERTIFICATE REQUEST-----
 ";
 
-pub(crate) async fn send(api: &Api, method: &str, path: &str, body: &Value) -> (u16, Value) {
-    let body = if body.is_null() { String::new() } else { body.to_string() };
-    let kind = match method {
-        "PATCH" => "application/apply-patch+yaml",
-        _ => "application/json",
-    };
-    let request = Request::builder().method(method).uri(path).header("content-type", kind);
-    let response = api.handle(request.body(Full::from(body)).unwrap()).await;
-    let code = response.status().as_u16();
-    let bytes = response.into_body().collect().await.unwrap().to_bytes();
-    (code, serde_json::from_slice(&bytes).unwrap())
-}
-
-pub(crate) fn request(name: &str, request: &str) -> Value {
+pub(crate) fn signing_request(name: &str, request: &str) -> Value {
     let encoded = ByteString(request.as_bytes().to_vec());
     json!({ "apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest",
         "metadata": { "name": name }, "spec": { "request": encoded, "usages": ["client auth"],
@@ -68,7 +54,7 @@ async fn an_approved_request_gets_a_certificate_that_authenticates() {
     let api = Api::new(objects).with_access(access);
     let admin = api.on_behalf(User::admin());
 
-    let (code, asked) = send(&admin, "POST", REQUESTS, &request("alice", ALICE)).await;
+    let (code, asked) = send(&admin, "POST", REQUESTS, &signing_request("alice", ALICE)).await;
     assert_eq!((code, &asked["spec"]["username"]), (201, &json!("system:admin")), "{asked}");
     let approval = format!("{REQUESTS}/alice/approval");
     let mut approved = asked.clone();
@@ -83,28 +69,27 @@ async fn an_approved_request_gets_a_certificate_that_authenticates() {
     let certificate = CertificateDer::from_pem_slice(&pem).unwrap();
     let shown = Credentials { certificates: Arc::from([certificate]), ..Credentials::default() };
     let known = certificates.authenticate(&shown).await.unwrap().unwrap();
-    assert_eq!(
-        (known.user.name.as_str(), &known.user.groups[..]),
-        ("alice", &["dev".to_owned()][..])
-    );
+    assert_eq!(known.user.name, "alice");
+    assert_eq!(known.user.groups, ["dev"]);
 
     let applied = format!("{REQUESTS}/carol?fieldManager=test");
-    let (code, applied) = send(&admin, "PATCH", &applied, &request("carol", ALICE)).await;
+    let apply = request("PATCH", &applied, &[APPLY], &signing_request("carol", ALICE));
+    let (code, applied) = read(admin.handle(apply).await).await;
     assert_eq!((code, &applied["spec"]["username"]), (201, &json!("system:admin")), "{applied}");
 
-    let nonsense = request("bob", "-----BEGIN CERTIFICATE REQUEST-----");
+    let nonsense = signing_request("bob", "-----BEGIN CERTIFICATE REQUEST-----");
     assert_eq!(send(&admin, "POST", REQUESTS, &nonsense).await.0, 422);
 }
 
 #[tokio::test]
 async fn all_errors_of_a_request_are_reported_and_nobody_owns_its_spec() {
     let api = Api::new(empty_objects(Seams::system()));
-    let mut empty = request("alice", ALICE);
+    let mut empty = signing_request("alice", ALICE);
     empty["spec"] = json!({});
     let (code, refusal) = send(&api, "POST", REQUESTS, &empty).await;
     let causes = refusal["details"]["causes"].as_array().unwrap();
     let fields: Vec<_> = causes.iter().map(|cause| cause["field"].as_str().unwrap()).collect();
     assert_eq!((code, fields), (422, vec!["spec.request", "spec.signerName", "spec.usages"]));
-    let (code, created) = send(&api, "POST", REQUESTS, &request("alice", ALICE)).await;
+    let (code, created) = send(&api, "POST", REQUESTS, &signing_request("alice", ALICE)).await;
     assert_eq!((code, &created["metadata"]["managedFields"]), (201, &Value::Null));
 }

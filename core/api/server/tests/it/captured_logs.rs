@@ -1,5 +1,9 @@
-//! Captures the logs of this project's crates, at every level.
+//! Captures the logs of this project's crates, at every level, and the audit log.
 
+use quorate_seams::Seams;
+use quorate_server::Api;
+use quorate_server::audit::{Audit, AuditLog, AuditPolicy};
+use serde_json::{Value, json};
 use std::fmt::{Debug, Write};
 use std::sync::{Arc, Mutex};
 use tracing::field::{Field, Visit};
@@ -53,4 +57,27 @@ impl Subscriber for CapturedLogs {
     fn enter(&self, _: &Id) {}
 
     fn exit(&self, _: &Id) {}
+}
+
+/// An audit log in a temporary directory.
+pub(crate) struct AuditFile(tempfile::TempDir);
+
+impl AuditFile {
+    /// Makes an API record the requests that these rules select.
+    pub(crate) fn attach(api: &mut Api, rules: Value) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let policy = json!({ "apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": rules });
+        let log = AuditLog::new(dir.path().join("audit.log"));
+        let audit = Audit::new(AuditPolicy::parse(&policy).unwrap(), log, Seams::system());
+        *api = api.clone().with_audit(Arc::new(audit));
+        Self(dir)
+    }
+
+    pub(crate) fn text(&self) -> String {
+        std::fs::read_to_string(self.0.path().join("audit.log")).unwrap_or_default()
+    }
+
+    pub(crate) fn last(&self) -> Value {
+        serde_json::from_str(self.text().lines().last().unwrap()).unwrap()
+    }
 }

@@ -1,13 +1,12 @@
 //! Input that users already have: manifests rendered from charts, scripts that search the output, objects
 //! that the server itself has returned.
 
-use crate::client::{Client, MAPS, map, read};
+use crate::approval::{ALICE, signing_request};
+use crate::client::{
+    APPLY, Client, DEFINITIONS, DEPLOYMENTS, JSON, MAPS, MERGE, PODS, assert_refused, map, read,
+};
 use crate::corpus::path;
 use serde_json::{Value, json};
-
-const PODS: &str = "/api/v1/namespaces/default/pods";
-const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments";
-const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
 /// The fields that a valid object of a kind needs besides its metadata.
 fn body(kind: &str) -> Value {
@@ -25,7 +24,7 @@ fn body(kind: &str) -> Value {
         "admissionReviewVersions": ["v1"], "clientConfig": { "url": "https://127.0.0.1:1/" },
         "rules": [rule] }] });
     match kind {
-        "CertificateSigningRequest" => crate::approval::request("a", crate::approval::ALICE),
+        "CertificateSigningRequest" => signing_request("a", ALICE),
         "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" => hooks,
         "ValidatingAdmissionPolicy" => json!({ "spec": {
             "matchConstraints": { "resourceRules": [rule] }, "validations": [{ "expression": "true" }] } }),
@@ -85,6 +84,13 @@ fn body(kind: &str) -> Value {
     }
 }
 
+/// A valid object of a kind.
+pub(crate) fn named(kind: &str, name: &str) -> Value {
+    let mut object = body(kind);
+    object["metadata"] = json!({ "name": name });
+    object
+}
+
 /// A kind with two served versions, one of which is deprecated.
 fn definition() -> Value {
     let schema = json!({ "openAPIV3Schema": { "type": "object",
@@ -110,25 +116,20 @@ async fn server_output_can_be_created_again_for_every_kind() {
             "IPAddress" => "192.0.2.1",
             _ => "original",
         };
-        let mut object = body(&info.kind);
-        object["metadata"] = json!({ "name": name });
-        let (code, created) = client.json("POST", &path, object).await;
-        assert_eq!(code, 201, "{}: {created}", info.kind);
+        client.create(&path, named(&info.kind, name)).await;
         let (_, mut output) = client.get(&format!("{path}/{name}")).await;
         if name != "original" {
-            assert_eq!(client.json("DELETE", &format!("{path}/{name}"), Value::Null).await.0, 200);
+            assert_eq!(client.delete(&format!("{path}/{name}")).await.0, 200);
         } else {
             output["metadata"]["name"] = json!("copy");
         }
-        let (code, copy) = client.json("POST", &path, output).await;
-        assert_eq!(code, 201, "{}: {copy}", info.kind);
+        client.create(&path, output).await;
     }
 }
 
 /// Sends an object and returns the code and the warnings.
 async fn warned(client: &mut Client, path: &str, object: &Value) -> (u16, Vec<String>) {
-    let headers = [("content-type", "application/json")];
-    let response = client.send("POST", path, &headers, object.to_string()).await;
+    let response = client.send("POST", path, &[JSON], object.to_string()).await;
     let texts = response.headers().get_all("warning").iter();
     let texts = texts.map(|text| String::from_utf8_lossy(text.as_bytes()).into_owned()).collect();
     (read(response).await.0, texts)
@@ -137,8 +138,7 @@ async fn warned(client: &mut Client, path: &str, object: &Value) -> (u16, Vec<St
 #[tokio::test]
 async fn objects_with_warnings_are_accepted() {
     let (_world, mut client) = Client::with_world().await;
-    let mut pod = body("Pod");
-    pod["metadata"] = json!({ "name": "a" });
+    let mut pod = named("Pod", "a");
     assert_eq!(warned(&mut client, PODS, &pod).await, (201, Vec::new()), "nothing to tell");
     pod["metadata"]["name"] = json!("b");
     pod["spec"]["containers"][0]["env"] =
@@ -154,15 +154,13 @@ async fn objects_with_warnings_are_accepted() {
 #[tokio::test]
 async fn only_the_update_that_sets_a_field_without_effect_is_warned() {
     let (_world, mut client) = Client::with_world().await;
-    let mut deployment = body("Deployment");
-    deployment["metadata"] = json!({ "name": "web" });
+    let deployment = named("Deployment", "web");
     assert_eq!(warned(&mut client, DEPLOYMENTS, &deployment).await, (201, Vec::new()));
     let path = format!("{DEPLOYMENTS}/web");
-    let headers = [("content-type", "application/merge-patch+json")];
     let ignored = json!({ "template": { "spec": { "securityContext": { "fsGroupChangePolicy": "Always" } } } });
     for (spec, count) in [(ignored, 1), (json!({ "replicas": 7 }), 0)] {
         let patch = json!({ "spec": spec }).to_string();
-        let response = client.send("PATCH", &path, &headers, patch).await;
+        let response = client.send("PATCH", &path, &[MERGE], patch).await;
         let warnings = response.headers().get_all("warning").iter().count();
         assert_eq!((read(response).await.0, warnings), (200, count), "{spec}");
     }
@@ -171,9 +169,7 @@ async fn only_the_update_that_sets_a_field_without_effect_is_warned() {
 #[tokio::test]
 async fn causes_begin_with_the_words_that_tools_look_for() {
     let (_world, mut client) = Client::with_world().await;
-    let mut deployment = body("Deployment");
-    deployment["metadata"] = json!({ "name": "web" });
-    assert_eq!(client.json("POST", DEPLOYMENTS, deployment).await.0, 201);
+    client.create(DEPLOYMENTS, named("Deployment", "web")).await;
     let message = async |client: &mut Client, method: &str, path: &str, body: Value| {
         let (code, status) = client.json(method, path, body).await;
         assert_eq!((code, &status["reason"]), (422, &json!("Invalid")), "{status}");
@@ -201,8 +197,7 @@ async fn causes_begin_with_the_words_that_tools_look_for() {
         ("ephemeralContainers", json!([{ "name": "a", "image": "a" }]), "Forbidden: "),
         ("activeDeadlineSeconds", json!(-1), "Invalid value: "),
     ] {
-        let mut pod = body("Pod");
-        pod["metadata"] = json!({ "name": "bad" });
+        let mut pod = named("Pod", "bad");
         pod["spec"][field] = value;
         let found = message(&mut client, "POST", PODS, pod).await;
         assert!(found.starts_with(words), "{field}: {found}");
@@ -215,16 +210,13 @@ async fn causes_begin_with_the_words_that_tools_look_for() {
 async fn a_probe_changes_its_handler_by_server_side_apply() {
     let (_world, mut client) = Client::with_world().await;
     for (handler, other) in [("httpGet", "tcpSocket"), ("tcpSocket", "httpGet")] {
-        let mut deployment = body("Deployment");
+        let mut deployment = named("Deployment", "web");
         deployment["apiVersion"] = json!("apps/v1");
         deployment["kind"] = json!("Deployment");
-        deployment["metadata"] = json!({ "name": "web" });
         deployment["spec"]["template"]["spec"]["containers"][0]["readinessProbe"] =
             json!({ handler: { "port": 80 } });
         let path = format!("{DEPLOYMENTS}/web?fieldManager=test");
-        let headers = [("content-type", "application/apply-patch+yaml")];
-        let (code, applied) =
-            read(client.send("PATCH", &path, &headers, deployment.to_string()).await).await;
+        let (code, applied) = client.ask("PATCH", &path, &[APPLY], deployment.to_string()).await;
         assert!(matches!(code, 200 | 201), "{handler}: {applied}");
         let probe = &applied["spec"]["template"]["spec"]["containers"][0]["readinessProbe"];
         assert_eq!((&probe[handler]["port"], &probe[other]), (&json!(80), &Value::Null));
@@ -234,7 +226,7 @@ async fn a_probe_changes_its_handler_by_server_side_apply() {
 #[tokio::test]
 async fn every_version_that_a_definition_serves_is_served() {
     let (_world, mut client) = Client::with_world().await;
-    assert_eq!(client.json("POST", DEFINITIONS, definition()).await.0, 201);
+    client.create(DEFINITIONS, definition()).await;
     let in_version =
         |version: &str| format!("/apis/example.com/{version}/namespaces/default/tools");
     let tool = json!({ "apiVersion": "example.com/v1beta1", "kind": "Tool", "metadata": { "name": "a" },
@@ -256,9 +248,9 @@ async fn every_version_that_a_definition_serves_is_served() {
 #[tokio::test]
 async fn pages_are_of_the_version_that_was_asked_for() {
     let (_world, mut client) = Client::with_world().await;
-    let (_, first) = client.json("POST", MAPS, map("page-a")).await;
+    let (_, first) = client.post(MAPS, map("page-a")).await;
     let version = first["metadata"]["resourceVersion"].as_str().unwrap();
-    assert_eq!(client.json("POST", MAPS, map("page-b")).await.0, 201);
+    client.create(MAPS, map("page-b")).await;
     let list = format!("{MAPS}?labelSelector=n&limit=100&resourceVersion={version}");
     let (code, then) = client.get(&list).await;
     assert_eq!((code, &then["metadata"]["resourceVersion"]), (200, &json!(version)), "{then}");
@@ -275,15 +267,13 @@ async fn resources_change_only_through_the_resize_subresource() {
         json!({ "metadata": { "name": "a" }, "spec": { "containers": containers } })
     };
     let cpu = |amount: &str| json!({ "requests": { "cpu": amount } });
-    assert_eq!(client.json("POST", PODS, with("a", "a:1", cpu("1"))).await.0, 201);
+    client.create(PODS, with("a", "a:1", cpu("1"))).await;
     let (one, resize) = (format!("{PODS}/a"), format!("{PODS}/a/resize"));
-    let (code, resized) = client.json("PATCH", &resize, with("a", "a:2", cpu("2"))).await;
+    let (code, resized) = client.patch(&resize, with("a", "a:2", cpu("2"))).await;
     let container = &resized["spec"]["containers"][0];
     assert_eq!((code, &container["resources"]), (200, &cpu("2")), "{resized}");
-    assert_eq!(
-        (&container["image"], &resized["metadata"]["generation"]),
-        (&json!("a:1"), &json!(2))
-    );
+    assert_eq!(container["image"], "a:1");
+    assert_eq!(resized["metadata"]["generation"], 2);
     assert_eq!(client.json("PUT", &one, with("a", "a:1", cpu("2000m"))).await.0, 200);
     let guaranteed = json!({ "limits": { "cpu": "1", "memory": "1Gi" } });
     for (path, pod, words) in [
@@ -291,20 +281,18 @@ async fn resources_change_only_through_the_resize_subresource() {
         (&resize, with("b", "a:1", cpu("3")), "may not be renamed"),
         (&resize, with("a", "a:1", guaranteed), "QOS Class may not change"),
     ] {
-        let (code, status) = client.json("PATCH", path, pod).await;
-        assert!(code == 422 && status["message"].as_str().unwrap().contains(words), "{status}");
+        assert_refused(client.patch(path, pod).await, 422, words);
     }
 }
 
 #[tokio::test]
 async fn a_daemon_set_counts_its_templates() {
     let (_world, mut client) = Client::with_world().await;
-    let (sets, mut set) = ("/apis/apps/v1/namespaces/default/daemonsets", body("DaemonSet"));
-    set["metadata"] = json!({ "name": "a" });
+    let (sets, mut set) = ("/apis/apps/v1/namespaces/default/daemonsets", named("DaemonSet", "a"));
     let count = |set: Value| {
         set["metadata"]["annotations"]["deprecated.daemonset.template.generation"].clone()
     };
-    assert_eq!(count(client.json("POST", sets, set.clone()).await.1), "1");
+    assert_eq!(count(client.post(sets, set.clone()).await.1), "1");
     assert_eq!(count(client.json("PUT", &format!("{sets}/a"), set.clone()).await.1), "1");
     set["spec"]["template"]["spec"]["hostname"] = json!("other");
     assert_eq!(count(client.json("PUT", &format!("{sets}/a"), set).await.1), "2");
@@ -315,21 +303,16 @@ async fn ephemeral_containers_are_added_through_their_subresource() {
     let (_world, mut client) = Client::with_world().await;
     let with = |container: Value| json!({ "spec": { "ephemeralContainers": [container] } });
     let container = json!({ "name": "look", "image": "a:1", "targetContainerName": "web" });
-    let mut pod = body("Pod");
-    pod["metadata"] = json!({ "name": "a" });
+    let mut pod = named("Pod", "a");
     pod["spec"]["ephemeralContainers"] = json!([container]);
-    assert_eq!(client.json("POST", PODS, pod.clone()).await.0, 422, "nothing runs yet");
+    assert_eq!(client.post(PODS, pod.clone()).await.0, 422, "nothing runs yet");
     pod["spec"]["ephemeralContainers"] = json!([]);
-    assert_eq!(client.json("POST", PODS, pod).await.0, 201);
+    client.create(PODS, pod).await;
     let (one, door) = (format!("{PODS}/a"), format!("{PODS}/a/ephemeralcontainers"));
-    let (code, status) = client.json("PATCH", &one, with(container.clone())).await;
-    assert!(
-        code == 422 && status["message"].as_str().unwrap().contains("kubectl debug"),
-        "{status}"
-    );
+    assert_refused(client.patch(&one, with(container.clone())).await, 422, "kubectl debug");
     let mut more = with(container.clone());
     more["metadata"] = json!({ "labels": { "other": "yes" } });
-    let (code, debugged) = client.json("PATCH", &door, more).await;
+    let (code, debugged) = client.patch(&door, more).await;
     assert_eq!((code, &debugged["metadata"]["labels"]), (200, &Value::Null), "{debugged}");
     assert_eq!(debugged["spec"]["ephemeralContainers"][0]["name"], "look");
     for (name, value, words) in [
@@ -340,8 +323,7 @@ async fn ephemeral_containers_are_added_through_their_subresource() {
     ] {
         let mut other = container.clone();
         other[name] = value;
-        let (code, status) = client.json("PATCH", &door, with(other)).await;
-        assert!(code == 422 && status["message"].as_str().unwrap().contains(words), "{status}");
+        assert_refused(client.patch(&door, with(other)).await, 422, words);
     }
 }
 
@@ -359,7 +341,7 @@ async fn yaml_is_read_in_every_form_in_which_people_save_it() {
         [("plain", of("plain").into_bytes()), ("marked", marked.into_bytes()), ("wide", wide)];
     for (name, bytes) in all {
         let headers = [("content-type", "application/yaml")];
-        let (code, pod) = read(client.send("POST", PODS, &headers, bytes).await).await;
+        let (code, pod) = client.ask("POST", PODS, &headers, bytes).await;
         assert_eq!((code, &pod["metadata"]["name"]), (201, &json!(name)), "{pod}");
         assert_eq!(pod["spec"]["volumes"][0]["secret"]["defaultMode"], 0o400);
     }
@@ -368,9 +350,8 @@ async fn yaml_is_read_in_every_form_in_which_people_save_it() {
 #[tokio::test]
 async fn an_unchanged_manifest_replaces_a_pod_that_runs() {
     let (_world, mut client) = Client::with_world().await;
-    let mut pod = body("Pod");
-    pod["metadata"] = json!({ "name": "a" });
-    assert_eq!(client.json("POST", PODS, pod.clone()).await.0, 201);
+    let mut pod = named("Pod", "a");
+    client.create(PODS, pod.clone()).await;
     let one = format!("{PODS}/a");
     while client.get(&one).await.1["spec"]["nodeName"].is_null() {
         tokio::task::yield_now().await;

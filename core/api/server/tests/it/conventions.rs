@@ -1,16 +1,12 @@
 //! What all kinds share, in the details that Kubernetes' clients see: codes, owners of fields, and encodings.
 
-use crate::client::{Client, MAPS, map, read};
+use crate::client::{APPLY, Client, JSON, MAPS, MERGE, PODS, map, read};
 use crate::world::empty_objects;
 use http_body_util::BodyExt;
 use quorate_seams::Seams;
 use quorate_server::Api;
 use serde_json::{Value, json};
 
-const PODS: &str = "/api/v1/namespaces/default/pods";
-const JSON: (&str, &str) = ("content-type", "application/json");
-const APPLY: (&str, &str) = ("content-type", "application/apply-patch+yaml");
-const MERGE: (&str, &str) = ("content-type", "application/merge-patch+json");
 const PROTOBUF: (&str, &str) = ("accept", "application/vnd.kubernetes.protobuf");
 
 fn pod() -> Value {
@@ -21,7 +17,7 @@ fn pod() -> Value {
 #[tokio::test]
 async fn refusals_have_the_codes_and_fields_of_kubernetes() {
     let (_world, mut client) = Client::with_world().await;
-    client.json("POST", MAPS, map("a")).await;
+    client.post(MAPS, map("a")).await;
     let owner = r#"{"metadata": {"name": "b", "ownerReferences": [{"name": "a", "kind": "A", "uid": "1"}]}}"#;
     for (method, path, media_type, body, code, field) in [
         ("GET", "?resourceVersionMatch=Exact", JSON, "", 422, "resourceVersionMatch"),
@@ -46,8 +42,8 @@ async fn refusals_have_the_codes_and_fields_of_kubernetes() {
         ("PATCH", "/a?fieldManager=a&fieldValidation=Strict", APPLY, "data: {}\ndata: {}", 400, ""),
         ("DELETE", "/a?propagationPolicy=Later", JSON, "", 422, "propagationPolicy"),
     ] {
-        let answer = client.send(method, &format!("{MAPS}{path}"), &[media_type], body).await;
-        let (found, status) = read(answer).await;
+        let (found, status) =
+            client.ask(method, &format!("{MAPS}{path}"), &[media_type], body).await;
         let named = status["details"]["causes"][0]["field"].as_str().unwrap_or_default();
         assert_eq!((found, named), (code, field), "{method} {path} {body}: {status}");
     }
@@ -56,7 +52,7 @@ async fn refusals_have_the_codes_and_fields_of_kubernetes() {
 #[tokio::test]
 async fn the_creator_owns_defaults_and_the_objects_that_it_has_added() {
     let (_world, mut client) = Client::with_world().await;
-    let (_, created) = client.json("POST", &format!("{PODS}?dryRun=All"), pod()).await;
+    let (_, created) = client.post(&format!("{PODS}?dryRun=All"), pod()).await;
     let spec = &created["metadata"]["managedFields"][0]["fieldsV1"]["f:spec"];
     let container = &spec["f:containers"][r#"k:{"name":"a"}"#];
     assert_eq!(
@@ -71,24 +67,24 @@ async fn a_status_write_keeps_annotations_and_bindings_assign_a_node() {
     // Without an agent, which would bind the pod.
     let objects = empty_objects(Seams::system());
     let (_server, mut client) = Client::with_server(Api::new(objects)).await;
-    client.json("POST", "/api/v1/namespaces", json!({ "metadata": { "name": "default" } })).await;
-    client.json("POST", PODS, pod()).await;
+    client.post("/api/v1/namespaces", json!({ "metadata": { "name": "default" } })).await;
+    client.post(PODS, pod()).await;
     let patch = json!({ "metadata": { "annotations": { "a": "b" } }, "spec": { "hostname": "a" } });
-    let (_, patched) = client.json("PATCH", &format!("{PODS}/a/status"), patch).await;
+    let (_, patched) = client.patch(&format!("{PODS}/a/status"), patch).await;
     assert_eq!(patched["metadata"]["annotations"]["a"], "b");
     assert_eq!(patched["spec"]["hostname"], Value::Null);
     let binding = json!({ "metadata": { "name": "a" }, "target": { "name": "node-1" } });
-    assert_eq!(client.json("POST", "/api/v1/namespaces/default/bindings", binding).await.0, 201);
+    client.create("/api/v1/namespaces/default/bindings", binding).await;
     assert_eq!(client.get(&format!("{PODS}/a")).await.1["spec"]["nodeName"], "node-1");
     let mirror = json!({ "metadata": { "annotations": { "kubernetes.io/config.mirror": "7" } } });
-    let (code, refusal) = client.json("PATCH", &format!("{PODS}/a/status"), mirror).await;
+    let (code, refusal) = client.patch(&format!("{PODS}/a/status"), mirror).await;
     assert_eq!(code, 422, "{refusal}");
 }
 
 #[tokio::test]
 async fn a_client_that_accepts_only_protobuf_gets_it() {
     let (_world, mut client) = Client::with_world().await;
-    client.json("POST", MAPS, map("a")).await;
+    client.post(MAPS, map("a")).await;
     let answer = client.send("GET", &format!("{MAPS}/a"), &[PROTOBUF], "").await;
     assert_eq!(answer.headers()["content-type"], PROTOBUF.1);
     let object = answer.into_body().collect().await.unwrap().to_bytes();

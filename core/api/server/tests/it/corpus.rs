@@ -79,7 +79,7 @@ async fn mistyped_fields_are_rejected_for_every_kind() {
                 let mut object = json!({ "metadata": { "name": "mistyped" } });
                 object[name] = value;
                 let text = object.to_string();
-                let (code, status) = client.json("POST", &path(info), object).await;
+                let (code, status) = client.post(&path(info), object).await;
                 count += 1;
                 if !matches!(code, 400 | 422) || status["kind"] != "Status" {
                     accepted.push(format!("{} {text}: {code}", info.kind));
@@ -114,7 +114,7 @@ async fn names_labels_and_annotations_are_checked_for_every_kind() {
                 continue;
             }
             let object = json!({ "metadata": metadata });
-            let (code, status) = client.json("POST", &path(info), object).await;
+            let (code, status) = client.post(&path(info), object).await;
             assert!(matches!(code, 400 | 422), "{} {metadata}: {code} {status}", info.kind);
             let causes = status["details"]["causes"].as_array().cloned().unwrap_or_default();
             let named = causes.iter().any(|it| it["field"].as_str().unwrap().starts_with(field));

@@ -2,19 +2,16 @@
 //! very many connections. The server holds little for each of them and no more than the limit for all, and serves
 //! everybody else as before.
 
-use crate::client::{Client, map, read};
-use crate::world::{self, create};
-use bytes::Bytes;
+use crate::client::{Client, Header, JSON, MERGE, events, map, respond};
+use crate::world::{self, create, empty_objects};
 use futures::FutureExt;
 use futures::future::join_all;
-use http_body_util::{BodyExt, Empty};
-use hyper::Request;
+use http_body_util::BodyExt;
 use quorate_macros::async_impl;
 use quorate_resources::{Admission, Claims, Error, Object, Objects, Operation};
 use quorate_seams::{ManualClock, Seams, spawn};
 use quorate_server::access::{Access, Tokens};
 use quorate_server::{Api, Server, ServerOptions};
-use quorate_store::MemoryStore;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,7 +24,7 @@ use tokio::sync::Semaphore;
 const MAPS: &str = "/api/v1/configmaps";
 /// Enough objects for a response that exceeds the kernel's buffers.
 const OBJECTS: usize = 200;
-const OBJECT_BYTES: usize = 128 * 1024;
+const OBJECT_KIB: usize = 128;
 const LIMIT: usize = 8 << 20;
 /// How much the limit may be exceeded, by pieces that were produced at the same time.
 const MARGIN: usize = 2 << 20;
@@ -36,29 +33,32 @@ const SILENT: usize = 40;
 const MAX_BODY_BYTES: usize = 3 << 20;
 const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io";
 
+pub(crate) const ALICE: Header = ("authorization", "Bearer alice-token");
+pub(crate) const MALLORY: Header = ("authorization", "Bearer mallory-token");
+
+pub(crate) fn config_map(name: &str, kib: usize) -> Value {
+    json!({ "apiVersion": "v1", "kind": "ConfigMap",
+        "metadata": { "name": name, "namespace": "default" },
+        "data": { "a": "x".repeat(kib * 1024) } })
+}
+
 async fn serve() -> Server {
     let objects = world::objects(Seams::system()).await;
     for number in 0..OBJECTS {
-        let map = json!({
-            "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": { "name": format!("m{number:03}"), "namespace": "default" },
-            "data": { "a": "x".repeat(OBJECT_BYTES) },
-        });
-        create(&objects, map).await;
+        create(&objects, config_map(&format!("m{number:03}"), OBJECT_KIB)).await;
     }
     start(objects).await
 }
 
-/// Serves objects to Alice, and to Mallory, who abuses the server.
 async fn start(objects: Objects) -> Server {
-    start_with(objects, ServerOptions::new()).await
+    start_with(objects, ServerOptions::new().max_unread_bytes(LIMIT)).await
 }
 
-async fn start_with(objects: Objects, options: ServerOptions) -> Server {
+/// Serves objects to Alice, and to Mallory, who abuses the server.
+pub(crate) async fn start_with(objects: Objects, options: ServerOptions) -> Server {
     let tokens = "alice-token,alice,1,system:masters\nmallory-token,mallory,2,system:masters\n";
     let access = Access::new().with_authenticator(Arc::new(Tokens::parse(tokens).unwrap()));
-    let (api, options) = (Api::new(objects).with_access(access), options.max_unread_bytes(LIMIT));
-    Server::start_with(api, "127.0.0.1:0", options).await.unwrap()
+    Server::start_with(Api::new(objects).with_access(access), "127.0.0.1:0", options).await.unwrap()
 }
 
 /// Requests a large response and never reads it.
@@ -75,8 +75,8 @@ async fn silent(address: SocketAddr, number: usize) -> TcpStream {
 }
 
 async fn ask(client: &mut Client, path: &str, accept: &str) -> Value {
-    let headers = [("authorization", "Bearer alice-token"), ("accept", accept)];
-    let (code, answer) = read(client.send("GET", path, &headers, "").await).await;
+    let headers = [ALICE, ("accept", accept)];
+    let (code, answer) = client.ask("GET", path, &headers, "").await;
     assert_eq!(code, 200, "{path}");
     answer
 }
@@ -149,24 +149,16 @@ async fn a_watch_sends_all_initial_events_before_changes() {
     let path = format!(
         "{MAPS}?watch=true&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
     );
-    let token = [("authorization", "Bearer alice-token")];
-    let mut watch = alice.send("GET", &path, &token, "").await.into_body();
+    let mut watch = alice.send("GET", &path, &[ALICE], "").await.into_body();
     let mut other = Client::to(server.address()).await;
-    let patch = [token[0], ("content-type", "application/merge-patch+json")];
     let one = "/api/v1/namespaces/default/configmaps/m199";
-    let changed = other.send("PATCH", one, &patch, r#"{"data":{"a":"changed"}}"#).await;
+    let changed = other.send("PATCH", one, &[ALICE, MERGE], r#"{"data":{"a":"changed"}}"#).await;
     assert_eq!(changed.status(), 200);
     let mut text = Vec::new();
     while !text.ends_with(b"}\n") || !text.windows(7).rev().take(4096).any(|it| it == b"changed") {
         text.extend_from_slice(&watch.frame().await.unwrap().unwrap().into_data().unwrap());
     }
-    let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-    let kinds: Vec<String> = lines
-        .map(|line| {
-            let event: Value = serde_json::from_slice(line).unwrap();
-            event["type"].as_str().unwrap().to_owned()
-        })
-        .collect();
+    let kinds: Vec<Value> = events(&text).map(|event| event["type"].clone()).collect();
     assert!(kinds[..OBJECTS].iter().all(|kind| kind == "ADDED"), "{kinds:?}");
     assert_eq!(kinds[OBJECTS..], ["BOOKMARK", "MODIFIED"]);
 }
@@ -200,15 +192,10 @@ impl Admission for Gate {
 }
 
 /// Creates an object; returns the status code.
-async fn post(address: SocketAddr, token: &'static str, name: String) -> u16 {
-    post_map(address, token, map(&name)).await
-}
-
-async fn post_map(address: SocketAddr, token: &'static str, map: Value) -> u16 {
-    let headers = [("authorization", token), ("content-type", "application/json")];
+async fn post(address: SocketAddr, token: Header, map: Value) -> u16 {
     let path = "/api/v1/namespaces/default/configmaps";
     let mut client = Client::to(address).await;
-    client.send("POST", path, &headers, map.to_string()).await.status().as_u16()
+    client.send("POST", path, &[token, JSON], map.to_string()).await.status().as_u16()
 }
 
 #[tokio::test]
@@ -218,15 +205,14 @@ async fn hanging_requests_of_one_user_leave_permits_for_others() {
     let gate = Arc::new(Gate { waiting: AtomicUsize::new(0), open: Semaphore::new(0) });
     let server = start(world::objects(Seams::system()).await.with_admission(gate.clone())).await;
     let address = server.address();
-    let slow = (0..SENT).map(|number| {
-        spawn(post(address, "Bearer mallory-token", format!("slow-{number}"))).join()
-    });
+    let slow = (0..SENT)
+        .map(|number| spawn(post(address, MALLORY, map(&format!("slow-{number}")))).join());
     let slow = spawn(join_all(slow.collect::<Vec<_>>()));
     while gate.waiting.load(Ordering::Relaxed) < MAX_CONCURRENT {
         tokio::task::yield_now().await;
     }
     for number in 0..20 {
-        assert_eq!(post(address, "Bearer alice-token", format!("quick-{number}")).await, 201);
+        assert_eq!(post(address, ALICE, map(&format!("quick-{number}"))).await, 201);
     }
     assert_eq!(
         gate.waiting.load(Ordering::Relaxed),
@@ -253,9 +239,8 @@ async fn large_bodies_are_not_read_without_a_permit() {
     let gate = Arc::new(Gate { waiting: AtomicUsize::new(0), open: Semaphore::new(0) });
     let server = start(world::objects(Seams::system()).await.with_admission(gate.clone())).await;
     let address = server.address();
-    let slow = (0..SENT).map(|number| {
-        spawn(post_map(address, "Bearer mallory-token", long(&format!("slow-{number}")))).join()
-    });
+    let slow = (0..SENT)
+        .map(|number| spawn(post(address, MALLORY, long(&format!("slow-{number}")))).join());
     let slow = spawn(join_all(slow.collect::<Vec<_>>()));
     let mut alice = Client::to(address).await;
     while metric(&mut alice, WAITING).await < SENT - MAX_CONCURRENT
@@ -267,7 +252,7 @@ async fn large_bodies_are_not_read_without_a_permit() {
         held < room,
         "{held} bytes: there is room for those that wait, and what was decoded is gone"
     );
-    assert_eq!(post_map(address, "Bearer alice-token", long("quick")).await, 201);
+    assert_eq!(post(address, ALICE, long("quick")).await, 201);
     gate.open.add_permits(SENT);
     let codes = slow.join().await.unwrap();
     assert!(codes.iter().all(|code| *code == Some(201)), "{codes:?}");
@@ -276,16 +261,11 @@ async fn large_bodies_are_not_read_without_a_permit() {
 #[tokio::test]
 async fn a_watch_ends_within_the_hour_whatever_its_client_wants() {
     let clock = ManualClock::new();
-    let seams = Seams { clock: clock.clone(), ..Seams::system() };
-    let registry = quorate_kinds::registry().into();
-    let objects = Objects::new(MemoryStore::new(clock.clone()), registry, seams);
-    let api = Api::new(objects);
+    let api = Api::new(empty_objects(Seams { clock: clock.clone(), ..Seams::system() }));
     for (wish, least, most) in
         [("", 1800, 3600), ("&timeoutSeconds=5", 5, 5), ("&timeoutSeconds=86400", 3600, 3600)]
     {
-        let request = Request::get(format!("{MAPS}?watch=true{wish}"));
-        let request = request.body(Empty::<Bytes>::new()).unwrap();
-        let mut changes = api.handle(request).await.into_body();
+        let mut changes = respond(&api, &format!("{MAPS}?watch=true{wish}")).await.into_body();
         assert!(changes.frame().now_or_never().is_none());
         clock.advance(Duration::from_secs(least - 1));
         assert!(changes.frame().now_or_never().is_none(), "{wish}");
@@ -314,7 +294,7 @@ async fn bodies_that_do_not_end_take_no_more_than_the_limit() {
     let bodies: Vec<_> = (0..SILENT).map(|_| spawn(unfinished(address))).collect();
     let mut alice = Client::to(address).await;
     while metric(&mut alice, "apiserver_client_backlog_bytes").await < MAX_BODY_BYTES {}
-    assert_eq!(post(address, "Bearer alice-token", "quick".to_owned()).await, 201);
+    assert_eq!(post(address, ALICE, map("quick")).await, 201);
     let (mut most, mut cut_off) = (0, 0);
     // Each disconnection makes room for the next client.
     while cut_off < 2 {
@@ -329,16 +309,12 @@ async fn bodies_that_do_not_end_take_no_more_than_the_limit() {
 #[tokio::test]
 async fn one_user_cannot_exhaust_the_connections() {
     const MAX_CONCURRENT: usize = 20;
-    let server = start_with(
-        world::objects(Seams::system()).await,
-        ServerOptions::new().max_connections(MAX_CONCURRENT),
-    )
-    .await;
-    let token = [("authorization", "Bearer mallory-token")];
+    let options = ServerOptions::new().max_unread_bytes(LIMIT).max_connections(MAX_CONCURRENT);
+    let server = start_with(world::objects(Seams::system()).await, options).await;
     let mut watches = Vec::new();
     for _ in 0..MAX_CONCURRENT {
         let mut mallory = Client::to(server.address()).await;
-        let watch = mallory.send("GET", &format!("{MAPS}?watch=true"), &token, "").await;
+        let watch = mallory.send("GET", &format!("{MAPS}?watch=true"), &[MALLORY], "").await;
         assert_eq!(watch.status(), 200);
         watches.push((mallory, watch));
     }

@@ -1,13 +1,12 @@
 //! Where connections for users lead, how users share them, and what the other end can make of them.
 
-use crate::client::{Client, MAPS, map, read};
+use crate::client::{Client, MAPS, assert_refused, map, read, respond};
 use crate::extension::server_tls;
-use crate::world::{self, create, namespace};
+use crate::world::{self, create, listen, namespace, pod};
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, pending};
 use futures::{SinkExt, sink};
-use http_body_util::{BodyExt, Empty};
-use hyper::{Request, Response};
+use hyper::Response;
 use quorate_macros::async_impl;
 use quorate_resources::{ObjectKey, Objects};
 use quorate_seams::sync::Mutex;
@@ -141,7 +140,7 @@ impl Fixture {
         let objects = world::objects(Seams::system()).await;
         let objects = objects.with_admission(Arc::new(Webhooks::new(reach)));
         let api = Api::new(objects.clone()).with_streams(nodes.clone()).with_logs(nodes.clone());
-        let server = Server::start(api.clone(), "127.0.0.1:0").await.unwrap();
+        let server = listen(api.clone()).await;
         let fixture = Self { objects, api, server, nodes, bundle };
         for (name, address) in [("red", "127.20.1.2"), ("blue", "127.20.1.3")] {
             create(&fixture.objects, namespace(name)).await;
@@ -151,10 +150,9 @@ impl Fixture {
     }
 
     async fn pod(&self, namespace: &str, name: &str, status: Value) {
-        let spec =
-            json!({ "nodeName": "edge", "containers": [{ "name": "main", "image": "any" }] });
-        let metadata = json!({ "name": name, "namespace": namespace });
-        let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec });
+        let mut pod = pod(name, "any");
+        pod["metadata"]["namespace"] = json!(namespace);
+        pod["spec"]["nodeName"] = json!("edge");
         let mut pod = create(&self.objects, pod).await;
         pod.body.insert("status".into(), status);
         self.objects.update_status(pod).await.unwrap();
@@ -177,18 +175,14 @@ impl Fixture {
     }
 
     async fn get(&self, user: &str, path: &str) -> Response<ResponseBody> {
-        let request = Request::get(path).body(Empty::<Bytes>::new()).unwrap();
-        self.api.on_behalf(User::new(user)).handle(request).await
+        respond(&self.api.on_behalf(User::new(user)), path).await
     }
 
-    /// The status code and the message of a request that fails.
-    async fn refusal(&self, user: &str, path: &str) -> (u16, String) {
+    /// Expects that a request fails with this code, and these words in its message.
+    async fn refuses(&self, user: &str, path: &str, code: u16, words: &str) {
         let response = self.get(user, path).await;
-        let code = response.status().as_u16();
-        assert!(code >= 400, "{path}: {code}");
-        let body = response.into_body().collect().await.unwrap().to_bytes();
-        let status: Value = serde_json::from_slice(&body).unwrap();
-        (code, status["message"].as_str().unwrap().to_owned())
+        assert_eq!(response.status(), code, "{path}");
+        assert_refused(read(response).await, code, words);
     }
 
     /// Opens streams until one is refused.
@@ -223,18 +217,16 @@ async fn the_proxy_of_a_service_leads_only_to_pods_of_its_namespace() {
     let name = json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": "name", "namespace": "red" },
         "spec": { "type": "ExternalName", "externalName": "localhost" } });
     create(&fixture.objects, name).await;
-    let (code, message) =
-        fixture.refusal("eve", &format!("{RED}/services/name:{port}/proxy/")).await;
-    assert!(code == 503 && message.contains("only to pods"), "{message}");
+    let path = format!("{RED}/services/name:{port}/proxy/");
+    fixture.refuses("eve", &path, 503, "only to pods").await;
     for (name, address, namespace) in [
         ("written", "127.0.0.1", None),
         ("foreign", "127.20.1.3", Some("blue")),
         ("mislabelled", "127.0.0.1", Some("red")),
     ] {
         fixture.service(name, address, port, namespace).await;
-        let (code, message) =
-            fixture.refusal("eve", &format!("{RED}/services/{name}/proxy/")).await;
-        assert!(code == 503 && message.contains("no endpoints available"), "{name}: {message}");
+        let path = format!("{RED}/services/{name}/proxy/");
+        fixture.refuses("eve", &path, 503, "no endpoints available").await;
     }
     fixture.service("own", "127.20.1.2", port, Some("red")).await;
     assert_eq!(fixture.get("eve", &format!("{RED}/services/own/proxy/")).await.status(), 200);
@@ -255,14 +247,13 @@ async fn no_address_in_the_status_of_a_pod_or_node_is_dialled() {
     node.body.insert("status".into(), status);
     fixture.objects.update_status(node).await.unwrap();
     for path in ["edge/proxy/", "edge/proxy/logs/?query=a", &format!("http:edge:{port}/proxy/")] {
-        assert_eq!(fixture.refusal("eve", &format!("/api/v1/nodes/{path}")).await.0, 404, "{path}");
+        fixture.refuses("eve", &format!("/api/v1/nodes/{path}"), 404, "").await;
     }
     machine.set_nonblocking(true).unwrap();
     assert_eq!(machine.accept().unwrap_err().kind(), io::ErrorKind::WouldBlock);
 
     fixture.pod("red", "job", json!({ "phase": "Succeeded", "podIP": "127.20.1.3" })).await;
-    let (code, message) = fixture.refusal("eve", &format!("{RED}/pods/job/proxy/")).await;
-    assert!(code == 503 && message.contains("has ended"), "{message}");
+    fixture.refuses("eve", &format!("{RED}/pods/job/proxy/"), 503, "has ended").await;
 }
 
 #[tokio::test]
@@ -270,8 +261,7 @@ async fn a_pod_redirects_clients_only_within_its_proxy() {
     let fixture = Fixture::start().await;
     let proxy = format!("{RED}/pods/web/proxy");
     for to in ["https://other.example/", "//other.example/", "/../../../secrets", "../eviction"] {
-        let (code, message) = fixture.refusal("bob", &format!("{proxy}/moved?{to}")).await;
-        assert!(code == 502 && message.contains("outside the proxy"), "{to}: {message}");
+        fixture.refuses("bob", &format!("{proxy}/moved?{to}"), 502, "outside the proxy").await;
     }
     let moved = fixture.get("bob", &format!("{proxy}/moved?/api/v1/secrets")).await;
     assert_eq!(moved.status(), 307);
@@ -315,8 +305,7 @@ async fn a_user_with_its_share_of_streams_is_refused_and_others_are_not() {
         for part in
             ["log", "exec?command=a&stdout=true", "attach?stdout=true", "portforward", "proxy/"]
         {
-            let (code, message) = fixture.refusal("eve", &format!("{RED}/pods/web/{part}")).await;
-            assert!(code == 429 && message.contains(&words), "{part}: {message}");
+            fixture.refuses("eve", &format!("{RED}/pods/web/{part}"), 429, &words).await;
         }
         assert_eq!(fixture.get("bob", &log).await.status(), 200);
         drop(open);
@@ -329,8 +318,7 @@ async fn a_team_with_many_accounts_keeps_out_neither_other_teams_nor_webhooks() 
     let fixture = Fixture::start().await;
     let log = format!("{RED}/pods/web/log?follow=true");
     let _open = fixture.fill(|number| format!("account-{number}"), &log).await;
-    let (code, message) = fixture.refusal("one-more", &log).await;
-    assert!(code == 429 && message.contains("namespace \"red\""), "{message}");
+    fixture.refuses("one-more", &log, 429, "namespace \"red\"").await;
     assert_eq!(fixture.get("bob", &format!("{BLUE}/pods/web/log")).await.status(), 200);
 
     // The webhook is reached. It answers with a redirect, which is not followed.
@@ -342,8 +330,7 @@ async fn a_team_with_many_accounts_keeps_out_neither_other_teams_nor_webhooks() 
     let configuration = json!({ "apiVersion": "admissionregistration.k8s.io/v1",
         "kind": "ValidatingWebhookConfiguration", "metadata": { "name": "hook" }, "webhooks": [hook] });
     create(&fixture.objects, configuration).await;
-    let (code, status) =
-        Client::to(fixture.server.address()).await.json("POST", MAPS, map("a")).await;
+    let (code, status) = Client::to(fixture.server.address()).await.post(MAPS, map("a")).await;
     assert!(code == 500 && status.to_string().contains("the server returned 307"), "{status}");
     assert!(!fixture.received(1).await.concat().contains("/other"));
 }

@@ -1,10 +1,9 @@
 //! Lists and watches that use indexes answer as a scan of the store does, under seeded random changes.
 
+use crate::client::{events, read, respond};
 use crate::world::empty_objects;
-use bytes::Bytes;
 use futures::FutureExt;
-use http_body_util::{BodyExt, Empty};
-use hyper::Request;
+use http_body_util::BodyExt;
 use quorate_reconcile::Cache;
 use quorate_resources::{Objects, Revision};
 use quorate_seams::{Random, Seams, SeededRandom};
@@ -73,14 +72,10 @@ async fn with_indexes(objects: &Objects) -> Api {
     Api::new(objects.clone()).with_cache(Cache::start(objects.clone()).await.unwrap())
 }
 
-fn request(path: &str) -> Request<Empty<Bytes>> {
-    Request::get(format!("/api/v1/{path}")).body(Empty::new()).unwrap()
-}
-
 async fn list(api: &Api, path: &str) -> Value {
-    let response = api.handle(request(path)).await;
-    assert_eq!(response.status(), 200, "{path}");
-    serde_json::from_slice(&response.into_body().collect().await.unwrap().to_bytes()).unwrap()
+    let (code, list) = read(respond(api, &format!("/api/v1/{path}")).await).await;
+    assert_eq!(code, 200, "{path}");
+    list
 }
 
 fn version(object: &Value) -> &str {
@@ -177,7 +172,8 @@ async fn watches_tell_each_change_of_the_selection_once_and_in_order() {
                         (format!("&resourceVersion={}", revisions[round / 2]), revisions[round / 2])
                     }
                 };
-                let opened = servers.indexed.handle(request(&format!("{path}&watch=true{query}")));
+                let watch = format!("/api/v1/{path}&watch=true{query}");
+                let opened = respond(&servers.indexed, &watch);
                 watches.push((path, start, query.is_empty(), opened.await.into_body(), Vec::new()));
             }
             tokio::task::yield_now().await;
@@ -201,9 +197,8 @@ async fn watches_tell_each_change_of_the_selection_once_and_in_order() {
             while text.split(|byte| *byte == b'\n').count() <= expected.len() {
                 text.extend_from_slice(&body.frame().await.unwrap().unwrap().into_data().unwrap());
             }
-            let events = serde_json::Deserializer::from_slice(&text).into_iter::<Value>();
             let told = |event: Value| (event["type"].to_string(), identity(&event["object"]));
-            let told: Vec<_> = events.map(|event| told(event.unwrap())).collect();
+            let told: Vec<_> = events(&text).map(told).collect();
             assert_eq!(told, expected, "seed {seed}: {path} from {start}");
         }
     }

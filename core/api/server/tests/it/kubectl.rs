@@ -3,35 +3,26 @@
 
 use crate::script::{self, Kubectl};
 
+/// One test for each script.
+macro_rules! tests {
+    ($kubectl:ident, secured: $secured:literal, $($name:ident),*) => {
+        $(
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn $name() {
+                script::run(stringify!($name), $secured, Kubectl::$kubectl).await;
+            }
+        )*
+    };
+}
+
 macro_rules! scripts {
     (open: $($open:ident),*; new: $($new:ident),*; users: $($users:ident),*;) => {
-        $(
-            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-            async fn $open() {
-                script::run(stringify!($open), false, Kubectl::New).await;
-            }
-        )*
-        $(
-            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-            async fn $new() {
-                script::run(stringify!($new), false, Kubectl::New).await;
-            }
-        )*
-        $(
-            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-            async fn $users() {
-                script::run(stringify!($users), true, Kubectl::New).await;
-            }
-        )*
+        tests!(New, secured: false, $($open,)* $($new),*);
+        tests!(New, secured: true, $($users),*);
 
         mod old {
             use super::*;
-            $(
-                #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-                async fn $open() {
-                    script::run(stringify!($open), false, Kubectl::Old).await;
-                }
-            )*
+            tests!(Old, secured: false, $($open),*);
         }
 
         const SCRIPTS: &[&str] = &[$(stringify!($open),)* $(stringify!($new),)* $(stringify!($users),)*];

@@ -1,21 +1,20 @@
 //! A server whose store has no leader.
 
-use crate::client::{Client, MAPS, map, read};
-use crate::world::{self, create};
+use crate::client::{Client, MAPS, assert_refused, map, raw_get, read};
+use crate::world::{create, listen, namespace};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 use http_body_util::BodyExt;
 use quorate_macros::async_impl;
 use quorate_resources::Objects;
 use quorate_seams::{Clock, ManualClock, Seams};
-use quorate_server::{Api, PathReply, PathRequest, Paths, Server};
+use quorate_server::{Api, PathReply, PathRequest, Paths};
 use quorate_store::{Consistency, Error, MemoryStore, RangeRequest, RangeResponse, Store};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::io::AsyncReadExt;
 use tokio::task::yield_now;
 
 /// A member that can be cut off. Like a leader that is, it does not know.
@@ -81,16 +80,14 @@ async fn watches_outlast_an_election_and_end_without_a_leader() {
     let cut_off = |is_cut_off| member.is_cut_off.store(is_cut_off, Ordering::Relaxed);
     let seams = Seams { clock: clock.clone(), ..Seams::system() };
     let objects = Objects::new(member.clone(), quorate_kinds::registry().into(), seams);
-    let space = world::namespace("default");
-    create(&objects, space).await;
+    create(&objects, namespace("default")).await;
     let api = Api::new(objects.clone()).with_paths(Arc::new(Changes));
-    let server = Server::start(api, "127.0.0.1:0").await.unwrap();
+    let server = listen(api).await;
     let get =
         async |path: &str| Client::to(server.address()).await.send("GET", path, &[], "").await;
     let path = format!("{MAPS}?watch=true&resourceVersion={}", member.status().revision);
     let (mut maps, mut changes) = (get(&path).await.into_body(), get("/changes").await.into_body());
-    let mut idle = TcpStream::connect(server.address()).await.unwrap();
-    idle.write_all(b"GET /livez HTTP/1.1\r\nhost: test\r\n\r\n").await.unwrap();
+    let mut idle = raw_get(&server, "/livez").await;
     idle.read_u8().await.unwrap();
 
     for _ in 0..3 {
@@ -119,9 +116,8 @@ async fn watches_outlast_an_election_and_end_without_a_leader() {
     assert!(changes.frame().await.unwrap().is_err());
     idle.read_to_end(&mut Vec::new()).await.expect("the connection is closed");
     for path in [&path, "/changes"] {
-        let (code, status) = read(get(path).await).await;
-        assert_eq!(code, 503);
-        assert!(status["message"].as_str().unwrap().contains("leader"), "{status}");
+        let answer = read(get(path).await).await;
+        assert_refused(answer, 503, "leader");
     }
 
     cut_off(false);

@@ -1,6 +1,6 @@
 //! Lists with more objects than are read at once, and watches of single objects.
 
-use crate::client::{Client, Events, MAPS, map, read};
+use crate::client::{Client, Events, MAPS, map};
 use crate::world::{World, create};
 use http_body_util::BodyExt;
 use quorate_resources::{GroupKind, Selector};
@@ -45,25 +45,23 @@ async fn a_long_list_is_complete_when_paged_selected_or_compressed() {
 async fn a_name_selector_returns_only_that_object() {
     let (world, mut client) = Client::with_world().await;
     for name in ["a", "ab", "b"] {
-        assert_eq!(client.json("POST", MAPS, map(name)).await.0, 201);
+        client.create(MAPS, map(name)).await;
     }
     let named = format!("{MAPS}?fieldSelector=metadata.name=");
-    let (_, list) = read(client.send("GET", &format!("{named}ab"), &[], "").await).await;
+    let (_, list) = client.ask("GET", &format!("{named}ab"), &[], "").await;
     assert_eq!(list["items"].as_array().unwrap().len(), 1);
     assert_eq!(client.get(&format!("{named}aa")).await.1["items"], json!([]), "not the next one");
     let mut events = Events::open(&world, "fieldSelector=metadata.name=ab").await;
     events.expect("ADDED", "ab").await;
     for name in ["a", "ab", "b"] {
         let path = format!("{MAPS}/{name}");
-        assert_eq!(client.json("PATCH", &path, json!({ "data": { "a": "2" } })).await.0, 200);
-        assert_eq!(client.json("DELETE", &path, Value::Null).await.0, 200);
+        assert_eq!(client.patch(&path, json!({ "data": { "a": "2" } })).await.0, 200);
+        assert_eq!(client.delete(&path).await.0, 200);
     }
     let changed = events.expect("MODIFIED", "ab").await;
     let gone = events.expect("DELETED", "ab").await;
-    assert_eq!(
-        (&changed["object"]["data"]["a"], &gone["object"]["data"]["a"]),
-        (&json!("2"), &json!("2"))
-    );
+    assert_eq!(changed["object"]["data"]["a"], "2");
+    assert_eq!(gone["object"]["data"]["a"], "2");
     let version = |event: &Value| {
         event["object"]["metadata"]["resourceVersion"].as_str().unwrap().parse::<u64>().unwrap()
     };

@@ -1,6 +1,6 @@
 //! What a node may write: the rules of Kubernetes' NodeRestriction.
 
-use crate::approval::send;
+use crate::client::{assert_refused, send};
 use crate::world::{create, empty_objects};
 use quorate_resources::patch::merge_patch;
 use quorate_seams::Seams;
@@ -24,10 +24,6 @@ async fn node() -> Api {
     Api::new(objects).with_access(access).on_behalf(user)
 }
 
-fn told((code, answer): (u16, Value)) -> (u16, String) {
-    (code, answer["message"].as_str().unwrap_or_default().to_owned())
-}
-
 #[tokio::test]
 async fn a_node_may_update_itself_but_not_its_taints_or_restricted_labels() {
     const OWN: &str = "/api/v1/nodes/a";
@@ -35,7 +31,7 @@ async fn a_node_may_update_itself_but_not_its_taints_or_restricted_labels() {
     let change = async |patch: Value| {
         let (_, mut node) = send(&api, "GET", OWN, &Value::Null).await;
         merge_patch(&mut node, &patch);
-        told(send(&api, "PUT", OWN, &node).await)
+        send(&api, "PUT", OWN, &node).await
     };
     let label = |name: &str| json!({ "metadata": { "labels": { name: "true" } } });
     assert_eq!(change(label("node.kubernetes.io/small")).await.0, 200);
@@ -52,24 +48,24 @@ async fn a_node_may_update_itself_but_not_its_taints_or_restricted_labels() {
             "modify quorate.dev/unconfirmed-after-restore",
         ),
     ] {
-        let (code, message) = change(patch).await;
-        assert!(code == 403 && message.contains(reason), "{reason}: {code} {message}");
+        assert_refused(change(patch).await, 403, reason);
     }
     let other = json!({ "metadata": { "name": "c" } });
-    let (code, message) = told(send(&api, "POST", "/api/v1/nodes", &other).await);
-    assert!(code == 403 && message.contains("belongs to node"), "{code} {message}");
+    assert_refused(send(&api, "POST", "/api/v1/nodes", &other).await, 403, "belongs to node");
+}
+
+fn mirror() -> Value {
+    json!({ "metadata": { "name": "mirror", "annotations": { "kubernetes.io/config.mirror": "7" } },
+        "spec": { "nodeName": "a", "containers": [{ "name": "main", "image": "web" }] } })
 }
 
 #[tokio::test]
 async fn a_node_creates_mirror_pods_that_refer_to_nothing() {
     let api = node().await;
     let post = async |changes: Value| {
-        let annotations = json!({ "kubernetes.io/config.mirror": "7" });
-        let containers = json!([{ "name": "main", "image": "web" }]);
-        let mut pod = json!({ "metadata": { "name": "mirror", "annotations": annotations },
-            "spec": { "nodeName": "a", "containers": containers } });
+        let mut pod = mirror();
         merge_patch(&mut pod, &changes);
-        told(send(&api, "POST", "/api/v1/namespaces/shop/pods", &pod).await)
+        send(&api, "POST", "/api/v1/namespaces/shop/pods", &pod).await
     };
     let volumes = json!([{ "name": "keys", "secret": { "secretName": "keys" } }]);
     let owner = json!([{ "apiVersion": "v1", "kind": "Node", "name": "b", "uid": "7" }]);
@@ -81,26 +77,20 @@ async fn a_node_creates_mirror_pods_that_refer_to_nothing() {
         (json!({ "spec": { "serviceAccount": "robot" } }), "reference a ServiceAccount"),
         (json!({ "metadata": { "ownerReferences": owner } }), "owner reference set to itself"),
     ] {
-        let (code, message) = post(changes).await;
-        assert!(code == 403 && message.contains(reason), "{reason}: {code} {message}");
+        assert_refused(post(changes).await, 403, reason);
     }
-    let (code, message) = post(json!({})).await;
-    assert_eq!(code, 201, "{message}");
+    let (code, answer) = post(json!({})).await;
+    assert_eq!(code, 201, "{answer}");
 }
 
 #[tokio::test]
 async fn a_node_cannot_relabel_its_pod_whichever_version_it_names() {
     const STATUS: &str = "/api/v1/namespaces/shop/pods/mirror/status";
     let api = node().await;
-    let annotations = json!({ "kubernetes.io/config.mirror": "7" });
-    let pod = json!({ "metadata": { "name": "mirror", "annotations": annotations },
-        "spec": { "nodeName": "a", "containers": [{ "name": "main", "image": "web" }] } });
-    let (code, mut pod) = send(&api, "POST", "/api/v1/namespaces/shop/pods", &pod).await;
+    let (code, mut pod) = send(&api, "POST", "/api/v1/namespaces/shop/pods", &mirror()).await;
     assert_eq!(code, 201, "{pod}");
     pod["metadata"]["labels"] = json!({ "app": "vault" });
-    let (code, message) = told(send(&api, "PUT", STATUS, &pod).await);
-    assert!(code == 403 && message.contains("cannot update labels"), "{code} {message}");
+    assert_refused(send(&api, "PUT", STATUS, &pod).await, 403, "cannot update labels");
     pod["metadata"]["resourceVersion"] = json!("1000");
-    let (code, message) = told(send(&api, "PUT", STATUS, &pod).await);
-    assert!(code == 409 && message.contains("those of another version"), "{code} {message}");
+    assert_refused(send(&api, "PUT", STATUS, &pod).await, 409, "those of another version");
 }

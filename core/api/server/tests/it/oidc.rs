@@ -1,14 +1,14 @@
 //! OpenID Connect discovery: a client verifies a token with nothing but the published documents.
 
-use crate::client::{Client, read};
+use crate::client::Client;
 use crate::world::{create, objects};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use quorate_auth::jwt::{Algorithm, Jwt, KeyFiles};
 use quorate_resources::ObjectKey;
 use quorate_seams::Seams;
+use quorate_server::Api;
 use quorate_server::access::{Access, AccountTokens, Rbac};
-use quorate_server::{Api, Server};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,17 +29,16 @@ async fn a_service_account_finds_the_key_of_its_token() {
     let rbac = Arc::new(Rbac::new(objects.clone()));
     rbac.bootstrap().await.unwrap();
     let access = Access::new().with_accounts(accounts).with_anonymous().with_rbac(rbac);
-    let server =
-        Server::start(Api::new(objects.clone()).with_access(access), "127.0.0.1:0").await.unwrap();
-    let mut client = Client::to(server.address()).await;
+    let api = Api::new(objects.clone()).with_access(access);
+    let (_server, mut client) = Client::with_server(api).await;
 
     let (path, bearer) = ("/.well-known/openid-configuration", format!("Bearer {token}"));
     assert_eq!(client.get(path).await.0, 403);
     let headers = [("authorization", bearer.as_str()), ("accept", "application/jwk-set+json")];
-    let (_, configuration) = read(client.send("GET", path, &headers[..1], "").await).await;
+    let (_, configuration) = client.ask("GET", path, &headers[..1], "").await;
     assert_eq!(configuration["id_token_signing_alg_values_supported"], json!(["ES256"]));
     let path = configuration["jwks_uri"].as_str().unwrap().strip_prefix(ISSUER).unwrap();
-    let (_, keys) = read(client.send("GET", path, &headers, "").await).await;
+    let (_, keys) = client.ask("GET", path, &headers, "").await;
 
     let decode = |text: &str| URL_SAFE_NO_PAD.decode(text).unwrap();
     let header: Value = serde_json::from_slice(&decode(token.split('.').next().unwrap())).unwrap();

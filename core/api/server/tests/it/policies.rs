@@ -1,14 +1,11 @@
 //! What the expressions of a ValidatingAdmissionPolicy see of a request, and what its bindings do.
 
-use crate::client::{MAPS, map};
+use crate::captured_logs::AuditFile;
+use crate::client::{MAPS, map, read, request};
 use crate::world::{self, create};
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::Request;
 use quorate_resources::Objects;
 use quorate_seams::Seams;
 use quorate_server::access::{Access, Rbac, Tokens, User};
-use quorate_server::audit::{Audit, AuditLog, AuditPolicy};
 use quorate_server::{Api, Webhooks};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -38,24 +35,24 @@ async fn server() -> (Objects, Api) {
 async fn bind(objects: &Objects, mut spec: Value, action: &str) {
     spec["matchConstraints"] = json!({ "resourceRules": [{ "operations": ["CREATE"], "apiGroups": [""],
         "apiVersions": ["v1"], "resources": ["configmaps"] }] });
-    let bound = json!({ "policyName": "maps", "validationActions": [action] });
+    create_policy(objects, "maps", spec, action).await;
+}
+
+/// Creates a policy and its binding.
+pub(crate) async fn create_policy(objects: &Objects, name: &str, spec: Value, action: &str) {
+    let bound = json!({ "policyName": name, "validationActions": [action] });
     for (kind, spec) in
         [("ValidatingAdmissionPolicy", spec), ("ValidatingAdmissionPolicyBinding", bound)]
     {
-        create(objects, json!({ "apiVersion": VERSION, "kind": kind, "metadata": { "name": "maps" }, "spec": spec })).await;
+        create(objects, json!({ "apiVersion": VERSION, "kind": kind, "metadata": { "name": name }, "spec": spec })).await;
     }
 }
 
-/// Creates a ConfigMap. Returns the status code and the message.
-async fn post(api: &Api, token: &str, name: &str) -> (u16, String) {
-    let request = Request::post(MAPS).header("content-type", "application/json");
-    let request = request.header("authorization", format!("Bearer {token}"));
-    let answer =
-        api.handle(request.body(Full::new(Bytes::from(map(name).to_string()))).unwrap()).await;
-    let code = answer.status().as_u16();
-    let body: Value =
-        serde_json::from_slice(&answer.into_body().collect().await.unwrap().to_bytes()).unwrap();
-    (code, body["message"].as_str().unwrap_or_default().to_owned())
+/// Creates a ConfigMap.
+async fn post(api: &Api, token: &str, name: &str) -> (u16, Value) {
+    let request =
+        request("POST", MAPS, &[("authorization", &format!("Bearer {token}"))], &map(name));
+    read(api.handle(request).await).await
 }
 
 #[tokio::test]
@@ -68,25 +65,17 @@ async fn a_policy_asks_the_authorizer_about_the_user_of_the_request() {
             "request.userInfo.username + ' in ' + namespaceObject.metadata.name + ', which is ' + namespaceObject.status.phase" }],
     });
     bind(&objects, spec, "Deny").await;
-    let (code, message) = post(&api, "alice", "a").await;
-    assert!(
-        code == 403 && message.ends_with("denied request: alice in default, which is Active"),
-        "{message}"
-    );
+    let (code, status) = post(&api, "alice", "a").await;
+    let message = status["message"].as_str().unwrap_or_default();
+    assert_eq!(code, 403, "{status}");
+    assert!(message.ends_with("denied request: alice in default, which is Active"), "{message}");
     assert_eq!(post(&api, "root", "a").await.0, 201);
 }
 
 #[tokio::test]
 async fn a_policy_annotates_the_audit_log() {
-    let ((objects, api), dir) = (server().await, tempfile::tempdir().unwrap());
-    let path = dir.path().join("audit.log");
-    let levels = json!({ "apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [{ "level": "Metadata" }] });
-    let audit = Audit::new(
-        AuditPolicy::parse(&levels).unwrap(),
-        AuditLog::new(&path),
-        objects.seams().clone(),
-    );
-    let api = api.with_audit(Arc::new(audit));
+    let (objects, mut api) = server().await;
+    let log = AuditFile::attach(&mut api, json!([{ "level": "Metadata" }]));
     let spec = json!({
         "validations": [{ "expression": "true" }, { "expression": "object.?data.?owner.hasValue()", "message": "no owner" }],
         "auditAnnotations": [{ "key": "name", "valueExpression": "string(object.metadata.name)" },
@@ -94,8 +83,7 @@ async fn a_policy_annotates_the_audit_log() {
     });
     bind(&objects, spec, "Audit").await;
     assert_eq!(post(&api, "alice", "a").await.0, 201);
-    let written = std::fs::read_to_string(&path).unwrap();
-    let event: Value = serde_json::from_str(written.lines().last().unwrap()).unwrap();
+    let event = log.last();
     let annotations = &event["annotations"];
     assert_eq!((&annotations["maps/name"], &annotations["maps/none"]), (&json!("a"), &Value::Null));
     let failures =

@@ -1,7 +1,7 @@
 //! HTTP requests to pods and Services through the API.
 
-use crate::client::{Client, read};
-use crate::world::{World, create};
+use crate::client::{Client, assert_refused, read};
+use crate::world::{World, create, listen, pod};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -11,25 +11,21 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use quorate_macros::async_impl;
 use quorate_resources::ObjectKey;
-use quorate_seams::{spawn, spawn_detached};
-use quorate_server::{
-    Api, PodCommand, PodConnection, PodSession, PodStreamError, PodStreams, Server,
-};
-use serde_json::{Value, json};
+use quorate_seams::spawn_detached;
+use quorate_server::{Api, PodCommand, PodConnection, PodSession, PodStreamError, PodStreams};
+use serde_json::json;
 use std::convert::Infallible;
-use std::net::SocketAddr;
 use std::sync::Arc;
-use tokio::net::{TcpListener, TcpStream};
 
 const POD: &str = "/api/v1/namespaces/default/pods/box";
 const SERVICE: &str = "/api/v1/namespaces/default/services";
 
-/// Nodes whose pods all have the same port.
+/// Pods that have nothing but ports, to which this function connects.
 #[derive(Debug)]
-struct Nodes(SocketAddr);
+pub(crate) struct Ports(pub(crate) fn(&ObjectKey, u16) -> Result<PodConnection, PodStreamError>);
 
 #[async_impl]
-impl PodStreams for Nodes {
+impl PodStreams for Ports {
     async fn exec(
         &self,
         _: &ObjectKey,
@@ -44,11 +40,18 @@ impl PodStreams for Nodes {
     }
 
     async fn connect(&self, pod: &ObjectKey, port: u16) -> Result<PodConnection, PodStreamError> {
-        if (pod.name.as_str(), port) != ("box", 8080) {
-            return Err(PodStreamError(format!("nobody listens at port {port} of {pod}")));
-        }
-        Ok(Box::new(TcpStream::connect(self.0).await.map_err(PodStreamError::of)?))
+        self.0(pod, port)
     }
+}
+
+fn mirror_port(pod: &ObjectKey, port: u16) -> Result<PodConnection, PodStreamError> {
+    if (pod.name.as_str(), port) != ("box", 8080) {
+        return Err(PodStreamError(format!("nobody listens at port {port} of {pod}")));
+    }
+    let (near, far) = tokio::io::duplex(1 << 16);
+    let serving = http1::Builder::new().serve_connection(TokioIo::new(far), service_fn(mirror));
+    drop(spawn_detached(serving));
+    Ok(Box::new(near))
 }
 
 /// Responds with the request that it has received.
@@ -71,26 +74,14 @@ async fn mirror(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Inf
 #[tokio::test]
 async fn proxied_requests_lose_the_headers_meant_for_the_server() {
     let world = World::start().await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let nodes = Nodes(listener.local_addr().unwrap());
-    let _serving = spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let connection = http1::Builder::new();
-            let connection = connection.serve_connection(TokioIo::new(stream), service_fn(mirror));
-            drop(spawn_detached(connection));
-        }
-    });
-    let api = Api::new(world.objects.clone()).with_streams(Arc::new(nodes));
-    let server = Server::start(api, "127.0.0.1:0").await.unwrap();
-    let container = json!({ "name": "main", "image": "any", "ports": [{ "name": "web", "containerPort": 8080 }] });
+    let api = Api::new(world.objects.clone()).with_streams(Arc::new(Ports(mirror_port)));
+    let server = listen(api).await;
     let metadata =
         |name: &str| json!({ "name": name, "namespace": "default", "labels": { "app": "box" } });
-    create(
-        &world.objects,
-        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata("box"),
-        "spec": { "containers": [container] } }),
-    )
-    .await;
+    let mut pod = pod("box", "any");
+    pod["metadata"] = metadata("box");
+    pod["spec"]["containers"][0]["ports"] = json!([{ "name": "web", "containerPort": 8080 }]);
+    create(&world.objects, pod).await;
     create(&world.objects, json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata("front"),
         "spec": { "selector": { "app": "box" }, "ports": [{ "name": "web", "port": 80, "targetPort": "web" }] } })).await;
 
@@ -124,6 +115,5 @@ async fn proxied_requests_lose_the_headers_meant_for_the_server() {
         tokio::task::yield_now().await;
     };
     assert_eq!((&answer["method"], &answer["path"]), (&json!("GET"), &json!("/")));
-    let (code, status) = client.json("GET", &format!("{POD}:1/proxy/"), Value::Null).await;
-    assert!(code == 503 && status["message"].as_str().unwrap().contains("port 1"), "{status}");
+    assert_refused(client.get(&format!("{POD}:1/proxy/")).await, 503, "port 1");
 }

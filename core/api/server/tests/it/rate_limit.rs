@@ -1,30 +1,19 @@
 //! A user who moves very many bytes waits while others use the server, and only then. The clock stands still unless a
 //! test advances it.
 
-use crate::client::{Client, read};
+use crate::client::{Client, JSON, MAPS};
+use crate::flow_control::{ALICE, MALLORY, config_map, start_with};
 use crate::world::{self, create};
 use http_body_util::BodyExt;
 use quorate_seams::{ManualClock, Seams};
-use quorate_server::access::{Access, Tokens};
-use quorate_server::{Api, Server, ServerOptions};
-use serde_json::{Value, json};
+use quorate_server::{Server, ServerOptions};
+use serde_json::Value;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 /// A burst is 512 KiB.
 const BYTES_PER_SECOND: u64 = 64 * 1024;
-const ALICE: (&str, &str) = ("authorization", "Bearer alice-token");
-const MALLORY: (&str, &str) = ("authorization", "Bearer mallory-token");
-
-fn config_map(name: &str, kib: usize) -> Value {
-    json!({
-        "apiVersion": "v1", "kind": "ConfigMap",
-        "metadata": { "name": name, "namespace": "default" },
-        "data": { "a": "x".repeat(kib * 1024) },
-    })
-}
 
 /// Serves 1 MiB of objects. The name of the last one begins with `the-last`.
 async fn serve(clock: &Arc<ManualClock>, bytes_per_second: u64) -> Server {
@@ -32,10 +21,8 @@ async fn serve(clock: &Arc<ManualClock>, bytes_per_second: u64) -> Server {
     for name in ["a", "b", "c", "d", "e", "f", "g", "the-last"] {
         create(&objects, config_map(name, 128)).await;
     }
-    let tokens = "alice-token,alice,1,system:masters\nmallory-token,mallory,2,system:masters\n";
-    let access = Access::new().with_authenticator(Arc::new(Tokens::parse(tokens).unwrap()));
     let options = ServerOptions::new().max_bytes_per_second(bytes_per_second);
-    Server::start_with(Api::new(objects).with_access(access), "127.0.0.1:0", options).await.unwrap()
+    start_with(objects, options).await
 }
 
 /// Requests of which each exceeds a burst: method, query and body.
@@ -51,8 +38,7 @@ fn large_requests() -> [(&'static str, &'static str, String); 4] {
 /// Sends such a request as Mallory, and reads until the last object has arrived.
 async fn complete(server: &Server, (method, query, body): (&str, &str, String)) {
     let mut client = Client::to(server.address()).await;
-    let headers = [MALLORY, ("content-type", "application/json")];
-    let response = client.send(method, &format!("{MAPS}{query}"), &headers, body).await;
+    let response = client.send(method, &format!("{MAPS}{query}"), &[MALLORY, JSON], body).await;
     assert!(response.status().is_success(), "{method} {query}: {}", response.status());
     let (mut body, mut text) = (response.into_body(), String::new());
     while !text.contains("the-last") {
@@ -63,7 +49,7 @@ async fn complete(server: &Server, (method, query, body): (&str, &str, String)) 
 
 async fn get(server: &Server, user: (&str, &str), path: &str) -> Value {
     let mut client = Client::to(server.address()).await;
-    let (code, content) = read(client.send("GET", path, &[user], "").await).await;
+    let (code, content) = client.ask("GET", path, &[user], "").await;
     assert_eq!(code, 200, "{path}");
     content
 }

@@ -1,8 +1,7 @@
 //! Writes whose first transaction fails, and what the controllers' cache has after them.
 
-use crate::world::{create, empty_objects};
-use bytes::Bytes;
-use http_body_util::Full;
+use crate::client::send;
+use crate::world::{create, empty_objects, namespace};
 use quorate_macros::async_impl;
 use quorate_reconcile::Cache;
 use quorate_resources::{
@@ -51,11 +50,7 @@ fn map(name: &str, text: &str) -> Object {
 
 async fn start() -> (Objects, Arc<Cache>) {
     let objects = empty_objects(Seams::system());
-    create(
-        &objects,
-        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),
-    )
-    .await;
+    create(&objects, namespace("shop")).await;
     let cache = Cache::start(objects.clone()).await.unwrap();
     (cache.write_through(objects.with_admission(Arc::new(Rival))), cache)
 }
@@ -73,12 +68,9 @@ async fn text(objects: &Objects, cache: &Cache, name: &str) -> Value {
 async fn a_large_replacement_without_a_version_wins_a_race() {
     let ((objects, cache), long) = (start().await, "x".repeat(900_000));
     objects.create(map("a", "raced")).await.unwrap();
-    let request = hyper::Request::put("/api/v1/namespaces/shop/configmaps/a")
-        .header("host", "localhost")
-        .header("content-type", "application/json")
-        .body(Full::<Bytes>::from(json!(map("a", &long)).to_string()));
+    let path = "/api/v1/namespaces/shop/configmaps/a";
     let api = Api::new(objects.clone()).with_cache(cache.clone());
-    assert_eq!(api.handle(request.unwrap()).await.status(), 200);
+    assert_eq!(send(&api, "PUT", path, &json!(map("a", &long))).await.0, 200);
     assert!(text(&objects, &cache, "a").await == long);
 }
 
@@ -127,9 +119,7 @@ async fn a_local_read_is_repeated_only_after_its_kind_has_changed() {
     for (count, name) in ["a", "b", "c"].into_iter().enumerate() {
         let first = read().await;
         assert_eq!(first.kvs.len(), count);
-        let other =
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
-        create(&objects.without_admission(), other).await;
+        create(&objects.without_admission(), namespace(name)).await;
         assert!(Arc::ptr_eq(&first, &read().await));
         objects.create(map(name, "")).await.unwrap();
     }

@@ -1,13 +1,13 @@
 //! A server that stops: it completes requests in progress, and ends watches.
 
-use crate::world::{World, create};
+use crate::client::raw_get;
+use crate::world::{World, create, listen, pod};
 use quorate_macros::async_impl;
 use quorate_resources::ObjectKey;
 use quorate_seams::spawn;
-use quorate_server::{Api, LogQuery, PodLogs, Server};
-use serde_json::json;
+use quorate_server::{Api, LogQuery, PodLogs};
 use std::sync::Arc;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
@@ -27,37 +27,22 @@ impl PodLogs for Slow {
     }
 }
 
-async fn ask(server: &Server, path: &str) -> BufReader<TcpStream> {
-    let mut stream = TcpStream::connect(server.address()).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nhost: test\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.unwrap();
-    BufReader::new(stream)
-}
-
 #[tokio::test]
 async fn requests_under_way_are_answered_and_watches_are_broken_off() {
     let world = World::start().await;
-    create(
-        &world.objects,
-        json!({
-            "apiVersion": "v1", "kind": "Pod",
-            "metadata": { "name": "web", "namespace": "default" },
-            "spec": { "containers": [{ "name": "main", "image": "web" }] },
-        }),
-    )
-    .await;
+    create(&world.objects, pod("web", "web")).await;
     let logs = Arc::new(Slow::default());
     let api = Api::new(world.objects.clone()).with_logs(logs.clone());
-    let server = Server::start(api, "127.0.0.1:0").await.unwrap();
+    let server = listen(api).await;
     let address = server.address();
 
-    let mut watch = ask(&server, "/api/v1/namespaces/default/pods?watch=true").await;
+    let mut watch = raw_get(&server, "/api/v1/namespaces/default/pods?watch=true").await;
     let mut line = String::new();
     while !line.contains("ADDED") {
         line.clear();
         assert_ne!(watch.read_line(&mut line).await.unwrap(), 0, "the watch has begun");
     }
-    let mut log = ask(&server, "/api/v1/namespaces/default/pods/web/log").await;
+    let mut log = raw_get(&server, "/api/v1/namespaces/default/pods/web/log").await;
     logs.asked.notified().await;
     let stopping = spawn(server.stop());
 

@@ -3,7 +3,7 @@
 //! server.
 
 use crate::script::Kubectl;
-use crate::world::{World, create};
+use crate::world::{World, create, listen, pod};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -17,10 +17,10 @@ use quorate_seams::{Task, spawn, spawn_detached};
 use quorate_server::access::{Access, Tokens};
 use quorate_server::{
     Api, LogQuery, PodCommand, PodConnection, PodLogs, PodOutput, PodSession, PodStreamError,
-    PodStreams, Server, TerminalSize,
+    PodStreams, Server,
 };
-use serde_json::{Value, json};
-use std::convert::Infallible;
+use quorate_test_support::eventually;
+use serde_json::json;
 use std::net::SocketAddr;
 use std::process::{Output, Stdio};
 use std::sync::Arc;
@@ -41,8 +41,8 @@ struct Machine {
 impl PodStreams for Machine {
     async fn exec(
         &self,
-        _pod: &ObjectKey,
-        _container: &str,
+        _: &ObjectKey,
+        _: &str,
         command: &PodCommand,
     ) -> Result<PodSession, PodStreamError> {
         let (program, arguments) = command.command.split_first().unwrap();
@@ -56,16 +56,11 @@ impl PodStreams for Machine {
         Ok(session(child.map_err(PodStreamError::of)?))
     }
 
-    async fn attach(
-        &self,
-        _pod: &ObjectKey,
-        _container: &str,
-        _stdin: bool,
-    ) -> Result<PodSession, PodStreamError> {
+    async fn attach(&self, _: &ObjectKey, _: &str, _: bool) -> Result<PodSession, PodStreamError> {
         Err(PodStreamError("there is nothing to join".to_owned()))
     }
 
-    async fn connect(&self, _pod: &ObjectKey, port: u16) -> Result<PodConnection, PodStreamError> {
+    async fn connect(&self, _: &ObjectKey, port: u16) -> Result<PodConnection, PodStreamError> {
         if port != 7 {
             return Err(PodStreamError("nobody listens".to_owned()));
         }
@@ -100,9 +95,7 @@ fn session(mut child: Child) -> PodSession {
     });
     PodSession {
         input: Box::pin(input.sink_map_err(PodStreamError::of)),
-        resize: Box::pin(
-            sink::drain::<TerminalSize>().sink_map_err(|never: Infallible| match never {}),
-        ),
+        resize: Box::pin(sink::drain().sink_map_err(PodStreamError::of)),
         output: select(stdout, stderr).chain(end).boxed(),
     }
 }
@@ -142,22 +135,13 @@ impl Fixture {
         let api = Api::new(world.objects.clone()).with_access(access);
         let machine = Arc::new(machine);
         let api = api.with_streams(machine.clone()).with_logs(machine);
-        let server = Server::start(api, "127.0.0.1:0").await.unwrap();
-        let pod = json!({
-            "apiVersion": "v1", "kind": "Pod",
-            "metadata": { "name": "box", "namespace": "default" },
-            "spec": { "containers": [{ "name": "main", "image": "any" }] },
-        });
-        create(&world.objects, pod).await;
+        let server = listen(api).await;
+        create(&world.objects, pod("box", "any")).await;
         let key = ObjectKey::namespaced("default", "box");
         let kind = quorate_resources::GroupKind::new("", "Pod");
-        loop {
-            let pod = world.objects.get(&kind, &key).await.unwrap();
-            if pod.pointer("/status/phase").and_then(Value::as_str) == Some("Running") {
-                break;
-            }
-            tokio::task::yield_now().await;
-        }
+        let phase =
+            async || world.objects.get(&kind, &key).await.unwrap().body["status"]["phase"].clone();
+        eventually("running", async || phase().await == "Running").await;
         Self { server, _world: world, _echo: spawn(echo(listener)) }
     }
 

@@ -11,8 +11,8 @@ const BUDGET: &str = "/apis/policy/v1beta1/namespaces/default/poddisruptionbudge
 #[tokio::test]
 async fn requests_objects_and_the_process_are_counted() {
     let (world, mut client) = Client::with_world().await;
-    assert_eq!(client.json("POST", MAPS, map("a")).await.0, 201);
-    assert_eq!(client.json("POST", MAPS, map("a")).await.0, 409);
+    client.create(MAPS, map("a")).await;
+    assert_eq!(client.post(MAPS, map("a")).await.0, 409);
     for path in [
         "/apis/invented/v1/things",
         &format!("{MAPS}/a/invented"),
@@ -64,10 +64,10 @@ async fn older_versions_are_other_views_of_the_same_objects() {
         "apiVersion": "policy/v1beta1", "kind": "PodDisruptionBudget", "metadata": { "name": "a" },
         "spec": { "minAvailable": 1, "selector": { "matchLabels": { "a": "b" } } },
     });
-    let (code, created) = client.json("POST", BUDGET, budget).await;
+    let (code, created) = client.post(BUDGET, budget).await;
     assert_eq!((code, &created["apiVersion"]), (201, &json!("policy/v1beta1")), "{created}");
     let one = format!("{BUDGET}/a");
-    let (_, patched) = client.json("PATCH", &one, json!({ "spec": { "minAvailable": 2 } })).await;
+    let (_, patched) = client.patch(&one, json!({ "spec": { "minAvailable": 2 } })).await;
     assert_eq!(patched["spec"]["minAvailable"], 2);
     let newer = one.replace("v1beta1", "v1");
     let (_, stored) = client.get(&newer).await;
@@ -86,10 +86,10 @@ async fn older_versions_are_other_views_of_the_same_objects() {
     let scaler = json!({ "metadata": { "name": "web" }, "spec": {
         "scaleTargetRef": { "apiVersion": "apps/v1", "kind": "Deployment", "name": "web" },
         "maxReplicas": 3, "metrics": [metric("cpu"), metric("memory")] } });
-    assert_eq!(client.json("POST", scalers, scaler).await.0, 201);
+    client.create(scalers, scaler).await;
     let older = format!("{}/web", scalers.replace("v2", "v1"));
     let change = json!({ "spec": { "targetCPUUtilizationPercentage": 80 } });
-    let (code, changed) = client.json("PATCH", &older, change).await;
+    let (code, changed) = client.patch(&older, change).await;
     assert_eq!((code, &changed["spec"]["targetCPUUtilizationPercentage"]), (200, &json!(80)));
     let (_, stored) = client.get(&format!("{scalers}/web")).await;
     let metrics = &stored["spec"]["metrics"];
@@ -111,17 +111,15 @@ async fn watches_convert_to_older_versions() {
     let first = frame.split(|byte| *byte == b'\n').next().unwrap();
     let told: Value = serde_json::from_slice(first).unwrap();
     assert_eq!(told["object"]["apiVersion"], "events.k8s.io/v1");
-    assert_eq!(
-        (&told["object"]["note"], &told["object"]["regarding"]["name"]),
-        (&json!("hello"), &json!("p"))
-    );
+    assert_eq!(told["object"]["note"], "hello");
+    assert_eq!(told["object"]["regarding"]["name"], "p");
 }
 
 #[tokio::test]
 async fn the_node_proxy_serves_kubelet_endpoints() {
     let (_world, mut client) = Client::with_world().await;
     let pod = json!({ "metadata": { "name": "a" }, "spec": { "containers": [{ "name": "main", "image": "a:1" }] } });
-    assert_eq!(client.json("POST", "/api/v1/namespaces/default/pods", pod).await.0, 201);
+    client.create("/api/v1/namespaces/default/pods", pod).await;
     let node = "/api/v1/nodes/node-1/proxy";
     let summary = loop {
         let (code, summary) = client.get(&format!("{node}/stats/summary")).await;
@@ -132,17 +130,13 @@ async fn the_node_proxy_serves_kubelet_endpoints() {
         tokio::task::yield_now().await;
     };
     let used = &summary["pods"][0];
-    assert_eq!(
-        (&used["podRef"]["name"], &used["containers"][0]["name"]),
-        (&json!("a"), &json!("main"))
-    );
+    assert_eq!(used["podRef"]["name"], "a");
+    assert_eq!(used["containers"][0]["name"], "main");
     assert_eq!(used["cpu"]["usageNanoCores"], 250_000_000);
     assert_eq!(summary["node"]["memory"]["workingSetBytes"], 32 << 20);
     let (_, pods) = client.get(&format!("{node}/pods")).await;
-    assert_eq!(
-        (&pods["kind"], &pods["items"][0]["metadata"]["name"]),
-        (&json!("PodList"), &json!("a"))
-    );
+    assert_eq!(pods["kind"], "PodList");
+    assert_eq!(pods["items"][0]["metadata"]["name"], "a");
     assert_eq!(client.get(&format!("{node}/configz")).await.0, 404);
     assert_eq!(client.get("/api/v1/nodes/none/proxy/pods").await.0, 404);
 }
@@ -155,7 +149,7 @@ async fn component_statuses_are_healthy() {
     assert_eq!((code, list["items"].as_array().unwrap().len()), (200, 3), "{list}");
     assert_eq!(list["items"][0]["conditions"][0]["status"], "True");
     let accept = [("accept", "application/json;as=Table;v=v1;g=meta.k8s.io")];
-    let (_, table) = read(client.send("GET", path, &accept, "").await).await;
+    let (_, table) = client.ask("GET", path, &accept, "").await;
     assert_eq!(table["rows"][2]["cells"], json!(["etcd-0", "Healthy", "ok", ""]));
     assert_eq!(client.get(&format!("{path}/scheduler")).await.1["kind"], "ComponentStatus");
     assert_eq!(client.get(&format!("{path}/none")).await.0, 404);

@@ -1,9 +1,9 @@
 //! The socket: TLS with both versions of HTTP, and limits of connections.
 
-use crate::client::Client;
+use crate::client::{Client, read};
 use crate::world::{World, empty_objects};
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
+use http_body_util::Full;
 use hyper::Request;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -15,7 +15,6 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use serde_json::{Value, json};
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -23,77 +22,73 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// A connection that trusts the cluster's authority and uses a user's certificate.
-async fn connect(
-    world: &World,
-    home: &Path,
-    user: Option<&str>,
-    protocol: &[u8],
-) -> TlsStream<TcpStream> {
-    let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(home.join("pki/ca.crt")).unwrap()).unwrap();
-    let builder = quorate_tls::client_builder().unwrap().with_root_certificates(roots);
-    let mut config = match user {
-        None => builder.with_no_client_auth(),
-        Some(user) => {
-            let certificate =
-                CertificateDer::from_pem_file(home.join(format!("{user}.crt"))).unwrap();
-            let key = PrivateKeyDer::from_pem_file(home.join(format!("{user}.key"))).unwrap();
-            builder.with_client_auth_cert(vec![certificate], key).unwrap()
-        }
-    };
-    config.alpn_protocols = vec![protocol.to_vec()];
-    let stream = TcpStream::connect(world.server.address()).await.unwrap();
-    let name = ServerName::try_from("127.0.0.1").unwrap();
-    TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap()
+/// A world with TLS, and the directory with its certificates.
+struct Secured {
+    world: World,
+    home: tempfile::TempDir,
 }
 
-/// The user name that the server reports, over HTTP/2 or HTTP/1.1.
-async fn who(
-    world: &World,
-    home: &Path,
-    user: Option<&str>,
-    token: Option<&str>,
-    two: bool,
-) -> (u16, Value) {
-    let stream = connect(world, home, user, if two { b"h2" } else { b"http/1.1" }).await;
-    let uri = "https://127.0.0.1/apis/authentication.k8s.io/v1/selfsubjectreviews";
-    let mut request =
-        Request::builder().method("POST").uri(uri).header("content-type", "application/json");
-    if let Some(token) = token {
-        request = request.header("authorization", format!("Bearer {token}"));
+impl Secured {
+    async fn start() -> Self {
+        let home = tempfile::tempdir().unwrap();
+        Self { world: World::secured(home.path()).await, home }
     }
-    let request = request.header("host", "127.0.0.1").body(Full::new(Bytes::from("{}"))).unwrap();
-    let io = TokioIo::new(stream);
-    let response = if two {
-        let (mut sender, connection) = http2::handshake(TokioExecutor::new(), io).await.unwrap();
-        drop(quorate_seams::spawn_detached(connection));
-        sender.send_request(request).await.unwrap()
-    } else {
-        let (mut sender, connection) = http1::handshake(io).await.unwrap();
-        drop(quorate_seams::spawn_detached(connection));
-        sender.send_request(request).await.unwrap()
-    };
-    let code = response.status().as_u16();
-    let bytes = response.into_body().collect().await.unwrap().to_bytes();
-    let answer: Value = serde_json::from_slice(&bytes).unwrap();
-    (
-        code,
-        if code == 201 {
-            answer["status"]["userInfo"]["username"].clone()
+
+    /// A connection that trusts the cluster's authority and uses a user's certificate.
+    async fn connect(&self, user: Option<&str>, protocol: &[u8]) -> TlsStream<TcpStream> {
+        let home = self.home.path();
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_file(home.join("pki/ca.crt")).unwrap()).unwrap();
+        let builder = quorate_tls::client_builder().unwrap().with_root_certificates(roots);
+        let mut config = match user {
+            None => builder.with_no_client_auth(),
+            Some(user) => {
+                let certificate =
+                    CertificateDer::from_pem_file(home.join(format!("{user}.crt"))).unwrap();
+                let key = PrivateKeyDer::from_pem_file(home.join(format!("{user}.key"))).unwrap();
+                builder.with_client_auth_cert(vec![certificate], key).unwrap()
+            }
+        };
+        config.alpn_protocols = vec![protocol.to_vec()];
+        let stream = TcpStream::connect(self.world.server.address()).await.unwrap();
+        let name = ServerName::try_from("127.0.0.1").unwrap();
+        TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap()
+    }
+
+    /// The user name that the server reports, over HTTP/2 or HTTP/1.1.
+    async fn who(&self, user: Option<&str>, token: Option<&str>, two: bool) -> (u16, Value) {
+        let stream = self.connect(user, if two { b"h2" } else { b"http/1.1" }).await;
+        let uri = "https://127.0.0.1/apis/authentication.k8s.io/v1/selfsubjectreviews";
+        let mut request =
+            Request::builder().method("POST").uri(uri).header("content-type", "application/json");
+        if let Some(token) = token {
+            request = request.header("authorization", format!("Bearer {token}"));
+        }
+        let request =
+            request.header("host", "127.0.0.1").body(Full::new(Bytes::from("{}"))).unwrap();
+        let io = TokioIo::new(stream);
+        let response = if two {
+            let (mut sender, connection) =
+                http2::handshake(TokioExecutor::new(), io).await.unwrap();
+            drop(quorate_seams::spawn_detached(connection));
+            sender.send_request(request).await.unwrap()
         } else {
-            answer["reason"].clone()
-        },
-    )
+            let (mut sender, connection) = http1::handshake(io).await.unwrap();
+            drop(quorate_seams::spawn_detached(connection));
+            sender.send_request(request).await.unwrap()
+        };
+        let (code, answer) = read(response).await;
+        let user = &answer["status"]["userInfo"]["username"];
+        (code, if code == 201 { user.clone() } else { answer["reason"].clone() })
+    }
 }
 
 #[tokio::test]
 async fn certificates_and_tokens_authenticate_over_http1_and_http2() {
-    let home = tempfile::tempdir().unwrap();
-    let world = World::secured(home.path()).await;
+    let world = Secured::start().await;
     let long = "a".repeat(1_000_000);
     for two in [true, false] {
-        let who = async |user, token| who(&world, home.path(), user, token, two).await;
+        let who = async |user, token| world.who(user, token, two).await;
         assert_eq!(who(Some("alice"), None).await, (201, json!("alice")));
         assert_eq!(who(None, Some("bob-token")).await, (201, json!("bob")));
         assert_eq!(
@@ -121,9 +116,8 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 
 #[tokio::test]
 async fn a_flood_of_stream_resets_ends_the_connection() {
-    let home = tempfile::tempdir().unwrap();
-    let world = World::secured(home.path()).await;
-    let mut stream = connect(&world, home.path(), None, b"h2").await;
+    let world = Secured::start().await;
+    let mut stream = world.connect(None, b"h2").await;
     let mut sent = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     sent.extend(frame(4, 0, 0, &[]));
     // `GET https /`, and its reset.
@@ -136,7 +130,7 @@ async fn a_flood_of_stream_resets_ends_the_connection() {
     let ping = frame(6, 0, 0, &[0; 8]);
     let was_idle = received.windows(9).any(|head| head == &ping[..9]);
     assert!(!was_idle, "the server has read all of it, and waited for more");
-    assert_eq!(who(&world, home.path(), Some("alice"), None, true).await.0, 201);
+    assert_eq!(world.who(Some("alice"), None, true).await.0, 201);
 }
 
 #[tokio::test]
@@ -145,9 +139,8 @@ async fn a_burst_of_stream_resets_keeps_the_connection() {
     const RESET: u8 = 3;
     const SETTINGS: u8 = 4;
     const GO_AWAY: u8 = 7;
-    let home = tempfile::tempdir().unwrap();
-    let world = World::secured(home.path()).await;
-    let mut stream = connect(&world, home.path(), Some("alice"), b"h2").await;
+    let world = Secured::start().await;
+    let mut stream = world.connect(Some("alice"), b"h2").await;
     // `GET https /`.
     let ask = |stream| frame(HEADERS, 5, stream, &[0x82, 0x87, 0x84]);
     let cancel = |stream| frame(RESET, 0, stream, &[0, 0, 0, 8]);

@@ -1,6 +1,6 @@
 //! The kinds of an application, served by two of its releases from one store.
 
-use crate::client::{Client, Events, read};
+use crate::client::{APPLY, Client, Events, read};
 use crate::script::Kubectl;
 use crate::world;
 use quorate_macros::{Kind, Schema};
@@ -105,14 +105,13 @@ fn build(name: &str, spec: &Value) -> String {
 
 /// Patches an object; returns its spec.
 async fn patch(client: &mut Client, path: &str, patch: Value) -> Value {
-    let (code, object) =
-        client.json("PATCH", &format!("{path}?fieldValidation=Strict"), patch).await;
+    let (code, object) = client.patch(&format!("{path}?fieldValidation=Strict"), patch).await;
     assert_eq!(code, 200, "{object}");
     object["spec"].clone()
 }
 
 async fn finalize(client: &mut Client, path: &str) {
-    assert_eq!(client.json("DELETE", path, Value::Null).await.0, 200);
+    assert_eq!(client.delete(path).await.0, 200);
     patch(client, path, json!({ "metadata": { "finalizers": null } })).await;
     assert_eq!(client.get(path).await.0, 404);
 }
@@ -157,7 +156,7 @@ async fn two_releases_keep_each_others_fields() {
     assert_eq!(labelled, json!({ "repo": "s", "cache": false }));
     assert_eq!(new.get(BUILD).await.1["spec"], json!({ "repository": "s", "minutes": 1 }));
     let strict = format!("{BUILD}?fieldValidation=Strict");
-    let (code, refusal) = new.json("PATCH", &strict, json!({ "spec": { "cache": true } })).await;
+    let (code, refusal) = new.patch(&strict, json!({ "spec": { "cache": true } })).await;
     assert!(code == 422 && refusal.to_string().contains("spec.cache"), "{refusal}");
 }
 
@@ -166,7 +165,7 @@ async fn versions_are_converted_by_their_types() {
     let objects = world::objects(Seams::system()).await;
     let (_server, mut client) = serve(&objects, KindInfo::of::<Third>()).await;
     let sent = json!({ "metadata": { "name": "a" }, "spec": { "repository": "r" } });
-    let (code, created) = client.json("POST", BUILDS, sent).await;
+    let (code, created) = client.post(BUILDS, sent).await;
     assert_eq!((code, &created["apiVersion"]), (201, &json!("ci.example/v1")), "{created}");
     patch(&mut client, BUILD_V2, json!({ "spec": { "image": "rust" } })).await;
     let changed = patch(&mut client, BUILD, json!({ "spec": { "minutes": 2 } })).await;
@@ -176,11 +175,9 @@ async fn versions_are_converted_by_their_types() {
         json!({ "url": "r", "seconds": 120, "image": "rust" })
     );
 
-    let (path, yaml) =
-        (format!("{BUILD}?fieldManager=m&force=true"), "application/apply-patch+yaml");
+    let path = format!("{BUILD}?fieldManager=m&force=true");
     let applied = "{ metadata: { name: a }, spec: { repository: s, minutes: 2 } }";
-    let (code, answer) =
-        read(client.send("PATCH", &path, &[("content-type", yaml)], applied).await).await;
+    let (code, answer) = client.ask("PATCH", &path, &[APPLY], applied).await;
     assert_eq!(code, 200, "{answer}");
     assert_eq!(
         client.get(BUILD_V2).await.1["spec"],
@@ -210,7 +207,7 @@ async fn undecodable_objects_end_no_list_and_can_be_deleted() {
         finalize(&mut client, path).await;
         let damaged = format!("{builds}/b");
         assert_eq!(client.get(&damaged).await.0, 500);
-        assert_eq!(client.json("DELETE", &damaged, Value::Null).await.0, 200);
+        assert_eq!(client.delete(&damaged).await.0, 200);
         assert_eq!(client.get(&damaged).await.0, 404);
     }
 }

@@ -1,8 +1,10 @@
 //! Admission webhooks, conversion webhooks and policies, with servers on this machine.
 
-use crate::client::{Client, MAPS, map, read};
+use crate::client::{APPLY, Client, DEPLOYMENTS, JSON, MAPS, PODS, map};
+use crate::compatibility::named;
 use crate::extension::server_tls;
-use crate::world::{self, World, create};
+use crate::policies::create_policy;
+use crate::world::{self, create};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -16,14 +18,15 @@ use quorate_resources::{GroupKind, ObjectKey, Objects};
 use quorate_seams::{Seams, SystemClock, Task, spawn, spawn_detached};
 use quorate_server::pki::Authority;
 use quorate_server::{Api, Server, Webhooks};
+use quorate_test_support::eventually;
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments";
-const PODS: &str = "/api/v1/namespaces/default/pods";
+const MUTATING: &str = "MutatingWebhookConfiguration";
+const VALIDATING: &str = "ValidatingWebhookConfiguration";
 
 /// A server that answers reviews, and records the requests.
 struct Hook {
@@ -86,6 +89,12 @@ fn configuration(kind: &str, client: &Value, more: &Value) -> Value {
         "metadata": { "name": kind.to_lowercase() }, "webhooks": [hook] })
 }
 
+fn deployment(replicas: i32) -> Value {
+    let mut deployment = named("Deployment", "web");
+    deployment["spec"]["replicas"] = json!(replicas);
+    deployment
+}
+
 fn patched(path: &str, value: Value) -> Value {
     let patch = json!([{ "op": "add", "path": path, "value": value }]).to_string();
     json!({ "allowed": true, "patchType": "JSONPatch", "patch": STANDARD.encode(patch) })
@@ -93,17 +102,12 @@ fn patched(path: &str, value: Value) -> Value {
 
 #[tokio::test]
 async fn a_mutating_webhook_applies_to_clients_and_controllers() {
-    let world = World::start().await;
+    let (world, mut client) = Client::with_world().await;
     let hook = Hook::start(|_| patched("/metadata/annotations", json!({ "seen": "yes" }))).await;
-    create(&world.objects, configuration("MutatingWebhookConfiguration", &hook.client, &json!({})))
-        .await;
-    let mut client = Client::new(&world).await;
-    let (code, created) = client.json("POST", &format!("{MAPS}?dryRun=All"), map("a")).await;
-    assert_eq!(
-        (code, &created["metadata"]["annotations"]["seen"]),
-        (201, &json!("yes")),
-        "{created}"
-    );
+    create(&world.objects, configuration(MUTATING, &hook.client, &json!({}))).await;
+    let (code, created) = client.post(&format!("{MAPS}?dryRun=All"), map("a")).await;
+    assert_eq!(code, 201, "{created}");
+    assert_eq!(created["metadata"]["annotations"]["seen"], "yes", "{created}");
     let [asked] = &hook.asked()[..] else { panic!("it is asked once") };
     assert_eq!((&asked["operation"], &asked["dryRun"]), (&json!("CREATE"), &json!(true)));
     assert_eq!((&asked["name"], &asked["namespace"]), (&json!("a"), &json!("default")));
@@ -113,24 +117,14 @@ async fn a_mutating_webhook_applies_to_clients_and_controllers() {
     );
     assert_eq!(asked["userInfo"]["username"], "system:admin");
 
-    let template = json!({ "metadata": { "labels": { "app": "web" } },
-        "spec": { "containers": [{ "name": "web", "image": "web:1" }] } });
-    let deployment = json!({ "metadata": { "name": "web" }, "spec": { "template": template,
-        "selector": { "matchLabels": { "app": "web" } } } });
-    assert_eq!(client.json("POST", DEPLOYMENTS, deployment).await.0, 201);
-    let pod = loop {
-        let (_, pods) = client.get(PODS).await;
-        if let Some(pod) = pods["items"].as_array().unwrap().first() {
-            break pod.clone();
-        }
-        tokio::task::yield_now().await;
-    };
+    client.create(DEPLOYMENTS, deployment(1)).await;
+    let pod = eventually("a pod", async || client.get(PODS).await.1["items"].get(0).cloned()).await;
     assert_eq!(pod["metadata"]["annotations"]["seen"], "yes", "nobody gets around it");
 }
 
 #[tokio::test]
 async fn a_validating_webhook_denies_with_its_message_and_gets_only_matching_requests() {
-    let world = World::start().await;
+    let (world, mut client) = Client::with_world().await;
     let hook = Hook::start(|request| {
         let object =
             if request["object"].is_null() { &request["oldObject"] } else { &request["object"] };
@@ -140,61 +134,52 @@ async fn a_validating_webhook_denies_with_its_message_and_gets_only_matching_req
     let hook = hook.await;
     let only = json!({ "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": "default" } },
         "matchConditions": [{ "name": "named", "expression": "request.name != 'free'" }] });
-    create(&world.objects, configuration("ValidatingWebhookConfiguration", &hook.client, &only))
-        .await;
-    let mut client = Client::new(&world).await;
-    let response = client
-        .send("POST", MAPS, &[("content-type", "application/json")], map("a").to_string())
-        .await;
+    create(&world.objects, configuration(VALIDATING, &hook.client, &only)).await;
+    let response = client.send("POST", MAPS, &[JSON], map("a").to_string()).await;
     assert_eq!(response.headers()["warning"], "299 - \"look out\"");
     drop(response);
     let mut client = Client::new(&world).await;
     let one = format!("{MAPS}/a");
-    let (code, status) = client.json("PATCH", &one, json!({ "data": { "a": "bad" } })).await;
+    let (code, status) = client.patch(&one, json!({ "data": { "a": "bad" } })).await;
     let message = "admission webhook \"hook.example.com\" denied the request: a is bad";
     assert_eq!((code, &status["message"]), (409, &json!(message)), "{status}");
     hook.asked();
-    assert_eq!(client.json("DELETE", &one, Value::Null).await.0, 200);
+    assert_eq!(client.delete(&one).await.0, 200);
     let asked = hook.asked();
     assert_eq!((&asked[0]["operation"], &asked[0]["object"]), (&json!("DELETE"), &Value::Null));
     let mut free = map("free");
     free["data"]["a"] = json!("bad");
-    assert_eq!(client.json("POST", MAPS, free).await.0, 201, "a condition leaves it out");
+    assert_eq!(client.post(MAPS, free).await.0, 201, "a condition leaves it out");
     let elsewhere = MAPS.replace("default", "kube-system");
-    assert_eq!(client.json("POST", &elsewhere, map("a")).await.0, 201);
+    client.create(&elsewhere, map("a")).await;
     assert!(hook.asked().is_empty());
 }
 
 #[tokio::test]
 async fn an_unreachable_webhook_follows_its_failure_policy() {
-    let world = World::start().await;
+    let (world, mut client) = Client::with_world().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     // A listener that accepts connections but never responds.
     let url = format!("https://{}/", listener.local_addr().unwrap());
     let authority = Authority::create("hooks", SystemClock::shared().wall()).unwrap();
     let silent = json!({ "url": url, "caBundle": STANDARD.encode(authority.certificate()) });
-    let kind = "ValidatingWebhookConfiguration";
-    let mut hook = configuration(kind, &silent, &json!({ "timeoutSeconds": 1 }));
+    let mut hook = configuration(VALIDATING, &silent, &json!({ "timeoutSeconds": 1 }));
     create(&world.objects, hook.clone()).await;
-    let mut client = Client::new(&world).await;
-    let (code, status) = client.json("POST", MAPS, map("a")).await;
+    let (code, status) = client.post(MAPS, map("a")).await;
     let message = status["message"].as_str().unwrap();
     let words = "Internal error occurred: failed calling webhook \"hook.example.com\": failed to call webhook: Post";
     assert!(code == 500 && message.starts_with(words), "{status}");
     assert!(message.ends_with("context deadline exceeded"), "{message}");
     hook["webhooks"][0]["failurePolicy"] = json!("Ignore");
-    let path = format!(
-        "/apis/admissionregistration.k8s.io/v1/{}s/{}",
-        kind.to_lowercase(),
-        kind.to_lowercase()
-    );
+    let name = VALIDATING.to_lowercase();
+    let path = format!("/apis/admissionregistration.k8s.io/v1/{name}s/{name}");
     assert_eq!(client.json("PUT", &path, hook).await.0, 200, "nobody is asked about webhooks");
-    assert_eq!(client.json("POST", MAPS, map("a")).await.0, 201);
+    client.create(MAPS, map("a")).await;
 }
 
 #[tokio::test]
 async fn a_policy_judges_by_its_expressions_and_parameters() {
-    let world = World::start().await;
+    let (world, mut client) = Client::with_world().await;
     let group = "admissionregistration.k8s.io/v1";
     let policy = json!({ "apiVersion": group, "kind": "ValidatingAdmissionPolicy",
         "metadata": { "name": "few" }, "spec": {
@@ -209,32 +194,20 @@ async fn a_policy_judges_by_its_expressions_and_parameters() {
             "paramRef": { "name": "limits", "namespace": "default", "parameterNotFoundAction": "Deny" } } });
     create(&world.objects, policy).await;
     create(&world.objects, binding).await;
-    let mut client = Client::new(&world).await;
-    let template = json!({ "metadata": { "labels": { "app": "web" } },
-        "spec": { "containers": [{ "name": "web", "image": "web:1" }] } });
-    let deployment = |replicas: i32| {
-        json!({ "metadata": { "name": "web" }, "spec": { "replicas": replicas, "template": template,
-            "selector": { "matchLabels": { "app": "web" } } } })
-    };
-    assert_eq!(
-        client.json("POST", DEPLOYMENTS, deployment(1)).await.0,
-        422,
-        "there are no parameters"
-    );
+    assert_eq!(client.post(DEPLOYMENTS, deployment(1)).await.0, 422, "there are no parameters");
     let mut limits = map("limits");
     limits["data"] = json!({ "most": "3" });
-    assert_eq!(client.json("POST", MAPS, limits).await.0, 201);
-    let (code, status) = client.json("POST", DEPLOYMENTS, deployment(4)).await;
+    client.create(MAPS, limits).await;
+    let (code, status) = client.post(DEPLOYMENTS, deployment(4)).await;
     let message = "deployments.apps \"web\" is forbidden: ValidatingAdmissionPolicy 'few' with binding 'few' \
                    denied request: at most 3";
     assert_eq!((code, &status["message"]), (422, &json!(message)));
-    assert_eq!(client.json("POST", DEPLOYMENTS, deployment(3)).await.0, 201);
+    client.create(DEPLOYMENTS, deployment(3)).await;
 }
 
 #[tokio::test]
 async fn a_policy_applies_to_pod_connections_and_evictions() {
-    let world = World::start().await;
-    let group = "admissionregistration.k8s.io/v1";
+    let (world, mut client) = Client::with_world().await;
     for (name, operation, resource, expression) in [
         ("shells", "CONNECT", "pods/exec", "object.command[0] != 'sh'"),
         (
@@ -248,23 +221,10 @@ async fn a_policy_applies_to_pod_connections_and_evictions() {
             "resources": [resource] });
         let spec = json!({ "matchConstraints": { "resourceRules": [rule] },
             "validations": [{ "expression": expression, "message": "stay out" }] });
-        let bound = json!({ "policyName": name, "validationActions": ["Deny"] });
-        for (kind, spec) in
-            [("ValidatingAdmissionPolicy", spec), ("ValidatingAdmissionPolicyBinding", bound)]
-        {
-            create(
-                &world.objects,
-                json!({ "apiVersion": group, "kind": kind, "spec": spec,
-                "metadata": { "name": name } }),
-            )
-            .await;
-        }
+        create_policy(&world.objects, name, spec, "Deny").await;
     }
-    let mut client = Client::new(&world).await;
     for name in ["kept", "other"] {
-        let pod = json!({ "metadata": { "name": name },
-            "spec": { "containers": [{ "name": "a", "image": "a:1" }] } });
-        assert_eq!(client.json("POST", PODS, pod).await.0, 201);
+        client.create(PODS, named("Pod", name)).await;
     }
     let (code, status) = client.get(&format!("{PODS}/kept/exec?command=sh&stdout=true")).await;
     assert!(code == 422 && status["message"].as_str().unwrap().ends_with("stay out"), "{status}");
@@ -273,7 +233,7 @@ async fn a_policy_applies_to_pod_connections_and_evictions() {
     let evict = async |client: &mut Client, name: &str| {
         let eviction =
             json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name } });
-        client.json("POST", &format!("{PODS}/{name}/eviction"), eviction).await.0
+        client.post(&format!("{PODS}/{name}/eviction"), eviction).await.0
     };
     assert_eq!((evict(&mut client, "kept").await, evict(&mut client, "other").await), (422, 201));
 }
@@ -291,8 +251,8 @@ async fn without_controllers() -> (Objects, Server, Client) {
     let pod = json!({ "metadata": { "name": "a", "labels": labels }, "spec": { "containers": [{ "name": "a", "image": "a:1" }] } });
     let template = json!({ "metadata": { "labels": labels }, "spec": pod["spec"] });
     let deployment = json!({ "metadata": { "name": "a" }, "spec": { "template": template, "selector": { "matchLabels": labels } } });
-    assert_eq!(client.json("POST", DEPLOYMENTS, deployment).await.0, 201);
-    assert_eq!(client.json("POST", PODS, pod).await.0, 201);
+    client.create(DEPLOYMENTS, deployment).await;
+    client.create(PODS, pod).await;
     (objects, server, client)
 }
 
@@ -300,36 +260,19 @@ async fn without_controllers() -> (Objects, Server, Client) {
 async fn a_webhook_gets_each_subresource_with_its_own_kind() {
     let (objects, _server, mut client) = without_controllers().await;
     let hook = Hook::start(|request| json!({ "allowed": request["dryRun"] })).await;
-    create(
-        &objects,
-        configuration("ValidatingWebhookConfiguration", &hook.client, &rules(&["*/*"])),
-    )
-    .await;
+    create(&objects, configuration(VALIDATING, &hook.client, &rules(&["*/*"]))).await;
     let (pod, deployment) = (format!("{PODS}/a"), format!("{DEPLOYMENTS}/a"));
     let (account, service) =
         (pod.replace("pods", "serviceaccounts"), pod.replace("pods", "services"));
     let named = json!({ "name": "a" });
     let binding = json!({ "metadata": named, "target": { "kind": "Node", "name": "n" } });
+    let (scale, token) = (json!({ "spec": { "replicas": 3 } }), json!({ "spec": {} }));
     for (method, path, part, body, operation, kind) in [
         ("PATCH", &pod, "status", json!({ "status": { "message": "a" } }), "UPDATE", "v1 Pod"),
-        (
-            "PATCH",
-            &deployment,
-            "scale",
-            json!({ "spec": { "replicas": 3 } }),
-            "UPDATE",
-            "autoscaling/v1 Scale",
-        ),
+        ("PATCH", &deployment, "scale", scale, "UPDATE", "autoscaling/v1 Scale"),
         ("POST", &pod, "binding", binding, "CREATE", "v1 Binding"),
         ("POST", &pod, "eviction", json!({ "metadata": named }), "CREATE", "policy/v1 Eviction"),
-        (
-            "POST",
-            &account,
-            "token",
-            json!({ "spec": {} }),
-            "CREATE",
-            "authentication.k8s.io/v1 TokenRequest",
-        ),
+        ("POST", &account, "token", token, "CREATE", "authentication.k8s.io/v1 TokenRequest"),
         ("GET", &pod, "attach", Value::Null, "CONNECT", "v1 PodAttachOptions"),
         ("GET", &pod, "portforward", Value::Null, "CONNECT", "v1 PodPortForwardOptions"),
         ("GET", &pod, "proxy", Value::Null, "CONNECT", "v1 PodProxyOptions"),
@@ -342,19 +285,14 @@ async fn a_webhook_gets_each_subresource_with_its_own_kind() {
         );
         let [asked] = &hook.asked()[..] else { panic!("it is asked once for {part}") };
         let (version, kind) = kind.split_once(' ').unwrap();
-        assert_eq!(
-            json!([
-                asked["subResource"],
-                asked["operation"],
-                asked["kind"]["kind"],
-                asked["object"]["apiVersion"]
-            ]),
-            json!([part, operation, kind, version])
-        );
+        assert_eq!(asked["subResource"], part);
+        assert_eq!(asked["operation"], operation, "{part}");
+        assert_eq!(asked["kind"]["kind"], kind);
+        assert_eq!(asked["object"]["apiVersion"], version, "{part}");
         assert_eq!(asked["oldObject"].is_object(), operation == "UPDATE", "{part}");
     }
     let eviction = format!("{pod}/eviction?dryRun=All");
-    assert_eq!(client.json("POST", &eviction, json!({ "metadata": named })).await.0, 201);
+    client.create(&eviction, json!({ "metadata": named })).await;
     assert_eq!(hook.asked().len(), 1, "the deletion is part of the eviction");
 }
 
@@ -370,22 +308,20 @@ async fn a_webhook_changes_only_what_a_subresource_can() {
         _ => patched("/status/message", json!("changed")),
     });
     let (hook, parts) = (hook.await, rules(&["*/scale", "*/status", "pods/binding"]));
-    create(&objects, configuration("MutatingWebhookConfiguration", &hook.client, &parts)).await;
+    create(&objects, configuration(MUTATING, &hook.client, &parts)).await;
     let (pod, deployment) = (format!("{PODS}/a"), format!("{DEPLOYMENTS}/a"));
-    client
-        .json("PATCH", &format!("{deployment}/scale"), json!({ "spec": { "replicas": 3 } }))
-        .await;
+    client.patch(&format!("{deployment}/scale"), json!({ "spec": { "replicas": 3 } })).await;
     assert_eq!(client.get(&deployment).await.1["spec"]["replicas"], 5);
     for (sent, expected) in [("a", "changed"), ("spec", "spec")] {
         let status = json!({ "status": { "message": sent } });
-        let (_, pod) = client.json("PATCH", &format!("{pod}/status"), status).await;
+        let (_, pod) = client.patch(&format!("{pod}/status"), status).await;
         assert_eq!(
             json!([pod["status"]["message"], pod["spec"]["hostname"]]),
             json!([expected, null])
         );
     }
     let binding = json!({ "metadata": { "name": "a" }, "target": { "kind": "Node", "name": "n" } });
-    assert_eq!(client.json("POST", &format!("{pod}/binding"), binding).await.0, 201);
+    client.create(&format!("{pod}/binding"), binding).await;
     assert_eq!(client.get(&pod).await.1["metadata"]["annotations"]["zone"], "a");
 }
 
@@ -396,16 +332,12 @@ async fn unknown_fields_that_a_webhook_adds_are_pruned() {
     let mut definition = sites(&hook, "v2");
     definition["spec"].as_object_mut().unwrap().remove("conversion");
     create(&objects, definition).await;
-    create(&objects, configuration("MutatingWebhookConfiguration", &hook.client, &rules(&["*"])))
-        .await;
+    create(&objects, configuration(MUTATING, &hook.client, &rules(&["*"]))).await;
     for path in [MAPS, "/apis/example.com/v2/sites"] {
-        let (code, created) =
-            client.json("POST", path, json!({ "metadata": { "name": "a" } })).await;
-        assert_eq!(
-            (code, &created["unknown"], hook.asked().len()),
-            (201, &Value::Null, 1),
-            "{created}"
-        );
+        let (code, created) = client.post(path, json!({ "metadata": { "name": "a" } })).await;
+        assert_eq!(code, 201, "{created}");
+        assert_eq!(created["unknown"], Value::Null, "{created}");
+        assert_eq!(hook.asked().len(), 1, "{created}");
     }
 }
 
@@ -448,39 +380,35 @@ fn sites(hook: &Hook, stored: &str) -> Value {
 
 #[tokio::test]
 async fn a_webhook_converts_between_the_versions_of_a_kind() {
-    let world = World::start().await;
+    let (world, mut client) = Client::with_world().await;
     let hook = Hook::start(converted).await;
     create(&world.objects, sites(&hook, "v2")).await;
-    let mut client = Client::new(&world).await;
     let [old, new] = ["v1", "v2"].map(|version| format!("/apis/example.com/{version}/sites"));
     let site = json!({ "apiVersion": "example.com/v1", "kind": "Site", "metadata": { "name": "a" }, "size": 3 });
-    let (code, created) = client.json("POST", &old, site).await;
+    let (code, created) = client.post(&old, site).await;
     assert_eq!((code, &created["size"]), (201, &json!(3)), "{created}");
     let (_, stored) = client.get(&format!("{new}/a")).await;
-    assert_eq!(
-        (&stored["apiVersion"], &stored["spec"]),
-        (&json!("example.com/v2"), &json!({ "size": 3 }))
-    );
-    let (code, changed) = client.json("PATCH", &format!("{old}/a"), json!({ "size": 4 })).await;
+    assert_eq!(stored["apiVersion"], "example.com/v2");
+    assert_eq!(stored["spec"], json!({ "size": 3 }));
+    let (code, changed) = client.patch(&format!("{old}/a"), json!({ "size": 4 })).await;
     assert_eq!((code, &changed["size"]), (200, &json!(4)), "{changed}");
     let (_, list) = client.get(&old).await;
     assert_eq!((&list["items"][0]["size"], &list["items"][0]["spec"]), (&json!(4), &Value::Null));
     assert_eq!(client.get(&format!("{new}/a")).await.1["spec"]["size"], 4);
-    let (code, created) = client.json("POST", &old, json!({ "metadata": { "name": "b" } })).await;
+    let (code, created) = client.post(&old, json!({ "metadata": { "name": "b" } })).await;
     assert_eq!((code, &created["size"]), (201, &json!(7)), "the default of this version");
 }
 
 #[tokio::test]
 async fn field_selectors_apply_to_objects_after_their_conversion() {
-    let world = World::start().await;
+    let (world, mut client) = Client::with_world().await;
     let hook = Hook::start(converted).await;
     let mut definition = sites(&hook, "v2");
     definition["spec"]["versions"][1]["selectableFields"] = json!([{ "jsonPath": ".size" }]);
     create(&world.objects, definition).await;
-    let mut client = Client::new(&world).await;
     let path = "/apis/example.com/v1/sites";
     for (name, size) in [("a", 3), ("b", 4)] {
-        client.json("POST", path, json!({ "metadata": { "name": name }, "size": size })).await;
+        client.post(path, json!({ "metadata": { "name": name }, "size": size })).await;
     }
     let selected = format!("{path}?fieldSelector=size%3D4");
     let (_, list) = client.get(&selected).await;
@@ -489,7 +417,7 @@ async fn field_selectors_apply_to_objects_after_their_conversion() {
     let mut events = crate::client::Events::at(world.server.address(), &watch).await;
     events.expect("ADDED", "b").await;
     for (name, size, event) in [("a", 4, "ADDED"), ("b", 5, "DELETED")] {
-        client.json("PATCH", &format!("{path}/{name}"), json!({ "size": size })).await;
+        client.patch(&format!("{path}/{name}"), json!({ "size": size })).await;
         events.expect(event, name).await;
     }
 }
@@ -497,35 +425,32 @@ async fn field_selectors_apply_to_objects_after_their_conversion() {
 /// Operators write the status of all their objects as soon as their new version runs.
 #[tokio::test]
 async fn an_object_that_is_stored_in_an_older_version_keeps_its_fields() {
-    let world = World::start().await;
+    let (world, mut client) = Client::with_world().await;
     let hook = Hook::start(converted).await;
     create(&world.objects, sites(&hook, "v1")).await;
-    let mut client = Client::new(&world).await;
     let [old, new] = ["v1", "v2"].map(|version| format!("/apis/example.com/{version}/sites"));
     for name in ["a", "b"] {
         let site = json!({ "metadata": { "name": name }, "size": 3 });
-        assert_eq!(client.json("POST", &old, site).await.0, 201);
+        client.create(&old, site).await;
     }
     let definition = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/sites.example.com";
     let versions = sites(&hook, "v2")["spec"]["versions"].clone();
     let (code, answer) =
-        client.json("PATCH", definition, json!({ "spec": { "versions": versions } })).await;
+        client.patch(definition, json!({ "spec": { "versions": versions } })).await;
     assert_eq!(code, 200, "{answer}");
 
     let status = json!({ "status": { "ready": true } });
-    let (code, a) = client.json("PATCH", &format!("{new}/a/status"), status).await;
-    assert_eq!(
-        (code, &a["spec"], &a["status"]["ready"]),
-        (200, &json!({ "size": 3 }), &json!(true))
-    );
+    let (code, a) = client.patch(&format!("{new}/a/status"), status).await;
+    assert_eq!(code, 200);
+    assert_eq!(a["spec"], json!({ "size": 3 }));
+    assert_eq!(a["status"]["ready"], true);
     let key = ObjectKey::cluster("a");
     let stored = world.objects.get(&GroupKind::new("example.com", "Site"), &key).await.unwrap();
     assert_eq!(stored.api_version, "example.com/v2");
     let config = json!({ "apiVersion": "example.com/v2", "kind": "Site",
         "metadata": { "name": "b", "labels": { "tier": "a" } } });
-    let headers = [("content-type", "application/apply-patch+yaml")];
     let path = format!("{new}/b?fieldManager=flux");
-    let (code, b) = read(client.send("PATCH", &path, &headers, config.to_string()).await).await;
+    let (code, b) = client.ask("PATCH", &path, &[APPLY], config.to_string()).await;
     assert_eq!((code, &b["spec"]), (200, &json!({ "size": 3 })), "{b}");
     assert_eq!(client.get(&format!("{old}/a")).await.1["size"], 3);
 }

@@ -2,14 +2,16 @@
 //! every pod as running, reports its usage and confirms deletions. Pods that run `true` succeed at once, and
 //! those that run `false` fail. There is no authentication, or there are TLS and users.
 
-use futures::StreamExt;
-use quorate_reconcile::{Cache, Running, Runtime};
-use quorate_resources::{DeleteOptions, GroupKind, Object, Objects, Selector};
-use quorate_seams::{Seams, Task, spawn};
+mod base;
+
+pub(crate) use base::*;
+
+use quorate_reconcile::Running;
+use quorate_resources::{GroupKind, Object, Objects, Selector};
+use quorate_seams::{Seams, Task};
 use quorate_server::access::{Access, AccountTokens, Certificates, Rbac, Tokens, User};
 use quorate_server::pki::{Authority, Pki};
 use quorate_server::{Api, Kubeconfig, KubeconfigUser, Server, ServerOptions, ServerTls, Webhooks};
-use quorate_store::{EventKind, MemoryStore, WatchRequest, WatchStream};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
@@ -27,7 +29,7 @@ impl World {
     pub(crate) async fn start() -> Self {
         let (objects, controllers, agent) = Self::parts().await;
         let api = Api::new(objects.clone()).with_metrics(Arc::new(controllers.metrics()));
-        let server = Server::start(api, "127.0.0.1:0").await.unwrap();
+        let server = listen(api).await;
         let url = Some(format!("http://{}", server.address()));
         Self { objects, server, url, _controllers: controllers, _agent: agent }
     }
@@ -38,7 +40,7 @@ impl World {
         let (objects, controllers, agent) = Self::parts().await;
         let now = objects.seams().clock.wall();
         let pki = Pki::open(&home.join("pki"), &["127.0.0.1".to_owned()], now).unwrap();
-        let own = Authority::from_pem(&pki.authority, &file(home, "pki/ca.key")).unwrap();
+        let own = Pki::authority_in(&home.join("pki")).unwrap();
         let other = Authority::create("quorate", now).unwrap();
         for (name, authority) in [("alice", &own), ("eve", &other)] {
             let pair = authority.client(&User::new(name).with_group("dev"), now).unwrap();
@@ -58,31 +60,15 @@ impl World {
     }
 
     async fn parts() -> (Objects, Running, Task<()>) {
-        let mut objects = empty_objects(Seams::system());
-        for plugin in quorate_controllers::admission() {
-            objects = objects.with_admission(plugin);
-        }
-        objects = objects.with_admission(Arc::new(Webhooks::default()));
+        let objects = admitted_objects().with_admission(Arc::new(Webhooks::default()));
         for name in ["default", "kube-system", "kube-node-lease"] {
             create(&objects, namespace(name)).await;
         }
         node(&objects).await;
-        let cache = Cache::start(objects.clone()).await.unwrap();
-        let controllers = Runtime::builder(objects.clone(), cache)
-            .reconcilers(
-                quorate_controllers::all(quorate_controllers::ControllerOptions::default()),
-            )
-            .start();
-        // It must watch before the first pod is created.
-        let range = objects.key_range(&GroupKind::new("", "Pod"), None).unwrap();
-        let changes = objects.store().watch(WatchRequest::new(range)).await.unwrap();
-        let agent = spawn(agent(objects.clone(), changes));
+        let controllers = start_controllers(&objects, Default::default()).await;
+        let agent = start_agent(objects.clone(), act).await;
         (objects, controllers, agent)
     }
-}
-
-fn file(home: &Path, name: &str) -> String {
-    std::fs::read_to_string(home.join(name)).unwrap()
 }
 
 /// Authentication for all users, and role-based access control.
@@ -100,10 +86,6 @@ async fn access(objects: &Objects, pki: &Pki) -> Access {
         .with_accounts(Arc::new(accounts))
         .with_anonymous()
         .with_rbac(rbac)
-}
-
-pub(crate) async fn create(objects: &Objects, value: Value) -> Object {
-    objects.create(Object::from_value(value).unwrap()).await.unwrap()
 }
 
 async fn node(objects: &Objects) {
@@ -130,26 +112,7 @@ async fn node(objects: &Objects) {
     objects.update_status(node).await.unwrap();
 }
 
-/// Handles every change of a pod. After a conflict, the next change triggers this again.
-async fn agent(objects: Objects, mut changes: WatchStream) {
-    let kind = GroupKind::new("", "Pod");
-    while let Some(Ok(batch)) = changes.next().await {
-        for event in batch.events.iter().filter(|event| event.kind == EventKind::Put) {
-            let pod = quorate_resources::decode_stored(&event.kv).unwrap();
-            let _ = act(&objects, &kind, pod).await;
-        }
-    }
-}
-
-async fn act(
-    objects: &Objects,
-    kind: &GroupKind,
-    mut pod: Object,
-) -> Result<(), quorate_resources::Error> {
-    if pod.metadata.is_deleting() {
-        let now = DeleteOptions { grace_seconds: Some(0), ..DeleteOptions::default() };
-        return objects.delete(kind, &pod.key(), now).await.map(drop);
-    }
+async fn act(objects: Objects, mut pod: Object) -> Result<(), quorate_resources::Error> {
     if pod.pointer("/spec/nodeName").is_none() {
         pod.body["spec"]["nodeName"] = json!("node-1");
         return objects.update(pod).await.map(drop);
@@ -176,12 +139,12 @@ async fn act(
         "containerStatuses": statuses,
     }));
     objects.update_status(pod).await?;
-    measure(objects, kind).await
+    measure(&objects).await
 }
 
 /// Every pod uses a quarter of a core and 32 MiB from the time when it is ready.
-async fn measure(objects: &Objects, kind: &GroupKind) -> Result<(), quorate_resources::Error> {
-    let pods = objects.list(kind, None, &Selector::everything()).await?.items;
+async fn measure(objects: &Objects) -> Result<(), quorate_resources::Error> {
+    let pods = objects.list(&GroupKind::new("", "Pod"), None, &Selector::everything()).await?.items;
     let containers = json!([{ "name": "main", "cpuMicros": 250_000, "memoryBytes": 32 << 20 }]);
     let one = |pod: &Object| json!({ "namespace": pod.metadata.namespace, "name": pod.metadata.name, "containers": containers });
     let usage = json!({
@@ -216,18 +179,9 @@ fn end(pod: &Object) -> Option<Value> {
     }))
 }
 
-/// The built-in kinds in an empty store in memory.
-pub(crate) fn empty_objects(seams: Seams) -> Objects {
-    Objects::new(MemoryStore::new(seams.clock.clone()), quorate_kinds::registry().into(), seams)
-}
-
-/// The same with the namespace `default` and nothing else.
+/// The built-in kinds in a store in memory, with the namespace `default` and nothing else.
 pub(crate) async fn objects(seams: Seams) -> Objects {
     let objects = empty_objects(seams);
     create(&objects, namespace("default")).await;
     objects
-}
-
-pub(crate) fn namespace(name: &str) -> Value {
-    json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } })
 }
