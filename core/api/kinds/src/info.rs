@@ -10,7 +10,7 @@ mod storage;
 mod stored;
 mod workload;
 
-use quorate_resources::{Kind, KindInfo, Registry, ScalePaths, canonical};
+use quorate_resources::{Kind, KindInfo, Registry, ScalePaths, check_built_in};
 use std::borrow::Cow;
 
 /// All built-in kinds.
@@ -35,7 +35,7 @@ pub fn registry() -> Registry {
 }
 
 fn built_in<K: Kind>() -> KindInfo {
-    KindInfo { check: canonical::check::<K>, ..KindInfo::of::<K>() }
+    KindInfo { check: check_built_in::<K>, ..KindInfo::of::<K>() }
 }
 
 /// Pods, services and workloads: `kubectl get all` lists them, and they share their merge keys.

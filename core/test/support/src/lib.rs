@@ -8,6 +8,7 @@ pub mod etcd;
 #[allow(missing_docs, reason = "tests set the fields, whose names say what they do")]
 pub mod fake_executor;
 pub mod fuzz;
+pub mod hung_mount;
 pub mod netns;
 pub mod process;
 mod programs;

@@ -14,7 +14,7 @@ use quorate_reconcile::Cache;
 use quorate_resources::{DeleteOptions, Objects};
 use quorate_seams::{Seams, SharedClock};
 use quorate_store::MemoryStore;
-use quorate_test_support::{Need, built, require};
+use quorate_test_support::{Need, built, eventually, require};
 use quorate_types::GroupKind;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -134,16 +134,15 @@ async fn real_processes_start_outlive_the_agent_are_reported_and_leave_nothing()
     }
     took.sort();
     println!("pod created to running written: p50 {:?}, max {:?}", took[5], took[9]);
-    let log = machine.cache.until(&machine.clock, LIMIT, |_| Some(())).await;
-    assert!(log.is_some());
     machine.pod("brief", "exit 7").await;
     let code = machine.status("brief", |status| {
         let last = status.container_statuses.as_ref()?[0].last_state.clone()?;
         Some(last.terminated?.exit_code)
     });
     assert_eq!(code.await, 7);
-    let text = agent.logs(&key("web-0"), None, LogOptions::default()).await.unwrap();
-    assert_eq!(text, "hello\n");
+    let log = async || agent.logs(&key("web-0"), None, LogOptions::default()).await.unwrap();
+    eventually("it has logged", async || !log().await.is_empty()).await;
+    assert_eq!(log().await, "hello\n");
     agent.kill();
     let agent = machine.agent().await;
     machine.pod("late", "exec sleep 600").await;

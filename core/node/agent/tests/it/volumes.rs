@@ -6,6 +6,7 @@ use quorate_executor::TaskMount;
 use quorate_reconcile::Snapshot;
 use quorate_resources::{DeleteOptions, Object};
 use quorate_seams::timeout;
+use quorate_test_support::hung_mount::{HungMount, with_own_mounts};
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use serde_json::{Value, json};
 use std::fs;
@@ -185,12 +186,6 @@ async fn pods_mount_only_allowed_host_paths() {
     assert!(!mount(&world, &uid, "host").read_only);
 }
 
-/// Creates a pipe. Opening it takes until somebody reads from it, like a path on an NFS server that
-/// is down.
-fn pipe(at: &Path) {
-    assert!(Command::new("mkfifo").arg(at).status().unwrap().success());
-}
-
 /// A pod with the file `silent`. Before that is opened, a directory with the pod's name is created.
 fn with_silent(given: &Path, name: &str) -> Value {
     pod(json!([
@@ -199,48 +194,55 @@ fn with_silent(given: &Path, name: &str) -> Value {
     ]))
 }
 
+#[test]
+fn a_path_that_does_not_respond_holds_up_only_the_pods_that_use_it() {
+    with_own_mounts(async {
+        let (world, given, _agent) = with_host_path().await;
+        let (silent, begun) = (given.path().join("silent"), given.path().join("stuck"));
+        fs::write(&silent, "").unwrap();
+        let _hung = HungMount::over(&silent);
+        world.pod("stuck", with_silent(given.path(), "stuck")).await;
+        world.eventually("its volumes are being opened", || begun.exists()).await;
+        world.pod("web", pod(json!([{"name": "scratch", "emptyDir": {}}]))).await;
+        let runs = timeout(&*world.real, Duration::from_secs(50), world.running("web")).await;
+        assert!(runs.is_some(), "it waits for the other pod");
+    });
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_path_that_does_not_respond_holds_up_only_the_pods_that_use_it() {
+async fn a_fifo_is_not_opened_as_a_file() {
     let (world, given, _agent) = with_host_path().await;
-    let (silent, begun) = (given.path().join("silent"), given.path().join("stuck"));
-    pipe(&silent);
+    assert!(Command::new("mkfifo").arg(given.path().join("silent")).status().unwrap().success());
     world.pod("stuck", with_silent(given.path(), "stuck")).await;
-    world.eventually("its volumes are being opened", || begun.exists()).await;
-    world.pod("web", pod(json!([{"name": "scratch", "emptyDir": {}}]))).await;
-    let runs = timeout(&*world.real, Duration::from_secs(50), world.running("web")).await;
-    // The test can end only once the pipe has been opened.
-    let _reader = fs::File::options().read(true).write(true).open(&silent).unwrap();
-    assert!(runs.is_some(), "it waits for the other pod");
     let why = world.waiting("stuck", "CreateContainerConfigError").await;
     assert!(why.contains("is not a file"), "{why}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_path_that_does_not_respond_keeps_no_pod_from_going_and_no_agent_from_stopping() {
-    let (world, given, agent) = with_host_path().await;
-    let (silent, begun) = (given.path().join("silent"), |pod: &str| given.path().join(pod));
-    world.run_pod("running", with_silent(given.path(), "running")).await;
-    pipe(&begun("pipe"));
-    fs::rename(begun("pipe"), &silent).unwrap();
-    // New labels make the agent update the volumes.
-    fs::remove_dir(begun("running")).unwrap();
-    add_label(&world, "running").await;
-    for name in ["starting", "left"] {
-        world.pod(name, with_silent(given.path(), name)).await;
-    }
-    for name in ["running", "starting", "left"] {
-        world.eventually("its volumes are being opened", || begun(name).exists()).await;
-    }
-    let ends = async {
-        for name in ["running", "starting"] {
-            world.remove_pod(name).await;
+#[test]
+fn a_path_that_does_not_respond_keeps_no_pod_from_going_and_no_agent_from_stopping() {
+    with_own_mounts(async {
+        let (world, given, agent) = with_host_path().await;
+        let begun = |pod: &str| given.path().join(pod);
+        world.run_pod("running", with_silent(given.path(), "running")).await;
+        let _hung = HungMount::over(&given.path().join("silent"));
+        // New labels make the agent update the volumes.
+        fs::remove_dir(begun("running")).unwrap();
+        add_label(&world, "running").await;
+        for name in ["starting", "left"] {
+            world.pod(name, with_silent(given.path(), name)).await;
         }
-        agent.stop(StopMode::LeaveTasks).await
-    };
-    let ended = timeout(&*world.real, Duration::from_secs(50), ends).await;
-    // The test can end only once the pipe has been opened.
-    let _reader = fs::File::options().read(true).write(true).open(&silent).unwrap();
-    assert!(matches!(ended, Some(Ok(()))), "{ended:?}");
+        for name in ["running", "starting", "left"] {
+            world.eventually("its volumes are being opened", || begun(name).exists()).await;
+        }
+        let ends = async {
+            for name in ["running", "starting"] {
+                world.remove_pod(name).await;
+            }
+            agent.stop(StopMode::LeaveTasks).await
+        };
+        let ended = timeout(&*world.real, Duration::from_secs(50), ends).await;
+        assert!(matches!(ended, Some(Ok(()))), "{ended:?}");
+    });
 }
 
 /// Creates a volume as the local provisioner does, and a claim that is bound to it.
