@@ -3,19 +3,15 @@
 use super::auth::Authorizer;
 use super::http::HttpRequest;
 use super::manifest::ACCEPTED;
-use super::retry::{FailedAttempt, Retry};
+use super::retry::{BACKOFF, FailedAttempt, Retry};
 use super::{Download, Manifest};
 use crate::{Digest, Failure};
 use hyper::header::{ACCEPT, CONTENT_RANGE, RANGE};
 use hyper::{Method, Uri};
 use quorate_metrics::Progress;
-use quorate_seams::Backoff;
 use std::io::ErrorKind;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
-const BACKOFF: Backoff =
-    Backoff { base: Duration::from_millis(100), limit: Duration::from_secs(5) };
 /// How many attempts in a row may bring nothing new.
 const MAX_ATTEMPTS: u32 = 7;
 const MAX_ATTEMPTS_WITH_FALLBACK: u32 = 3;

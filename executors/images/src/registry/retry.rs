@@ -3,9 +3,13 @@
 use super::http::HttpResponse;
 use crate::Failure;
 use hyper::header::RETRY_AFTER;
+use quorate_seams::Backoff;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
+/// The wait if the registry names none.
+pub(super) const BACKOFF: Backoff =
+    Backoff { base: Duration::from_millis(100), limit: Duration::from_secs(5) };
 /// A longer wait is left to the back-off of the pod, whose status shows the cause meanwhile.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
 const MAX_ERROR_BYTES: u64 = 1 << 16;
