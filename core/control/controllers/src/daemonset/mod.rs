@@ -146,8 +146,8 @@ impl DaemonSets {
             self.replaced(key, view.now);
             record_ended_pods(cx, set, plan, &mut written);
         }
-        let status =
-            edit::status(set, status::status(daemon_nodes.counts, set.metadata.generation));
+        let status = status::status(daemon_nodes.counts, set.metadata.generation);
+        let status = edit::status_keeping_conditions(set, status);
         written.record(cx, status.into_iter().collect()).await?;
         written.result()?;
         let available_in = daemon_nodes.next_available().map(|time| time - view.now);

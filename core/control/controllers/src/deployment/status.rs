@@ -8,6 +8,9 @@ use std::borrow::Cow;
 /// The type of the condition that pods could not be created or deleted.
 pub(super) const FAILURE: &str = "ReplicaFailure";
 
+/// The type of the condition that enough pods are available.
+const AVAILABLE: &str = "Available";
+
 /// The type of the condition with the progress of the rollout.
 const PROGRESSING: &str = "Progressing";
 
@@ -95,10 +98,13 @@ pub(super) fn status(facts: &StatusInput, before: Option<&Value>, now: &str) -> 
     let counts = counts.map(|(field, count)| (field, count.min(i32::MAX.into())));
     edit::set_counts(&mut status, counts, facts.generation);
     let old = before.and_then(|before| before.get("conditions")).and_then(Value::as_array);
+    let is_own =
+        |one: &Value| [AVAILABLE, PROGRESSING, FAILURE].iter().any(|it| one["type"] == *it);
     let conditions: Vec<Value> = [available_condition(facts), progressing_condition(facts)]
         .into_iter()
         .chain(facts.failure.clone().map(failure_condition))
         .map(|condition| condition.stamped(old, now))
+        .chain(old.into_iter().flatten().filter(|one| !is_own(one)).cloned())
         .collect();
     status["conditions"] = Value::Array(conditions);
     status
@@ -146,7 +152,7 @@ fn available_condition(facts: &StatusInput) -> Condition {
         ("False", "MinimumReplicasUnavailable", "does not have")
     };
     let message = format!("Deployment {have} minimum availability.");
-    Condition { kind: "Available", status, reason: reason.into(), message }
+    Condition { kind: AVAILABLE, status, reason: reason.into(), message }
 }
 
 fn failure_condition(failure: Failure) -> Condition {

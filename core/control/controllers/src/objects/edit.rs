@@ -65,6 +65,14 @@ pub(crate) fn status(object: &Arc<Object>, status: Value) -> Option<Change> {
     Some(Change::UpdateStatus { object: new, old: Some(Arc::clone(object)) })
 }
 
+/// The same for a controller that sets no conditions: those of others stay.
+pub(crate) fn status_keeping_conditions(object: &Arc<Object>, mut new: Value) -> Option<Change> {
+    if let Some(conditions) = object.pointer("/status/conditions") {
+        new["conditions"] = conditions.clone();
+    }
+    status(object, new)
+}
+
 /// The write of a changed object; `None` if it is unchanged.
 pub(crate) fn update(old: &Arc<Object>, new: Object) -> Option<Change> {
     (!canonical::same(old, &new))

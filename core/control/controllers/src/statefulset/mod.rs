@@ -158,7 +158,7 @@ async fn execute(
     }
     // The status shows the pods as they are after these writes.
     plan.delete.iter().for_each(|ordinal| pods.dismiss(seen.view.name(*ordinal)));
-    let status = edit::status(set, status::status(seen, pods));
+    let status = edit::status_keeping_conditions(set, status::status(seen, pods));
     written.record(cx, status.into_iter().collect()).await?;
     written.result()
 }

@@ -1,5 +1,6 @@
 //! All controllers together, over a store in memory.
 
+mod conditions;
 mod events;
 mod teams;
 
