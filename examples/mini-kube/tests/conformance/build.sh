@@ -56,6 +56,9 @@ sed -i -E "s#\"(foo:non-existent|webserver:404)\"#\"$registry/\1\"#; s#[a-z.]+/g
 sed -i 's/return len(t.Secrets) > 0, nil/return t != nil, nil/' test/e2e/framework/util.go
 sed -i '/ExpectNotEqual(len(sa.Secrets)/c _ = sa
   /sa.Secrets\[0\]/d' test/e2e/auth/node_auth?.go
+# A watch from "0" begins with the objects that the test has written by then, in no order of versions. Later suites, too,
+# begin at a version from before these writes.
+sed -i 's/resourceVersion := "0"/resourceVersion := f.Namespace.ResourceVersion/' test/e2e/apimachinery/watch.go
 # The tests of networking first check that there is an Internet.
 sed -i '/^\tginkgo.BeforeEach(/,/^\t})/d' test/e2e/network/networking.go
 # CronJobs, disruption budgets and EndpointSlices have become v1 with the same fields, and their beta APIs are gone.
