@@ -55,11 +55,11 @@ edition = "2024"
 [workspace]
 
 [dependencies]
-quorate = { version = "0.2", features = ["dashboard", "docker", "oci", "server", "simulated", "wasm", "worker"] }
-quorate-client = "0.2"
-quorate-conformance = "0.2"
-quorate-etcd = "0.2"
-quorate-testing = "0.2"
+quorate = { version = "0.3", features = ["dashboard", "docker", "oci", "server", "simulated", "wasm", "worker"] }
+quorate-client = "0.3"
+quorate-conformance = "0.3"
+quorate-etcd = "0.3"
+quorate-testing = "0.3"
 "#;
 
 /// The files that the sources in a directory include by name. Tests are left out, because users do not compile them.
