@@ -20,7 +20,7 @@
 //! | `apply` | turns entries into one batch of writes |
 //! | `cache`, `published` | what readers see |
 //! | `watch` | delivers events |
-//! | `mvcc` | the state as one value |
+//! | `mvcc` | the state as one value, and the sweep of compacted revisions |
 //! | `history`, `fuzz` | export, import and fuzz a whole state |
 //!
 //! Invariants: [`Mvcc::apply`] is a pure function of state and entries, without clock or
