@@ -54,13 +54,8 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    /// Creates an engine with a pool of this many memories. Without enough address space for
-    /// the pool, instances are allocated on demand.
     pub(crate) fn new(pool: u32) -> wasmtime::Result<Self> {
-        let (engine, pooled) = match Engine::new(&pooling(pool)) {
-            Ok(engine) => (engine, true),
-            Err(_) => (Engine::new(&on_demand())?, false),
-        };
+        let (engine, pooled) = engine(pool)?;
         let (core, component) = (link_core(&engine)?, link_component(&engine)?);
         let ticker = Arc::new(Ticker::start(&engine)?);
         Ok(Self { engine, core, component, pooled, ticker })
@@ -68,11 +63,24 @@ impl Host {
 
     /// A hash of everything besides the module that a compiled program depends on.
     pub(crate) fn fingerprint(&self) -> String {
-        let mut hasher = Sha(Context::new(&SHA256));
-        self.engine.precompile_compatibility_hash().hash(&mut hasher);
-        let digest = hasher.0.finish();
-        digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+        fingerprint(&self.engine)
     }
+}
+
+/// An engine, and whether it has a pool of this many memories. Without enough address space for
+/// the pool, instances are allocated on demand.
+fn engine(pool: u32) -> wasmtime::Result<(Engine, bool)> {
+    match Engine::new(&pooling(pool)) {
+        Ok(engine) => Ok((engine, true)),
+        Err(_) => Ok((Engine::new(&on_demand())?, false)),
+    }
+}
+
+fn fingerprint(engine: &Engine) -> String {
+    let mut hasher = Sha(Context::new(&SHA256));
+    engine.precompile_compatibility_hash().hash(&mut hasher);
+    let digest = hasher.0.finish();
+    digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn common() -> Config {
@@ -156,18 +164,19 @@ impl Hasher for Sha {
     }
 }
 
+// A unit test that creates a `Host` would compile all of WASI a second time.
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn where_address_space_is_scarce_instances_are_made_on_demand() {
-        let small = Host::new(4).unwrap();
-        assert!(small.pooled);
+        let (small, pooled) = engine(4).unwrap();
+        assert!(pooled);
         // A million memories of 4 GiB each, which is more than a process can address.
-        let large = Host::new(1 << 20).unwrap();
-        assert!(!large.pooled);
-        assert_ne!(small.fingerprint(), large.fingerprint());
-        assert_eq!(small.fingerprint(), Host::new(4).unwrap().fingerprint());
+        let (large, pooled) = engine(1 << 20).unwrap();
+        assert!(!pooled);
+        assert_ne!(fingerprint(&small), fingerprint(&large));
+        assert_eq!(fingerprint(&small), fingerprint(&engine(4).unwrap().0));
     }
 }
