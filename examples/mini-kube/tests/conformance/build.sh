@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
 # Builds Kubernetes' end-to-end suite (1.20), and stand-ins for its images, from the packages of Debian 12. Needs root.
 #
-# Usage: build.sh CACHE      (run.py calls it)
+# Usage: build.sh CACHE [--sample-apiserver]      (run.py calls it)
 #
+# The sample API server takes long to compile, and only the Aggregator's test runs it. Without the flag, its image is empty.
 # It does nothing if the cache is up to date. If it is interrupted, the next run reuses what Go has compiled.
 set -euo pipefail
 here="$(dirname "$(readlink -f "$0")")"
 cache="$(realpath -m "${1:?name the directory of the cache}")"
 version="$(cat "$here"/{build.sh,prune.py} | sha256sum)"
-[ "$(cat "$cache/built" 2>/dev/null)" != "$version" ] || exit 0
+sample="${2:+$cache/root/sample-apiserver/sample-apiserver}"
+if [[ "$(cat "$cache/built" 2>/dev/null)" == "$version" && (-z "$sample" || -x "$sample") ]]; then exit 0; fi
 echo "preparing: fetching and building Kubernetes' conformance suite in $cache"
 mkdir -p "$cache"/{bin,apt/lists/partial,apt/sources}
 cd "$cache"
@@ -95,13 +97,13 @@ mkdir -p "$root"/{pause,sample-apiserver,etcd/usr/local/bin,tools/usr/local/bin}
 # These need code that the next step deletes. Debian's own kubectl has the reflect2 that crashes.
 stamp=(-X=k8s.io/kubernetes/vendor/k8s.io/{component-base,client-go/pkg}/version.git{Version=v1.20.2,Major=1,Minor=20,TreeState=clean})
 go build "${quick[@]}" -ldflags="-s -w ${stamp[*]}" -o "$cache/bin/kubectl" ./cmd/kubectl
-go build "${quick[@]}" -o "$root/sample-apiserver/sample-apiserver" ./vendor/k8s.io/sample-apiserver
+[ -z "$sample" ] || go build "${quick[@]}" -o "$sample" ./vendor/k8s.io/sample-apiserver
 python3 -B "$here/prune.py"
 go test -c -vet=off "${quick[@]}" -o "$cache/bin/e2e.test" ./test/e2e
 "$cache/bin/e2e.test" --ginkgo.dryRun --kubeconfig=none --report-dir="$cache" >/dev/null
 go build "${quick[@]}" -o "$root/tools/agnhost" ./test/images/agnhost
-go build -o "$root/tools/usr/local/bin/nnp" ./test/images/nonewprivs
-go build -o "$root/tools/usr/local/bin/reset-server" ./test/images/regression-issue-74839
+go build "${quick[@]}" -o "$root/tools/usr/local/bin/nnp" ./test/images/nonewprivs
+go build "${quick[@]}" -o "$root/tools/usr/local/bin/reset-server" ./test/images/regression-issue-74839
 gcc -Os -static -o "$root/pause/pause" build/pause/linux/pause.c
 
 # The rest of the images' root directories.

@@ -87,7 +87,7 @@ def main(arguments: list[str]) -> int | str:
     if EXECUTOR not in RUNTIMES:
         return "EXECUTOR must be oci or docker"
     require(*PROGRAMS, RUNTIMES[EXECUTOR])
-    suite.build()
+    suite.build("".join(patterns))
     return 0 if run("".join(patterns), resume="--resume" in arguments) else 1
 
 

@@ -12,10 +12,17 @@ from harness.paths import CACHE, HERE, KUBECTL, SOURCE
 
 # A few names stand for more than one test.
 PASSED = re.compile(r"SUCCESS! -- [1-9]\d* Passed")
+AGGREGATOR = (
+    "[sig-api-machinery] Aggregator Should be able to support the 1.17 Sample API Server"
+    " using the current Aggregator [Conformance]"
+)
 
 
-def build() -> None:
-    subprocess.run([HERE / "build.sh", CACHE], check=True)
+def build(pattern: str | None = None) -> None:
+    """Builds the suite, and the programs that the tests matching `pattern` run."""
+    needs_sample = pattern is not None and re.search(pattern, AGGREGATOR)
+    flags = ["--sample-apiserver"] if needs_sample else []
+    subprocess.run([HERE / "build.sh", CACHE, *flags], check=True)
 
 
 def names(file: Path = SOURCE / "test/conformance/testdata/conformance.yaml") -> list[str]:
