@@ -3,6 +3,9 @@
 use quorate_sim::run;
 use std::process::Command;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn clean(seeds: std::ops::Range<u64>) {
     let mut revisions = 0;
     for seed in seeds {

@@ -3,6 +3,9 @@
 use quorate_cluster_sim::CLUSTER;
 use std::process::Command;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Two in a rack, and one with an old disk at a distance.
 #[test]
 fn near_and_far_seeds_are_clean() {
