@@ -1,5 +1,7 @@
 //! Everyday code for axum, anyhow, reqwest and kube, which must compile and run in a program that links Quorate.
 
+#![allow(clippy::disallowed_methods, reason = "an application's code")]
+
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 

@@ -45,8 +45,18 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("wasmtime-wasi", &["quorate-wasm"]),
     ("wasmtime-wasi-http", &["quorate-wasm"]),
     ("k8s-openapi", &["quorate-kinds", "quorate-resources", "operator"]),
-    // The benches only set its features, see there.
-    ("kube", &["quorate-server", "quorate-testing", "quorate-benches", "operator"]),
+    // The benches and `quorate-workspace` only set its features, see there.
+    (
+        "kube",
+        &[
+            "quorate-server",
+            "quorate-testing",
+            "quorate-benches",
+            "quorate-workspace",
+            "neighbours",
+            "operator",
+        ],
+    ),
     // Optional in `resources`, so that a control plane without an API server is built without it.
     ("quorate-cel", &["quorate-resources", "quorate-server"]),
 ];
