@@ -18,7 +18,7 @@ help:
 	@echo "make demo         a cluster of three members and three nodes, and how it survives failures"
 	@echo "make demo KEEP=1  the same, left running at the end"
 	@echo "make showcase     a movie recommender of five services, autoscaled under load"
-	@echo "make test         every test and doctest: CRATE=quorate-dns for those of one crate"
+	@echo "make test         every test and doctest: CRATE=quorate-dns for those of one crate, DOCTESTS=0 for no doctests"
 	@echo "make install      installs mini-kube, its shim and quorate-etcd into ~/.cargo/bin, or BINDIR; make uninstall removes them"
 	@echo "make dist         archives and Debian packages: ARCHS=x86_64 for one processor, BIN=folder for programs that are built"
 	@echo "make vm-test      the package in an emulated machine with systemd and firewalls (as root): STEPS='ufw reboot'"
@@ -66,6 +66,9 @@ showcase: prepare
 	$(CARGO) build --package movie-recommender --bins $(if $(findstring --wasm,$(SHOWCASE)),--features wasm)
 	@$(CARGO_TARGET_DIR)/debug/showcase $(SHOWCASE)
 
+# By default, the heap of each thread grows by one system call for each page.
+MALLOC = glibc.malloc.top_pad=8388608:glibc.malloc.mmap_threshold=4194304:glibc.malloc.tcache_count=100
+
 # The shim is a program of its own; tests of other crates look for it beside themselves. Programs and
 # tests together: tests bring features along, and what has those is another build. After that, the tests of
 # one crate compile only what has changed: .ci/workspace has them built as part of all.
@@ -80,11 +83,13 @@ ifdef CRATE
 else
 	$(CARGO) build --workspace --bins --tests
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
-	  $(CARGO) nextest run --workspace --test-threads $$((3 * $$(nproc))); \
+	  GLIBC_TUNABLES=$(MALLOC) $(CARGO) nextest run --workspace --test-threads $$((3 * $$(nproc))); \
 	else \
 	  $(CARGO) test --workspace --lib --bins --tests; \
 	fi
+ifneq ($(DOCTESTS),0)
 	$(CARGO) test --workspace --doc
+endif
 endif
 	@sort -u $(QUORATE_SKIPPED) | cut -c 1-200
 	@echo "$$(sort -u $(QUORATE_SKIPPED) | wc -l) tests or parts of tests were skipped"

@@ -134,8 +134,8 @@ impl MiniKube {
 pub(crate) fn client(program: &Path, kubeconfig: &Path, home: &Path) -> Command {
     let mut command = Command::new(program);
     command.env("KUBECONFIG", kubeconfig).env("HOME", home);
-    // It ends before its garbage matters.
-    command.env("GOGC", "1000");
+    // It ends before its garbage matters, and gains nothing from more threads.
+    command.envs([("GOGC", "1000"), ("GOMAXPROCS", "1")]);
     command
 }
 

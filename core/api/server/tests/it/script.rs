@@ -180,8 +180,8 @@ async fn once(world: &World, kubectl: &Path, home: &Path, case: &Case) -> Result
         .args(words(&case.command))
         .current_dir(&manifests)
         .env("HOME", home)
-        // It ends before its garbage matters.
-        .env("GOGC", "1000")
+        // It ends before its garbage matters, and gains nothing from more threads.
+        .envs([("GOGC", "1000"), ("GOMAXPROCS", "1")])
         .env("KUBECONFIG", home.join("kubeconfig"))
         .env("KUBECACHEDIR", home.join("cache"))
         .stdin(Stdio::piped())
