@@ -13,6 +13,7 @@ pub mod netns;
 pub mod process;
 mod programs;
 mod require;
+#[cfg(feature = "store-suite")]
 pub mod store_suite;
 pub mod tcp;
 mod wait;
