@@ -125,5 +125,5 @@ async def deployment(options: Options) -> None:
         if not options.ours_only:
             async with kubernetes(options.folder()) as plane:
                 results[1].append(await bind(plane))
-    for at, what in enumerate(("5,000 pods on 1,000 nodes, bound: s", "ms of CPU for each")):
+    for at, what in enumerate(("5,000 pods on 1,000 nodes, bound: s", "each of them: ms of CPU")):
         report(what, *([result[at] for result in side] for side in results))

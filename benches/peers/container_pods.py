@@ -61,9 +61,9 @@ async def containers(options: Options) -> None:
                     for name in names:
                         run("docker", "run", "-d", "--pull=never", "--name", name, IMAGE, *SLEEP)
                         started.callback(run, "docker", "rm", "--force", name)
-    for name, peer in (("crun", crun), ("docker run", docker)):
-        report(f"one at a time, beside {name}: ms", ours.time, peer.time)
-        report(f"one at a time, beside {name}: ms of CPU", ours.cpu, peer.cpu)
+    for name, peer in (("crun run", crun), ("docker run", docker)):
+        report(f"start of a container, beside `{name}`: ms", ours.time, peer.time)
+        report(f"start of a container, beside `{name}`: ms of CPU", ours.cpu, peer.cpu)
 
 
 async def processes(options: Options) -> None:
@@ -78,4 +78,4 @@ async def processes(options: Options) -> None:
                 async with bare.round(PROCESSES):
                     for _ in range(PROCESSES):
                         started.start("/bin/sleep", 600)
-    report(f"{PROCESSES} at once, beside a bare start: ms of CPU", ours.cpu, bare.cpu)
+    report(f"each of {PROCESSES} process pods, beside a bare start: ms of CPU", ours.cpu, bare.cpu)

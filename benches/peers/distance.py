@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from etcd_load import post, programs
-from figures import Options, report
+from figures import Options, report, row
 from servers import CACHE
 from support.api import Json
 from support.internet import Internet, Site
@@ -25,6 +25,7 @@ BENCHMARK = CACHE / "etcd-benchmark"
 PUT = "put --val-size=256 --key-space-size=100000"
 # Puts a second where the load is not what is measured.
 RATE = 20
+ROUND_TRIPS = (50, 150, 300)
 STEADY = f"{PUT} --rate={RATE} --clients=30 --conns=3"
 
 
@@ -123,17 +124,18 @@ def clusters(
 
 def stability(options: Options, internet: Internet) -> None:
     """All clusters at once, with writes to all of their members."""
-    sides = [(program, ms) for ms in (50, 150, 300) for program in programs(options)]
+    sides = [(program, ms) for ms in ROUND_TRIPS for program in programs(options)]
     total = int(60 * options.minutes * RATE)
 
-    def write(cluster: Cluster) -> str:
+    def write(cluster: Cluster) -> tuple[int, int]:
         term, errors = cluster.term(), load(cluster.voters, f"{STEADY} --total={total}").errors
-        return f"{cluster.term() - term} elections, {errors} errors"
+        return cluster.term() - term, errors
 
     with clusters(options, internet, sides) as started, ThreadPoolExecutor(len(sides)) as pool:
-        for (program, ms), result in zip(sides, pool.map(write, started), strict=True):
-            what = f"{ms} ms, {total} puts in {options.minutes:g} minutes"
-            print(f"  {what:<52} {program.name}: {result}", flush=True)
+        results = dict(zip(sides, pool.map(write, started), strict=True))
+    for ms in ROUND_TRIPS:
+        counts = ("{}; {}".format(*results[program, ms]) for program in programs(options))
+        row(f"{ms} ms, {total:,} puts in {options.minutes:g} minutes: elections; errors", *counts)
 
 
 def requests(options: Options, internet: Internet, round_trip: int) -> None:
@@ -184,8 +186,7 @@ def new_member(options: Options, internet: Internet) -> None:
                 side.append(catch_up(cluster))
     times = ([seconds for seconds, _ in side] for side in results.values())
     report("150 ms, a new member gets 50 MiB at 20 Mbit/s: s", *times)
-    for program, side in results.items():
-        print(f"  {'elections meanwhile':<52} {program.name}: {sum(count for _, count in side)}")
+    report("elections meanwhile", *([sum(count for _, count in it)] for it in results.values()))
 
 
 async def distance(options: Options) -> None:

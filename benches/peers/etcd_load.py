@@ -115,6 +115,6 @@ async def sustained(options: Options) -> None:
                 )
                 load.start(CACHE / "etcd-benchmark", *words.split())
                 results.append(follow(processes, port, options.seconds))
-    names = ("puts a second, second half", "µs of CPU for each", "longest gap: s")
+    names = ("each second", "µs of CPU for each", "longest gap, s")
     for at, what in enumerate(names):
-        report(what, *([result[at]] for result in results))
+        report(f"sustained puts of 4 KiB: {what}", *([result[at]] for result in results))

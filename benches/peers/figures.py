@@ -34,13 +34,17 @@ def spread(values: Sequence[float]) -> str:
     return texts[0] if len(values) == 1 else "{} ({} to {})".format(*texts)
 
 
+def row(name: str, *cells: str) -> None:
+    """Prints a row in Markdown, which `make bench-page` reads."""
+    print(f"| {name:<64} |", *(f"{cell:<24} |" for cell in cells), flush=True)
+
+
 def report(what: str, ours: Sequence[float], peer: Sequence[float] = ()) -> None:
     """Prints a figure of each round. Ratios compare the values of the same round."""
-    line = f"  {what:<52} ours {spread(ours):<26}"
-    if peer:
-        ratios = [one / other for one, other in zip(ours, peer, strict=True)]
-        line += f" peer {spread(peer):<26} ratio {spread(ratios)}"
-    print(line.rstrip(), flush=True)
+    sides = [ours, peer] if peer else [ours]
+    if peer and all(peer):
+        sides.append([one / other for one, other in zip(ours, peer, strict=True)])
+    row(what, *map(spread, sides))
 
 
 def percentile(values: Sequence[float], percent: int) -> float:

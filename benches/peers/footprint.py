@@ -33,9 +33,11 @@ async def rest(options: Options) -> None:
             for plane, times in zip(planes, used, strict=True):
                 times.append(plane.cpu())
         percent = ([10 * (it[at + 1] - it[at]) for at in range(options.rounds)] for it in used)
-        report("% of a core", *percent)
-        report("resident memory: MiB", *([plane.memory()] for plane in planes))
-        report("of that, anonymous: MiB", *([plane.memory("Anonymous")] for plane in planes))
+        report("an empty cluster: % of a core", *percent)
+        report("an empty cluster: resident MiB", *([plane.memory()] for plane in planes))
+        report(
+            "an empty cluster: anonymous MiB", *([plane.memory("Anonymous")] for plane in planes)
+        )
 
 
 def busy() -> float:
@@ -100,9 +102,9 @@ async def churn(options: Options) -> None:
 
         await short_pods(plane, range(1))
         await asyncio.sleep(20)
-        at_rest = measure("at rest")
+        at_rest = measure("before short pods")
         for first in range(1, options.pods, 50):
             await short_pods(plane, range(first, first + 50))
-        measure(f"after {options.pods:,} pods")
+        measure(f"after {options.pods:,} short pods")
         await asyncio.sleep(600)
         report("times the memory at rest", [measure("ten minutes later") / at_rest])

@@ -3,6 +3,7 @@
 import argparse
 import asyncio
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -20,7 +21,7 @@ import scrape
 import store_loads
 import wake
 import wasm_pods
-from figures import Options
+from figures import Options, row
 from servers import CACHE, ETCD, OURS
 
 PEERS = {
@@ -75,7 +76,9 @@ def main(script: str, *arguments: str) -> None:
         parser.error(f"no such scenario: {', '.join(unknown)}")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     for program in filter(shutil.which, (f"{OURS}/mini-kube", *peers)):
-        print(subprocess.check_output([program, "--version"], text=True).splitlines()[0])
+        version = subprocess.check_output([program, "--version"], text=True)
+        row(f"`{Path(program).name}`", re.findall(r"\d+\.\d[^,\n]*", version)[0])
+    print("\nColumns: Quorate, the peer, and their ratio.")
     for name in names:
         print(f"\n{name}", flush=True)
         with tempfile.TemporaryDirectory(prefix="bench-", dir=CACHE) as work:

@@ -166,7 +166,7 @@ async def nodes(options: Options) -> None:
         )
         report("writes, p99: s", [percentile(records.writes, 99)])
         report("from creation until running, p99: s", [percentile(records.starts, 99)])
-        report("resident memory: MiB", [plane.memory()])
+        report("the server's resident memory: MiB", [plane.memory()])
         plane.kill()
         records.synced.clear()
         began = time.monotonic()

@@ -10,7 +10,7 @@ from collections import defaultdict
 from http.client import HTTPSConnection
 
 from container_pods import IMAGE, busybox
-from figures import Options, report
+from figures import Options, row, spread
 from footprint import shims
 from servers import ControlPlane, cpu, quorate
 from starts import Pods, spec
@@ -56,7 +56,7 @@ class Scraper:
             raise SystemExit(f"{path} does not have {PODS} pods: {answer.status} {text[:500]}")
 
 
-async def measure(scraper: Scraper, pids: list[int], rounds: int) -> None:
+async def measure(scraper: Scraper, pids: list[int], rounds: int) -> dict[str, list[float]]:
     figures = defaultdict(list)
     # The first scrape pays for what is set up once.
     for path in PAGES:
@@ -74,11 +74,10 @@ async def measure(scraper: Scraper, pids: list[int], rounds: int) -> None:
                 await asyncio.sleep(0.05 if time.monotonic() - began < 2 else 20)
                 used = cpu(pids) - before - idle * (time.monotonic() - began)
                 figures[f"{path}, {when}: ms of CPU"].append(1000 * used)
-    for what, values in figures.items():
-        report(what, values)
+    return figures
 
 
-async def of_class(options: Options, name: str, image: str, flags: str) -> None:
+async def of_class(options: Options, name: str, image: str, flags: str) -> dict[str, list[float]]:
     # Other probes would keep the node from resting.
     probe = {"exec": {"command": ["/bin/busybox", "true"]}, "periodSeconds": 1}
     pod = spec(
@@ -98,11 +97,14 @@ async def of_class(options: Options, name: str, image: str, flags: str) -> None:
         if name == "docker":
             helpers += map(int, subprocess.check_output(["pgrep", "^(docker|container)d"]).split())
         print(f" {PODS} pods of the class {name}: mini-kube and {len(helpers)} other processes")
-        await measure(scraper, [plane.children[0].pid, *helpers], options.rounds)
+        return await measure(scraper, [plane.children[0].pid, *helpers], options.rounds)
 
 
 async def scrape(options: Options) -> None:
     with busybox(options.work) as archives:
-        await of_class(options, "oci", IMAGE, archives)
-        await of_class(options, "process", "file:///bin/busybox", "")
-        await of_class(options, "docker", IMAGE, "--docker=/var/run/docker.sock")
+        oci = await of_class(options, "oci", IMAGE, archives)
+        process = await of_class(options, "process", "file:///bin/busybox", "")
+        docker = await of_class(options, "docker", IMAGE, "--docker=/var/run/docker.sock")
+    row("page", "oci", "process", "docker")
+    for what in oci:
+        row(what, *(spread(figures[what]) for figures in (oci, process, docker)))

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from etcd_load import cluster, post, programs
-from figures import Options, spread
+from figures import Options, row, spread
 from servers import CACHE, Processes
 
 LOADS = {
@@ -93,8 +93,7 @@ def cell(rounds: list[list[Result]], column: int) -> str:
 
 
 async def loads(options: Options) -> None:
-    print("| load | operations a second | p99, ms | CPU for each, µs | peak memory, MiB |")
-    print("|---|--:|--:|--:|--:|")
+    row("load", "operations a second", "p99, ms", "CPU for each, µs", "peak memory, MiB")
     ratios = []
     for load in options.loads or LOADS:
         rounds = [
@@ -102,7 +101,7 @@ async def loads(options: Options) -> None:
             for _ in range(options.rounds)
         ]
         cells = (cell(rounds, column) for column in range(len(Result._fields)))
-        print(f"| {LOADS[load]} | {' | '.join(cells)} |", flush=True)
+        row(LOADS[load], *cells)
         ratios.append(statistics.median(it[0].cpu_us / it[-1].cpu_us for it in rounds))
     if not options.ours_only:
-        print(f"\nGeometric mean of the ratios of CPU: {statistics.geometric_mean(ratios):.2f}")
+        row("geometric mean", "", "", spread([statistics.geometric_mean(ratios)]))

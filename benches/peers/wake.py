@@ -58,4 +58,4 @@ async def wake(options: Options) -> None:
                     await asyncio.sleep(SETTLE)
                     times[name].append(await request(address))
     for name, values in times.items():
-        report(f"{name}: ms", values)
+        report(f"first response from zero, {name}: ms", values)

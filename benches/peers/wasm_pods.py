@@ -76,12 +76,12 @@ async def measure(options: Options, file: Path) -> None:
                 await asyncio.gather(*(pods.start(guest(file)) for _ in range(FURTHER_PODS)))
             memory.append((plane.memory() - held) / FURTHER_PODS)
     print(f" {file.name}, {file.stat().st_size:,} bytes")
-    report("first pod, beside its compilation: ms", first.time, compiling.time)
-    report(f"{FURTHER_PODS} further pods at once, each: ms of CPU", further.cpu)
-    report(f"{FURTHER_PODS} further pods at once, each: MiB", memory)
+    report(f"{file.name}, first pod, beside its compilation: ms", first.time, compiling.time)
+    report(f"{file.name}, each of {FURTHER_PODS} further pods: ms of CPU", further.cpu)
+    report(f"{file.name}, each of {FURTHER_PODS} further pods: MiB", memory)
     for kind, (ours, peer) in loads.items():
-        report(f"{kind} instances: requests a second", ours.rate, peer.rate)
-        report(f"{kind} instances: µs of CPU for a request", ours.cpu, peer.cpu)
+        report(f"{file.name}, {kind} instances: requests a second", ours.rate, peer.rate)
+        report(f"{file.name}, {kind} instances: µs of CPU for a request", ours.cpu, peer.cpu)
 
 
 async def wasm(options: Options) -> None:

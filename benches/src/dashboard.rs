@@ -64,13 +64,13 @@ pub(crate) async fn run() -> Outcome<()> {
     visits(&mut page, &address).await?;
     crowd(&mut page, 0, FEW).await;
     let seen = changes(&mut page).await?;
-    print("dashboard: a new pod is seen", "ms", seen);
+    print("a new pod is seen", "ms", seen);
     let few = frames(&mut page).await?;
-    print("dashboard: slow frame, scrolling 50 pods", "ms", few);
+    print("frame time, p95, scrolling 50 pods", "ms", few);
     crowd(&mut page, FEW, MANY).await;
     let seen = changes(&mut page).await?;
-    print("dashboard: a new pod is seen among 5,000", "ms", seen);
-    print("dashboard: slow frame, scrolling 5,000 pods", "ms", frames(&mut page).await?);
+    print("a new pod is seen among 5,000", "ms", seen);
+    print("frame time, p95, scrolling 5,000 pods", "ms", frames(&mut page).await?);
     Ok(())
 }
 
@@ -88,8 +88,8 @@ async fn visits(page: &mut Page, address: &str) -> Outcome<()> {
         page.until(paint).await;
         paints.push(number(&page.run(&format!("return {paint}.startTime;")).await)?);
     }
-    print("dashboard: first paint", "ms", paints);
-    print("dashboard: all lists are live", "ms", lives);
+    print("first paint", "ms", paints);
+    print("all lists are loaded and watched", "ms", lives);
     Ok(())
 }
 

@@ -1,10 +1,10 @@
-//! Prints results. All benches use this one format.
+//! Prints results. Every figure is a row in Markdown, which `make bench-page` reads.
 
 /// Prints the median of a figure's values, and their range if there are several. Without values,
 /// there is no line.
 pub(crate) fn print(name: impl AsRef<str>, unit: &str, values: impl AsRef<[f64]>) {
     if !values.as_ref().is_empty() {
-        println!("{:<84} {}", name.as_ref(), summary(unit, values.as_ref()));
+        println!("| {:<84} | {} |", name.as_ref(), summary(unit, values.as_ref()));
     }
 }
 

@@ -29,6 +29,6 @@ pub(crate) async fn run() -> Outcome<()> {
             server.shutdown().await?;
         }
     }
-    print("a server joins and votes", "ms", values);
+    print("a server joins with a token, votes and runs its node", "ms", values);
     Ok(())
 }

@@ -70,8 +70,8 @@ pub(crate) async fn beside(server: &MiniKube, minutes: u32) -> Outcome<()> {
     let most = |value: fn(&Round) -> f64| each(value).into_iter().fold(0.0, f64::max);
     let grown = most(|round| round.peak) - rounds[0].resident;
     print("small requests alone, p99", "ms", each(|round| round.alone));
-    print("the same beside greedy clients, p99", "ms", each(|round| round.beside));
-    print("that beside the first", "x", each(|round| round.beside / round.alone));
+    print("small requests beside greedy clients, p99", "ms", each(|round| round.beside));
+    print("the ratio of both", "x", each(|round| round.beside / round.alone));
     print("the client's own waits for a CPU, p99", "ms", each(|round| round.own));
     print("held for clients, at most", "MiB", [most(|round| round.held)]);
     print("more memory for greedy clients, at most", "MiB", [grown]);

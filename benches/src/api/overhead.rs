@@ -54,10 +54,10 @@ pub(crate) async fn all() -> Outcome<()> {
     let roles = served.extra(served.alice, CONFIG_MAP_PATH).await?;
     let node = served.extra(served.node, SECRET_PATH).await?;
     let standards = served.standards(&create).await?;
-    print("a user's roles, of a get's CPU", "%", roles);
-    print("a node's pods, of a get's CPU", "%", node);
-    print("Pod Security, of a create's CPU", "%", standards);
-    print("encryption at rest, of a put", "%", encryption().await?);
+    print("RBAC: added to the CPU of a get", "%", roles);
+    print("node authorization: added to the CPU of a get", "%", node);
+    print("Pod Security: added to the CPU of a create", "%", standards);
+    print("encryption at rest: added to a put", "%", encryption().await?);
     Ok(())
 }
 

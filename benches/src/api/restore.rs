@@ -33,7 +33,7 @@ pub(crate) async fn config_maps() -> Outcome<()> {
         connection.ask("GET", &format!("{PATH}/map-{}", OBJECTS - 1), "").await?;
         values.push(begin.elapsed().as_secs_f64());
     }
-    print("restore of 100,000 objects", "s", values);
+    print("from a backup of 100,000 ConfigMaps to a ready API", "s", values);
     Ok(())
 }
 

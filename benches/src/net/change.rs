@@ -66,10 +66,10 @@ async fn in_cluster(cluster: &Cluster, extent: Rounds) -> Outcome<()> {
         times.push(begin.elapsed().as_secs_f64() * 1e3);
         ended += u32::from(limited(WAIT_TIMEOUT, echo(&mut open)).await.is_err());
     }
-    print("endpoint change until it counts, p99", "ms", [quantile(&times, 0.99)]);
-    print("the same", "ms", times);
+    print("a change of endpoints takes effect, p99", "ms", [quantile(&times, 0.99)]);
+    print("a change of endpoints takes effect", "ms", times);
     print("connections refused meanwhile", "", [f64::from(lost)]);
-    print("open connections that ended by it", "", [f64::from(ended)]);
+    print("connections ended meanwhile", "", [f64::from(ended)]);
     Ok(())
 }
 

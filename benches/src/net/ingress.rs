@@ -63,7 +63,7 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
         print(format!("{name}: CPU of a request, with client and pod"), "us", &costs[at]);
     }
     if let [ours, theirs] = &rates[..] {
-        print("Ingress, of nginx: requests", "%", ratios(ours, theirs));
+        print("Ingress: requests, relative to nginx", "%", ratios(ours, theirs));
     }
     nginx.map(drop).map_err(|error| format!("nginx does not run beside it: {error}").into())
 }

@@ -23,16 +23,7 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
     let client = machine.pod("client").await?;
     let pods = [machine.pod("a").await?, machine.pod("b").await?, machine.pod("c").await?];
     let mut outcome = Ok(());
-    for (mode, names) in [
-        (
-            ProxyMode::Nftables,
-            ["connect, nftables, 10 Services", "5,000 x 3 pods, of that", "5,000 are served after"],
-        ),
-        (
-            ProxyMode::Userspace,
-            ["connect, proxy, 10 Services", "proxy, 5,000 x 3 pods, of that", "by the proxy after"],
-        ),
-    ] {
+    for (mode, name) in [(ProxyMode::Nftables, "nftables"), (ProxyMode::Userspace, "proxy")] {
         let (mut few, mut many, mut after) = (Vec::new(), Vec::new(), Vec::new());
         let rounds = async {
             for _ in 0..extent.rounds {
@@ -45,9 +36,13 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
             Outcome::Ok(())
         };
         outcome = rounds.await.and(outcome);
-        print(names[1], "%", ratios(&many, &few));
-        print(names[0], "us", few);
-        print(names[2], "ms", after);
+        print(
+            format!("{name}: time to connect, 5,000 Services relative to 10"),
+            "%",
+            ratios(&many, &few),
+        );
+        print(format!("{name}: time to connect, 10 Services"), "us", few);
+        print(format!("{name}: time until 5,000 Services are served"), "ms", after);
     }
     outcome
 }

@@ -82,14 +82,22 @@ pub(super) async fn run(extent: Rounds) -> Outcome<()> {
         way.trip.iter().zip(&direct.trip).map(|(way, direct)| way - direct).collect()
     };
     let rate = |way: &Route| way.rate.iter().map(|rate| rate * 8.0 / 1e9).collect::<Vec<_>>();
-    print("direct connection: bytes", "Gbit/s", rate(direct));
-    print("nftables, of a direct one: bytes", "%", ratios(&kernel.rate, &direct.rate));
+    print("direct connection: throughput", "Gbit/s", rate(direct));
+    print(
+        "nftables: throughput, relative to a direct connection",
+        "%",
+        ratios(&kernel.rate, &direct.rate),
+    );
     print("nftables: added to a round trip", "us", added(kernel));
-    print("splice relay: bytes", "Gbit/s", rate(relayed));
-    print("proxy, of a splice relay: bytes", "%", ratios(&process.rate, &relayed.rate));
+    print("splice relay: throughput", "Gbit/s", rate(relayed));
+    print(
+        "proxy: throughput, relative to a splice relay",
+        "%",
+        ratios(&process.rate, &relayed.rate),
+    );
     // Every relay costs two more thread wake-ups. So the proxy is compared with the simplest one.
     let trips = ratios(&relayed.trip, &process.trip);
-    print("proxy, of a splice relay: round trips", "%", trips);
+    print("proxy: round trips, relative to a splice relay", "%", trips);
     print("proxy: added to a round trip", "us", added(process));
     print("splice relay: added to a round trip", "us", added(relayed));
     for way in &ways {

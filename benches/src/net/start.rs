@@ -22,7 +22,7 @@ pub(super) async fn run(machine: &mut Machine, extent: Rounds) -> Outcome<()> {
         programs.extend([one, other]);
         pods.push(pod);
     }
-    print("a network of its own, added to a start", "ms", added);
+    print("a pod's own network: added to its start", "ms", added);
     Ok(())
 }
 

@@ -184,8 +184,9 @@ def check_nodes(fleet: Fleet) -> None:
 
     wait_for("the network of every node", all_work)
     usage = fleet.server.usage()
-    report(f"the server has {usage.anonymous_mib} MiB and {usage.open_files} open files")
-    report(f"the first agent has {fleet.agents[0].usage().anonymous_mib} MiB")
+    report(f"| anonymous memory of the server | {usage.anonymous_mib} MiB |")
+    report(f"| open files of the server | {usage.open_files} |")
+    report(f"| anonymous memory of the first agent | {fleet.agents[0].usage().anonymous_mib} MiB |")
 
 
 BEGAN = now()
@@ -209,6 +210,7 @@ def main(arguments: list[str]) -> int | str:
         if nodes > DEFAULT_RANGE_NODES:
             fleet.extend()
         fleet.grow_to(nodes)
+        report(f"| {nodes} agents are ready, started {BATCH} at a time | {now() - BEGAN:.0f} s |")
         check_pods(fleet)
         check_nodes(fleet)
     report(verdict(failures))

@@ -82,8 +82,8 @@ def thin_link(bed: Testbed, window_seconds: str = "180") -> None:
         sent, received = (n * 3600 / (now() - began) for n in site(idle).traffic().since(before))
         back = _traffic_after_outage(bed, idle)
         bed.note(
-            f"{elsewhere} pods elsewhere: {sent / 1e6:.2f} MB sent and {received / 1e6:.2f} MB "
-            f"received an hour; {back.sent // 1000} and {back.received // 1000} kB after an outage"
+            f"| {elsewhere} pods elsewhere | {sent / 1e6:.2f} MB up, {received / 1e6:.2f} MB down "
+            f"in an hour | {back.sent // 1000} kB up, {back.received // 1000} kB down |"
         )
         return received, back.received
 
