@@ -211,7 +211,7 @@ def three_machines(network: Network, page: Page) -> None:
     *_, for_b, for_c = page.follow("2. Start the first server", a)
     join("3. Join the others", b, "server", for_b)
     join("3. Join the others", c, "server", for_c)
-    voters, address = "((voter|leader).*){3}", r"\d +kubernetes\.default"
+    voters, address = "((voter|leader).*){3}", r"\d +STREAM kubernetes\.default"
     page.follow("4. Check it", a, {"member": voters, "get nodes": ready_nodes(3), "logs": address})
     agent.enter(page.quoted("mini-kube doctor agent"))
     token = a.enter(page.quoted("mini-kube token create --node n1"))
