@@ -9,7 +9,7 @@ use quorate_agent::StopMode;
 use quorate_executor::Executor;
 use quorate_kinds::PodStatus;
 use quorate_seams::Seams;
-use quorate_test_support::{Need, eventually, require};
+use quorate_test_support::{Need, eventually, netns, require};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::io;
@@ -44,6 +44,10 @@ impl Drop for Engine {
 
 impl Engine {
     async fn start(dir: &Path) -> io::Result<Self> {
+        // With `--bridge=none`, an engine deletes the bridge `docker0` of its network namespace.
+        if !netns::own_network() {
+            return Err(io::Error::other("cannot create a network namespace"));
+        }
         std::fs::create_dir_all(dir)?;
         let path = |name: &str| dir.join(name).display().to_string();
         let containers = format!(
