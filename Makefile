@@ -4,8 +4,11 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate/target
 # cargo, with a RocksDB that is compiled once for this machine.
 CARGO ?= scripts/cargo
 KEEP ?= 0
+# Benches and suites that need a release build take BIN=folder instead, for programs that are built.
+BUILD = $(if $(BIN),@:,$(CARGO) build)
+BUILT = $(or $(BIN),$(CARGO_TARGET_DIR)/release)
 
-.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-peers bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-page bench-peers bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -39,6 +42,7 @@ help:
 	@echo "make semver       checks that the public API is compatible with an earlier release: FROM=c816afe, or the latest"
 	@echo "make e2e          etcd's own end-to-end tests against quorate-etcd: TESTS picks some by name"
 	@echo "make bench        lists the benches; BENCH='net all' runs one"
+	@echo "make bench-page   runs the commands of docs/reference/benchmarks.md and writes its tables (as root): ONLY='ladder net' repeats some"
 	@echo "make bench-peers  compared with the newest Kubernetes and etcd (as root): PEERS='requests rest --ours-only' for some of it"
 	@echo "make bench-executors  pods compared with docker run, crun and wasmtime (as root)"
 	@echo "make bench-api    the API server of mini-kube: a restore, and the cost of security; API='greedy --minutes 60' for clients that misbehave"
@@ -146,18 +150,18 @@ torture: prepare-tests
 
 # Optimized, because most scenarios have timed assertions.
 faults: prepare
-	$(CARGO) build --release --package mini-kube --bins
-	@BIN=$(CARGO_TARGET_DIR)/release JOBS=$(or $(JOBS),1) examples/mini-kube/tests/faults/run.py $(SCENARIOS)
+	$(BUILD) --release --package mini-kube --bins
+	@BIN=$(BUILT) JOBS=$(or $(JOBS),1) examples/mini-kube/tests/faults/run.py $(SCENARIOS)
 
 many-nodes: prepare
-	$(CARGO) build --release --package mini-kube --bins
-	@BIN=$(CARGO_TARGET_DIR)/release examples/mini-kube/tests/faults/many_nodes.py $(NODES)
+	$(BUILD) --release --package mini-kube --bins
+	@BIN=$(BUILT) examples/mini-kube/tests/faults/many_nodes.py $(NODES)
 
 # Fetches Kubernetes' suite as Debian packages it and builds it with Debian's Go.
 conformance: export PATTERN = $(value TESTS)
 conformance: prepare
-	$(CARGO) build --release --package mini-kube --bins
-	@BIN=$(CARGO_TARGET_DIR)/release examples/mini-kube/tests/conformance/run.py $(if $(RESUME),--resume) "$$PATTERN"
+	$(BUILD) --release --package mini-kube --bins
+	@BIN=$(BUILT) examples/mini-kube/tests/conformance/run.py $(if $(RESUME),--resume) "$$PATTERN"
 
 # Fetches kube-apiserver and etcd from conda-forge.
 api-differential: prepare
@@ -181,12 +185,17 @@ fuzz: prepare-tests
 semver: prepare
 	@base="$$(.ci/checkout $(OLDER))" && .ci/semver "$$base"
 
-# Benches and what they measure, with every optimization.
-BENCHES = --release --package quorate-benches --package mini-kube --package quorate-process
+# All benches and what they measure. They share most of the build of `make install`.
+BENCHES = $(RELEASE) --package quorate-benches --package in-process --package movie-recommender \
+  --no-default-features --features quorate-benches/cluster,quorate-etcd/default
+
+bench-page: prepare
+	$(BUILD) $(BENCHES)
+	@BIN=$(BUILT) .ci/benchmarks_page.py $(ONLY)
 
 bench: prepare
-	$(CARGO) build $(BENCHES) --bins
-	@$(CARGO_TARGET_DIR)/release/quorate-bench $(or $(BENCH),--help)
+	$(BUILD) $(BENCHES)
+	@$(BUILT)/quorate-bench $(or $(BENCH),--help)
 
 # The programs of `make install`; with PGO=1 those of `make dist`.
 bench-peers: prepare
@@ -194,25 +203,25 @@ ifeq ($(PGO),1)
 	scripts/pgo $(filter-out --bins,$(RELEASE)) --package in-process $(addprefix --bin=,$(filter-out mini-kube,$(PROGRAMS)) in-process)
 	@BIN=$(CARGO_TARGET_DIR)/pgo/programs benches/peers/run $(PEERS)
 else
-	$(CARGO) build $(RELEASE) --package in-process
-	@BIN=$(CARGO_TARGET_DIR)/release benches/peers/run $(PEERS)
+	$(BUILD) $(RELEASE) --package in-process
+	@BIN=$(BUILT) benches/peers/run $(PEERS)
 endif
 
 bench-executors: prepare
-	$(CARGO) build $(RELEASE)
-	@BIN=$(CARGO_TARGET_DIR)/release benches/peers/run-executors $(EXECUTORS)
+	$(BUILD) $(RELEASE)
+	@BIN=$(BUILT) benches/peers/run-executors $(EXECUTORS)
 
 bench-api: prepare
-	$(CARGO) build --release --package quorate-benches --package mini-kube --no-default-features --features quorate-benches/api --bins
-	@$(CARGO_TARGET_DIR)/release/quorate-bench api $(API)
+	$(BUILD) --release --package quorate-benches --package mini-kube --no-default-features --features quorate-benches/api --bins
+	@$(BUILT)/quorate-bench api $(API)
 
 bench-showcase: prepare
-	$(CARGO) build --release --package quorate-benches --package movie-recommender --no-default-features --features quorate-benches/scale --bins
-	@$(CARGO_TARGET_DIR)/release/quorate-bench showcase
+	$(BUILD) --release --package quorate-benches --package movie-recommender --no-default-features --features quorate-benches/scale --bins
+	@$(BUILT)/quorate-bench showcase
 
 bench-scale: prepare
-	$(CARGO) build --release --package quorate-benches --no-default-features --features scale
-	@$(CARGO_TARGET_DIR)/release/quorate-bench scale $(SCALE)
+	$(BUILD) --release --package quorate-benches --no-default-features --features scale
+	@$(BUILT)/quorate-bench scale $(SCALE)
 
 # Fetches etcd's tests as Debian packages them and builds them with Debian's Go.
 e2e: prepare
@@ -220,5 +229,5 @@ e2e: prepare
 	@raft-store/etcd/tests/e2e/run $(CARGO_TARGET_DIR)/debug/quorate-etcd $(TESTS)
 
 bench-store: prepare
-	$(CARGO) build --release --package quorate-benches --no-default-features
-	@$(CARGO_TARGET_DIR)/release/quorate-bench store $(STORE)
+	$(BUILD) --release --package quorate-benches --no-default-features
+	@$(BUILT)/quorate-bench store $(STORE)

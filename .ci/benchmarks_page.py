@@ -1,0 +1,119 @@
+#!/usr/bin/env -S python3 -B
+"""Runs the commands of docs/reference/benchmarks.md, and writes their figures into its tables.
+
+Usage: BIN=DIRECTORY benchmarks_page.py [WORD...]
+
+Benches print rows in Markdown. In each table that directly follows a block of commands, a row
+gets the cells that were printed under its name.
+
+The output of each command is kept for this build and this machine, so a run that has failed
+goes on where it stopped. With words, only the commands that contain one of them run, and anew.
+The page is written only when all commands have an output.
+"""
+
+import hashlib
+import os
+import re
+import shlex
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[1]
+PAGE = ROOT / "docs/reference/benchmarks.md"
+SECTION = re.compile(
+    r"```sh\n(?P<commands>(?:make .*\n)+)```\n\n(?:\|.*\n){2}(?P<rows>(?:\|.*\n)+)"
+)
+
+
+def cells(row: str) -> tuple[str, ...]:
+    return tuple(cell.strip() for cell in row.split("|")[1:-1])
+
+
+def filled(page: str, output: str) -> str:
+    r"""The page with the figures of the output. No earlier figure stays.
+
+    >>> page = "```sh\nmake bench\n```\n\n| | ours | peer |\n|---|--:|--:|\n| get | 1 | 2 |\n"
+    >>> filled(page, "noise\n| put | 4 |\n 12 s: | get   | 3 ms |\n").splitlines()[-1]
+    '| get | 3 ms |  |'
+    >>> filled("| by hand | |\n|---|---|\n| get | 1 |\n", "| get | 3 |").splitlines()[-1]
+    '| get | 1 |'
+    >>> filled(page, "| put | 4 |")
+    Traceback (most recent call last):
+    SystemExit: 0 figures have the name 'get'
+    >>> filled(page, "| get | 3 |\n| get | 4 |")
+    Traceback (most recent call last):
+    SystemExit: 2 figures have the name 'get'
+    """
+    printed = {cells(line) for line in output.splitlines()}
+
+    def new_row(row: str) -> str:
+        old = cells(row)
+        found = [figure for figure in printed if figure[:1] == old[:1]]
+        if len(found) != 1:
+            raise SystemExit(f"{len(found)} figures have the name {old[0]!r}")
+        return f"| {' | '.join(found[0] + ('',) * (len(old) - len(found[0])))} |\n"
+
+    def new_section(section: re.Match[str]) -> str:
+        rows = section["rows"]
+        return section[0].removesuffix(rows) + "".join(map(new_row, rows.splitlines()))
+
+    return SECTION.sub(new_section, page)
+
+
+def machine() -> str:
+    models = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
+    model = models[0] if models else os.uname().machine
+    gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / (1 << 30)
+    return f"| machine | {model}, {os.cpu_count()} cores, {gib:.0f} GiB |\n"
+
+
+def outputs_folder() -> Path:
+    digest = hashlib.sha256((socket.gethostname() + machine()).encode())
+    for name in ("mini-kube", "quorate-etcd", "quorate-shim"):
+        digest.update(Path(os.environ["BIN"], name).read_bytes())
+    cache = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
+    return Path(cache, "quorate/figures", digest.hexdigest()[:16])
+
+
+def run(command: str, output: Path) -> None:
+    partial = output.with_suffix(".partial")
+    print(f"{command} >{partial}", flush=True)
+    output.unlink(missing_ok=True)
+    with partial.open("w") as file:
+        status = subprocess.call(shlex.split(command), cwd=ROOT, stdout=file, stderr=file)
+    if status == 0:
+        partial.rename(output)
+    else:
+        print(partial.read_text()[-2000:], flush=True)
+
+
+def main(words: list[str]) -> str | None:
+    """Returns a message if the page was not written."""
+    if "BIN" not in os.environ:
+        return __doc__
+    folder = outputs_folder()
+    folder.mkdir(parents=True, exist_ok=True)
+    outputs = {
+        command: folder / "-".join(re.findall(r"\w+", command))
+        for section in SECTION.finditer(PAGE.read_text())
+        for command in section["commands"].splitlines()
+        if command != "make bench-page"
+    }
+    for word in words:
+        if not any(word in command for command in outputs):
+            return f"no command of the page contains {word!r}"
+    for command, output in outputs.items():
+        if any(word in command for word in words) if words else not output.exists():
+            run(command, output)
+    if missing := [command for command, output in outputs.items() if not output.exists()]:
+        return "\n  ".join(["The page is unchanged, because these have no output yet:", *missing])
+    printed = machine() + "".join(output.read_text() for output in outputs.values())
+    PAGE.write_text(filled(PAGE.read_text(), printed))
+    print(f"{PAGE} is written")
+    return None
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
