@@ -10,6 +10,7 @@ use futures::{Stream, StreamExt};
 use quorate_seams::{SharedClock, spawn_detached, timeout};
 use std::collections::BTreeMap;
 use std::io;
+use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -249,6 +250,10 @@ impl Acceptor {
             None => io::Error::new(io::ErrorKind::TimedOut, "the handshake took too long"),
         };
         let remote = caller.addr.map(|addr| addr.to_string()).unwrap_or_default();
+        // Port checks and cancelled requests just hang up. A client that distrusts this side sends an alert.
+        if matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe) {
+            return tracing::debug!(%remote, %error, "client has left during the TLS handshake");
+        }
         tracing::warn!(%remote, error = %crate::tls::error_text(&error), "rejected connection");
     }
 
