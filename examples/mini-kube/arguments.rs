@@ -12,6 +12,7 @@ mod config;
 mod dev;
 mod doctor;
 mod server;
+mod service;
 mod test_cluster;
 #[cfg(test)]
 mod tests;
@@ -20,10 +21,11 @@ mod uninstall;
 pub(crate) use admin::{Admin, CertificateCommand, MemberCommand, StoreCommand, TokenCommand};
 pub(crate) use agent::Agent;
 pub(crate) use common::Common;
-pub(crate) use config::{CONFIG_DIR, ConfigFile, DATA_DIR};
+pub(crate) use config::DATA_DIR;
 pub(crate) use dev::Dev;
 pub(crate) use doctor::{Doctor, Role};
 pub(crate) use server::{Join, Server};
+pub(crate) use service::Service;
 pub(crate) use test_cluster::TestCluster;
 pub(crate) use uninstall::Uninstall;
 
@@ -75,7 +77,7 @@ volumes stay, so the next start runs the pods again.")]
         #[arg(long, value_name = "DIR")]
         data_dir: PathBuf,
         /// Docker Engine of the pods with runtimeClassName docker.
-        #[arg(long, value_name = "SOCKET")]
+        #[arg(long, value_name = "SOCKET", value_parser = PathBufValueParser::new().try_map(common::values::socket))]
         docker: Option<PathBuf>,
     },
     /// Remove pods, interfaces, rules, cgroups and mounts from this machine.

@@ -23,8 +23,12 @@ pub(crate) async fn run(dev: &Dev) -> Result<()> {
         }
         _ => "",
     };
+    let pods = match dev.agents() {
+        0 => String::new(),
+        _ => format!("pods outlive Ctrl-C; then stop them: {}\n", dev.common.stop_pods(&dev.node)),
+    };
     let text = format!(
-        "mini-kube serves {url} after {} ms\n{}\ndashboard: {url}/dashboard/\n{}{hint}{open}",
+        "mini-kube serves {url} after {} ms\n{}\ndashboard: {url}/dashboard/\n{pods}{}{hint}{open}",
         begun.elapsed().as_millis(),
         dev.common.export(),
         network(&cluster)

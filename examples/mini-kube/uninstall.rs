@@ -5,7 +5,7 @@
 
 mod majority;
 
-use crate::arguments::{CONFIG_DIR, ConfigFile, DATA_DIR, Uninstall};
+use crate::arguments::{DATA_DIR, Service, Uninstall};
 use quorate::network::RangeRegistry;
 use quorate::seams::{Disk, OsDisk};
 use quorate::{Error, Result};
@@ -40,14 +40,9 @@ pub(crate) async fn run(options: &Uninstall) -> Result<String> {
     }
     let (mut done, mut found) = (String::new(), Vec::new());
     for role in ROLES {
-        let path = Path::new(CONFIG_DIR).join(format!("{role}.yaml"));
-        let config =
-            path.exists().then(|| ConfigFile::read(&path)).transpose().map_err(Error::other)?;
-        let configured = |key| config.as_ref()?.path_of(key);
-        let usual = Path::new(DATA_DIR).join(role);
-        // Services run in the root directory.
-        let dir = Path::new("/").join(configured("data-dir").unwrap_or_else(|| usual.clone()));
-        let docker = options.docker.clone().or_else(|| configured("docker"));
+        let service = Service::read(role).map_err(Error::other)?;
+        let (dir, usual) = (service.data_dir(), Path::new(DATA_DIR).join(role));
+        let docker = options.docker.clone().or_else(|| service.docker());
         // A first start that has failed may have left no markers.
         let is_usual = dir == usual && !dir.is_symlink() && dir.try_exists().map_err(at(&dir))?;
         if is_usual || is_data_dir(&dir) {

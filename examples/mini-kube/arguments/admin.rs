@@ -2,10 +2,10 @@
 
 use super::common::{duration, values};
 use super::server::peer;
-use super::{Invalid, precedence};
+use super::{Invalid, Service, precedence};
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{ArgMatches, Args, Subcommand};
-use quorate::types::ContextError;
+use quorate::types::{ContextError, ErrorContext};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub(crate) struct Admin<C: Subcommand> {
     /// Data directory of a server on this machine, which contains the administrator's kubeconfig.
     #[arg(long, global = true, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// The administrator's kubeconfig (default: $KUBECONFIG).
+    /// The administrator's kubeconfig (default: $KUBECONFIG, or that of the service mini-kube-server).
     #[arg(long = "kubeconfig", global = true)]
     file: Option<PathBuf>,
     #[arg(skip)]
@@ -117,10 +117,18 @@ impl<C: Subcommand> Admin<C> {
         };
         let of_kubectl = std::env::var_os("KUBECONFIG").filter(|path| !path.is_empty());
         let found = named.or_else(|| of_kubectl.map(PathBuf::from));
-        self.kubeconfig =
-            found.ok_or("no kubeconfig: use --kubeconfig, --data-dir or KUBECONFIG")?;
+        self.kubeconfig = found.map_or_else(kubeconfig_of_service, Ok)?;
         Ok(())
     }
+}
+
+/// The kubeconfig that the package's server has written on this machine.
+fn kubeconfig_of_service() -> Result<PathBuf, ContextError> {
+    const MISSING: &str = "no kubeconfig: use --kubeconfig, --data-dir or KUBECONFIG";
+    let service = Service::read("server").context(MISSING)?;
+    let file = service.path_of("kubeconfig");
+    let file = file.unwrap_or_else(|| service.data_dir().join("kubeconfig"));
+    if file.exists() { Ok(file) } else { Err(MISSING.into()) }
 }
 
 fn ttl(text: &str) -> Result<Duration, Invalid> {

@@ -151,6 +151,13 @@ impl Common {
         format!("export KUBECONFIG={}", shell_word(&self.kubeconfig()))
     }
 
+    /// The command that stops the pods of these nodes.
+    pub(crate) fn stop_pods(&self, node: &Node) -> String {
+        let docker = node.docker.as_ref().map(|socket| format!(" --docker {}", shell_word(socket)));
+        let (dir, docker) = (shell_word(&self.data_dir), docker.unwrap_or_default());
+        format!("mini-kube stop-pods --data-dir {dir}{docker}")
+    }
+
     /// A file of the data directory, for a command that is printed.
     pub(crate) fn quoted(&self, file: &str) -> String {
         shell_word(&self.data_dir.join(file))

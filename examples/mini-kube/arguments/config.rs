@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// The id and the name of the option.
 const CONFIG: &str = "config";
 /// Where the services of the package have their files, as `server.yaml` and `agent.yaml`.
-pub(crate) const CONFIG_DIR: &str = "/etc/mini-kube";
+pub(super) const CONFIG_DIR: &str = "/etc/mini-kube";
 /// Where they have their data, in `server` and `agent`.
 pub(crate) const DATA_DIR: &str = "/var/lib/mini-kube";
 /// Options whose own parser splits the value at commas.
@@ -22,7 +22,7 @@ const COMMA_SEPARATED: [&str; 2] = ["join", "peers"];
 
 /// The options in a file.
 #[derive(Debug)]
-pub(crate) struct ConfigFile {
+pub(super) struct ConfigFile {
     path: PathBuf,
     options: Map<String, Value>,
 }
@@ -85,7 +85,7 @@ fn source(option: &Arg, matches: &ArgMatches) -> Option<ValueSource> {
 }
 
 impl ConfigFile {
-    pub(crate) fn read(path: &Path) -> Result<Self, ContextError> {
+    pub(super) fn read(path: &Path) -> Result<Self, ContextError> {
         let name = path.display().to_string();
         let bytes = std::fs::read(path).context(format!("--config {name}"))?;
         let text = manifest::text(&name, bytes).map_err(ContextError::wrap)?;
@@ -98,7 +98,7 @@ impl ConfigFile {
     }
 
     /// The value of an option that names a file.
-    pub(crate) fn path_of(&self, key: &str) -> Option<PathBuf> {
+    pub(super) fn path_of(&self, key: &str) -> Option<PathBuf> {
         self.options.get(key)?.as_str().map(PathBuf::from)
     }
 

@@ -260,6 +260,8 @@ fn errors_name_their_cause() {
         ("server --data-dir /d --advertise a.test,b.test", "not a host"),
         ("server --data-dir /d --join https://fd00::1:6443", "https://[fd00::1]:6443"),
         ("server --data-dir /d --docker tcp://a:2375", "Unix socket"),
+        ("stop-pods --data-dir /d --docker tcp://a:2375", "Unix socket"),
+        ("uninstall --docker tcp://a:2375", "Unix socket"),
         ("agent --server https://a:64430x", "expected a URL"),
         ("agent --server https://a --address 0.0.0.0", "any address"),
         ("agent --token t.t --name n", "--server"),

@@ -1,6 +1,8 @@
 //! Arguments of `mini-kube uninstall`.
 
+use super::common::values;
 use clap::Args;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use std::path::PathBuf;
 
 #[derive(Debug, PartialEq, Eq, Args)]
@@ -10,7 +12,7 @@ pub(crate) struct Uninstall {
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
     /// Docker Engine of the pods with containers (default: the one in a service's configuration).
-    #[arg(long, value_name = "SOCKET")]
+    #[arg(long, value_name = "SOCKET", value_parser = PathBufValueParser::new().try_map(values::socket))]
     pub(crate) docker: Option<PathBuf>,
     /// Also delete the data directory with everything in it: the store, keys, logs and local
     /// volumes; and the images that its nodes have pulled.

@@ -163,6 +163,7 @@ def one_machine(network: Network, install: Page, main_function: Page) -> None:
     for command in "mini-kube --version", "mini-kube completions bash":
         terminal.enter(install.quoted(command))
     terminal.stop()
+    terminal.enter(terminal.enter("grep -o 'mini-kube stop-pods.*' log"), "stopped")
     main_function.follow("Stopping the pods", terminal, {"stop-pods": "stopped"})
     install.follow("Uninstall", terminal, {"--data-dir": "kept the data"})
 
@@ -213,8 +214,11 @@ def three_machines(network: Network, page: Page) -> None:
     join("3. Join the others", c, "server", for_c)
     voters, address = "((voter|leader).*){3}", r"\d +STREAM kubernetes\.default"
     page.follow("4. Check it", a, {"member": voters, "get nodes": ready_nodes(3), "logs": address})
+    for server in a, b, c:
+        server.enter("test -s log && ! grep 'rejected connection' log")
     agent.enter(page.quoted("mini-kube doctor agent"))
-    token = a.enter(page.quoted("mini-kube token create --node n1"))
+    # This terminal has no KUBECONFIG.
+    token = b.enter(page.quoted("mini-kube token create --node n1"))
     join("Add machines that only run pods", agent, "agent", token)
     a.enter("kubectl get nodes", ready_nodes(4))
     page.follow("Remove one machine", a)
