@@ -5,7 +5,7 @@ import time
 from harness.api import has_condition, path
 from harness.scenario import scenario
 from harness.testbed import Options, Testbed
-from support.waiting import wait_for
+from support.waiting import wait_for, wait_until_resolved
 
 
 @scenario(Options(undisturbed=True))
@@ -25,14 +25,20 @@ def churn(bed: Testbed, rounds: str = "8") -> None:
     second_half = usages[len(usages) // 2 - 1 :]
     for place, daemon in enumerate(daemons):
         memory = [usage[place].anonymous_mib for usage in second_half]
-        files = [usage[place].open_files for usage in second_half]
         bed.expect(
             min(memory[-2:]) < 1.5 * memory[0] + 10,
             f"the memory of {daemon.name} grows: {memory} MiB",
         )
-        bed.expect(
-            min(files[-2:]) < files[0] + 20, f"the open files of {daemon.name} grow: {files}"
-        )
+
+    def leaked_files() -> str | None:
+        for place, daemon in enumerate(daemons):
+            files = [usage[place].open_files for usage in usages] + [daemon.usage().open_files]
+            if files[-1] >= min(files) + 20:
+                return f"the open files of {daemon.name} have grown: {files}"
+        return None
+
+    # Pods that have ended are deleted at once, and agents remove their directories afterwards.
+    wait_until_resolved("the last pod", leaked_files, 20)
 
 
 def _run_short_pods(bed: Testbed, name: str) -> None:
