@@ -90,9 +90,7 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
 /// # Errors
 /// The operating system's error.
 pub fn write<T: Serialize>(path: &Path, value: &T) -> io::Result<()> {
-    let temporary = path.with_added_extension("new");
-    OsDisk::write_private(&temporary, &encode(value)?)?;
-    fs::rename(&temporary, path)
+    OsDisk::replace_unsynced(path, &encode(value)?)
 }
 
 /// Removes the record in a file and its damaged copy, as far as they exist.

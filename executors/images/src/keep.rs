@@ -68,8 +68,7 @@ impl ContentCache {
     /// Stores content whose digest the caller has verified.
     pub(crate) fn put(&self, digest: &Digest, bytes: &[u8]) -> io::Result<PathBuf> {
         let path = self.path(digest);
-        let remove_rest = |_: &io::Error| drop(fs::remove_file(path.with_extension("tmp")));
-        replace(&OsDisk, &path, bytes).inspect_err(remove_rest)?;
+        replace(&OsDisk, &path, bytes)?;
         fs::set_permissions(&path, Permissions::from_mode(FILE_MODE))?;
         self.whole.lock().insert(*digest);
         // Never delete the new content, however large it is.

@@ -140,9 +140,10 @@ pub fn replace(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
         disk.remove_file(&temporary)?;
     }
     let file = disk.open(&temporary, Open::CreateNew)?;
-    file.write_at(0, &[bytes])?;
-    file.sync_data()?;
+    let written = file.write_at(0, &[bytes]).and_then(|()| file.sync_data());
     drop(file);
+    // On a full disk, the part that was written holds the last free space.
+    written.inspect_err(|_| drop(disk.remove_file(&temporary)))?;
     disk.rename(&temporary, path)?;
     disk.sync_dir(parent)
 }

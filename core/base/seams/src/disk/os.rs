@@ -83,6 +83,18 @@ impl OsDisk {
         io::Write::write_all(&mut file?, bytes)
     }
 
+    /// Like [`OsDisk::write_private`], but other processes see either the old or the new content. That is first written
+    /// to a file with the added extension `new`. Unlike [`replace`](super::replace), it does not survive a power failure.
+    ///
+    /// # Errors
+    /// The file cannot be written. It then has its old content.
+    pub fn replace_unsynced(path: &Path, bytes: &[u8]) -> io::Result<()> {
+        let temporary = path.with_added_extension("new");
+        let written = Self::write_private(&temporary, bytes);
+        written.inspect_err(|_| drop(std::fs::remove_file(&temporary)))?;
+        std::fs::rename(&temporary, path)
+    }
+
     /// Creates a file that only its owner can access.
     ///
     /// # Errors
@@ -342,6 +354,18 @@ mod tests {
     #[test]
     fn the_parent_of_a_bare_name_is_the_working_directory() {
         OsDisk.sync_dir(Path::new("vote").parent().unwrap()).unwrap();
+    }
+
+    #[test]
+    fn replace_unsynced_leaves_only_the_old_file_on_a_full_disk() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("record");
+        OsDisk::replace_unsynced(&path, b"old").unwrap();
+        std::os::unix::fs::symlink("/dev/full", dir.path().join("record.new")).unwrap();
+        let error = OsDisk::replace_unsynced(&path, b"new").unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+        assert_eq!(read(&OsDisk, &path).unwrap(), b"old");
+        assert_eq!(OsDisk.list(dir.path()).unwrap(), ["record"]);
     }
 
     #[test]

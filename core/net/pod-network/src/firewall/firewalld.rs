@@ -145,12 +145,8 @@ impl Record {
 
     fn write(&self, lines: impl Iterator<Item = String>) -> io::Result<()> {
         OsDisk::create_public_dir(Path::new(RECORDS))?;
-        let temporary = self.0.with_added_extension("new");
-        OsDisk::write_private(
-            &temporary,
-            lines.map(|line| line + "\n").collect::<String>().as_bytes(),
-        )?;
-        fs::rename(temporary, &self.0)
+        let text: String = lines.map(|line| line + "\n").collect();
+        OsDisk::replace_unsynced(&self.0, text.as_bytes())
     }
 
     fn add(&self, line: &str) -> io::Result<()> {

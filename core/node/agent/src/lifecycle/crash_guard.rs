@@ -35,7 +35,7 @@ pub(crate) const SET_ASIDE: &str = "SetAside";
 /// The annotation that releases a pod whenever it gets a new value.
 pub(crate) const RETRY: &str = "quorate.dev/retry";
 
-/// The extension of a file that is being written.
+/// The extension of a file that [`OsDisk::replace_unsynced`] is writing.
 const TEMPORARY: &str = "new";
 /// The time from the agent's start to the first trial. Other pods start meanwhile.
 const TRIAL_DELAY: Duration = Duration::from_millis(1500);
@@ -348,11 +348,7 @@ impl PodGuard {
             ignore_not_found(fs::remove_file(&self.file))
         } else {
             // Written in place, a death between truncating and writing would lose the count.
-            let temporary = self.file.with_added_extension(TEMPORARY);
-            let write = || {
-                OsDisk::write_private(&temporary, &serde_json::to_vec(record)?)?;
-                fs::rename(&temporary, &self.file)
-            };
+            let write = || OsDisk::replace_unsynced(&self.file, &serde_json::to_vec(record)?);
             write().or_else(|_| OsDisk.create_dir_all(&self.node.dir).and_then(|()| write()))
         };
         if let Err(error) = saved {

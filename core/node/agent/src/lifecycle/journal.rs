@@ -33,6 +33,7 @@ use std::path::{Path, PathBuf};
 /// The extensions of a pod's files.
 const RECORD: &str = "json";
 const BACKUP: &str = "backup";
+const TEMPORARY: &str = "tmp";
 
 /// The format that this program reads and writes.
 const FORMAT: u32 = 1;
@@ -126,7 +127,7 @@ impl Journal {
             create(disk, &backup, &bytes)?;
         }
         if differs(&path) {
-            let temporary = path.with_extension("tmp");
+            let temporary = path.with_extension(TEMPORARY);
             create(disk, &temporary, &bytes)?;
             disk.rename(&temporary, &path)?;
         }
@@ -147,13 +148,17 @@ impl Journal {
         if_exists(read.await.ok_or_else(|| io::Error::other("the thread that read it panicked"))?)
     }
 
-    /// Removes the files of a pod, including damaged ones.
+    /// Removes the files of a pod, including damaged and unfinished ones.
     pub(crate) async fn remove(&self, pod: &Uid) -> io::Result<()> {
         let files = [BACKUP, RECORD].map(|kind| self.path(pod.as_str(), kind));
         let paths = files.into_iter().flat_map(|path| [record::damaged_path(&path), path]);
         let (disk, paths) = (self.disk.clone(), paths.collect::<Vec<_>>());
-        let remove =
-            move || paths.iter().try_for_each(|path| ignore_not_found(disk.remove_file(path)));
+        let unfinished = self.path(pod.as_str(), TEMPORARY);
+        let remove = move || {
+            // Nobody reads this one, so it must not hold up the pod's deletion.
+            drop(disk.remove_file(&unfinished));
+            paths.iter().try_for_each(|path| ignore_not_found(disk.remove_file(path)))
+        };
         spawn_blocking(remove).await.unwrap_or(Ok(()))
     }
 
@@ -262,7 +267,10 @@ mod tests {
         journal.write(&changed).await.unwrap();
         assert_eq!(journal.read(&changed.record.uid).await.unwrap(), Some(changed.clone()));
         journal.write(&entry("b")).await.unwrap();
+        let unfinished = dir.path().join("journal/b.tmp");
+        std::fs::write(&unfinished, "{").unwrap();
         journal.remove(&Uid::from_stored("b")).await.unwrap();
+        assert!(!unfinished.exists());
         assert_eq!(journal.read(&Uid::from_stored("b")).await.unwrap(), None);
         journal.remove(&Uid::from_stored("b")).await.unwrap();
         std::fs::write(dir.path().join("journal/c.json"), b"\0\0\0").unwrap();

@@ -69,6 +69,17 @@ fn replace_is_atomic_wherever_the_power_goes_off() {
 }
 
 #[test]
+fn replace_leaves_only_the_old_file_on_a_full_disk() {
+    let (disk, path) = (SimDisk::new(), Path::new("/d/vote"));
+    disk.create_dir_all(Path::new("/d")).unwrap();
+    disk.set_capacity(4);
+    replace(&disk, path, b"old").unwrap();
+    assert_eq!(replace(&disk, path, b"new").unwrap_err().kind(), io::ErrorKind::StorageFull);
+    assert_eq!(read(&disk, path).unwrap(), b"old");
+    assert_eq!(disk.list(Path::new("/d")).unwrap(), ["vote"]);
+}
+
+#[test]
 fn a_full_disk_refuses_growth_and_takes_overwrites() {
     let disk = SimDisk::new();
     disk.set_capacity(1000);
