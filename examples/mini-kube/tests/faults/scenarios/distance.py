@@ -1,5 +1,6 @@
 """Servers on three continents, and nodes behind NAT on poor links."""
 
+import json
 import re
 import subprocess
 import time
@@ -87,8 +88,15 @@ def thin_link(bed: Testbed, window_seconds: str = "180") -> None:
         )
         return received, back.received
 
-    for alone, crowded in zip(measure(0), measure(80), strict=True):
-        bed.expect(crowded < 1.2 * alone, f"{alone:.0f} bytes have become {crowded:.0f}")
+    (alone, back_alone), (crowded, back_crowded) = measure(0), measure(80)
+    bed.expect(crowded < 1.2 * alone, f"{alone:.0f} bytes an hour have become {crowded:.0f}")
+    # Even without pods elsewhere, one return often costs a quarter more than another.
+    far = len(json.dumps(api.items("pods", "far"), separators=(",", ":")))
+    bed.note(f"the pods elsewhere have {far // 1000} kB")
+    bed.expect(
+        back_crowded < back_alone + far / 2,
+        f"{back_alone} bytes after an outage have become {back_crowded}",
+    )
     api.call("DELETE", POLICIES)
     _delete_pods(bed, "far")
     _delete_pods(bed, "near")
