@@ -19,7 +19,7 @@ async fn fill(member: &Member, keys: Range<u64>) {
         let value: Vec<u8> = (0..1024).flat_map(|_| random.next_u64().to_le_bytes()).collect();
         // Repeated if the leader changes.
         let put = Txn::put(format!("/{key:04}"), value);
-        eventually("a write", async || member.txn(put.clone()).await.is_ok()).await;
+        eventually("a write", async || member.txn(put.clone()).await).await;
     }
 }
 
@@ -64,7 +64,7 @@ const DAMAGES: [Damage; 7] = [
 
 async fn ready(options: &MemberOptions) -> Member {
     let member = start(options.clone()).await;
-    eventually("it is ready", async || member.wait_ready(TIMEOUT).await.is_ok()).await;
+    eventually("it is ready", async || member.wait_ready(TIMEOUT).await).await;
     member
 }
 

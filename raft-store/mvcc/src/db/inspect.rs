@@ -127,6 +127,9 @@ fn read(db: &DB, family: &str, mut visit: impl FnMut(&[u8], &[u8])) -> Result<()
     let Some(family) = db.cf_handle(family) else { return Ok(()) };
     let mut options = ReadOptions::default();
     options.fill_cache(false);
+    // Otherwise iterators skip the blocks of a cleared family, but a compaction still reads them.
+    #[allow(deprecated, reason = "the binding does not offer `DB::VerifyChecksum`")]
+    options.set_ignore_range_deletions(true);
     let mut at = db.raw_iterator_cf_opt(family, options);
     at.seek_to_first();
     while let Some((key, value)) = at.item() {

@@ -504,6 +504,32 @@ mod tests {
     }
 
     #[test]
+    fn damage_is_found_in_a_cleared_family_because_compaction_still_reads_it() {
+        let root = tempfile::tempdir().unwrap();
+        let (dir, copy) = (root.path().join("state"), root.path().join("copy"));
+        let db = RocksDb::open(&dir, RocksOptions::default()).unwrap();
+        let (mut fill, mut clear) = (Batch::default(), Batch::default());
+        (0..64).for_each(|key| fill.put(Family::Cur, vec![key], vec![key; 1 << 16]));
+        db.write(&fill).unwrap();
+        db.flush().unwrap();
+        let name = db.opened().db.live_files().unwrap().remove(0).name;
+        let file = db.opened().db.path().join(name.trim_start_matches('/'));
+        clear.clear(Family::Cur);
+        db.write(&clear).unwrap();
+        db.checkpoint(&copy).unwrap();
+        db.verify_checkpoint(&copy).unwrap();
+
+        let mut bytes = std::fs::read(&file).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        std::fs::write(&file, bytes).unwrap();
+        assert!(matches!(db.verify_checkpoint(&copy), Err(Error::Corrupt { .. })));
+        assert!(matches!(db.defragment(), Err(Error::Corrupt { .. })));
+        drop(db);
+        assert!(RocksDb::inspect(&dir, 0).unwrap().damage.unwrap().contains(&name));
+    }
+
+    #[test]
     fn files_stay_open_up_to_the_limit() {
         let dir = tempfile::tempdir().unwrap();
         let options = RocksOptions { open_files: 74, ..RocksOptions::default() };
