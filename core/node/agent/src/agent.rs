@@ -293,6 +293,9 @@ impl Agent {
     }
 
     /// Stops immediately and without notice, like a crash of the agent. Tasks keep running.
+    ///
+    /// It cancels the agent's work without waiting for it. To hand over to another agent in this
+    /// process, use [`Agent::stop`] with [`StopMode::LeaveTasks`].
     pub fn kill(&self) {
         self.running.lock().take();
         self.managers.network.backends.close();

@@ -19,7 +19,7 @@ async fn running_tasks_are_adopted_with_their_attempt_and_never_restarted() {
     world.executor.exit(&task(&kept, 0), Some(1), None);
     world.waiting("kept", "CrashLoopBackOff").await;
     world.passing(world.restarted("kept", 1)).await;
-    agent.kill();
+    world.crash(agent).await;
     world.executor.exit(&task(&ended, 0), Some(42), None);
     let late = world.simple_pod("late").await;
     let _agent = world.agent().await;
@@ -136,7 +136,7 @@ async fn tasks_of_pods_that_are_gone_are_stopped_and_removed() {
     let (world, agent) = World::with_agent().await;
     let [gone, kept] = world.run_pods(["gone", "kept"], with_main(json!({}))).await;
     let pod_dir = world.pod_dir(&gone);
-    agent.kill();
+    world.crash(agent).await;
     world.force_delete_pod(&key("gone")).await;
     let foreign = Uid::from_stored("11111111-2222-4333-8444-555555555555");
     let mut spec = world.executor.state().specs[&task(&kept, 0)].clone();

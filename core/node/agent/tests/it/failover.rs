@@ -155,7 +155,7 @@ async fn a_new_agent_goes_on_extending_the_deadline() {
     let (world, agent) = node(true).await;
     let pod = database(&world, true, "app", json!([])).await;
     world.passing(world.running("db-0")).await;
-    agent.kill();
+    world.crash(agent).await;
     let _agent = start(&world, &world.cache).await;
     extensions(&world, &task(&pod, 0), 2).await;
     assert_eq!(world.executor.state().starts.len(), 1);

@@ -131,6 +131,13 @@ impl World {
         self.builder(options).start().await.unwrap()
     }
 
+    /// Kills an agent, and waits until none of its tasks can act any more, as after the death of a process.
+    pub(crate) async fn crash(&self, agent: Agent) {
+        agent.kill();
+        drop(agent);
+        self.eventually("the agent has ended", || Arc::strong_count(&self.executor) == 1).await;
+    }
+
     pub(crate) fn builder(&self, options: AgentOptions) -> AgentBuilder {
         Agent::builder(self.objects.clone(), self.cache.clone(), options)
     }
