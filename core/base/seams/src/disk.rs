@@ -142,8 +142,8 @@ pub fn replace(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let file = disk.open(&temporary, Open::CreateNew)?;
     let written = file.write_at(0, &[bytes]).and_then(|()| file.sync_data());
     drop(file);
+    let renamed = written.and_then(|()| disk.rename(&temporary, path));
     // On a full disk, the part that was written holds the last free space.
-    written.inspect_err(|_| drop(disk.remove_file(&temporary)))?;
-    disk.rename(&temporary, path)?;
+    renamed.inspect_err(|_| drop(disk.remove_file(&temporary)))?;
     disk.sync_dir(parent)
 }

@@ -90,9 +90,9 @@ impl OsDisk {
     /// The file cannot be written. It then has its old content.
     pub fn replace_unsynced(path: &Path, bytes: &[u8]) -> io::Result<()> {
         let temporary = path.with_added_extension("new");
-        let written = Self::write_private(&temporary, bytes);
-        written.inspect_err(|_| drop(std::fs::remove_file(&temporary)))?;
-        std::fs::rename(&temporary, path)
+        Self::write_private(&temporary, bytes)
+            .and_then(|()| std::fs::rename(&temporary, path))
+            .inspect_err(|_| drop(std::fs::remove_file(&temporary)))
     }
 
     /// Creates a file that only its owner can access.
@@ -366,6 +366,17 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
         assert_eq!(read(&OsDisk, &path).unwrap(), b"old");
         assert_eq!(OsDisk.list(dir.path()).unwrap(), ["record"]);
+    }
+
+    #[test]
+    fn a_failed_rename_leaves_no_temporary_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("directory");
+        std::fs::create_dir(&path).unwrap();
+        for replaced in [replace(&OsDisk, &path, b"new"), OsDisk::replace_unsynced(&path, b"new")] {
+            assert_eq!(replaced.unwrap_err().kind(), io::ErrorKind::IsADirectory);
+        }
+        assert_eq!(OsDisk.list(dir.path()).unwrap(), ["directory"]);
     }
 
     #[test]
