@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Directives for `tracing_subscriber::EnvFilter` that leave out what openraft logs about every
-/// failed call, dozens of lines a second while a member is down, and about refused membership
-/// changes, which their callers learn anyway. This crate logs an outage itself, with its reason.
-pub const LOG_DIRECTIVES: &str = "openraft=error,openraft::replication::snapshot_transmitter=off,\
-                                  openraft::raft::api::management=off";
+/// failed call, dozens of lines a second while a member is down, and about requests to it that fail
+/// or are cancelled, which their callers know anyway. This crate logs an outage itself, with its reason.
+pub const LOG_DIRECTIVES: &str =
+    "openraft=error,openraft::replication::snapshot_transmitter=off,openraft::raft=off";
 
 /// Shorter outages are restarts or load.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
