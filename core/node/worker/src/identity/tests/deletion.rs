@@ -5,6 +5,7 @@ use crate::follow;
 use crate::remote::Remote;
 use quorate_agent::ControlPlane;
 use quorate_reconcile::Cache;
+use quorate_test_support::eventually;
 use serde_json::json;
 
 const SHARED: &str = "0123456789abcdef0123456789abcdef";
@@ -67,7 +68,14 @@ async fn a_deleted_node_that_cannot_join_has_no_pods_until_it_has_a_new_token() 
     until_cached(true).await;
 
     delete_node(&fixture).await;
-    let refused = remote.identity.ensure_accepted(&remote.client).await.unwrap_err().to_string();
+    // As `keep` does: the client drops its connection if the server aborts a watch that is just starting.
+    let refused = eventually("the server responds", async || {
+        match remote.identity.ensure_accepted(&remote.client).await.unwrap_err() {
+            ObjectError::Store(error) => Err(error),
+            refusal => Ok(refusal.to_string()),
+        }
+    })
+    .await;
     assert!(refused.contains("create another one"), "{refused}");
     until_cached(false).await;
     assert!(remote.pods("edge").await.unwrap().is_empty());
