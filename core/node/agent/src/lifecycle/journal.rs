@@ -5,11 +5,11 @@
 //! result under the task's identity.
 //!
 //! Invariants: a record is replaced as a whole (temporary file, rename), so readers see either the
-//! old or the new one. Records are deliberately **not** synced to disk: the page cache survives a
-//! crash of the agent, which is all that the order above requires. After a crash of the machine,
-//! none of the node's tasks is running. A record that is then missing, torn or older than the
-//! executor's tasks is corrected when the agent adopts them (see `supervise`). Losing an unsynced
-//! write can cost restart counts, but never starts a second instance of a task.
+//! old or the new one. A write is not synced to disk: the page cache survives a crash of the agent,
+//! which is all that the order above requires. After a crash of the machine, none of the node's
+//! tasks is running. A record that is then missing, torn or outdated is corrected from the executor's
+//! tasks and the pod's status (see `supervise`). A run that neither of them shows is repeated, so
+//! the record is synced once its pod has ended, before that is reported.
 //!
 //! Records have checksums, and each has a backup that stands in for it if it is damaged. The backup
 //! is written first, so it is never the older of the two.
@@ -114,6 +114,16 @@ impl Journal {
         spawn_blocking(move || journal.save(&entry))
             .await
             .unwrap_or_else(|| Err(io::Error::other("the thread that wrote the journal panicked")))
+    }
+
+    /// Makes the record of a pod survive a power failure.
+    pub(crate) async fn sync(&self, pod: &Uid) -> io::Result<()> {
+        let (Self { disk, dir }, path) = (self.clone(), self.path(pod.as_str(), RECORD));
+        let synced = spawn_blocking(move || {
+            disk.open(&path, Open::Write)?.sync_data()?;
+            disk.sync_dir(&dir)
+        });
+        synced.await.ok_or_else(|| io::Error::other("the thread that synced it panicked"))?
     }
 
     /// Writes the backup and the record, unless they are up to date.

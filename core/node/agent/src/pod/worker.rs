@@ -194,7 +194,7 @@ impl PodWorker {
             if let Some(pod) = self.desired.pod.clone() {
                 self.messages.update(&self.node, &pod, &self.history.record).await;
             }
-            let held = self.report();
+            let held = self.report().await;
             if self.retry.at().is_none() {
                 // No failure has happened since the last retry.
                 self.retry.succeeded();
@@ -393,13 +393,27 @@ impl PodWorker {
     }
 
     /// Reports the pod's status if it has changed. If the report is held back, returns until when.
-    fn report(&mut self) -> Option<Monotonic> {
-        let pod = self.desired.pod.as_ref()?;
+    async fn report(&mut self) -> Option<Monotonic> {
+        let pod = self.desired.pod.clone()?;
         if let Some(until) =
             self.reporter.held_until(!self.statuses.starting().is_empty(), self.now())
         {
             return Some(until);
         }
+        let status = self.changed_status(&pod)?;
+        let (record, is_terminating) = (&self.history.record, self.desired.deleting.is_some());
+        // Until the API shows the pod's end or its deletion, only the journal keeps it from running again.
+        if is_terminal(&status)
+            && !(is_terminating || pod.status.as_ref().is_some_and(is_terminal))
+            && let Err(error) = self.managers.journal.sync(&record.uid).await
+        {
+            tracing::warn!(pod = %record.name, %error, "cannot sync the journal");
+        }
+        self.managers.statuses.set_pod_status(record, status, is_terminating);
+        None
+    }
+
+    fn changed_status(&mut self, pod: &Pod) -> Option<PodStatus> {
         let seen = self.observation();
         let view = View {
             plan: &self.desired.plan,
@@ -419,12 +433,7 @@ impl PodWorker {
                 set_aside::add_condition(status, why, before, seen.wall_ms);
             }
         };
-        let status = self.reporter.next(&self.node, view, &self.desired.ephemeral, pod, complete);
-        if let Some(status) = status {
-            let is_terminating = seen.deleting.is_some();
-            self.managers.statuses.set_pod_status(&self.history.record, status, is_terminating);
-        }
-        None
+        self.reporter.next(&self.node, view, &self.desired.ephemeral, pod, complete)
     }
 
     /// Reports how a pod has ended, before its deletion is confirmed.
@@ -434,7 +443,7 @@ impl PodWorker {
             return;
         }
         self.messages.update(&self.node, &pod, &self.history.record).await;
-        self.report();
+        self.report().await;
         let clock = self.node.seams.clock.clone();
         let written = self.managers.statuses.written(&self.history.record.uid);
         if timeout(&*clock, self.managers.lease.time_limit(LAST_STATUS), written).await.is_none() {

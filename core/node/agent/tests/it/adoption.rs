@@ -3,9 +3,10 @@
 use crate::world::{
     World, condition, key, ready, restarts, run_once, task, with_fields, with_main,
 };
-use quorate_agent::{PodAddresses, StopMode};
+use quorate_agent::{Agent, PodAddresses, StopMode};
 use quorate_executor::{Executor, Observed, Resources, TaskId, record};
-use quorate_seams::spawn;
+use quorate_resources::Objects;
+use quorate_seams::{Crash, Seams, SimDisk, spawn};
 use quorate_types::{GroupKind, Uid};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -95,6 +96,30 @@ async fn a_container_does_not_run_again_because_a_power_failure_has_set_the_jour
     world.executor.state().tasks.clear();
     let _agent = world.agent().await;
     world.in_phase("once", "Failed").await;
+    assert_eq!(world.executor.state().starts.values().sum::<u32>(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pod_that_has_ended_does_not_run_again_after_a_power_failure() {
+    let (world, disk) = (World::new().await, SimDisk::new());
+    let agent_on = async |disk: &SimDisk| {
+        let seams = Seams { disk: disk.shared(), ..world.objects.seams().clone() };
+        let objects = Objects::new(world.store.clone(), world.objects.registry().clone(), seams);
+        Agent::builder(objects, world.cache.clone(), world.options()).start().await.unwrap()
+    };
+    let agent = agent_on(&disk).await;
+    let uid = world.run_pod("once", run_once()).await;
+    world.executor.exit(&task(&uid, 0), Some(0), None);
+    world.in_phase("once", "Succeeded").await;
+    world.crash(agent).await;
+    world.executor.state().tasks.clear();
+    // As if no report had arrived yet.
+    let mut pod = world.stored_pod("once").await;
+    pod.body.insert("status".to_owned(), json!({"phase": "Pending"}));
+    world.objects.update_status(pod).await.unwrap();
+    world.in_phase("once", "Pending").await;
+    let _agent = agent_on(&disk.crash(Crash::LoseAll, 0)).await;
+    world.in_phase("once", "Succeeded").await;
     assert_eq!(world.executor.state().starts.values().sum::<u32>(), 1);
 }
 
