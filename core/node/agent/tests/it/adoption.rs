@@ -111,7 +111,7 @@ async fn a_pod_that_has_ended_does_not_run_again_after_a_power_failure() {
     let uid = world.run_pod("once", run_once()).await;
     world.executor.exit(&task(&uid, 0), Some(0), None);
     world.in_phase("once", "Succeeded").await;
-    world.crash(agent).await;
+    agent.stop(StopMode::LeaveTasks).await.unwrap();
     world.executor.state().tasks.clear();
     // As if no report had arrived yet.
     let mut pod = world.stored_pod("once").await;
