@@ -78,5 +78,7 @@ fn servers_and_nodes_move_together_to_addresses_that_are_free() {
         IpAddr::V6(_) => None,
     };
     assert_eq!((Some(moved.0), Some(moved.1)), (place(service), place(pod)));
-    assert!(TcpStream::connect((pod, 8080)).is_err(), "nothing answers at the old address");
+    // The stored addresses change before the node restarts the container.
+    until("nothing answers at the old address", || TcpStream::connect((pod, 8080)).err());
+    assert_eq!(answering(&world), moved);
 }
