@@ -10,6 +10,7 @@
 //! | 3 | the first release, whose members report no version |
 //! | 4 | the cluster version itself |
 //! | 5 | a state, and so a snapshot, has each value only in its history |
+//! | 6 | the effects of a state machine's command, in place of the command |
 //!
 //! Invariants: the cluster version never decreases, and a program that does not support it does not
 //! open the state.
@@ -20,7 +21,7 @@ use std::sync::OnceLock;
 pub(crate) const FIRST: u8 = 1;
 
 /// The newest version.
-pub(crate) const NEWEST: u8 = 5;
+pub(crate) const NEWEST: u8 = 6;
 
 /// The version of a cluster that has never raised it, and of members that report none.
 pub const FIRST_RELEASE: u8 = 3;
