@@ -39,12 +39,7 @@ pub enum Error {
     #[error("log is closed: open it again to use it")]
     Closed,
     /// Bytes that were once durable are wrong or gone. Nothing was overwritten.
-    #[error(
-        "log is damaged: {} at byte {offset}: {reason}; acknowledged entries may be lost, so keep the \
-         files for diagnosis and replace this member with a new one that has an empty directory \
-         (`member remove`, then let it join; with fixed peers, `member replace`)",
-        path.display()
-    )]
+    #[error("log is damaged: {} at byte {offset}: {reason}", path.display())]
     Damaged {
         /// The file that is damaged or missing.
         path: PathBuf,
@@ -131,6 +126,27 @@ pub enum Error {
         /// The term that was passed.
         found: Term,
     },
+}
+
+impl Error {
+    /// Whether data is wrong, gone or unreadable, so that a [`crate::Survey`] is the next step.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::Damaged { .. } => true,
+            Self::Io { action, cause, .. } => *action == "reading" && is_bad_block(cause),
+            _ => false,
+        }
+    }
+}
+
+/// Whether a read has failed because device or file system have lost the data.
+pub(crate) fn is_bad_block(error: &io::Error) -> bool {
+    // Linux's numbers. Direct reads pass on a medium error as `ENODATA`, a wrong checksum as `EILSEQ`.
+    const EIO: i32 = 5;
+    const ENODATA: i32 = 61;
+    const EILSEQ: i32 = 84;
+    matches!(error.raw_os_error(), Some(EIO | ENODATA | EILSEQ))
 }
 
 /// A failed disk operation, before its consequence for the log is decided.

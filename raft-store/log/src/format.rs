@@ -1,9 +1,10 @@
 //! The bytes on disk, format version 1. All integers are little endian.
 //!
 //! A log is a directory of segments `<sequence as 20 digits>.log` with contiguous sequence numbers,
-//! and of spare files `<20 digits>.spare` whose content is meaningless. A segment is a header of
-//! 128 bytes followed by groups, each aligned to 64 bytes. The bytes after the last group are
-//! meaningless: a recycled file still has its old content.
+//! the file `metainfo`, and spare files `<20 digits>.spare` whose content is meaningless. Files
+//! `*.torn` and `*.damaged` are kept only for diagnosis. A segment is a header of 128 bytes followed
+//! by groups, each aligned to 64 bytes. Except for a mark, a seal and a trailer, the bytes after the
+//! last group are meaningless: a recycled file still has its old content.
 //!
 //! Segment header:
 //!
@@ -61,6 +62,14 @@
 //! | 5 truncate | 0 or 1, last kept index `u64` |
 //! | 6 purge | term `u64`, index `u64` |
 //!
+//! Trailer (64 bytes) and `metainfo` (512 bytes) are a magic, the CRC-32C of all that follows it,
+//! their fields, and zeros. Releases up to 0.3.0 neither read nor write them.
+//!
+//! | magic | fields |
+//! |---|---|
+//! | `QEND` | segment `u64`, group `u64`; optional log id last |
+//! | `QMET` | cluster, member, incarnation, openings, segment, group, each `u64`; optional log id last; closed 0 or 1; 0 or 1, length `u8`, vote |
+//!
 //! # The chain
 //!
 //! Each checksum continues the one before it, through segment header, group headers and frames and
@@ -71,13 +80,18 @@
 //! is written and synced before anything else, so that the remains of a torn group never match the
 //! chain after it.
 //!
-//! # Groups, marks and seals
+//! # Groups, trailers, marks and seals
 //!
 //! A group is written in one operation and synced before the next one is written. So a crash can
 //! tear only the last group, and `durable` in a later header proves that an earlier group was
-//! complete. When the writer becomes idle, it writes a **mark** after the last group: a header
-//! without frames, not synced and not part of the chain, which the next group overwrites. Without
-//! it, nothing on disk would distinguish the last acknowledged group from a torn one.
+//! complete. One bad block can erase many small groups together with that proof. So the same write
+//! continues with zeros, and a **trailer** at the start of the next block of 4 KiB, which the next
+//! group overwrites. (Segments below 64 KiB keep no block free for it: it may be at their very end.)
+//!
+//! Nothing that is written with a group can prove that its sync has ended. The file **`metainfo`**
+//! does: it is overwritten after the sync, and before the acknowledgement. It is itself synced only
+//! for a vote, on closing, and by [`crate::RaftLog::sync_metainfo`]. Closing also writes a **mark**
+//! after the last group: a header without frames that is not part of the chain.
 //!
 //! After a group in a part of the file that was never written before, the writer may add zeros.
 //! They have no meaning and only reserve room for later groups.
@@ -90,28 +104,36 @@
 //! # What recovery detects
 //!
 //! It reads all segments in order. Where the chain ends in the last segment, every 64th byte after
-//! that is searched for headers of this segment. A header whose `durable` covers the position where
-//! the chain ended proves damage; without such a header the position is the end of the log, and an
-//! incomplete group there is cut off as torn. Detected as damage: any wrong byte before the last
-//! group; in the last group if a mark, a seal or a later group proves it; a missing or shortened
-//! file, unless all files are missing. Not detected: the last acknowledged group erased together
-//! with its mark; the whole directory emptied or restored from an older copy. An emptied directory
-//! gets a log with another incarnation, by which the other members detect it. A payload that
-//! imitates group headers can only turn a torn tail into a refusal.
+//! that is searched for headers and trailers of this segment. If one of them, or `metainfo`, proves
+//! the next group durable, the log is damaged. Otherwise this is the end of the log, and what there
+//! is of that group is torn: it is moved to `<group as 20 digits>.torn`, with a warning. A missing or
+//! shortened segment is damage too, unless all are missing. A payload that imitates these records
+//! can only turn a torn tail into damage.
+//!
+//! If the power fails before `metainfo` is synced, two kinds of damage to the groups since its last
+//! sync look like a torn write: damage to the very last group alone, and damage that extends to the
+//! trailer. Not detected either: the whole directory emptied or restored from an older copy. An
+//! emptied directory gets a log with another incarnation, by which the other members detect it.
 
 mod encode;
 mod fields;
 mod frame;
 mod group;
+mod metainfo;
 mod segment;
+mod trailer;
 
 pub(crate) use encode::{Encoded, FrameLocation, encode_group, encoded_len, verify_entry};
-pub(crate) use frame::{CarriedState, Frame, FrameAt, parse_frames};
+pub(crate) use frame::{CarriedState, Frame, FrameAt, parse_frames, readable_frames};
 pub(crate) use group::{GROUP_HEADER, GroupHeader, GroupKind};
+pub(crate) use metainfo::{METAINFO, Metainfo};
 pub(crate) use segment::{HeaderFault, SEGMENT_HEADER, SegmentHeader, VERSION};
+pub(crate) use trailer::{TRAILER, Trailer};
 
 /// Groups begin at multiples of this.
 pub(crate) const ALIGN: u64 = 64;
+/// The unit in which a disk loses data.
+pub(crate) const BLOCK: usize = 4096;
 /// Bytes of a frame before its body.
 pub(crate) const FRAME_HEADER: usize = 12;
 /// Bytes of an entry's body before its payload.

@@ -6,6 +6,7 @@
 //!
 //! Invariants: nothing is acknowledged before it is synced; after the first failed write or sync
 //! nothing more is acknowledged; opening a log verifies all of it, or fails.
+//! A [`Survey`] then tells what is left of it.
 //!
 //! Checked at run time: a call that would violate an invariant is refused and changes nothing; a
 //! broken invariant in the writer stops the log like a failed write, with [`Error::Poisoned`].
@@ -42,15 +43,19 @@ pub mod format;
 pub mod fuzz;
 mod legacy;
 mod log;
+mod metainfo_file;
 mod recovery;
+mod rewrite;
 mod segments;
 mod shared_log;
+mod survey;
 mod types;
 mod view;
 mod writer;
 
 pub use error::Error;
 pub use log::RaftLog;
+pub use survey::Survey;
 pub use types::{
     Done, Entry, Identity, LogId, LogState, MAX_CALL_BYTES, MAX_QUEUED_BYTES, Options, Stats,
 };

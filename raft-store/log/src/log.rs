@@ -57,11 +57,11 @@ impl RaftLog {
             return Err(Error::Options { segment_bytes });
         }
         let directory = LogDirectory { disk, path: dir.to_path_buf(), identity, options };
-        let Recovered { segments, carried, view, files, incarnation } =
+        let Recovered { segments, carried, view, files, incarnation, metainfo } =
             recovery::open(directory.clone())?;
         let (vote, committed) = (carried.vote.clone(), carried.committed);
         let inner = LogContents::new(view, vote, committed, files, segments.stats);
-        let shared = Arc::new(SharedLog::new(inner));
+        let shared = Arc::new(SharedLog::new(inner, metainfo));
         let writer = SharedWriter::new(Arc::clone(&shared), segments, carried);
         let thread = Thread::start("raft-log", writer.clone().run())
             .map_err(DiskError::of("starting the thread for", dir))?;
@@ -220,6 +220,26 @@ impl RaftLog {
         })
     }
 
+    /// Whether [`RaftLog::sync_metainfo`] has anything to do.
+    #[must_use]
+    pub fn has_unsynced_metainfo(&self) -> bool {
+        self.handle.shared.metainfo.is_dirty()
+    }
+
+    /// Makes durable how far the log is durable, so that damage to its last group is told from a
+    /// torn write even after a power failure. Call it about once a second. It blocks, but no write
+    /// waits for it.
+    ///
+    /// # Errors
+    /// [`Error::Poisoned`] if the sync fails.
+    pub fn sync_metainfo(&self) -> Result<(), Error> {
+        let shared = &self.handle.shared;
+        shared
+            .metainfo
+            .sync()
+            .map_err(|error| shared.lock().poison.get_or_insert(error.poisoned()).clone())
+    }
+
     /// Counters since the log was opened.
     #[must_use]
     pub fn stats(&self) -> Stats {
@@ -254,7 +274,7 @@ impl Handle {
             Some(Ok(None)) | None => Err(Error::Damaged {
                 path,
                 offset: u64::from(place.offset),
-                reason: "an entry differs from what was written",
+                reason: "an entry differs from what was written; start the member again to repair it",
             }),
         }
     }

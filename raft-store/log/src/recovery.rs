@@ -6,13 +6,16 @@
 
 mod replay;
 mod scan;
+mod torn;
 mod window;
 
 use crate::error::{DiskError, Error};
 use crate::format::{CarriedState, Frame, SEGMENT_HEADER};
+use crate::metainfo_file::MetainfoFile;
 use crate::segments::{LogDirectory, Segment, Segments, Tail, sequence_of};
 use crate::view::LogView;
-use quorate_seams::DiskFile;
+use quorate_seams::disk::Open;
+use quorate_seams::{DiskFile, bug};
 use replay::{Replay, Replayed};
 use scan::ChainEnd;
 use std::collections::{BTreeMap, VecDeque};
@@ -28,6 +31,7 @@ pub(crate) struct Recovered {
     pub(crate) view: LogView,
     pub(crate) files: BTreeMap<u64, Arc<dyn DiskFile>>,
     pub(crate) incarnation: u64,
+    pub(crate) metainfo: MetainfoFile,
 }
 
 /// Opens the log in a directory, or creates an empty one if there are no segments.
@@ -36,42 +40,31 @@ pub(crate) fn open(directory: LogDirectory) -> Result<Recovered, Error> {
     directory.disk.create_dir_all(dir).map_err(DiskError::of("creating directory", dir))?;
     let names = directory.disk.list(dir).map_err(DiskError::of("listing", dir))?;
     let sequences: Vec<u64> = names.iter().filter_map(|name| sequence_of(name, ".log")).collect();
-    if sequences.is_empty() {
-        create(directory, &names)
-    } else {
-        recover(directory, &sequences, &names)
-    }
+    if sequences.is_empty() { create(directory) } else { recover(directory, &sequences) }
 }
 
-fn create(directory: LogDirectory, names: &[String]) -> Result<Recovered, Error> {
-    remove_spares(&directory, names)?;
+fn create(directory: LogDirectory) -> Result<Recovered, Error> {
+    remove_spares(&directory)?;
     if let Some(parent) = directory.path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
         directory.disk.sync_dir(parent).map_err(DiskError::of("syncing directory", parent))?;
     }
     let carried = CarriedState { openings: 1, ..CarriedState::default() };
     let view = LogView::new(None, 0, VecDeque::new(), directory.options.cache_bytes);
     let incarnation = directory.options.birth;
+    let metainfo = MetainfoFile::create(&directory, directory.metainfo(Tail::default(), &carried))?;
     let segments = Segments::create(directory, &carried)?;
     let (sequence, file) = segments.active();
     let files = BTreeMap::from([(sequence, Arc::clone(file))]);
-    Ok(Recovered { segments, carried, view, files, incarnation })
+    Ok(Recovered { segments, carried, view, files, incarnation, metainfo })
 }
 
 /// Deletes the spare files of an earlier process. If that process ended after a failed sync, their
 /// length may be visible but not durable, and another sync would not change that.
-fn remove_spares(directory: &LogDirectory, names: &[String]) -> Result<(), Error> {
-    for name in names.iter().filter(|name| sequence_of(name, ".spare").is_some()) {
-        let path = directory.path.join(name);
-        directory.disk.remove_file(&path).map_err(DiskError::of("removing", &path))?;
-    }
-    Ok(())
+fn remove_spares(directory: &LogDirectory) -> Result<(), DiskError> {
+    directory.remove_oldest(".spare", 0)
 }
 
-fn recover(
-    mut directory: LogDirectory,
-    sequences: &[u64],
-    names: &[String],
-) -> Result<Recovered, Error> {
+fn recover(mut directory: LogDirectory, sequences: &[u64]) -> Result<Recovered, Error> {
     let mut proof = Proof::default();
     for sequence in sequences {
         proof.read_segment(&directory, *sequence)?;
@@ -81,7 +74,7 @@ fn recover(
         sequences.first().map_or_else(PathBuf::new, |first| directory.segment_path(*first));
     let replayed = std::mem::take(&mut proof.replay).finish();
     let replayed = replayed.map_err(|reason| Error::Damaged { path: oldest, offset: 0, reason })?;
-    remove_spares(&directory, names)?;
+    remove_spares(&directory)?;
     proof.settle(&directory, proven)?;
     directory.options.birth = proof.incarnation.unwrap_or_default();
     proof.resume(directory, replayed)
@@ -135,16 +128,24 @@ impl Proof {
     }
 
     /// Proves that no acknowledged group lay beyond the end; returns the last group proved durable.
-    fn check_end(&self, directory: &LogDirectory) -> Result<u64, Error> {
+    fn check_end(&mut self, directory: &LogDirectory) -> Result<u64, Error> {
         if self.end.sealed {
             return Err(self.missing_next(directory));
         }
         let path = directory.segment_path(self.tail.segment);
-        let mut window = Window::new(&**self.last_file(&path)?, &path)?;
-        let proven = scan::proven_durable(&mut window, self.tail.segment, self.end.search_from)?;
+        let file = Arc::clone(self.last_file(&path)?);
+        let mut window = Window::new(&*file, &path)?;
+        let mut proven = scan::proven_durable(&mut window, &self.tail, &mut self.end)?;
+        let open = |path: &Path| directory.disk.open(path, Open::Read);
+        if let Some(metainfo) = MetainfoFile::read(&directory.path, open)?
+            && metainfo.identity == directory.identity
+            && Some(metainfo.incarnation) == self.incarnation
+            && !bug("log-takes-damage-for-a-torn-tail")
+        {
+            proven = proven.max(metainfo.group);
+        }
         if proven >= self.tail.number {
-            let reason = "the checksum chain breaks, but a later segment header proves that the \
-                          log continued";
+            let reason = "the checksum chain breaks in a write that was durable";
             return Err(Error::Damaged { path, offset: self.tail.offset, reason });
         }
         Ok(proven)
@@ -171,18 +172,11 @@ impl Proof {
                 file.write_at(group.start, &[bytes]).map_err(DiskError::of("writing", &path))?;
             }
         }
+        if let Some(end) = self.end.torn {
+            torn::cut_off(directory, &**file, self.tail, end)?;
+        }
         file.sync_data().map_err(DiskError::of("syncing", &path))?;
         self.tail.durable = self.tail.number - 1;
-        if let Some((frames, bytes)) = self.end.torn {
-            tracing::warn!(
-                file = %path.display(),
-                offset = self.tail.offset,
-                group = self.tail.number,
-                frames,
-                bytes,
-                "removed a torn write from the end of the raft log; it was never acknowledged"
-            );
-        }
         Ok(())
     }
 
@@ -192,18 +186,20 @@ impl Proof {
         let active = Arc::clone(self.last_file(&path)?);
         let Self { tail, list, mut files, .. } = self;
         let Replayed { mut carried, first, slots } = replayed;
-        let mut segments = Segments::resume(directory, list, active, tail);
         carried.openings += 1;
+        let metainfo = MetainfoFile::create(&directory, directory.metainfo(tail, &carried))?;
+        let mut segments = Segments::resume(directory, list, active, tail);
         // Written before anything else: after this, the remains of a torn group never match the
         // chain.
-        segments.write(&[Frame::State(carried.clone())], &carried)?;
+        segments.write(&[Frame::State(carried.clone())], &carried, carried.last)?;
+        metainfo.write(segments.metainfo(&carried))?;
         for retired in segments.retire(carried.purged.map(|id| id.index.0))? {
             files.remove(&retired);
         }
         let (sequence, file) = segments.active();
         files.insert(sequence, Arc::clone(file));
         let view = LogView::new(carried.purged, first, slots, cache_bytes);
-        Ok(Recovered { segments, carried, view, files, incarnation })
+        Ok(Recovered { segments, carried, view, files, incarnation, metainfo })
     }
 
     fn last_file(&self, path: &Path) -> Result<&Arc<dyn DiskFile>, Error> {

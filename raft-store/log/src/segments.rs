@@ -5,10 +5,10 @@
 
 use crate::error::DiskError;
 use crate::format::{
-    CarriedState, Encoded, Frame, FrameLocation, GroupHeader, GroupKind, SEGMENT_HEADER,
-    SegmentHeader, encode_group,
+    ALIGN, BLOCK, CarriedState, Encoded, Frame, FrameLocation, GroupHeader, GroupKind, Metainfo,
+    SEGMENT_HEADER, SegmentHeader, TRAILER, Trailer, encode_group,
 };
-use crate::types::{Identity, Options, Stats};
+use crate::types::{Identity, LogId, Options, Stats};
 use quorate_seams::disk::Open;
 use quorate_seams::{DiskFile, SharedDisk, bug};
 use quorate_types::LogIndex;
@@ -18,6 +18,8 @@ use std::sync::Arc;
 
 /// Room that every segment keeps for its seal.
 const SEAL_ROOM: u64 = 64;
+/// Segments of at least this length also keep a block for the last trailer.
+const LARGE_SEGMENT: u64 = 64 << 10;
 /// Most bytes of queued calls that make one group, unless a single call is larger.
 const GROUP_BYTES: u64 = 8 << 20;
 
@@ -74,7 +76,37 @@ pub(crate) struct Segments {
 
 impl LogDirectory {
     pub(crate) fn segment_path(&self, sequence: u64) -> PathBuf {
-        self.path.join(format!("{sequence:020}.log"))
+        segment_path(&self.path, sequence)
+    }
+
+    /// Bytes at the end of a segment that groups leave free.
+    fn reserve(&self) -> u64 {
+        if self.options.segment_bytes >= LARGE_SEGMENT { 2 * BLOCK as u64 } else { SEAL_ROOM }
+    }
+
+    /// The metainfo of an open log with this tail and this state.
+    pub(crate) fn metainfo(&self, tail: Tail, carried: &CarriedState) -> Metainfo {
+        Metainfo {
+            identity: self.identity,
+            incarnation: self.options.birth,
+            openings: carried.openings,
+            segment: tail.segment,
+            group: tail.durable,
+            last: carried.last,
+            is_closed: false,
+            vote: carried.vote.clone(),
+        }
+    }
+
+    /// Removes the numbered files with a suffix, except for so many with the highest numbers.
+    pub(crate) fn remove_oldest(&self, suffix: &str, kept: usize) -> Result<(), DiskError> {
+        let names = self.disk.list(&self.path).map_err(DiskError::of("listing", &self.path))?;
+        for name in names.iter().rev().filter(|name| sequence_of(name, suffix).is_some()).skip(kept)
+        {
+            let path = self.path.join(name);
+            self.disk.remove_file(&path).map_err(DiskError::of("removing", &path))?;
+        }
+        Ok(())
     }
 
     fn spare_path(&self, sequence: u64) -> PathBuf {
@@ -94,6 +126,10 @@ impl LogDirectory {
     }
 }
 
+pub(crate) fn segment_path(dir: &Path, sequence: u64) -> PathBuf {
+    dir.join(format!("{sequence:020}.log"))
+}
+
 /// The sequence number in a file name with the suffix.
 pub(crate) fn sequence_of(name: &str, suffix: &str) -> Option<u64> {
     let digits = name.strip_suffix(suffix)?;
@@ -110,7 +146,7 @@ impl Segments {
         let (mut list, mut stats) = (VecDeque::new(), Stats::default());
         let tail = Tail { number: 1, ..Tail::default() };
         let mut spares = Vec::new();
-        let started = start(&directory, &mut spares, tail, carried, 0, &mut stats)?;
+        let started = start(&directory, &mut spares, tail, carried, Vec::new(), 0, &mut stats)?;
         list.push_back(started.segment);
         let StartedSegment { file: active, tail, written, .. } = started;
         let synced = tail.offset;
@@ -145,24 +181,31 @@ impl Segments {
     }
 
     /// Writes and syncs a group; returns the locations of its entries. `carried` is the state
-    /// before it.
+    /// before it, `last` the last entry after it.
     pub(crate) fn write(
         &mut self,
         frames: &[Frame],
         carried: &CarriedState,
+        last: Option<LogId>,
     ) -> Result<Vec<FrameLocation>, DiskError> {
         let mut group = self.encode(frames);
-        if self.tail.offset + group.length + SEAL_ROOM > self.capacity() {
+        if self.tail.offset + group.length + self.directory.reserve() > self.capacity() {
             self.rotate(carried, group.length)?;
             group = self.encode(frames);
         }
         let path = self.path();
         let end = self.tail.offset + group.length;
-        let ahead = self.ahead(end);
+        let trailer =
+            Trailer { segment: self.tail.segment, group: self.tail.number, last }.encode();
+        let trailer_start = self.trailer_start(end);
+        let trailer_end = trailer_start + TRAILER as u64;
+        let ahead = self.ahead(trailer_end);
         let mut slices = group.slices();
+        zeros(trailer_start - end).for_each(|zeros| slices.push(zeros));
+        slices.push(&trailer);
         zeros(ahead).for_each(|zeros| slices.push(zeros));
         self.active.write_at(self.tail.offset, &slices).map_err(DiskError::of("writing", &path))?;
-        self.written = self.written.max(end + ahead);
+        self.written = self.written.max(trailer_end + ahead);
         self.sync(&path)?;
         self.synced = end;
         let places = shifted(&group, self.tail.offset);
@@ -182,9 +225,9 @@ impl Segments {
         Err(DiskError::invariant(&self.path(), "only what is synced is acknowledged"))
     }
 
-    /// Writes a mark after the last group, which records that the group is durable. Does not sync.
-    pub(crate) fn mark(&self) -> Result<(), DiskError> {
-        self.write_header(GroupKind::Mark)
+    /// The metainfo after the last group; `carried` is the state after it.
+    pub(crate) fn metainfo(&self, carried: &CarriedState) -> Metainfo {
+        self.directory.metainfo(self.tail, carried)
     }
 
     /// Writes a mark and syncs it: after that, recovery detects the loss of any acknowledged byte.
@@ -226,7 +269,7 @@ impl Segments {
 
     fn rotate(&mut self, carried: &CarriedState, room: u64) -> Result<(), DiskError> {
         let Self { directory, spares, stats, .. } = self;
-        let started = start(directory, spares, self.tail, carried, room, stats)?;
+        let started = start(directory, spares, self.tail, carried, Vec::new(), room, stats)?;
         self.write_header(GroupKind::Seal)?;
         self.sync(&self.path())?;
         self.list.push_back(started.segment);
@@ -237,7 +280,13 @@ impl Segments {
         Ok(())
     }
 
-    /// Number of zeros to write after a group that ends at `end`.
+    /// Where the trailer of a group that ends at `end` begins.
+    fn trailer_start(&self, end: u64) -> u64 {
+        let last_possible = (self.capacity() - TRAILER as u64) / ALIGN * ALIGN;
+        (end + SEAL_ROOM).next_multiple_of(BLOCK as u64).min(last_possible)
+    }
+
+    /// Number of zeros to write after a trailer that ends at `end`.
     fn ahead(&self, end: u64) -> u64 {
         if end <= self.written {
             0
@@ -313,19 +362,31 @@ struct StartedSegment {
     written: u64,
 }
 
-/// Creates the segment after the tail's with a state frame in it, durable under its final name.
+/// As [`start`], for a log that is not open.
+pub(crate) fn write_segment(
+    directory: &LogDirectory,
+    tail: Tail,
+    carried: &CarriedState,
+    frames: Vec<Frame>,
+) -> Result<(), DiskError> {
+    start(directory, &mut Vec::new(), tail, carried, frames, 0, &mut Stats::default()).map(drop)
+}
+
+/// Creates the segment after the tail's, durable under its final name. Its first group is a state
+/// frame, followed by `frames`.
 fn start(
     directory: &LogDirectory,
     spares: &mut Vec<PathBuf>,
     tail: Tail,
     carried: &CarriedState,
+    mut frames: Vec<Frame>,
     room: u64,
     stats: &mut Stats,
 ) -> Result<StartedSegment, DiskError> {
     let sequence = tail.segment + 1;
-    let frames = [Frame::State(carried.clone())];
-    let probe = encode_group(header(tail, GroupKind::Group), &frames);
-    let needed = SEGMENT_HEADER as u64 + probe.length + room + SEAL_ROOM;
+    frames.insert(0, Frame::State(carried.clone()));
+    let length = encode_group(header(tail, GroupKind::Group), &frames).length;
+    let needed = SEGMENT_HEADER as u64 + length + room + directory.reserve();
     let capacity = directory.options.segment_bytes.max(needed);
     let BlankFile { path: spare, file, used } =
         blank(directory, spares, sequence, capacity, stats)?;

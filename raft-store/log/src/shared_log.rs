@@ -4,6 +4,7 @@
 
 use crate::error::Error;
 use crate::format::{Frame, FrameLocation, encoded_len};
+use crate::metainfo_file::MetainfoFile;
 use crate::types::{Done, LogId, LogState, MAX_CALL_BYTES, MAX_QUEUED_BYTES, Stats};
 use crate::view::LogView;
 use bytes::Bytes;
@@ -53,6 +54,7 @@ pub(crate) struct LogContents {
 #[derive(Debug)]
 pub(crate) struct SharedLog {
     inner: Mutex<LogContents>,
+    pub(crate) metainfo: MetainfoFile,
 }
 
 impl LogContents {
@@ -129,8 +131,8 @@ impl LogContents {
 }
 
 impl SharedLog {
-    pub(crate) fn new(inner: LogContents) -> Self {
-        Self { inner: Mutex::new(inner) }
+    pub(crate) fn new(inner: LogContents, metainfo: MetainfoFile) -> Self {
+        Self { inner: Mutex::new(inner), metainfo }
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, LogContents> {

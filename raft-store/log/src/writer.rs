@@ -8,7 +8,7 @@
 //! callbacks run in the order of the calls, and only while the writer's lock is held.
 
 use crate::error::{DiskError, Error};
-use crate::format::{CarriedState, Frame, FrameLocation};
+use crate::format::{CarriedState, Frame, FrameLocation, Metainfo};
 use crate::segments::Segments;
 use crate::shared_log::{QueuedCall, SharedLog};
 use quorate_seams::sync::Mutex;
@@ -76,7 +76,7 @@ impl Writer {
         let ops = self.shared.next_group(self.segments.group_bytes());
         let found = !ops.is_empty();
         if found {
-            self.guarded(|writer| writer.work(ops));
+            self.guarded(|writer| writer.commit(ops));
         }
         found
     }
@@ -90,17 +90,10 @@ impl Writer {
         }
     }
 
-    fn work(&mut self, ops: Vec<QueuedCall>) {
-        self.commit(ops);
-        if self.shared.is_idle() && !self.poisoned() {
-            let marked = self.segments.mark();
-            self.poison_if_failed(marked.map_err(DiskError::poisoned));
-        }
-    }
-
     fn finish(&mut self) {
         if !self.poisoned() {
-            let finished = self.segments.finish();
+            let closed = Metainfo { is_closed: true, ..self.segments.metainfo(&self.carried) };
+            let finished = self.segments.finish().and_then(|()| self.shared.metainfo.write(closed));
             self.poison_if_failed(finished.map_err(DiskError::poisoned));
         }
     }
@@ -134,13 +127,23 @@ impl Writer {
         if frames.is_empty() {
             return Ok(());
         }
+        let last = ops.last().and_then(|op| op.last);
         let began = Moment::now();
-        let places = self.segments.write(&frames, &self.carried).map_err(DiskError::poisoned)?;
+        let places =
+            self.segments.write(&frames, &self.carried, last).map_err(DiskError::poisoned)?;
         self.took = Moment::now() - began;
         self.segments.check_synced().map_err(DiskError::poisoned)?;
         self.carry(frames, ops);
+        self.write_metainfo()?;
         self.publish(tickets, places);
         Ok(())
+    }
+
+    fn write_metainfo(&self) -> Result<(), Error> {
+        self.shared
+            .metainfo
+            .write(self.segments.metainfo(&self.carried))
+            .map_err(DiskError::poisoned)
     }
 
     fn carry(&mut self, frames: Vec<Frame>, ops: &[QueuedCall]) {

@@ -1,12 +1,19 @@
 //! Little-endian fields, read without trusting any length.
 
 use crate::types::LogId;
+use crc32c::crc32c;
 use quorate_types::{LogIndex, Term};
 
 /// Bytes yet to be read; every read is `None` past the end.
 pub(super) struct Fields<'a>(pub(super) &'a [u8]);
 
 impl<'a> Fields<'a> {
+    /// The fields of a record from [`encode_record`], if its magic and its checksum are right.
+    pub(super) fn of_record(magic: [u8; 4], bytes: &'a [u8]) -> Option<Self> {
+        let mut fields = Self(bytes.strip_prefix(&magic)?);
+        (fields.u32()? == crc32c(fields.0)).then_some(fields)
+    }
+
     pub(super) fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (head, rest) = self.0.split_first_chunk::<N>()?;
         self.0 = rest;
@@ -69,4 +76,20 @@ pub(super) fn put_log_id(out: &mut Vec<u8>, id: LogId) {
 pub(super) fn put_optional_log_id(out: &mut Vec<u8>, id: Option<LogId>) {
     out.push(u8::from(id.is_some()));
     put_log_id(out, id.unwrap_or_default());
+}
+
+/// A record of a fixed length outside the chain: magic, checksum of the rest, fields, zeros.
+pub(super) fn encode_record(
+    magic: [u8; 4],
+    length: usize,
+    put_fields: impl FnOnce(&mut Vec<u8>),
+) -> Vec<u8> {
+    let mut out = Vec::with_capacity(length);
+    out.extend_from_slice(&magic);
+    out.extend_from_slice(&[0; 4]);
+    put_fields(&mut out);
+    out.resize(length, 0);
+    let crc = crc32c(&out[8..]);
+    out[4..8].copy_from_slice(&crc.to_le_bytes());
+    out
 }

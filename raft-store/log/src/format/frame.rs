@@ -162,6 +162,20 @@ pub(crate) fn parse_frames(
     if offset == bytes.len() { Ok((frames, chain)) } else { Err(offset) }
 }
 
+/// The frames of a damaged group, as far as their headers lead; `None` for each damaged one.
+pub(crate) fn readable_frames(mut bytes: &[u8], count: u32, mut chain: u32) -> Vec<Option<Frame>> {
+    let next = || {
+        let mut fields = Fields(bytes);
+        let length = usize::try_from(fields.u32()?).ok()?;
+        let _kind = fields.u32()?;
+        let frame = parse_frame(bytes, chain).map(|(frame, ..)| frame);
+        chain = fields.u32()?;
+        bytes = fields.0.get(length..)?;
+        Some(frame)
+    };
+    std::iter::from_fn(next).take(count as usize).collect()
+}
+
 /// The first frame of the bytes, its whole length and the chain value after it.
 pub(super) fn parse_frame(bytes: &[u8], chain: u32) -> Option<(Frame, usize, u32)> {
     let mut fields = Fields(bytes);

@@ -73,7 +73,13 @@ impl SegmentHeader {
         }
         let version = fields.u32().ok_or(HeaderFault::Content)?;
         if version != VERSION {
-            return Err(HeaderFault::Version(version));
+            let mut corrected = *bytes;
+            corrected[8..12].copy_from_slice(&VERSION.to_le_bytes());
+            // If the checksum fits this version, only the number is damaged.
+            return Err(match Self::decode(&corrected) {
+                Ok(_) => HeaderFault::Checksum,
+                Err(_) => HeaderFault::Version(version),
+            });
         }
         let crc = fields.u32().ok_or(HeaderFault::Content)?;
         let (group, header) = Self::fields(&mut fields).ok_or(HeaderFault::Content)?;

@@ -5,10 +5,11 @@ use super::window::Window;
 use crate::error::Error;
 use crate::format::{
     ALIGN, Frame, FrameAt, FrameLocation, GROUP_HEADER, GroupHeader, GroupKind, HeaderFault,
-    SEGMENT_HEADER, SegmentHeader, VERSION, align, parse_frames,
+    SEGMENT_HEADER, SegmentHeader, Trailer, VERSION, align, parse_frames,
 };
 use crate::segments::{Segment, Tail, track};
 use crate::types::Identity;
+use quorate_seams::bug;
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -17,8 +18,8 @@ use std::ops::Range;
 pub(super) struct ChainEnd {
     /// Whether a seal shows that there is a next segment.
     pub(super) sealed: bool,
-    /// Frames and bytes of an incomplete group.
-    pub(super) torn: Option<(u32, u64)>,
+    /// The end of the remains of an incomplete group.
+    pub(super) torn: Option<u64>,
     /// Where headers of later groups may begin.
     pub(super) search_from: u64,
     /// The last complete group.
@@ -93,20 +94,30 @@ pub(super) fn read_groups(
     }
 }
 
-/// The highest group number that a header of this segment beyond the offset calls durable.
+/// The highest group number that a header or trailer beyond the end of the chain calls durable.
+/// Extends the remains of a torn group to its trailer.
 pub(super) fn proven_durable(
     window: &mut Window<'_>,
-    segment: u64,
-    from: u64,
+    tail: &Tail,
+    end: &mut ChainEnd,
 ) -> Result<u64, Error> {
-    let (mut offset, mut proven) = (from, 0);
+    let mut offset = end.search_from;
+    let mut proven = 0;
     while let Some(bytes) = window.bytes(offset, GROUP_HEADER)? {
+        offset += ALIGN;
         if let Some((header, _)) = GroupHeader::decode(bytes)
-            && header.segment == segment
+            && header.segment == tail.segment
         {
             proven = proven.max(header.durable);
+        } else if let Some(trailer) = Trailer::decode(bytes)
+            && trailer.segment == tail.segment
+            && !bug("log-takes-damage-for-a-torn-tail")
+        {
+            proven = proven.max(trailer.durable());
+            if trailer.group == tail.number {
+                end.torn = Some(offset);
+            }
         }
-        offset += ALIGN;
     }
     Ok(proven)
 }
@@ -135,7 +146,7 @@ fn next_group(window: &mut Window<'_>, tail: &Tail) -> Result<NextGroup, Error> 
     let body = window.bytes(start, length)?;
     let parsed = body.map(|body| parse_frames(body, header.frames, chain));
     let Some(Ok((frames, chain))) = parsed else {
-        end.torn = Some((header.frames, behind - tail.offset));
+        end.torn = Some(behind);
         // The header itself proves the groups before it durable; nothing inside the torn group can.
         end.search_from = behind;
         return Ok(NextGroup::End(end));
