@@ -5,6 +5,7 @@
 
 mod os;
 mod sim;
+mod uncached;
 mod unfinished;
 
 pub use os::OsDisk;
@@ -38,6 +39,14 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
     /// # Errors
     /// Any error of the operating system; `AlreadyExists` or `NotFound` according to the mode.
     fn open(&self, path: &Path, mode: Open) -> io::Result<Box<dyn DiskFile>>;
+    /// Opens a file for reads that go to the device instead of a cache, where the file system
+    /// allows that. They need not see bytes that are not synced.
+    ///
+    /// # Errors
+    /// As [`Disk::open`].
+    fn open_uncached(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        self.open(path, Open::Read)
+    }
     /// File names in a directory, sorted.
     ///
     /// # Errors
@@ -107,6 +116,16 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// # Errors
     /// Any error of the operating system.
     fn set_len(&self, length: u64) -> io::Result<()>;
+}
+
+/// Whether a read has failed because device or file system have lost the data.
+#[must_use]
+pub fn is_bad_block(error: &io::Error) -> bool {
+    // Linux's numbers. Direct reads pass on a medium error as `ENODATA`, a wrong checksum as `EILSEQ`.
+    const EIO: i32 = 5;
+    const ENODATA: i32 = 61;
+    const EILSEQ: i32 = 84;
+    matches!(error.raw_os_error(), Some(EIO | ENODATA | EILSEQ))
 }
 
 /// A file system that components share.

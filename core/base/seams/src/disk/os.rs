@@ -163,6 +163,10 @@ impl Disk for OsDisk {
         Ok(Box::new(OsFile(options.open(path)?)))
     }
 
+    fn open_uncached(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        super::uncached::open(path)
+    }
+
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut names = std::fs::read_dir(dir)?
             .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))

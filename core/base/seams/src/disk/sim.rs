@@ -133,6 +133,18 @@ impl SimDisk {
         Ok(())
     }
 
+    /// Overwrites a part of a file on the device alone. Until the power fails, only reads through
+    /// [`Disk::open_uncached`] see it. The file keeps its length.
+    ///
+    /// # Errors
+    /// `NotFound` when there is no such file.
+    pub fn damage_device(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let mut fs = self.lock();
+        let id = fs.names.find(path)?;
+        fs.image(id)?.damage_device(offset, bytes);
+        Ok(())
+    }
+
     /// Makes every later [`DiskFile::sync_data`] wait until [`SimDisk::release_syncs`].
     pub fn hold_syncs(&self) {
         self.lock().faults.hold(true);
@@ -230,7 +242,14 @@ impl Disk for SimDisk {
             fs.faults.admit_read()?;
             fs.names.find(path)?
         };
-        Ok(Box::new(SimFile { disk: self.clone(), id, writable: mode != Open::Read }))
+        Ok(Box::new(SimFile { disk: self.clone(), id, writable: mode != Open::Read, cached: true }))
+    }
+
+    fn open_uncached(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        let fs = self.lock();
+        fs.faults.admit_read()?;
+        let id = fs.names.find(path)?;
+        Ok(Box::new(SimFile { disk: self.clone(), id, writable: false, cached: false }))
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
@@ -271,6 +290,7 @@ struct SimFile {
     disk: SimDisk,
     id: FileId,
     writable: bool,
+    cached: bool,
 }
 
 impl SimFile {
@@ -290,7 +310,8 @@ impl DiskFile for SimFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let mut fs = self.disk.lock();
         fs.faults.admit_read()?;
-        Ok(fs.image(self.id)?.read(offset, buffer))
+        let image = fs.image(self.id)?;
+        Ok(if self.cached { image.read(offset, buffer) } else { image.read_device(offset, buffer) })
     }
 
     fn write_at(&self, offset: u64, slices: &[&[u8]]) -> io::Result<()> {

@@ -2,7 +2,8 @@
 //! between them.
 //!
 //! Invariant: `seen` is `durable` with every pending change applied, unless a sync failed; then the
-//! bytes it dropped stay visible and are never made durable (as a page cache behaves).
+//! bytes it dropped stay visible and are never made durable (as a page cache behaves). Damage to the
+//! device changes only `durable`.
 
 use std::collections::BTreeMap;
 
@@ -33,6 +34,23 @@ pub(super) struct Image {
 }
 
 impl Bytes {
+    fn read(&self, offset: u64, buffer: &mut [u8]) -> usize {
+        let room = usize::try_from(self.length.saturating_sub(offset)).unwrap_or(usize::MAX);
+        let count = buffer.len().min(room);
+        let mut done = 0;
+        while done < count {
+            let (at, from) = split(offset + done as u64);
+            let step = (SECTOR - from).min(count - done);
+            let target = &mut buffer[done..done + step];
+            match self.sectors.get(&at) {
+                Some(sector) => target.copy_from_slice(&sector[from..from + step]),
+                None => target.fill(0),
+            }
+            done += step;
+        }
+        count
+    }
+
     fn apply(&mut self, change: Change) {
         match change {
             Change::Sector(at, sector) => {
@@ -60,20 +78,18 @@ impl Image {
     }
 
     pub(super) fn read(&self, offset: u64, buffer: &mut [u8]) -> usize {
-        let room = usize::try_from(self.len().saturating_sub(offset)).unwrap_or(usize::MAX);
-        let count = buffer.len().min(room);
-        let mut done = 0;
-        while done < count {
-            let (at, from) = split(offset + done as u64);
-            let step = (SECTOR - from).min(count - done);
-            let target = &mut buffer[done..done + step];
-            match self.seen.sectors.get(&at) {
-                Some(sector) => target.copy_from_slice(&sector[from..from + step]),
-                None => target.fill(0),
-            }
-            done += step;
+        self.seen.read(offset, buffer)
+    }
+
+    pub(super) fn read_device(&self, offset: u64, buffer: &mut [u8]) -> usize {
+        self.durable.read(offset, buffer)
+    }
+
+    pub(super) fn damage_device(&mut self, offset: u64, bytes: &[u8]) {
+        for (offset, byte) in (offset..self.durable.length).zip(bytes) {
+            let (at, within) = split(offset);
+            self.durable.sectors.entry(at).or_insert_with(|| Box::new([0; SECTOR]))[within] = *byte;
         }
-        count
     }
 
     pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) {
