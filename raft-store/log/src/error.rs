@@ -1,6 +1,7 @@
 //! Errors of the log; each names the file concerned and what to do.
 
 use crate::types::Identity;
+use quorate_seams::disk::is_bad_block;
 use quorate_types::{LogIndex, Term};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -138,15 +139,6 @@ impl Error {
             _ => false,
         }
     }
-}
-
-/// Whether a read has failed because device or file system have lost the data.
-pub(crate) fn is_bad_block(error: &io::Error) -> bool {
-    // Linux's numbers. Direct reads pass on a medium error as `ENODATA`, a wrong checksum as `EILSEQ`.
-    const EIO: i32 = 5;
-    const ENODATA: i32 = 61;
-    const EILSEQ: i32 = 84;
-    matches!(error.raw_os_error(), Some(EIO | ENODATA | EILSEQ))
 }
 
 /// A failed disk operation, before its consequence for the log is decided.

@@ -62,13 +62,13 @@
 //! | 5 truncate | 0 or 1, last kept index `u64` |
 //! | 6 purge | term `u64`, index `u64` |
 //!
-//! Trailer (64 bytes) and `metainfo` (512 bytes) are a magic, the CRC-32C of all that follows it,
-//! their fields, and zeros. Releases up to 0.3.0 neither read nor write them.
+//! Trailer (64 bytes) and `metainfo` (a multiple of 512) are a magic, the CRC-32C of all that
+//! follows it, their fields, and zeros. Releases up to 0.3.0 neither read nor write them.
 //!
 //! | magic | fields |
 //! |---|---|
 //! | `QEND` | segment `u64`, group `u64`; optional log id last |
-//! | `QMET` | cluster, member, incarnation, openings, segment, group, each `u64`; optional log id last; closed 0 or 1; 0 or 1, length `u8`, vote |
+//! | `QMET` | cluster, member, incarnation, openings, segment, group, each `u64`; optional log id last; closed 0 or 1; 0 or 1, length `u16`, vote |
 //!
 //! # The chain
 //!
@@ -126,7 +126,7 @@ mod trailer;
 pub(crate) use encode::{Encoded, FrameLocation, encode_group, encoded_len, verify_entry};
 pub(crate) use frame::{CarriedState, Frame, FrameAt, parse_frames, readable_frames};
 pub(crate) use group::{GROUP_HEADER, GroupHeader, GroupKind};
-pub(crate) use metainfo::{METAINFO, Metainfo};
+pub(crate) use metainfo::{MAX_METAINFO, Metainfo};
 pub(crate) use segment::{HeaderFault, SEGMENT_HEADER, SegmentHeader, VERSION};
 pub(crate) use trailer::{TRAILER, Trailer};
 

@@ -46,6 +46,7 @@ mod log;
 mod metainfo_file;
 mod recovery;
 mod rewrite;
+mod scrub;
 mod segments;
 mod shared_log;
 mod survey;
@@ -55,6 +56,7 @@ mod writer;
 
 pub use error::Error;
 pub use log::RaftLog;
+pub use scrub::{ScrubPosition, Scrubbed};
 pub use survey::Survey;
 pub use types::{
     Done, Entry, Identity, LogId, LogState, MAX_CALL_BYTES, MAX_QUEUED_BYTES, Options, Stats,

@@ -28,15 +28,15 @@ use std::sync::Arc;
 /// owner of the data directory has to ensure that.
 #[derive(Clone, Debug)]
 pub struct RaftLog {
-    handle: Arc<Handle>,
+    pub(crate) handle: Arc<Handle>,
 }
 
 #[derive(Debug)]
-struct Handle {
-    shared: Arc<SharedLog>,
-    directory: LogDirectory,
+pub(crate) struct Handle {
+    pub(crate) shared: Arc<SharedLog>,
+    pub(crate) directory: LogDirectory,
     incarnation: u64,
-    writer: SharedWriter,
+    pub(crate) writer: SharedWriter,
     thread: Thread,
 }
 

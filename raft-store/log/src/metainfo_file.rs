@@ -2,8 +2,8 @@
 //!
 //! Invariants: it never names a group that is not durable; it has every acknowledged vote durably.
 
-use crate::error::{DiskError, is_bad_block};
-use crate::format::{METAINFO, Metainfo};
+use crate::error::DiskError;
+use crate::format::{MAX_METAINFO, Metainfo};
 use crate::segments::LogDirectory;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{DiskFile, disk};
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Debug)]
 pub(crate) struct MetainfoFile {
     path: PathBuf,
-    file: Arc<dyn DiskFile>,
+    file: Mutex<Arc<dyn DiskFile>>,
     written: Mutex<Metainfo>,
     is_dirty: AtomicBool,
 }
@@ -28,10 +28,10 @@ impl MetainfoFile {
         open: impl FnOnce(&Path) -> io::Result<Box<dyn DiskFile>>,
     ) -> Result<Option<Metainfo>, DiskError> {
         let path = path_in(dir);
-        let mut bytes = [0; METAINFO];
+        let mut bytes = vec![0; MAX_METAINFO];
         match open(&path).and_then(|file| file.read_at(0, &mut bytes)) {
             Ok(length) => Ok(Metainfo::decode(&bytes[..length])),
-            Err(error) if error.kind() == io::ErrorKind::NotFound || is_bad_block(&error) => {
+            Err(error) if error.kind() == io::ErrorKind::NotFound || disk::is_bad_block(&error) => {
                 Ok(None)
             }
             Err(error) => Err(DiskError::of("reading", &path)(error)),
@@ -41,10 +41,18 @@ impl MetainfoFile {
     /// Replaces the file durably.
     pub(crate) fn create(directory: &LogDirectory, metainfo: Metainfo) -> Result<Self, DiskError> {
         let path = path_in(&directory.path);
-        disk::replace(&*directory.disk, &path, &metainfo.encode())
-            .map_err(DiskError::of("writing", &path))?;
-        let file = directory.open(&path)?;
+        let file = Mutex::new(replace(directory, &metainfo)?);
         Ok(Self { path, file, written: Mutex::new(metainfo), is_dirty: AtomicBool::new(false) })
+    }
+
+    /// Replaces the file durably by one with what was last written.
+    pub(crate) fn recreate(&self, directory: &LogDirectory) -> Result<(), DiskError> {
+        *self.file.lock() = replace(directory, &self.written())?;
+        Ok(())
+    }
+
+    pub(crate) fn written(&self) -> Metainfo {
+        self.written.lock().clone()
     }
 
     /// Overwrites the file, and syncs it if the vote has changed or the log is closed.
@@ -52,6 +60,7 @@ impl MetainfoFile {
         let mut written = self.written.lock();
         let must_sync = metainfo.is_closed || metainfo.vote != written.vote;
         self.file
+            .lock()
             .write_at(0, &[&metainfo.encode()])
             .map_err(DiskError::of("writing", &self.path))?;
         *written = metainfo;
@@ -62,7 +71,8 @@ impl MetainfoFile {
 
     pub(crate) fn sync(&self) -> Result<(), DiskError> {
         self.is_dirty.store(false, Ordering::SeqCst);
-        self.file.sync_data().map_err(DiskError::of("syncing", &self.path))
+        let file = Arc::clone(&self.file.lock());
+        file.sync_data().map_err(DiskError::of("syncing", &self.path))
     }
 
     /// Whether it was written since the last sync began.
@@ -73,4 +83,11 @@ impl MetainfoFile {
 
 fn path_in(dir: &Path) -> PathBuf {
     dir.join("metainfo")
+}
+
+fn replace(directory: &LogDirectory, metainfo: &Metainfo) -> Result<Arc<dyn DiskFile>, DiskError> {
+    let path = path_in(&directory.path);
+    disk::replace(&*directory.disk, &path, &metainfo.encode())
+        .map_err(DiskError::of("writing", &path))?;
+    directory.open(&path)
 }

@@ -5,9 +5,9 @@
 //! before the whole log has been verified, and then only after its end.
 
 mod replay;
-mod scan;
+pub(crate) mod scan;
 mod torn;
-mod window;
+pub(crate) mod window;
 
 use crate::error::{DiskError, Error};
 use crate::format::{CarriedState, Frame, SEGMENT_HEADER};
@@ -116,7 +116,7 @@ impl Proof {
         let (offset, number) = (SEGMENT_HEADER as u64, header.first_group);
         self.tail = Tail { segment: sequence, offset, chain, number, durable: 0 };
         let capacity = header.capacity;
-        self.list.push_back(Segment { sequence, capacity, last_live: None });
+        self.list.push_back(Segment { sequence, capacity, last_live: None, is_damaged: false });
         self.end =
             scan::read_groups(&mut window, &mut self.tail, &mut self.replay, &mut self.list)?;
         if self.tail.number == header.first_group {

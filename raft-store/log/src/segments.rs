@@ -49,6 +49,8 @@ pub(crate) struct Segment {
     pub(crate) capacity: u64,
     /// No entry of the segment that is still in the log has a greater index.
     pub(crate) last_live: Option<u64>,
+    /// Then its blocks are not used again.
+    pub(crate) is_damaged: bool,
 }
 
 /// The directory of one log.
@@ -251,15 +253,38 @@ impl Segments {
         Ok(retired)
     }
 
+    /// The segments up to this one that are still in the log.
+    pub(crate) fn up_to(&self, sequence: u64) -> impl Iterator<Item = &Segment> {
+        self.list.iter().take_while(move |segment| segment.sequence <= sequence)
+    }
+
+    /// Marks a segment as damaged, and starts the next one if it is the active one.
+    pub(crate) fn abandon(
+        &mut self,
+        sequence: u64,
+        carried: &CarriedState,
+    ) -> Result<(), DiskError> {
+        for segment in &mut self.list {
+            segment.is_damaged |= segment.sequence == sequence;
+        }
+        if sequence == self.tail.segment {
+            self.rotate(carried, 0)?;
+            // The first group of a segment has no trailer.
+            self.write(&[Frame::State(carried.clone())], carried, carried.last)?;
+        }
+        Ok(())
+    }
+
     fn retire_one(&mut self, segment: Segment) -> Result<(), DiskError> {
         let from = self.directory.segment_path(segment.sequence);
-        let recycle = segment.capacity == self.directory.options.segment_bytes
+        let recycle = !segment.is_damaged
+            && segment.capacity == self.directory.options.segment_bytes
             && self.spares.len() < self.directory.options.spare_segments;
         if recycle {
             let to = self.directory.spare_path(segment.sequence);
             self.directory.disk.rename(&from, &to).map_err(DiskError::of("renaming", &from))?;
             self.spares.push(to);
-        } else {
+        } else if !segment.is_damaged || self.directory.disk.exists(&from) {
             self.directory.disk.remove_file(&from).map_err(DiskError::of("removing", &from))?;
         }
         // One by one, because a crash must never restore an earlier segment while a later one stays
@@ -410,7 +435,7 @@ fn start(
     let path = directory.segment_path(sequence);
     directory.disk.rename(&spare, &path).map_err(DiskError::of("renaming", &spare))?;
     directory.sync_dir()?;
-    let segment = Segment { sequence, capacity, last_live: None };
+    let segment = Segment { sequence, capacity, last_live: None, is_damaged: false };
     let tail = after(tail, &group);
     let written = if used { capacity } else { tail.offset };
     Ok(StartedSegment { segment, file, tail, written })

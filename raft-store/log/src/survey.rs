@@ -35,8 +35,10 @@ pub struct Survey {
     pub is_end_known: bool,
     /// The newest commit position that is readable.
     pub committed: Option<LogId>,
-    /// The last vote; `None` if there was none, or if it may be lost.
+    /// The newest vote that is readable.
     pub vote: Option<Bytes>,
+    /// Whether it is certain that no later vote was acknowledged.
+    pub is_vote_known: bool,
     /// The segments in which damage was found.
     pub damaged_segments: BTreeSet<u64>,
     /// The highest numbers that the log has used.

@@ -9,7 +9,7 @@
 
 use crate::error::{DiskError, Error};
 use crate::format::{CarriedState, Frame, FrameLocation, Metainfo};
-use crate::segments::Segments;
+use crate::segments::{LogDirectory, Segments};
 use crate::shared_log::{QueuedCall, SharedLog};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Moment, bug};
@@ -57,6 +57,11 @@ impl SharedWriter {
         }
     }
 
+    /// Waits for the writer.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Writer> {
+        self.writer.lock()
+    }
+
     /// Locks the writer if no write is in progress and the disk is fast.
     pub(crate) fn idle(&self) -> Option<MutexGuard<'_, Writer>> {
         let writer = self.writer.try_lock()?;
@@ -79,6 +84,48 @@ impl Writer {
             self.guarded(|writer| writer.commit(ops));
         }
         found
+    }
+
+    /// Whether a segment has not been retired yet.
+    pub(crate) fn has_segment(&self, sequence: u64) -> bool {
+        self.segments.up_to(sequence).next().is_some()
+    }
+
+    /// See [`crate::RaftLog::abandon`].
+    pub(crate) fn abandon(&mut self, sequence: u64) -> Result<Option<LogIndex>, Error> {
+        self.between_groups(|writer| {
+            writer.segments.abandon(sequence, &writer.carried).map_err(DiskError::poisoned)?;
+            writer.write_metainfo()?;
+            writer.publish(Vec::new(), Vec::new());
+            writer.retire()
+        })?;
+        Ok(self
+            .segments
+            .up_to(sequence)
+            .filter_map(|segment| segment.last_live)
+            .max()
+            .map(LogIndex))
+    }
+
+    pub(crate) fn replace_metainfo(&mut self, directory: &LogDirectory) -> Result<(), Error> {
+        self.between_groups(|writer| {
+            writer.shared.metainfo.recreate(directory).map_err(DiskError::poisoned)
+        })
+    }
+
+    /// Makes a change that no queued call asks for, unless the log is closed or has failed.
+    fn between_groups(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        if self.shared.is_closing() {
+            return Err(Error::Closed);
+        }
+        if !self.poisoned() {
+            let changed = change(self);
+            self.poison_if_failed(changed);
+        }
+        self.shared.lock().poison.clone().map_or(Ok(()), Err)
     }
 
     /// Runs a step; if it panics, fails all later calls instead of leaving them without an answer.

@@ -5,8 +5,12 @@ use crate::types::{Identity, LogId};
 use bytes::Bytes;
 use quorate_types::{ClusterId, MemberId};
 
-/// One sector, which a disk writes completely or not at all.
-pub(crate) const METAINFO: usize = 512;
+/// What a disk writes completely or not at all. Only a new vote changes more than the first one.
+const SECTOR: usize = 512;
+/// Where the vote begins, right after its length.
+const VOTE_OFFSET: usize = 77;
+/// Most bytes of the file.
+pub(crate) const MAX_METAINFO: usize = encoded_len(u16::MAX);
 
 const MAGIC: [u8; 4] = *b"QMET";
 
@@ -24,13 +28,14 @@ pub(crate) struct Metainfo {
     pub(crate) last: Option<LogId>,
     /// Whether the log was closed after that group.
     pub(crate) is_closed: bool,
-    /// A vote of more than 255 bytes is not stored.
+    /// A vote of 64 KiB or more is not stored.
     pub(crate) vote: Option<Bytes>,
 }
 
 impl Metainfo {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        encode_record(MAGIC, METAINFO, |out| {
+        let vote_length = self.vote.as_ref().and_then(|vote| u16::try_from(vote.len()).ok());
+        encode_record(MAGIC, encoded_len(vote_length.unwrap_or(0)), |out| {
             let Identity { cluster, member } = self.identity;
             for number in
                 [cluster.0, member.0, self.incarnation, self.openings, self.segment, self.group]
@@ -40,16 +45,18 @@ impl Metainfo {
             put_optional_log_id(out, self.last);
             out.push(u8::from(self.is_closed));
             if let Some(vote) = &self.vote
-                && let Ok(length) = u8::try_from(vote.len())
+                && let Some(length) = vote_length
             {
-                out.extend_from_slice(&[1, length]);
+                out.push(1);
+                out.extend_from_slice(&length.to_le_bytes());
                 out.extend_from_slice(vote);
             }
         })
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut fields = Fields::of_record(MAGIC, bytes.get(..METAINFO)?)?;
+        let vote_length = u16::from_le_bytes(*bytes.get(..VOTE_OFFSET)?.last_chunk()?);
+        let mut fields = Fields::of_record(MAGIC, bytes.get(..encoded_len(vote_length))?)?;
         Some(Self {
             identity: Identity {
                 cluster: ClusterId(fields.u64()?),
@@ -62,9 +69,13 @@ impl Metainfo {
             last: fields.optional_log_id()?,
             is_closed: fields.flag()?,
             vote: fields.optional(|fields| {
-                let length = usize::from(fields.byte()?);
+                let length = usize::from(u16::from_le_bytes(fields.array()?));
                 fields.rest().get(..length).map(Bytes::copy_from_slice)
             })?,
         })
     }
+}
+
+const fn encoded_len(vote_length: u16) -> usize {
+    (VOTE_OFFSET + vote_length as usize).next_multiple_of(SECTOR)
 }

@@ -15,9 +15,9 @@ use std::ops::Range;
 
 /// Where and how the chain of a segment ended.
 #[derive(Debug, Default)]
-pub(super) struct ChainEnd {
+pub(crate) struct ChainEnd {
     /// Whether a seal shows that there is a next segment.
-    pub(super) sealed: bool,
+    pub(crate) sealed: bool,
     /// The end of the remains of an incomplete group.
     pub(super) torn: Option<u64>,
     /// Where headers of later groups may begin.
@@ -26,13 +26,13 @@ pub(super) struct ChainEnd {
     pub(super) last_group: Option<Range<u64>>,
 }
 
-enum NextGroup {
+pub(crate) enum NextGroup {
     Group { frames: Vec<FrameAt>, start: u64, tail: Tail },
     End(ChainEnd),
 }
 
 /// Reads and checks the header of a segment; returns it with the chain value after it.
-pub(super) fn read_header(
+pub(crate) fn read_header(
     window: &mut Window<'_>,
     sequence: u64,
     expected: Identity,
@@ -122,7 +122,7 @@ pub(super) fn proven_durable(
     Ok(proven)
 }
 
-fn next_group(window: &mut Window<'_>, tail: &Tail) -> Result<NextGroup, Error> {
+pub(crate) fn next_group(window: &mut Window<'_>, tail: &Tail) -> Result<NextGroup, Error> {
     let mut end = ChainEnd { search_from: tail.offset, ..ChainEnd::default() };
     let Some(bytes) = window.bytes(tail.offset, GROUP_HEADER)? else {
         return Ok(NextGroup::End(end));

@@ -8,18 +8,20 @@ const STEP: usize = 1 << 20;
 
 /// The part of a file that is in memory.
 #[derive(Debug)]
-pub(super) struct Window<'a> {
+pub(crate) struct Window<'a> {
     file: &'a dyn DiskFile,
     pub(super) path: &'a Path,
     pub(super) length: u64,
+    /// Bytes that are read at least.
+    pub(crate) step: usize,
     start: u64,
     bytes: Vec<u8>,
 }
 
 impl<'a> Window<'a> {
-    pub(super) fn new(file: &'a dyn DiskFile, path: &'a Path) -> Result<Self, Error> {
+    pub(crate) fn new(file: &'a dyn DiskFile, path: &'a Path) -> Result<Self, Error> {
         let length = file.len().map_err(DiskError::of("measuring", path))?;
-        Ok(Self { file, path, length, start: 0, bytes: Vec::new() })
+        Ok(Self { file, path, length, step: STEP, start: 0, bytes: Vec::new() })
     }
 
     /// The bytes; `None` when the file ends before them.
@@ -35,7 +37,7 @@ impl<'a> Window<'a> {
 
     fn load(&mut self, offset: u64, length: usize) -> Result<(), Error> {
         let left = usize::try_from(self.length - offset).unwrap_or(usize::MAX);
-        self.bytes.resize(length.max(STEP).min(left), 0);
+        self.bytes.resize(length.max(self.step).min(left), 0);
         self.start = offset;
         let read = self.file.read_at(offset, &mut self.bytes);
         let read = read.map_err(DiskError::of("reading", self.path))?;

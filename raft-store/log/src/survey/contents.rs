@@ -15,8 +15,9 @@ use std::collections::BTreeMap;
 pub(super) struct Contents {
     pub(super) entries: BTreeMap<LogIndex, Entry>,
     pub(super) committed: Option<LogId>,
-    /// The last vote, if no gap follows it.
     pub(super) vote: Option<Bytes>,
+    /// Whether no gap follows the vote.
+    pub(super) is_vote_known: bool,
     pub(super) openings: u64,
     purged: Option<LogId>,
     /// The last index whose entry is missing or was not confirmed.
@@ -34,7 +35,7 @@ impl Contents {
 
     /// Notes that any number of frames is lost here.
     pub(super) fn gap(&mut self) {
-        self.vote = None;
+        self.is_vote_known = false;
         self.is_last_known = false;
     }
 
@@ -45,10 +46,14 @@ impl Contents {
                 self.end_with(carried.last);
                 self.committed = carried.committed;
                 self.vote = carried.vote;
+                self.is_vote_known = true;
                 self.openings = carried.openings;
             }
             Frame::Entry(entry) => self.append(entry),
-            Frame::Vote(vote) => self.vote = Some(vote),
+            Frame::Vote(vote) => {
+                self.vote = Some(vote);
+                self.is_vote_known = true;
+            }
             Frame::Committed(committed) => self.committed = committed,
             Frame::Truncate(kept) => self.truncate_after(kept),
             Frame::Purge(upto) => self.purge(upto),

@@ -2,14 +2,14 @@
 
 use super::contents::Contents;
 use super::{Counters, Survey};
-use crate::error::{DiskError, Error, is_bad_block};
+use crate::error::{DiskError, Error};
 use crate::format::{
     BLOCK, Frame, GROUP_HEADER, GroupHeader, GroupKind, HeaderFault, Metainfo, SEGMENT_HEADER,
     SegmentHeader, Trailer, VERSION, parse_frames, readable_frames,
 };
 use crate::types::Identity;
 use quorate_seams::Disk;
-use quorate_seams::disk::Open;
+use quorate_seams::disk::{Open, is_bad_block};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -161,7 +161,11 @@ impl Reader {
         if let Some(metainfo) = metainfo {
             used.segment = used.segment.max(metainfo.segment);
             used.openings = metainfo.openings;
-            self.contents.vote = self.contents.vote.take().or(metainfo.vote);
+            if !self.contents.is_vote_known
+                && let Some(vote) = metainfo.vote
+            {
+                self.contents.apply(Frame::Vote(vote));
+            }
             if !self.contents.is_last_known {
                 self.contents.last = self.contents.last.max(metainfo.last);
             }
@@ -175,6 +179,7 @@ impl Reader {
             is_end_known: self.contents.is_last_known,
             committed: self.contents.committed,
             vote: self.contents.vote,
+            is_vote_known: self.contents.is_vote_known,
             damaged_segments: self.damaged_segments,
             used,
         }

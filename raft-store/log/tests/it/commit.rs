@@ -42,7 +42,7 @@ fn calls_queued_during_a_sync_share_the_next_one_and_are_answered_in_order() {
     ended.recv_timeout(TIMEOUT).unwrap();
     assert_eq!(*order.lock().unwrap(), (1..=20).collect::<Vec<_>>());
     assert_eq!(log.stats().groups - groups, 2);
-    assert_eq!(disk.data_syncs() - syncs, 2);
+    assert_eq!(disk.data_syncs() - syncs, 3, "one more for the copy of the vote");
     assert_eq!(log.stats().entries, 18);
     assert_eq!(log.durable(), Some(id(1, 17)));
 }

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 use tracing::field::Field;
 
 /// Three segments with every kind of frame.
-fn history(disk: &SimDisk) -> RaftLog {
+pub(crate) fn history(disk: &SimDisk) -> RaftLog {
     let log = open(disk).unwrap();
     wait(|done| log.save_vote("vote".into(), done)).unwrap();
     append(&log, entries(1, 1, 6, 400)).unwrap();
@@ -26,8 +26,6 @@ fn history(disk: &SimDisk) -> RaftLog {
     log
 }
 
-const MARK: u8 = 2;
-
 /// Offset and kind of every group header in the last segment.
 fn last_headers(disk: &SimDisk) -> Vec<(u64, u8)> {
     let (_, bytes) = files(disk).pop().unwrap();
@@ -35,9 +33,11 @@ fn last_headers(disk: &SimDisk) -> Vec<(u64, u8)> {
     headers.map(|(chunk, at)| (at * 64, chunk[12])).collect()
 }
 
-fn files(disk: &SimDisk) -> Vec<(String, Vec<u8>)> {
+/// Name and content of every segment.
+pub(crate) fn files(disk: &SimDisk) -> Vec<(String, Vec<u8>)> {
     let dir = Path::new(DIR);
-    let names = disk.list(dir).unwrap();
+    let mut names = disk.list(dir).unwrap();
+    names.retain(|name| name.ends_with(".log"));
     names.into_iter().map(|name| (name.clone(), read(disk, &dir.join(name)).unwrap())).collect()
 }
 
@@ -60,7 +60,7 @@ fn a_flipped_bit_anywhere_is_refused_or_did_not_matter() {
                 Ok(log) => {
                     assert_eq!(Model::of(&log), expected, "{sequence} byte {offset}");
                 }
-                Err(Error::Damaged { .. } | Error::Version { .. }) => {
+                Err(Error::Damaged { .. }) => {
                     refused += 1;
                     assert_eq!(files(&copy), before, "a refusal overwrites nothing");
                 }
@@ -76,17 +76,11 @@ fn after_a_process_died_idle_even_the_last_acknowledged_group_is_protected() {
     let disk = SimDisk::new();
     let log = history(&disk);
     let expected = Model::of(&log);
-    // The mark is written after the last callback, so wait for it before killing the process.
-    let marked = (0..1_000_000).find_map(|_| {
-        std::thread::yield_now();
-        let found = disk.survivor(Crash::KeepAll, 0);
-        let headers = last_headers(&found);
-        (headers.last()?.1 == MARK).then_some((found, headers))
-    });
-    let (disk, headers) = marked.expect("an idle log marks its end");
+    let disk = disk.crash(Crash::KeepAll, 0);
+    let headers = last_headers(&disk);
     let (name, _) = files(&disk).pop().unwrap();
     let path = Path::new(DIR).join(name);
-    let last_group = headers[headers.len() - 2].0;
+    let last_group = headers[headers.len() - 1].0;
     disk.flip_bit(&path, last_group + 64 + 20, 0).unwrap();
     match open(&disk) {
         Err(Error::Damaged { path: named, offset, .. }) => {
@@ -137,6 +131,8 @@ fn another_cluster_or_member_or_format_is_refused_and_nothing_overwritten() {
     }
     assert_eq!(files(&disk), before);
     disk.flip_bit(&segment(1), 8, 1).unwrap();
+    assert!(open(&disk).unwrap_err().is_damage(), "the checksum is still that of version 1");
+    disk.flip_bit(&segment(1), 12, 0).unwrap();
     let error = open(&disk).unwrap_err();
     assert!(matches!(error, Error::Version { found: 3, supported: 1, .. }), "{error}");
 }
@@ -155,13 +151,16 @@ fn a_torn_tail_is_cut_and_the_cut_is_logged() {
         let log = tracing::subscriber::with_default(recorder, || open(&disk)).unwrap();
         assert!([Some(id(1, 2)), Some(id(1, 4))].contains(&log.state().last));
         let events = events.lock().unwrap().clone();
-        (!events.is_empty()).then_some((log, events))
+        (!events.is_empty()).then_some((disk, log, events))
     });
     disk.release_syncs();
     drop(result);
-    let (log, events) = crashed.expect("some prefix tears the group behind its header");
+    let (disk, log, events) = crashed.expect("some prefix tears the group behind its header");
     assert_eq!(log.state().last, Some(id(1, 2)));
     assert!(events[0].contains("torn") && events[0].contains("offset"), "{events:?}");
+    let names = disk.list(Path::new(DIR)).unwrap();
+    let kept = names.iter().find(|name| name.ends_with(".torn")).unwrap();
+    assert!(read(&disk, &Path::new(DIR).join(kept)).unwrap().starts_with(b"QGRP"));
     append(&log, entries(1, 3, 1, 10)).unwrap();
 }
 

@@ -92,7 +92,7 @@ fn a_spare_whose_length_a_failed_sync_lost_is_not_used_again() {
 #[test]
 fn a_full_disk_is_named_and_nothing_acknowledged_is_lost() {
     let disk = SimDisk::new();
-    disk.set_capacity(2 * 4096 + 100);
+    disk.set_capacity(2 * 4096 + 600);
     let log = open(&disk).unwrap();
     let mut acknowledged = 0;
     let error = loop {

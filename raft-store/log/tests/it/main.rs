@@ -6,5 +6,7 @@ mod crash;
 mod damage;
 mod failure;
 mod recycle;
+mod scrub;
 mod support;
+mod survey;
 mod system_disk;
