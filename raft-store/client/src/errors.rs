@@ -66,7 +66,9 @@ fn of_status(status: &Status) -> Refusal {
     Refusal::Other(match (auth, text) {
         (Some(refusal), _) => Error::Auth(refusal),
         (None, "mvcc: database space exceeded") => Error::NoSpace,
-        (None, "too many requests") => unavailable(whole.to_owned(), Certainty::DefinitelyNot),
+        (None, "too many requests" | "corrupt cluster") => {
+            unavailable(whole.to_owned(), Certainty::DefinitelyNot)
+        }
         (None, text) if text.starts_with("request timed out") => Error::Timeout,
         _ => by_code(status),
     })

@@ -118,6 +118,7 @@ pub(crate) fn range_response(
 pub(crate) fn wire_alarm(alarm: &Alarm) -> pb::AlarmMember {
     let kind = match alarm.kind {
         AlarmKind::NoSpace => pb::AlarmType::Nospace,
+        AlarmKind::Corrupt => pb::AlarmType::Corrupt,
         _ => pb::AlarmType::None,
     };
     pb::AlarmMember { member_id: alarm.member.0, alarm: kind.into() }

@@ -78,6 +78,8 @@ fn unavailable(reason: &str) -> Status {
     if reason.contains("too many requests") {
         // With this code, clients do not retry, as in etcd.
         Status::unknown("etcdserver: too many requests")
+    } else if reason.starts_with("corrupt cluster") {
+        Status::data_loss("etcdserver: corrupt cluster")
     } else if reason.contains("stop") {
         Status::unavailable("etcdserver: server stopped")
     } else {

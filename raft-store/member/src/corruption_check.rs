@@ -61,7 +61,11 @@ impl MemberStore {
 
 impl Integrity {
     /// The hash and compacted revision of a member, and those that most voters have.
-    fn beside_majority(&self, own: MemberId, voters: &[MemberId]) -> Option<[(u32, Revision); 2]> {
+    pub(crate) fn beside_majority(
+        &self,
+        own: MemberId,
+        voters: &[MemberId],
+    ) -> Option<[(u32, Revision); 2]> {
         let of = |id: &MemberId| {
             let hash = self.hashes.get(id)?.as_ref().ok()?;
             Some((hash.hash, hash.compacted))

@@ -122,6 +122,7 @@ fn changes(own: MemberId, before: &ClusterState, now: &ClusterState) -> Vec<Line
     }
     let kind = |alarm: &Alarm| match alarm.kind {
         AlarmKind::NoSpace => "NOSPACE",
+        AlarmKind::Corrupt => "CORRUPT",
         _ => "unknown",
     };
     for alarm in now.alarms.difference(&before.alarms) {

@@ -31,6 +31,7 @@
 mod authorized;
 #[cfg(feature = "node")]
 mod backup;
+mod corrupt_alarm;
 mod corruption_check;
 mod custom;
 #[cfg(feature = "node")]

@@ -95,7 +95,8 @@ impl Inner {
     /// keeps what its own revision has deleted, for watchers that start there. In a state that
     /// refuses puts, that space would never be free, so one more revision is made.
     pub(crate) async fn pass_deletions(&self, last: Revision) -> Result<Revision, Error> {
-        let alarms = self.state()?.alarms();
+        let mut alarms = self.state()?.alarms();
+        alarms.retain(|alarm| alarm.kind == AlarmKind::NoSpace);
         let set = |raise| alarms.iter().map(move |alarm| Command::Alarm { raise, alarm: *alarm });
         let note = [Txn::put(COMPACTION_KEY, ""), Txn::delete(COMPACTION_KEY)].map(Command::Txn);
         // In one entry, so that nobody else can write meanwhile.

@@ -16,7 +16,7 @@
 use crate::maintenance::StateMaintenance;
 use crate::member_store::Inner;
 use crate::space::Writer;
-use quorate_mvcc::{Command, Growth, Mvcc, Reply};
+use quorate_mvcc::{AlarmKind, Command, Growth, Mvcc, Reply};
 use quorate_raft::Consensus;
 use quorate_seams::{Monotonic, SharedClock, timeout};
 use quorate_store::{Error, Txn};
@@ -142,9 +142,9 @@ impl Inner {
     }
 }
 
-/// Disarms all alarms: of members that raise them, and of this one from when it was configured to.
+/// Disarms NOSPACE: of members that raise them, and of this one from when it was configured to.
 async fn disarm_all(consensus: &Consensus, state: &Mvcc) -> Result<(), Error> {
-    for alarm in state.alarms() {
+    for alarm in state.alarms().into_iter().filter(|alarm| alarm.kind == AlarmKind::NoSpace) {
         propose(consensus, &Command::Alarm { raise: false, alarm }).await?;
     }
     Ok(())

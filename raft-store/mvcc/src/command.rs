@@ -26,6 +26,9 @@ pub enum AlarmKind {
     /// A member's state is larger than its quota. While it is raised, transactions that put a key
     /// in any branch and new leases are refused with [`Error::NoSpace`].
     NoSpace,
+    /// A member's data differs from that of the others. While it is raised, nothing changes keys or
+    /// leases or compacts: that is refused with [`Error::Unavailable`]. Needs cluster version 6.
+    Corrupt,
 }
 
 /// A replicated alarm: raised for one member, it applies to the whole cluster.

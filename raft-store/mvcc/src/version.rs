@@ -10,7 +10,7 @@
 //! | 3 | the first release, whose members report no version |
 //! | 4 | the cluster version itself |
 //! | 5 | a state, and so a snapshot, has each value only in its history |
-//! | 6 | the effects of a state machine's command, in place of the command |
+//! | 6 | the effects of a state machine's command, in place of the command; the alarm CORRUPT |
 //!
 //! Invariants: the cluster version never decreases, and a program that does not support it does not
 //! open the state.

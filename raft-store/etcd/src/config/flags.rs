@@ -113,7 +113,6 @@ const NO_DISCOVERY: &str = "there is no discovery";
 const NAME_MEMBERS: &str = "there is no discovery; name the members with --initial-cluster";
 const NO_TRACING: &str = "traces are not exported";
 const NO_SLOW_LOG: &str = "slow requests are not logged; --metrics extensive counts them";
-const NO_ALARM: &str = "a mismatch is logged as an error, and raises no alarm";
 
 pub(crate) const GROUPS: &[Group] = &[
     Group { title: "Member", flags: MEMBER },
@@ -316,11 +315,10 @@ const EXPERIMENTAL: &[Flag] = &[
     switch("initial-corrupt-check")
         .help("Check for data corruption against the other members before serving clients."),
     duration("corrupt-check-time", "0s")
-        .help("Interval of checks for data corruption against the other members.")
-        .but(NO_ALARM),
+        .help("Interval of checks for data corruption against the other members."),
     switch("compact-hash-check-enabled")
         .help("Check for data corruption against the other members after compactions.")
-        .but("each check reads the whole history; a mismatch is logged, and raises no alarm"),
+        .but("each check reads the whole history"),
     duration("compact-hash-check-time", "1m0s")
         .help("Shortest interval between two checks after compactions."),
     text("enable-v2v3").absent(USE_V3),

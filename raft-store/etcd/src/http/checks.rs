@@ -1,6 +1,5 @@
 //! `/livez` and `/readyz`, and a path below them for each of their checks.
 
-use super::health::name;
 use super::only_get;
 use super::query::Query;
 use crate::context::checks::{Check, PATHS};
@@ -9,6 +8,7 @@ use axum::Router;
 use axum::extract::RawQuery;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
+use quorate_member::AlarmKind;
 use quorate_types::ContextError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,10 +19,10 @@ impl Check {
         let read = match self {
             Self::DataCorruption => {
                 let raised = context.member.raised_alarms();
-                return match raised.iter().any(|alarm| name(alarm) == "CORRUPT") {
-                    true => Err("alarm activated: CORRUPT".into()),
-                    false => Ok(()),
-                };
+                if raised.iter().any(|alarm| alarm.kind == AlarmKind::Corrupt) {
+                    return Err("alarm activated: CORRUPT".into());
+                }
+                return Ok(());
             }
             Self::NonLearner => {
                 let learner = context.rules.is_learner();

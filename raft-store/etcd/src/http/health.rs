@@ -4,12 +4,13 @@ use super::query::Query;
 use super::{json, only_get};
 use crate::context::counts::count;
 use crate::context::{Context, Shared};
+use crate::convert::wire_alarm;
 use crate::version::minor;
 use axum::Router;
 use axum::extract::RawQuery;
 use axum::response::Response;
 use axum::routing::get;
-use quorate_member::{Alarm, AlarmKind, Role};
+use quorate_member::Role;
 use quorate_store::{Consistency, RangeRequest, Store};
 use quorate_types::ContextError;
 use std::sync::Arc;
@@ -42,7 +43,7 @@ async fn health(context: &Shared, query: &Query) -> Response {
 async fn check(context: &Shared, query: &Query) -> Result<(), ContextError> {
     let serializable = query.is("serializable", "true");
     for alarm in context.member.raised_alarms() {
-        let name = name(&alarm);
+        let name = wire_alarm(&alarm).alarm().as_str_name();
         if !query.lists("exclude", name) {
             return Err(format!("ALARM {name}").into());
         }
@@ -67,14 +68,6 @@ fn awaits_vote(context: &Shared) -> bool {
         Role::Learner => own.joining,
         Role::Voter => context.rules.is_learner(),
     })
-}
-
-/// The name of an alarm in etcd.
-pub(super) fn name(alarm: &Alarm) -> &'static str {
-    match alarm.kind {
-        AlarmKind::NoSpace => "NOSPACE",
-        _ => "UNKNOWN",
-    }
 }
 
 impl Shared {

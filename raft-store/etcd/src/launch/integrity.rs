@@ -45,9 +45,9 @@ pub(crate) async fn check_compactions(member: Member, clock: SharedClock, every:
     }
 }
 
-/// Compares the hashes and logs the result; `false` if the check could not run.
+/// Compares the hashes, and raises CORRUPT if they differ; `false` if the check could not run.
 async fn check(member: &Member) -> bool {
-    let found = match member.verify().await {
+    let found = match member.core().verify_or_raise().await {
         Ok(found) => found,
         Err(error) => {
             tracing::warn!(%error, "corruption check failed to run");
@@ -56,9 +56,6 @@ async fn check(member: &Member) -> bool {
     };
     if found.is_whole() {
         tracing::info!(revision = found.revision.0, "successfully checked hash on whole cluster");
-    }
-    for other in found.diverged(member.id()) {
-        tracing::error!(member = %format!("{:x}", other.0), "found hash mismatch with a member");
     }
     true
 }

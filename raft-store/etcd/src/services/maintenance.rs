@@ -21,10 +21,7 @@ pub(crate) struct MaintenanceService(pub(crate) Context);
 
 /// An alarm in Go's text format, including the trailing space.
 fn alarm_text(alarm: &Alarm) -> String {
-    let kind = match alarm.kind {
-        AlarmKind::NoSpace => "NOSPACE",
-        _ => "NONE",
-    };
+    let kind = wire_alarm(alarm).alarm().as_str_name();
     format!("memberID:{} alarm:{kind} ", alarm.member.0)
 }
 
@@ -45,9 +42,7 @@ fn newer(context: &Context) -> pb::StatusResponse {
 impl MaintenanceService {
     /// Raises an alarm and returns it.
     async fn raise(&self, request: &pb::AlarmRequest) -> Result<Vec<Alarm>, Status> {
-        let Some(alarm) = no_space(request) else {
-            return Err(Status::unimplemented("etcdserver: only NOSPACE can be raised by request"));
-        };
+        let Some(alarm) = alarm_in(request) else { return Ok(Vec::new()) };
         self.0.member.raise(alarm).await.map_err(status)?;
         Ok(vec![alarm])
     }
@@ -55,17 +50,21 @@ impl MaintenanceService {
     /// Disarms an alarm and returns it; returns nothing if it was not raised.
     async fn disarm(&self, request: &pb::AlarmRequest) -> Result<Vec<Alarm>, Status> {
         let raised = self.0.member.alarms().await.map_err(status)?;
-        let alarm = no_space(request).filter(|alarm| raised.contains(alarm));
+        let alarm = alarm_in(request).filter(|alarm| raised.contains(alarm));
         let Some(alarm) = alarm else { return Ok(Vec::new()) };
         self.0.member.disarm(alarm).await.map_err(status)?;
         Ok(vec![alarm])
     }
 }
 
-/// The alarm in a request, if it is of the only kind that exists here.
-fn no_space(request: &pb::AlarmRequest) -> Option<Alarm> {
-    let alarm = Alarm { member: MemberId(request.member_id), kind: AlarmKind::NoSpace };
-    (request.alarm == i32::from(pb::AlarmType::Nospace)).then_some(alarm)
+/// The alarm in a request, if it names one.
+fn alarm_in(request: &pb::AlarmRequest) -> Option<Alarm> {
+    let kind = match request.alarm() {
+        pb::AlarmType::None => return None,
+        pb::AlarmType::Nospace => AlarmKind::NoSpace,
+        pb::AlarmType::Corrupt => AlarmKind::Corrupt,
+    };
+    Some(Alarm { member: MemberId(request.member_id), kind })
 }
 
 #[quorate_macros::async_impl]

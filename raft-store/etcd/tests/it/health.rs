@@ -4,11 +4,13 @@ use crate::http::{get, send};
 use crate::support::{TestServer, put};
 use quorate_etcd::ServerOptions;
 use quorate_etcd::proto::etcdserverpb::alarm_request::AlarmAction;
-use quorate_etcd::proto::etcdserverpb::{AlarmRequest, AlarmType, StatusRequest};
+use quorate_etcd::proto::etcdserverpb::{
+    AlarmRequest, AlarmType, CompactionRequest, DeleteRangeRequest, StatusRequest,
+};
 use quorate_etcd::proto::health::HealthCheckRequest;
 use quorate_etcd::proto::health::health_check_response::ServingStatus;
 use quorate_etcd::proto::health::health_client::HealthClient;
-use quorate_test_support::soon;
+use quorate_test_support::{eventually, soon};
 use tonic::Code;
 
 fn of(service: &str) -> HealthCheckRequest {
@@ -92,6 +94,45 @@ async fn alarm_requests_return_the_alarms_that_they_changed() {
     assert_eq!(ask(AlarmAction::Get, AlarmType::None).await, []);
     assert_eq!(get(own.addr, "/health").await.status, 200);
     own.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_corrupt_alarm_refuses_changes_until_it_is_disarmed() {
+    let own = TestServer::start().await;
+    let ask = async |action: AlarmAction| {
+        let alarm = AlarmType::Corrupt.into();
+        own.maintenance().alarm(AlarmRequest { action: action.into(), member_id: 9, alarm }).await
+    };
+    own.kv().put(put("k", "v")).await.unwrap();
+    eventually("the cluster version allows it", async || ask(AlarmAction::Activate).await).await;
+    let delete = DeleteRangeRequest { key: "k".into(), ..Default::default() };
+    for refused in [
+        own.kv().put(put("k", "w")).await.unwrap_err(),
+        own.kv().delete_range(delete).await.unwrap_err(),
+        own.kv().compact(CompactionRequest { revision: 2, physical: false }).await.unwrap_err(),
+    ] {
+        assert_eq!(
+            (refused.code(), refused.message()),
+            (Code::DataLoss, "etcdserver: corrupt cluster")
+        );
+    }
+    assert!(get(own.addr, "/health").await.body.contains("ALARM CORRUPT"));
+    assert_eq!(get(own.addr, "/readyz").await.status, 503);
+    assert_eq!(get(own.addr, "/readyz?exclude=data_corruption").await.status, 200, "it reads");
+    let status = own.maintenance().status(StatusRequest {}).await;
+    assert_eq!(status.unwrap().into_inner().errors, ["memberID:9 alarm:CORRUPT "]);
+    ask(AlarmAction::Deactivate).await.unwrap();
+    own.kv().put(put("k", "w")).await.unwrap();
+    own.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_has_failed_is_not_alive() {
+    let own = TestServer::start().await;
+    own.member.core().consensus().fail("its disk is gone".to_owned());
+    for path in ["/livez", "/readyz/linearizable_read", "/health?serializable=true"] {
+        eventually(path, async || get(own.addr, path).await.status == 503).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -171,6 +171,43 @@ async fn a_restart_ignores_the_initial_cluster_flags() {
     a.etcd.stop().await.unwrap();
 }
 
+#[cfg(feature = "programs")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_restored_from_another_backup_gets_the_corrupt_alarm() {
+    let root = tempfile::tempdir().unwrap();
+    let places = ["a", "b", "c"].map(|name| (name, free_url()));
+    let cluster = places.each_ref().map(|(name, at)| format!("{name}={at}")).join(",");
+    let mut servers = Vec::new();
+    for ((name, at), value) in places.iter().zip(*b"vvw") {
+        // One put of `k` at revision 2.
+        let revision = b"\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0";
+        let put = [&b"\x0a\x01k\x10\x02\x18\x02\x20\x01\x2a\x01"[..], &[value]].concat();
+        let index = 4_u64.to_be_bytes();
+        let file = crate::snapshot::crafted(
+            root.path(),
+            &[("key", revision, &put), ("meta", b"consistent_index", &index)],
+        );
+        let mut restore = std::process::Command::new(env!("CARGO_BIN_EXE_quorate-etcdutl"));
+        restore.args(["snapshot", "restore"]).arg(file).args(["--skip-hash-check", "--name", name]);
+        restore.args(["--initial-cluster", &cluster, "--initial-advertise-peer-urls", at]);
+        let restored = restore.arg("--data-dir").arg(root.path().join(name)).output().unwrap();
+        assert!(restored.status.success(), "{restored:?}");
+        let flags = ["--corrupt-check-time=200ms"];
+        servers.push(start_without_leader(root.path(), name, at, &cluster, &flags).await.unwrap());
+    }
+    let alarm = quorate_member::Alarm {
+        member: servers[2].etcd.member().id(),
+        kind: quorate_member::AlarmKind::Corrupt,
+    };
+    for server in &servers {
+        eventually("the alarm", async || server.etcd.member().raised_alarms().contains(&alarm))
+            .await;
+    }
+    for server in servers {
+        server.etcd.stop().await.unwrap();
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_waits_for_the_others_answers_health_checks() {
     let root = tempfile::tempdir().unwrap();

@@ -2,6 +2,14 @@
 
 use super::Machine;
 use crate::{Alarm, Outcome, Reply};
+use quorate_store::Error as Refusal;
+
+/// The outcome of a change while [`crate::AlarmKind::Corrupt`] is raised. It begins with etcd's words.
+pub(super) fn corrupt() -> Outcome {
+    Err(Refusal::unavailable(
+        "corrupt cluster: replace the member that the alarm CORRUPT names, and disarm it",
+    ))
+}
 
 impl Machine<'_> {
     pub(super) fn alarm(&mut self, raise: bool, alarm: Alarm) -> Outcome {

@@ -203,6 +203,11 @@ impl Machine<'_> {
     fn command(&mut self, command: Command) -> Result<Outcome, Error> {
         match command {
             Command::Txn(txn) => self.txn(txn),
+            Command::Compact { .. } | Command::LeaseGrant { .. } | Command::LeaseRevoke { .. }
+                if self.meta.is_corrupt() =>
+            {
+                Ok(alarm::corrupt())
+            }
             Command::Compact { revision } => Ok(self.compact(revision)),
             Command::LeaseGrant { id, ttl_seconds } => self.lease_grant(id, ttl_seconds),
             Command::LeaseRevoke { ids } => self.lease_revoke(&ids),

@@ -62,6 +62,9 @@ impl Machine<'_> {
         if put.key.is_empty() {
             return Ok(Err(Refusal::EmptyKey));
         }
+        if self.meta.is_corrupt() {
+            return Ok(super::alarm::corrupt());
+        }
         if self.meta.is_full() {
             return Ok(Err(Refusal::NoSpace));
         }
@@ -76,6 +79,9 @@ impl Machine<'_> {
 
     /// Runs a transaction whose shape and fences have been checked.
     fn run_checked(&mut self, txn: Txn) -> Result<Outcome, Error> {
+        if self.meta.is_corrupt() {
+            return Ok(super::alarm::corrupt());
+        }
         if self.meta.is_full() && txn.has_puts() {
             return Ok(Err(Refusal::NoSpace));
         }

@@ -137,6 +137,7 @@ impl From<&Alarm> for AlarmMessage {
     fn from(alarm: &Alarm) -> Self {
         let kind = match alarm.kind {
             AlarmKind::NoSpace => 1,
+            AlarmKind::Corrupt => 2,
         };
         Self { member: alarm.member.0, kind }
     }
@@ -148,6 +149,7 @@ impl TryFrom<AlarmMessage> for Alarm {
     fn try_from(message: AlarmMessage) -> Result<Self, CodecError> {
         let kind = match message.kind {
             1 => AlarmKind::NoSpace,
+            2 => AlarmKind::Corrupt,
             _ => return Err(CodecError::Field("alarm kind")),
         };
         Ok(Self { member: MemberId(message.member), kind })

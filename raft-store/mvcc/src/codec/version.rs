@@ -1,23 +1,28 @@
 //! The format version that a command needs, and whether the command can be decoded again.
 
 use super::{CodecError, FIRST, SECOND, THIRD};
-use crate::Command;
+use crate::{AlarmKind, Command};
 use quorate_store::{Op, RangeRequest, RevisionFilter, Txn};
 use quorate_types::limits::MAX_TXN_DEPTH;
 
 /// Nested batches are useless, so a few levels are enough.
 const MAX_BATCH_DEPTH: usize = 4;
 
+/// The version that adds [`AlarmKind::Corrupt`].
+const CORRUPT_ALARM: u8 = 6;
+
 /// The oldest version that can represent a command.
 pub(super) fn needed(command: &Command) -> u8 {
     let first = match command {
         Command::Txn(txn) => is_first(txn),
         Command::Compact { .. } | Command::LeaseGrant { .. } | Command::LeaseRevoke { .. } => true,
+        Command::Alarm { alarm, .. } if alarm.kind == AlarmKind::Corrupt => return CORRUPT_ALARM,
         Command::LeaseCheckpoint { .. } | Command::Alarm { .. } | Command::Custom { .. } => false,
         Command::Batch(commands) => return commands.iter().map(needed).max().unwrap_or(FIRST),
         // A member that does not know callers does not know users either, and refuses nobody.
         Command::OnBehalf { caller, command } if caller.is_anonymous() => return needed(command),
-        Command::Auth(_) | Command::OnBehalf { .. } => return THIRD,
+        Command::OnBehalf { command, .. } => return needed(command).max(THIRD),
+        Command::Auth(_) => return THIRD,
     };
     if first { FIRST } else { SECOND }
 }

@@ -113,6 +113,11 @@ impl Meta {
         (FORMAT, Bytes::from_static(VERSIONED))
     }
 
+    /// Whether members were found to differ.
+    pub(crate) fn is_corrupt(&self) -> bool {
+        self.alarms.iter().any(|alarm| alarm.kind == AlarmKind::Corrupt)
+    }
+
     /// Whether a member has raised the alarm for exceeding its quota.
     pub(crate) fn is_full(&self) -> bool {
         self.alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace)
