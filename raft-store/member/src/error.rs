@@ -123,6 +123,14 @@ pub enum Error {
         /// Why it cannot be rebuilt, and what to do.
         source: quorate_raft::Error,
     },
+    /// The log is damaged and cannot be repaired.
+    #[error("{damage}; the member cannot repair it: {source}")]
+    LogLost {
+        /// What is wrong, and with which file.
+        damage: quorate_log::Error,
+        /// Why it cannot be repaired, and what to do.
+        source: quorate_raft::Error,
+    },
 }
 
 impl Error {

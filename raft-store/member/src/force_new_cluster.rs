@@ -3,9 +3,10 @@
 
 use crate::data_dir::DataDir;
 use crate::error::Error;
+use crate::log_repair::FoundLog;
 use crate::member::blocking;
 use crate::options::MemberOptions;
-use quorate_log::{Identity, RaftLog};
+use quorate_log::Identity;
 use quorate_raft::{ClusterMember, Role};
 use quorate_seams::Seams;
 use std::sync::mpsc;
@@ -36,7 +37,8 @@ fn force(options: &MemberOptions, addr: String, seams: &Seams) -> Result<(), Err
     dir.check_log(&seams.disk, &path)?;
     let identity = Identity { cluster: options.cluster, member: options.id };
     let failed = |source| Error::Log { path: path.clone(), source };
-    let log = RaftLog::open(seams.disk.clone(), &path, identity, options.log).map_err(failed)?;
+    let log = FoundLog::open(seams.disk.clone(), &path, identity, options.log)?
+        .repair_alone(&dir.state())?;
     let (told, durable) = mpsc::channel();
     let alone = ClusterMember::new(options.id, addr, Role::Voter);
     // A send fails only after this function has returned with an error.

@@ -5,9 +5,9 @@
 //! services and the control plane are built on it.
 //!
 //! Invariants: an acknowledged write is durable on a quorum and survives any crash of a minority;
-//! an error says whether the request may have taken effect; a data directory whose log is damaged or
-//! that belongs to another member is refused and left untouched; a damaged state ends the member,
-//! and is rebuilt when it starts.
+//! an error says whether the request may have taken effect; a data directory that belongs to
+//! another member, or whose log cannot be repaired, is refused and left untouched; a damaged state
+//! ends the member, and is rebuilt when it starts.
 //!
 //! Without the feature `node` there is only [`MemberStore`], the same store without sockets, data
 //! directory and RocksDB, for simulations and for applications that bring their own.
@@ -48,6 +48,9 @@ mod integrity;
 mod leader_contact;
 mod leases;
 mod legacy;
+#[cfg(feature = "node")]
+mod log_repair;
+mod log_scrub;
 mod maintenance;
 #[cfg(feature = "node")]
 mod measured;

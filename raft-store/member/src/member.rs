@@ -2,6 +2,7 @@
 
 use crate::data_dir::DataDir;
 use crate::error::Error;
+use crate::log_repair::FoundLog;
 use crate::measured::{Durations, Histograms, MeasuredDisk, MeasuredState, MeasuredTransport};
 use crate::member_store::MemberStore;
 use crate::options::MemberOptions;
@@ -63,7 +64,7 @@ impl Member {
     ///
     /// A damaged state is moved to `damaged-state` in the directory and rebuilt: from the log if that
     /// has every entry, otherwise from another member, for which the call waits up to 30 election
-    /// timeouts.
+    /// timeouts. A damaged log is repaired likewise: from the state, or else from another member.
     ///
     /// ```no_run
     /// # use quorate_member::{Member, MemberOptions};
@@ -75,8 +76,8 @@ impl Member {
     /// ```
     ///
     /// # Errors
-    /// The address or the directory is in use; the directory belongs to another member, has a
-    /// damaged log or was restored from an older copy; the state is damaged and cannot be rebuilt;
+    /// The address or the directory is in use; the directory belongs to another member, or was
+    /// restored from an older copy; the log or the state is damaged beyond repair;
     /// or the options are invalid. Nothing has been overwritten then.
     #[quorate_macros::boxed]
     pub async fn start(options: MemberOptions, seams: Seams) -> Result<Self, Error> {
@@ -91,7 +92,7 @@ impl Member {
         options: MemberOptions,
         seams: Seams,
         network: Bound,
-        opened: Opened,
+        opened: Opened<FoundLog>,
         found: Option<Inspection>,
     ) -> Result<Self, Error> {
         let (addr, transport) = network.ends(&options);
@@ -118,18 +119,25 @@ impl Member {
         options: &MemberOptions,
         seams: Seams,
         (addr, transport): (SocketAddr, Arc<dyn Transport>),
-        mut opened: Opened,
+        opened: Opened<FoundLog>,
         mut found: Option<Inspection>,
     ) -> Result<(MemberStore, Arc<Mvcc>, DataDir), Error> {
         let (clock, state_dir) = (Arc::clone(&seams.clock), opened.dir.state());
         let raft = raft_options(options, addr, &opened.dir);
+        let (log, mut fetched) =
+            opened.log.repair(&raft, found.as_ref(), &*transport, &*clock).await?;
+        let mut opened = Opened { log, times: opened.times, dir: opened.dir };
         let mut may_retry = found.is_some();
         let ready = loop {
             let mut replacement = None;
             if let Some(found) = found.clone() {
                 let own = (&raft, &opened.log);
-                replacement =
-                    rebuild::replacement(&state_dir, found, own, &*transport, &*clock).await?;
+                replacement = match fetched.take() {
+                    Some(fetched) => Some(Replacement::by(fetched, &found)),
+                    None => {
+                        rebuild::replacement(&state_dir, found, own, &*transport, &*clock).await?
+                    }
+                };
             }
             may_retry &= replacement.is_none();
             let (with, timed) = (options.clone(), Arc::clone(&clock));
@@ -357,14 +365,14 @@ pub(crate) async fn blocking<T: Send + 'static>(
 }
 
 /// A locked data directory and its opened log.
-struct Opened {
-    log: RaftLog,
+struct Opened<Log = RaftLog> {
+    log: Log,
     times: Arc<Histograms>,
     /// Last, so that a start that is given up unlocks the directory only once all else is closed.
     dir: DataDir,
 }
 
-impl Opened {
+impl Opened<FoundLog> {
     /// Opens the directory and the log, and inspects the state if it is RocksDB's.
     fn open(options: &MemberOptions, seams: &Seams) -> Result<(Self, Option<Inspection>), Error> {
         let times = Arc::<Histograms>::default();
@@ -377,15 +385,17 @@ impl Opened {
         let with = quorate_log::Options { birth: seams.random.next_u64(), ..options.log };
         let disk =
             MeasuredDisk { disk, clock: Arc::clone(&seams.clock), times: Arc::clone(&times) };
-        let log = RaftLog::open(Arc::new(disk), &path, identity, with)
-            .map_err(|source| Error::Log { path, source })?;
+        let log = FoundLog::open(Arc::new(disk), &path, identity, with)?;
         dir.record_log(&seams.disk)?;
         let path = dir.state();
-        let found = options.platform.is_none().then(|| RocksDb::inspect(&path, VERIFIED_AT_START));
+        let verified = log.state_bytes_to_verify(VERIFIED_AT_START);
+        let found = options.platform.is_none().then(|| RocksDb::inspect(&path, verified));
         let found = found.transpose().map_err(|source| Error::State { path, source })?;
         Ok((Self { log, times, dir }, found))
     }
+}
 
+impl Opened {
     /// Opens the state, or a new one in its place.
     fn state(
         &self,

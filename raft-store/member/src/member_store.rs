@@ -7,6 +7,7 @@
 use crate::events::Events;
 use crate::leader_contact::LeaderContact;
 use crate::leases::{Leases, drive};
+use crate::log_scrub::LogScrub;
 use crate::maintenance::StateMaintenance;
 use crate::metrics::Counters;
 use crate::request_limit::RequestLimit;
@@ -148,6 +149,9 @@ impl MemberStore {
             every: options.timing.election_max,
         };
         tasks.spawn(version_monitor.run(Arc::downgrade(&state)).in_current_span());
+        let clock = Arc::clone(&seams.clock);
+        let scrub = LogScrub { log: log.clone(), consensus: consensus.clone(), clock };
+        tasks.spawn(scrub.run().in_current_span());
         tasks.spawn(state.serve_watchers(Arc::clone(&seams.clock)));
         let (watches, budget) = (Watches::default(), state.read_budget().clone());
         let state = Mutex::new(Some(state));

@@ -58,6 +58,11 @@ pub(crate) async fn replacement(
 }
 
 impl Replacement {
+    /// For a state that the repair of the log has fetched, in place of the one that was found.
+    pub(crate) fn by(fetched: FetchedState, found: &Inspection) -> Self {
+        Self { fetched: Some(fetched), keep: found.damage.is_some() }
+    }
+
     /// Takes the old state out of the way. Blocks.
     pub(crate) fn clear(&self, state: &Path) -> Result<(), Error> {
         let aside = state.with_file_name(DAMAGED_STATE_DIR);

@@ -5,6 +5,7 @@ pub(crate) mod announcement;
 pub(crate) mod bootstrap;
 mod fetches;
 pub(crate) mod inbound;
+mod log_damage;
 pub(crate) mod membership;
 pub(crate) mod removal;
 pub(crate) mod requests;

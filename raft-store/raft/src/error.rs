@@ -70,6 +70,12 @@ pub enum Error {
         /// What each member answered.
         reason: String,
     },
+    /// A damaged log cannot be repaired without forgetting what the member may have acknowledged.
+    #[error("{reason}")]
+    LogLost {
+        /// What is lost, and what to do.
+        reason: String,
+    },
 }
 
 /// Wraps any error that occurs while consensus starts.

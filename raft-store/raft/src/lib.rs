@@ -19,6 +19,7 @@
 //! | `leader_client` | sends requests to the current leader |
 //! | `consensus` | assembles a member, serves its requests, changes the membership, purges the log |
 //! | `starting`, `backup`, `rebuild`, `force_new_cluster` | back a member up, and act before it runs |
+//! | `log_repair` | replaces a damaged log before the member runs |
 //! | `fuzz` | entry points of the fuzz targets |
 //!
 //! Invariants: no openraft type in the public interface, on disk or on the wire; nothing is
@@ -51,6 +52,7 @@ mod incarnation;
 mod leader_client;
 mod legacy;
 mod linearizer;
+mod log_repair;
 mod network;
 mod node;
 mod options;
@@ -75,6 +77,7 @@ pub use error::Error;
 pub use force_new_cluster::force_new_cluster;
 #[allow(deprecated, reason = "the released names stay")]
 pub use legacy::{found, leader_reply, make_alone};
+pub use log_repair::{LogRepair, RepairedLog};
 pub use network::outages::LOG_DIRECTIVES;
 pub use node::leadership::Leadership;
 pub use options::{Options, Retention, Timing};

@@ -27,12 +27,12 @@ use std::io;
 use std::path::PathBuf;
 
 /// Election timeouts for which a member waits until another one sends its state.
-const FETCH_TIMEOUTS: u32 = 30;
+pub(crate) const FETCH_TIMEOUTS: u32 = 30;
 /// Bytes of the log that are read at a time.
 const READ_BYTES: usize = 4 * 1024 * 1024;
 
 /// Addresses by member.
-type Members = BTreeMap<MemberId, String>;
+pub(crate) type Members = BTreeMap<MemberId, String>;
 
 /// What rebuilding the state of a member needs.
 #[derive(Clone, Copy, Debug)]
@@ -43,7 +43,7 @@ pub struct Rebuild<'a> {
 
 /// The state of another member, in a directory that is removed on drop.
 #[derive(Debug)]
-pub struct FetchedState(ScratchDir);
+pub struct FetchedState(pub(crate) ScratchDir);
 
 impl FetchedState {
     /// The directory for [`quorate_mvcc::Mvcc::install`].
@@ -147,7 +147,7 @@ impl<'a> Rebuild<'a> {
             begin: Some(self.needed().unwrap_or_default().0),
         };
         let mut reasons = Vec::new();
-        for (id, addr) in self.current(known, transport).await {
+        for (id, addr) in current_members(self.options, known, transport).await {
             let peer = Peer { id, addr, lane: Lane::Snapshot };
             match snapshot::fetch(transport, &peer, request, scratch, snapshot::FRAME).await {
                 Ok(received) => return Ok(received),
@@ -155,27 +155,6 @@ impl<'a> Rebuild<'a> {
             }
         }
         Err(reasons.join("; "))
-    }
-
-    /// The other members as the first of them that answers lists them: configured ids and stored
-    /// addresses may be outdated.
-    async fn current(&self, known: &Members, transport: &dyn Transport) -> Members {
-        let Options { cluster, id: own, timing, .. } = self.options;
-        let mut members = known.clone();
-        for (id, addr) in known {
-            let peer = Peer { id: *id, addr: addr.clone(), lane: Lane::Control };
-            let reply =
-                transport.call(&peer, Method::Describe, Bytes::new(), timing.first_contact()).await;
-            if let Some((found, listed)) =
-                reply.ok().and_then(|reply| decode_description(reply).ok())
-                && found == *cluster
-            {
-                members.extend(listed.into_iter().map(|member| (member.id, member.addr)));
-                break;
-            }
-        }
-        members.remove(own);
-        members
     }
 
     /// Does to the log what installing a snapshot does, for a state that ends with `last` and comes
@@ -208,6 +187,30 @@ impl<'a> Rebuild<'a> {
         self.log.purge(to_log(&last), done).map_err(io::Error::other)?;
         durable.await
     }
+}
+
+/// The other members as the first of them that answers lists them: configured ids and stored
+/// addresses may be outdated.
+pub(crate) async fn current_members(
+    options: &Options,
+    known: &Members,
+    transport: &dyn Transport,
+) -> Members {
+    let Options { cluster, id: own, timing, .. } = options;
+    let mut members = known.clone();
+    for (id, addr) in known {
+        let peer = Peer { id: *id, addr: addr.clone(), lane: Lane::Control };
+        let reply =
+            transport.call(&peer, Method::Describe, Bytes::new(), timing.first_contact()).await;
+        if let Some((found, listed)) = reply.ok().and_then(|reply| decode_description(reply).ok())
+            && found == *cluster
+        {
+            members.extend(listed.into_iter().map(|member| (member.id, member.addr)));
+            break;
+        }
+    }
+    members.remove(own);
+    members
 }
 
 /// The newest membership in a log. Blocks.

@@ -58,7 +58,7 @@ impl Inbound for StartingInbound {
             (None, Method::Hello) if !body.is_empty() => {
                 return Ok(wire::encode_hello_response(&HelloResponse::new(0, true, None)));
             }
-            (None, Method::Compare) => return Err(STARTING.to_owned()),
+            (None, Method::Compare | Method::FetchEntries) => return Err(STARTING.to_owned()),
             (None, _) => self.clone().wait().await?,
         };
         service.call(method, body).await

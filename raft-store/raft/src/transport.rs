@@ -51,10 +51,12 @@ pub enum Method {
     Announce,
     /// Exchanges the digests of the application's commands in an entry; any member serves it.
     Compare,
+    /// Asks for entries, for a member that repairs its log; any member serves it.
+    FetchEntries,
 }
 
 impl Method {
-    const ALL: [(Self, u32); 16] = [
+    const ALL: [(Self, u32); 17] = [
         (Self::Hello, 1),
         (Self::Append, 2),
         (Self::Vote, 3),
@@ -71,6 +73,7 @@ impl Method {
         (Self::FetchSnapshot, 14),
         (Self::Announce, 15),
         (Self::Compare, 16),
+        (Self::FetchEntries, 21),
     ];
 
     /// The number of the method on the wire.

@@ -7,6 +7,7 @@
 mod announcement;
 mod append;
 mod digests;
+mod entries;
 mod entry;
 mod hello;
 mod leader;
@@ -19,6 +20,7 @@ pub(crate) use append::{
     Envelope, decode_append, decode_append_reply, encode_append, encode_append_reply,
 };
 pub(crate) use digests::{Digests, EntryDigest, decode_digests};
+pub(crate) use entries::{EntriesRequest, decode_entries, decode_entries_request, encode_entries};
 pub(crate) use entry::{
     LogIdMsg, decode_membership, decode_payload, encode_membership, encode_payload,
 };

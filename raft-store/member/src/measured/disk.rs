@@ -26,6 +26,10 @@ impl Disk for MeasuredDisk {
         Ok(Box::new(MeasuredFile { file, clock, times }))
     }
 
+    fn open_uncached(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        self.disk.open_uncached(path)
+    }
+
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         self.disk.list(dir)
     }

@@ -62,7 +62,7 @@ const DAMAGES: [Damage; 7] = [
     ("ACTIVE", flip),
 ];
 
-async fn ready(options: &MemberOptions) -> Member {
+pub(crate) async fn ready(options: &MemberOptions) -> Member {
     let member = start(options.clone()).await;
     eventually("it is ready", async || member.wait_ready(TIMEOUT).await).await;
     member
@@ -88,7 +88,7 @@ async fn three(root: &Path) -> (Vec<Member>, impl Fn(&Member) -> MemberOptions) 
     (leader_first(members).await, move |member: &Member| of(member.id().0))
 }
 
-async fn assert_whole(member: &Member) {
+pub(crate) async fn assert_whole(member: &Member) {
     eventually("all have the same", async || member.verify().await.is_ok_and(|it| it.is_whole()))
         .await;
 }

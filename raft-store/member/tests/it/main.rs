@@ -10,6 +10,7 @@ mod crash;
 mod damage;
 mod failing_log;
 mod full_disk;
+mod log_damage;
 mod membership;
 mod metrics;
 mod model;

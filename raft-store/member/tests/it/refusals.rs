@@ -60,24 +60,6 @@ async fn a_directory_of_another_cluster_or_member_is_refused_untouched() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_log_is_refused_untouched() {
-    let (_root, options) = lived_in().await;
-    let log = options.data_dir.join("log");
-    let (segment, mut bytes) = content(&log).pop_first().unwrap();
-    // Within the first entry, well before the end that a crash may tear; bytes between entries do
-    // not matter.
-    let address = options.listen.to_string();
-    let entry = bytes.windows(address.len()).position(|some| some == address.as_bytes());
-    bytes[entry.unwrap()] ^= 0x40;
-    std::fs::write(segment, &bytes).unwrap();
-    let before = content(&log);
-    let error = refused(options.clone()).await;
-    assert!(matches!(error, Error::Log { .. }), "{error}");
-    assert!(error.to_string().contains(log.to_str().unwrap()), "{error}");
-    assert!(content(&log) == before, "the log was left as it is");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_whose_log_and_state_are_gone_does_not_start_over() {
     let (_root, options) = lived_in().await;
     let dir = options.data_dir.clone();

@@ -52,6 +52,7 @@ impl Inbound for Consensus {
             }
             Method::OfferSnapshot => self.serve_offer(body).await,
             Method::FetchSnapshot => self.serve_fetch(body).await.map_err(text),
+            Method::FetchEntries => self.serve_entries(body).await.map_err(text),
             Method::Announce => self.serve_announcement(body).await,
             Method::Compare => self.serve_digests(body).await,
             Method::Describe => {
