@@ -1,7 +1,9 @@
 //! Fault injection, within the limits that the store must tolerate.
 
+mod bad_block;
+
 use crate::admin::Operator;
-use crate::cluster::{Cluster, Health, Node};
+use crate::cluster::{Cluster, Health, LOG_DIR, Node};
 use crate::net::{NetworkFaults, host_of};
 use quorate_seams::disk::Disk;
 use quorate_seams::{Crash, Latency, SharedRandom, SimDisk, spawn_detached};
@@ -40,6 +42,7 @@ enum Fault {
     SyncError,
     FullDisk,
     Rot,
+    BadBlock,
     Skew,
     Transfer,
     Restart,
@@ -92,6 +95,7 @@ impl Chaos {
             (on.sync_error, Fault::SyncError),
             (on.full_disk, Fault::FullDisk),
             (on.rot, Fault::Rot),
+            (on.bad_block, Fault::BadBlock),
             (on.skew, Fault::Skew),
             (on.transfer, Fault::Transfer),
             (on.restart, Fault::Restart),
@@ -138,6 +142,7 @@ impl Chaos {
             }
             Fault::FullDisk => self.fail_disk(|disk| disk.set_capacity(0)).await,
             Fault::Rot => self.rot().await,
+            Fault::BadBlock => self.bad_block().await,
             Fault::Skew => self.skew(),
             Fault::Transfer => self.transfer().await,
             Fault::Restart => self.restart().await,
@@ -376,7 +381,7 @@ impl Chaos {
     }
 
     /// Flips bits in durable log data, on no more members than may be lost permanently. The newest segment is left
-    /// intact, because damage in its last group cannot be distinguished from a torn write.
+    /// to [`Chaos::bad_block`].
     async fn rot(&self) {
         let Some(id) = self.any() else { return };
         let spare = self.cluster.can_spare_one();
@@ -389,7 +394,7 @@ impl Chaos {
             node.damaged = true;
             node.disk.clone()
         };
-        let dir = Path::new("/data/log");
+        let dir = Path::new(LOG_DIR);
         let Ok(names) = disk.list(dir) else { return };
         let mut logs: Vec<String> =
             names.into_iter().filter(|name| name.ends_with(".log")).collect();
@@ -397,7 +402,8 @@ impl Chaos {
         if !logs.is_empty() {
             let at = usize::try_from(self.random.below(logs.len() as u64)).unwrap_or(0);
             for _ in 0..1 + self.random.below(4) {
-                let offset = self.random.below(self.cluster.plan.segment_bytes);
+                // Behind the format version: with a second flipped bit, that would pass for a newer one.
+                let offset = self.random.below(self.cluster.plan.segment_bytes).max(12);
                 let bit = u32::try_from(self.random.below(8)).unwrap_or(0);
                 // The file may have been recycled meanwhile.
                 let _ = disk.flip_bit(&dir.join(&logs[at]), offset, bit);

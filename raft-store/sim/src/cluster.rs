@@ -1,18 +1,17 @@
 //! The members of a run: their disks, which survive crashes, and how they start and stop.
 
+mod open_log;
+
 use crate::history::Findings;
 use crate::machine::Puts;
 use crate::net::{Net, SimTransport, host_of};
 use crate::plan::Plan;
 use bytes::Bytes;
-use quorate_log::{Identity, RaftLog};
 use quorate_member::MemberStore;
 use quorate_mvcc::{Machines, MemoryDb, Mvcc};
 use quorate_raft::{Parts, Retention};
 use quorate_seams::sync::Mutex;
-use quorate_seams::{
-    Control, Crash, Host, Random, Seams, SharedClock, SharedDisk, SharedRandom, SimDisk,
-};
+use quorate_seams::{Control, Crash, Host, Random, Seams, SharedClock, SharedRandom, SimDisk};
 use quorate_store::Store;
 use quorate_types::{ClusterId, LogIndex, MemberId, Term};
 use std::collections::BTreeMap;
@@ -21,6 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard};
 
 const CLUSTER: ClusterId = ClusterId(7);
+pub(crate) const LOG_DIR: &str = "/data/log";
 
 /// The condition of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +48,8 @@ pub(crate) struct Node {
     pub(crate) incarnation: u64,
     /// Whether durable data was damaged.
     pub(crate) damaged: bool,
+    /// The disk of a lone member before it was damaged, until the member has opened its log again.
+    pub(crate) intact_disk: Option<SimDisk>,
     /// Whether its disk was replaced by an empty one.
     pub(crate) wiped: bool,
     /// Whether its disk was restored from an older copy, and lacks writes that it had acknowledged.
@@ -72,6 +74,7 @@ impl Node {
             health: Health::Down,
             incarnation: 0,
             damaged: false,
+            intact_disk: None,
             wiped: false,
             rolled_back: false,
             started_cut_off: false,
@@ -235,13 +238,8 @@ impl Cluster {
     }
 
     async fn open(self: &Arc<Self>, id: MemberId) -> Result<MemberStore, Failure> {
-        let (disk, db) = {
-            let nodes = self.nodes();
-            let node = nodes.get(&id).ok_or_else(|| Failure::Other("no such member".into()))?;
-            (node.disk.shared(), Arc::clone(&node.db))
-        };
+        let db = Arc::clone(&self.nodes()[&id].db);
         let plan = &self.plan;
-        let log = self.open_log(id, Arc::clone(&disk))?;
         let puts = Puts { cluster: Arc::downgrade(self), member: id };
         let options = quorate_mvcc::Options {
             machines: Machines::default().with(Arc::new(puts)),
@@ -254,31 +252,11 @@ impl Cluster {
         let clock = self.control.clock(host_of(id));
         let transport =
             SimTransport { net: Arc::clone(&self.net), member: id, clock: Arc::clone(&clock) };
+        let log = self.open_log(id, &state, &transport).await?;
+        let disk = self.nodes()[&id].disk.shared();
         let seams = Seams { clock, random: Arc::clone(&self.random), disk };
         let parts = Parts { log, state, transport: Arc::new(transport), seams };
-        let core = MemberStore::start(self.raft_options(id), parts).await;
-        core.map_err(|error| match error {
-            quorate_raft::Error::SetBack { .. } => Failure::SetBack(error.to_string()),
-            other => Failure::Other(other.to_string()),
-        })
-    }
-
-    fn open_log(&self, id: MemberId, disk: SharedDisk) -> Result<RaftLog, Failure> {
-        let identity = Identity { cluster: CLUSTER, member: id };
-        let options = quorate_log::Options {
-            segment_bytes: self.plan.segment_bytes,
-            cache_bytes: self.plan.cache_bytes,
-            spare_segments: 2,
-            birth: self.random.next_u64(),
-        };
-        RaftLog::open(disk, Path::new("/data/log"), identity, options).map_err(
-            |error| match error {
-                quorate_log::Error::Damaged { .. } | quorate_log::Error::Version { .. } => {
-                    Failure::Damaged(error.to_string())
-                }
-                other => Failure::Other(other.to_string()),
-            },
-        )
+        Ok(MemberStore::start(self.raft_options(id), parts).await?)
     }
 
     fn raft_options(&self, id: MemberId) -> quorate_raft::Options {
@@ -332,7 +310,10 @@ impl Cluster {
                 drop(nodes);
                 drop(self.control.spawn_on(host_of(id), Arc::clone(self).follow(id, core)));
             }
-            Err(Failure::Damaged(_)) if node.damaged => node.health = Health::Lost,
+            // It may know none of the current members. Otherwise it has to heal once the faults end.
+            Err(Failure::Damaged(_)) if node.damaged && self.plan.faults.members => {
+                node.health = Health::Lost
+            }
             Err(Failure::SetBack(_)) if node.rolled_back => node.health = Health::Lost,
             // The harness stops it, and starts it again once the disk works.
             Err(_) if node.faulty_disk || node.damaged => node.health = Health::Starting,

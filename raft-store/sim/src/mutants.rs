@@ -17,6 +17,7 @@ pub(crate) const CATALOGUE: &[Mutant] = &[
     mutant("log-forgets-vote", "a vote is kept in memory only"),
     mutant("log-forgets-truncation", "a truncation is kept in memory only"),
     mutant("log-reads-without-checksum", "recovery believes damaged frames"),
+    mutant("log-takes-damage-for-a-torn-tail", "a bad last block is cut off like a torn write"),
     mutant("raft-votes-before-durable", "a vote is acknowledged before it is durable"),
     mutant("raft-acknowledges-before-durable", "an append is acknowledged before it is durable"),
     mutant("raft-purges-what-is-not-durable", "the log is purged before the state is durable"),

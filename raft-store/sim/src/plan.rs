@@ -20,6 +20,8 @@ pub(crate) struct Faults {
     pub(crate) sync_error: bool,
     pub(crate) full_disk: bool,
     pub(crate) rot: bool,
+    /// Whole blocks of a log become zeros or garbage.
+    pub(crate) bad_block: bool,
     pub(crate) skew: bool,
     pub(crate) transfer: bool,
     pub(crate) restart: bool,
@@ -164,6 +166,7 @@ impl Plan {
             sync_error: on(25),
             full_disk: on(20),
             rot: on(15),
+            bad_block: !quiet && SeededRandom::new(seed ^ 0x626c_6f63).below(100) < 30,
             skew: on(40),
             transfer: on(25),
             restart: on(20),
