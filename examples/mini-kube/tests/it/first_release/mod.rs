@@ -1,8 +1,9 @@
-//! A cluster of the first release starts with all its objects and keys, runs its pods again, and
-//! accepts changes.
+//! A cluster of the first release, or of 0.3.0, starts with all its objects and keys, runs its pods
+//! again, and accepts changes.
 //!
-//! `record` has made `cluster.tar.gz` with the program of commit `c816afe`. The keys in it are for
-//! this test only. Its CA and its token expire at the end of 2036; run `record` again by then.
+//! `record` has made `cluster.tar.gz` with the program of commit `c816afe`, and `0.3.0.tar.gz` with
+//! that of `08fbc13f`. The keys in them are for this test only. Their CAs and tokens expire at the end
+//! of 2036; run `record` again by then.
 
 use super::harness::{MiniKube, TestDir, ok, succeeded};
 use quorate_test_support::netns::own_network;
@@ -11,7 +12,7 @@ use serde_json::Value;
 use std::fs;
 use std::process::Command;
 
-const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/first_release/cluster.tar.gz");
+const ARCHIVES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/first_release");
 /// The pods that ran: two of a Deployment, one of a StatefulSet and one of a DaemonSet.
 const RUNNING: usize = 4;
 
@@ -60,17 +61,17 @@ fn until_restarted(kube: &MiniKube) {
     until("all restart", || kube.ok(states, "").split(',').filter(is_back).count() == RUNNING);
 }
 
-fn unpacked() -> Option<TestDir> {
+fn unpacked(archive: &str) -> Option<TestDir> {
     let dir = TestDir::new()?;
     let mut tar = Command::new("tar");
-    tar.args(["--no-same-owner", "-xzf", ARCHIVE, "-C"]).arg(dir.path());
+    tar.args(["--no-same-owner", "-xzf", &format!("{ARCHIVES}/{archive}"), "-C"]).arg(dir.path());
     succeeded("tar", &tar.output().unwrap());
     Some(dir)
 }
 
 #[test]
 fn a_cluster_of_the_first_release_grows_to_three_servers() {
-    let Some(dir) = unpacked() else { return };
+    let Some(dir) = unpacked("cluster.tar.gz") else { return };
     own_network();
     let hosts = quorate_seams::unused_loopback(9).unwrap();
     let at = dir.path().display();
@@ -96,7 +97,16 @@ fn a_cluster_of_the_first_release_grows_to_three_servers() {
 
 #[test]
 fn a_data_directory_of_the_first_release_still_works() {
-    let Some(dir) = unpacked() else { return };
+    assert_still_works("cluster.tar.gz");
+}
+
+#[test]
+fn a_data_directory_of_release_0_3_still_works() {
+    assert_still_works("0.3.0.tar.gz");
+}
+
+fn assert_still_works(archive: &str) {
+    let Some(dir) = unpacked(archive) else { return };
     let kube = dir.dev("--tls --shared-network");
     until_restarted(&kube);
     assert_objects_are_kept(&kube);
