@@ -4,7 +4,7 @@ use crate::member_store::MemberStore;
 use crate::space::Writer;
 use crate::store::unexpected;
 use bytes::Bytes;
-use quorate_mvcc::{Command, Reply};
+use quorate_mvcc::{Command, LeaderCommand, Reply};
 use quorate_store::Error;
 use quorate_types::Revision;
 
@@ -19,7 +19,8 @@ pub struct Executed {
 
 impl MemberStore {
     /// Runs a command of the application's [`quorate_mvcc::Machine`] registered under `machine`:
-    /// atomically, exactly once, in log order, on every member.
+    /// atomically, exactly once, in log order. It runs on every member, or only on the leader if the
+    /// machine is a [`quorate_mvcc::LeaderMachine`].
     ///
     /// # Errors
     /// [`Error::Refused`] if the machine refuses or panics, the error of the transaction that it
@@ -34,13 +35,19 @@ impl MemberStore {
         self.inner.check_bytes(body.len())?;
         // A member that cannot run a committed command stops, so an unknown command never enters
         // the log.
-        if !self.inner.state()?.has_machine(machine) {
+        let on_leader = self.inner.state()?.runs_on_leader(machine);
+        if !on_leader && !self.inner.state()?.has_machine(machine) {
             let reason = format!("unknown machine {machine:?}: register it with every member");
             return Err(Error::Invalid { reason });
         }
         self.inner.check_space(None, Writer::Anybody).await?;
-        let command = Command::Custom { machine: machine.to_owned(), body };
-        match self.inner.propose(&command).await? {
+        let reply = if on_leader {
+            let proposed = self.inner.consensus.propose(LeaderCommand::encode(machine, &body));
+            self.inner.counted(&self.inner.counters.writes, proposed).await?
+        } else {
+            self.inner.propose(&Command::Custom { machine: machine.to_owned(), body }).await?
+        };
+        match reply {
             Reply::Custom { revision, answer } => Ok(Executed { revision, answer }),
             other => Err(unexpected(&other)),
         }

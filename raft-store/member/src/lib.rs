@@ -44,6 +44,7 @@ mod events;
 #[cfg(feature = "node")]
 mod force_new_cluster;
 mod identity;
+mod idle_flush;
 mod integrity;
 mod leader_contact;
 mod leases;
@@ -113,8 +114,9 @@ pub use options::{MemberOptions, PeerSockets};
 #[cfg(feature = "node")]
 pub use platform::Platform;
 pub use quorate_mvcc::{
-    Alarm, AlarmKind, AuthTables, Charge, HashKv, History, LoadError, Loaded, Loader, Machine,
-    MachineEffects, MachineError, MachineView, Operations, ReadBudget, StoredLease,
+    Alarm, AlarmKind, AuthTables, Charge, Evaluation, HashKv, History, LeaderMachine, LeaderView,
+    LoadError, Loaded, Loader, Machine, MachineEffects, MachineError, MachineView, Operations,
+    ReadBudget, StoredLease,
 };
 pub use quorate_raft::{
     ClusterMember, Follower, LOG_DIRECTIVES, MembershipError, PeerHealth, PeerTraffic, Retention,

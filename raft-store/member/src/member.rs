@@ -11,7 +11,7 @@ use crate::platform::Platform;
 use crate::rebuild::{self, Replacement};
 use crate::{memory, watchdog};
 use quorate_log::RaftLog;
-use quorate_mvcc::{HashKv, History, Inspection, Mvcc, RocksDb, RocksOptions};
+use quorate_mvcc::{DigestLog, HashKv, History, Inspection, Mvcc, RocksDb, RocksOptions};
 use quorate_raft::{Parts, StartingInbound, Transport};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, Task, spawn, spawn_blocking};
@@ -157,6 +157,9 @@ impl Member {
         // The directory is bound first, so that a start that fails unlocks it last.
         let Opened { dir, log, times } = ready.1;
         let state = ready.0;
+        if !state.machines().is_empty() {
+            state.guard_replay(open_digests(options, &seams, &log).await?);
+        }
         let measured = Arc::new(MeasuredTransport { transport, clock, times });
         let parts = Parts { log, state: Arc::clone(&state), transport: measured, seams };
         let core = MemberStore::start_within(raft, parts, options.quota_or_default()).await?;
@@ -334,6 +337,23 @@ impl Member {
         drop(state);
         dir
     }
+}
+
+/// Reads what the application's commands have changed when they first ran.
+async fn open_digests(
+    options: &MemberOptions,
+    seams: &Seams,
+    log: &RaftLog,
+) -> Result<DigestLog, Error> {
+    let disk = Arc::clone(&seams.disk);
+    let path = options.data_dir.join("digests");
+    let incarnation = log.incarnation();
+    let last = log.state().last.map(|id| id.index);
+    blocking(OPENING, move || {
+        let opened = DigestLog::open(disk, path.clone(), incarnation, last);
+        opened.map_err(|source| Error::State { path, source })
+    })
+    .await
 }
 
 fn raft_options(options: &MemberOptions, addr: SocketAddr, dir: &DataDir) -> quorate_raft::Options {

@@ -15,9 +15,9 @@ use crate::service::Service;
 use crate::space::{Quota, WhenFull};
 use crate::space_recovery::{SpaceRecovery, SpaceRecoveryTask};
 use crate::status::follow;
-use crate::sweep;
 use crate::version::VersionMonitor;
 use crate::watching::Watches;
+use crate::{idle_flush, sweep};
 use quorate_auth::SimpleTokens;
 use quorate_log::RaftLog;
 use quorate_mvcc::{AuthGate, HashKv, History, Mvcc, ReadBudget};
@@ -152,6 +152,9 @@ impl MemberStore {
         let clock = Arc::clone(&seams.clock);
         let scrub = LogScrub { log: log.clone(), consensus: consensus.clone(), clock };
         tasks.spawn(scrub.run().in_current_span());
+        let flush =
+            idle_flush::run(Arc::downgrade(&state), consensus.clone(), Arc::clone(&seams.clock));
+        tasks.spawn(flush.in_current_span());
         tasks.spawn(state.serve_watchers(Arc::clone(&seams.clock)));
         let (watches, budget) = (Watches::default(), state.read_budget().clone());
         let state = Mutex::new(Some(state));

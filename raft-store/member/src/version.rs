@@ -22,6 +22,33 @@ impl MemberStore {
     pub fn cluster_version(&self) -> u8 {
         self.inner.state().map_or(0, |state| state.version())
     }
+
+    /// If this member leads, raises the cluster's version as far as the members allow, without
+    /// waiting for the next periodic check.
+    #[quorate_macros::boxed]
+    pub async fn update_cluster_version(&self) {
+        let version = self.cluster_version();
+        if version < supported_version() && self.consensus().is_leading() {
+            raise(self.consensus(), version).await;
+        }
+    }
+}
+
+/// Raises the cluster's version if all members support a newer one. Returns whether it did.
+async fn raise(consensus: &Consensus, version: u8) -> bool {
+    let Some(common) = consensus.common_version().await.filter(|common| *common > version) else {
+        return false;
+    };
+    // This waits for the replay of the log. If that fails, the earlier release must still start.
+    let Some(term) = consensus.confirm_leadership().await else { return false };
+    let begun = consensus.propose_in_term(begin_version(common), term).await;
+    let is_raised = matches!(begun, Attempt::Done(Ok(_)));
+    if is_raised {
+        tracing::info!(
+            "the cluster version is now {common}: members of older releases are refused"
+        );
+    }
+    is_raised
 }
 
 /// Refuses a command that some member may not be able to read: that member would stop at it.
@@ -58,18 +85,9 @@ impl VersionMonitor {
         while let Some(version) = state.upgrade().map(|state| state.version())
             && version < supported_version()
         {
-            let view = leadership.borrow_and_update().clone();
-            if view.leader == Some(self.member)
-                && let Some(common) = self.consensus.common_version().await
-                && common > version
-            {
-                let begun = self.consensus.propose_in_term(begin_version(common), view.term).await;
-                if let Attempt::Done(Ok(_)) = begun {
-                    tracing::info!(
-                        "the cluster version is now {common}: members of older releases are refused"
-                    );
-                    continue;
-                }
+            let leads = leadership.borrow_and_update().leader == Some(self.member);
+            if leads && raise(&self.consensus, version).await {
+                continue;
             }
             tokio::select! {
                 biased;

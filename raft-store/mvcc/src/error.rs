@@ -106,6 +106,19 @@ pub enum Error {
         /// How that was found.
         reason: String,
     },
+    /// This release of the application would change what an earlier one has acknowledged.
+    #[error(
+        "cannot replay {command} in log entry {index}: {reason}. The data is unchanged: start the \
+         release that ran the command, shut it down in order, and then upgrade"
+    )]
+    Replay {
+        /// The entry.
+        index: LogIndex,
+        /// Names the command and its machine.
+        command: String,
+        /// What differs.
+        reason: String,
+    },
 }
 
 impl Error {

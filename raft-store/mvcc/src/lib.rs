@@ -10,17 +10,18 @@
 //!
 //! | part | job |
 //! |---|---|
-//! | `version`, `error`, `command` | what goes in and comes out |
+//! | `version`, `error`, `command`, `write_id` | what goes in and comes out |
 //! | `lease`, `lease_changes` | track when leases expire |
 //! | `budget`, `operations`, `space` | count memory, operations and size |
 //! | `layout`, `codec` | encode what is stored, and what is sent |
 //! | `db`, `overlay`, `index` | store the history, and find keys in it |
 //! | `read`, `page`, `hash`, `auth` | read ranges, checksums, users and roles |
-//! | `machine`, `digest`, `options` | the application's commands, and options |
+//! | `leader_machine`, `machine`, `digest`, `digest_log`, `options` | the application's commands, and options |
 //! | `apply` | turns entries into one batch of writes |
 //! | `cache`, `published` | what readers see |
 //! | `watch` | delivers events |
 //! | `mvcc` | the state as one value, and the sweep of compacted revisions |
+//! | `evaluator` | turns commands into effects, on the leader |
 //! | `history`, `fuzz` | export, import and fuzz a whole state |
 //!
 //! Invariants: [`Mvcc::apply`] is a pure function of state and entries, without clock or
@@ -67,13 +68,16 @@ mod codec;
 mod command;
 pub mod db;
 mod digest;
+mod digest_log;
 mod error;
+mod evaluator;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
 mod hash;
 mod history;
 mod index;
 mod layout;
+mod leader_machine;
 pub mod lease;
 mod lease_changes;
 mod legacy;
@@ -88,19 +92,23 @@ mod read;
 mod space;
 mod version;
 mod watch;
+mod write_id;
 
 pub use apply::Growth;
 pub use auth::{AuthGate, AuthTables};
 pub use budget::{Charge, ReadBudget};
-pub use codec::{begin_version, decode_outcome, encode_batch, encode_outcome};
+pub use codec::{LeaderCommand, begin_version, decode_outcome, encode_batch, encode_outcome};
 pub use command::{Alarm, AlarmKind, Applied, ApplyEntry, Command, EntryKind, Outcome, Reply};
 #[cfg(feature = "rocks")]
 pub use db::{Inspection, RocksDb, RocksOptions};
 pub use db::{MemoryDb, StateDb};
 pub use digest::Digest;
+pub use digest_log::DigestLog;
 pub use error::{CodecError, Error, LoadError};
+pub use evaluator::{EvaluatedBatch, Evaluator};
 pub use hash::HashKv;
 pub use history::{History, Loaded, Loader};
+pub use leader_machine::{Evaluation, LeaderMachine, LeaderView};
 pub use lease::StoredLease;
 pub use lease_changes::{LeaseChange, LeaseChanges, LeaseUpdate};
 #[allow(deprecated, reason = "the released names stay")]

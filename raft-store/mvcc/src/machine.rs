@@ -3,7 +3,7 @@
 use crate::db::meta::Meta;
 use crate::index::LATEST;
 use crate::read::Keyspace;
-use crate::{Error, read};
+use crate::{Error, LeaderMachine, read};
 use bytes::Bytes;
 use quorate_store::{Error as Refusal, KeyRange, KeyValue, Op, RangeRequest, RangeResponse};
 use quorate_types::{LogIndex, Revision, Term};
@@ -57,7 +57,8 @@ pub trait Machine: Send + Sync + fmt::Debug + 'static {
     fn name(&self) -> &str;
 
     /// Decides the effects of a command. Called once per committed command on every member, in log
-    /// order and on equal states; and again when the log is replayed after a crash.
+    /// order and on equal states; and again when the log is replayed after a crash. A member does not
+    /// start if its replay has other effects than the first run.
     ///
     /// # Errors
     /// [`MachineError::Refused`] for a command that is to have no effect; [`MachineError::State`]
@@ -71,6 +72,12 @@ pub trait Machine: Send + Sync + fmt::Debug + 'static {
     /// What the log calls a command whose effects differ between members; by default only the
     /// machine is named. Leave out data that may be secret.
     fn command_name(&self, _command: &[u8]) -> Option<String> {
+        None
+    }
+
+    /// The form of this machine that runs only on the leader, if it has one. [`Machine::apply`] then
+    /// gets only the commands from before cluster version 6.
+    fn on_leader(&self) -> Option<&dyn LeaderMachine> {
         None
     }
 }
@@ -121,6 +128,7 @@ pub struct MachineView<'a> {
     /// Reads that failed or panicked. They do so on this member only, so whatever the machine makes
     /// of them must not count.
     pub(crate) failed_reads: Cell<usize>,
+    pub(crate) unreadable: Cell<Option<String>>,
 }
 
 impl MachineView<'_> {
@@ -178,6 +186,12 @@ impl MachineView<'_> {
     pub fn unsupported(&self, machine: &str, version: u32) -> MachineError {
         let name = format!("{machine}, version {version}");
         MachineError::State(Error::UnknownMachine { index: self.index, name })
+    }
+
+    /// Reports that the machine cannot decode the command or a value. An earlier release may have
+    /// applied the command, so a replay stops here, unless it is known to have the same effects.
+    pub fn report_unreadable(&self, reason: String) {
+        self.unreadable.set(Some(reason));
     }
 
     fn reading<T>(&self, read: impl FnOnce() -> Result<T, Error>) -> Result<T, MachineError> {

@@ -5,6 +5,7 @@
 //! never before. `stages` has the code that applies entries.
 
 mod health;
+mod replay;
 mod stages;
 mod sweep;
 mod watching;
@@ -26,7 +27,7 @@ use crate::published::Published;
 use crate::read::Keyspace;
 use crate::space::Space;
 use crate::watch::Ring;
-use crate::{Alarm, Applied, Error, Options, StoredLease, db, page, read};
+use crate::{Alarm, Applied, DigestLog, Error, Options, StoredLease, db, page, read};
 use bytes::Bytes;
 use quorate_auth::{AuthState, TokenSink};
 use quorate_seams::bug;
@@ -53,6 +54,8 @@ pub struct Mvcc {
     writer: Mutex<()>,
     now: RwLock<Arc<Published>>,
     durable: Mutex<Option<LogIndex>>,
+    digests: Mutex<Option<DigestLog>>,
+    last_custom_entry: Mutex<Option<LogIndex>>,
     ring: Arc<Ring>,
     leases: LeaseFeed,
     auth: SharedAuth,
@@ -90,6 +93,8 @@ impl Mvcc {
             // A database opens in its last flushed state, so what it has applied is durable.
             durable: Mutex::new(meta.applied.index),
             now: RwLock::new(Arc::new(Published { view, index, meta, epoch: 0 })),
+            digests: Mutex::default(),
+            last_custom_entry: Mutex::default(),
             ring: Arc::new(ring),
             leases: LeaseFeed::default(),
             auth: SharedAuth::new(auth),

@@ -20,6 +20,9 @@ use std::sync::OnceLock;
 /// The version that every release can read.
 pub(crate) const FIRST: u8 = 1;
 
+/// The version from which the log may have the effects of a [`crate::LeaderMachine`].
+pub(crate) const EFFECTS: u8 = 6;
+
 /// The newest version.
 pub(crate) const NEWEST: u8 = 6;
 

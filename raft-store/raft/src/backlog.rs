@@ -53,14 +53,18 @@ impl Backlog {
 
     pub(crate) fn set_full(&self, full: bool) {
         if self.full.swap(full, Ordering::Relaxed) && !full {
-            self.relieved.notify_one();
+            self.relieved.notify_waiters();
         }
     }
 
-    /// Waits until the backlog is not full. For one task; cancellation safe.
+    /// Waits until the backlog is not full. Cancellation safe.
     pub(crate) async fn room(&self) {
-        while self.is_full() {
-            self.relieved.notified().await;
+        loop {
+            let relieved = self.relieved.notified();
+            if !self.is_full() {
+                return;
+            }
+            relieved.await;
         }
     }
 }

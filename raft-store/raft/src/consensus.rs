@@ -105,7 +105,7 @@ impl Consensus {
     /// seen more of the log than it holds.
     #[quorate_macros::boxed]
     pub async fn start(options: Options, parts: Parts) -> Result<Self, Error> {
-        let Parts { log, state, transport, seams: Seams { clock, .. } } = parts;
+        let Parts { log, state, transport, seams: Seams { clock, random, .. } } = parts;
         let config = Arc::new(options.config()?);
         let scratch = Scratch::open(&options.scratch).map_err(|error| Error::Directory {
             path: options.scratch.display().to_string(),
@@ -114,6 +114,7 @@ impl Consensus {
         let (peers, machines) = (Arc::new(Peers::new(options.timing)), state.machines().clone());
         let (state, state_released) = StateHandle::new(state);
         let snapshots = Snapshots::new(scratch.clone(), state.downgrade());
+        let weak_state = state.downgrade();
         let (mut machine, applied) = StateMachine::new(state.clone(), scratch.clone());
         machine.check_against(log.clone());
         let (made_durable, fault) = (machine.durable(), machine.fault());
@@ -171,14 +172,7 @@ impl Consensus {
             lone.clone(),
         );
         tasks.spawn(observe.in_current_span());
-        let (proposals, drive) = Proposals::new(
-            raft.clone(),
-            Arc::clone(clock),
-            Arc::clone(&backlog),
-            Arc::clone(peers),
-            machines,
-        );
-        tasks.spawn(drive.in_current_span());
+        let proposals = Proposals::start(&tasks, &node, &backlog, machines, weak_state, random);
         let purge = retention::drive(
             raft.clone(),
             Arc::clone(&network),

@@ -4,7 +4,8 @@
 //! one: under load, an entry carries hundreds of commands, which share the cost of consensus.
 //! [`crate::proposals::pace`] decides when an entry is proposed and how many commands it takes. If nothing
 //! else is in flight, a command skips the queue and goes directly to openraft. While the
-//! [`crate::backlog`] is full, writes stay in the queue, and all other commands skip it.
+//! [`crate::backlog`] is full, writes stay in the queue, and all other commands skip it. Commands
+//! that only the leader runs go through [`evaluation`] instead.
 //!
 //! Invariants: commands are applied in the order in which they were queued. Every proposal is
 //! answered exactly once and by its deadline, normally by the task that applies it. A command that
@@ -13,28 +14,26 @@
 //! for the first proposal that is still waiting. (Behind a large command for distant members, a
 //! caller waits as long as that one may take.)
 
+mod evaluation;
 pub(crate) mod pace;
+mod pipeline;
 pub(crate) mod queue;
 pub(crate) mod waiting;
 
 use crate::backlog::Backlog;
-use crate::node::Raft;
-use crate::peers::Peers;
+use crate::node::{Raft, RaftNode};
+use crate::state_handle::WeakStateHandle;
 use crate::types::attempt::Attempt;
 use crate::types::callback::Callback;
 use crate::types::{Proposal, TypeConfig, log_id};
 use bytes::Bytes;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
-use pace::{Next, Pace};
-use queue::{
-    Answer, Proposer, QueueCapacity, QueueReceiver, QueueSender, Queued, proposal_queue, wanted,
-};
-use quorate_mvcc::{Command, Machines, Outcome};
-use quorate_seams::{Clock, Monotonic, SharedClock};
+use pipeline::Pipeline;
+use queue::{Answer, Proposer, QueueSender, Queued};
+use quorate_mvcc::{Command, LeaderCommand, Machines, Outcome};
+use quorate_seams::{Monotonic, SharedClock, SharedRandom, TaskSet};
 use quorate_types::{LogIndex, Term};
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -43,6 +42,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use tokio::sync::oneshot;
+use tracing::Instrument;
 use waiting::Waiting;
 
 /// Limit of commands in one entry.
@@ -56,6 +56,8 @@ pub(crate) struct Proposals {
     raft: Raft,
     clock: SharedClock,
     queue: QueueSender,
+    /// The queue of [`evaluation`].
+    leader_commands: QueueSender,
     in_flight: InFlight,
     backlog: Arc<Backlog>,
 }
@@ -87,40 +89,44 @@ impl Drop for InFlightEntry {
 }
 
 impl Proposals {
-    /// Creates the queue, and the task that drains it until the last handle is gone.
-    pub(crate) fn new(
-        raft: Raft,
-        clock: SharedClock,
-        backlog: Arc<Backlog>,
-        peers: Arc<Peers>,
+    /// Creates the queues, and the tasks that drain them until the last handle is gone.
+    pub(crate) fn start(
+        tasks: &TaskSet,
+        node: &Arc<RaftNode>,
+        backlog: &Arc<Backlog>,
         machines: Machines,
-    ) -> (Self, impl Future<Output = ()> + Send + use<>) {
-        let (queue, queued) = proposal_queue(QueueCapacity::default());
+        state: WeakStateHandle,
+        random: SharedRandom,
+    ) -> Self {
         let in_flight = InFlight::default();
-        let drive = drive(
-            raft.clone(),
-            Arc::clone(&clock),
-            queued,
-            in_flight.clone(),
-            Arc::clone(&backlog),
-            peers,
-            machines,
+        let (queue, pipeline) = Pipeline::new(node, backlog, in_flight.clone());
+        tasks.spawn(
+            drive(Arc::clone(node), pipeline, in_flight.clone(), machines).in_current_span(),
         );
-        (Self { raft, clock, queue, in_flight, backlog }, drive)
+        let (leader_commands, pipeline) = Pipeline::new(node, backlog, InFlight::default());
+        tasks.spawn(evaluation::drive(Arc::clone(node), pipeline, state, random).in_current_span());
+        Self {
+            raft: node.raft.clone(),
+            clock: Arc::clone(&node.clock),
+            queue,
+            leader_commands,
+            in_flight,
+            backlog: Arc::clone(backlog),
+        }
     }
 
     /// Proposes a command and waits for its outcome, until the deadline at most.
     pub(crate) async fn propose(&self, command: Bytes, deadline: Monotonic) -> Attempt<Answer> {
+        if LeaderCommand::decode(&command).is_some() {
+            // The application may hang, so each caller watches its own deadline.
+            let answer = enqueue(&self.leader_commands, command, deadline);
+            return Box::pin(self.by_deadline(answer, deadline)).await;
+        }
         if let Some(entry_in_flight) = self.skip_queue(&command) {
             // Boxed, so that the future of queued proposals stays small.
             return Box::pin(self.propose_alone(command, deadline, entry_in_flight)).await;
         }
-        let (reply, answered) = oneshot::channel();
-        let proposer = Proposer { deadline, reply };
-        if !self.queue.push(Queued { command, proposer }) {
-            return Attempt::Refused("consensus has stopped".to_owned());
-        }
-        answered.await.unwrap_or_else(|_| stopped())
+        enqueue(&self.queue, command, deadline).await
     }
 
     /// Begins an entry for this command alone, if it need not be queued.
@@ -155,12 +161,18 @@ impl Proposals {
                 Err(refused) => refused,
             }
         };
+        self.by_deadline(outcome, deadline).await
+    }
+
+    async fn by_deadline(
+        &self,
+        outcome: impl Future<Output = Attempt<Answer>>,
+        deadline: Monotonic,
+    ) -> Attempt<Answer> {
         tokio::select! {
             biased;
             attempt = outcome => attempt,
-            () = self.clock.sleep_until(deadline) => {
-                Attempt::Unknown("timed out waiting for the outcome".to_owned())
-            }
+            () = self.clock.sleep_until(deadline) => timed_out(),
         }
     }
 
@@ -181,6 +193,16 @@ impl Proposals {
     }
 }
 
+/// Queues a command and waits for its answer.
+async fn enqueue(queue: &QueueSender, command: Bytes, deadline: Monotonic) -> Attempt<Answer> {
+    let (reply, answered) = oneshot::channel();
+    let proposer = Proposer { deadline, reply };
+    if !queue.push(Queued { command, proposer }) {
+        return Attempt::Refused("consensus has stopped".to_owned());
+    }
+    answered.await.unwrap_or_else(|_| stopped())
+}
+
 /// Whether a command carries data. The others are small, and needed to look after a cluster in
 /// trouble: compactions, alarms, leases, users.
 fn is_write(command: &Command) -> bool {
@@ -188,6 +210,10 @@ fn is_write(command: &Command) -> bool {
         Command::OnBehalf { command, .. } => is_write(command),
         other => matches!(other, Command::Txn(_) | Command::Custom { .. }),
     }
+}
+
+fn timed_out() -> Attempt<Answer> {
+    Attempt::Unknown("timed out waiting for the outcome".to_owned())
 }
 
 /// The result of proposals whose answer was dropped.
@@ -223,62 +249,20 @@ async fn pass(
 }
 
 async fn drive(
-    raft: Raft,
-    clock: SharedClock,
-    mut queue: QueueReceiver,
+    node: Arc<RaftNode>,
+    mut pipeline: Pipeline,
     in_flight: InFlight,
-    backlog: Arc<Backlog>,
-    peers: Arc<Peers>,
     machines: Machines,
 ) {
-    let mut pace = Pace::default();
-    let (mut committing, mut applying) = (FuturesUnordered::new(), FuturesUnordered::new());
     let mut gathered = Vec::new();
-    loop {
-        let next = pace.next(clock.now());
-        let first = tokio::select! {
-            biased;
-            Some(number) = committing.next() => {
-                pace.commit(number, clock.now());
-                continue;
-            }
-            Some(number) = applying.next() => {
-                pace.apply(number, clock.now());
-                continue;
-            }
-            () = until(&*clock, next) => continue,
-            first = queue.admit(&backlog, &*clock), if next == Next::Now => first,
-        };
-        let Some(first) = first else { break };
-        // From now on, no other command may skip the queue.
-        let gathering = in_flight.begin();
-        gathered.push(first);
-        if pace.expects_more() {
-            yield_now().await;
-        }
-        let most = pace.share(1 + queue.waiting()).min(BATCH_COMMANDS);
-        queue.take_now(&mut gathered, most - 1);
-        wanted(&mut gathered, clock.now());
+    while let Some(_gathering) = pipeline.gather(&mut gathered).await {
         for entry in entries(&mut gathered) {
-            let number = pace.propose(entry.len(), clock.now());
-            pace.travel(peers.distance(), || {
-                entry.iter().any(|it| machines.are_called_by(&it.command))
+            let is_compared = node.peers.distance().is_some()
+                && entry.iter().any(|it| machines.are_called_by(&it.command));
+            pipeline.push(entry.len(), is_compared, |commit| {
+                propose(Arc::clone(&node), entry, in_flight.begin(), commit)
             });
-            let (tell, committed) = oneshot::channel();
-            committing.push(committed.map(move |_| number));
-            let proposed = propose(&raft, &*clock, entry, in_flight.begin(), tell);
-            applying.push(proposed.map(move |()| number));
         }
-        drop(gathering);
-    }
-    while applying.next().await.is_some() {}
-}
-
-/// Waits until the next entry may be proposed; forever if no time is set.
-async fn until(clock: &dyn Clock, next: Next) {
-    match next {
-        Next::At(time) => clock.sleep_until(time).await,
-        Next::Now | Next::Later => std::future::pending().await,
     }
 }
 
@@ -314,12 +298,12 @@ fn entries(gathered: &mut Vec<Queued>) -> Vec<Vec<Queued>> {
 
 /// Proposes an entry and waits until all its callers have been answered, each by its deadline.
 async fn propose(
-    raft: &Raft,
-    clock: &dyn Clock,
+    node: Arc<RaftNode>,
     entry: Vec<Queued>,
     entry_in_flight: InFlightEntry,
     committed: oneshot::Sender<()>,
 ) {
+    let RaftNode { raft, clock, .. } = &*node;
     let (commands, proposers): (Vec<_>, VecDeque<_>) =
         entry.into_iter().map(|queued| (queued.command, queued.proposer)).unzip();
     let waiting = Arc::new(Waiting::new(proposers));

@@ -74,7 +74,7 @@ async fn members_are_upgraded_one_at_a_time_and_may_go_back_until_all_are() {
     exchange(&trial, third, &newer).await;
     for at in [first, second, third] {
         let member = trial.member(at);
-        let version = async || member.must("version").await == "5";
+        let version = async || member.must("version").await == "6";
         eventually("all members speak the new version", version).await;
     }
 

@@ -23,11 +23,15 @@ impl Machine<'_> {
             index,
             term: self.entry.term,
             failed_reads: Cell::new(0),
+            unreadable: Cell::new(None),
         };
         // A machine only reads, so a panic leaves nothing half done. Every member panics at the
         // same command, and would do so again at each restart if it stopped.
         let applied = Call::new("state machine", name, "apply").run(|| machine.apply(&view, body));
         let has_failed = view.failed_reads.get() > 0;
+        if let Some(reason) = view.unreadable.take() {
+            self.unreadable.get_or_insert(reason);
+        }
         let effects = match applied {
             Ok(Err(MachineError::State(error))) => return Err(error),
             Err(panic) if has_failed => resume_unwind(Box::new(panic.message().to_owned())),

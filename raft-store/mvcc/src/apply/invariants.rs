@@ -71,7 +71,7 @@ mod tests {
             leases: Vec::new(),
             auth: AuthEffects::default(),
             outdated: 0,
-            digest: None,
+            computed: Vec::new(),
         };
         match check_batch(&meta(7, 5, 3), &effects) {
             Err(Error::Invariant { invariant }) => Some(invariant),

@@ -10,6 +10,7 @@ mod alarm;
 mod auth;
 mod compact;
 mod custom;
+mod effects;
 mod growth;
 pub(crate) mod invariants;
 mod lease;
@@ -29,6 +30,7 @@ use crate::auth::AuthEffects;
 use crate::codec::{LonePut, Messages};
 use crate::db::meta::Meta;
 use crate::db::{Batch, Family};
+use crate::digest_log::ComputedEntry;
 use crate::index::Index;
 use crate::layout::{Change, Head};
 use crate::legacy;
@@ -57,8 +59,8 @@ pub(crate) struct Effects {
     pub(crate) auth: AuthEffects,
     /// Bytes of keys and values that were overwritten or deleted.
     pub(crate) outdated: u64,
-    /// That of the last entry.
-    pub(crate) digest: Option<Digest>,
+    /// The entries that have run the application's code.
+    pub(crate) computed: Vec<ComputedEntry>,
 }
 
 /// One change of a batch.
@@ -93,6 +95,8 @@ pub(crate) fn apply<'a>(
         entry: Position::default(),
         outdated: 0,
         digest: None,
+        unreadable: None,
+        computed: Vec::new(),
         watched,
     };
     let outcomes =
@@ -110,7 +114,7 @@ pub(crate) fn apply<'a>(
         leases: machine.leases,
         auth: machine.auth_effects,
         outdated: machine.outdated,
-        digest: machine.digest,
+        computed: machine.computed,
     })
 }
 
@@ -135,6 +139,9 @@ struct Machine<'a> {
     outdated: u64,
     /// That of the entry that is being applied, so far.
     digest: Option<Digest>,
+    /// The first thing that a machine could not read in that entry.
+    unreadable: Option<String>,
+    computed: Vec<ComputedEntry>,
     watched: bool,
 }
 
@@ -161,7 +168,6 @@ impl Machine<'_> {
         self.meta.applied.index = Some(entry.index);
         self.meta.applied.term = entry.term;
         self.entry = Position { index: entry.index, term: entry.term };
-        self.digest = None;
         match entry.kind {
             EntryKind::Blank => Ok(None),
             EntryKind::Membership(membership) => {
@@ -170,7 +176,7 @@ impl Machine<'_> {
             }
             EntryKind::Command(bytes) => {
                 let version = bytes.first().copied().unwrap_or_default();
-                let messages = Messages::of(bytes)
+                let messages = Messages::of(bytes.clone())
                     .map_err(|source| Error::Command { index: entry.index, source })?;
                 if version > self.meta.version {
                     self.begin_version(version);
@@ -181,7 +187,18 @@ impl Machine<'_> {
                         let outcomes = messages.into_iter().map(|message| self.message(message));
                         Ok(Reply::Batch(outcomes.collect::<Result<_, _>>()?))
                     }
+                    Messages::Effects(_) if self.meta.is_corrupt() => alarm::corrupt(),
+                    Messages::Effects(effects) => Ok(Reply::Batch(self.effects(effects)?)),
                 };
+                if let Some(digest) = self.digest.take() {
+                    self.computed.push(ComputedEntry {
+                        index: entry.index,
+                        term: entry.term,
+                        digest,
+                        commands: bytes,
+                        unreadable: self.unreadable.take(),
+                    });
+                }
                 Ok(Some(outcome))
             }
         }

@@ -6,6 +6,7 @@ use crate::layout::{
     Change, Head, attachment_key, decode_kv, encode_kv, encode_tombstone, rev_key,
 };
 use crate::read::Keyspace;
+use crate::write_id::MACHINE_PREFIX;
 use crate::{Digest, Error, legacy};
 use bytes::Bytes;
 use quorate_seams::bug;
@@ -144,6 +145,9 @@ impl<'m, 'a> Writer<'m, 'a> {
         let rev = rev_key(head.change, head.tombstone);
         if let Some(Digest { checksum, .. }) = digest {
             *checksum = crc32c::crc32c_append(crc32c::crc32c_append(*checksum, &rev), &stored);
+        }
+        if key.starts_with(MACHINE_PREFIX.as_bytes()) {
+            meta.record_machine_write(head.change.main);
         }
         if legacy::is_kept(meta) {
             legacy::record(&mut state.batch, &key, (before, head), &stored);

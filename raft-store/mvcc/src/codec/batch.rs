@@ -63,13 +63,13 @@ pub(super) fn split(bytes: &Bytes) -> Option<Vec<Bytes>> {
 }
 
 /// Writes the tag and length of a field.
-fn put_field(bytes: &mut BytesMut, tag: u8, length: usize) {
+pub(super) fn put_field(bytes: &mut BytesMut, tag: u8, length: usize) {
     bytes.put_u8(tag << 3 | LENGTH_DELIMITED);
     encode_varint(length as u64, bytes);
 }
 
 /// Takes the first field off the bytes if it has this tag.
-fn take_field(bytes: &mut Bytes, tag: u8) -> Option<Bytes> {
+pub(super) fn take_field(bytes: &mut Bytes, tag: u8) -> Option<Bytes> {
     if bytes.first() != Some(&(tag << 3 | LENGTH_DELIMITED)) {
         return None;
     }
@@ -78,4 +78,4 @@ fn take_field(bytes: &mut Bytes, tag: u8) -> Option<Bytes> {
     (length <= bytes.len()).then(|| bytes.split_to(length))
 }
 
-const LENGTH_DELIMITED: u8 = 2;
+pub(super) const LENGTH_DELIMITED: u8 = 2;

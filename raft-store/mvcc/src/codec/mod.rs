@@ -12,7 +12,8 @@
 //! know users.
 //!
 //! From version 4 on, the number is also the cluster version, see [`crate::begin_version`]: a
-//! command that needs a newer one is refused when it is proposed, so no member has to stop.
+//! command that needs a newer one is refused when it is proposed, so no member has to stop. Version
+//! 6 added entries with the effects of the application's commands.
 //!
 //! Replies always have version 1. New kinds of replies are new variants of a `oneof`, which an
 //! older reader refuses.
@@ -20,6 +21,7 @@
 mod auth;
 mod batch;
 mod command;
+mod effects;
 mod failure;
 mod put;
 mod reply;
@@ -29,6 +31,8 @@ mod version;
 mod wire;
 
 pub use batch::{begin_version, encode_batch};
+pub use effects::LeaderCommand;
+pub(crate) use effects::{EffectsMessage, WriteMessage};
 pub(crate) use put::LonePut;
 pub(crate) use wire::AlarmMessage;
 
@@ -66,6 +70,7 @@ impl Command {
                 let commands = messages.into_iter().map(Self::decode_message);
                 commands.collect::<Result<_, _>>().map(Self::Batch)
             }
+            Messages::Effects(_) => Err(CodecError::Field("command")),
         }
     }
 
@@ -83,10 +88,15 @@ pub(crate) enum Messages {
     One(Bytes),
     /// The messages of a [`Command::Batch`].
     Batch(Vec<Bytes>),
+    /// The effects of commands that the leader has run.
+    Effects(EffectsMessage),
 }
 
 impl Messages {
     pub(crate) fn of(bytes: Bytes) -> Result<Self, CodecError> {
+        if let Some(effects) = EffectsMessage::from_entry(&bytes)? {
+            return Ok(Self::Effects(effects));
+        }
         match batch::split(&bytes) {
             Some(messages) => Ok(Self::Batch(messages)),
             None => without_version(bytes).map(Self::One),
@@ -96,14 +106,11 @@ impl Messages {
 
 /// The messages of an entry that are a [`Command::Custom`]. The kind is the first field of each.
 pub(crate) fn custom_messages(entry: &Bytes) -> impl Iterator<Item = Bytes> {
-    let (one, batch) = match Messages::of(entry.clone()) {
-        Ok(Messages::One(message)) => (Some(message), Vec::new()),
-        Ok(Messages::Batch(messages)) => (None, messages),
-        Err(_) => Default::default(),
-    };
+    let messages =
+        batch::split(entry).unwrap_or_else(|| Vec::from_iter(without_version(entry.clone())));
     let is_custom =
         |message: &Bytes| message.first().is_some_and(|key| key >> 3 == wire::CUSTOM_TAG);
-    one.into_iter().chain(batch).filter(is_custom)
+    messages.into_iter().filter(is_custom)
 }
 
 impl Reply {

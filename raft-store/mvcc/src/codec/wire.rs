@@ -7,6 +7,8 @@ use prost::{Message, Oneof};
 
 /// The tag of [`CommandKind::Custom`].
 pub(super) const CUSTOM_TAG: u8 = 8;
+/// The tag of [`super::EffectsMessage`], which stands in place of a [`CommandKind`].
+pub(super) const EFFECTS_TAG: u8 = 10;
 /// Tags of [`CommandKind::Batch`] and [`BatchMessage::commands`], for the code that writes them by
 /// hand.
 pub(super) const BATCH_TAG: u8 = 5;

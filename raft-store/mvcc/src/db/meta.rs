@@ -7,6 +7,8 @@
 use crate::codec::AlarmMessage;
 use crate::db::{Batch, Family, View};
 use crate::layout::damaged;
+use crate::version::EFFECTS;
+use crate::write_id::WriteId;
 use crate::{Alarm, AlarmKind, Applied, Error, FIRST_RELEASE, supported_version};
 use bytes::Bytes;
 use prost::Message;
@@ -35,6 +37,8 @@ pub(crate) struct Meta {
     pub(crate) alarms: BTreeSet<Alarm>,
     /// The cluster version.
     pub(crate) version: u8,
+    /// The last write to the keys of machines; the default before cluster version 6.
+    pub(crate) machine_write: WriteId,
 }
 
 impl Default for Meta {
@@ -46,6 +50,7 @@ impl Default for Meta {
             requests: 0,
             alarms: BTreeSet::new(),
             version: FIRST_RELEASE,
+            machine_write: WriteId::default(),
         }
     }
 }
@@ -70,6 +75,8 @@ struct MetaMessage {
     /// 0 for the version of the first release.
     #[prost(uint32, tag = "10")]
     version: u32,
+    #[prost(message, optional, tag = "15")]
+    machine_write: Option<WriteId>,
 }
 
 impl Meta {
@@ -103,6 +110,7 @@ impl Meta {
             requests: message.requests,
             alarms,
             version,
+            machine_write: message.machine_write.unwrap_or_default(),
         })
     }
 
@@ -110,12 +118,20 @@ impl Meta {
     /// programs from opening the state.
     pub(crate) fn begin_version(&mut self, version: u8) -> (&'static [u8], Bytes) {
         self.version = version;
+        self.record_machine_write(self.revision);
         (FORMAT, Bytes::from_static(VERSIONED))
     }
 
     /// Whether members were found to differ.
     pub(crate) fn is_corrupt(&self) -> bool {
         self.alarms.iter().any(|alarm| alarm.kind == AlarmKind::Corrupt)
+    }
+
+    /// Records that the keys of machines may have changed, which voids all effects in flight.
+    pub(crate) fn record_machine_write(&mut self, revision: Revision) {
+        if self.version >= EFFECTS {
+            self.machine_write = WriteId::at(revision);
+        }
     }
 
     /// Whether a member has raised the alarm for exceeding its quota.
@@ -134,6 +150,7 @@ impl Meta {
             requests: self.requests,
             alarms: self.alarms.iter().map(AlarmMessage::from).collect(),
             version: if self.version > FIRST_RELEASE { self.version.into() } else { 0 },
+            machine_write: (self.version >= EFFECTS).then_some(self.machine_write),
         };
         (STATE.to_vec(), message.encode_to_vec().into())
     }

@@ -12,6 +12,7 @@ use crate::apply::{Written, invariants};
 use crate::auth::AuthEffects;
 use crate::db::meta::Meta;
 use crate::db::{Batch, View};
+use crate::digest_log::ComputedEntry;
 use crate::index::Index;
 use crate::overlay::Over;
 use crate::read::Keyspace;
@@ -67,14 +68,15 @@ pub struct Prepared {
     leases: Vec<LeaseChange>,
     outdated: u64,
     announcement: Announcement,
-    digest: Option<Digest>,
+    computed: Vec<ComputedEntry>,
 }
 
 impl Prepared {
     /// The digest of the last entry, if that has a command for a [`crate::Machine`].
     #[must_use]
     pub fn digest(&self) -> Option<Digest> {
-        self.digest
+        let last = self.computed.last()?;
+        (Some(last.index) == self.ahead.meta.applied.index).then_some(last.digest)
     }
 }
 
@@ -157,7 +159,7 @@ impl Mvcc {
             outcomes: effects.outcomes,
             leases: effects.leases,
             outdated: effects.outdated,
-            digest: effects.digest,
+            computed: effects.computed,
             announcement: Announcement { revisions: effects.revisions, whole: effects.watched },
         })
     }
@@ -180,11 +182,11 @@ impl Mvcc {
         &self,
         prepared: Prepared,
     ) -> Result<(Vec<Option<Outcome>>, Announcement), Error> {
-        let Prepared { ahead, auth, outcomes, leases, outdated, announcement, digest: _ } =
-            prepared;
+        let Prepared { ahead, auth, outcomes, leases, outdated, announcement, computed } = prepared;
         let _writer = self.writer.lock();
         let now = self.now();
         invariants::check_order(ahead.after, &now.meta)?;
+        self.admit_computed(&computed)?;
         self.auth.publish(auth);
         self.db.write(&ahead.batch)?;
         self.space.written(ahead.batch.bytes(), outdated);

@@ -8,6 +8,7 @@ mod conformance;
 mod costs;
 mod damage;
 mod durability;
+mod effects;
 mod etcd;
 mod history;
 mod install;

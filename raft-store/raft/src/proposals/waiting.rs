@@ -33,7 +33,7 @@ impl Waiting {
     pub(crate) fn expire(&self, deadline: Monotonic) {
         let late = self.proposers.lock().pop_front_if(|first| first.deadline <= deadline);
         if let Some(proposer) = late {
-            proposer.answer(Attempt::Unknown("timed out waiting for the outcome".to_owned()));
+            proposer.answer(super::timed_out());
         }
     }
 

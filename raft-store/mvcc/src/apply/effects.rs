@@ -1,0 +1,46 @@
+//! The effects of commands that a leader has run; see [`crate::Evaluator`].
+
+use super::Machine;
+use crate::codec::{EffectsMessage, WriteMessage};
+use crate::{Error, Outcome, Reply};
+use bytes::Bytes;
+use quorate_seams::bug;
+use quorate_store::{Op, PutOp, Txn};
+
+impl Machine<'_> {
+    /// Applies the effects of each command as one revision, for as long as all that they rest on was
+    /// applied. The commands after that get no outcome.
+    pub(super) fn effects(&mut self, effects: EffectsMessage) -> Result<Vec<Outcome>, Error> {
+        if effects.base != self.meta.machine_write && !bug("mvcc-applies-stale-effects") {
+            return Ok(Vec::new());
+        }
+        let mut outcomes = Vec::with_capacity(effects.counts.len());
+        let mut writes = effects.writes.into_iter();
+        for count in effects.counts {
+            let own = writes.by_ref().take(usize::try_from(count).unwrap_or(usize::MAX));
+            if let Err(refusal) = self.write_all(own)? {
+                outcomes.push(Err(refusal));
+                return Ok(outcomes);
+            }
+            outcomes.push(Ok(Reply::Custom { revision: self.meta.revision, answer: Bytes::new() }));
+        }
+        self.meta.machine_write = effects.id;
+        Ok(outcomes)
+    }
+
+    fn write_all(
+        &mut self,
+        mut writes: impl ExactSizeIterator<Item = WriteMessage>,
+    ) -> Result<Outcome, Error> {
+        let op = |WriteMessage { key, value }| match value {
+            Some(value) => Op::put(key, value),
+            None => Op::delete(key),
+        };
+        match writes.next() {
+            Some(WriteMessage { key, value: Some(value) }) if writes.len() == 0 => {
+                self.put_alone(PutOp { key, value, ..PutOp::default() })
+            }
+            first => self.txn(Txn::ops(first.into_iter().chain(writes).map(op))),
+        }
+    }
+}

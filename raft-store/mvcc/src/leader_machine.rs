@@ -1,0 +1,138 @@
+//! Machines whose commands run only on the leader, and the state that they see there.
+
+use crate::Error;
+use crate::index::LATEST;
+use crate::read::Keyspace;
+use crate::write_id::MACHINE_PREFIX;
+use bytes::Bytes;
+use quorate_store::{Error as Refusal, KeyRange};
+use quorate_types::Revision;
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Bound;
+
+/// New values by key; `None` deletes.
+pub(crate) type Writes = BTreeMap<Bytes, Option<Bytes>>;
+
+/// A [`crate::Machine`] whose commands run on the leader, before they are proposed. Only their writes
+/// enter the log, so it need not be deterministic, and a new release of it cannot change history.
+pub trait LeaderMachine {
+    /// Decides the effects of a command. If the state has changed by the time that they are
+    /// committed, they are discarded with the answer, and the command runs again.
+    ///
+    /// # Errors
+    /// The refusal that the caller gets. The command has no effect.
+    fn evaluate(&self, state: &LeaderView<'_>, command: &[u8]) -> Result<Evaluation, Refusal>;
+}
+
+/// What a [`LeaderMachine`] has decided.
+#[derive(Clone, Debug)]
+pub struct Evaluation {
+    pub(crate) writes: Vec<(Bytes, Option<Bytes>)>,
+    pub(crate) answer: Bytes,
+}
+
+impl Evaluation {
+    /// The response to the caller, and the new value of each key, where `None` deletes. The writes
+    /// have the rules and limits of a transaction.
+    #[must_use]
+    pub fn new(answer: Bytes, writes: Vec<(Bytes, Option<Bytes>)>) -> Self {
+        Self { writes, answer }
+    }
+}
+
+/// The keys that begin with `/quorate/machine`, as they will be once the effects in flight are applied.
+///
+/// A read that fails, or is for other keys, finds nothing. The command then fails with that error,
+/// whatever the machine returns.
+pub struct LeaderView<'a> {
+    pub(crate) applied: Keyspace<'a>,
+    /// The writes of earlier batches that are not applied, oldest first.
+    pub(crate) in_flight: &'a [&'a Writes],
+    /// The writes of the earlier commands of this batch.
+    pub(crate) batch: &'a Writes,
+    pub(crate) revision: Revision,
+    pub(crate) failure: OnceCell<Refusal>,
+}
+
+impl LeaderView<'_> {
+    /// The value of a key.
+    #[must_use]
+    pub fn get(&self, key: &[u8]) -> Option<Bytes> {
+        self.read(key, || {
+            if let Some(written) = self.pending(key) {
+                return Ok(written.clone());
+            }
+            let Some(head) = self.applied.index.get(key) else { return Ok(None) };
+            Ok(Some(self.applied.key_value(head)?.value))
+        })
+    }
+
+    /// The first keys with a prefix and their values, at most `limit`.
+    #[must_use]
+    pub fn first(&self, prefix: &[u8], limit: usize) -> Vec<(Bytes, Bytes)> {
+        self.read(prefix, || {
+            let mut found = self.first_unchanged(prefix, limit)?;
+            for writes in self.layers() {
+                let from = writes.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
+                let keys = from.map(|(key, _)| key).take_while(|key| key.starts_with(prefix));
+                let live = keys.filter_map(|key| Some((key.clone(), self.pending(key)?.clone()?)));
+                found.extend(live.take(limit));
+            }
+            found.sort_by(|a, b| a.0.cmp(&b.0));
+            found.dedup_by(|a, b| a.0 == b.0);
+            found.truncate(limit);
+            Ok(found)
+        })
+    }
+
+    /// A revision that the store will have reached before the command's effects are applied.
+    #[must_use]
+    pub fn min_revision(&self) -> Revision {
+        self.revision
+    }
+
+    /// The first applied keys that no pending write changes.
+    fn first_unchanged(&self, prefix: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, Error> {
+        let range = KeyRange::prefix(Bytes::copy_from_slice(prefix));
+        let mut heads = Vec::new();
+        self.applied.index.scan(&range, LATEST).visit(|key, head| {
+            if self.pending(key).is_none() {
+                heads.push((key, head));
+            }
+            heads.len() < limit
+        });
+        let kvs = self.applied.key_values(&heads, false)?;
+        Ok(kvs.into_iter().map(|kv| (kv.key, kv.value)).collect())
+    }
+
+    /// All writes that are not applied, newest first.
+    fn layers(&self) -> impl Iterator<Item = &Writes> {
+        std::iter::once(self.batch).chain(self.in_flight.iter().rev().copied())
+    }
+
+    fn pending(&self, key: &[u8]) -> Option<&Option<Bytes>> {
+        self.layers().find_map(|writes| writes.get(key))
+    }
+
+    fn read<T: Default>(&self, key: &[u8], read: impl FnOnce() -> Result<T, Error>) -> T {
+        let found = if key.starts_with(MACHINE_PREFIX.as_bytes()) {
+            read().map_err(Refusal::from)
+        } else {
+            let key = String::from_utf8_lossy(key);
+            let reason = format!("a machine reads {key:?}, which is not below {MACHINE_PREFIX}");
+            Err(Refusal::Invalid { reason })
+        };
+        found.unwrap_or_else(|failure| {
+            self.failure.get_or_init(|| failure);
+            T::default()
+        })
+    }
+}
+
+impl fmt::Debug for LeaderView<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LeaderView").field("revision", &self.revision).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,187 @@
+//! Commands that run on the leader, on top of effects that may never be applied.
+
+use crate::script::{apply, put, raise_version};
+use bytes::Bytes;
+use quorate_mvcc::{
+    Alarm, AlarmKind, ApplyEntry, Command, EntryKind, EvaluatedBatch, Evaluation, Evaluator,
+    LeaderCommand, LeaderMachine, LeaderView, Machine, MachineEffects, MachineError, MachineView,
+    Machines, MemoryDb, Mvcc, Options, Reply,
+};
+use quorate_seams::{Random, SeededRandom};
+use quorate_store::{Error, Op, PutOp, RangeRequest, Txn};
+use quorate_types::{LeaseId, LogIndex, MemberId};
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+const PREFIX: &str = "/quorate/machines/set/";
+
+/// A set of letters. Each command answers with the first three that it finds.
+#[derive(Debug)]
+struct Set;
+
+impl LeaderMachine for Set {
+    fn evaluate(&self, state: &LeaderView<'_>, command: &[u8]) -> Result<Evaluation, Error> {
+        let first = state.first(PREFIX.as_bytes(), 3);
+        let answer = first.into_iter().map(|(key, _)| key[PREFIX.len()]).collect();
+        let key = Bytes::from([PREFIX.as_bytes(), &command[1..]].concat());
+        let value = match command[0] {
+            b'+' => Some(Bytes::new()),
+            b'-' => None,
+            b'M' => Some(vec![0; 1 << 20].into()),
+            b'G' => Some(vec![0; 2 << 20].into()),
+            b'/' => state.get(b"/elsewhere"),
+            _ => return Ok(Evaluation::new(answer, Vec::new())),
+        };
+        Ok(Evaluation::new(answer, vec![(key, value)]))
+    }
+}
+
+impl Machine for Set {
+    fn name(&self) -> &str {
+        "set"
+    }
+
+    fn apply(&self, _: &MachineView<'_>, _: Bytes) -> Result<MachineEffects, MachineError> {
+        unreachable!("the log has only effects")
+    }
+
+    fn on_leader(&self) -> Option<&dyn LeaderMachine> {
+        Some(self)
+    }
+}
+
+struct Leader {
+    db: Arc<MemoryDb>,
+    state: Arc<Mvcc>,
+    evaluator: Evaluator,
+}
+
+impl Leader {
+    fn new() -> Self {
+        let db = Arc::new(MemoryDb::new());
+        let machines = Machines::default().with(Arc::new(Set));
+        let state = Mvcc::open(db.clone(), Options { machines, ..Options::default() }).unwrap();
+        assert!(!state.runs_on_leader("set"));
+        raise_version(&state, 6);
+        assert!(state.runs_on_leader("set"));
+        Self { db, state, evaluator: Evaluator::new(7) }
+    }
+
+    fn evaluate(&mut self, commands: &[impl AsRef<[u8]>]) -> Arc<EvaluatedBatch> {
+        let encoded: Vec<_> =
+            commands.iter().map(|it| LeaderCommand::encode("set", it.as_ref())).collect();
+        self.evaluator.evaluate(&self.state, &mut encoded.iter().map(|it| &it[..]))
+    }
+
+    /// Applies a batch, and returns the answers that may leave.
+    fn commit(&self, batch: &EvaluatedBatch) -> Vec<Result<Bytes, Error>> {
+        let applied = self.state.applied();
+        let index = LogIndex(applied.index.unwrap().0 + 1);
+        let kind = EntryKind::Command(batch.entry().clone());
+        let mut outcomes =
+            self.state.apply(vec![ApplyEntry { index, term: applied.term, kind }]).unwrap();
+        let Some(Ok(Reply::Batch(outcomes))) = outcomes.remove(0) else { panic!("no batch") };
+        let answer = |reply| match reply {
+            Reply::Custom { answer, .. } => answer,
+            other => panic!("{other:?}"),
+        };
+        batch.outcomes(outcomes).map(|outcome| outcome.map(answer)).collect()
+    }
+
+    fn letters(&self) -> Vec<u8> {
+        let found = self.state.range(&RangeRequest::prefix(PREFIX)).unwrap();
+        found.kvs.iter().map(|kv| kv.key[PREFIX.len()]).collect()
+    }
+}
+
+#[test]
+fn effects_in_flight_are_seen_and_apply_after_a_restart_without_the_machine() {
+    let mut leader = Leader::new();
+    let first = leader.evaluate(&["+b", "+a"]);
+    let second = leader.evaluate(&["-a", "?"]);
+    assert_eq!(leader.commit(&first), [Ok("".into()), Ok("b".into())]);
+    apply(&leader.state, &[put("unrelated", "")]);
+    leader.state = Mvcc::open(leader.db.clone(), Options::default()).unwrap();
+    assert_eq!(leader.commit(&second), [Ok("ab".into()), Ok("b".into())]);
+    assert_eq!(leader.commit(&second), [], "effects apply once");
+}
+
+#[test]
+fn nothing_rests_on_effects_that_a_full_store_has_refused() {
+    let mut leader = Leader::new();
+    let first = leader.evaluate(&["?", "+a", "?"]);
+    let second = leader.evaluate(&["+b"]);
+    let alarm = Alarm { member: MemberId(1), kind: AlarmKind::NoSpace };
+    apply(&leader.state, &[Command::Alarm { raise: true, alarm }]);
+    assert_eq!(leader.commit(&first), [Ok("".into()), Err(Error::NoSpace)]);
+    apply(&leader.state, &[Command::Alarm { raise: false, alarm }]);
+    assert_eq!(leader.commit(&second), []);
+    assert_eq!(leader.letters(), b"");
+}
+
+#[test]
+fn no_answer_rests_on_a_key_whose_lease_has_ended() {
+    let mut leader = Leader::new();
+    let lease = LeaseId(5);
+    let leased = Op::Put(PutOp { key: format!("{PREFIX}a").into(), lease, ..PutOp::default() });
+    let grant = Command::LeaseGrant { id: lease, ttl_seconds: 10 };
+    apply(&leader.state, &[grant, Command::Txn(Txn::ops([leased]))]);
+    let read = leader.evaluate(&["?"]);
+    apply(&leader.state, &[Command::LeaseRevoke { ids: vec![lease] }]);
+    assert_eq!(leader.commit(&read), []);
+}
+
+#[test]
+fn an_entry_is_bounded_and_a_command_beyond_the_limits_fails_alone() {
+    let mut leader = Leader::new();
+    let batch = leader.evaluate(&["Ga", "/b", "Mc", "Md"]);
+    assert_eq!(batch.commands(), 3);
+    let answers = leader.commit(&batch);
+    assert!(matches!(
+        answers[..],
+        [Err(Error::TooLarge { .. }), Err(Error::Invalid { .. }), Ok(_)]
+    ));
+    assert_eq!(leader.letters(), b"c");
+}
+
+#[test]
+fn answers_are_those_of_a_serial_run_whatever_is_lost_reordered_or_written_between() {
+    let mut answered = 0;
+    for seed in 0..100 {
+        let random = SeededRandom::new(seed);
+        let pick = |from: &[u8]| from[usize::try_from(random.below(from.len() as u64)).unwrap()];
+        let mut leader = Leader::new();
+        let mut model = BTreeSet::new();
+        let mut in_flight = VecDeque::new();
+        for _ in 0..100 {
+            match random.below(30) {
+                0 => drop(in_flight.pop_front()),
+                1 => in_flight.make_contiguous().reverse(),
+                2 => {
+                    apply(&leader.state, &[put("/quorate/machines/set/a", "")]);
+                    model.insert(b'a');
+                }
+                3..15 => {
+                    let commands = [(); 3].map(|()| [pick(b"+-"), pick(b"abcdefg")]);
+                    in_flight.push_back((leader.evaluate(&commands), commands));
+                }
+                _ => {
+                    let Some((batch, commands)) = in_flight.pop_front() else { continue };
+                    for (answer, [verb, letter]) in leader.commit(&batch).into_iter().zip(commands)
+                    {
+                        assert_eq!(
+                            answer,
+                            Ok(model.iter().copied().take(3).collect()),
+                            "seed {seed}"
+                        );
+                        model.remove(&letter);
+                        model.extend((verb == b'+').then_some(letter));
+                        answered += 1;
+                    }
+                }
+            }
+        }
+        assert_eq!(leader.letters(), Vec::from_iter(model), "seed {seed}");
+    }
+    assert!(answered > 3000, "{answered}");
+}
