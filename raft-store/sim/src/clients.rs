@@ -4,9 +4,9 @@
 
 use crate::cluster::Cluster;
 use crate::history::{History, Request, Response};
-use crate::machine;
 use crate::net::host_of;
 use crate::observe::position;
+use crate::{machine, toggles};
 use bytes::Bytes;
 use quorate_member::MemberStore;
 use quorate_seams::{SharedRandom, timeout};
@@ -140,6 +140,9 @@ impl Client {
     }
 
     fn request(&self, number: usize) -> Request {
+        if self.cluster.plan.has_commands && self.random.below(3) == 0 {
+            return Request::Txn(toggles::draw(&*self.random, value(number, 0)));
+        }
         match self.anonymous(number) {
             Request::Txn(txn) if self.random.below(3) == 0 => {
                 let [high, low] = [(); 2].map(|()| u128::from(self.random.next_u64()));
@@ -251,6 +254,9 @@ pub(crate) async fn perform(
     let has_commands = cluster.plan.has_commands;
     let asked = ask(cluster, id, async move {
         Ok(match request {
+            Request::Txn(txn) if toggles::is_command(&core, &txn) => {
+                Response::Txn(toggles::execute(&core, txn).await?)
+            }
             Request::Txn(txn) if has_commands => Response::Txn(machine::txn(&core, txn).await?),
             Request::Txn(txn) => Response::Txn(core.txn(txn).await?),
             Request::Range(range) => Response::Range(core.range(range).await?),

@@ -6,6 +6,7 @@ use crate::history::Findings;
 use crate::machine::Puts;
 use crate::net::{Net, SimTransport, host_of};
 use crate::plan::Plan;
+use crate::toggles::Toggles;
 use bytes::Bytes;
 use quorate_member::MemberStore;
 use quorate_mvcc::{Machines, MemoryDb, Mvcc};
@@ -240,9 +241,10 @@ impl Cluster {
     async fn open(self: &Arc<Self>, id: MemberId) -> Result<MemberStore, Failure> {
         let db = Arc::clone(&self.nodes()[&id].db);
         let plan = &self.plan;
+        let toggles = Toggles { release: self.random.next_u64() };
         let puts = Puts { cluster: Arc::downgrade(self), member: id };
         let options = quorate_mvcc::Options {
-            machines: Machines::default().with(Arc::new(puts)),
+            machines: Machines::default().with(Arc::new(puts)).with(Arc::new(toggles)),
             cluster: Some(CLUSTER),
             ring_events: plan.ring_events,
             compaction_step: plan.compaction_step,

@@ -32,6 +32,7 @@ mod plan;
 mod report;
 mod run;
 mod simulation;
+mod toggles;
 mod wan;
 mod watchers;
 

@@ -49,6 +49,9 @@ pub(crate) const CATALOGUE: &[Mutant] = &[
     ),
     mutant("raft-takes-lost-for-refused", "a call without a reply counts as never sent"),
     mutant("raft-writes-an-outvoted-result", "a member keeps its own result of a command"),
+    mutant("mvcc-replays-commands-with-new-code", "the log has commands instead of their effects"),
+    mutant("mvcc-applies-stale-effects", "effects apply although what they rest on has changed"),
+    mutant("mvcc-overlooks-effects-in-flight", "a command sees only what is applied"),
     mutant("mvcc-compares-any-instead-of-all", "a compare on a range needs only one key"),
     mutant("mvcc-creates-anew-with-every-put", "the create revision is always the newest"),
     mutant(
