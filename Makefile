@@ -175,6 +175,8 @@ upgrade: export QUORATE_OLDER_VERSION = $(if $(filter c816afe%,$(OLDER)),3,$(if 
 upgrade: prepare-tests
 	@older="$$(.ci/older $(OLDER))" && \
 	  QUORATE_OLDER="$$older" $(CARGO) test --package quorate-member --package quorate-workspace --test it -- --nocapture upgrade::
+	@[ $$QUORATE_OLDER_VERSION -lt 5 ] || { older="$$(.ci/older $(OLDER) machine-harness)" && \
+	  QUORATE_OLDER="$$older" $(CARGO) test --package quorate-machine --package quorate-workspace --test it -- --nocapture releases::; }
 	@older="$$(.ci/older $(OLDER) mini-kube)" && \
 	  QUORATE_OLDER="$$older" $(CARGO) test --package mini-kube --package quorate-workspace --test it -- --nocapture upgrade::
 

@@ -26,7 +26,7 @@ impl StateMachine for Credits {
     type Rejection = String;
     type Value = u64;
 
-    // Runs on every member, so it may depend on nothing but the state and the command.
+    // Runs on the leader; what it writes to the state is replicated.
     fn apply(&self, state: &mut State<'_, u64>, command: Command) -> Result<u64, String> {
         let (Command::Grant { team, .. } | Command::Spend { team, .. }) = &command;
         let has = state.get(team).unwrap_or(0);

@@ -1,7 +1,6 @@
 //! Applies an encoded command to a machine. Members, stores in memory and the test kit all run this.
 //!
-//! Invariant: a pure function of the source and the command. A member that cannot be sure of the
-//! same result as the others returns none.
+//! Invariant: a release that is too old for a command returns no result.
 
 use crate::keys::Keys;
 use crate::requests::Requests;
@@ -84,10 +83,19 @@ impl Registered {
         let draft = Draft::new(source, &self.keys.state, active);
         // Outside `run`, because the application's serde code may panic as well.
         match guard(self.name).run(|| (self.run)(draft, command.json)) {
-            Ok(Ok(effects)) => Ok(effects),
+            Ok(Ok(effects)) => {
+                if effects.outcome.kind() == Kind::Refused && command.sender < self.version {
+                    source.report_unreadable(&String::from_utf8_lossy(effects.outcome.body()));
+                }
+                Ok(effects)
+            }
             // `since` was wrong: members of the sender's release apply this command.
             Ok(Err(_)) if command.sender > self.version => Err(Unsupported(command.sender)),
-            Ok(Err(error)) => Ok(Effects::none(Kind::Refused, format!("invalid command: {error}"))),
+            Ok(Err(error)) => {
+                let reason = format!("invalid command: {error}");
+                source.report_unreadable(&reason);
+                Ok(Effects::none(Kind::Refused, reason))
+            }
             Err(panic) => Ok(Effects::none(Kind::Panicked, panic.message())),
         }
     }

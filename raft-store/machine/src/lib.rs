@@ -1,12 +1,12 @@
 //! An application's own replicated state machines, with typed commands.
 //!
 //! Implement [`StateMachine`], register it with [`Machines`] on every member, and send it commands
-//! with a [`Client`]. A `Cluster` does the wiring. [`testing`] runs a machine without a store and
-//! checks that it is deterministic.
+//! with a [`Client`]. A `Cluster` does the wiring. [`testing`] runs a machine without a store.
 //!
 //! Invariants: the state is ordinary keys below `/quorate/machines/<name>/`, so snapshots, backups
-//! and hashes cover it. A command is one log entry. No command enters the log before every member
-//! can apply it, and a member that is older than the active version stops instead of diverging.
+//! and hashes cover it. A command runs on the leader, and the log has only its effects, so no
+//! release can change what an earlier one has acknowledged. No command runs before every member
+//! supports its version, because any of them may lead next.
 //!
 //! ```
 //! use quorate_machine::{Machines, State, StateMachine};

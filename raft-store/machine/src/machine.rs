@@ -4,7 +4,7 @@ use crate::State;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A deterministic state machine, of which every member runs a copy.
+/// A state machine whose commands run on the leader, and whose state every member has.
 ///
 /// Commands, responses, rejections and values are encoded as JSON.
 pub trait StateMachine: Send + Sync + 'static {
@@ -25,7 +25,7 @@ pub trait StateMachine: Send + Sync + 'static {
     type Value: Serialize + DeserializeOwned + Send + 'static;
 
     /// The first version that knows a command. Until that version is active, the command is refused
-    /// before it enters the log.
+    /// before it runs.
     ///
     /// By default every command needs [`StateMachine::VERSION`]. That is always safe, but during an
     /// upgrade the new members then accept no commands at all.
@@ -33,12 +33,15 @@ pub trait StateMachine: Send + Sync + 'static {
         Self::VERSION
     }
 
-    /// Applies a command: on every member, in log order, and again when a member replays its log.
+    /// Applies a command: on the leader, one at a time. Only its changes to `state` are replicated,
+    /// so it may read a clock or draw random numbers.
     ///
-    /// The result must depend only on `state` and `command`: not on a clock, randomness, the order
-    /// of a `HashMap` or anything that changes in `self`. For each [`State::version`] it must be
-    /// the same in all releases. [`crate::testing`] checks both. Other writes wait while it runs,
-    /// so it must not block.
+    /// If these changes cannot be committed, for example after an election, they are discarded and
+    /// the command may run again. So it must change nothing but `state`. The commands of all machines
+    /// wait while it runs.
+    ///
+    /// While the cluster has a member of Quorate 0.3 or earlier, every member runs the command, and
+    /// all must reach the same result. [`crate::testing::Determinism`] checks that.
     ///
     /// # Errors
     /// A rejection discards the changes to `state`. So does a panic.

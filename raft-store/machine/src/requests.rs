@@ -76,6 +76,12 @@ impl<'a> Requests<'a> {
         if let Some((id, applied)) = oldest {
             writes.insert(self.by_id(id), None);
             forgotten = applied;
+            if self.source.revision_is_lower_bound() {
+                // Then `applied` is a lower bound as well, and the id may come from a member that
+                // was ahead of the leader. An id from the future must not block later ones.
+                let after = Revision(id.created.0.saturating_add(1)).min(self.source.revision());
+                forgotten = forgotten.max(after.0).max(self.forgotten);
+            }
         }
         let entry = format!("[\"{}\",{}]", String::from(id), self.source.revision().next().0);
         let ring = format!("[{},{forgotten}]", self.count + 1);
@@ -130,6 +136,45 @@ mod tests {
         let kind = |id| Requests::read(&replica, "/").outcome(id).unwrap().kind();
         let kinds: Vec<_> = ids.into_iter().map(kind).collect();
         assert_eq!(kinds, [&[Kind::Forgotten; 6][..], &[Kind::Response; 4]].concat());
+    }
+
+    /// A leader that has not applied the latest revisions.
+    struct Lagging<'a>(&'a Replica);
+
+    impl Source for Lagging<'_> {
+        fn get(&self, key: &str) -> Option<Bytes> {
+            self.0.get(key)
+        }
+
+        fn first(&self, prefix: &str, limit: usize) -> Vec<(String, Bytes)> {
+            self.0.first(prefix, limit)
+        }
+
+        fn revision(&self) -> Revision {
+            Revision(self.0.revision.0 - 2)
+        }
+
+        fn revision_is_lower_bound(&self) -> bool {
+            true
+        }
+    }
+
+    #[test]
+    fn a_request_from_a_member_ahead_of_the_leader_never_counts_as_new_again() {
+        let mut replica = Replica { revision: Revision(10), ..Replica::default() };
+        let first = id(0, &replica);
+        for random in 0..10 {
+            let mut writes = Writes::new();
+            let outcome = Outcome::new(Kind::Response, "1");
+            Requests::read(&Lagging(&replica), "/").remember(
+                id(random, &replica),
+                &outcome,
+                4,
+                &mut writes,
+            );
+            replica.write(writes, replica.revision.next());
+            assert!(Requests::read(&replica, "/").outcome(first).is_some(), "after {random}");
+        }
     }
 
     #[test]

@@ -21,6 +21,12 @@ pub(crate) trait Source {
     /// The first keys with a prefix.
     fn first(&self, prefix: &str, limit: usize) -> Vec<(String, Bytes)>;
     fn revision(&self) -> Revision;
+    /// Whether other writes may come between [`Source::revision`] and the command.
+    fn revision_is_lower_bound(&self) -> bool {
+        false
+    }
+    /// Notes that this release cannot decode something that an earlier one may have.
+    fn report_unreadable(&self, _reason: &str) {}
 }
 
 /// The state of a machine during a command: a sorted map from strings to values.
@@ -57,9 +63,8 @@ struct Listed {
 }
 
 impl<'a, V: Serialize + DeserializeOwned> State<'a, V> {
-    /// The active version of the machine at this command. It rises at the same command on all
-    /// members, and is lower than [`crate::StateMachine::VERSION`] during an upgrade and while the
-    /// commands from before the upgrade are replayed.
+    /// The active version of the machine at this command. It is lower than
+    /// [`crate::StateMachine::VERSION`] while some member runs an earlier release.
     #[must_use]
     pub fn version(&self) -> u32 {
         self.draft.version

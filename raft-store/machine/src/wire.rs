@@ -1,4 +1,4 @@
-//! The bytes of a command in the log, and of its outcome.
+//! The bytes of a command, and of its outcome.
 //!
 //! A command is a byte that says whether it has a request id (1) or not (0), the version that it
 //! needs and the version of its sender (32 bits each), the request id if any (128 random bits and

@@ -230,7 +230,7 @@ impl ClusterBuilder {
         self
     }
 
-    /// Adds a state machine of the application, which every member runs. [`Handle::machine`](crate::Handle::machine)
+    /// Adds a state machine of the application, which every member needs. [`Handle::machine`](crate::Handle::machine)
     /// returns its client.
     #[must_use]
     pub fn machine(mut self, machine: impl StateMachine) -> Self {

@@ -38,6 +38,8 @@ async fn step(member: &MemberStore, clock: &dyn Clock, term: Term) -> Result<(),
     let members = ids(member);
     let (txn, raised) = plan(&versions, &members);
     if !txn.success.is_empty() {
+        // So that even the first command of a new cluster is replicated by its effects.
+        member.update_cluster_version().await;
         if member.txn(txn.fenced(Some(term))).await?.succeeded {
             for (name, version) in raised {
                 tracing::info!("version {version} of the state machine {name:?} is now active");

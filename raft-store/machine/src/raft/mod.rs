@@ -1,6 +1,7 @@
 //! Machines on a member of the replicated store.
 
 mod activation;
+mod leader;
 mod publish;
 
 use crate::apply::{Registered, Unsupported, ops};
@@ -11,7 +12,7 @@ use crate::{Machines, Proposer};
 use async_trait::async_trait;
 use bytes::Bytes;
 use quorate_member::{
-    Machine, MachineEffects, MachineError, MachineView, MemberOptions, MemberStore,
+    LeaderMachine, Machine, MachineEffects, MachineError, MachineView, MemberOptions, MemberStore,
 };
 use quorate_types::Revision;
 use std::cell::OnceCell;
@@ -36,6 +37,7 @@ impl Proposer for MemberStore {
     }
 }
 
+/// Every member runs a command, which is how entries from before cluster version 6 are applied.
 impl Machine for Registered {
     fn name(&self) -> &str {
         self.name
@@ -54,6 +56,10 @@ impl Machine for Registered {
         let effects =
             applied.map_err(|Unsupported(version)| view.unsupported(self.name, version))?;
         Ok(MachineEffects { ops: ops(effects.writes), answer: effects.outcome.0 })
+    }
+
+    fn on_leader(&self) -> Option<&dyn LeaderMachine> {
+        Some(self)
     }
 
     /// The variant of an enum as serde writes it by default, or the first field of a struct.
@@ -88,6 +94,10 @@ impl Source for MemberSource<'_, '_> {
 
     fn revision(&self) -> Revision {
         self.view.revision()
+    }
+
+    fn report_unreadable(&self, reason: &str) {
+        self.view.report_unreadable(reason.to_owned());
     }
 }
 

@@ -40,6 +40,9 @@ impl Machines {
             }
             clock.sleep(RETRY_INTERVAL).await;
         };
+        if !self.is_empty() {
+            member.update_cluster_version().await;
+        }
         // A leader without machines has none to activate.
         let leading = (!self.is_empty()).then(|| {
             let (member, clock) = (member.clone(), Arc::clone(&clock));

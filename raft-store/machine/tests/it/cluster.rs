@@ -1,10 +1,13 @@
 //! Members in this process, each with the machines of a release.
 
+use bytes::Bytes;
 use quorate_machine::{Client, Error, Machines, StateMachine};
-use quorate_member::{Member, MemberOptions, Timing};
+use quorate_member::{
+    Machine, MachineEffects, MachineError, MachineView, Member, MemberOptions, Timing,
+};
 use quorate_seams::{Seams, Task, unused_loopback};
 use quorate_store::{RangeRequest, Store};
-use quorate_test_support::eventually;
+use quorate_test_support::{eventually, soon};
 use quorate_types::{ClusterId, MemberId};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,7 +17,30 @@ use tempfile::TempDir;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Where commands run.
+#[derive(Clone, Copy)]
+pub(crate) enum RunsOn {
+    Leader,
+    /// As raw machines do, and typed ones before cluster version 6.
+    EveryMember,
+}
+
+/// A machine without its form for the leader.
+#[derive(Debug)]
+struct OnEveryMember(Arc<dyn Machine>);
+
+impl Machine for OnEveryMember {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn apply(&self, view: &MachineView<'_>, body: Bytes) -> Result<MachineEffects, MachineError> {
+        self.0.apply(view, body)
+    }
+}
+
 pub(crate) struct Cluster {
+    runs_on: RunsOn,
     pub(crate) dir: TempDir,
     /// Those of the founders, and of one more.
     pub(crate) addresses: Vec<SocketAddr>,
@@ -32,10 +58,19 @@ pub(crate) fn id(at: usize) -> MemberId {
 }
 
 impl Cluster {
+    /// A cluster whose founders do not run yet.
+    pub(crate) fn new(runs_on: RunsOn, founders: usize) -> Self {
+        let addresses = unused_loopback(founders + 1).unwrap();
+        Self { runs_on, dir: TempDir::new().unwrap(), addresses, running: BTreeMap::new() }
+    }
+
     /// One member for each release; all have published.
     pub(crate) async fn start(releases: &[&Machines]) -> Self {
-        let (dir, addresses) = (TempDir::new().unwrap(), unused_loopback(releases.len() + 1));
-        let mut cluster = Self { dir, addresses: addresses.unwrap(), running: BTreeMap::new() };
+        Self::start_on(RunsOn::Leader, releases).await
+    }
+
+    pub(crate) async fn start_on(runs_on: RunsOn, releases: &[&Machines]) -> Self {
+        let mut cluster = Self::new(runs_on, releases.len());
         for (at, machines) in releases.iter().enumerate() {
             cluster.launch(at, machines).await;
         }
@@ -48,6 +83,23 @@ impl Cluster {
     /// Starts or restarts a member, without publishing.
     pub(crate) async fn launch(&mut self, at: usize, machines: &Machines) {
         self.stop(at).await;
+        let member = Member::start(self.options(at, machines), Seams::system()).await.unwrap();
+        self.running.insert(at, Running { member, machines: machines.clone(), task: None });
+    }
+
+    /// Why a stopped member does not get through its log with a release.
+    pub(crate) async fn refusal(&self, at: usize, machines: &Machines) -> String {
+        let member = match Member::start(self.options(at, machines), Seams::system()).await {
+            Ok(member) => member,
+            Err(error) => return error.to_string(),
+        };
+        // The last entries of a log are applied only once there is a leader.
+        let error = soon(member.ended()).await.unwrap_err();
+        member.kill().await;
+        error.to_string()
+    }
+
+    fn options(&self, at: usize, machines: &Machines) -> MemberOptions {
         let millis = Duration::from_millis;
         let timing =
             Timing { heartbeat: millis(50), election_min: millis(600), election_max: millis(1200) };
@@ -59,8 +111,14 @@ impl Cluster {
         let peers = founders.iter().enumerate().map(|(at, addr)| (id(at), addr.to_string()));
         let options =
             if at < founders.len() { options.peers(peers.collect()) } else { options.join() };
-        let member = Member::start(machines.install(options), Seams::system()).await.unwrap();
-        self.running.insert(at, Running { member, machines: machines.clone(), task: None });
+        let mut options = machines.install(options);
+        if let RunsOn::EveryMember = self.runs_on {
+            for name in machines.versions().keys() {
+                let machine = Arc::clone(options.machines.get(name).unwrap());
+                options = options.machine(Arc::new(OnEveryMember(machine)));
+            }
+        }
+        options
     }
 
     pub(crate) async fn publish(&mut self, at: usize) -> Result<(), Error> {

@@ -1,7 +1,7 @@
-//! Machines that are not deterministic.
+//! Machines that are not deterministic, and run on every member.
 
 use crate::bank::only;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, RunsOn};
 use futures::StreamExt;
 use quorate_machine::{Event, Machines, State, StateMachine};
 use quorate_seams::spawn;
@@ -40,7 +40,7 @@ impl StateMachine for Limited {
 
 async fn start(limits: [u64; 3]) -> (Cluster, [Machines; 3]) {
     let releases = limits.map(|limit| only(Limited(limit)));
-    (Cluster::start(&releases.each_ref()).await, releases)
+    (Cluster::start_on(RunsOn::EveryMember, &releases.each_ref()).await, releases)
 }
 
 async fn execute(cluster: &Cluster, at: usize, command: Command) -> Result<u64, ()> {
@@ -119,6 +119,7 @@ async fn a_member_that_has_replayed_its_log_alone_and_wrongly_ends_and_is_rebuil
         cluster.stop(at).await;
     }
     std::fs::remove_dir_all(cluster.dir.path().join("0/state")).unwrap();
+    std::fs::remove_file(cluster.dir.path().join("0/digests")).unwrap();
     let changed = only(Limited(10));
     cluster.launch(0, &changed).await;
     for at in [1, 2] {

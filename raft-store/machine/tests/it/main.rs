@@ -7,5 +7,8 @@ mod cluster;
 mod commands;
 mod determinism;
 mod divergence;
+mod leader;
+mod releases;
+mod replay;
 mod replication;
 mod upgrade;

@@ -1,9 +1,9 @@
 //! Rolling upgrades.
 
 use crate::bank::{Bank, Command, deposit, only};
-use crate::cluster::{Cluster, id};
+use crate::cluster::{Cluster, RunsOn, id};
 use quorate_machine::{Error, Machines, State, StateMachine, check_versions};
-use quorate_store::{RangeRequest, Store};
+use quorate_store::{Certainty, RangeRequest, Store};
 use quorate_test_support::{eventually, soon};
 use std::time::Duration;
 
@@ -84,7 +84,7 @@ async fn an_old_learner_holds_the_version_back_until_it_is_removed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_is_too_old_refuses_to_run_and_loses_nothing() {
     let (none, old, new) = (Machines::default(), only(Bank::<1>), only(Bank::<2>));
-    let mut cluster = Cluster::start(&[&new; 3]).await;
+    let mut cluster = Cluster::start_on(RunsOn::EveryMember, &[&new; 3]).await;
     let bank = cluster.client::<Bank<2>>(0);
     eventually("the version rises", async || bank.version().await.unwrap() == 2).await;
     let store = cluster.member(0).store();
@@ -128,7 +128,7 @@ impl StateMachine for Mislabelled {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_member_stops_at_a_mislabelled_command_instead_of_diverging() {
     let (old, new) = (only(Bank::<1>), only(Mislabelled));
-    let mut cluster = Cluster::start(&[&new, &new, &old]).await;
+    let mut cluster = Cluster::start_on(RunsOn::EveryMember, &[&new, &new, &old]).await;
     let client = cluster.client::<Mislabelled>(0);
     // JSON has no such number, so no member could decode it.
     assert!(matches!(client.execute(f64::NAN).await, Err(Error::Encode { .. })));
@@ -138,4 +138,19 @@ async fn an_old_member_stops_at_a_mislabelled_command_instead_of_diverging() {
     cluster.restart(2, &new).await.unwrap();
     let rate = RangeRequest::key("/quorate/machines/bank/state/rate").serializable();
     assert_eq!(cluster.member(2).range(rate).await.unwrap().kvs[0].value, "0.5");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_leader_refuses_a_mislabelled_command_and_goes_on() {
+    let new = only(Mislabelled);
+    let cluster = Cluster::start(&[&new, &new, &only(Bank::<1>)]).await;
+    let client = cluster.client::<Mislabelled>(0);
+    let error = eventually("the old member leads and refuses", async || {
+        cluster.member(cluster.leader().await).transfer_leadership(id(2)).await;
+        let error = client.execute(0.5).await.err()?;
+        error.to_string().contains("the leader has version 1").then_some(error)
+    })
+    .await;
+    assert!(error.is_transient() && error.certainty() == Certainty::DefinitelyNot);
+    assert_eq!(cluster.client::<Bank<1>>(2).execute(deposit("a", 1)).await.unwrap(), Ok(1));
 }
