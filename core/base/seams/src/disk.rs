@@ -1,20 +1,28 @@
-//! Files, as the raft log uses them: explicit offsets, explicit syncs, explicit directory syncs.
+//! Files, and the only way to make them durable.
+//!
+//! What the functions of this module have changed survives a power failure, unless they return an error. Large files
+//! and directories get their name through [`Unfinished`]. The raft log uses [`Disk`] itself, with explicit syncs.
 //!
 //! All calls block; callers run them on a dedicated thread. [`OsDisk`] is the machine's file
 //! system, [`SimDisk`] one in memory that loses and tears unsynced writes as a seed determines.
 
+mod durable;
 mod os;
 mod sim;
 mod uncached;
 mod unfinished;
 
+pub use durable::{
+    create_new, remove_file, rename, replace, replace_with_mode, set_aside, sync_file,
+    sync_file_system, sync_tree,
+};
 pub use os::OsDisk;
 pub use sim::{Crash, SimDisk};
 pub use unfinished::Unfinished;
 
 use std::fmt;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 /// How to open a file.
@@ -52,7 +60,7 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
     /// # Errors
     /// Any error of the operating system.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
-    /// Creates a directory and its parents.
+    /// Creates a directory and its parents, durably.
     ///
     /// # Errors
     /// Any error of the operating system.
@@ -142,27 +150,4 @@ pub fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
     let got = file.read_at(0, &mut bytes)?;
     bytes.truncate(got);
     Ok(bytes)
-}
-
-/// Replaces a file so that a crash leaves either the old or the new content: writes a temporary
-/// file beside it, syncs it, renames it, syncs the directory.
-///
-/// # Errors
-/// Any error of the operating system. The file then has its old content, or the new one if the
-/// rename succeeded.
-pub fn replace(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let parent = path.parent().unwrap_or_else(|| Path::new("."));
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(".tmp");
-    let temporary: PathBuf = parent.join(name);
-    if disk.exists(&temporary) {
-        disk.remove_file(&temporary)?;
-    }
-    let file = disk.open(&temporary, Open::CreateNew)?;
-    let written = file.write_at(0, &[bytes]).and_then(|()| file.sync_data());
-    drop(file);
-    let renamed = written.and_then(|()| disk.rename(&temporary, path));
-    // On a full disk, the part that was written holds the last free space.
-    renamed.inspect_err(|_| drop(disk.remove_file(&temporary)))?;
-    disk.sync_dir(parent)
 }

@@ -9,6 +9,7 @@ pub mod etcd;
 pub mod fake_executor;
 pub mod fuzz;
 pub mod hung_mount;
+pub mod loop_disk;
 pub mod netns;
 pub mod process;
 mod programs;
@@ -18,6 +19,6 @@ pub mod store_suite;
 pub mod tcp;
 mod wait;
 
-pub use programs::{built, installed};
+pub use programs::{built, installed, on_path};
 pub use require::{Found, Need, require};
 pub use wait::{eventually, soon, until};

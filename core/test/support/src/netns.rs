@@ -1,6 +1,6 @@
 //! Threads that stand for machines or pods: each one, and every process it starts, has a network namespace of its own.
 
-use crate::{Need, require};
+use crate::{Need, on_path, require};
 use rustix::thread::{self, LinkNameSpaceType, UnshareFlags};
 use std::cell::OnceCell;
 use std::fs::File;
@@ -11,6 +11,7 @@ use std::thread::{JoinHandle, spawn};
 
 /// Runs a test in a network namespace of its own.
 pub fn on_machine(test: impl FnOnce() + Send + 'static) {
+    let Some(()) = on_path(&["ip"]) else { return };
     if let Some(host) =
         require(Need::Privilege("CAP_SYS_ADMIN, for network namespaces"), Host::run(test))
     {

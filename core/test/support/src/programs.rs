@@ -9,10 +9,20 @@ use std::path::PathBuf;
 #[must_use]
 pub fn installed(name: &str) -> Option<PathBuf> {
     let variable = name.to_uppercase().replace(['-', '.'], "_");
-    let path = env::var_os("PATH").unwrap_or_default();
-    let on_path = || env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file());
-    let found = env::var_os(&variable).map(PathBuf::from).or_else(on_path);
+    let found = env::var_os(&variable).map(PathBuf::from).or_else(|| search(name));
     require(Need::Peer(&format!("{name}, on the path or in {variable}")), found)
+}
+
+/// Requires programs that a test, its pods or the product call by their names, so they have to be on the path. A name
+/// may also be an absolute path.
+#[must_use]
+pub fn on_path(names: &[&str]) -> Option<()> {
+    names.iter().try_for_each(|name| require(Need::Peer(name), search(name)).map(drop))
+}
+
+fn search(name: &str) -> Option<PathBuf> {
+    let path = env::var_os("PATH").unwrap_or_default();
+    env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file())
 }
 
 /// Requires a program of this workspace, such as `quorate-shim`, built beside the tests.

@@ -13,6 +13,7 @@ const OPTIONAL: &[&str] = &[
     // Kernel modules.
     "WireGuard",
     "br_netfilter",
+    "loop devices",
     // Ubuntu 24.04 has Linux 6.8, and restricts user namespaces.
     "Landlock ABI 6",
     "Linux 6.9, which protects nftables tables",

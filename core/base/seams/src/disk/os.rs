@@ -4,6 +4,7 @@
 //! process's umask, because they hold users' secrets. [`OsDisk::restrict`] corrects those that were
 //! created otherwise.
 
+use super::durable::sync_name;
 use super::{Disk, DiskFile, Open};
 use std::fs::{DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, IoSlice};
@@ -66,12 +67,19 @@ impl OsDisk {
     /// # Errors
     /// One of them cannot be created.
     pub fn create_public_dir(dir: &Path) -> io::Result<()> {
-        let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.is_dir();
-        let missing: Vec<_> = dir.ancestors().take_while(is_missing).collect();
+        let missing = missing_dirs(dir);
         DirBuilder::new().recursive(true).mode(0o755).create(dir)?;
         missing
             .iter()
             .try_for_each(|dir| std::fs::set_permissions(dir, Permissions::from_mode(0o755)))
+    }
+
+    /// Like [`Disk::create_dir_all`], for a directory that need not survive a power failure.
+    ///
+    /// # Errors
+    /// It or a parent cannot be created.
+    pub fn create_dir_unsynced(dir: &Path) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(dir)
     }
 
     /// Like [`std::fs::write`], but only its owner can access a new file.
@@ -131,6 +139,11 @@ impl OsDisk {
     }
 }
 
+/// A directory and its parents, as far as they do not exist; the innermost first.
+fn missing_dirs(dir: &Path) -> Vec<&Path> {
+    dir.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.is_dir()).collect()
+}
+
 /// Whether the file system may show a user's own files as those of another, as NFS does with `root_squash`.
 fn may_map_owners(path: &Path) -> bool {
     // NFS, CIFS, SMB2, 9p and FUSE.
@@ -176,7 +189,16 @@ impl Disk for OsDisk {
     }
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
-        DirBuilder::new().recursive(true).mode(0o700).create(dir)
+        let missing = missing_dirs(dir);
+        Self::create_dir_unsynced(dir)?;
+        let synced = missing.iter().copied().try_for_each(sync_name);
+        if synced.is_err() {
+            // The next call would take a directory that exists for durable.
+            for dir in missing {
+                drop(std::fs::remove_dir(dir));
+            }
+        }
+        synced
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -190,7 +212,11 @@ impl Disk for OsDisk {
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         // The parent of a mere file name is an empty path.
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-        File::open(dir)?.sync_all()
+        match File::open(dir)?.sync_all() {
+            // `EINVAL`: the file system has no such operation, as with some shared folders.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
+            synced => synced,
+        }
     }
 
     fn exists(&self, path: &Path) -> bool {
