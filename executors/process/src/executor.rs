@@ -18,8 +18,7 @@ use crate::shim::can_mount;
 use futures::stream::BoxStream;
 use quorate_executor::{
     Capabilities, Error, Event, ExecConfig, ExecSession, Executor, Found, Health, Observed,
-    PodResources, Pull, Started, Stop, TaskConfig, TaskId, TaskMount, TaskResources, Usage,
-    is_plain_name,
+    PodResources, Pull, Started, Stop, TaskConfig, TaskId, TaskResources, Usage, is_plain_name,
 };
 use quorate_images::Images;
 use quorate_macros::async_impl;
@@ -169,8 +168,9 @@ impl ProcessExecutor {
             let shared = shared.clone();
             spawn_blocking(move || shared.restore_cgroups()).await.transpose()?;
         }
-        if let Some(log) = &spec.termination_log {
-            make_room(log, spec);
+        if spec.termination_log.as_deref() == Some(Path::new(TERMINATION_LOG)) {
+            // A task of another user cannot create this mount point, and would not see devices that appear later.
+            let _ = OsDisk::create_private(Path::new(TERMINATION_LOG));
         }
         Ok(launch)
     }
@@ -385,21 +385,5 @@ impl Executor for ProcessExecutor {
         };
         let usage = spawn_blocking(measure).await.flatten();
         usage.ok_or_else(|| Error::does_not_run(task))
-    }
-}
-
-/// Creates the file over which a task's own termination log is mounted, unless it lies in another
-/// mount. Without the file, the whole directory would have to be replaced by a copy, and other
-/// files that the task writes there would be lost.
-///
-/// A task of another user gets this only for the default path, because it must not choose where the
-/// agent creates a file.
-fn make_room(log: &Path, spec: &TaskConfig) {
-    let within = |mount: &TaskMount| mount.task_path != log && log.starts_with(&mount.task_path);
-    let is_agent =
-        spec.security.user.is_none_or(|user| user == rustix::process::geteuid().as_raw());
-    if (is_agent || log == Path::new(TERMINATION_LOG)) && !spec.mounts.iter().any(within) {
-        // If the directory does not exist, the task gets a directory of its own.
-        let _ = OsDisk::create_private(log);
     }
 }

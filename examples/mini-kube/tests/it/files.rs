@@ -68,8 +68,8 @@ spec:
   containers:
     - name: main
       image: file:///bin/sh
-      args: [-ec, "ls /a/dir; cat /a/file /etc/hosts /var/run/secrets/*/*/namespace"]
-      volumeMounts: [{name: dir, mountPath: /a/dir}, {name: file, mountPath: /a/file}]
+      args: [-ec, "ls /run/quorate-test/dir; cat /run/quorate-test/file /etc/hosts /var/run/secrets/*/*/namespace"]
+      volumeMounts: [{name: dir, mountPath: /run/quorate-test/dir}, {name: file, mountPath: /run/quorate-test/file}]
 "#;
 
 #[test]

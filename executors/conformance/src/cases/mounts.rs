@@ -47,8 +47,8 @@ async fn reads_and_writes(b: &Bench<'_>, dir: &Path, mount: Option<TaskMount>) -
 
 async fn file(b: &Bench<'_>) -> Verdict {
     let dir = host_dir(b)?;
-    let mut spec = b.new_task("main", &["read=/etc/given"]);
-    spec.mounts.push(mount(&dir.join("given"), "/etc/given", true));
+    let mut spec = b.new_task("main", &["read=/run/given"]);
+    spec.mounts.push(mount(&dir.join("given"), "/run/given", true));
     same("the code", Some(0), b.run_out(&spec).await?.code)?;
     same("what it read", vec!["read from the host".to_owned()], b.texts(&spec)?)
 }

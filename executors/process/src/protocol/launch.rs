@@ -75,6 +75,8 @@ pub(crate) struct MountNamespace {
     pub(crate) downstream: BTreeSet<PathBuf>,
     pub(crate) exact: BTreeSet<PathBuf>,
     pub(crate) read_only_root: bool,
+    /// The rights with which mount points are created.
+    pub(crate) security: Box<Security>,
 }
 
 impl Launch {
@@ -121,6 +123,7 @@ impl Launch {
             downstream: self.downstream.clone(),
             exact: self.exact.clone(),
             read_only_root,
+            security: self.security.clone(),
         })
     }
 

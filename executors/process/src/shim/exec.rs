@@ -16,7 +16,7 @@ use crate::os::context::Context;
 use crate::protocol::exec_request::ExecRequest;
 use crate::protocol::isolation::Image;
 use crate::protocol::launch::{Launch, MountNamespace, candidates};
-use quorate_executor::{Descriptor, Mount, Security, Sysctl};
+use quorate_executor::{Descriptor, Mount, Sysctl};
 use rustix::fs::{Mode, OFlags, fchown, fstat, open, stat};
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{
@@ -81,7 +81,6 @@ pub(super) struct Program {
 #[derive(Clone, Debug)]
 struct Isolation {
     namespaces: PodNamespaces,
-    security: Box<Security>,
     temp_dirs: Vec<Mount>,
     /// The program, if it is the task's image. Mounts may hide that, and the task's user may be
     /// unable to enter the directories of the node's own images.
@@ -95,7 +94,6 @@ impl Isolation {
         let open = |image: &Image| image.open(&launch.security).context(image.path.display());
         Ok(Some(Self {
             namespaces: namespaces.ok_or_else(|| io::Error::other("the pod has no namespaces"))?,
-            security: launch.security.clone(),
             temp_dirs: asked.temp_dirs.clone(),
             image: asked.image.as_ref().map(open).transpose()?.map(Arc::new),
         }))
@@ -223,9 +221,9 @@ impl Program {
         }
         let Some(namespace) = &self.mount_namespace else { return Ok(None) };
         let isolated = match &self.isolation {
-            Some(Isolation { namespaces, security, temp_dirs, .. }) => {
+            Some(Isolation { namespaces, temp_dirs, .. }) => {
                 let shared_memory = namespaces.shared_memory().context("mounting /dev/shm")?;
-                Some(Isolated { security, temp_dirs, shared_memory })
+                Some(Isolated { temp_dirs, shared_memory })
             }
             None => None,
         };

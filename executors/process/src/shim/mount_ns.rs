@@ -4,16 +4,16 @@
 //! whose mounts are all at their own paths does not need it. The root directory is replaced only if
 //! it is read-only or lacks a mount point.
 //!
-//! Invariants: nothing is created on the host. What is mounted is the descriptor that was found,
-//! not its path.
+//! Invariants: only mount points are created on the host, with the rights of the task. What is
+//! mounted is the descriptor that was found, not its path.
 
 use super::file_mounts::{FileMount, FileMounts};
-use super::mount_points::{MountPoints, clone, is_directory, pin, place};
+use super::mount_points::{MountPoints, clone, create_as_task, is_directory, pin, place};
 use super::pod_namespaces::replace_file_systems;
 use super::{ALWAYS_WRITABLE, sys, userns};
 use crate::os::context::Context;
 use crate::protocol::launch::MountNamespace;
-use quorate_executor::{Descriptor, Mount, Security, memory};
+use quorate_executor::{Descriptor, Mount, memory};
 use rustix::fs::CWD;
 use rustix::mount::{MountPropagationFlags, mount_change};
 use std::collections::BTreeSet;
@@ -21,10 +21,12 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
+/// The directory of mounts that the executor adds. It never exists on the machine.
+const OWN_DIR: &str = "/.quorate";
+
 /// What the namespace of an isolated task needs in addition.
 #[derive(Debug)]
 pub(super) struct Isolated<'t> {
-    pub(super) security: &'t Security,
     pub(super) temp_dirs: &'t [Mount],
     pub(super) shared_memory: OwnedFd,
 }
@@ -56,7 +58,7 @@ pub(super) fn enter(
     namespace: &MountNamespace,
     isolated: Option<&Isolated<'_>>,
 ) -> io::Result<Option<FileMounts>> {
-    let MountNamespace { mounts, downstream, exact, read_only_root } = namespace;
+    let MountNamespace { mounts, downstream, exact, read_only_root, security } = namespace;
     let source = |mount: &Mount| match exact.contains(&mount.task_path) {
         true => Descriptor::open_exact(&mount.host_path),
         false => Descriptor::open(&mount.host_path),
@@ -81,6 +83,22 @@ pub(super) fn enter(
         tree.context(format!("mount {}", mount.host_path.display()))
     };
     sys::unshare_mounts().context("creating a mount namespace")?;
+    let paths: BTreeSet<&Path> = mounts.iter().map(|mount| mount.task_path.as_path()).collect();
+    let is_outermost =
+        |mount: &Mount| !mount.task_path.ancestors().skip(1).any(|above| paths.contains(above));
+    // A task may write to `/app` if it has a mount at `/app/config`. A mount point such as `/data` is not created in the
+    // machine's root, where one pod would need a file of that name and another a directory.
+    for mount in mounts {
+        let path = &mount.task_path;
+        if !*read_only_root
+            && lies_at_root(path)
+            && is_outermost(mount)
+            && let Some(parent) = path.parent()
+            && parent != Path::new(OWN_DIR)
+        {
+            create_as_task(parent, true, security);
+        }
+    }
     let own_root = *read_only_root || mounts.iter().any(|mount| lies_at_root(&mount.task_path));
     // Replacing the root requires private mounts. If the root stays, later mounts of the host
     // become visible, and the host can unmount its file systems.
@@ -98,7 +116,7 @@ pub(super) fn enter(
     }
     // Mounts that contain others come first.
     given.sort_by_key(|(mount, _)| mount.task_path.components().count());
-    let mut points = MountPoints::new(isolated.map(|isolated| isolated.security));
+    let mut points = MountPoints::new(isolated.is_some().then_some(&**security));
     if own_root {
         points.take_root().context("changing its root directory")?;
     }
@@ -108,16 +126,16 @@ pub(super) fn enter(
         .map(|(mount, tree)| if is_directory(tree) { None } else { source(mount).ok() })
         .collect();
     let mut files = FileMounts::watch()?;
-    if let Some(Isolated { temp_dirs, shared_memory, .. }) = isolated {
+    if let Some(Isolated { temp_dirs, shared_memory }) = isolated {
         let trees = temp_dirs.iter().map(copy).collect::<io::Result<Vec<_>>>()?;
         replace_file_systems(shared_memory)?;
         for (dir, tree) in temp_dirs.iter().zip(trees) {
             points.underlay(tree, &dir.task_path).context(at(dir))?;
         }
     }
-    let paths: BTreeSet<&Path> = mounts.iter().map(|mount| mount.task_path.as_path()).collect();
     for (mount, tree) in &given {
-        if !mount.task_path.ancestors().skip(1).any(|above| paths.contains(above)) {
+        if is_outermost(mount) {
+            create_as_task(&mount.task_path, is_directory(tree), security);
             points.find(&mount.task_path, is_directory(tree)).context(at(mount))?;
         }
     }
@@ -125,6 +143,7 @@ pub(super) fn enter(
         close_root().context("changing its root directory")?;
     }
     for ((mount, tree), source) in given.iter().zip(sources) {
+        create_as_task(&mount.task_path, is_directory(tree), security);
         let point = points.find(&mount.task_path, is_directory(tree)).context(at(mount))?;
         place(tree, &point.file).context(at(mount))?;
         if let Some(source) = source {
@@ -132,6 +151,7 @@ pub(super) fn enter(
             files.add(FileMount { source, directory, name, read_only });
         }
     }
+    points.seal().context("making the covers of directories read-only")?;
     Ok(Some(files).filter(|files| !files.is_empty()))
 }
 

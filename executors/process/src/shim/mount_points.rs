@@ -1,23 +1,25 @@
 //! Finds and creates mount points in a task's mount namespace.
 //!
-//! If a mount point does not exist, the nearest existing directory is covered by a tmpfs in which
-//! all its entries are mounted again. New paths can be created there.
+//! A missing mount point is created with the task's rights, on the machine or in the volume that contains it. If these
+//! do not suffice, the nearest existing directory is covered by a tmpfs in which all its entries are mounted again.
 //!
 //! Invariants:
-//! - Nothing is created, except in file systems that were mounted here for that.
+//! - Outside of file systems that were mounted here, nothing is created that the task's user could not create.
+//! - A cover is read-only before the task starts, because what is written to it would be lost.
 //! - A pod names these paths, and its other tasks can change them meanwhile. So each is walked name
 //!   by name, and all that follows uses the descriptors that the walk has found.
 
 use super::sys;
 use quorate_executor::Security;
 use rustix::fs::{
-    AtFlags, CWD, Dir, FileType, Mode, OFlags, PROC_SUPER_MAGIC, StatxFlags, chownat, fstat,
-    fstatfs, mkdirat, mknodat, openat, readlinkat, statx, symlinkat,
+    AtFlags, CWD, Dir, FileType, Mode, OFlags, PROC_SUPER_MAGIC, ResolveFlags, StatxFlags, chownat,
+    fstat, fstatfs, mkdirat, mknodat, openat, openat2, readlinkat, statx, symlinkat,
 };
 use rustix::io::Errno;
 use rustix::mount::{
-    FsMountFlags, FsOpenFlags, MountAttrFlags, MoveMountFlags, OpenTreeFlags, UnmountFlags,
-    fsconfig_create, fsconfig_set_string, fsmount, fsopen, move_mount, open_tree, unmount,
+    FsMountFlags, FsOpenFlags, FsPickFlags, MountAttrFlags, MoveMountFlags, OpenTreeFlags,
+    UnmountFlags, fsconfig_create, fsconfig_reconfigure, fsconfig_set_flag, fsconfig_set_string,
+    fsmount, fsopen, fspick, move_mount, open_tree, unmount,
 };
 use rustix::path::Arg;
 use rustix::process::{Gid, Uid, chdir, fchdir, pivot_root};
@@ -54,6 +56,8 @@ pub(super) struct MountPoints<'s> {
     /// The mounts in which files may be created, by their IDs. The kernel does not reuse the ID of
     /// an open mount.
     own: BTreeMap<u64, OwnedFd>,
+    /// Those of them that are a tmpfs in place of a directory.
+    covers: Vec<OwnedFd>,
     /// The rights of a task that is isolated.
     isolated: Option<&'s Security>,
     /// The number of entries in the directories that were covered for mount points.
@@ -68,7 +72,7 @@ enum Entry {
 
 impl<'s> MountPoints<'s> {
     pub(super) fn new(isolated: Option<&'s Security>) -> Self {
-        Self { own: BTreeMap::new(), isolated, covered: 0 }
+        Self { own: BTreeMap::new(), covers: Vec::new(), isolated, covered: 0 }
     }
 
     /// Switches to a new root, in which all entries of the old one are mounted again.
@@ -76,7 +80,7 @@ impl<'s> MountPoints<'s> {
         let old = pin(CWD, "/")?;
         // The stage is one of them, so they are copied before it is covered.
         let entries: Vec<_> = entries(&old)?.collect();
-        let new = self.own(tmpfs_like(&old)?, &pin(CWD, STAGE)?)?;
+        let new = self.cover(tmpfs_like(&old)?, &pin(CWD, STAGE)?)?;
         entries.into_iter().try_for_each(|(name, entry)| remount(&new, &name, entry))?;
         fchdir(&new)?;
         // The old root is now mounted on top of the new one, and is unmounted.
@@ -107,7 +111,7 @@ impl<'s> MountPoints<'s> {
             self.check_not_proc(&directory)?;
             if self.is_closed(&directory)? {
                 // Whether the rest of the path exists there is none of the task's business.
-                directory = self.own(tmpfs(0o755)?, &directory)?;
+                directory = self.cover(tmpfs(0o755)?, &directory)?;
             }
             let needs_directory = for_directory || !rest.is_empty();
             let file = match pin(&directory, &name) {
@@ -176,9 +180,27 @@ impl<'s> MountPoints<'s> {
                  choose a path that exists"
             )));
         }
-        let new = self.own(tmpfs_like(&old)?, &old)?;
+        let new = self.cover(tmpfs_like(&old)?, &old)?;
         entries.try_for_each(|(name, entry)| remount(&new, &name, entry))?;
         Ok(new)
+    }
+
+    /// Attaches a tmpfs in which files may be created until [`Self::seal`]. Returns its root.
+    fn cover(&mut self, tmpfs: OwnedFd, over: &OwnedFd) -> io::Result<OwnedFd> {
+        self.covers.push(tmpfs.try_clone()?);
+        self.own(tmpfs, over)
+    }
+
+    /// Makes the covers read-only, but not what is mounted in them. It changes their file systems instead of their
+    /// mounts, of which a later cover may have copies.
+    pub(super) fn seal(self) -> io::Result<()> {
+        for cover in self.covers {
+            let flags = FsPickFlags::FSPICK_EMPTY_PATH | FsPickFlags::FSPICK_CLOEXEC;
+            let context = fspick(&cover, "", flags)?;
+            fsconfig_set_flag(&context, "ro")?;
+            fsconfig_reconfigure(&context)?;
+        }
+        Ok(())
     }
 
     /// Attaches a mount in which files may be created. Returns its root.
@@ -186,6 +208,27 @@ impl<'s> MountPoints<'s> {
         place(&tree, over)?;
         self.own.insert(identity(&tree)?.0, tree.try_clone()?);
         Ok(tree)
+    }
+}
+
+/// Creates as much of a missing mount point as the task's user can. [`MountPoints::find`] provides the rest.
+pub(super) fn create_as_task(path: &Path, is_directory: bool, security: &Security) {
+    let walk = || {
+        let mut directory = pin(CWD, "/")?;
+        let mut rest = names(path);
+        while let Some(name) = rest.pop() {
+            create(&directory, &name, is_directory || !rest.is_empty())?;
+            // The links in `/proc` lead to directories that this process holds and the task cannot reach.
+            let flags = OFlags::PATH | OFlags::CLOEXEC;
+            directory =
+                openat2(&directory, &name, flags, Mode::empty(), ResolveFlags::NO_MAGICLINKS)?;
+        }
+        Ok(())
+    };
+    if pin(CWD, path).is_err() {
+        // A task that names only its user has the group of root.
+        let security = Security { group: security.group.or(Some(0)), ..security.clone() };
+        let _ = security.with_rights(walk);
     }
 }
 

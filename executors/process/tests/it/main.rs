@@ -12,6 +12,7 @@ mod images;
 mod isolation;
 mod legacy;
 mod lifecycle;
+mod mount_points;
 mod output;
 mod own_shim;
 mod paths;

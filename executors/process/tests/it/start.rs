@@ -233,8 +233,8 @@ async fn a_command_is_looked_up_in_the_tasks_mount_namespace() {
     write_script(&tools.join("greet"), "#!/bin/sh\necho hello\n");
     let mut spec = node.task(&pod(), "main", &["greet"]);
     spec.image = "file:///bin/sh".into();
-    spec.env = vec![("PATH".into(), "/srv/none:/srv/tools:/bin".into())];
-    spec.mounts = vec![TaskMount::new(tools, "/srv/tools").with_read_only(true)];
+    spec.env = vec![("PATH".into(), "/srv/none:/tools:/bin".into())];
+    spec.mounts = vec![TaskMount::new(tools, "/tools").with_read_only(true)];
     assert_eq!(node.output(&spec).await, ["stdout F hello"]);
 }
 

@@ -79,4 +79,11 @@ async fn a_task_with_a_volume(shim: &Path) {
     // The reaper has the capability for that, and is out of the task's reach.
     let traces = "cat /proc/$PPID/environ >/dev/null 2>&1 || echo denied";
     assert_eq!(inside(&node, &spec, traces).await, "denied\n");
+
+    // In its user namespace, the task owns the covers of directories that it cannot write to.
+    let script =
+        "for d in / /usr /usr/quorate-test; do touch $d/lost 2>/dev/null || echo refused; done";
+    let mut spec = node.shell(&pod(), "main", script);
+    spec.mounts = ["/volume", "/usr/quorate-test/a"].map(|at| TaskMount::new(&volume, at)).into();
+    assert_eq!(node.output(&spec).await, ["stdout F refused"; 3]);
 }
