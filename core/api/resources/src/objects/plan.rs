@@ -35,7 +35,8 @@ pub(super) struct PlannedChange<'i> {
     pub(super) old: Option<Arc<Object>>,
     /// The object as it is stored, if `old` differs from that because it has today's form and defaults.
     pub(super) stored: Option<Arc<Object>>,
-    /// Whether a status update comes from a client. It is then validated, and may change metadata.
+    /// Whether a status update comes from a client. It may then change metadata, and is validated also if
+    /// the kind is built in.
     pub(super) is_requested: bool,
     /// The object after the change; for a deletion its last state.
     pub(super) next: Object,
@@ -297,7 +298,7 @@ pub(super) fn finish(step: &mut PlannedChange<'_>) -> Result<Effect, Error> {
         if let Some(old) = old.as_deref().filter(|_| step.operation.is_some()) {
             step.next.metadata.generation = generation::next(info, &step.next, old);
         }
-        let faults = if sets_metadata { faults(step) } else { Vec::new() };
+        let faults = if sets_metadata || !info.is_built_in() { faults(step) } else { Vec::new() };
         if !faults.is_empty() {
             return Err(Error::invalid(&step.next, faults));
         }
@@ -310,7 +311,12 @@ pub(super) fn finish(step: &mut PlannedChange<'_>) -> Result<Effect, Error> {
 
 fn faults(step: &PlannedChange<'_>) -> Vec<FieldError> {
     let (info, next, old) = (step.info, &step.next, step.old.as_deref());
-    let mut faults = validate::common(info, next, old);
+    let is_status = step.operation.is_none();
+    let mut faults = if is_status && !step.is_requested {
+        Vec::new()
+    } else {
+        validate::common(info, next, old)
+    };
     let own = match old.filter(|old| info.check_decodable(old).is_err()) {
         None => info.faults(next, old),
         // The kind's rules rely on its type.
@@ -320,9 +326,8 @@ fn faults(step: &PlannedChange<'_>) -> Vec<FieldError> {
     // A write to the status may change annotations, of which some have rules, such as that of mirror pods.
     let is_written =
         |path: &str| path.starts_with("status") || path.starts_with("metadata.annotations");
-    let concerns = |fault: &FieldError| {
-        !step.is_requested || is_written(&fault.path) || field::is_summary(fault)
-    };
+    let concerns =
+        |fault: &FieldError| !is_status || is_written(&fault.path) || field::is_summary(fault);
     faults.extend(own.into_iter().filter(concerns));
     faults
 }

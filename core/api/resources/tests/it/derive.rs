@@ -131,3 +131,28 @@ fn the_schema_follows_the_serialized_form() {
     } });
     assert_eq!(Tree::<Limits>::schema(), expected);
 }
+
+#[tokio::test]
+async fn a_status_from_the_same_process_is_checked_against_the_schema() {
+    #[derive(Clone, Debug, Serialize, Deserialize, Kind)]
+    #[kind(group = "test.example", version = "v1", cluster_scoped)]
+    struct Shelf {
+        metadata: Metadata,
+        spec: Stock,
+        status: Option<Stock>,
+    }
+
+    #[derive(Clone, Debug, Serialize, Deserialize, Schema)]
+    struct Stock {
+        #[schema(minimum = 0)]
+        items: i32,
+    }
+
+    let release = Release::first(KindInfo::of::<Shelf>());
+    let mut shelf = release.create(json!({ "items": 1 })).await.unwrap();
+    shelf.body.insert("status".to_owned(), json!({ "items": -1 }));
+    let error = release.objects.update_status(shelf.clone()).await.unwrap_err().to_string();
+    assert!(error.contains("status.items"), "{error}");
+    shelf.body["status"]["items"] = json!(0);
+    release.objects.update_status(shelf).await.unwrap();
+}
