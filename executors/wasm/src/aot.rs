@@ -13,7 +13,7 @@
 use crate::program::Kind;
 use quorate_executor::Error;
 use quorate_images::{make_room, mark_used};
-use quorate_seams::disk::{Disk, OsDisk, replace};
+use quorate_seams::disk::{Disk, OsDisk, create_new, replace, set_aside};
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fs;
@@ -107,13 +107,16 @@ impl Cache {
     }
 }
 
-/// Reads the node's key, or creates it.
+/// Reads the node's key, or creates it if it is missing or damaged.
 fn key(path: &Path) -> io::Result<Vec<u8>> {
+    if fs::metadata(path).is_ok_and(|found| found.len() != KEY_BYTES as u64) {
+        set_aside(&OsDisk, path)?;
+    }
     if !path.exists() {
         let mut key = [0; KEY_BYTES];
         let drawn = SystemRandom::new().fill(&mut key);
         drawn.map_err(|_| io::Error::other("cannot read random bytes from the system"))?;
-        replace(&OsDisk, path, &key)?;
+        create_new(path, &key)?;
     }
     let meta = fs::metadata(path)?;
     let mine = meta.uid() == rustix::process::geteuid().as_raw() && meta.mode() & 0o077 == 0;
@@ -122,9 +125,7 @@ fn key(path: &Path) -> io::Result<Vec<u8>> {
             "others can read it or own it; delete it, and every program is compiled again",
         ));
     }
-    let key = fs::read(path)?;
-    let whole = key.len() == KEY_BYTES;
-    whole.then_some(key).ok_or_else(|| io::Error::other("it is damaged; delete it"))
+    fs::read(path)
 }
 
 #[cfg(test)]
@@ -193,6 +194,9 @@ mod tests {
         assert!(refused.to_string().contains("others can read it"), "{refused}");
         fs::remove_file(&key).unwrap();
         assert_eq!(open(dir.path(), "n1", 9).load(&name(Kind::Core, "d")), None, "another key");
+        fs::write(&key, "").unwrap();
+        open(dir.path(), "n1", 9);
+        assert_eq!(fs::read(&key).unwrap().len(), KEY_BYTES, "a damaged one is replaced");
     }
 
     #[test]

@@ -14,6 +14,7 @@
 //! Invariant: a directory with another format or another number of members is rejected and left unchanged.
 
 use crate::Error;
+use crate::mirrored::Mirrored;
 use quorate_seams::disk::{self, Open};
 use quorate_seams::{Clock, Seams, timeout};
 use quorate_types::{ClusterId, MemberId};
@@ -118,14 +119,25 @@ impl Layout {
         self.root.join("server.json")
     }
 
+    pub(crate) fn mirrored_file(&self) -> Mirrored {
+        Mirrored { path: self.file(), copy: self.member(MemberId(1)).join("cluster.json.copy") }
+    }
+
+    pub(crate) fn mirrored_server_file(&self) -> Mirrored {
+        Mirrored { path: self.server_file(), copy: self.only_member().join("server.json.copy") }
+    }
+
     pub(crate) fn root(&self) -> &Path {
         &self.root
     }
 
     /// What the cluster was if it began in one process, and now has a member that can have peers elsewhere.
     pub fn former(&self, seams: &Seams) -> Result<Option<Identity>, Error> {
-        let path = self.former_file();
-        seams.disk.exists(&path).then(|| read_json(seams, &path)).transpose()
+        let file = Mirrored {
+            path: self.former_file(),
+            copy: self.only_member().join("cluster.json.copy"),
+        };
+        seams.disk.exists(&file.path).then(|| file.read(seams)).transpose()
     }
 
     /// The directory of a member whose peers are in other processes.
@@ -181,7 +193,7 @@ impl Layout {
         if !seams.disk.exists(&path) {
             return self.check_unused(seams).map(|()| None);
         }
-        let identity: Identity = read_json(seams, &path)?;
+        let identity: Identity = self.mirrored_file().read(seams)?;
         let refuse = |reason: String| Error::Layout { path: path.clone(), reason };
         if identity.members != members {
             let found = identity.members;
@@ -201,7 +213,7 @@ impl Layout {
 
     /// Replaces `cluster.json`.
     pub fn write(&self, seams: &Seams, identity: &Identity) -> Result<(), Error> {
-        write_json(seams, &self.file(), identity)
+        self.mirrored_file().write(seams, identity)
     }
 
     /// Creates the directory if necessary, and checks that this user can write to it.
@@ -244,7 +256,12 @@ pub(crate) fn read_json<T: DeserializeOwned>(seams: &Seams, path: &Path) -> Resu
     let bytes = disk::read(&*seams.disk, path).map_err(|source| io(path, source))?;
     let refuse = |reason: String| Error::Layout { path: path.to_owned(), reason };
     let foreign = |error: serde_json::Error| {
-        refuse(format!("not written by this program ({error}): choose another directory"))
+        let remedy = if path.ends_with("server.json") {
+            "restore it; or delete it if this is the only server, and otherwise replace the server"
+        } else {
+            "restore it or a backup, or choose another directory"
+        };
+        refuse(format!("is damaged, or not written by this program ({error}): {remedy}"))
     };
     let FormatHeader { format: found } = serde_json::from_slice(&bytes).map_err(foreign)?;
     if found != FORMAT {

@@ -15,6 +15,7 @@ mod launcher;
 mod layout;
 mod lock;
 mod memory;
+mod mirrored;
 #[cfg(feature = "raft")]
 mod raft;
 mod settings;

@@ -2,10 +2,10 @@
 
 use crate::Error;
 use crate::layout::unusable;
-use quorate_seams::OsDisk;
-use std::fs::{DirBuilder, File, TryLockError};
+use quorate_seams::{Disk, OsDisk};
+use std::fs::{File, TryLockError};
 use std::io::{ErrorKind, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// The file that is locked; it contains the process id of the holder.
@@ -44,7 +44,7 @@ impl DirLock {
         let io = |source| unusable(dir, &source);
         // An earlier run may have left its directory readable to others. The first release made no lock file.
         let is_ours = markers(dir).next().is_some();
-        DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io)?;
+        OsDisk.create_dir_all(dir).map_err(io)?;
         let mut options = File::options();
         let file =
             options.create(true).truncate(false).read(true).write(true).mode(0o600).open(&path);

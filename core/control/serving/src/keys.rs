@@ -14,7 +14,7 @@ use quorate_seams::{Seams, SharedClock, Task};
 use quorate_server::access::{JoinTokens, User};
 use quorate_server::pki::{Authority, KeyPair, Pki, PkiError, write_private};
 use quorate_server::{Kubeconfig, KubeconfigUser, ServerTls};
-use quorate_store::{Compare, Txn};
+use quorate_store::{Compare, RangeRequest, Txn};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::io::ErrorKind;
@@ -213,9 +213,15 @@ impl StoredKeys {
     /// Reads the keys. A cluster that began in one process keeps those in its directory, so that its kubeconfigs, tokens
     /// and nodes remain valid.
     async fn open(objects: &Objects, dir: Option<&Path>) -> Result<Self, Cause> {
-        let Some(dir) = dir.filter(|dir| dir.join("pki/ca.crt").exists()) else {
+        let has_authority =
+            |dir: &&Path| ["pki/ca.crt", "pki/ca.key"].iter().any(|name| dir.join(name).exists());
+        let Some(dir) = dir.filter(has_authority) else {
             return Self::read(objects).await;
         };
+        // Once the store has them, damage to the files does not matter.
+        if !objects.store().range(RangeRequest::key(KEY)).await?.kvs.is_empty() {
+            return Self::read(objects).await;
+        }
         let Keys { pki, nodes, .. } =
             Keys::of_directory(dir, &["localhost".to_owned()], objects.seams())?;
         let ([authority, authority_key], node_secret) = (nodes.authority, nodes.secret);

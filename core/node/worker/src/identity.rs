@@ -88,16 +88,30 @@ impl ClusterTrust for Identity {
 }
 
 impl Identity {
-    /// Reads the credentials from the node's directory, or creates a key without a certificate.
+    /// Reads the credentials from the node's directory, or creates a key without a certificate. A damaged file is set
+    /// aside, and the node gets a new certificate for its join token.
     pub(crate) fn open(name: &str, dir: &Path, seams: &Seams) -> Result<Self, Error> {
         let file = dir.join(FILE);
         let io = |source| Error::Io { path: file.clone(), source };
         let unusable = |reason: Cause| failed(name, format!("{}: {reason}", file.display()));
-        let credentials = if seams.disk.exists(&file) {
-            let text = disk::read(&*seams.disk, &file).map_err(io)?;
-            Credentials::read(&String::from_utf8_lossy(&text)).map_err(unusable)?
+        let mut saved = None;
+        let mut intact_key = None;
+        if seams.disk.exists(&file) {
+            let bytes = disk::read(&*seams.disk, &file).map_err(io)?;
+            let text = String::from_utf8_lossy(&bytes);
+            match Credentials::read(&text) {
+                Ok(read) => saved = Some(read),
+                Err(error) => {
+                    let aside = disk::set_aside(&*seams.disk, &file).map_err(io)?;
+                    tracing::warn!(%error, moved_to = %aside.display(), "{FILE} is damaged, so the node has to join again");
+                    intact_key = Credentials::read_key(&text);
+                }
+            }
+        }
+        let credentials = if let Some(saved) = saved {
+            saved
         } else {
-            let made = Credentials::make().map_err(unusable)?;
+            let made = intact_key.map_or_else(Credentials::make, Ok).map_err(unusable)?;
             seams.disk.create_dir_all(dir).map_err(io)?;
             disk::replace(&*seams.disk, &file, made.text().as_bytes()).map_err(io)?;
             made

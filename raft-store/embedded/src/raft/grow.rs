@@ -5,7 +5,6 @@
 use super::LocalLauncher;
 use super::member::DurableMember;
 use super::staging::rename;
-use crate::layout::read_json;
 use crate::{Error, Identity, MemberLauncher, MemberSettings, RunningMember};
 use futures::future::join_all;
 use quorate_types::MemberId;
@@ -28,7 +27,7 @@ pub(super) async fn convert(settings: &MemberSettings, joins: bool) -> Result<()
                 "contains a cluster of its own, which cannot be merged into another: join with an empty directory",
             );
         }
-        let identity: Identity = read_json(seams, &layout.file())?;
+        let identity: Identity = layout.mirrored_file().read(seams)?;
         // The same checks as at a start in one process.
         layout.read(seams, identity.members)?;
         layout.check_not_in_use(&*seams.clock).await?;

@@ -70,6 +70,11 @@ impl MemberLauncher for LocalLauncher {
     }
 
     async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
+        let MemberSettings { layout, seams, .. } = &self.settings;
+        if id == super::grow::FIRST && seams.disk.exists(&layout.file()) {
+            // Earlier releases do not keep the copy.
+            layout.mirrored_file().update_copy(seams)?;
+        }
         Ok(Arc::new(self.start_member(id).await?))
     }
 

@@ -13,7 +13,7 @@
 use super::scratch::{self, ScratchDir};
 use crate::layout::{io, is_released};
 use crate::{Error, Layout, MemberSettings};
-use quorate_seams::Seams;
+use quorate_seams::{Seams, disk};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -64,10 +64,8 @@ impl Staging {
 
     /// Puts the new store in the place of the old one.
     pub(super) fn commit(self) -> Result<(), Error> {
-        let MemberSettings { layout, seams, .. } = &self.settings;
-        for dir in [layout.root(), self.dir.path()] {
-            seams.disk.sync_dir(dir).map_err(|source| io(dir, source))?;
-        }
+        let seams = &self.settings.seams;
+        disk::sync_tree(self.dir.path()).map_err(|source| io(self.dir.path(), source))?;
         rename(seams, self.dir.path(), &self.target.root().join(COMMITTED))?;
         finish_restore(&self.target, seams)
     }
@@ -123,9 +121,7 @@ fn step(layout: &Layout, seams: &Seams) -> Result<bool, Error> {
 
 /// Renames durably.
 pub(super) fn rename(seams: &Seams, from: &Path, to: &Path) -> Result<(), Error> {
-    let sync = |path: &Path| seams.disk.sync_dir(path.parent().unwrap_or(path));
-    let renamed = seams.disk.rename(from, to).and_then(|()| sync(to)).and_then(|()| sync(from));
-    renamed.map_err(|source| io(from, source))
+    disk::rename(&*seams.disk, from, to).map_err(|source| io(from, source))
 }
 
 #[cfg(test)]

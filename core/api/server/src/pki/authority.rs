@@ -58,10 +58,10 @@ fn failed(subject: &str) -> impl Fn(rcgen::Error) -> PkiError + '_ {
 }
 
 /// Generates a private key in PEM format.
-pub(super) fn new_key() -> Result<String, PkiError> {
+pub(super) fn new_key(subject: &str) -> Result<String, PkiError> {
     rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
         .map(|key| key.serialize_pem())
-        .map_err(failed("service accounts"))
+        .map_err(failed(subject))
 }
 
 impl Authority {
@@ -71,9 +71,13 @@ impl Authority {
     /// # Errors
     /// The name cannot be used in a certificate.
     pub fn create(name: &str, now: WallTime) -> Result<Self, PkiError> {
+        Self::for_key(name, &new_key(name)?, now)
+    }
+
+    /// The same for an existing key in PEM format.
+    pub(super) fn for_key(name: &str, key: &str, now: WallTime) -> Result<Self, PkiError> {
         let params = of_new_authority(name, now);
-        let key =
-            rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed(name))?;
+        let key = rcgen::KeyPair::from_pem(key).map_err(failed(name))?;
         let certificate = params.self_signed(&key).map_err(failed(name))?.pem();
         Ok(Self { certificate, issuer: Issuer::new(params, key) })
     }

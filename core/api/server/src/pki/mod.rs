@@ -58,10 +58,19 @@ pub(crate) use leaf::{Leaf, Serial};
 pub(crate) use request::CertificateRequest;
 
 use crate::protocol::user::User;
-use quorate_seams::WallTime;
+use quorate_seams::{Disk, OsDisk, WallTime, disk};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::io;
 use std::path::{Path, PathBuf};
 use thiserror::Error;
+
+const WITHOUT_CERTIFICATE: &str = "restore it from certificate-authority-data in any kubeconfig of the cluster; or \
+                                   delete ca.crt and ca.key, after which all nodes have to join again";
+const WITHOUT_KEY: &str =
+    "restore it; or delete ca.crt and ca.key, after which all nodes have to join again";
+const WITHOUT_ACCOUNT_KEY: &str =
+    "restore it; or delete it, which invalidates all tokens of service accounts";
 
 /// Why certificates cannot be created.
 #[derive(Debug, Error)]
@@ -99,6 +108,14 @@ pub enum PkiError {
         /// The reason.
         reason: String,
     },
+    /// A file is missing or damaged, and a new one would lock clients out.
+    #[error("{} is missing or damaged: {remedy}", path.display())]
+    Lost {
+        /// The file.
+        path: PathBuf,
+        /// What the administrator can do.
+        remedy: &'static str,
+    },
 }
 
 /// Everything for a server with TLS, client certificates and service accounts.
@@ -122,9 +139,9 @@ impl Pki {
     /// # Errors
     /// A file cannot be used, or a host is invalid.
     pub fn open(dir: &Path, hosts: &[String], now: WallTime) -> Result<Self, PkiError> {
-        files::create_private_dir(dir).map_err(at(dir))?;
+        OsDisk.create_dir_all(dir).map_err(at(dir))?;
         let authority = authority(dir, now)?;
-        let account_key = account_key(dir)?;
+        let account_key = lasting_key(&dir.join("sa.key"), WITHOUT_ACCOUNT_KEY)?;
         let server = authority.server(hosts, now)?;
         let admin = authority.client(&admin(), now)?;
         for (name, pair) in [("server", &server), ("admin", &admin)] {
@@ -161,33 +178,48 @@ fn read(path: &Path) -> Result<String, PkiError> {
 }
 
 fn authority(dir: &Path, now: WallTime) -> Result<Authority, PkiError> {
-    let (certificate, key) = (dir.join("ca.crt"), dir.join("ca.key"));
-    match (certificate.exists(), key.exists()) {
-        (true, true) => {
-            let found = Pki::authority_in(dir)?;
-            let Some(renewed) = found.renewed(now)? else { return Ok(found) };
-            save(&certificate, renewed.certificate())?;
-            Ok(renewed)
+    let certificate_file = dir.join("ca.crt");
+    let key_file = dir.join("ca.key");
+    let issued_file = dir.join("server.crt");
+    if !exists(&key_file)? {
+        if exists(&certificate_file)? {
+            return Err(PkiError::Half { missing: key_file, found: certificate_file });
         }
-        (true, false) => Err(PkiError::Half { missing: key, found: certificate }),
-        // A crash between the two writes can leave a key without a certificate.
-        (false, _) => {
-            let made = Authority::create("quorate", now)?;
-            save(&key, &made.key())?;
-            save(&certificate, made.certificate())?;
-            Ok(made)
-        }
+        // It was issued by a former authority.
+        disk::remove_file(&OsDisk, &issued_file).map_err(at(&issued_file))?;
     }
+    let key = lasting_key(&key_file, WITHOUT_KEY)?;
+    // Once the authority is in use, nodes know the fingerprint of its certificate, so no new one can replace it.
+    if !exists(&certificate_file)? && !exists(&issued_file)? {
+        save(&certificate_file, Authority::for_key("quorate", &key, now)?.certificate())?;
+    }
+    let certificate = read_pem::<CertificateDer<'_>>(&certificate_file, WITHOUT_CERTIFICATE)?;
+    let found = Authority::from_pem(&certificate, &key)?;
+    let Some(renewed) = found.renewed(now)? else { return Ok(found) };
+    save(&certificate_file, renewed.certificate())?;
+    Ok(renewed)
 }
 
-fn account_key(dir: &Path) -> Result<String, PkiError> {
-    let path = dir.join("sa.key");
-    if path.exists() {
-        return read(&path);
+/// A key that is created once, and never overwritten.
+fn lasting_key(path: &Path, remedy: &'static str) -> Result<String, PkiError> {
+    if !exists(path)? {
+        let key = authority::new_key(&path.to_string_lossy())?;
+        disk::create_new(path, key.as_bytes()).map_err(at(path))?;
     }
-    let key = authority::new_key()?;
-    save(&path, &key)?;
-    Ok(key)
+    read_pem::<PrivateKeyDer<'_>>(path, remedy)
+}
+
+/// The text of a file that has to contain a `T`.
+fn read_pem<T: PemObject>(path: &Path, remedy: &'static str) -> Result<String, PkiError> {
+    let bytes = if exists(path)? { std::fs::read(path).map_err(at(path))? } else { Vec::new() };
+    if T::from_pem_slice(&bytes).is_err() {
+        return Err(PkiError::Lost { path: path.to_owned(), remedy });
+    }
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+fn exists(path: &Path) -> Result<bool, PkiError> {
+    path.try_exists().map_err(at(path))
 }
 
 #[cfg(test)]

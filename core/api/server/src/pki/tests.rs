@@ -166,3 +166,30 @@ async fn an_authority_with_wrong_dates_is_renewed_once_and_keeps_its_key() {
         assert_eq!(Pki::open(dir, &hosts(), now).unwrap().authority, first, "{now:?}");
     }
 }
+
+#[test]
+fn no_missing_or_damaged_file_replaces_a_lasting_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || Pki::open(dir.path(), &hosts(), SystemClock::shared().wall());
+    // A first start was interrupted after its first write.
+    let key = authority::new_key("test").unwrap();
+    save(&dir.path().join("ca.key"), &key).unwrap();
+    let first = open().unwrap();
+    for (name, is_empty) in
+        [("ca.crt", false), ("ca.crt", true), ("ca.key", true), ("sa.key", true)]
+    {
+        let file = dir.path().join(name);
+        let intact = disk::set_aside(&OsDisk, &file).unwrap();
+        if is_empty {
+            save(&file, "").unwrap();
+        }
+        assert!(matches!(open(), Err(PkiError::Lost { path, .. }) if path == file), "{name}");
+        std::fs::rename(intact, file).unwrap();
+    }
+    assert_eq!(open().unwrap().authority, first.authority);
+    assert_eq!(read(&dir.path().join("ca.key")).unwrap(), key);
+    for name in ["ca.crt", "ca.key"] {
+        std::fs::remove_file(dir.path().join(name)).unwrap();
+    }
+    assert_ne!(open().unwrap().authority, first.authority);
+}

@@ -33,6 +33,12 @@ impl Credentials {
         Ok(Self { text: key.serialize_pem(), key, signed: None })
     }
 
+    /// Parses only the key, whatever follows it.
+    pub(super) fn read_key(text: &str) -> Option<Self> {
+        let key = KeyPair::from_pem(text).ok()?;
+        Some(Self { text: key.serialize_pem(), key, signed: None })
+    }
+
     /// Parses a key and, if present, the certificates after it: the node's certificate and that of the authority.
     pub(super) fn read(text: &str) -> Result<Self, Cause> {
         let key = KeyPair::from_pem(text)?;

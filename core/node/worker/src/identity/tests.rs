@@ -152,3 +152,16 @@ async fn a_node_of_a_former_cluster_gets_a_certificate_of_the_next_one() {
         fixture.server.stop().await;
     }
 }
+
+#[test]
+fn a_damaged_file_is_set_aside_and_an_intact_key_is_kept() {
+    let dir = tempfile::tempdir().unwrap();
+    let key_after = |text: &str| {
+        std::fs::write(dir.path().join(FILE), text).unwrap();
+        Identity::open("edge", dir.path(), &Seams::system()).unwrap();
+        std::fs::read_to_string(dir.path().join(FILE)).unwrap()
+    };
+    let key = key_after("");
+    assert!(key.contains("PRIVATE KEY") && dir.path().join("node.pem.damaged").exists());
+    assert_eq!(key_after(&format!("{key}-----BEGIN CERTIFICATE-----\nMII")), key);
+}

@@ -1,7 +1,7 @@
 //! `server.json`, and the certificate that a server issues to itself from the authorities in it.
 
 use super::incarnation::Incarnation;
-use crate::layout::{FORMAT, read_json, write_json};
+use crate::layout::FORMAT;
 use crate::{Error, MemberSettings};
 use quorate_member::net::{ClientTls, PeerAuthority, PlaintextFallback, ServerTls, TlsError, Url};
 use quorate_member::{PeerSockets, Platform};
@@ -43,12 +43,12 @@ impl ServerIdentity {
     }
 
     pub(super) fn read(settings: &MemberSettings) -> Result<Option<Self>, Error> {
-        let (path, seams) = (settings.layout.server_file(), &settings.seams);
-        seams.disk.exists(&path).then(|| read_json(seams, &path)).transpose()
+        let file = settings.layout.mirrored_server_file();
+        settings.seams.disk.exists(&file.path).then(|| file.read(&settings.seams)).transpose()
     }
 
     pub(super) fn write(&self, settings: &MemberSettings) -> Result<(), Error> {
-        write_json(&settings.seams, &settings.layout.server_file(), self)
+        settings.layout.mirrored_server_file().write(&settings.seams, self)
     }
 }
 

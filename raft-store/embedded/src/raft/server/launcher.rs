@@ -257,7 +257,7 @@ impl ServerLauncher {
         if member.member.member.members().len() > 1 && !identity.plaintext {
             return self.unusable(
                 "belongs to a cluster that was formed with `peers`: keep that call beside `advertise` until all \
-                 servers have changed over",
+                 servers have changed over. If it has lost its server.json instead, restore that or replace the server",
             );
         }
         identity.write(&self.settings)
@@ -328,7 +328,10 @@ impl MemberLauncher for ServerLauncher {
         let checked = match (is_saved, identity.joined && !identity.formed) {
             (false, _) => self.check_changeover(&member, &identity),
             (true, true) => self.check_reached(&member).await,
-            (true, false) => Ok(()),
+            // Earlier releases do not keep the copy.
+            (true, false) => {
+                self.settings.layout.mirrored_server_file().update_copy(&self.settings.seams)
+            }
         };
         if checked.is_err() {
             member.kill().await;
