@@ -11,6 +11,7 @@ use quorate::types::{GroupKind, ObjectKey};
 use quorate::{Cluster, Worker};
 use quorate_seams::{SystemClock, timeout};
 use quorate_test_support::netns::{on_machine, run};
+use quorate_test_support::on_path;
 use std::path::Path;
 use tokio::io::AsyncReadExt;
 
@@ -36,6 +37,7 @@ async fn first_server(dir: &Path) -> Cluster {
 
 /// Runs a test on a machine that drops all packets for the ports in the set `closed`, at first 10250.
 fn behind_firewall(test: impl AsyncFnOnce(&Path) + Send + 'static) {
+    let Some(()) = on_path(&["nft"]) else { return };
     on_machine(|| {
         run("nft add table ip wall");
         run("nft add set ip wall closed { type inet_service ; elements = { 10250 } ; }");

@@ -2,7 +2,7 @@
 
 use super::harness::{mini_kube, ok, program, text};
 use quorate_test_support::netns::{own_network, run};
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, on_path, require};
 use std::net::TcpListener;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -10,7 +10,7 @@ use std::process::Command;
 /// Enters a new machine. Returns a directory for its data.
 fn machine() -> Option<tempfile::TempDir> {
     require(Need::Privilege("CAP_SYS_ADMIN, for network namespaces"), own_network())?;
-    require(Need::Peer("nft"), Command::new("nft").arg("--version").output())?;
+    on_path(&["nft"])?;
     Some(tempfile::tempdir().unwrap())
 }
 

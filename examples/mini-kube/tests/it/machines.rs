@@ -3,7 +3,7 @@
 use super::harness::{TestDir, ok, succeeded, text};
 use super::processes::{Program, Release};
 use quorate_test_support::netns::{self, run};
-use quorate_test_support::until;
+use quorate_test_support::{on_path, until};
 use std::fs::{self, File};
 use std::net::{TcpListener, TcpStream};
 
@@ -92,6 +92,7 @@ fn machines_join_over_ipv6_keep_their_addresses_and_restart_without_tokens() {
 
 #[test]
 fn the_first_server_learns_its_card_from_the_second() {
+    let Some(()) = on_path(&["nft"]) else { return };
     let Some(network) = Network::new() else { return };
     // At its start, the host of the first one is none of its addresses.
     let _a = network.start(1, "server --name a --host 192.168.7.1 --advertise 192.168.7.100");

@@ -1,7 +1,7 @@
 //! Containers without an engine: Debian's nginx and PostgreSQL, packed into an image.
 
 use super::harness::{MiniKube, TestDir, finish, http_get, python_with, succeeded};
-use quorate_test_support::{installed, until};
+use quorate_test_support::{Need, installed, on_path, require, until};
 use std::path::Path;
 use std::process::Command;
 
@@ -91,7 +91,16 @@ struct Machine {
 impl Machine {
     /// The variable `QUORATE_OCI_FROM` may name another build of `mini-kube` to begin with.
     fn new(is_root: bool) -> Option<Self> {
-        let dir = installed("runc").and_then(|_| TestDir::isolated())?;
+        on_path(&["runc", "/usr/sbin/nginx", "dpkg", "ldd"])?;
+        let mut versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+        require(
+            Need::Peer("PostgreSQL"),
+            versions.any(|it| it.path().join("bin/postgres").is_file()),
+        )?;
+        if !is_root {
+            on_path(&["newuidmap", "newgidmap"])?;
+        }
+        let dir = TestDir::isolated()?;
         let memory = tempfile::tempdir_in("/dev/shm").unwrap();
         let built = Command::new("sh").args(["-ec", BUILD]).current_dir(dir.path()).output();
         succeeded("packing nginx and PostgreSQL", &built.unwrap());
@@ -191,7 +200,7 @@ fn nginx_serves_and_postgresql_outlives_its_agent() {
 
 #[test]
 fn both_run_without_root() {
-    let Some(machine) = installed("newuidmap").and_then(|_| Machine::new(false)) else { return };
+    let Some(machine) = Machine::new(false) else { return };
     let cluster = machine.deploy("");
     let script = "read _ outside _ </proc/self/uid_map; echo $outside";
     assert_ne!(cluster.ok("exec -i web -- sh -e", script).trim(), "0");
@@ -202,7 +211,7 @@ fn both_run_without_root() {
 
 #[test]
 fn rootless_containers_listen_on_the_same_port() {
-    let Some(machine) = installed("newuidmap").and_then(|_| Machine::new(false)) else { return };
+    let Some(machine) = Machine::new(false) else { return };
     let machine = Machine { unshare: "", ..machine };
     let cluster = machine.start("--rootless --oci --image-archives archives");
     let serve = |cluster: &MiniKube, name: &str| {

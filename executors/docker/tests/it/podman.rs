@@ -14,7 +14,7 @@ use quorate_executor::{Executor, MountPropagation, Seccomp, TaskConfig, TaskMoun
 use quorate_seams::Seams;
 use quorate_test_support::netns::on_machine;
 use quorate_test_support::process::Process;
-use quorate_test_support::{installed, until};
+use quorate_test_support::{installed, on_path, until};
 use quorate_types::Uid;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -103,6 +103,7 @@ fn chosen() -> Vec<Case> {
 
 /// Runs a test with Podman and the probe's image.
 fn with_podman(test: impl AsyncFnOnce(&Bench, &Path) + Send + 'static) {
+    let Some(()) = on_path(&["runc"]) else { return };
     let Some(program) = installed("podman") else { return };
     on_machine(move || {
         let dir = tempfile::tempdir().unwrap();

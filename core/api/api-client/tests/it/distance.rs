@@ -5,6 +5,7 @@ use quorate_api_client::{Call, Channel, ClientOptions, Route};
 use quorate_http::{Io, Monitored};
 use quorate_seams::{RuntimeClock, SystemClock, TaskSet, timeout};
 use quorate_test_support::netns::{on_machine, run};
+use quorate_test_support::on_path;
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
@@ -71,6 +72,7 @@ async fn the_configured_address_is_tried_again_when_all_learned_servers_are_gone
 
 #[test]
 fn a_connection_outlasts_a_reader_that_pauses_but_not_a_machine_that_is_gone() {
+    let Some(()) = on_path(&["nft"]) else { return };
     let test = async {
         let (listener, clock) = (TcpListener::bind(any()).await.unwrap(), SystemClock::shared());
         let connect = async || {

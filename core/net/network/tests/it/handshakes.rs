@@ -4,7 +4,7 @@ use super::machine::{inside, on_machine, run};
 use super::pod::{Call, client, handshake};
 use super::world::{MACHINE, NODE_PORT, WEB, World, address, answer, in_all_setups, neighbour};
 use quorate_network::ProxyMode;
-use quorate_test_support::until;
+use quorate_test_support::{on_path, until};
 use serde_json::{Value, json};
 use std::io::ErrorKind::{ConnectionRefused, TimedOut};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
@@ -89,6 +89,7 @@ fn source_ranges_decide_before_the_handshake() {
 
 #[test]
 fn policies_decide_before_the_handshake_and_clients_keep_their_addresses() {
+    let Some(()) = on_path(&["nft"]) else { return };
     in_all_setups(|setup| {
         let far = neighbour();
         let world = World::new(setup, &["a", "b"]);

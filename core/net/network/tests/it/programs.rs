@@ -5,7 +5,7 @@ use super::pod::{Call, PORT, Pod, client, hear};
 use super::world::{WEB, World, address, answer, network};
 use quorate_network::{ProxyMode, is_local};
 use quorate_pod_network::{DnsRedirect, ServiceRules, Subnet};
-use quorate_test_support::until;
+use quorate_test_support::{on_path, until};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs;
@@ -44,6 +44,7 @@ fn until_redirected(address: Ipv4Addr, count: usize) {
 
 #[test]
 fn no_program_of_the_machine_answers_for_a_service_whichever_starts_first() {
+    let Some(()) = on_path(&["nft"]) else { return };
     for (filters_bridges, is_first) in [(false, true), (true, false)] {
         on_machine(move || {
             let early = is_first.then(|| Program::on(WEB.port()));
@@ -107,6 +108,7 @@ fn a_program_of_the_machine_can_be_the_endpoint_of_a_service_with_its_port() {
 
 #[test]
 fn all_services_share_a_few_ports() {
+    let Some(()) = on_path(&["nft"]) else { return };
     on_machine(|| {
         let world = World::new((ProxyMode::Nftables, false), &[]);
         let all: Vec<Ipv4Addr> = (1..=30).map(|host| [10, 77, 131, host].into()).collect();
@@ -145,6 +147,7 @@ fn a_second_proxy_takes_over_when_the_first_one_ends() {
 
 #[test]
 fn dns_queries_reach_the_current_server_of_the_node_and_never_that_of_the_machine() {
+    let Some(()) = on_path(&["nft"]) else { return };
     on_machine(|| {
         let machines = Program::on(53);
         let network = network(1);

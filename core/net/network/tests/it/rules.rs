@@ -4,7 +4,7 @@ use super::machine::{on_machine, run};
 use super::pod::{Call, PORT, Pod, client, hear};
 use super::world::{WEB, address, network};
 use quorate_pod_network::{Endpoints, Error, PodNetwork, ServicePort, ServiceRules, Subnet};
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, on_path, require};
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -20,6 +20,7 @@ fn open() -> Result<Option<ServiceRules>, Error> {
 
 #[test]
 fn one_process_owns_the_rules_which_end_with_the_pod_network() {
+    let Some(()) = on_path(&["nft"]) else { return };
     on_machine(|| {
         assert!(open().unwrap().is_none(), "pods have no network here");
         let pods = network(1);
@@ -119,6 +120,7 @@ fn the_rules_of_a_process_serve_until_those_of_the_next_one_replace_them() {
 
 #[test]
 fn rules_that_cannot_be_updated_are_removed_or_reported() {
+    let Some(()) = on_path(&["nft"]) else { return };
     on_machine(|| {
         let network = network(1);
         let (pod, none) = (Pod::start("a"), BTreeSet::new());

@@ -7,7 +7,7 @@ use super::world::{
     MACHINE, NODE_PORT, SETUPS, WEB, World, address, answer, in_all_setups, neighbour, network,
 };
 use quorate_network::ProxyMode;
-use quorate_test_support::until;
+use quorate_test_support::{on_path, until};
 use serde_json::json;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, TcpStream};
@@ -49,6 +49,7 @@ fn ready_pods_serve_all_clients_and_open_connections_persist() {
 
 #[test]
 fn services_answer_while_their_proxy_is_gone_and_while_the_next_one_learns_of_them() {
+    let Some(()) = on_path(&["nft"]) else { return };
     for is_protected in [true, false] {
         on_machine(move || {
             if !is_protected {

@@ -5,7 +5,7 @@ use quorate_pod_network::firewall::{Firewall, Port, Protocol, inspect};
 use quorate_pod_network::{Monitor, PodNetwork};
 use quorate_test_support::netns::on_machine;
 use quorate_test_support::until;
-use quorate_test_support::{Need, require};
+use quorate_test_support::{Need, on_path, require};
 use rustix::thread::UnshareFlags;
 use std::env;
 use std::io::Write;
@@ -50,6 +50,7 @@ fn pods_survive(world: &World, firewall: &Firewall, turn_on: impl FnOnce()) {
 }
 
 fn with_iptables(program: &'static str, firewall: Firewall, end: &'static str) {
+    let Some(()) = on_path(&["nft", "iptables-nft", "iptables-legacy"]) else { return };
     on_machine(move || {
         let world = World::new();
         let script =
@@ -86,6 +87,7 @@ fn legacy_iptables_with_a_final_reject() {
 
 #[test]
 fn nftables_that_flushes_all_rules_when_it_is_loaded() {
+    let Some(()) = on_path(&["nft", "iptables-legacy"]) else { return };
     const LOAD: &str = "nft 'flush ruleset; table inet filter {
         set api { type inet_service; flags interval; elements = { 22, 6443-6445 }; }
         chain lan { ip saddr 192.168.7.2 tcp dport @api counter accept; }
@@ -110,6 +112,7 @@ fn nftables_that_flushes_all_rules_when_it_is_loaded() {
 
 #[test]
 fn rules_for_particular_addresses_stay_in_force_and_are_reported_if_they_block_all_pods() {
+    let Some(()) = on_path(&["iptables-nft", "iptables-legacy"]) else { return };
     for program in ["iptables-nft", "iptables-legacy"] {
         on_machine(move || {
             let world = World::new();
@@ -133,6 +136,7 @@ fn rules_for_particular_addresses_stay_in_force_and_are_reported_if_they_block_a
 
 #[test]
 fn a_table_that_cannot_be_changed_is_reported() {
+    let Some(()) = on_path(&["nft", "iptables-legacy"]) else { return };
     on_machine(|| {
         let world = World::new();
         let mut owner = Daemon::start("exec nft --interactive");
@@ -154,6 +158,7 @@ fn a_table_that_cannot_be_changed_is_reported() {
 
 #[test]
 fn the_rules_of_an_earlier_release_are_replaced() {
+    let Some(()) = on_path(&["nft", "iptables-nft", "iptables-legacy"]) else { return };
     on_machine(|| {
         sh("iptables-nft -P FORWARD DROP; for side in saddr daddr; do
             nft add rule ip filter FORWARD ip $side 10.77.0.0/16 accept comment quorate-10-77; done");
@@ -241,6 +246,7 @@ fn firewalld() {
 /// Gives the calling thread, and what it starts, mounts in which ufw and firewalld are installed.
 #[expect(deprecated, reason = "its successor is unsafe for flags that are not used here")]
 fn install_firewalls() -> Option<()> {
+    on_path(&["nft", "iptables-nft", "iptables-legacy", "python3"])?;
     let home = || env::var_os("HOME").map(|home| Path::new(&home).join(".cache"));
     let cache = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or_else(home);
     let root =

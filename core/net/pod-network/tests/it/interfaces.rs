@@ -3,6 +3,7 @@
 use crate::world::{Place, World, close_wait_timeout, nothing_is_left, range, rules, sh};
 use quorate_pod_network::{ClusterCidrs, Error, Monitor, NextHop, PodNetwork};
 use quorate_test_support::netns::on_machine;
+use quorate_test_support::on_path;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -80,6 +81,7 @@ fn the_machine_becomes_a_router_only_if_its_administrator_says_so() {
 
 #[test]
 fn the_monitor_ignores_repairs_and_pods_but_not_lost_routes_and_tables() {
+    let Some(()) = on_path(&["nft"]) else { return };
     on_machine(|| {
         let world = World::new();
         let mut monitor = Monitor::open().unwrap();
@@ -101,6 +103,7 @@ fn the_monitor_ignores_repairs_and_pods_but_not_lost_routes_and_tables() {
 
 #[test]
 fn rules_and_routes_follow_the_ranges_of_the_cluster() {
+    let Some(()) = on_path(&["nft", "iptables-nft", "iptables-legacy"]) else { return };
     on_machine(|| {
         sh("echo 0 >/proc/sys/net/ipv4/ip_forward; iptables-nft -P FORWARD DROP");
         let _neighbour = Place::neighbour("lan", "192.168.7");
@@ -141,6 +144,7 @@ fn rules_and_routes_follow_the_ranges_of_the_cluster() {
 
 #[test]
 fn a_removed_cluster_takes_nothing_of_another_one_with_it() {
+    let Some(()) = on_path(&["nft", "iptables-nft", "iptables-legacy"]) else { return };
     on_machine(|| {
         sh("iptables-nft -P FORWARD DROP; iptables-legacy -P INPUT DROP");
         let before = rules();

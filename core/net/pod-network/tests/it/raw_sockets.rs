@@ -2,8 +2,8 @@
 
 use crate::world::World;
 use quorate_pod_network::{Exception, Restrictions};
-use quorate_test_support::installed;
 use quorate_test_support::netns::on_machine;
+use quorate_test_support::{installed, on_path};
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::time::Duration;
@@ -36,6 +36,7 @@ assert ping.recv(99)[20] == 0
 
 #[test]
 fn egress_rules_hold_for_packet_sockets_and_forged_responses() {
+    let Some(()) = on_path(&["nft"]) else { return };
     let Some(python) = installed("python3") else { return };
     on_machine(move || {
         let world = World::new();

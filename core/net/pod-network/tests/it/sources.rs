@@ -2,11 +2,13 @@
 
 use crate::world::{World, nothing_is_left, sh};
 use quorate_test_support::netns::on_machine;
+use quorate_test_support::on_path;
 use std::net::UdpSocket;
 use std::time::Duration;
 
 #[test]
 fn packets_with_a_foreign_source_are_dropped() {
+    let Some(()) = on_path(&["nft", "iptables-legacy"]) else { return };
     on_machine(|| {
         let world = World::new();
         assert!(world.network.guards_sources());

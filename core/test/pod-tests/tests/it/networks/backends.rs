@@ -9,7 +9,7 @@ use crate::TIMEOUT;
 use quorate::Backend;
 use quorate_pod_network::{NextHop, PodNetwork, Subnet, Tunnel, WireGuard, WireGuardPeer};
 use quorate_test_support::netns::{inside, neighbour, on_machine, run};
-use quorate_test_support::{Need, require, until};
+use quorate_test_support::{Need, on_path, require, until};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io::{Read, Write};
@@ -89,6 +89,7 @@ fn require_wireguard<T>(result: Result<T, impl Display>) -> Option<T> {
 
 #[test]
 fn spoofed_pod_addresses_are_dropped_with_an_encrypted_backend() {
+    let Some(()) = on_path(&["nft"]) else { return };
     on_machine(|| {
         let far = neighbour("far", "192.168.79");
         inside(&far, || run("ip address add 10.77.3.9/32 dev lo"));
@@ -265,16 +266,19 @@ fn reach_each_other(here: Backend, there: Backend, is_relayed: bool) {
 
 #[test]
 fn agents_carry_packets_where_one_of_two_machines_has_no_wireguard() {
+    let Some(()) = on_path(&["nft"]) else { return };
     reach_each_other(Backend::Auto, Backend::Tls, false);
 }
 
 #[test]
 fn a_server_relays_packets_between_nodes_that_cannot_dial_each_other() {
+    let Some(()) = on_path(&["nft"]) else { return };
     reach_each_other(Backend::Auto, Backend::Auto, true);
 }
 
 #[test]
 fn wireguard_connects_nodes_or_is_reported_as_missing() {
+    let Some(()) = on_path(&["nft"]) else { return };
     let (asked, told) = channel();
     with_machine(&[], move |machine| {
         let builder = machine.builder().pod_networks(true).network_backend(Backend::WireGuard);

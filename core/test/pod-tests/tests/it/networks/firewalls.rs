@@ -5,11 +5,13 @@ use super::two_machines::with_two_machines;
 use quorate::kinds::Node;
 use quorate::types::ObjectKey;
 use quorate_test_support::netns::run;
+use quorate_test_support::on_path;
 
 const REMEDY: &str = "iptables -I INPUT -p tcp --dport 10250 -j ACCEPT";
 
 #[test]
 fn a_node_admits_its_pods_and_names_the_closed_port_of_its_kubelet_api() {
+    let Some(()) = on_path(&["iptables-nft"]) else { return };
     with_two_machines(&[PYTHON], |machines, cluster| {
         let far = |line: &str| machines.on_far(|| run(line));
         cluster.apply(&format!("{WEB}{}", web_server("web", "far")));

@@ -4,6 +4,7 @@ use super::cluster::{PYTHON, pod};
 use super::machine::with_machine;
 use quorate::types::GroupKind;
 use quorate_test_support::netns::run;
+use quorate_test_support::on_path;
 use std::net::{TcpListener, UdpSocket};
 
 /// Succeeds as soon as the API answers at a name, with a certificate for that name.
@@ -22,6 +23,7 @@ fn servers() -> (UdpSocket, [TcpListener; 2]) {
 
 #[test]
 fn pods_find_the_api_beside_servers_on_its_ports_whichever_starts_first() {
+    let Some(()) = on_path(&["nft"]) else { return };
     with_machine(&[PYTHON], |machine| {
         let early = servers();
         let cluster = machine.start(machine.builder().pod_networks(true));
@@ -43,6 +45,7 @@ fn pods_find_the_api_beside_servers_on_its_ports_whichever_starts_first() {
 
 #[test]
 fn a_pod_that_has_ended_does_not_keep_the_network_after_a_shutdown() {
+    let Some(()) = on_path(&["nft"]) else { return };
     with_machine(&[PYTHON], |machine| {
         let cluster = machine.start(machine.builder().pod_networks(true));
         cluster.run(&pod("job", "node-1", "job", "pass", &["once"]));

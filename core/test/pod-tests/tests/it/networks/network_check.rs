@@ -9,8 +9,7 @@ use quorate::kinds::Node;
 use quorate::reconcile::Snapshot;
 use quorate::types::ObjectKey;
 use quorate_test_support::netns::run;
-use quorate_test_support::{Need, require};
-use std::process::Command;
+use quorate_test_support::on_path;
 
 const PASSED: &str = "NetworkCheckPassed";
 const UNAVAILABLE: &str = "NetworkUnavailable";
@@ -18,10 +17,6 @@ const UNAVAILABLE: &str = "NetworkUnavailable";
 /// With it, the proxy holds back connections from addresses that belong to no pod.
 const EGRESS_POLICY: &str = "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\n\
                              metadata: {name: closed}\nspec: {podSelector: {}, policyTypes: [Egress]}";
-
-fn nft() -> Option<()> {
-    require(Need::Peer("nft"), Command::new("nft").arg("--version").output()).map(drop)
-}
 
 /// Adds a rule that no agent overrules.
 fn block(hook: &str, rule: &str) {
@@ -59,7 +54,7 @@ fn until_reason(cluster: &BlockingCluster, node: &str, wanted: &str) -> String {
 
 #[test]
 fn a_node_whose_pods_lack_dns_or_services_is_tainted_until_they_work() {
-    let Some(()) = nft() else { return };
+    let Some(()) = on_path(&["nft"]) else { return };
     with_machine(&[], |machine| {
         let start = |own_networks| {
             let builder = machine.builder().pod_networks(own_networks).node_timing(QUICK);
@@ -90,7 +85,7 @@ fn a_node_whose_pods_lack_dns_or_services_is_tainted_until_they_work() {
 
 #[test]
 fn a_network_that_drops_packets_of_pods_taints_only_the_younger_node() {
-    let Some(()) = nft() else { return };
+    let Some(()) = on_path(&["nft"]) else { return };
     with_two_machines(&[], |_, cluster| {
         // As a cloud does with addresses that are not those of its machines.
         block("prerouting", "iifname far ip saddr != 192.168.77.0/24 drop");
@@ -114,7 +109,7 @@ fn a_network_that_drops_packets_of_pods_taints_only_the_younger_node() {
 
 #[test]
 fn a_machine_that_does_not_forward_is_tainted_and_its_peer_is_not() {
-    let Some(()) = nft() else { return };
+    let Some(()) = on_path(&["nft"]) else { return };
     with_two_machines(&[], |machines, cluster| {
         // Only between pods: the API's Service is forwarded, too.
         let rule = "ip saddr 10.0.0.0/8 ip daddr 10.0.0.0/8 reject";

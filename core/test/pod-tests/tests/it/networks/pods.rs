@@ -3,7 +3,7 @@
 use quorate_pod_network::{Error, PodNetwork, ServiceRules, Subnet};
 use quorate_test_support::netns::inside;
 use quorate_test_support::netns::{Host, on_machine, run};
-use quorate_test_support::until;
+use quorate_test_support::{on_path, until};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{ErrorKind, Read, Write};
@@ -78,6 +78,7 @@ fn said_to(pod: &Pod, address: Ipv4Addr) -> Result<String, ErrorKind> {
 
 #[test]
 fn pods_that_listen_at_the_same_port_are_each_reached_at_their_own_address() {
+    let Some(()) = on_path(&["iptables"]) else { return };
     on_machine(|| {
         let (here, there) = (open(1), open(2));
         let (a, b, c) = (Pod::start("a"), Pod::start("b"), Pod::start("c"));
@@ -154,6 +155,7 @@ fn many_pods_are_connected_at_once() {
 
 #[test]
 fn a_range_that_something_else_routes_is_not_taken() {
+    let Some(()) = on_path(&["nft"]) else { return };
     on_machine(|| {
         run("ip link add other type bridge");
         run("ip link set other up");
@@ -179,6 +181,7 @@ fn a_range_that_something_else_routes_is_not_taken() {
 
 #[test]
 fn an_abandoned_network_is_removed_once_its_range_is_free() {
+    let Some(()) = on_path(&["nft"]) else { return };
     on_machine(|| {
         run("ip link add lan type bridge");
         run("ip address add 192.168.9.1/24 dev lan");
