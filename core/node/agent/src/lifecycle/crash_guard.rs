@@ -19,7 +19,7 @@
 
 use crate::base::error::ignore_not_found;
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Disk, Monotonic, OsDisk, SharedClock, Task, spawn};
+use quorate_seams::{Monotonic, OsDisk, SharedClock, Task, spawn};
 use quorate_types::Uid;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -349,7 +349,7 @@ impl PodGuard {
         } else {
             // Written in place, a death between truncating and writing would lose the count.
             let write = || OsDisk::replace_unsynced(&self.file, &serde_json::to_vec(record)?);
-            write().or_else(|_| OsDisk.create_dir_all(&self.node.dir).and_then(|()| write()))
+            write().or_else(|_| OsDisk::create_dir_unsynced(&self.node.dir).and_then(|()| write()))
         };
         if let Err(error) = saved {
             tracing::debug!(file = %self.file.display(), %error, "cannot record the work on a pod");

@@ -9,13 +9,18 @@
 //! which is all that the order above requires. After a crash of the machine, none of the node's
 //! tasks is running. A record that is then missing, torn or outdated is corrected from the executor's
 //! tasks and the pod's status (see `supervise`). A run that neither of them shows is repeated, so
-//! the record is synced once its pod has ended, before that is reported.
+//! the record is synced once its pod has ended, before that is reported. A run that must not be
+//! repeated also gets a durable file of its own before its task starts (see `launch`).
 //!
 //! Records have checksums, and each has a backup that stands in for it if it is damaged. The backup
 //! is written first, so it is never the older of the two.
 //!
 //! The format number of a record also stands for the files that executors keep of that pod. An
 //! agent does not start on a record of another format: it would take the pod for lost.
+
+mod launch;
+
+pub(crate) use launch::Launch;
 
 use crate::Error;
 use crate::base::error::{if_exists, ignore_not_found};
@@ -84,6 +89,7 @@ impl Journal {
             let [record, backup] = [RECORD, BACKUP].map(|kind| self.path(pod, kind));
             entries.extend(self.load_file(&record)?.or(self.load_file(&backup)?));
         }
+        self.add_launches(&names, &mut entries)?;
         for entry in &entries {
             // This replaces damaged files, and adds checksums to those of earlier releases.
             if let Err(error) = self.save(entry) {
@@ -102,7 +108,7 @@ impl Journal {
             Err(error) => {
                 let aside = record::damaged_path(path);
                 tracing::warn!(path = %path.display(), %error, moved_to = %aside.display(), "damaged journal record, renamed the file");
-                self.disk.rename(path, &aside).map_err(failed("cannot rename", path))?;
+                disk::rename(&*self.disk, path, &aside).map_err(failed("cannot rename", path))?;
                 Ok(None)
             }
         }
@@ -116,19 +122,21 @@ impl Journal {
             .unwrap_or_else(|| Err(io::Error::other("the thread that wrote the journal panicked")))
     }
 
-    /// Makes the record of a pod survive a power failure.
-    pub(crate) async fn sync(&self, pod: &Uid) -> io::Result<()> {
-        let (Self { disk, dir }, path) = (self.clone(), self.path(pod.as_str(), RECORD));
-        let synced = spawn_blocking(move || {
-            disk.open(&path, Open::Write)?.sync_data()?;
-            disk.sync_dir(&dir)
-        });
-        synced.await.ok_or_else(|| io::Error::other("the thread that synced it panicked"))?
+    /// Makes the entry that was written last survive a power failure. It is written again, because a sync that follows
+    /// a failed one proves nothing.
+    pub(crate) async fn sync(&self, entry: &Entry) -> io::Result<()> {
+        self.replace(self.path(entry.record.uid.as_str(), RECORD), encode(entry)?).await
+    }
+
+    async fn replace(&self, path: PathBuf, bytes: Vec<u8>) -> io::Result<()> {
+        let disk = self.disk.clone();
+        let replaced = spawn_blocking(move || disk::replace(&*disk, &path, &bytes));
+        replaced.await.ok_or_else(|| io::Error::other("the thread that synced it panicked"))?
     }
 
     /// Writes the backup and the record, unless they are up to date.
     fn save(&self, entry: &Entry) -> io::Result<()> {
-        let bytes = record::encode(&Numbered { format: Some(FORMAT), content: entry })?;
+        let bytes = encode(entry)?;
         let [path, backup] = [RECORD, BACKUP].map(|it| self.path(entry.record.uid.as_str(), it));
         let disk = &*self.disk;
         let differs = |path: &Path| !disk::read(disk, path).is_ok_and(|known| known == bytes);
@@ -160,14 +168,22 @@ impl Journal {
 
     /// Removes the files of a pod, including damaged and unfinished ones.
     pub(crate) async fn remove(&self, pod: &Uid) -> io::Result<()> {
-        let files = [BACKUP, RECORD].map(|kind| self.path(pod.as_str(), kind));
-        let paths = files.into_iter().flat_map(|path| [record::damaged_path(&path), path]);
-        let (disk, paths) = (self.disk.clone(), paths.collect::<Vec<_>>());
-        let unfinished = self.path(pod.as_str(), TEMPORARY);
+        let Self { disk, dir } = self.clone();
+        let prefix = format!("{pod}.");
+        let record = self.path(pod.as_str(), RECORD);
         let remove = move || {
-            // Nobody reads this one, so it must not hold up the pod's deletion.
-            drop(disk.remove_file(&unfinished));
-            paths.iter().try_for_each(|path| ignore_not_found(disk.remove_file(path)))
+            let names = if_exists(disk.list(&dir))?.unwrap_or_default();
+            for name in names.iter().filter(|name| name.starts_with(&prefix)) {
+                let path = dir.join(name);
+                if name.ends_with(TEMPORARY) {
+                    // Nobody reads this one, so it must not hold up the pod's deletion.
+                    drop(disk.remove_file(&path));
+                } else if path != record {
+                    ignore_not_found(disk.remove_file(&path))?;
+                }
+            }
+            // It goes last, because the other files may be older.
+            ignore_not_found(disk.remove_file(&record))
         };
         spawn_blocking(remove).await.unwrap_or(Ok(()))
     }
@@ -175,6 +191,10 @@ impl Journal {
     fn path(&self, pod: &str, extension: &str) -> PathBuf {
         self.dir.join(format!("{pod}.{extension}"))
     }
+}
+
+fn encode(entry: &Entry) -> io::Result<Vec<u8>> {
+    record::encode(&Numbered { format: Some(FORMAT), content: entry })
 }
 
 fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error + use<> {

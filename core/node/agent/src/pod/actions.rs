@@ -8,7 +8,8 @@ use super::unsupported_fields::{unforwarded_ports, unsupported_fields, unsupport
 use super::{PodUpdate, PodWorker};
 use crate::base::error::BoxError;
 use crate::lifecycle::hooks::{GracefulStop, StopOutcome};
-use crate::lifecycle::machine::{Action, StopRequest};
+use crate::lifecycle::journal::{Entry, Launch};
+use crate::lifecycle::machine::{Action, RestartPolicy, StopRequest};
 use crate::lifecycle::probe::{ProbeReport, Subject, Verdict};
 use crate::lifecycle::status::ContainerEvent;
 use crate::volumes::remains::{self, Logs};
@@ -79,6 +80,7 @@ impl PodWorker {
             connections: self.gate(),
             cancel: self.operations.cancellation(),
             gate: self.failover.as_ref().map(Failover::gate),
+            launch: self.launch(&task),
             executor,
             pod,
             task,
@@ -88,6 +90,16 @@ impl PodWorker {
         };
         self.operations.start(start, span);
         Ok(())
+    }
+
+    /// What has to be on the disk before a task starts, if it must not run twice.
+    fn launch(&self, task: &TaskId) -> Option<Box<Launch>> {
+        if self.history.restart_of(&task.name, self.desired.plan.restart) != RestartPolicy::Never {
+            return None;
+        }
+        let entry =
+            Entry { record: self.history.record.clone(), notes: self.history.notes.clone() };
+        Some(Box::new(Launch { task: task.clone(), entry }))
     }
 
     /// Reports once, before the first run, what the node cannot enforce for a container.

@@ -27,6 +27,7 @@ use crate::base::pod_spec::{host_name, on_host_network};
 use crate::context::NodeContext;
 use crate::lifecycle::env::{CachedSources, resolve};
 use crate::lifecycle::hooks::Hook;
+use crate::lifecycle::journal::Launch;
 use crate::lifecycle::machine::{PULL_FAILED, StartFailure};
 use crate::lifecycle::probe::Subject;
 use crate::lifecycle::status::{ContainerEvent, is_terminal};
@@ -91,6 +92,8 @@ pub(super) struct ContainerStart {
     pub(super) target: Option<TaskId>,
     /// Set if the pod asks for failover.
     pub(super) gate: Option<StartGate>,
+    /// Set if the run must not be repeated.
+    pub(super) launch: Option<Box<Launch>>,
     /// Whether the limits of the pod as a whole are in force.
     pub(super) pod_limits: Result<(), ContextError>,
 }
@@ -129,6 +132,15 @@ impl ContainerStart {
         self.report(&spec, "Created", format!("Created container: {}", spec.id.name));
         if *self.cancel.borrow() {
             return Err(StartOutcome::Cancelled);
+        }
+        if let Some(launch) = &self.launch {
+            let written = self.managers.journal.write_launch(launch).await;
+            written.map_err(|error| {
+                StartOutcome::failed(
+                    "CreateContainerError",
+                    format!("cannot write the journal: {error}"),
+                )
+            })?;
         }
         let Self { node, executor, task, cancel, gate, .. } = self;
         let started = match gate {

@@ -405,9 +405,17 @@ impl PodWorker {
         // Until the API shows the pod's end or its deletion, only the journal keeps it from running again.
         if is_terminal(&status)
             && !(is_terminating || pod.status.as_ref().is_some_and(is_terminal))
-            && let Err(error) = self.managers.journal.sync(&record.uid).await
+            && let Some(entry) = &self.journalled
+            && let Err(error) = self.managers.journal.sync(entry).await
         {
-            tracing::warn!(pod = %record.name, %error, "cannot sync the journal");
+            tracing::error!(pod = %record.name, %error, "cannot sync the journal");
+            // An eviction is reported anyway: its cause may be this disk, and the pod has to be replaced elsewhere.
+            if record.eviction.is_none() {
+                self.warn("", "FailedSync", format!("cannot record the end of the pod: {error}"));
+                self.reporter.object_changed();
+                self.retry_later();
+                return None;
+            }
         }
         self.managers.statuses.set_pod_status(record, status, is_terminating);
         None

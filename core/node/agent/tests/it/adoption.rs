@@ -102,12 +102,7 @@ async fn a_container_does_not_run_again_because_a_power_failure_has_set_the_jour
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_that_has_ended_does_not_run_again_after_a_power_failure() {
     let (world, disk) = (World::new().await, SimDisk::new());
-    let agent_on = async |disk: &SimDisk| {
-        let seams = Seams { disk: disk.shared(), ..world.objects.seams().clone() };
-        let objects = Objects::new(world.store.clone(), world.objects.registry().clone(), seams);
-        Agent::builder(objects, world.cache.clone(), world.options()).start().await.unwrap()
-    };
-    let agent = agent_on(&disk).await;
+    let agent = agent_on(&world, &disk).await;
     let uid = world.run_pod("once", run_once()).await;
     world.executor.exit(&task(&uid, 0), Some(0), None);
     world.in_phase("once", "Succeeded").await;
@@ -118,7 +113,7 @@ async fn a_pod_that_has_ended_does_not_run_again_after_a_power_failure() {
     pod.body.insert("status".to_owned(), json!({"phase": "Pending"}));
     world.objects.update_status(pod).await.unwrap();
     world.in_phase("once", "Pending").await;
-    let _agent = agent_on(&disk.crash(Crash::LoseAll, 0)).await;
+    let _agent = agent_on(&world, &disk.crash(Crash::LoseAll, 0)).await;
     world.in_phase("once", "Succeeded").await;
     assert_eq!(world.executor.state().starts.values().sum::<u32>(), 1);
 }
@@ -310,4 +305,49 @@ async fn a_new_agent_leaves_the_conditions_of_others_to_them() {
         (ready(status) && condition(status, GATE).as_deref() == Some("True")).then_some(())
     };
     world.status("web", "ready with its gate open", is_open).await;
+}
+
+async fn agent_on(world: &World, disk: &SimDisk) -> Agent {
+    let seams = Seams { disk: disk.shared(), ..world.objects.seams().clone() };
+    let objects = Objects::new(world.store.clone(), world.objects.registry().clone(), seams);
+    Agent::builder(objects, world.cache.clone(), world.options()).start().await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unreported_run_with_the_policy_never_is_not_repeated_after_a_power_failure() {
+    for is_task_kept in [false, true] {
+        let world = World::new().await;
+        let disk = SimDisk::new();
+        world.boot("first");
+        let agent = agent_on(&world, &disk).await;
+        let uid = world.run_pod("once", run_once()).await;
+        agent.stop(StopMode::LeaveTasks).await.unwrap();
+        world.executor.state().tasks.clear();
+        if is_task_kept {
+            world.executor.state().tasks.insert(task(&uid, 0), Observed::Created);
+        }
+        let mut pod = world.stored_pod("once").await;
+        pod.body.insert("status".to_owned(), json!({"phase": "Pending"}));
+        world.objects.update_status(pod).await.unwrap();
+        world.in_phase("once", "Pending").await;
+        world.boot("second");
+        let _agent = agent_on(&world, &disk.crash(Crash::LoseAll, 0)).await;
+        world.in_phase("once", "Failed").await;
+        assert_eq!(world.executor.state().starts.values().sum::<u32>(), 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_end_of_a_pod_is_reported_only_once_a_sync_has_succeeded() {
+    let world = World::new().await;
+    let disk = SimDisk::new();
+    let _agent = agent_on(&world, &disk).await;
+    let uid = world.run_pod("once", run_once()).await;
+    disk.fail_sync_after(0);
+    world.executor.exit(&task(&uid, 0), Some(0), None);
+    world.passing(world.in_phase("once", "Succeeded")).await;
+    let path = world.dir.path().join(format!("journal/{uid}.json"));
+    let bytes = quorate_seams::disk::read(&disk.survivor(Crash::LoseAll, 0), &path).unwrap();
+    let entry: Value = record::decode(&bytes).unwrap();
+    assert!(entry["containers"]["main"]["ended"].is_object(), "{entry}");
 }

@@ -121,6 +121,13 @@ fn note(history: &mut History, seen: &Observation, back_off: &RestartBackOff, no
                     ExitRecord::ended(ExitCause::ExecutorLost, started.started_ms, seen.wall_ms);
                 history.note_ended(name, &lost, back_off, now);
             }
+            Some(Observed::Absent | Observed::Created)
+                if history.notes.was_launched_before_reboot(name) =>
+            {
+                let started_ms = record.started.as_ref().map_or(seen.wall_ms, |it| it.started_ms);
+                let lost = ExitRecord::ended(ExitCause::ExecutorLost, started_ms, seen.wall_ms);
+                history.note_ended(name, &lost, back_off, now);
+            }
             _ => {}
         }
     }

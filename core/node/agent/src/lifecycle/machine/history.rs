@@ -31,6 +31,11 @@ impl ContainerRecord {
         self.started.is_some() || self.ended.is_some() || self.last.is_some()
     }
 
+    /// Of two records of one container, the later one has the greater value.
+    pub(crate) fn progress(&self) -> (u32, bool, bool) {
+        (self.attempt, self.ended.is_some(), self.started.is_some())
+    }
+
     /// The number of restarts so far. A run that is still being prepared does not count.
     pub(crate) fn restarts(&self) -> u32 {
         let is_prepared = self.last.is_some() && self.started.is_none() && self.ended.is_none();

@@ -34,6 +34,9 @@ struct RunNotes {
     /// The agent has stopped the run before it had finished. Even with exit code 0 it has not
     /// succeeded.
     interrupted: bool,
+    /// An earlier agent was about to start the task, which must not run twice.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    launched: bool,
 }
 
 impl Notes {
@@ -54,6 +57,22 @@ impl Notes {
     /// Whether the machine has rebooted since the latest run of a container began.
     pub(super) fn is_outdated(&self, container: &str) -> bool {
         self.runs.get(container).is_some_and(|run| run.outdated)
+    }
+
+    /// Records that an earlier agent was about to start the latest run of a container.
+    pub(crate) fn note_launched(&mut self, container: &str) {
+        self.runs.entry(container.to_owned()).or_default().launched = true;
+    }
+
+    /// Whether the latest run of a container may have started before a reboot, even if nothing else shows that.
+    pub(super) fn was_launched_before_reboot(&self, container: &str) -> bool {
+        self.runs.get(container).is_some_and(|run| run.launched && run.outdated)
+    }
+
+    /// Takes the notes about the latest run of a container from others.
+    pub(crate) fn copy_run(&mut self, container: &str, from: &Self) {
+        self.runs
+            .insert(container.to_owned(), from.runs.get(container).cloned().unwrap_or_default());
     }
 
     /// Whether the latest run of a container is being replaced by one with another image or other

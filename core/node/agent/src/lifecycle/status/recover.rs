@@ -21,13 +21,12 @@ pub(crate) fn is_terminal(status: &PodStatus) -> bool {
 /// synced, so a power failure may set it back, and a container would then run a second time.
 pub(crate) fn catch_up(record: &mut PodRecord, pod: &Object) {
     let Ok(pod) = pod.decode::<Pod>() else { return };
-    let progress =
-        |run: &ContainerRecord| (run.attempt, run.ended.is_some(), run.started.is_some());
     for container in statuses(&pod) {
         // The status of a waiting container does not say whether its next run has begun.
         let is_waiting = container.state.as_ref().is_none_or(|state| state.waiting.is_some());
         if let Some(reported) = container_record(container).filter(|_| !is_waiting)
-            && record.containers.get(&container.name).map(progress) < Some(progress(&reported))
+            && record.containers.get(&container.name).map(ContainerRecord::progress)
+                < Some(reported.progress())
             && !bug("agent-trusts-an-outdated-journal")
         {
             record.containers.insert(container.name.clone(), reported);
