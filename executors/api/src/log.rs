@@ -4,8 +4,8 @@
 //! oldest is deleted. So the log of a task that never stops writing stays bounded.
 
 use crate::CriLines;
+use quorate_seams::OsDisk;
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Disk, OsDisk};
 use rustix::fs::{Mode, OFlags};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -56,7 +56,7 @@ impl LogFile {
     pub fn open(path: &Path) -> io::Result<Self> {
         let open = match (Open::at(path), path.parent()) {
             (Err(error), Some(parent)) if error.kind() == io::ErrorKind::NotFound => {
-                OsDisk.create_dir_all(parent)?;
+                OsDisk::create_dir_unsynced(parent)?;
                 Open::at(path)?
             }
             (opened, _) => opened?,

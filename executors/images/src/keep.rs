@@ -5,17 +5,16 @@
 //! deleted to make room, except those that a pod has pinned: `pins/<pod>/<digest>` is an empty file.
 
 use crate::{Digest, make_room, mark_used};
-use quorate_seams::disk::{Disk, Open, OsDisk, replace};
+use quorate_seams::disk::{Disk, Open, OsDisk, replace_with_mode};
 use quorate_seams::sync::Mutex;
 use std::collections::HashSet;
 use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// Only this user can enter the directory. The files are executable by everybody, because a task
 /// may run as another user.
-const DIR_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o555;
 const PINS: &str = "pins";
 
@@ -32,7 +31,7 @@ impl ContentCache {
     /// Opens a directory, which is created if necessary. Beyond `limit` bytes, the least recently
     /// used content is deleted.
     pub(crate) fn open(dir: PathBuf, limit: u64) -> io::Result<Self> {
-        fs::DirBuilder::new().recursive(true).mode(DIR_MODE).create(&dir)?;
+        OsDisk.create_dir_all(&dir)?;
         Ok(Self { dir, limit, whole: Mutex::default() })
     }
 
@@ -49,6 +48,10 @@ impl ContentCache {
             // If this fails, the file is rejected again next time.
             let _ = fs::remove_file(&path);
             return None;
+        }
+        if !known && path.metadata().ok()?.permissions().mode() & 0o777 != FILE_MODE {
+            // Up to release 0.3.0, a power failure could leave a file without its mode.
+            fs::set_permissions(&path, Permissions::from_mode(FILE_MODE)).ok()?;
         }
         self.whole.lock().insert(*digest);
         mark_used(&path);
@@ -68,8 +71,7 @@ impl ContentCache {
     /// Stores content whose digest the caller has verified.
     pub(crate) fn put(&self, digest: &Digest, bytes: &[u8]) -> io::Result<PathBuf> {
         let path = self.path(digest);
-        replace(&OsDisk, &path, bytes)?;
-        fs::set_permissions(&path, Permissions::from_mode(FILE_MODE))?;
+        replace_with_mode(&path, bytes, FILE_MODE)?;
         self.whole.lock().insert(*digest);
         // Never delete the new content, however large it is.
         let limit = self.limit.saturating_sub(bytes.len() as u64);
@@ -113,7 +115,7 @@ impl ContentCache {
     pub(crate) fn pin(&self, pod: &str, digests: &[Digest]) {
         let dir = self.dir.join(PINS).join(pod);
         for digest in digests {
-            let _ = OsDisk.create_dir_all(&dir);
+            let _ = OsDisk::create_dir_unsynced(&dir);
             let _ = OsDisk.open(&dir.join(digest.hex()), Open::CreateNew);
         }
     }
@@ -131,6 +133,7 @@ impl ContentCache {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_test_support::loop_disk::LoopDisk;
     use std::fs::File;
     use std::os::unix::fs::MetadataExt;
     use std::time::{Duration, SystemTime};
@@ -143,7 +146,9 @@ mod tests {
         assert_eq!(keep.find(&digest), None);
         let path = keep.put(&digest, b"program").unwrap();
         assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o555);
+        fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
         assert_eq!(open().find(&digest), Some(path.clone()));
+        assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o555, "a lost mode is restored");
         fs::write(dir.path().join("keep/notes.txt"), "of somebody else").unwrap();
         assert_eq!(open().list(), [(digest, 7)]);
         fs::remove_file(&path).unwrap();
@@ -191,5 +196,14 @@ mod tests {
         keep.put(&Digest::of(b"0123"), b"0123").unwrap();
         keep.put(&Digest::of(b"4567"), b"4567").unwrap();
         assert_eq!(kept(), [false, true, false], "what was used last stays");
+    }
+
+    #[test]
+    fn a_program_is_executable_after_a_power_cut() {
+        let Some(disk) = LoopDisk::mount() else { return };
+        let cache = ContentCache::open(disk.path().join("keep"), 1 << 20).unwrap();
+        let path = cache.put(&Digest::of(b"program"), b"program").unwrap();
+        disk.cut_power();
+        assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o555);
     }
 }

@@ -2,6 +2,7 @@
 
 use quorate_executor::{disk_usage, remove_tree};
 use quorate_images::layers::{copy_layers, unfit_for_overlay};
+use quorate_seams::disk;
 use rustix::fs::{FlockOperation, flock};
 use std::fs::{self, File};
 use std::io;
@@ -18,8 +19,9 @@ pub(crate) fn is_needed(dir: &Path) -> io::Result<bool> {
     let (marker, opened) = (dir.join(MARKER), File::open(dir)?);
     let cause = match unfit_for_overlay(&opened) {
         Some(name) => {
-            File::create(marker)?.sync_all()?;
-            opened.sync_all()?;
+            if !marker.try_exists()? {
+                disk::create_new(&marker, &[])?;
+            }
             format!("{} is on {name}; a volume avoids that", dir.display())
         }
         None if marker.try_exists()? => format!("{} exists", marker.display()),

@@ -60,7 +60,7 @@ impl Records {
 
     /// Records that a task exists.
     pub(crate) fn create(&self, spec: &TaskConfig) -> io::Result<()> {
-        OsDisk.create_dir_all(&self.pod_dir(&spec.id.pod))?;
+        OsDisk::create_dir_unsynced(&self.pod_dir(&spec.id.pod))?;
         // An interrupted removal may have left these files.
         record::remove(&self.path(&spec.id, "run"))?;
         record::remove(&self.path(&spec.id, "exit"))?;

@@ -24,6 +24,8 @@ pub struct Fence(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     latest: Revision,
+    /// Whether the file still lacks it.
+    is_unsaved: bool,
     file: Option<(SharedDisk, PathBuf, String)>,
 }
 
@@ -45,18 +47,24 @@ impl Fence {
         self.0.lock().latest
     }
 
-    /// Whether a response of this incarnation counts. A later one is saved before the client can act on it.
+    /// Whether a response of this incarnation counts. A later one is saved before the client can act on it, and no
+    /// response counts until that has succeeded.
     #[must_use]
     pub fn accept(&self, named: Revision) -> bool {
         let mut state = self.0.lock();
         if named > state.latest {
             state.latest = named;
-            if let Some((disk, path, prefix)) = &state.file {
-                let text = format!("{prefix}{}\n", named.0);
-                if let Err(error) = disk::replace(&**disk, path, text.as_bytes()) {
-                    tracing::warn!(%error, "cannot record that the cluster was restored");
-                }
+            state.is_unsaved = true;
+        }
+        if state.is_unsaved
+            && let Some((disk, path, prefix)) = &state.file
+        {
+            let text = format!("{prefix}{}\n", state.latest.0);
+            if let Err(error) = disk::replace(&**disk, path, text.as_bytes()) {
+                tracing::error!(path = %path.display(), %error, "cannot record that the cluster was restored");
+                return false;
             }
+            state.is_unsaved = false;
         }
         serves(named, state.latest)
     }
@@ -77,5 +85,17 @@ mod tests {
             (fence.accept(Revision(named)), fence.latest().0)
         };
         assert_eq!([run("a", 7), run("a", 3), run("b", 0)], [(true, 7), (false, 7), (true, 0)]);
+    }
+
+    #[test]
+    fn no_response_counts_until_a_later_incarnation_is_saved() {
+        let disk = SimDisk::new();
+        let fence = Fence::default();
+        fence.persist(disk.shared(), Path::new(""), "a");
+        disk.set_capacity(0);
+        assert_eq!([7, 7, 3].map(|named| fence.accept(Revision(named))), [false; 3]);
+        disk.set_capacity(100);
+        assert!(fence.accept(Revision(7)));
+        assert_eq!(disk::read(&disk, Path::new(FILE)).unwrap(), b"a 7\n");
     }
 }

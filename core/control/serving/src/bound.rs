@@ -241,7 +241,7 @@ impl BoundServer {
         let mut renewals =
             vec![keys.renew_admin(path.clone(), clock.clone(), url, config_of, servers)?];
         if let Some((servers, dir)) = self.servers.as_ref().zip(self.dir.as_deref()) {
-            renewals.push(servers.save_token(dir, join_token.authority())?);
+            renewals.push(servers.save_token(dir, join_token.authority(), clock.clone())?);
         }
         if is_own {
             let settings = options.clone();

@@ -12,7 +12,7 @@ use futures::StreamExt;
 use futures::stream::unfold;
 use quorate_api_client::{Fingerprint, JoinToken};
 use quorate_macros::async_impl;
-use quorate_seams::{Task, spawn};
+use quorate_seams::{SharedClock, Task, spawn};
 use quorate_server::access::{Action, Authorizer, Rule, Target, User, Verdict};
 use quorate_server::pki::write_private;
 use quorate_server::{PathReply, PathRequest, Paths};
@@ -21,11 +21,14 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
+use std::time::Duration;
 use tokio::sync::watch;
 
 const JOIN_PATH: &str = "/maintenance/join";
 const LIST_PATH: &str = "/quorate/servers";
 const TOKEN_FILE: &str = "server-token";
+/// Pause after the token could not be saved.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The servers of a cluster, as one of them knows them.
 #[derive(Clone)]
@@ -60,7 +63,12 @@ impl Servers {
     }
 
     /// Writes the token to its file. The task does it again when the token changes.
-    pub(crate) fn save_token(&self, dir: &Path, authority: Fingerprint) -> Result<Task<()>, Cause> {
+    pub(crate) fn save_token(
+        &self,
+        dir: &Path,
+        authority: Fingerprint,
+        clock: SharedClock,
+    ) -> Result<Task<()>, Cause> {
         let (path, mut secret) = (dir.join(TOKEN_FILE), self.secret.clone());
         let save = move |secret: &mut watch::Receiver<String>| {
             let token = JoinToken::new(secret.borrow_and_update().as_str(), authority);
@@ -70,8 +78,9 @@ impl Servers {
         save(&mut secret)?;
         Ok(spawn(async move {
             while secret.changed().await.is_ok() {
-                if let Err(error) = save(&mut secret) {
-                    tracing::warn!(%error, "cannot save the new token of servers");
+                while let Err(error) = save(&mut secret) {
+                    tracing::error!(%error, "cannot save the new token of servers, trying again");
+                    clock.sleep(RETRY_INTERVAL).await;
                 }
             }
         }))

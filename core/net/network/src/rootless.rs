@@ -7,7 +7,7 @@ mod slirp;
 use futures::StreamExt;
 use namespaces::Namespaces;
 use quorate_pod_network::Namespace;
-use quorate_seams::{Disk, OsDisk, Seams};
+use quorate_seams::{Disk, OsDisk, Seams, disk};
 use quorate_types::{ContextError, ErrorContext};
 use slirp::Slirp;
 use std::fs::{self, File, TryLockError};
@@ -64,7 +64,7 @@ impl Rootless {
         cwd.and_then(std::env::set_current_dir).context("cannot enter the working directory")?;
         Namespace::raise_loopback().map_err(ContextError::wrap)?;
         if namespaces.are_new() {
-            fs::write(&record, namespaces.id()?).and_then(|()| lock.sync_all())?;
+            fs::write(&record, namespaces.id()?).and_then(|()| disk::sync_tree(&record))?;
         }
         if let Ok(egress) = &egress {
             egress.watch().context("cannot watch slirp4netns")?;

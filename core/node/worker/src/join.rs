@@ -270,12 +270,12 @@ impl Registration {
                 name,
                 clock.clone(),
             ));
-            tasks.spawn(cidrs::follow(common.clone(), dir.clone(), seams.disk.clone()));
+            tasks.spawn(cidrs::follow(common.clone(), dir.clone(), seams.clone()));
             tasks.spawn(pod_cidr::follow(
                 Arc::clone(&agent),
                 cache.clone(),
                 dir.clone(),
-                seams.disk.clone(),
+                seams.clone(),
             ));
         }
         let server = server.serve_with_tunnels(

@@ -9,7 +9,7 @@ use quorate_executor::record;
 use quorate_network::{DeclaredCidrs, NodeAddresses};
 use quorate_reconcile::SyncingCache;
 use quorate_resources::{Error as ObjectError, Metadata, Object};
-use quorate_seams::{Disk, Seams, SharedDisk, disk};
+use quorate_seams::{Disk, Seams, disk};
 use quorate_types::{GroupKind, ObjectKey, Revision};
 use serde_json::{Map, Value};
 use std::io;
@@ -63,7 +63,7 @@ pub(crate) async fn assigned(
 }
 
 /// Gives the agent new addresses whenever the cluster assigns another range. Runs for as long as it is polled.
-pub(crate) async fn follow(agent: Arc<Agent>, cache: SyncingCache, dir: PathBuf, disk: SharedDisk) {
+pub(crate) async fn follow(agent: Arc<Agent>, cache: SyncingCache, dir: PathBuf, seams: Seams) {
     let key = ObjectKey::cluster(agent.node_name());
     let (cache, mut known, mut seen) = (cache.wait_for_sync().await, None, Revision::NONE);
     loop {
@@ -79,8 +79,10 @@ pub(crate) async fn follow(agent: Arc<Agent>, cache: SyncingCache, dir: PathBuf,
             continue;
         };
         let Ok(addresses) = range.parse::<PodAddresses>() else { continue };
-        if let Err(error) = save(&*disk, &dir, &range) {
-            tracing::warn!(dir = %dir.display(), %error, "cannot save the node's pod addresses");
+        // After a restart without a server, the node would give its pods addresses of the range in the file.
+        while let Err(error) = save(&*seams.disk, &dir, &range) {
+            tracing::error!(dir = %dir.display(), %error, "cannot save the node's pod addresses, trying again");
+            seams.clock.sleep(cidrs::SAVE_RETRY_INTERVAL).await;
         }
         agent.set_pod_addresses(addresses);
     }

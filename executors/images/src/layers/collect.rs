@@ -5,7 +5,7 @@ use super::store::Image;
 use crate::mark_used;
 use quorate_executor::{is_plain_name, record, remove_tree};
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Monotonic, SharedClock};
+use quorate_seams::{Disk, Monotonic, OsDisk, SharedClock, disk};
 use rustix::fs::{FallocateFlags, fallocate};
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
@@ -37,7 +37,7 @@ impl Collector {
     /// Removes the remains of interrupted work.
     pub(super) fn open(dir: PathBuf, clock: SharedClock) -> io::Result<Self> {
         for name in ["downloads", "layers", "names", "pins", "tmp"] {
-            fs::create_dir_all(dir.join(name))?;
+            OsDisk.create_dir_all(&dir.join(name))?;
         }
         list(&dir.join("tmp"))?.iter().try_for_each(|path| remove_tree(path))?;
         let (leases, awaiting_pin, allocating, deleting) = Default::default();
@@ -158,7 +158,7 @@ impl Collector {
         for path in [list(&layers)?, list(&self.dir.join("downloads"))?].concat() {
             if !used.contains(&path) && is_chosen(&path) {
                 let aside = self.dir.join("tmp").join(path.file_name().unwrap_or_default());
-                fs::rename(path, &aside)?;
+                disk::rename(&OsDisk, &path, &aside)?;
                 removed.push(aside);
             }
         }
@@ -166,7 +166,6 @@ impl Collector {
         if removed.is_empty() {
             return Ok(0);
         }
-        File::open(layers)?.sync_all()?;
         let bytes = reclaimable(removed.clone());
         removed.iter().try_for_each(|path| remove_tree(path))?;
         for path in self.records()?.iter().filter(|path| self.read(path).is_none()) {

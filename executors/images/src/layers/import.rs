@@ -9,7 +9,7 @@ use crate::registry::{Download, RepositoryClient};
 use crate::{Digest, Failure};
 use futures::stream::{FuturesUnordered, TryStreamExt};
 use quorate_executor::remove_tree;
-use quorate_seams::spawn_blocking;
+use quorate_seams::{OsDisk, disk, spawn_blocking};
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, Take};
 use std::path::{Path, PathBuf};
@@ -140,11 +140,20 @@ fn whole(file: Option<&File>) -> io::Result<Take<File>> {
 
 /// Makes a layer durable and gives it its name, unless another pull was quicker.
 fn publish(dir: &Path, place: &Path) -> io::Result<()> {
-    use rustix::fs::{CWD, RenameFlags, renameat_with, syncfs};
-    syncfs(File::open(dir)?)?;
-    match renameat_with(CWD, dir, CWD, place, RenameFlags::NOREPLACE) {
-        Err(rustix::io::Errno::EXIST) => Ok(()),
-        renamed => Ok(renamed?),
+    disk::sync_file_system(dir)?;
+    if place.try_exists()? {
+        return Ok(());
+    }
+    match disk::rename(&OsDisk, dir, place) {
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::AlreadyExists
+            ) =>
+        {
+            Ok(())
+        }
+        renamed => renamed,
     }
 }
 

@@ -12,7 +12,7 @@ use super::format;
 use crate::snapshot::OutgoingSnapshot;
 use crate::wire::{Chunk, File, Frame, Header};
 use bytes::Bytes;
-use quorate_seams::disk::Unfinished;
+use quorate_seams::disk::{Unfinished, sync_tree};
 use quorate_seams::{Disk, OsDisk};
 use std::fs;
 use std::io::{self, Read, Write};
@@ -35,9 +35,7 @@ pub(super) fn write(copied: &OutgoingSnapshot, unfinished: Unfinished) -> Result
     list.write_all(MAGIC.as_bytes())?;
     list.write_all(&frame)?;
     list.write_all(&crc32c::crc32c(&frame).to_le_bytes())?;
-    list.sync_all()?;
-    OsDisk.sync_dir(&state)?;
-    OsDisk.sync_dir(directory)?;
+    sync_tree(directory)?;
     unfinished.finish()?;
     Ok(bytes)
 }
@@ -57,7 +55,7 @@ fn copy(from: &Path, to: &Path, file: &File) -> Result<(), io::Error> {
     if Some(crc) != file.crc {
         return Err(damaged(&file.name));
     }
-    to.sync_all()
+    Ok(())
 }
 
 fn damaged(name: &str) -> io::Error {

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use openraft::async_runtime::WatchReceiver;
 use quorate_mvcc::{Applied, Mvcc};
-use quorate_seams::disk::Unfinished;
+use quorate_seams::disk::{Unfinished, sync_file};
 use quorate_seams::{OsDisk, spawn_blocking};
 use quorate_types::{ClusterId, LogIndex, Term};
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,7 +46,7 @@ impl Consensus {
         let copied = self.copy().await?;
         let file = OsDisk::create_private(unfinished.temporary())?;
         let (file, bytes) = write(copied, file).await?;
-        let finish = move || file.sync_all().and_then(|()| unfinished.finish());
+        let finish = move || sync_file(&file).and_then(|()| unfinished.finish());
         let named = spawn_blocking(finish).await;
         named.ok_or_else(panicked)??;
         Ok(bytes)

@@ -2,6 +2,7 @@
 
 use crate::scratch::ScratchDir;
 use crate::wire::{Chunk, File};
+use quorate_seams::disk;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -132,7 +133,7 @@ impl Writer {
                 self.open = None;
                 return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
             }
-            self.file()?.sync_all()?;
+            disk::sync_file(self.file()?)?;
             self.open = None;
             self.at += 1;
         }
@@ -144,7 +145,7 @@ impl Writer {
         if self.at < self.files.len() {
             return Err(io::Error::other("the snapshot ended before it was complete"));
         }
-        std::fs::File::open(&self.dir)?.sync_all()
+        disk::sync_tree(&self.dir)
     }
 
     /// The directory, once it is complete.

@@ -4,7 +4,7 @@ use super::{Connection, refusal};
 use crate::error::{Error, Result};
 use quorate_api_client::Call;
 use quorate_metrics::Progress;
-use quorate_seams::disk::Unfinished;
+use quorate_seams::disk::{Unfinished, sync_file};
 use quorate_seams::{OsDisk, spawn_blocking};
 use std::fs::File;
 use std::io::{self, Write};
@@ -74,7 +74,7 @@ impl BackupFile {
             let reason = "the backup is incomplete; the server's log says why";
             return Err(io::Error::other(reason));
         }
-        self.file.sync_all()?;
+        sync_file(&self.file)?;
         self.unfinished.finish()?;
         Ok(self.written)
     }

@@ -13,7 +13,7 @@
 
 use crate::base::error::ignore_not_found;
 use quorate_executor::{Started, TaskConfig, TaskId, remove_tree};
-use quorate_seams::{Disk, OsDisk};
+use quorate_seams::OsDisk;
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder};
 use std::io;
@@ -55,7 +55,7 @@ pub(crate) fn prepare(
         private_dir(dir)?;
         OsDisk::write_private(&dir.join(OWNER), pod_dir.canonicalize()?.as_os_str().as_bytes())
     };
-    OsDisk.create_dir_all(pod_dir)?;
+    OsDisk::create_dir_unsynced(pod_dir)?;
     if let Some(root) = root.filter(|_| pod_dir.join(LOGS).symlink_metadata().is_err()) {
         let dir = root.join(format!("{pod}_{}", task.pod));
         // The link may exist by now, if another container of the pod is starting.
@@ -67,7 +67,7 @@ pub(crate) fn prepare(
         claim(&dir)?;
     }
     let log = file(pod_dir, task);
-    OsDisk.create_dir_all(log.parent().unwrap_or(pod_dir)).map(|()| log)
+    OsDisk::create_dir_unsynced(log.parent().unwrap_or(pod_dir)).map(|()| log)
 }
 
 /// The names in it are those of all teams' pods.

@@ -12,7 +12,7 @@ use super::directory::{create_dirs, create_file, names, target};
 use super::links::show;
 use super::{Content, File, Volumes, budget, memory, path_of};
 use quorate_executor::{Descriptor, in_user_namespace, remove_tree};
-use quorate_seams::{Disk, OsDisk};
+use quorate_seams::OsDisk;
 use rustix::fs::{
     AtFlags, Gid, Mode, OFlags, Uid, chmod, chownat, fchmod, fchown, fstatvfs, mkdirat, renameat,
     symlinkat, unlinkat,
@@ -89,7 +89,7 @@ pub(crate) fn fill(pod_dir: &Path, volumes: &Volumes, group: Option<u32>) -> io:
 
 /// A directory that only the agent can change. It is created if necessary.
 pub(crate) fn own_dir(path: &Path) -> io::Result<Descriptor> {
-    OsDisk.create_dir_all(path)?; // The agent's own path.
+    OsDisk::create_dir_unsynced(path)?; // The agent's own path.
     Descriptor::open(path)
 }
 

@@ -1,6 +1,6 @@
 //! Local volumes in the agent's own directory `volumes/`.
 //!
-//! Invariants: a directory is created and removed atomically, and has its owner and mode from the
+//! Invariants: a directory is created and removed atomically and durably, and has its owner and mode from the
 //! beginning. It is not removed while a pod uses it. Both happen only while no other volume is
 //! being set up. A directory that has disappeared, for example because its disk is not mounted, is
 //! not created again, because a program would take the empty volume for its first start.
@@ -12,7 +12,7 @@ use super::{is_set_up, path_of, read};
 use crate::base::error::{if_exists, ignore_not_found};
 use quorate_executor::share_tree;
 use quorate_resources::Object;
-use quorate_seams::{Disk, OsDisk};
+use quorate_seams::{Disk, OsDisk, disk};
 use quorate_types::{ContextError, Uid};
 use serde_json::Value;
 use std::fs;
@@ -76,8 +76,13 @@ impl LocalPath {
             }
             let new = node_dir.join(VOLUMES).join(NEW);
             remove(&new)?;
+            OsDisk.create_dir_all(&node_dir.join(VOLUMES))?;
             make_empty(&own_dir(&node_dir.join(VOLUMES))?, NEW, group)?;
-            fs::rename(&new, &path)?;
+            disk::sync_tree(&new)?;
+            disk::rename(&OsDisk, &new, &path)?;
+        } else if !was_made {
+            // The record must not outlast a directory whose creation was interrupted before its sync.
+            disk::sync_file_system(&path)?;
         }
         if !was_made {
             self.note(node_dir)?;
@@ -91,11 +96,8 @@ impl LocalPath {
     }
 
     fn note(&self, node_dir: &Path) -> io::Result<()> {
-        // After a power failure, the record must not exist without the directory. Some file systems
-        // cannot sync directories.
-        let _ = fs::File::open(node_dir.join(VOLUMES)).and_then(|volumes| volumes.sync_all());
         OsDisk.create_dir_all(&node_dir.join(MADE))?;
-        OsDisk::write_private(&self.made(node_dir), self.volume.as_str().as_bytes())
+        disk::replace(&OsDisk, &self.made(node_dir), self.volume.as_str().as_bytes())
     }
 
     fn made(&self, node_dir: &Path) -> PathBuf {
@@ -115,13 +117,14 @@ impl LocalPath {
         if is_mounted(node_dir, &path.canonicalize()?)? {
             return Err(io::Error::other("the volume is still in use by a pod on this node"));
         }
-        fs::rename(&path, self.retired(node_dir))
+        disk::rename(&OsDisk, &path, &self.retired(node_dir))
     }
 
     /// Removes the contents of a retired volume.
     pub(super) fn clear(&self, node_dir: &Path) -> io::Result<()> {
         remove(&self.retired(node_dir))?;
-        ignore_not_found(fs::remove_file(self.made(node_dir)))
+        disk::remove_file(&OsDisk, &self.retired(node_dir))?;
+        disk::remove_file(&OsDisk, &self.made(node_dir))
     }
 
     fn retired(&self, node_dir: &Path) -> PathBuf {
@@ -203,6 +206,7 @@ mod tests {
     use super::*;
     use crate::volumes::host::HostPath;
     use crate::volumes::{Content, Volumes, fill};
+    use quorate_test_support::loop_disk::LoopDisk;
     use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
     fn local(uid: &str) -> LocalPath {
@@ -304,5 +308,21 @@ mod tests {
         for path in ["journal/x", "volumes", "volumes/../journal", "volumes/a/b", ""] {
             assert!(LocalPath::new(path, Uid::from_stored("1")).is_err(), "{path:?}");
         }
+    }
+
+    #[test]
+    fn a_power_cut_undoes_neither_the_creation_nor_the_deletion_of_a_volume() {
+        let Some(disk) = LoopDisk::mount() else { return };
+        let node = disk.path();
+        let local = local("1");
+        let path = local.open(&node, None).unwrap();
+        disk.cut_power();
+        assert!(path.exists() && local.was_made(&node).unwrap());
+        local.retire(&node).unwrap();
+        local.clear(&node).unwrap();
+        disk.cut_power();
+        assert!(
+            entries(&node.join(VOLUMES)).unwrap().is_empty() && !local.was_made(&node).unwrap()
+        );
     }
 }

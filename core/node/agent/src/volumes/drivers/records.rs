@@ -16,11 +16,11 @@ use crate::volumes::local::entries;
 use crate::volumes::unmount_below;
 use quorate_executor::record;
 use quorate_kinds::csi::unique_name;
-use quorate_seams::{Disk, OsDisk, spawn_blocking};
+use quorate_seams::{Disk, OsDisk, disk, spawn_blocking};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File};
-use std::io::{self, Write};
+use std::fs::{self, DirBuilder};
+use std::io;
 use std::ops::Not;
 use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
@@ -159,13 +159,8 @@ pub(super) async fn blocking<T: Send + 'static>(
 }
 
 pub(super) fn write(dir: &Path, data: &Data) -> io::Result<()> {
-    let next = dir.join(".next");
-    let mut file = File::create(&next)?;
-    file.write_all(&record::encode(data)?)?;
     // Unpublishing depends on this file, even after a power failure.
-    file.sync_all()?;
-    fs::rename(next, dir.join(DATA))?;
-    File::open(dir)?.sync_all()
+    disk::replace(&OsDisk, &dir.join(DATA), &record::encode(data)?)
 }
 
 /// The record of a pod's volume. A damaged one is an error, because it could name the volume of
@@ -192,7 +187,10 @@ fn clear(mount: &Path) -> io::Result<()> {
 
 /// Removes a directory that only contains the agent's own records.
 pub(super) fn forget(dir: &Path) -> io::Result<()> {
-    ignore_not_found(fs::remove_file(dir.join(".next")))?;
+    // What an interrupted write leaves, and what it left up to release 0.3.0.
+    for unfinished in [dir.join(DATA).with_added_extension("tmp"), dir.join(".next")] {
+        ignore_not_found(fs::remove_file(unfinished))?;
+    }
     record::remove(&dir.join(DATA))?;
     ignore_not_found(fs::remove_dir(dir))
 }
