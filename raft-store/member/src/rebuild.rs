@@ -9,8 +9,8 @@ use crate::error::Error;
 use quorate_log::RaftLog;
 use quorate_mvcc::{Applied, Inspection};
 use quorate_raft::{FetchedState, Options, Rebuild, Transport};
-use quorate_seams::Clock;
-use std::fs::{self, File};
+use quorate_seams::{Clock, OsDisk, disk};
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
@@ -73,9 +73,7 @@ impl Replacement {
         // renamed too, because removing a directory is not atomic.
         let to = if self.keep { aside } else { state.with_extension("old") };
         remove(&to).map_err(Error::io(&to))?;
-        fs::rename(state, &to).map_err(Error::io(state))?;
-        let parent = state.parent().unwrap_or(state);
-        File::open(parent).and_then(|dir| dir.sync_all()).map_err(Error::io(parent))?;
+        disk::rename(&OsDisk, state, &to).map_err(Error::io(state))?;
         if !self.keep {
             return remove(&to).map_err(Error::io(&to));
         }

@@ -15,10 +15,9 @@
 //! ```
 
 use crate::Error;
-use quorate_seams::{OsDisk, disk};
-use std::fs::{self, DirBuilder, File};
+use quorate_seams::{Disk, OsDisk, disk};
+use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 const MARK: &str = "quorate-state 1\n";
@@ -34,8 +33,7 @@ pub(super) struct StateDir {
 impl StateDir {
     /// Opens the directory; creates and marks it if it is new.
     pub(super) fn open(root: &Path) -> Result<Self, Error> {
-        let private = DirBuilder::new().recursive(true).mode(0o700).create(root);
-        private.map_err(Error::io("create the directory", root))?;
+        OsDisk.create_dir_all(root).map_err(Error::io("create the directory", root))?;
         let state_dir = Self { root: root.to_owned() };
         match state_dir.mark()? {
             Some(mark) if mark == MARK => {}
@@ -170,18 +168,8 @@ pub(super) fn adopt(from: &Path, to: &Path) -> Result<(), Error> {
     if to.exists() {
         fs::remove_dir_all(to).map_err(Error::io("remove the unfinished state", to))?;
     }
-    fs::rename(from, to).map_err(Error::io("move the received state from", from))?;
-    let sync = || {
-        for entry in fs::read_dir(to)? {
-            let entry = entry?;
-            if entry.file_type()?.is_file() {
-                File::open(entry.path())?.sync_all()?;
-            }
-        }
-        File::open(to)?.sync_all()?;
-        to.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
-    };
-    sync().map_err(Error::io("sync the received state in", to))
+    disk::rename(&OsDisk, from, to).map_err(Error::io("move the received state from", from))?;
+    disk::sync_tree(to).map_err(Error::io("sync the received state in", to))
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! Moves the log of a restored member to a separate directory, which may be on another disk.
 
 use crate::arguments::Failure;
-use std::fs::{self, File};
+use quorate_seams::{Disk, OsDisk, disk};
+use std::fs;
 use std::io;
 use std::path::Path;
 
@@ -23,18 +24,16 @@ pub(crate) fn take(log: &Path, wal_dir: &Path) -> Result<(), Failure> {
     copy(log, wal_dir).map_err(failed)?;
     // Removed only after everything was copied.
     fs::remove_dir_all(log).map_err(failed)?;
+    disk::remove_file(&OsDisk, log).map_err(failed)?;
     Ok(())
 }
 
 fn copy(log: &Path, wal_dir: &Path) -> io::Result<()> {
-    fs::create_dir_all(wal_dir)?;
+    OsDisk.create_dir_all(wal_dir)?;
     for entry in fs::read_dir(log)? {
         let entry = entry?;
         let copied = wal_dir.join(entry.file_name());
         fs::copy(entry.path(), &copied)?;
-        File::open(&copied)?.sync_all()?;
     }
-    File::open(wal_dir)?.sync_all()?;
-    let parent = wal_dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-    File::open(parent.unwrap_or_else(|| Path::new(".")))?.sync_all()
+    disk::sync_tree(wal_dir)
 }
