@@ -133,7 +133,7 @@ impl Service {
         while let Ok(place) = Arc::clone(&places).acquire_owned().await {
             let accepted = tokio::select! {
                 () = &mut left => return,
-                accepted = listener.accept() => accepted,
+                accepted = quorate_http::descriptors::accept(&listener) => accepted,
             };
             match accepted {
                 Ok((stream, _)) => {

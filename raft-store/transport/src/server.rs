@@ -62,7 +62,7 @@ impl Listener {
 
     fn of(sockets: Sockets, otherwise: SocketAddr) -> Self {
         let addr = sockets.addr().unwrap_or(otherwise);
-        Self { sockets, addr, traffic: Traffic::default() }
+        Self { sockets: sockets.for_peers(), addr, traffic: Traffic::default() }
     }
 
     /// Adds the calls that it serves to the traffic that this transport reports.

@@ -1,7 +1,9 @@
 //! Opens the connections of all HTTP clients: TCP, TLS, ALPN, and the task that runs each.
 //!
 //! The caller brings the stream, because some lead through a tunnel or into a pod, and sets the time limit.
+//! Servers accept their connections through [`descriptors`].
 
+pub mod descriptors;
 mod dial;
 mod monitored;
 #[doc(hidden)]

@@ -176,7 +176,7 @@ impl Shared {
 async fn serve_tcp(listener: TcpListener, shared: Arc<Shared>) {
     let connections = TaskSet::new();
     loop {
-        match listener.accept().await {
+        match quorate_http::descriptors::accept(&listener).await {
             Ok((stream, client)) => {
                 let Some(place) = shared.connections.try_acquire(client.ip()) else { continue };
                 let shared = Arc::clone(&shared);

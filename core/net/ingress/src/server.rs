@@ -91,7 +91,7 @@ impl Server {
         let tls = tls.then(|| self.acceptor()).flatten();
         // The semaphore is never closed.
         while let Ok(place) = Arc::clone(&self.places).acquire_owned().await {
-            match listener.accept().await {
+            match quorate_http::descriptors::accept(&listener).await {
                 Ok((stream, from)) => {
                     // Small responses must not be delayed, and clients may vanish without closing the connection. A
                     // connection without these options works as well.

@@ -96,7 +96,7 @@ impl Rootless {
         let (from, clock) = (TcpListener::from_std(from)?, Seams::system().clock);
         let clients = futures::stream::unfold((), |()| async {
             loop {
-                match from.accept().await {
+                match quorate_http::descriptors::accept(&from).await {
                     Ok((client, _)) => return Some((client, ())),
                     Err(_) => clock.sleep(ACCEPT_PAUSE).await,
                 }

@@ -135,7 +135,7 @@ impl NodeServer {
     async fn accept(self, handler: Arc<Handler>) {
         let connections = TaskSet::new();
         loop {
-            match self.listener.accept().await {
+            match quorate_http::descriptors::accept(&self.listener).await {
                 Ok((stream, from)) => {
                     let (handler, shown) = (Arc::clone(&handler), Arc::clone(&self.shown));
                     let arrival = handler.limits.unauthenticated.add(from.ip());

@@ -2,11 +2,12 @@
 //!
 //! Invariants: a slow or silent handshake delays no other connection and ends within [`HANDSHAKE`];
 //! an address accepts unencrypted connections only if an unencrypted URL names it, or while a
-//! [`PlaintextFallback`] allows them.
+//! [`PlaintextFallback`] allows them; connections leave the store enough file descriptors.
 
 use super::{Caller, Socket, Url};
 use crate::tls::{PlaintextFallback, ServerTls};
 use futures::{Stream, StreamExt};
+use quorate_http::descriptors::Callers;
 use quorate_seams::{SharedClock, spawn_detached, timeout};
 use std::collections::BTreeMap;
 use std::io;
@@ -62,6 +63,7 @@ pub struct Sockets {
     addr: Option<SocketAddr>,
     tls: Option<Arc<ServerTls>>,
     rewrites_authority: bool,
+    callers: Callers,
 }
 
 impl Sockets {
@@ -119,6 +121,7 @@ impl Sockets {
             addr: first,
             tls: tls.map(Arc::new),
             rewrites_authority: false,
+            callers: Callers::Clients,
         })
     }
 
@@ -127,6 +130,12 @@ impl Sockets {
     #[must_use]
     pub fn for_old_clients(mut self) -> Self {
         self.rewrites_authority = true;
+        self
+    }
+
+    /// Still accepts connections when clients have used up their share of the file descriptors.
+    pub(crate) fn for_peers(mut self) -> Self {
+        self.callers = Callers::Peers;
         self
     }
 
@@ -154,8 +163,13 @@ impl Sockets {
         let rewrites_authority = self.rewrites_authority;
         for (bound, accepts) in self.bound {
             let tls = self.tls.clone();
-            let acceptor =
-                Acceptor { accepts, tls, clock: Arc::clone(&clock), alive: alive.clone() };
+            let acceptor = Acceptor {
+                accepts,
+                callers: self.callers,
+                tls,
+                clock: Arc::clone(&clock),
+                alive: alive.clone(),
+            };
             drop(spawn_detached(acceptor.run(bound, accepted.clone())));
         }
         ReceiverStream::new(connections).map(move |socket: io::Result<Socket>| {
@@ -196,6 +210,7 @@ type Accepted = mpsc::Sender<io::Result<Socket>>;
 #[derive(Clone, Debug)]
 struct Acceptor {
     accepts: Accepts,
+    callers: Callers,
     tls: Option<Arc<ServerTls>>,
     clock: SharedClock,
     alive: watch::Receiver<()>,
@@ -226,6 +241,8 @@ impl Acceptor {
                 }
             };
             match connection {
+                Ok(Raw::Tcp(tcp)) if !self.callers.may_keep(&tcp) => {}
+                Ok(Raw::Unix(unix)) if !self.callers.may_keep(&unix) => {}
                 Ok(raw) if self.accepts.tls => {
                     drop(spawn_detached(self.clone().establish(raw, accepted.clone())));
                 }

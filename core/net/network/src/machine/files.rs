@@ -11,11 +11,9 @@ const MAX_OPEN_FILES: u64 = 1 << 20;
 pub fn open_files() -> usize {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current.is_some_and(|current| current < MAX_OPEN_FILES) {
-        let set = |current, maximum| setrlimit(Resource::Nofile, Rlimit { current, maximum });
-        let raised = set(Some(MAX_OPEN_FILES), maximum.map(|maximum| maximum.max(MAX_OPEN_FILES)));
-        // Without root, the soft limit can only be raised to the hard limit.
-        let _ = raised.or_else(|_| set(maximum, maximum));
+        let maximum = maximum.map(|maximum| maximum.max(MAX_OPEN_FILES));
+        // Without root this may fail. Then the soft limit is only raised to the hard limit.
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(MAX_OPEN_FILES), maximum });
     }
-    let now = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    usize::try_from(now).unwrap_or(usize::MAX)
+    quorate_http::descriptors::open_files()
 }

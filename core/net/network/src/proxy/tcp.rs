@@ -97,7 +97,7 @@ async fn accept_all(
     connections: &TaskSet,
 ) {
     loop {
-        match listener.accept().await {
+        match quorate_http::descriptors::accept(listener).await {
             Ok((client, from)) => {
                 let Some(permit) = shared.connection_limit.acquire(share, address) else {
                     shared.traffic.turn_away();

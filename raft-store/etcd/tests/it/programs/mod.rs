@@ -2,6 +2,7 @@
 
 mod certificates;
 mod cluster;
+mod descriptors;
 mod etcd;
 mod etcdutl;
 mod flags;

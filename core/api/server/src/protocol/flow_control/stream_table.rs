@@ -7,6 +7,7 @@
 //! Invariants: of the first three quarters of a limit, a user gets at most a third of what others leave, and a namespace
 //! half; the last quarter is for those who have only a few streams.
 
+use quorate_http::descriptors::open_files;
 use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -140,23 +141,6 @@ impl Drop for StreamPermit {
     fn drop(&mut self) {
         self.0.table.0.lock().change(&self.0.key, -1);
     }
-}
-
-/// How many files the process may open. The soft limit of most shells is too low, so it is raised if that is allowed.
-#[cfg(target_os = "linux")]
-fn open_files() -> usize {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let wanted = maximum.unwrap_or(u64::MAX).min(2 * MAX_TO_ALL as u64);
-    let current = current.unwrap_or(u64::MAX);
-    let is_raised = current < wanted
-        && setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum }).is_ok();
-    usize::try_from(if is_raised { wanted } else { current }).unwrap_or(usize::MAX)
-}
-
-#[cfg(not(target_os = "linux"))]
-fn open_files() -> usize {
-    usize::MAX
 }
 
 #[cfg(test)]

@@ -42,7 +42,10 @@ impl Forwarder {
         let (connections, places) = (TaskSet::new(), Arc::new(Semaphore::new(MAX_HANDSHAKES)));
         // The semaphore is never closed.
         while let Ok(place) = Arc::clone(&places).acquire_owned().await {
-            match listener.accept().await.and_then(|(stream, _)| undelayed(stream)) {
+            match quorate_http::descriptors::accept(&listener)
+                .await
+                .and_then(|(stream, _)| undelayed(stream))
+            {
                 Ok(stream) => connections.spawn(Arc::clone(&self).answer(stream, Some(place))),
                 Err(error) => {
                     tracing::debug!(%error, "cannot accept a connection from another node");
