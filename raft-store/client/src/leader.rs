@@ -39,6 +39,7 @@ pub(crate) async fn follow(inner: Arc<Inner>) {
     loop {
         if let Err(error) = inner.round(&mut lease).await {
             tracing::debug!(%error, "cannot determine the leader; trying again");
+            inner.last_status.led_by(None);
             if matches!(error, Error::LeaseNotFound(_)) {
                 lease = None;
             }
@@ -169,6 +170,8 @@ impl Inner {
                 Some(Ok(_)) => return Ok(()),
                 Some(Err(error)) => return Err(refusal(error).into()),
                 None => {
+                    // The watch is silent, too, if the server is cut off from the others.
+                    self.look().await?;
                     if let Some(lease) = lease {
                         leases::keep_alive(self.client.lease_client(), lease).await?;
                     }

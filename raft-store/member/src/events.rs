@@ -23,7 +23,8 @@ struct ClusterState {
     leadership: Leadership,
     members: BTreeMap<MemberId, ClusterMember>,
     alarms: BTreeSet<Alarm>,
-    /// Members that do not respond to this one; filled only on the leader.
+    /// Members that do not respond to this one; filled only on the leader, and kept after it has
+    /// stepped down until there is another one.
     silent: BTreeSet<MemberId>,
 }
 
@@ -78,7 +79,7 @@ impl Events {
             let leads = view.leader == Some(self.member);
             let since = leads.then(|| leads_since.unwrap_or_else(|| self.clock.now()));
             leads_since = since;
-            let Some(now) = self.look(view, since) else { return };
+            let Some(now) = self.look(view, since, &before) else { return };
             changes(self.member, &before, &now).into_iter().for_each(write);
             before = now;
             if let Some(Err(_)) =
@@ -89,18 +90,38 @@ impl Events {
         }
     }
 
-    fn look(&self, leadership: Leadership, leads_since: Option<Monotonic>) -> Option<ClusterState> {
+    fn look(
+        &self,
+        leadership: Leadership,
+        leads_since: Option<Monotonic>,
+        before: &ClusterState,
+    ) -> Option<ClusterState> {
         let alarms = self.state.upgrade()?.alarms().into_iter().collect();
         let members = self.consensus.members().into_iter().map(|member| (member.id, member));
-        let mut silent = BTreeSet::new();
-        let limit = self.consensus.timing().election_max;
-        // A leader that was just elected has not heard from the others yet.
-        if leads_since.is_some_and(|since| self.clock.now() - since > limit) {
-            let quiet = |silence: Option<Duration>| silence.is_none_or(|time| time > limit);
-            let followers = self.consensus.followers().into_iter();
-            silent = followers.filter(|it| quiet(it.silent)).map(|it| it.id).collect();
-        }
+        let silent = match (leads_since, leadership.leader) {
+            (Some(since), _) => self.silent_followers(since, &before.silent),
+            (None, Some(_)) => BTreeSet::new(),
+            (None, None) if before.leadership.leader == Some(self.member) => {
+                &before.silent | &self.consensus.missed_at_step_down(before.leadership.term)
+            }
+            (None, None) => before.silent.clone(),
+        };
         Some(ClusterState { leadership, members: members.collect(), alarms, silent })
+    }
+
+    fn silent_followers(
+        &self,
+        leads_since: Monotonic,
+        before: &BTreeSet<MemberId>,
+    ) -> BTreeSet<MemberId> {
+        let limit = self.consensus.timing().election_max;
+        let mut followers = self.consensus.followers();
+        followers.retain(|it| it.silent.is_none_or(|time| time > limit));
+        // A leader that was just elected has not heard from the others yet.
+        if self.clock.now() - leads_since <= limit {
+            followers.retain(|it| before.contains(&it.id));
+        }
+        followers.into_iter().map(|it| it.id).collect()
     }
 }
 
@@ -133,7 +154,7 @@ fn changes(own: MemberId, before: &ClusterState, now: &ClusterState) -> Vec<Line
         let text = format!("alarm {} of member {} disarmed", kind(alarm), now.label(alarm.member));
         lines.push(Line::Info(text));
     }
-    if now.leadership.leader == Some(own) {
+    if now.leadership.leader.is_none_or(|leader| leader == own) {
         of_peers(before, now, &mut lines);
     }
     lines

@@ -2,7 +2,7 @@
 //!
 //! Consensus keeps naming the last leader until it hears from another one. If the majority is lost
 //! or this member is partitioned, that never happens, so without this check the member would keep
-//! reporting a leader that is gone.
+//! reporting a leader that is gone. A leader needs no such check: without a majority, it steps down.
 
 use quorate_raft::{Leadership, Timing};
 use quorate_seams::sync::Mutex;

@@ -4,7 +4,8 @@
 //! Invariants: only a leader whose leadership a quorum has confirmed in this term answers for
 //! leases. A new leader gives every lease the remaining time of its last checkpoint, or its full
 //! TTL if there is none, plus one election timeout. A lease expires only through an entry of the
-//! term in which the leader found it expired.
+//! term in which the leader found it expired, and only if a majority has answered since: without
+//! one, nobody could have renewed it.
 //!
 //! One confirmation covers the renewals of a tenth of an election timeout. Whoever leads next takes
 //! over after that confirmation began and adds more time than that, so it keeps their promise.
@@ -413,8 +414,14 @@ impl Leases {
         let mut leadership = consensus.leadership();
         loop {
             let (expired, next) = self.due()?;
-            for ids in expired.chunks(REVOKE_BATCH) {
-                self.revoke(consensus, ids.to_vec(), term).await;
+            // An entry that is appended without a majority would be committed when that returns.
+            if !expired.is_empty()
+                && (bug("lease-revoked-without-a-majority")
+                    || consensus.confirm_leadership().await == Some(term))
+            {
+                for ids in expired.chunks(REVOKE_BATCH) {
+                    self.revoke(consensus, ids.to_vec(), term).await;
+                }
             }
             self.checkpoint(consensus, term).await;
             let view = leadership.borrow_and_update().clone();

@@ -3,6 +3,7 @@
 
 pub(crate) mod announcement;
 pub(crate) mod bootstrap;
+mod check_quorum;
 mod fetches;
 pub(crate) mod inbound;
 mod log_damage;
@@ -39,6 +40,7 @@ use crate::state_handle::{StateHandle, StateReleased};
 use crate::task_bundle::bundled;
 use crate::transport::Transport;
 use bootstrap::bootstrap;
+use check_quorum::check_quorum;
 use fetches::Fetches;
 use membership::{Members, finish_changes, keep_incarnations};
 use quorate_log::RaftLog;
@@ -173,6 +175,7 @@ impl Consensus {
         );
         tasks.spawn(observe.in_current_span());
         let proposals = Proposals::start(&tasks, &node, &backlog, machines, weak_state, random);
+        tasks.spawn(check_quorum(Arc::clone(&node), leadership.clone()).in_current_span());
         let purge = retention::drive(
             raft.clone(),
             Arc::clone(&network),
@@ -256,7 +259,8 @@ impl Consensus {
         self.inner.leadership.ended().await
     }
 
-    /// The current leader; changes whenever the leader or the term does.
+    /// The current leader; changes whenever the leader or the term does. A leader that no
+    /// majority answers steps down within two election timeouts.
     #[must_use]
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.subscribe()

@@ -147,7 +147,7 @@ impl Linearizer {
 }
 
 /// In joint consensus, both a majority of the old voters and one of the new voters are needed.
-fn is_quorum(members: &BTreeSet<u64>, configs: &[BTreeSet<u64>]) -> bool {
+pub(crate) fn is_quorum(members: &BTreeSet<u64>, configs: &[BTreeSet<u64>]) -> bool {
     configs.iter().all(|voters| voters.intersection(members).count() * 2 > voters.len())
 }
 

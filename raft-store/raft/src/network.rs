@@ -26,7 +26,7 @@ use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use outages::Outages;
@@ -68,7 +68,13 @@ pub(crate) struct Network {
 
 impl Network {
     pub(crate) fn link(self: &Arc<Self>, target: u64, node: &Node, lane: Lane) -> Link {
-        Link { network: Arc::clone(self), target, node: node.clone(), lane }
+        Link {
+            network: Arc::clone(self),
+            target,
+            node: node.clone(),
+            lane,
+            min_time_limit: Duration::ZERO,
+        }
     }
 
     /// Waits until this member stops.
@@ -103,6 +109,8 @@ pub(crate) struct Link {
     /// link when the node changes.
     node: Node,
     lane: Lane,
+    /// The least time that a call may take, whatever the round trip is.
+    min_time_limit: Duration,
 }
 
 pub(crate) type Rpc<T> = Result<T, RPCError<TypeConfig>>;
@@ -121,7 +129,7 @@ impl Link {
         let peer = self.peer(Lane::Control);
         let limit = match method == Method::Append && bug("raft-gives-up-on-late-heartbeats") {
             true => peers.timing().heartbeat * 3 / 4,
-            false => peers.time_limit(peer.id),
+            false => peers.time_limit(peer.id).max(self.min_time_limit),
         };
         tokio::select! {
             biased;
@@ -166,6 +174,9 @@ impl Link {
     /// Decodes and records the reply to an append request with this vote.
     pub(crate) fn append_reply(&self, vote: Vote, reply: Bytes) -> Rpc<AppendResult<TypeConfig>> {
         let reply = wire::decode_append_reply(reply).map_err(|error| wire_error(&error))?;
+        if !matches!(reply, Err(AppendError::HigherVote(_))) {
+            self.network.peers.record_following(MemberId(self.target));
+        }
         if let Ok(last @ Some(_)) = reply {
             let progress = LogProgress { term: vote.leader_id.term, last };
             self.network.rollback.record(self.target, self.node.incarnation, progress);
@@ -205,7 +216,9 @@ impl Link {
     /// Sends a heartbeat that says nothing about the log, unless too many are unanswered. The task
     /// returns the member's id if it knows of no newer leader. It is never cancelled, because HTTP/2
     /// closes a connection on which many calls are.
-    pub(crate) fn assert_leadership(self, vote: Vote) -> Option<Detached<Option<u64>>> {
+    pub(crate) fn assert_leadership(mut self, vote: Vote) -> Option<Detached<Option<u64>>> {
+        // When a link slows down, late answers keep the leader in office until that is measured.
+        self.min_time_limit = 2 * self.network.peers.timing().election_max;
         let room = || Arc::new(Semaphore::new(OPEN_HEARTBEATS));
         let open =
             Arc::clone(self.network.open_heartbeats.lock().entry(self.target).or_insert_with(room));

@@ -60,6 +60,8 @@ struct Measured {
     answered: Option<Moment>,
     /// Whether no probe has failed since then.
     answers: bool,
+    /// When it last answered this member as its leader.
+    followed: Option<Moment>,
     /// When it was first and last found not to answer entries.
     stall: Option<(Moment, Moment)>,
 }
@@ -103,6 +105,18 @@ impl Peers {
             // The first answer has waited for the connection.
             peer.round_trip = (sorted.len() > 1).then(|| sorted[(sorted.len() - 1) / 2]);
         });
+    }
+
+    /// Records that a member has answered this one as its leader.
+    pub(crate) fn record_following(&self, id: MemberId) {
+        if let Some(peer) = self.known.lock().get_mut(&id.0) {
+            peer.followed = Some(Moment::now());
+        }
+    }
+
+    /// When each member last did so.
+    pub(crate) fn last_followed(&self) -> Vec<(Moment, u64)> {
+        self.known.lock().iter().filter_map(|(id, peer)| Some((peer.followed?, *id))).collect()
     }
 
     /// Records whether a member leaves entries unanswered. One whose disk hangs still answers

@@ -85,7 +85,8 @@ impl Election {
 
     /// Reports the current leader, then every new leader and value; `None` while there is no
     /// leader. An observer that falls behind a compaction skips to the current one. The stream
-    /// continues after errors that are transient.
+    /// continues after errors that are transient, such as that of a store which is cut off from its
+    /// majority, and then reports the leader again.
     #[must_use]
     pub fn observe(&self) -> BoxStream<'static, Result<Option<Leader>, Error>> {
         let follower = Follower::new(Arc::clone(&self.store), KeyRange::prefix(prefix(&self.name)));
@@ -147,7 +148,7 @@ impl Leadership {
 struct Observer {
     follower: Follower,
     candidates: BTreeMap<Bytes, Leader>,
-    /// The last report, once there has been one.
+    /// The last report; `None` at the start and after an error, until the follower is up to date.
     reported: Option<Option<Leader>>,
 }
 
@@ -156,7 +157,10 @@ impl Observer {
         loop {
             let changes = match self.follower.next().await? {
                 Ok(changes) => changes,
-                Err(error) => return Some(Err(error.into())),
+                Err(error) => {
+                    self.reported = None;
+                    return Some(Err(error.into()));
+                }
             };
             for (kind, kv) in changes.events {
                 match kind {
@@ -165,7 +169,8 @@ impl Observer {
                 };
             }
             let leader = self.candidates.values().min_by_key(|leader| leader.token).cloned();
-            if self.reported.as_ref() != Some(&leader) {
+            let is_news = self.reported.as_ref().map_or(changes.synced, |last| *last != leader);
+            if is_news {
                 self.reported = Some(leader.clone());
                 return Some(Ok(leader));
             }

@@ -33,6 +33,7 @@ mod claim;
 mod election;
 mod error;
 mod follower;
+mod leader_loss;
 mod leading;
 mod lock;
 mod map;
@@ -41,6 +42,7 @@ mod session;
 
 pub use election::{Election, Leader, Leadership};
 pub use error::Error;
+pub use leader_loss::{leader_found, leader_lost};
 pub use leading::{for_each_term, while_leading};
 pub use lock::LockGuard;
 pub use map::{Entry, Event, Map};

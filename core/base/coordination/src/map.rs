@@ -47,7 +47,7 @@ pub enum Event<V> {
     /// This key has been deleted.
     Delete(String),
     /// The events so far add up to the map at this revision. It follows the keys that exist at the
-    /// start, and the changes that a compaction had hidden.
+    /// start, and the changes that a compaction or an error of the store had hidden.
     Synced(Revision),
 }
 
@@ -163,6 +163,9 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     /// watcher falls behind a compaction, it reports the difference to the current keys instead of
     /// the lost changes. It keeps all watched keys in memory for that, but no values.
     ///
+    /// When the store has had no leader for four seconds, it reports a transient error, and again from
+    /// time to time. Once there is one, the missed changes follow, and another [`Event::Synced`].
+    ///
     /// The stream continues after [`Error::Decode`] and after errors that are transient.
     #[must_use]
     pub fn watch(&self, prefix: &str) -> BoxStream<'static, Result<Event<V>, Error>> {
@@ -210,7 +213,7 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
             EventKind::Put => self.decode(kv).map(Event::Put),
             EventKind::Delete => Ok(Event::Delete(self.own_key(kv))),
         });
-        events.chain(changes.listed.then_some(Ok(Event::Synced(changes.revision)))).collect()
+        events.chain(changes.synced.then_some(Ok(Event::Synced(changes.revision)))).collect()
     }
 
     fn decode(&self, kv: &KeyValue) -> Result<Entry<V>, Error> {

@@ -11,6 +11,7 @@ mod damage;
 mod failing_log;
 mod full_disk;
 mod log_damage;
+mod lost_majority;
 mod membership;
 mod metrics;
 mod model;

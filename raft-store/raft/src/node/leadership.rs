@@ -40,6 +40,8 @@ pub(crate) struct LeadershipWatch {
     known: watch::Receiver<Leadership>,
     /// Whether this member leads and takes part: derived from `known`, readable without its lock.
     leading: Arc<AtomicBool>,
+    /// The last term in which this member has given up leading.
+    resigned: watch::Sender<Option<Term>>,
 }
 
 impl LeadershipWatch {
@@ -55,16 +57,18 @@ impl LeadershipWatch {
     ) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let (publish, known) = watch::channel(leadership_of(raft, &fault));
         let leading = Arc::new(AtomicBool::new(false));
+        let resigned = watch::Sender::new(None);
         let observer = Observer {
             raft: raft.clone(),
             own,
             replaced: incarnation.replaced(),
+            resigned: resigned.subscribe(),
             fault,
             peers,
             lone,
             leading: Arc::clone(&leading),
         };
-        (Self { own, known, leading }, observer.run(publish))
+        (Self { own, known, leading, resigned }, observer.run(publish))
     }
 
     /// Watches leadership from now on.
@@ -75,6 +79,15 @@ impl LeadershipWatch {
     /// Whether this member leads, as far as it knows: cheap enough to call for every request.
     pub(crate) fn is_leading(&self) -> bool {
         self.leading.load(Ordering::Relaxed)
+    }
+
+    /// From now on, reports no leader for this term, whatever openraft says.
+    pub(crate) fn resign(&self, term: Term) {
+        self.resigned.send_replace(Some(term));
+    }
+
+    pub(crate) fn has_resigned(&self, term: Term) -> bool {
+        *self.resigned.borrow() == Some(term)
     }
 
     /// Waits until this member has stopped taking part; see [`crate::Consensus::ended`].
@@ -150,6 +163,7 @@ struct Observer {
     raft: Raft,
     own: MemberId,
     replaced: watch::Receiver<Option<String>>,
+    resigned: watch::Receiver<Option<Term>>,
     fault: Fault,
     peers: Arc<Peers>,
     lone: Arc<LoneEntries>,
@@ -158,7 +172,7 @@ struct Observer {
 
 impl Observer {
     async fn run(self, publish: watch::Sender<Leadership>) {
-        let Self { raft, own, mut replaced, fault, peers, lone, leading } = self;
+        let Self { raft, own, mut replaced, mut resigned, fault, peers, lone, leading } = self;
         let mut metrics = raft.server_metrics();
         let mut noted = None;
         loop {
@@ -172,6 +186,9 @@ impl Observer {
             let mut now = leadership_of(&raft, &fault);
             if let Some(reason) = replaced.borrow_and_update().clone() {
                 now = Leadership { leader: None, addr: None, failed: Some(reason), ..now };
+            }
+            if *resigned.borrow_and_update() == Some(now.term) {
+                now = Leadership { leader: None, addr: None, ..now };
             }
             let leads = now.failed.is_none() && now.leader == Some(own);
             lone.lead_others(leads && members.membership().voter_ids().any(|id| id != own.0));
@@ -189,6 +206,7 @@ impl Observer {
                     break;
                 },
                 Ok(()) = replaced.changed() => {}
+                Ok(()) = resigned.changed() => {}
             }
         }
         leading.store(false, Ordering::Relaxed);

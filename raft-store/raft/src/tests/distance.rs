@@ -30,6 +30,8 @@ struct Cluster {
     members: Mutex<BTreeMap<u64, (Consensus, RaftLog)>>,
     /// Messages from and to this member vanish without an error.
     cut_off: AtomicU64,
+    /// What each message takes in addition.
+    congestion: Mutex<Duration>,
 }
 
 impl Cluster {
@@ -41,7 +43,8 @@ impl Cluster {
         if ends.contains(&self.cut_off.load(Relaxed)) {
             pending::<()>().await;
         }
-        sleep(TRIP / 2).await;
+        let congestion = *self.congestion.lock();
+        sleep(TRIP / 2 + congestion).await;
         message
     }
 
@@ -170,6 +173,34 @@ fn leadership_is_handed_over_and_survives_a_loss_of_power() {
         cluster.put(leader, 1).await;
         let peers = cluster.member(leader).peers();
         assert!(peers.iter().all(|it| it.healthy == (it.id.0 != follower)), "{peers:?}");
+    });
+}
+
+#[test]
+fn a_leader_that_is_cut_off_steps_down_and_returns_as_a_follower() {
+    far_apart(async |cluster, leader, follower| {
+        let known = |id| cluster.member(id).leadership().borrow().clone();
+        cluster.cut_off.store(leader, Relaxed);
+        sleep(cluster.member(leader).timing().election_max + TRIP).await;
+        assert_eq!(known(leader).leader, None);
+        sleep(20 * TRIP).await;
+        let elected = known(follower);
+        cluster.cut_off.store(0, Relaxed);
+        sleep(20 * TRIP).await;
+        assert_eq!(known(leader), elected);
+    });
+}
+
+#[test]
+fn a_leader_outlasts_links_that_slow_down_beyond_the_time_limit_of_calls() {
+    far_apart(async |cluster, leader, _| {
+        let before = cluster.member(leader).leadership().borrow().clone();
+        for trips in 1..=3 {
+            *cluster.congestion.lock() = trips * TRIP;
+            sleep(2 * TRIP).await;
+        }
+        sleep(50 * TRIP).await;
+        assert_eq!(*cluster.member(leader).leadership().borrow(), before);
     });
 }
 

@@ -28,6 +28,7 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use quorate_http::descriptors::{self, Callers};
 use quorate_http::{MAX_HEADER_BYTES, Monitored};
 use quorate_seams::{SharedClock, Task, TaskSet, spawn, timeout};
 use std::convert::Infallible;
@@ -172,13 +173,15 @@ impl Server {
         let stopping = Arc::new(watch::Sender::new(false));
         let leader = LeaderMonitor::default();
         let monitoring = spawn(leader.clone().run(api.objects().clone()));
+        // The table shares connections fairly only if it is full before the descriptors run out.
+        let room = Callers::Clients.limit() / 4 * 3;
         let acceptor = Acceptor {
             api,
             tls: options.tls,
             connections: Arc::clone(&connections),
             stopping: Arc::clone(&stopping),
             leader,
-            table: ConnectionTable::new(options.connections),
+            table: ConnectionTable::new(options.connections.min(room)),
         };
         let accepting = spawn(acceptor.accept(listener));
         Ok(Self { address, accepting, _monitoring: monitoring, connections, stopping, clock })
@@ -237,7 +240,7 @@ impl Acceptor {
 
     async fn accept(self, listener: TcpListener) {
         loop {
-            match listener.accept().await {
+            match descriptors::accept(&listener).await {
                 Ok((stream, _)) => {
                     // Small responses must not be delayed. If this fails, they are only slower.
                     let _ = stream.set_nodelay(true);
@@ -374,11 +377,11 @@ struct Signals {
 
 impl Signals {
     /// Waits until a connection should take no further requests. Clients choose a server only when they connect, so
-    /// one without a leader closes its connections after each failed check.
+    /// one without a leader closes its connections again and again.
     async fn close_connection(&mut self) {
         tokio::select! {
             () = stops(&mut self.stopping) => {}
-            () = self.leader.check_fails() => {}
+            () = self.leader.reported_lost() => {}
         }
     }
 

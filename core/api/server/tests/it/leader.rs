@@ -17,13 +17,11 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::task::yield_now;
 
-/// A member that can be cut off. Like a leader that is, it does not know.
+/// A member that can be cut off.
 #[derive(Debug)]
 struct Member {
     store: Arc<MemoryStore>,
     is_cut_off: AtomicBool,
-    clock: Arc<ManualClock>,
-    is_far: AtomicBool,
 }
 
 #[async_impl]
@@ -36,9 +34,6 @@ impl quorate_store::wrapper::StoreWrapper for Member {
         let needs_leader = request.consistency == Consistency::Linearizable;
         if needs_leader && self.is_cut_off.load(Ordering::Relaxed) {
             return Err(Error::unavailable("no quorum"));
-        }
-        if needs_leader && self.is_far.load(Ordering::Relaxed) {
-            self.clock.sleep(Duration::from_millis(800)).await;
         }
         self.store.range(request).await
     }
@@ -75,9 +70,12 @@ async fn pass(clock: &ManualClock, seconds: u64) {
 async fn watches_outlast_an_election_and_end_without_a_leader() {
     let clock = ManualClock::new();
     let store = MemoryStore::new(clock.clone());
-    let (is_cut_off, is_far) = Default::default();
-    let member = Arc::new(Member { store, is_cut_off, clock: clock.clone(), is_far });
-    let cut_off = |is_cut_off| member.is_cut_off.store(is_cut_off, Ordering::Relaxed);
+    let led = store.status();
+    let member = Arc::new(Member { store, is_cut_off: AtomicBool::new(false) });
+    let cut_off = |is_cut_off| {
+        member.is_cut_off.store(is_cut_off, Ordering::Relaxed);
+        member.store.set_leadership(if is_cut_off { None } else { led.leader }, led.term);
+    };
     let seams = Seams { clock: clock.clone(), ..Seams::system() };
     let objects = Objects::new(member.clone(), quorate_kinds::registry().into(), seams);
     create(&objects, namespace("default")).await;
@@ -92,18 +90,15 @@ async fn watches_outlast_an_election_and_end_without_a_leader() {
 
     for _ in 0..3 {
         cut_off(true);
-        pass(&clock, 4).await;
+        pass(&clock, 3).await;
         cut_off(false);
         pass(&clock, 2).await;
     }
-    // Distant members take longer for an election.
-    member.is_far.store(true, Ordering::Relaxed);
-    pass(&clock, 8).await;
-    cut_off(true);
+    // A client of etcd works without a leader among its handles.
+    member.store.set_leadership(None, led.term);
     pass(&clock, 10).await;
     cut_off(false);
-    member.is_far.store(false, Ordering::Relaxed);
-    pass(&clock, 2).await;
+    pass(&clock, 5).await;
     let mut object = map("a");
     object["metadata"]["namespace"] = json!("default");
     create(&objects, object).await;

@@ -119,8 +119,9 @@ fn alarms_and_unreachable_members_are_logged() {
     three.tells(leader, before, "became inactive");
     servers[second].kill();
     three.tells(leader, before, "lost the quorum");
+    three.tells(leader, before, "stepped down to follower");
     servers[second] = three.start(second);
-    // The member that returns may also win an election before it hears from the leader.
+    // The member that returns may also win the election.
     let (leader, follower) = until("the quorum is back, or another member leads", || {
         let told = three.log(leader).split_off(before);
         if told.contains("became active") && told.contains("the quorum is back") {

@@ -3,11 +3,15 @@
 use crate::handlers::Call;
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
+use quorate_seams::timeout;
 use quorate_store::RangeRequest;
+use std::pin::pin;
 use std::time::Duration;
 
 /// How long a store in a local network may take to respond before the server counts as not ready.
 const STORE_TIMEOUT: Duration = Duration::from_secs(2);
+/// What a store that knows its leader gets in addition, because that may be far away.
+const DISTANCE_ALLOWANCE: Duration = Duration::from_secs(3);
 
 /// The checks of a path. A server is alive as long as it responds, and ready as long as its store does.
 fn checks(path: &str) -> &'static [&'static str] {
@@ -49,11 +53,15 @@ async fn holds(served: &Served, call: &Call, check: &str) -> bool {
 
 /// Whether a linearizable read from the store succeeds in time.
 pub(crate) async fn is_ready(served: &Served, call: &Call) -> bool {
+    if call.require_leader().is_err() {
+        return false;
+    }
     let objects = served.objects(false);
-    let read = objects.store().range(RangeRequest::key("/health").count_only());
-    let clock = &objects.seams().clock;
-    matches!(
-        quorate_seams::timeout(&**clock, call.read_time.limit(STORE_TIMEOUT), read).await,
-        Some(Ok(_))
-    )
+    let mut read = pin!(objects.store().range(RangeRequest::key("/health").count_only()));
+    let clock = &*objects.seams().clock;
+    let mut answer = timeout(clock, STORE_TIMEOUT, &mut read).await;
+    if answer.is_none() && objects.store().status().leader.is_some() {
+        answer = timeout(clock, DISTANCE_ALLOWANCE, read).await;
+    }
+    matches!(answer, Some(Ok(_)))
 }

@@ -3,7 +3,7 @@
 use super::query::Query;
 use crate::protocol::field_selector::FieldSelector;
 use crate::protocol::gzip;
-use crate::protocol::leader::{NoLeader, ReadTime};
+use crate::protocol::leader::NoLeader;
 use crate::protocol::media::{self, Accepted};
 use crate::protocol::response::Failure;
 use hyper::Method;
@@ -34,7 +34,6 @@ pub(crate) struct Head {
     pub(crate) cached: Option<u64>,
     /// Set if the store has no leader.
     no_leader: Option<NoLeader>,
-    pub(crate) read_time: ReadTime,
 }
 
 impl Head {
@@ -52,7 +51,6 @@ impl Head {
             method: if parts.method == Method::HEAD { Method::GET } else { parts.method.clone() },
             accepts_gzip: gzip::wanted(&parts.method, &parts.headers),
             no_leader: parts.extensions.get().copied(),
-            read_time: parts.extensions.get().copied().unwrap_or_default(),
         })
     }
 
