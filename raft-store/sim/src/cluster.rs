@@ -2,6 +2,7 @@
 
 mod open_log;
 
+use crate::check::leadership::claims;
 use crate::history::Findings;
 use crate::machine::Puts;
 use crate::net::{Net, SimTransport, host_of};
@@ -308,6 +309,8 @@ impl Cluster {
                 node.core = Some(core.clone());
                 if !node.forms_other_cluster(self.plan.members) && !node.rolled_back {
                     node.health = Health::Up;
+                    let claims = claims(Arc::clone(self), core.clone());
+                    drop(self.control.spawn_on(host_of(id), claims));
                 }
                 drop(nodes);
                 drop(self.control.spawn_on(host_of(id), Arc::clone(self).follow(id, core)));
@@ -372,6 +375,17 @@ impl Cluster {
             format!("member {id} at {} {:?} {status:?}", node.addr, node.health)
         });
         reports.collect::<Vec<_>>().join("; ")
+    }
+
+    /// The running member that claims to lead in the latest term.
+    pub(crate) fn leader(&self) -> Option<MemberStore> {
+        let cores = self.ids().into_iter().filter_map(|id| Some(self.core(id)?.0));
+        cores.filter(|it| it.status().leading().is_some()).max_by_key(|it| it.status().term)
+    }
+
+    /// The last term that had a leader.
+    pub(crate) fn last_term(&self) -> Option<Term> {
+        self.leaders.lock().keys().next_back().copied()
     }
 
     /// The number of terms that had a leader.

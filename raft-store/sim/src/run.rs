@@ -1,7 +1,8 @@
 //! One run from its seed to its report.
 //!
 //! Phases: the members form a cluster; clients work while faults are injected; the faults end, and the members must
-//! converge; all leases must expire; a bare majority must serve; finally, everything recorded is checked.
+//! converge; all leases must expire; a bare majority must serve, also in a partial partition; a lease must outlive an
+//! outage; finally, everything recorded is checked.
 
 use crate::chaos::Chaos;
 use crate::check;
@@ -132,6 +133,14 @@ impl Run {
         if !cluster.findings.any() {
             check::progress::demand_of_a_majority(cluster, &self.history).await;
             self.settle(cluster.control.now()).await;
+        }
+        if !cluster.findings.any() {
+            if cluster.random.below(3) == 0 {
+                check::leadership::outage(cluster).await;
+            } else {
+                check::progress::demand_in_a_partial_partition(cluster, &self.history).await;
+            }
+            self.settle(cluster.control.now() + cluster.plan.stretch(LEASES_END)).await;
         }
         self.observed.store(true, Ordering::Relaxed);
         join_all(observers).await;

@@ -49,20 +49,76 @@ async fn serve_steadily(
     Ok(())
 }
 
-/// Cuts off as many members as the others can spare, and demands progress of those.
-pub(crate) async fn demand_of_a_majority(cluster: &Cluster, history: &History) {
+/// A random bare majority of sound voters; without `avoided` if the others are enough.
+fn bare_majority(cluster: &Cluster, avoided: Option<MemberId>) -> Option<Vec<MemberId>> {
     let (voters, _) = cluster.voters_and_damaged();
     let mut sound = voters.clone();
     // A member may discover its damage at any time.
     sound.retain(|id| !cluster.nodes()[id].is_damaged());
     let first = usize::try_from(cluster.random.below(sound.len() as u64)).unwrap_or(0);
     sound.rotate_left(first);
-    let Some(majority) = sound.get(..=voters.len() / 2) else { return };
+    sound.sort_by_key(|id| Some(*id) == avoided);
+    sound.get(..=voters.len() / 2).map(<[MemberId]>::to_vec)
+}
+
+/// Cuts off as many members as the others can spare, and demands progress of those.
+pub(crate) async fn demand_of_a_majority(cluster: &Cluster, history: &History) {
+    let Some(majority) = &bare_majority(cluster, None) else { return };
     for outside in cluster.with_health(Health::Up).iter().filter(|id| !majority.contains(id)) {
         cluster.net.set_isolated(*outside, majority, true);
     }
     demand(cluster, history, majority, &format!("among {majority:?}")).await;
     cluster.net.heal();
+}
+
+/// Keeps the links within a bare majority, cuts some of the others, and demands that a member of that majority serves.
+/// Not all of them have to: a leader outside it may have a majority of its own.
+pub(crate) async fn demand_in_a_partial_partition(cluster: &Cluster, history: &History) {
+    let leader = cluster.leader().map(|core| core.id());
+    let Some(majority) = bare_majority(cluster, leader) else { return };
+    let cuts = partial_cuts(cluster, &majority, leader);
+    for (from, to) in &cuts {
+        cluster.net.set_cut(*from, *to, true);
+    }
+    cluster.must_progress.store(true, Ordering::Relaxed);
+    let deadline = cluster.control.now() + cluster.plan.stretch(RECOVERY);
+    loop {
+        let rounds = join_all(majority.chunks(1).map(|one| round(cluster, history, one))).await;
+        if rounds.iter().any(Result::is_ok) {
+            break;
+        }
+        if cluster.control.now() >= deadline {
+            let status = cluster.status_report();
+            let found = format!(
+                "no progress among {majority:?} without the links {cuts:?}: {rounds:?}; {status}"
+            );
+            cluster.findings.violation(found);
+            break;
+        }
+        cluster.clock.sleep(cluster.plan.timing.election_min).await;
+    }
+    cluster.must_progress.store(false, Ordering::Relaxed);
+    cluster.net.heal();
+}
+
+/// The links to cut, each in one direction.
+fn partial_cuts(
+    cluster: &Cluster,
+    majority: &[MemberId],
+    leader: Option<MemberId>,
+) -> Vec<(MemberId, MemberId)> {
+    let ids = cluster.ids();
+    let mut links: Vec<_> = ids.iter().flat_map(|from| ids.iter().map(|to| (*from, *to))).collect();
+    links.retain(|(from, to)| from != to && !(majority.contains(from) && majority.contains(to)));
+    let is_bridge = |from, to| Some(from) == leader && to == majority[0];
+    match cluster.random.below(3) {
+        // The leader reaches one member of the majority, and nobody else.
+        0 => links.retain(|&(from, to)| !is_bridge(from, to) && !is_bridge(to, from)),
+        // All hear the leader, which hears nobody.
+        1 => links.retain(|&(_, to)| Some(to) == leader),
+        _ => links.retain(|_| cluster.random.below(2) == 0),
+    }
+    links
 }
 
 fn term(cluster: &Cluster, members: &[MemberId]) -> Option<Term> {
