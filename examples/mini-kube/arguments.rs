@@ -120,7 +120,7 @@ it, and let the others join it. Only fixed --peers each restore the same file.")
     /// Make a server the only one of its cluster after the majority is lost.
     #[command(after_help = "\
 The options are those of 'mini-kube server', which must not be running. Then start it, and let the
-others join it. With fixed --peers, never start the lost servers with their old data directories.")]
+others join it. With fixed --peers, add the lost servers again, with empty data directories.")]
     ForceNewCluster(Server),
     /// Print the script with which a shell completes commands and options.
     Completions {

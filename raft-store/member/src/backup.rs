@@ -4,6 +4,7 @@ use crate::data_dir::DataDir;
 use crate::error::Error;
 use crate::member::{Member, blocking, open_state};
 use crate::platform::Platform;
+use crate::restoring;
 use quorate_log::{Identity, RaftLog};
 use quorate_mvcc::{Loader, Mvcc};
 use quorate_raft::{ClusterMember, Restored};
@@ -52,8 +53,8 @@ impl Member {
 /// The member of a new cluster that a backup is restored to.
 #[derive(Clone, Debug)]
 pub struct Restore {
-    /// Id of the new cluster. It must differ from the old one, so that members of the two clusters
-    /// never accept each other.
+    /// Id of the new cluster. It may be the old one: the restored members begin a new lineage once
+    /// a majority of them runs, and refuse all former members.
     pub cluster: ClusterId,
     /// The member whose data directory is created.
     pub id: MemberId,
@@ -193,18 +194,15 @@ fn fill<T>(
         let reason = format!("members do not contain member {:x} itself: add it", to.id.0);
         return Err(Error::Options { reason });
     }
-    // The directory may be the mount point of a dedicated disk, which has `lost+found` in it.
-    let is_used = |names: Vec<String>| names.iter().any(|name| name != "lost+found");
-    if seams.disk.exists(data_dir) && seams.disk.list(data_dir).map_or(true, is_used) {
-        let reason =
-            "a backup can only be restored into a directory that is empty or does not exist yet";
-        return Err(Error::Damaged { path: data_dir.to_owned(), reason: reason.to_owned() });
-    }
+    restoring::begin(&*seams.disk, data_dir)?;
     let mut dir = DataDir::open(&seams.disk, data_dir, to.cluster, to.id, false)?;
+    restoring::clear(&*seams.disk, data_dir, &dir)?;
     let state = open_state(&dir.state(), quorate_mvcc::Options::default(), platform)?;
     let (filled, restored) = fill(&state, &dir)?;
+    let restored = restored.at(seams.clock.wall()).map_err(Error::io(data_dir))?;
     begin_log(&dir, to, &restored, seams)?;
     dir.record_restore(&seams.disk)?;
+    restoring::finish(&*seams.disk, data_dir)?;
     Ok(filled)
 }
 

@@ -131,6 +131,12 @@ pub enum Error {
         /// Why it cannot be repaired, and what to do.
         source: quorate_raft::Error,
     },
+    /// A restore into the directory has failed, was interrupted, or still runs.
+    #[error("the restore into {} has not finished: run it again", path.display())]
+    UnfinishedRestore {
+        /// The directory.
+        path: PathBuf,
+    },
 }
 
 impl Error {

@@ -6,14 +6,15 @@ use crate::error::Error;
 use crate::log_repair::FoundLog;
 use crate::member::blocking;
 use crate::options::MemberOptions;
+use crate::restoring;
 use quorate_log::Identity;
 use quorate_raft::{ClusterMember, Role};
 use quorate_seams::Seams;
 use std::sync::mpsc;
 
 /// Turns a stopped member into the only member of its cluster, which keeps its cluster id; start
-/// the member afterwards. Its data stays; whatever only the other members had is lost, and they
-/// must never run again with their old data directories.
+/// the member afterwards. Its data stays; whatever only the other members had is lost. It begins a
+/// new lineage: they are refused with their old data directories, and end when they reach it.
 ///
 /// # Errors
 /// The directory is in use or belongs to another member, or the member has never run.
@@ -27,6 +28,7 @@ pub async fn force_new_cluster(
 }
 
 fn force(options: &MemberOptions, addr: String, seams: &Seams) -> Result<(), Error> {
+    restoring::check(&*seams.disk, &options.data_dir)?;
     if !seams.disk.exists(&options.data_dir.join("identity")) {
         // `DataDir::open` would initialize the directory for a new member.
         let missing = std::io::Error::other("it has no file `identity`: no member has run there");

@@ -75,6 +75,7 @@ mod reads;
 mod rebuild;
 mod request_limit;
 mod reserve;
+mod restoring;
 mod service;
 mod space;
 mod space_recovery;

@@ -9,7 +9,7 @@ use crate::options::MemberOptions;
 use crate::peer_network::{Bound, Serving};
 use crate::platform::Platform;
 use crate::rebuild::{self, Replacement};
-use crate::{memory, watchdog};
+use crate::{memory, restoring, watchdog};
 use quorate_log::RaftLog;
 use quorate_mvcc::{DigestLog, HashKv, History, Inspection, Mvcc, RocksDb, RocksOptions};
 use quorate_raft::{Parts, StartingInbound, Transport};
@@ -398,6 +398,7 @@ impl Opened<FoundLog> {
         let times = Arc::<Histograms>::default();
         let disk = Arc::clone(&seams.disk);
         let (cluster, member) = (options.cluster, options.id);
+        restoring::check(&*disk, &options.data_dir)?;
         let mut dir = DataDir::open(&disk, &options.data_dir, cluster, member, !options.join)?;
         let identity = quorate_log::Identity { cluster, member };
         let path = options.wal_dir.clone().unwrap_or_else(|| dir.log());

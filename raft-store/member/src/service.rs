@@ -22,18 +22,19 @@ pub(crate) struct Service {
 #[async_impl]
 impl Inbound for Service {
     async fn call(&self, method: Method, body: Bytes) -> Result<Bytes, String> {
-        match method {
+        let call = self.consensus.admit(method, body)?;
+        match call.method {
             Method::LeaseKeepAlive | Method::LeaseTimeToLive => {
-                let served = self.leases.serve(&self.consensus, method, &body).await;
+                let served = self.leases.serve(&self.consensus, call.method, &call.body).await;
                 Ok(self.consensus.leader_reply(served))
             }
-            Method::HashKv => serve_hash(&self.consensus, &self.state, &body).await,
+            Method::HashKv => serve_hash(&self.consensus, &self.state, &call.body).await,
             // A heartbeat.
             Method::Append => {
                 self.contact.record_message();
-                self.consensus.call(method, body).await
+                self.consensus.serve(call).await
             }
-            other => self.consensus.call(other, body).await,
+            _ => self.consensus.serve(call).await,
         }
     }
 

@@ -1,6 +1,7 @@
 //! One member's part in consensus: this module assembles, starts and stops its components.
 //! The modules below serve its requests, and run its tasks.
 
+pub(crate) mod admission;
 pub(crate) mod announcement;
 pub(crate) mod bootstrap;
 mod check_quorum;
@@ -13,11 +14,13 @@ pub(crate) mod requests;
 pub(crate) mod retention;
 pub(crate) mod shared_request;
 mod status;
+mod survey;
 
 use crate::backlog::Backlog;
 use crate::error::{Error, start_error};
 use crate::incarnation::LogIncarnation;
 use crate::leader_client::LeaderClient;
+use crate::lineage::{Fence, FencedTransport};
 use crate::linearizer::Linearizer;
 use crate::network::Network;
 use crate::network::hello::probe_all;
@@ -50,6 +53,7 @@ use quorate_types::{LogIndex, MemberId, Term};
 use requests::read_index;
 use shared_request::SharedRequest;
 use std::sync::Arc;
+use survey::Survey;
 use tokio::sync::watch;
 use tracing::Instrument;
 
@@ -93,6 +97,7 @@ pub(crate) struct Inner {
     pub(crate) fetches: Fetches,
     pub(crate) comparison: Arc<Comparison>,
     pub(crate) network: Arc<Network>,
+    survey: Arc<Survey>,
     fault: Fault,
     state_released: StateReleased,
     tasks: TaskSet,
@@ -107,7 +112,10 @@ impl Consensus {
     /// seen more of the log than it holds.
     #[quorate_macros::boxed]
     pub async fn start(options: Options, parts: Parts) -> Result<Self, Error> {
-        let Parts { log, state, transport, seams: Seams { clock, random, .. } } = parts;
+        let Parts { log, state, transport: unfenced, seams: Seams { clock, random, .. } } = parts;
+        let fence = Arc::new(Fence::new(log.clone()).map_err(start_error)?);
+        let transport: Arc<dyn Transport> =
+            Arc::new(FencedTransport { fence: Arc::clone(&fence), inner: Arc::clone(&unfenced) });
         let config = Arc::new(options.config()?);
         let scratch = Scratch::open(&options.scratch).map_err(|error| Error::Directory {
             path: options.scratch.display().to_string(),
@@ -121,7 +129,8 @@ impl Consensus {
         machine.check_against(log.clone());
         let (made_durable, fault) = (machine.durable(), machine.fault());
         let backlog = Arc::new(options.retention.backlog());
-        let mut store = LogStore::new(log.clone(), state, options.id, Arc::clone(&backlog));
+        let mut store =
+            LogStore::new(log.clone(), Arc::clone(&fence), state, options.id, Arc::clone(&backlog));
         let (lone, sole) = (store.lone(), store.sole());
         let members = rollback::refuse_rolled_back_log(
             &options,
@@ -174,7 +183,8 @@ impl Consensus {
             lone.clone(),
         );
         tasks.spawn(observe.in_current_span());
-        let proposals = Proposals::start(&tasks, &node, &backlog, machines, weak_state, random);
+        let proposals =
+            Proposals::start(&tasks, &node, &backlog, machines, weak_state.clone(), random.clone());
         tasks.spawn(check_quorum(Arc::clone(&node), leadership.clone()).in_current_span());
         let purge = retention::drive(
             raft.clone(),
@@ -194,6 +204,16 @@ impl Consensus {
         let members = start_members(&tasks, &node, &incarnation, &linearizer);
         bootstrap(&node, &incarnation, &leadership, &tasks).await?;
         tasks.spawn(probe_all(Arc::clone(&node)).in_current_span());
+        let survey = Arc::new(Survey {
+            node: Arc::clone(&node),
+            fence,
+            transport: unfenced,
+            state: weak_state,
+            incarnation: incarnation.own(),
+            reports: Default::default(),
+            reported: Default::default(),
+        });
+        tasks.spawn(Arc::clone(&survey).run(random, fault.clone()).in_current_span());
         let inner = Inner {
             node,
             leadership,
@@ -213,6 +233,7 @@ impl Consensus {
             fetches: Fetches::default(),
             comparison,
             network,
+            survey,
             fault,
             state_released,
             tasks,

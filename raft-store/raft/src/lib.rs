@@ -12,6 +12,7 @@
 //! | `peers` | knows round trips, and the time limits that follow from them |
 //! | `task_bundle`, `runtime` | run openraft's tasks |
 //! | `types`, `span`, `wire` | entries, votes and members, with their spans and byte formats |
+//! | `lineage` | keeps a restored or forced cluster apart from its former members |
 //! | `snapshot` | sends and receives the state |
 //! | `node` | the openraft instance: stores and applies entries, compares results, follows leadership |
 //! | `network` | calls other members, and detects a log that was rolled back |
@@ -51,6 +52,7 @@ pub mod fuzz;
 mod incarnation;
 mod leader_client;
 mod legacy;
+mod lineage;
 mod linearizer;
 mod log_repair;
 mod network;
@@ -71,6 +73,7 @@ mod types;
 mod wire;
 
 pub use backup::{Restored, bootstrap_state, restore};
+pub use consensus::admission::AdmittedCall;
 pub use consensus::inbound::decode_description;
 pub use consensus::{Consensus, Parts};
 pub use error::Error;

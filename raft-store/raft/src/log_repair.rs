@@ -18,6 +18,7 @@
 mod donor;
 
 use crate::error::{Error, REPLACE, start_error};
+use crate::lineage::Caller;
 use crate::node::log_store::{decode_entry, to_log};
 use crate::options::Options;
 use crate::rebuild::{FETCH_TIMEOUTS, FetchedState, Members, current_members};
@@ -25,7 +26,8 @@ use crate::scratch::Scratch;
 use crate::snapshot::ReceivedSnapshot;
 use crate::transport::{Lane, Peer, Transport};
 use crate::types::{Payload, Vote, applied_id};
-use crate::wire::{decode_membership, decode_vote, encode_vote};
+use crate::wire::lineage::{decode_lineage, encode_vote_in};
+use crate::wire::{decode_membership, decode_vote};
 use donor::Donor;
 use futures::future::BoxFuture;
 use quorate_log::{Entry, Identity, LogId, RaftLog, Survey};
@@ -200,16 +202,17 @@ impl LogRepair {
         let lost = self.describe_loss(applied);
         tracing::warn!("{lost}: asking the other members");
         let scratch = Scratch::open(&options.scratch).map_err(start_error)?;
+        let caller = &Caller::new(self.survey.vote.clone(), transport).map_err(start_error)?;
         let give_up = clock.now() + FETCH_TIMEOUTS * options.timing.election_max;
         loop {
             let donor = |(id, addr)| Donor {
                 peer: Peer { id, addr, lane: Lane::Snapshot },
                 options,
                 incarnation: self.survey.incarnation,
-                transport,
+                caller,
                 scratch: &scratch,
             };
-            let members = current_members(options, known, transport).await;
+            let members = current_members(options, known, caller).await;
             let donors: Vec<Donor<'_>> = members.into_iter().map(donor).collect();
             match self.ask_each(&donors, applied).await {
                 Ok(content) => return Ok(content),
@@ -279,10 +282,17 @@ impl LogRepair {
         let last = entries.last().map(|entry| entry.id).or(purged);
         // No log may be ahead of its vote. A vote for itself promises nothing to anybody.
         let term = last.map_or(0, |id| id.term.0).max(donor_term);
-        let vote = match self.survey.vote.clone() {
-            Some(vote) if decode_vote(vote.clone())?.leader_id.term >= term => vote,
-            _ => encode_vote(&Vote::new(term, self.member.0)),
+        let vote = match self.survey.vote.clone().map(decode_vote).transpose()? {
+            Some(vote) if vote.leader_id.term >= term => vote,
+            _ => Vote::new(term, self.member.0),
         };
+        let mut lineage =
+            self.survey.vote.clone().map(decode_lineage).transpose()?.unwrap_or_default();
+        if !self.survey.is_vote_known {
+            // The member is alone, and may have had a lineage that kept its former members out.
+            lineage = lineage.successor();
+        }
+        let vote = encode_vote_in(lineage, &vote);
         let log = self.survey.rewrite(self.disk, &self.dir, self.options, vote, purged, entries);
         let log = log.map_err(io::Error::other)?;
         tracing::warn!(

@@ -9,14 +9,16 @@
 
 use crate::consensus::inbound::decode_description;
 use crate::error::{Error, start_error};
+use crate::lineage::{Caller, Fence};
 use crate::node::log_store::{completion, decode_entry, from_log, to_log};
 use crate::options::Options;
 use crate::scratch::{Scratch, ScratchDir};
 use crate::snapshot::{self, ReceivedSnapshot};
 use crate::transport::{Lane, Method, Peer, Transport};
 use crate::types::{LogId, Membership, Payload, Vote};
-use crate::wire::{FetchRequest, decode_membership, decode_vote, encode_vote};
+use crate::wire::{FetchRequest, decode_membership, decode_vote};
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate_log::RaftLog;
 use quorate_mvcc::Applied;
@@ -146,10 +148,13 @@ impl<'a> Rebuild<'a> {
             incarnation: self.log.incarnation(),
             begin: Some(self.needed().unwrap_or_default().0),
         };
+        let caller = Caller::new(self.log.vote(), transport).map_err(|error| error.to_string())?;
         let mut reasons = Vec::new();
-        for (id, addr) in current_members(self.options, known, transport).await {
+        for (id, addr) in current_members(self.options, known, &caller).await {
             let peer = Peer { id, addr, lane: Lane::Snapshot };
-            match snapshot::fetch(transport, &peer, request, scratch, snapshot::FRAME).await {
+            let call =
+                |body| caller.call(&peer, Method::FetchSnapshot, body, snapshot::FRAME).boxed();
+            match snapshot::fetch_by(&call, request, scratch).await {
                 Ok(received) => return Ok(received),
                 Err(error) => reasons.push(error.to_string()),
             }
@@ -166,8 +171,8 @@ impl<'a> Rebuild<'a> {
         let own = self.log.vote().map(decode_vote).transpose()?;
         if own.is_none_or(|own| own.leader_id.term < sender.leader_id.term) {
             let (done, durable) = completion();
-            let vote = encode_vote(&Vote::new(sender.leader_id.term, self.options.id.0));
-            self.log.save_vote(vote, done).map_err(io::Error::other)?;
+            let vote = Vote::new(sender.leader_id.term, self.options.id.0);
+            Fence::new(self.log.clone())?.save_vote(&vote, done)?;
             durable.await?;
         }
         match self.log.read(last.index..last.index + 1) {
@@ -194,14 +199,14 @@ impl<'a> Rebuild<'a> {
 pub(crate) async fn current_members(
     options: &Options,
     known: &Members,
-    transport: &dyn Transport,
+    caller: &Caller<'_>,
 ) -> Members {
     let Options { cluster, id: own, timing, .. } = options;
     let mut members = known.clone();
     for (id, addr) in known {
         let peer = Peer { id: *id, addr: addr.clone(), lane: Lane::Control };
         let reply =
-            transport.call(&peer, Method::Describe, Bytes::new(), timing.first_contact()).await;
+            caller.call(&peer, Method::Describe, Bytes::new(), timing.first_contact()).await;
         if let Some((found, listed)) = reply.ok().and_then(|reply| decode_description(reply).ok())
             && found == *cluster
         {
@@ -236,6 +241,7 @@ mod tests {
     use crate::node::log_store::encode_entry;
     use crate::tests::member::options_of;
     use crate::types::{Entry, log_id};
+    use crate::wire::encode_vote;
     use openraft::entry::RaftEntry;
     use quorate_log::Identity;
     use quorate_seams::Seams;

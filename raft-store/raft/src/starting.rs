@@ -52,9 +52,10 @@ impl StartingInbound {
 #[async_impl]
 impl Inbound for StartingInbound {
     async fn call(&self, method: Method, body: Bytes) -> Result<Bytes, String> {
-        let service = match (self.current(), method) {
+        let service = match (self.current(), method.inner(&body)) {
             (Some(service), _) => service,
-            // Only the check for a rolled-back disk sends a body. A new process has seen no log.
+            // The checks for a rolled-back disk and for lineages send a body. A new process has
+            // seen no log.
             (None, Method::Hello) if !body.is_empty() => {
                 return Ok(wire::encode_hello_response(&HelloResponse::new(0, true, None)));
             }

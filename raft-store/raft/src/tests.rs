@@ -37,7 +37,8 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, tempfile::TempDir> for Bui
         let (state, _released) = StateHandle::new(mvcc);
         let (machine, _applied) = StateMachine::new(state.clone(), scratch);
         let backlog = Arc::new(Backlog::new(u64::MAX));
-        Ok((dir, LogStore::new(log, state, identity.member, backlog), machine))
+        let fence = Arc::new(crate::lineage::Fence::new(log.clone()).unwrap());
+        Ok((dir, LogStore::new(log, fence, state, identity.member, backlog), machine))
     }
 }
 

@@ -51,12 +51,15 @@ pub enum Method {
     Announce,
     /// Exchanges the digests of the application's commands in an entry; any member serves it.
     Compare,
+    /// Another call, with the caller's lineage. The members of a restored or forced cluster send
+    /// their calls this way; see [`Method::inner`].
+    Enclosed,
     /// Asks for entries, for a member that repairs its log; any member serves it.
     FetchEntries,
 }
 
 impl Method {
-    const ALL: [(Self, u32); 17] = [
+    const ALL: [(Self, u32); 18] = [
         (Self::Hello, 1),
         (Self::Append, 2),
         (Self::Vote, 3),
@@ -73,6 +76,7 @@ impl Method {
         (Self::FetchSnapshot, 14),
         (Self::Announce, 15),
         (Self::Compare, 16),
+        (Self::Enclosed, 20),
         (Self::FetchEntries, 21),
     ];
 

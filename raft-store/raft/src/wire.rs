@@ -11,6 +11,7 @@ mod entries;
 mod entry;
 mod hello;
 mod leader;
+pub(crate) mod lineage;
 mod membership;
 mod snapshot;
 mod vote;

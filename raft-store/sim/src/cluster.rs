@@ -11,7 +11,7 @@ use crate::toggles::Toggles;
 use bytes::Bytes;
 use quorate_member::MemberStore;
 use quorate_mvcc::{Machines, MemoryDb, Mvcc};
-use quorate_raft::{Parts, Retention};
+use quorate_raft::{ClusterMember, Parts, Retention, Role};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Crash, Host, Random, Seams, SharedClock, SharedRandom, SimDisk};
 use quorate_store::Store;
@@ -62,6 +62,8 @@ pub(crate) struct Node {
     pub(crate) faulty_disk: bool,
     /// Whether the operator is stopping it.
     pub(crate) stopping: bool,
+    /// Whether it was forced into a cluster of its own.
+    forced: bool,
     pub(crate) core: Option<MemberStore>,
 }
 
@@ -82,6 +84,7 @@ impl Node {
             started_cut_off: false,
             faulty_disk: false,
             stopping: false,
+            forced: false,
             core: None,
         }
     }
@@ -258,6 +261,12 @@ impl Cluster {
         let log = self.open_log(id, &state, &transport).await?;
         let disk = self.nodes()[&id].disk.shared();
         let seams = Seams { clock, random: Arc::clone(&self.random), disk };
+        if self.nodes()[&id].forced {
+            let alone = ClusterMember::new(id, self.nodes()[&id].addr.clone(), Role::Voter);
+            // After a failed write the log takes no other, which ends the member.
+            quorate_raft::force_new_cluster(&log, &alone, Box::new(drop))
+                .map_err(|error| Failure::Other(error.to_string()))?;
+        }
         let parts = Parts { log, state, transport: Arc::new(transport), seams };
         Ok(MemberStore::start(self.raft_options(id), parts).await?)
     }
@@ -309,6 +318,9 @@ impl Cluster {
                 node.core = Some(core.clone());
                 if !node.forms_other_cluster(self.plan.members) && !node.rolled_back {
                     node.health = Health::Up;
+                }
+                // A forced member has terms of its own.
+                if node.health == Health::Up && !node.forced {
                     let claims = claims(Arc::clone(self), core.clone());
                     drop(self.control.spawn_on(host_of(id), claims));
                 }
@@ -334,7 +346,10 @@ impl Cluster {
     async fn follow(self: Arc<Self>, id: MemberId, core: MemberStore) {
         let mut leadership = core.consensus().leadership();
         let founders = self.plan.members;
-        let astray = self.nodes().get(&id).is_some_and(|node| node.forms_other_cluster(founders));
+        let astray = self
+            .nodes()
+            .get(&id)
+            .is_some_and(|node| node.forced || node.forms_other_cluster(founders));
         loop {
             let view = leadership.borrow_and_update().clone();
             // Another cluster has separate terms.
@@ -450,6 +465,15 @@ impl Cluster {
             node.disk = SimDisk::new();
             node.db = Arc::new(MemoryDb::new());
             node.wiped = true;
+        }
+    }
+
+    /// Crashes a member, which starts as with `--force-new-cluster` from then on. The others may end.
+    pub(crate) fn force_new_cluster(&self, id: MemberId) {
+        self.take_down(id, Crash::LoseAll);
+        for (other, node) in self.nodes().iter_mut() {
+            node.forced = *other == id;
+            node.stopping = *other != id;
         }
     }
 

@@ -32,6 +32,7 @@ pub(crate) const CATALOGUE: &[Mutant] = &[
     mutant("raft-reads-before-applied", "a read does not wait until committed entries are applied"),
     mutant("raft-repeats-what-may-have-happened", "a write with an unknown outcome is retried"),
     mutant("raft-believes-any-incarnation", "a member with an emptied directory takes part"),
+    mutant("raft-obeys-former-members", "a forced member begins no new lineage"),
     mutant("raft-believes-a-disk-set-back", "a member whose disk was rolled back takes part"),
     mutant(
         "raft-believes-a-change-in-its-log",

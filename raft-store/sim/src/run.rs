@@ -147,10 +147,14 @@ impl Run {
         if !cluster.findings.any() {
             check::members::audit(cluster, &self.history).await;
         }
-        if !cluster.findings.any() {
-            return check::recorded(cluster, &self.history);
+        if cluster.findings.any() {
+            return 0;
         }
-        0
+        let undecided = check::recorded(cluster, &self.history);
+        if !cluster.findings.any() {
+            check::former_members::check(cluster).await;
+        }
+        undecided
     }
 
     /// Waits until the end of the faults, and compares the members from time to time.

@@ -98,7 +98,7 @@ impl ClusterBuilder {
 
     /// Makes this process's member the only one of its cluster, when so many members are permanently lost that there is
     /// no majority. Start the cluster afterwards with these same settings. Writes that only the lost members had are
-    /// lost. With [`Self::peers`], never start those members again with their old directories: add new ones instead.
+    /// lost. With [`Self::peers`], those members are refused with their old directories: add new ones instead.
     ///
     /// # Errors
     /// The member is running or has never run, other servers still have a majority, or the cluster has all its members

@@ -27,12 +27,11 @@ impl Transport for MeasuredTransport {
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
+        let is_timed = to.lane == Lane::Control
+            && matches!(method.inner(&body), Method::Append | Method::Hello);
         let begin = self.clock.now();
         let reply = self.transport.call(to, method, body, limit).await;
-        if reply.is_ok()
-            && to.lane == Lane::Control
-            && matches!(method, Method::Append | Method::Hello)
-        {
+        if reply.is_ok() && is_timed {
             self.times.round_trip(to.id, self.clock.now() - begin);
         }
         reply

@@ -30,7 +30,7 @@ fn segment(options: &MemberOptions) -> PathBuf {
 }
 
 /// Overwrites the aligned block of this size in which the value of a key begins.
-fn damage(options: &MemberOptions, key: usize, size: usize) {
+pub(crate) fn damage(options: &MemberOptions, key: usize, size: usize) {
     let value = format!("value {key}.").into_bytes();
     let bytes = fs::read(segment(options)).unwrap();
     let at = bytes.windows(value.len()).rposition(|some| some == value).unwrap();

@@ -10,6 +10,7 @@ mod crash;
 mod damage;
 mod failing_log;
 mod full_disk;
+mod lineage;
 mod log_damage;
 mod lost_majority;
 mod membership;

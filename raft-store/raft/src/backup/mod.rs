@@ -17,13 +17,14 @@ use crate::scratch::Scratch;
 use crate::snapshot::{OutgoingSnapshot, Traffic, receive_in_place};
 use crate::types::members::{ClusterMember, Role};
 use crate::types::{Membership, Node, StoredMembership, Vote, log_id};
-use crate::wire::{encode_membership, encode_vote};
+use crate::wire::lineage::{Lineage, decode_lineage, encode_vote_in};
+use crate::wire::{decode_vote, encode_membership};
 use bytes::Bytes;
 use futures::StreamExt;
 use openraft::async_runtime::WatchReceiver;
 use quorate_mvcc::{Applied, Mvcc};
 use quorate_seams::disk::{Unfinished, sync_file};
-use quorate_seams::{OsDisk, spawn_blocking};
+use quorate_seams::{OsDisk, WallTime, spawn_blocking};
 use quorate_types::{ClusterId, LogIndex, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -108,8 +109,21 @@ fn panicked() -> io::Error {
 pub struct Restored {
     /// The last entry whose effects are in the state.
     pub last: quorate_log::LogId,
-    /// The vote to save.
+    /// The vote to save. It also makes the member begin a new lineage.
     pub vote: Bytes,
+}
+
+impl Restored {
+    /// Records the time of the restore. With it, the member can join the other restored members
+    /// even if they have started without it, and have lost their majority since.
+    ///
+    /// # Errors
+    /// The vote cannot be decoded.
+    pub fn at(self, now: WallTime) -> Result<Self, io::Error> {
+        let mut lineage = decode_lineage(self.vote.clone())?;
+        lineage.since = Some(now.as_millis());
+        Ok(Self { last: self.last, vote: encode_vote_in(lineage, &decode_vote(self.vote)?) })
+    }
 }
 
 /// Restores a backup into an empty state, as the state of a new cluster with these members.
@@ -155,7 +169,8 @@ pub fn bootstrap_state(
     state.bootstrap(cluster, applied).map_err(io::Error::other)?;
     let last = quorate_log::LogId { term: Term(term), index: LogIndex(index) };
     let first = members.first().map_or(0, |member| member.id.0);
-    Ok(Restored { last, vote: encode_vote(&Vote::new(term, first)) })
+    let vote = encode_vote_in(Lineage::default().successor(), &Vote::new(term, first));
+    Ok(Restored { last, vote })
 }
 
 fn membership(members: &[ClusterMember]) -> Result<StoredMembership, io::Error> {

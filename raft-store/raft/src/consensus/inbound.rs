@@ -9,7 +9,7 @@ use crate::proposals::queue::Answer;
 use crate::runtime::with_distance;
 use crate::span;
 use crate::task_bundle::stream_with_tasks;
-use crate::transport::{Inbound, Method};
+use crate::transport::Method;
 use crate::types::attempt::Attempt;
 use crate::types::members::ClusterMember;
 use crate::types::{LogProgress, Vote};
@@ -17,14 +17,12 @@ use crate::wire::{self, HelloResponse};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
 use quorate_types::ClusterId;
 use std::sync::Arc;
 
-#[async_impl]
-impl Inbound for Consensus {
-    async fn call(&self, method: Method, body: Bytes) -> Result<Bytes, String> {
+impl Consensus {
+    pub(super) async fn serve_call(&self, method: Method, body: Bytes) -> Result<Bytes, String> {
         match method {
             Method::Hello => self.serve_hello(body).await,
             Method::Append => self.serve_append(body).await,
@@ -63,7 +61,7 @@ impl Inbound for Consensus {
         }
     }
 
-    fn append(
+    pub(super) fn serve_appends(
         &self,
         requests: BoxStream<'static, Bytes>,
     ) -> BoxStream<'static, Result<Bytes, String>> {
@@ -102,7 +100,7 @@ impl Inbound for Consensus {
         replies.chain(end.filter_map(std::future::ready)).boxed()
     }
 
-    async fn snapshot(
+    pub(super) async fn serve_snapshot(
         &self,
         frames: BoxStream<'static, Result<Bytes, String>>,
     ) -> Result<Bytes, String> {
@@ -220,6 +218,7 @@ fn text(error: impl ToString) -> String {
 mod tests {
     use super::*;
     use crate::tests::member::{NoPeers, heartbeat, simulate};
+    use crate::transport::Inbound;
     use crate::wire::Envelope;
     use openraft::raft::AppendError;
 

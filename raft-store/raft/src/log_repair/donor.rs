@@ -1,12 +1,14 @@
 //! The calls of a repair to one other member.
 
+use crate::lineage::Caller;
 use crate::options::Options;
 use crate::scratch::Scratch;
 use crate::snapshot::{self, ReceivedSnapshot};
-use crate::transport::{Method, Peer, Transport};
+use crate::transport::{Method, Peer};
 use crate::types::attempt::Attempt;
 use crate::wire::{self, EntriesRequest, FetchRequest, LogIdMsg, Reply};
 use bytes::Bytes;
+use futures::FutureExt;
 use quorate_log::{Entry, LogId};
 use quorate_mvcc::Command;
 use quorate_store::Txn;
@@ -20,7 +22,7 @@ pub(super) struct Donor<'a> {
     pub(super) options: &'a Options,
     /// That of the damaged log.
     pub(super) incarnation: u64,
-    pub(super) transport: &'a dyn Transport,
+    pub(super) caller: &'a Caller<'a>,
     pub(super) scratch: &'a Scratch,
 }
 
@@ -57,9 +59,10 @@ impl Donor<'_> {
             incarnation: self.incarnation,
             begin: Some(at_least.0),
         };
-        let sent =
-            snapshot::fetch(self.transport, &self.peer, request, self.scratch, snapshot::FRAME)
-                .await?;
+        let call = |body| {
+            self.caller.call(&self.peer, Method::FetchSnapshot, body, snapshot::FRAME).boxed()
+        };
+        let sent = snapshot::fetch_by(&call, request, self.scratch).await?;
         if sent.meta.last_log_id.map(|id| id.index) < Some(at_least.0) {
             return Err(self.error("the state that it has sent is too old"));
         }
@@ -78,7 +81,7 @@ impl Donor<'_> {
 
     async fn call(&self, method: Method, body: Bytes) -> Result<Bytes, io::Error> {
         let limit = self.options.request_timeout;
-        self.transport.call(&self.peer, method, body, limit).await.map_err(io::Error::other)
+        self.caller.call(&self.peer, method, body, limit).await.map_err(io::Error::other)
     }
 
     fn error(&self, reason: &str) -> io::Error {

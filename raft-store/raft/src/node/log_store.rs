@@ -6,13 +6,14 @@
 //! state has no log of its own.
 
 use crate::backlog::Backlog;
+use crate::lineage::Fence;
 use crate::node::invariants::{check_committed, check_truncation, check_vote};
 use crate::node::lone_entries::LoneEntries;
 use crate::node::sole_leader::SoleLeader;
 use crate::state_handle::StateHandle;
 use crate::task_bundle::may_wait_for_disk;
 use crate::types::{Entry, LogId, Payload, TypeConfig, Vote, log_id};
-use crate::wire::{decode_payload, decode_vote, encode_payload, encode_vote};
+use crate::wire::{decode_payload, decode_vote, encode_payload};
 use futures::Stream;
 use openraft::OptionalSend;
 use openraft::entry::RaftEntry;
@@ -39,6 +40,7 @@ const TAIL_ENTRIES: u64 = 1024;
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
     log: RaftLog,
+    fence: Arc<Fence>,
     state: StateHandle,
     lone: Arc<LoneEntries>,
     sole: Arc<SoleLeader>,
@@ -48,11 +50,13 @@ pub(crate) struct LogStore {
 impl LogStore {
     pub(crate) fn new(
         log: RaftLog,
+        fence: Arc<Fence>,
         state: StateHandle,
         own: MemberId,
         backlog: Arc<Backlog>,
     ) -> Self {
-        Self { log, state, lone: Arc::default(), sole: Arc::new(SoleLeader::new(own.0)), backlog }
+        let sole = Arc::new(SoleLeader::new(own.0));
+        Self { log, fence, state, lone: Arc::default(), sole, backlog }
     }
 
     pub(crate) fn log(&self) -> &RaftLog {
@@ -239,7 +243,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         self.sole.votes();
         let (done, durable) = completion();
-        self.log.save_vote(encode_vote(vote), done).map_err(io::Error::other)?;
+        self.fence.save_vote(vote, done)?;
         if bug("raft-votes-before-durable") {
             return Ok(());
         }

@@ -4,10 +4,11 @@
 use super::{Checksums, ReceivedSnapshot, SnapshotReceiver, Traffic};
 use crate::incarnation::LogIncarnation;
 use crate::scratch::Scratch;
-use crate::transport::{Method, Peer, Transport};
+use crate::transport::{CallError, Method, Peer, Transport};
 use crate::wire::{self, FetchRequest};
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use std::io;
 use std::time::Duration;
@@ -23,9 +24,18 @@ pub(crate) async fn fetch(
     scratch: &Scratch,
     limit: Duration,
 ) -> Result<ReceivedSnapshot, io::Error> {
+    let call = |body| transport.call(from, Method::FetchSnapshot, body, limit);
+    fetch_by(&call, request, scratch).await
+}
+
+/// The same with a function that calls [`Method::FetchSnapshot`].
+pub(crate) async fn fetch_by<'a>(
+    call: &'a (dyn Fn(Bytes) -> BoxFuture<'a, Result<Bytes, CallError>> + Sync),
+    request: FetchRequest,
+    scratch: &Scratch,
+) -> Result<ReceivedSnapshot, io::Error> {
     let frames = stream::unfold(request, |request| async move {
-        let body = wire::encode_message(&request);
-        let frame = transport.call(from, Method::FetchSnapshot, body, limit).await;
+        let frame = call(wire::encode_message(&request)).await;
         Some((frame.map_err(|error| error.to_string()), FetchRequest { begin: None, ..request }))
     });
     let frames: BoxStream<'_, Result<Bytes, String>> = frames.boxed();

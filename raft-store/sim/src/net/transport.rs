@@ -67,7 +67,7 @@ impl SimTransport {
 
     fn duplicate(&self, to: &Peer, method: Method, body: &Bytes, inbound: &Arc<dyn Inbound>) {
         let often = self.net.state.lock().network_faults.duplicate;
-        if !is_idempotent(method) || !self.net.chance(often) {
+        if !is_idempotent(method.inner(body)) || !self.net.chance(often) {
             return;
         }
         let (net, inbound, body) = (Arc::clone(&self.net), Arc::clone(inbound), body.clone());

@@ -34,8 +34,8 @@ impl ServerLauncher {
         let former = self.former_identity().await?;
         if let Some(path) = on_other_disk(&self.settings.layout) {
             tracing::warn!(
-                "{} is a link or a mount point, and is changed in place. The cluster keeps its id: never start the \
-                 lost servers with their old directories",
+                "{} is a link or a mount point, and is changed in place. The store refuses the lost servers, but \
+                 nodes cannot tell them from this one: never start them with their old directories",
                 path.display()
             );
             return self.force(self.options(cluster, id)).await;
