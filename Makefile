@@ -32,7 +32,7 @@ help:
 	@echo "make sim-cluster  servers, controllers, scheduler and agents in a simulated world: SEEDS and SEED likewise"
 	@echo "make mutants      deliberate bugs, and how many seeds find each; make mutants-cluster for those above the store"
 	@echo "make differential random operations on quorate-etcd and on a stock etcd, compared: OPS=200000 SEED=7"
-	@echo "make torture      real processes of the store, KILLS=500 killed and FAULTS=200 with failing disks"
+	@echo "make torture      real processes of the store, KILLS=500 killed and FAULTS=200 with failing disks; crashes at every sync (as root)"
 	@echo "make faults       servers, agents and networks of a whole cluster fail (as root): SCENARIOS='calm mixed:7' JOBS=2"
 	@echo "make many-nodes   real agents in network namespaces join one cluster (as root): NODES=200"
 	@echo "make conformance  Kubernetes' conformance suite against mini-kube (as root): TESTS=regex JOBS=12 RESUME=1"
@@ -145,8 +145,9 @@ differential: prepare-tests
 
 # Serially: each kill and each fault has the machine to itself.
 torture: prepare-tests
-	QUORATE_KILLS=$(KILLS) QUORATE_FAULTS=$(FAULTS) QUORATE_SEED=$(SEED_OF_FAULTS) \
-	  $(CARGO) test --package quorate-member --package quorate-workspace --test it -- --nocapture --test-threads=1 crash:: torture::
+	QUORATE_KILLS=$(KILLS) QUORATE_FAULTS=$(FAULTS) QUORATE_SEED=$(SEED_OF_FAULTS) QUORATE_EVERY_SYNC=1 \
+	  $(CARGO) test --package quorate-member --package quorate-etcd --package mini-kube --package quorate-workspace --test it -- \
+	  --nocapture --test-threads=1 crash:: torture::
 
 # Optimized, because most scenarios have timed assertions.
 faults: prepare

@@ -7,6 +7,7 @@ pub mod chromium;
 pub mod etcd;
 #[allow(missing_docs, reason = "tests set the fields, whose names say what they do")]
 pub mod fake_executor;
+pub mod faults;
 pub mod fuzz;
 pub mod hung_mount;
 pub mod loop_disk;

@@ -32,5 +32,6 @@ mod secrets;
 mod shutdown;
 mod streaming;
 mod test_cluster;
+mod torture;
 mod uninstall;
 mod upgrade;

@@ -10,7 +10,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 /// An etcd database with one put of `k` at revision 2.
-fn file(root: &Path) -> PathBuf {
+pub(super) fn file(root: &Path) -> PathBuf {
     let key = b"\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0";
     let value = b"\x0a\x01k\x10\x02\x18\x02\x20\x01\x2a\x01v";
     let index = [0, 0, 0, 0, 0, 0, 0, 4];

@@ -6,3 +6,4 @@ mod descriptors;
 mod etcd;
 mod etcdutl;
 mod flags;
+mod torture;

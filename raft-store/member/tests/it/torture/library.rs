@@ -1,11 +1,8 @@
-//! The library that makes system calls fail, compiled from `tests/faults/faults.c`.
+//! The library that makes system calls fail.
 
 use super::plan::Plan;
-use quorate_test_support::{Need, require};
+use quorate_test_support::faults;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-
-const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/faults/faults.c");
 
 /// The compiled library.
 pub(super) struct Library(PathBuf);
@@ -13,14 +10,7 @@ pub(super) struct Library(PathBuf);
 impl Library {
     /// Compiles it into a directory.
     pub(super) fn build(into: &Path) -> Option<Self> {
-        let supported = cfg!(all(target_arch = "x86_64", target_os = "linux"));
-        require(Need::Platform("x86-64 Linux, to make system calls fail"), supported)?;
-        let path = into.join("faults.so");
-        let flags = ["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o"];
-        let cc = Command::new("cc").args(flags).arg(&path).arg(SOURCE).output();
-        let cc = require(Need::Peer("a C compiler"), cc)?;
-        assert!(cc.status.success(), "{}", String::from_utf8_lossy(&cc.stderr));
-        Some(Self(path))
+        faults::library(into).map(Self)
     }
 
     /// Environment variables that make a process follow the plan and report to a file.

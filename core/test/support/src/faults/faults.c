@@ -1,4 +1,4 @@
-/* Makes system calls of one process fail: preloaded into a member by the torture tests.
+/* Makes system calls of one process fail: preloaded into a program by the torture tests.
  *
  * A seccomp filter traps the calls that change files, however they are made (through libc, by
  * RocksDB, or raw), unless they come from the one `syscall` instruction below. The handler counts
