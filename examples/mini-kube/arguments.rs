@@ -117,6 +117,16 @@ it, and let the others join it. Only fixed --peers each restore the same file.")
         #[command(subcommand)]
         target: RestoreTarget,
     },
+    /// Make a backup of what is readable in a damaged store, and list what is lost.
+    #[command(after_help = "\
+The server must not be running. Its store is not changed: use 'mini-kube restore --in-place' next.")]
+    Salvage {
+        /// The backup to write. Its disk needs room for two copies of the store.
+        file: PathBuf,
+        /// The data directory of 'mini-kube server' or 'mini-kube dev'.
+        #[arg(long, value_name = "DIR")]
+        data_dir: PathBuf,
+    },
     /// Make a server the only one of its cluster after the majority is lost.
     #[command(after_help = "\
 The options are those of 'mini-kube server', which must not be running. Then start it, and let the
@@ -195,6 +205,7 @@ impl Command {
             | Self::Test(_)
             | Self::Uninstall(_)
             | Self::StopPods { .. }
+            | Self::Salvage { .. }
             | Self::Completions { .. }
             | Self::Help(_) => Ok(()),
         }

@@ -78,6 +78,10 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Restore { file, in_place, dry_run, target } => {
             restore(&file, &target, in_place, dry_run).await
         }
+        Command::Salvage { file, data_dir } => {
+            let report = Cluster::builder().data_dir(data_dir).salvage(&file).await?;
+            Ok(format!("{}: {report}\n", file.display()))
+        }
         Command::ForceNewCluster(options) => {
             server::builder(&options)?.force_new_cluster().await?;
             let next = "start it, and let others join";

@@ -202,7 +202,10 @@ impl Layout {
                  choose another directory"
             )));
         }
-        let is_there = |id| seams.disk.exists(&self.member(MemberId(id)).join("identity"));
+        let is_there = |id| {
+            let dir = self.member(MemberId(id));
+            ["identity", "log"].iter().any(|name| seams.disk.exists(&dir.join(name)))
+        };
         if identity.formed && !(1..=members).any(is_there) {
             let reason = "has no data of the cluster's members any more: mount their disk, or restore a \
                           backup in place";

@@ -33,6 +33,6 @@ pub use raft::{
     AdvertisedAddress, BackupMetrics, BackupSchedule, EncryptingLauncher, JoinClient,
     LocalLauncher, Membership, PeerLauncher, Peers, SERVER_TOKEN_PREFIX, SERVERS_KEY, ScratchDir,
     Server, ServerClient, ServerLauncher, ServerSettings, ServerUrls, Unanswered, finish_restore,
-    raft_member, write_metrics,
+    raft_member, salvage, write_metrics,
 };
 pub use settings::{MemberSettings, MemberTiming, StoreLimits};

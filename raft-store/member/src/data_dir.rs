@@ -6,8 +6,10 @@
 //! Invariants: a directory that belongs to another member or has an unknown format is left
 //! untouched; only the owning user can read a member's files, including those of earlier releases;
 //! a member whose log is missing does not start; one that was to join a cluster forms none.
+//! A lost `identity` is derived from the log, whose segments name their owner.
 
 use crate::error::Error;
+use crate::options::MemberOptions;
 use quorate_seams::{OsDisk, SharedDisk, disk};
 use quorate_types::{ClusterId, MemberId};
 use std::fs::{File, TryLockError};
@@ -34,6 +36,26 @@ pub(crate) struct DataDir {
 }
 
 impl DataDir {
+    /// As [`DataDir::open`], after writing `identity` again if that is lost.
+    pub(crate) fn of_member(
+        disk: &SharedDisk,
+        options: &MemberOptions,
+        may_form: bool,
+    ) -> Result<Self, Error> {
+        let MemberOptions { data_dir: path, wal_dir, cluster, id, .. } = options;
+        check_user(path)?;
+        if derived_owner(disk, path, wal_dir.as_deref())? == Some((*cluster, *id)) {
+            let _lock = lock(path)?;
+            let file = path.join("identity");
+            tracing::warn!("{} is missing or damaged; writing it again", file.display());
+            // Each of these lines only makes the start more careful.
+            let facts = [FORMS_NO_CLUSTER, NOT_STARTED, LOG_CREATED].join("\n");
+            let text = format!("{FORMAT}\ncluster {cluster}\nmember {id}\n{facts}\n");
+            disk::replace(&**disk, &file, text.as_bytes()).map_err(Error::io(&file))?;
+        }
+        Self::open(disk, path, *cluster, *id, may_form)
+    }
+
     /// Opens and locks the directory for a member. A new directory becomes that member's, and
     /// records whether it may form a cluster.
     pub(crate) fn open(
@@ -167,8 +189,46 @@ pub fn check_user(path: &Path) -> Result<(), Error> {
 /// The cluster and member that own a data directory; `None` if it has not been used yet.
 ///
 /// # Errors
-/// The identity file cannot be read, or another version wrote it.
+/// Neither the identity file nor the log can be read, or another version wrote them.
 pub fn owner(disk: &SharedDisk, path: &Path) -> Result<Option<(ClusterId, MemberId)>, Error> {
+    owner_with_log(disk, path, None)
+}
+
+/// As [`owner`], for a member with this [`MemberOptions::wal_dir`].
+///
+/// # Errors
+/// As [`owner`].
+pub fn owner_with_log(
+    disk: &SharedDisk,
+    path: &Path,
+    wal_dir: Option<&Path>,
+) -> Result<Option<(ClusterId, MemberId)>, Error> {
+    match derived_owner(disk, path, wal_dir)? {
+        None => recorded_owner(disk, path),
+        derived => Ok(derived),
+    }
+}
+
+/// The owner that the log names, if the directory has been used and its `identity` is lost.
+fn derived_owner(
+    disk: &SharedDisk,
+    path: &Path,
+    wal_dir: Option<&Path>,
+) -> Result<Option<(ClusterId, MemberId)>, Error> {
+    let is_lost = match recorded_owner(disk, path) {
+        Err(Error::Damaged { .. }) => true,
+        recorded => recorded?.is_none() && disk.exists(&path.join("state")),
+    };
+    let log = wal_dir.map_or_else(|| path.join("log"), Path::to_owned);
+    if !is_lost || !disk.exists(&log) {
+        return Ok(None);
+    }
+    let found = quorate_log::Survey::read(&**disk, &log);
+    let found = found.map_err(|source| Error::Log { path: log, source })?;
+    Ok(found.identity.map(|identity| (identity.cluster, identity.member)))
+}
+
+fn recorded_owner(disk: &SharedDisk, path: &Path) -> Result<Option<(ClusterId, MemberId)>, Error> {
     let file = path.join("identity");
     if !disk.exists(&file) {
         return Ok(None);
@@ -271,11 +331,22 @@ fn lock(path: &Path) -> Result<File, Error> {
     let file = path.join("lock");
     let mut options = File::options();
     let lock = options.create(true).truncate(false).write(true).mode(0o600).open(&file);
-    let lock = lock.map_err(Error::io(&file))?;
+    take_lock(path, lock.map_err(Error::io(&file))?)
+}
+
+/// Locks a directory without writing to it. If it has no lock file, no member runs there.
+pub(crate) fn lock_if_used(path: &Path) -> Result<Option<File>, Error> {
+    match File::open(path.join("lock")) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        lock => take_lock(path, lock.map_err(Error::io(path))?).map(Some),
+    }
+}
+
+fn take_lock(path: &Path, lock: File) -> Result<File, Error> {
     match lock.try_lock() {
         Ok(()) => Ok(lock),
         Err(TryLockError::WouldBlock) => Err(Error::InUse { path: path.to_owned() }),
-        Err(TryLockError::Error(error)) => Err(Error::io(file)(error)),
+        Err(TryLockError::Error(error)) => Err(Error::io(path.join("lock"))(error)),
     }
 }
 

@@ -63,7 +63,7 @@ pub enum Error {
     },
     /// The directory holds data but no valid owner, or its contents are inconsistent. Nothing in it
     /// was changed.
-    #[error("data directory {} is damaged: {reason}; choose another directory, or remove the member (`member remove`; with fixed peers, `member replace`) and let it join with an empty one; if it is the only member, restore a backup", path.display())]
+    #[error("data directory {} is damaged: {reason}; choose another directory, or remove the member (`member remove`; with fixed peers, `member replace`) and let it join with an empty one; if it is the only member, restore a backup, or make one of what is readable with `salvage`", path.display())]
     Damaged {
         /// The directory.
         path: PathBuf,

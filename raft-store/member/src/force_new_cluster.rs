@@ -1,7 +1,7 @@
 //! Disaster recovery: turning one member into a single-member cluster after the majority is lost
 //! for good.
 
-use crate::data_dir::DataDir;
+use crate::data_dir::{DataDir, owner_with_log};
 use crate::error::Error;
 use crate::log_repair::FoundLog;
 use crate::member::blocking;
@@ -29,12 +29,12 @@ pub async fn force_new_cluster(
 
 fn force(options: &MemberOptions, addr: String, seams: &Seams) -> Result<(), Error> {
     restoring::check(&*seams.disk, &options.data_dir)?;
-    if !seams.disk.exists(&options.data_dir.join("identity")) {
+    if owner_with_log(&seams.disk, &options.data_dir, options.wal_dir.as_deref())?.is_none() {
         // `DataDir::open` would initialize the directory for a new member.
         let missing = std::io::Error::other("it has no file `identity`: no member has run there");
         return Err(Error::io(&options.data_dir)(missing));
     }
-    let dir = DataDir::open(&seams.disk, &options.data_dir, options.cluster, options.id, true)?;
+    let dir = DataDir::of_member(&seams.disk, options, true)?;
     let path = options.wal_dir.clone().unwrap_or_else(|| dir.log());
     dir.check_log(&seams.disk, &path)?;
     let identity = Identity { cluster: options.cluster, member: options.id };

@@ -73,9 +73,13 @@ mod read_txn;
 mod reads;
 #[cfg(feature = "node")]
 mod rebuild;
+#[cfg(feature = "node")]
+mod repair;
 mod request_limit;
 mod reserve;
 mod restoring;
+#[cfg(feature = "node")]
+mod salvage;
 mod service;
 mod space;
 mod space_recovery;
@@ -96,7 +100,7 @@ pub use backup::{
 };
 pub use custom::Executed;
 #[cfg(feature = "node")]
-pub use data_dir::{check_user, owner};
+pub use data_dir::{check_user, owner, owner_with_log};
 #[cfg(feature = "node")]
 pub use error::Error;
 #[cfg(feature = "node")]
@@ -116,13 +120,15 @@ pub use options::{MemberOptions, PeerSockets};
 pub use platform::Platform;
 pub use quorate_mvcc::{
     Alarm, AlarmKind, AuthTables, Charge, Evaluation, HashKv, History, LeaderMachine, LeaderView,
-    LoadError, Loaded, Loader, Machine, MachineEffects, MachineError, MachineView, Operations,
-    ReadBudget, StoredLease,
+    LoadError, Loaded, Loader, Loss, Machine, MachineEffects, MachineError, MachineView,
+    Operations, ReadBudget, StoredLease,
 };
 pub use quorate_raft::{
     ClusterMember, Follower, LOG_DIRECTIVES, MembershipError, PeerHealth, PeerTraffic, Retention,
     Role, SnapshotTraffic, Timing,
 };
+#[cfg(feature = "node")]
+pub use salvage::{SalvageOptions, SalvageReport, Salvaged, salvage};
 pub use space::{Quota, WhenFull};
 pub use watch_set::WatchSet;
 

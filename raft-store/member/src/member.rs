@@ -9,9 +9,10 @@ use crate::options::MemberOptions;
 use crate::peer_network::{Bound, Serving};
 use crate::platform::Platform;
 use crate::rebuild::{self, Replacement};
-use crate::{memory, restoring, watchdog};
+use crate::{memory, repair, restoring, watchdog};
 use quorate_log::RaftLog;
 use quorate_mvcc::{DigestLog, HashKv, History, Inspection, Mvcc, RocksDb, RocksOptions};
+use quorate_raft::Error::NoOtherMember;
 use quorate_raft::{Parts, StartingInbound, Transport};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, Task, spawn, spawn_blocking};
@@ -65,6 +66,8 @@ impl Member {
     /// A damaged state is moved to `damaged-state` in the directory and rebuilt: from the log if that
     /// has every entry, otherwise from another member, for which the call waits up to 30 election
     /// timeouts. A damaged log is repaired likewise: from the state, or else from another member.
+    /// The only member of a cluster goes on without its history if nothing else is damaged;
+    /// otherwise see [`crate::salvage()`].
     ///
     /// ```no_run
     /// # use quorate_member::{Member, MemberOptions};
@@ -132,12 +135,23 @@ impl Member {
             let mut replacement = None;
             if let Some(found) = found.clone() {
                 let own = (&raft, &opened.log);
-                replacement = match fetched.take() {
-                    Some(fetched) => Some(Replacement::by(fetched, &found)),
+                let planned = match fetched.take() {
+                    Some(fetched) => Ok(Some(Replacement::by(fetched, &found))),
                     None => {
-                        rebuild::replacement(&state_dir, found, own, &*transport, &*clock).await?
+                        rebuild::replacement(&state_dir, found, own, &*transport, &*clock).await
                     }
                 };
+                match planned {
+                    Err(lost @ Error::StateLost { source: NoOtherMember, .. }) => {
+                        let digests = open_digests(options, &seams, &opened.log).await?;
+                        if !repair::repair(&state_dir, state_options(options), digests, own).await?
+                        {
+                            return Err(lost);
+                        }
+                        may_retry = false;
+                    }
+                    other => replacement = other?,
+                }
             }
             may_retry &= replacement.is_none();
             let (with, timed) = (options.clone(), Arc::clone(&clock));
@@ -399,7 +413,7 @@ impl Opened<FoundLog> {
         let disk = Arc::clone(&seams.disk);
         let (cluster, member) = (options.cluster, options.id);
         restoring::check(&*disk, &options.data_dir)?;
-        let mut dir = DataDir::open(&disk, &options.data_dir, cluster, member, !options.join)?;
+        let mut dir = DataDir::of_member(&disk, options, !options.join)?;
         let identity = quorate_log::Identity { cluster, member };
         let path = options.wal_dir.clone().unwrap_or_else(|| dir.log());
         dir.check_log(&disk, &path)?;
@@ -409,6 +423,7 @@ impl Opened<FoundLog> {
         let log = FoundLog::open(Arc::new(disk), &path, identity, with)?;
         dir.record_log(&seams.disk)?;
         let path = dir.state();
+        repair::finish(&path)?;
         let verified = log.state_bytes_to_verify(VERIFIED_AT_START);
         let found = options.platform.is_none().then(|| RocksDb::inspect(&path, verified));
         let found = found.transpose().map_err(|source| Error::State { path, source })?;

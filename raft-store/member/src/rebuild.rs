@@ -44,7 +44,7 @@ pub(crate) async fn replacement(
     };
     // Replaying the log might lead to the same difference.
     let from_log = !found.has_diverged && rebuild.log_continues(&Applied::default());
-    let source = if from_log { "the log" } else { "another member" };
+    let source = if from_log { "the log" } else { "another member, if there is one" };
     tracing::warn!(
         "the state in {} is damaged: {damage}; rebuilding it from {source}",
         path.display()
@@ -82,7 +82,12 @@ impl Replacement {
     }
 }
 
-fn remove(dir: &Path) -> Result<(), io::Error> {
+/// Moves a damaged state out of the way, and keeps its files. Blocks.
+pub(crate) fn set_aside(state: &Path) -> Result<(), Error> {
+    Replacement { fetched: None, keep: true }.clear(state)
+}
+
+pub(crate) fn remove(dir: &Path) -> Result<(), io::Error> {
     match fs::remove_dir_all(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed,

@@ -34,7 +34,7 @@ pub enum WhenFull {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Quota {
-    /// Limit in bytes, on disk and in buffers.
+    /// Limit in bytes, on disk and in buffers. The key index may take as much memory.
     pub bytes: u64,
     /// What happens when the limit is reached.
     pub when_full: WhenFull,

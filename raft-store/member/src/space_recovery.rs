@@ -220,9 +220,10 @@ impl SpaceRecoveryTask {
         while self.maintenance.sweep(state, SWEEP_STEP).await? {
             tokio::task::yield_now().await;
         }
-        self.maintenance.defragment(Arc::clone(state)).await?;
+        let freed = self.maintenance.defragment(Arc::clone(state)).await;
+        // Also after a failure: another attempt every second would keep the disk full.
         state.forgot(if all { ever } else { ever - kept.unwrap_or(ever) / 2 });
-        Ok(())
+        Ok(freed?)
     }
 
     /// Writes a revision after everything that was deleted.

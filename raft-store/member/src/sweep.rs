@@ -58,8 +58,13 @@ async fn free(state: &Weak<Mvcc>, maintenance: &StateMaintenance) -> Result<(), 
         return Ok(());
     }
     let before = state.size()?;
-    maintenance.defragment(Arc::clone(&state)).await?;
-    tracing::info!(before, now = state.size()?, "freed the space of compacted history");
+    match maintenance.defragment(Arc::clone(&state)).await {
+        Ok(()) => {
+            tracing::info!(before, now = state.size()?, "freed the space of compacted history");
+        }
+        // The disk may have room by the next compaction. The watchdog finds lasting failures.
+        Err(error) => tracing::warn!(%error, "cannot free the space of compacted history"),
+    }
     Ok(())
 }
 

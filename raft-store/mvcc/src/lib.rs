@@ -10,7 +10,7 @@
 //!
 //! | part | job |
 //! |---|---|
-//! | `version`, `error`, `command`, `write_id` | what goes in and comes out |
+//! | `version`, `error`, `loss`, `command`, `write_id` | what goes in and comes out |
 //! | `lease`, `lease_changes` | track when leases expire |
 //! | `budget`, `operations`, `space` | count memory, operations and size |
 //! | `layout`, `codec` | encode what is stored, and what is sent |
@@ -22,7 +22,7 @@
 //! | `watch` | delivers events |
 //! | `mvcc` | the state as one value, and the sweep of compacted revisions |
 //! | `evaluator` | turns commands into effects, on the leader |
-//! | `history`, `fuzz` | export, import and fuzz a whole state |
+//! | `history`, `fuzz` | export, import, salvage and fuzz a whole state |
 //!
 //! Invariants: [`Mvcc::apply`] is a pure function of state and entries, without clock or
 //! randomness. Every call writes one atomic batch that contains the applied index, and then
@@ -81,6 +81,7 @@ mod leader_machine;
 pub mod lease;
 mod lease_changes;
 mod legacy;
+mod loss;
 mod machine;
 mod mvcc;
 mod operations;
@@ -101,7 +102,7 @@ pub use codec::{LeaderCommand, begin_version, decode_outcome, encode_batch, enco
 pub use command::{Alarm, AlarmKind, Applied, ApplyEntry, Command, EntryKind, Outcome, Reply};
 #[cfg(feature = "rocks")]
 pub use db::{Inspection, RocksDb, RocksOptions};
-pub use db::{MemoryDb, StateDb};
+pub use db::{MemoryDb, ScrubPosition, StateDb};
 pub use digest::Digest;
 pub use digest_log::DigestLog;
 pub use error::{CodecError, Error, LoadError};
@@ -113,8 +114,9 @@ pub use lease::StoredLease;
 pub use lease_changes::{LeaseChange, LeaseChanges, LeaseUpdate};
 #[allow(deprecated, reason = "the released names stay")]
 pub use legacy::names::{Told, spoken_version};
+pub use loss::Loss;
 pub use machine::{Machine, MachineEffects, MachineError, MachineView, Machines};
-pub use mvcc::{Announcement, Mvcc, Prepared, ScrubPosition};
+pub use mvcc::{Announcement, Mvcc, Prepared};
 pub use operations::Operations;
 pub use options::Options;
 pub use version::{FIRST_RELEASE, supported_version};

@@ -10,7 +10,6 @@ mod stages;
 mod sweep;
 mod watching;
 
-pub use health::ScrubPosition;
 pub use stages::{Announcement, Prepared};
 
 use crate::apply::{self, Growth, attached};
@@ -291,12 +290,14 @@ impl Mvcc {
         Ok(hash::hash(now.keyspace(), revision, &now.meta)?)
     }
 
-    /// Approximate bytes of the state, on disk and in buffers that are not flushed yet.
+    /// Approximate bytes of the state, on disk and in buffers that are not flushed yet; or of its
+    /// key index in memory if that is more, as it is with very small values. The index that a state
+    /// had when it was imported, or last written by a release up to 0.3, is not counted.
     ///
     /// # Errors
     /// The database failed.
     pub fn size(&self) -> Result<u64, Error> {
-        self.db.size()
+        Ok(self.db.size()?.max(self.now().index.counted_bytes()))
     }
 
     /// Whether the state takes at least `quota_bytes`. Cheap: asks the database only if the bytes
@@ -305,7 +306,7 @@ impl Mvcc {
     /// # Errors
     /// The database failed.
     pub fn exceeds(&self, quota_bytes: u64) -> Result<bool, Error> {
-        self.space.exceeds(quota_bytes, || self.db.size())
+        self.space.exceeds(quota_bytes, || self.size())
     }
 
     /// By how much a transaction would grow the keys if it were applied now.
@@ -466,7 +467,7 @@ impl Mvcc {
         let _writer = self.writer.lock();
         let meta = Meta { applied, ..self.now().meta.clone() };
         let index = meta.applied.index;
-        self.db.write(&bootstrap_batch(&meta, cluster))?;
+        self.db.write(&bootstrap_batch(&meta, self.now().index.record(), cluster))?;
         self.db.flush()?;
         self.publish_epoch(CachedView::load(self.db.view())?, self.now().index.clone(), meta);
         *self.durable.lock() = index;
@@ -497,7 +498,7 @@ impl Mvcc {
         let (mut newest, _writer) = (self.newest(), self.writer.lock());
         *newest = Newest::default();
         let mut batch = db::Batch::default();
-        let (key, value) = meta.encode();
+        let (key, value) = meta.encode(index.record());
         batch.put(Family::Meta, key, value);
         self.db.write(&batch)?;
         self.db.flush()?;

@@ -21,6 +21,7 @@
 //! | `consensus` | assembles a member, serves its requests, changes the membership, purges the log |
 //! | `starting`, `backup`, `rebuild`, `force_new_cluster` | back a member up, and act before it runs |
 //! | `log_repair` | replaces a damaged log before the member runs |
+//! | `replay` | applies a log to a salvaged state |
 //! | `fuzz` | entry points of the fuzz targets |
 //!
 //! Invariants: no openraft type in the public interface, on disk or on the wire; nothing is
@@ -61,6 +62,7 @@ mod options;
 mod peers;
 mod proposals;
 mod rebuild;
+mod replay;
 mod runtime;
 mod scratch;
 mod snapshot;
@@ -72,7 +74,7 @@ mod transport;
 mod types;
 mod wire;
 
-pub use backup::{Restored, bootstrap_state, restore};
+pub use backup::{Restored, backup_state, bootstrap_state, restore};
 pub use consensus::admission::AdmittedCall;
 pub use consensus::inbound::decode_description;
 pub use consensus::{Consensus, Parts};
@@ -86,6 +88,7 @@ pub use node::leadership::Leadership;
 pub use options::{Options, Retention, Timing};
 pub use peers::PeerHealth;
 pub use rebuild::{FetchedState, Rebuild};
+pub use replay::replay;
 pub use snapshot::SnapshotTraffic;
 pub use starting::StartingInbound;
 pub use transport::{CallError, Inbound, Lane, Method, Peer, PeerTraffic, Transport};

@@ -68,6 +68,15 @@ impl<'a> Rebuild<'a> {
         applied.index >= self.needed()
     }
 
+    /// Whether the log continues a state, and the two know of no other member.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub async fn is_alone(&self, applied: &Applied) -> Result<bool, Error> {
+        let others = self.others(applied).await.map_err(start_error)?;
+        Ok(self.log_continues(applied) && others.is_empty())
+    }
+
     /// The last entry that a state must contain.
     fn needed(&self) -> Option<LogIndex> {
         let (held, committed) = (self.log.state(), self.log.committed().map(|id| id.index));

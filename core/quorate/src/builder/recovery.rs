@@ -9,6 +9,7 @@ use quorate_embedded::{
     DirLock, Identity, Layout, LocalLauncher, MemberLauncher, RunningMember, ScratchDir,
     finish_restore,
 };
+use quorate_member::SalvageReport;
 use quorate_network::RangeClaim;
 use quorate_seams::{OsDisk, Seams, Task, spawn, spawn_blocking};
 use quorate_store::{KeyRange, RangeRequest};
@@ -105,6 +106,20 @@ impl ClusterBuilder {
     /// in one process.
     pub async fn force_new_cluster(self) -> Result<Self, Error> {
         self.recover(Recovery::Force).await
+    }
+
+    /// Writes all that can be read of the damaged store in the data directory to a new backup, for
+    /// [`Self::restore_in_place`], and reports what is lost. The store is not changed.
+    ///
+    /// # Errors
+    /// The cluster still runs here, the directory has no store, or the file exists or cannot be written.
+    pub async fn salvage(&self, backup: impl Into<PathBuf> + Send) -> Result<SalvageReport, Error> {
+        let Some(dir) = &self.data_dir else {
+            let reason = "must be set to salvage a store".to_owned();
+            return Err(Error::Builder { field: "data_dir", reason });
+        };
+        let seams = self.seams.clone().unwrap_or_else(Seams::system);
+        Ok(quorate_embedded::salvage(&self.member_settings(dir, &seams), &backup.into()).await?)
     }
 
     /// Rehearses a restore in the system's temporary directory: starts the store alone, with the keys and state machines

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 #[test]
-fn data_is_private_and_a_missing_raft_log_is_reported() {
+fn data_is_private_and_a_missing_raft_log_is_reported_and_salvaged() {
     let Some(dir) = TestDir::new() else { return };
     let data = dir.path().join("data");
     let kube = dir.dev("--tls --agents 0");
@@ -29,6 +29,13 @@ fn data_is_private_and_a_missing_raft_log_is_reported() {
     let ended = mini_kube(&format!("dev --port 0 --tls --agents 0 --data-dir {}", data.display()));
     failed(&ended, log.to_str().unwrap());
     failed(&ended, "missing");
+
+    let at = dir.path().display();
+    ok(&format!("salvage {at}/backup --data-dir {at}/data"));
+    ok(&format!("restore --in-place {at}/backup dev --tls --data-dir {at}/data"));
+    let kube = dir.dev("--tls --agents 0");
+    kube.ok("get secret keys", "");
+    kube.stop();
 }
 
 #[test]

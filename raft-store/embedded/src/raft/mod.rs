@@ -12,6 +12,7 @@ mod peer_member;
 mod peers;
 #[cfg(feature = "s3")]
 mod s3;
+mod salvage;
 mod scratch;
 mod server;
 mod staging;
@@ -26,6 +27,7 @@ pub use peer_launcher::PeerLauncher;
 pub use peers::Peers;
 #[cfg(feature = "s3")]
 pub use s3::S3Options;
+pub use salvage::salvage;
 pub use scratch::ScratchDir;
 pub use server::{
     AdvertisedAddress, JoinClient, SERVER_TOKEN_PREFIX, SERVERS_KEY, Server, ServerClient,

@@ -18,7 +18,9 @@ use crate::version::cluster_version;
 use crate::{Listener, Server, ServerOptions, TokenKind};
 use bootstrap::Bootstrap;
 use quorate_member::net::{ClientTls, ServerTls, Sockets, TlsError, TlsOptions, Url, self_signed};
-use quorate_member::{Member, MemberOptions, PeerSockets, Timing, force_new_cluster, owner};
+use quorate_member::{
+    Member, MemberOptions, PeerSockets, Timing, force_new_cluster, owner_with_log,
+};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, Task, spawn};
 use quorate_store::{AutoCompaction, auto_compact};
@@ -252,7 +254,9 @@ async fn begin(
     seams: &Seams,
     tls: Option<ClientTls>,
 ) -> Result<Bootstrap, LaunchError> {
-    if let Some((cluster, member)) = owner(&seams.disk, &config.data_dir)? {
+    if let Some((cluster, member)) =
+        owner_with_log(&seams.disk, &config.data_dir, config.wal_dir.as_deref())?
+    {
         return Ok(Bootstrap::known(config, cluster, member));
     }
     if seams.disk.exists(&config.data_dir.join("member").join("snap")) {

@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use quorate_member::{
     LeaderMachine, Machine, MachineEffects, MachineError, MachineView, MemberOptions, MemberStore,
+    SalvageOptions,
 };
 use quorate_types::Revision;
 use std::cell::OnceCell;
@@ -22,6 +23,12 @@ impl Machines {
     /// Adds the machines to a member. Call [`Machines::publish`] once it is ready.
     #[must_use]
     pub fn install(&self, options: MemberOptions) -> MemberOptions {
+        self.all.iter().fold(options, |options, machine| options.machine(Arc::clone(machine) as _))
+    }
+
+    /// Adds the machines to a salvage, which needs them for commands of releases up to 0.3.
+    #[must_use]
+    pub fn install_for_salvage(&self, options: SalvageOptions) -> SalvageOptions {
         self.all.iter().fold(options, |options, machine| options.machine(Arc::clone(machine) as _))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Histograms;
 use quorate_mvcc::db::{Batch, Family, SharedView, View};
-use quorate_mvcc::{Error, StateDb};
+use quorate_mvcc::{Error, ScrubPosition, StateDb};
 use quorate_seams::SharedClock;
 use std::path::Path;
 use std::sync::Arc;
@@ -73,6 +73,10 @@ impl<D: StateDb> StateDb for MeasuredState<D> {
 
     fn check(&self) -> Result<(), Error> {
         self.db.check()
+    }
+
+    fn scrub(&self, from: ScrubPosition, bytes: usize) -> Result<Option<ScrubPosition>, Error> {
+        self.db.scrub(from, bytes)
     }
 
     fn mark_diverged(&self, reason: &str) -> Result<(), Error> {

@@ -24,7 +24,7 @@ async fn fill(member: &Member, keys: Range<u64>) {
 }
 
 /// The largest file of a member's state that has this text in its name.
-fn largest(options: &MemberOptions, kind: &str) -> PathBuf {
+pub(crate) fn largest(options: &MemberOptions, kind: &str) -> PathBuf {
     let files = content(&options.data_dir.join("state")).into_iter();
     let files = files.filter(|(path, _)| name(path).contains(kind));
     files.max_by_key(|(_, bytes)| bytes.len()).unwrap().0
@@ -34,7 +34,7 @@ fn name(path: &Path) -> &str {
     path.file_name().unwrap().to_str().unwrap()
 }
 
-fn flip(file: &Path) {
+pub(crate) fn flip(file: &Path) {
     use std::os::unix::fs::FileExt;
     let bytes = std::fs::read(file).unwrap();
     let (file, at) = (std::fs::File::options().write(true).open(file).unwrap(), bytes.len() / 2);
@@ -52,15 +52,8 @@ fn remove(file: &Path) {
 
 type Damage = (&'static str, fn(&Path));
 
-const DAMAGES: [Damage; 7] = [
-    (".sst", flip),
-    (".sst", halve),
-    (".sst", remove),
-    ("MANIFEST", flip),
-    ("MANIFEST", halve),
-    ("CURRENT", remove),
-    ("ACTIVE", flip),
-];
+const DAMAGES: [Damage; 5] =
+    [(".sst", flip), (".sst", halve), (".sst", remove), ("MANIFEST", flip), ("MANIFEST", halve)];
 
 pub(crate) async fn ready(options: &MemberOptions) -> Member {
     let member = start(options.clone()).await;
@@ -68,7 +61,7 @@ pub(crate) async fn ready(options: &MemberOptions) -> Member {
     member
 }
 
-async fn purge(member: &Member) {
+pub(crate) async fn purge(member: &Member) {
     eventually("the log is purged", async || {
         member.snapshot_now().await;
         member.core().log().state().purged.is_some()

@@ -20,6 +20,7 @@ mod process;
 mod reads;
 mod refusals;
 mod restart;
+mod salvage;
 mod snapshots;
 mod torture;
 mod trial;

@@ -101,7 +101,7 @@ pub(crate) fn apply<'a>(
     };
     let outcomes =
         entries.into_iter().map(|entry| machine.entry(entry)).collect::<Result<_, _>>()?;
-    let (key, value) = machine.meta.encode();
+    let (key, value) = machine.meta.encode(machine.index.record());
     machine.state.put(Family::Meta, key, value);
     Ok(Effects {
         batch: machine.state.batch,

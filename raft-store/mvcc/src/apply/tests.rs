@@ -145,7 +145,7 @@ fn a_version_begins_with_its_first_command_and_keeps_older_programs_away() {
 #[test]
 fn a_state_of_a_newer_version_is_refused_by_its_number() {
     let db = Arc::new(MemoryDb::new());
-    let (key, value) = Meta { version: 9, ..Meta::default() }.encode();
+    let (key, value) = Meta { version: 9, ..Meta::default() }.encode(Default::default());
     let mut batch = Batch::default();
     batch.put(Family::Meta, key, value);
     db.write(&batch).unwrap();

@@ -6,20 +6,26 @@
 //! space for as long as little is written.
 
 use super::rocks::{Opened, failed};
+use super::stall::number;
 use crate::Error;
 use crate::db::Family;
-use rocksdb::{CompactOptions, LiveFile};
+use rocksdb::properties::BACKGROUND_ERRORS;
+use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile};
 
 /// Bytes of the lowest level that are rewritten at a time; the work can be stopped between two
 /// pieces.
 const STEP_BYTES: usize = 64 * 1024 * 1024;
 
-/// Rewrites the files that hold deleted keys, piece by piece, while `go_on` returns true.
+/// Rewrites all files without their deleted keys, piece by piece, while `go_on` returns true.
 pub(super) fn rewrite(opened: &Opened, go_on: &dyn Fn() -> bool) -> Result<(), Error> {
     let files = opened.db.live_files().map_err(failed("list its files"))?;
     // Does not block RocksDB's automatic compactions, which writers would have to wait for.
     let mut options = CompactOptions::default();
     options.set_exclusive_manual_compaction(false);
+    // What was deleted while a view was held has sunk to the lowest level together with its tombstone.
+    options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+    // RocksDB's C API drops the status of a compaction.
+    let failures = number(&opened.db, BACKGROUND_ERRORS)?;
     for family in Family::ALL {
         let mut start: Option<Vec<u8>> = None;
         let ends = boundaries(&files, family).into_iter().map(Some);
@@ -29,13 +35,31 @@ pub(super) fn rewrite(opened: &Opened, go_on: &dyn Fn() -> bool) -> Result<(), E
             }
             let (from, to) = (start.as_deref(), end.as_deref());
             opened.db.compact_range_cf_opt(opened.family(family), from, to, &options);
-            start = end;
+            if number(&opened.db, BACKGROUND_ERRORS)? > failures {
+                return Err(not_rewritten(opened));
+            }
+            start = end.map(|end| [&end[..], &[0]].concat());
+        }
+    }
+    // After an earlier failure, RocksDB may not even have tried.
+    if failures > 0 {
+        let left = opened.db.live_files().map_err(failed("list its files"))?;
+        if left.iter().any(|left| files.iter().any(|file| file.name == left.name)) {
+            return Err(not_rewritten(opened));
         }
     }
     Ok(())
 }
 
-/// Keys that divide a family into pieces, taken from the files of its lowest level.
+fn not_rewritten(opened: &Opened) -> Error {
+    let reason = format!(
+        "its files could not be rewritten, usually because the disk is full; {} has the cause",
+        opened.db.path().join("LOG").display()
+    );
+    Error::Database { operation: "defragment", reason }
+}
+
+/// The last keys of the pieces of a family, taken from the files of its lowest level.
 fn boundaries(files: &[LiveFile], family: Family) -> Vec<Vec<u8>> {
     let of = || files.iter().filter(|file| file.column_family_name == family.name());
     let lowest = of().map(|file| file.level).max();
@@ -45,11 +69,11 @@ fn boundaries(files: &[LiveFile], family: Family) -> Vec<Vec<u8>> {
     let mut bytes = 0;
     let mut boundaries = Vec::new();
     for file in files {
+        bytes += file.size;
         if bytes >= STEP_BYTES {
-            boundaries.extend(file.start_key.clone());
+            boundaries.extend(file.end_key.clone());
             bytes = 0;
         }
-        bytes += file.size;
     }
     boundaries
 }

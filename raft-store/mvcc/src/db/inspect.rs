@@ -6,7 +6,7 @@
 use super::rocks::{RocksDb, RocksOptions, failed_to_read};
 use super::state_dir::StateDir;
 use crate::db::meta::{Meta, identify};
-use crate::db::{Batch, Family, MemoryDb, StateDb};
+use crate::db::{Batch, Family, MemoryDb, StateDb, Step, Visit};
 use crate::{Applied, Error};
 use rocksdb::{ColumnFamilyDescriptor, DB, Options, ReadOptions};
 use std::io::ErrorKind;
@@ -27,7 +27,8 @@ pub struct Inspection {
 }
 
 impl RocksDb {
-    /// Looks for damage in a database that is not open, and changes none of its files. Verifies the
+    /// Looks for damage in a database that is not open. It changes none of its files, except that it
+    /// writes `FORMAT`, `ACTIVE` and `CURRENT` again if they are lost and can be derived. Verifies the
     /// checksums of all data if it takes at most `whole_up_to` bytes or if damage was reported while
     /// it was open; otherwise only what is needed to open it. A missing directory is an empty state.
     ///
@@ -55,7 +56,7 @@ fn inspect(root: &Path, whole_up_to: u64, found: &mut Inspection) -> Result<(), 
     if found.bytes == 0 && !dir.join("CURRENT").exists() {
         return Ok(());
     }
-    let (db, families) = open(&dir)?;
+    let (db, families) = open(&dir, options(RocksOptions::default().open_files))?;
     found.applied = applied(&db)?;
     if found.bytes <= whole_up_to || state_dir.is_marked_damaged() {
         read_all(&db, &families)?;
@@ -67,7 +68,7 @@ fn inspect(root: &Path, whole_up_to: u64, found: &mut Inspection) -> Result<(), 
 
 /// Verifies the checksums of all data of the database in a directory.
 pub(super) fn verify(dir: &Path) -> Result<(), Error> {
-    let (db, families) = open(dir)?;
+    let (db, families) = open(dir, options(RocksOptions::default().open_files))?;
     read_all(&db, &families)
 }
 
@@ -88,8 +89,19 @@ fn table_bytes(dir: &Path) -> Result<u64, Error> {
     }
 }
 
+/// The options for [`open`].
+pub(super) fn options(open_files: i32) -> Options {
+    let mut options = Options::default();
+    options.set_max_open_files(open_files);
+    options.set_table_cache_num_shard_bits(0);
+    options.set_max_file_opening_threads(1);
+    // Otherwise iterators skip the blocks of overwritten values.
+    options.set_max_sequential_skip_in_iterations(u64::MAX);
+    options
+}
+
 /// Opens a database for reading, with the families that it has.
-fn open(dir: &Path) -> Result<(DB, Vec<String>), Error> {
+pub(super) fn open(dir: &Path, options: Options) -> Result<(DB, Vec<String>), Error> {
     // RocksDB does not name the file in every message.
     let failed = |error| match failed_to_read("open")(error) {
         Error::Corrupt { reason } if !reason.contains(&*dir.to_string_lossy()) => {
@@ -97,20 +109,17 @@ fn open(dir: &Path) -> Result<(DB, Vec<String>), Error> {
         }
         other => other,
     };
-    let mut options = Options::default();
-    options.set_max_open_files(RocksOptions::default().open_files);
-    // Otherwise iterators skip the blocks of overwritten values.
-    options.set_max_sequential_skip_in_iterations(u64::MAX);
     let families = DB::list_cf(&options, dir).map_err(failed)?;
     let each = families.iter().map(|name| ColumnFamilyDescriptor::new(name, options.clone()));
     let db = DB::open_cf_descriptors_read_only(&options, dir, each, false).map_err(failed)?;
     Ok((db, families))
 }
 
-fn applied(db: &DB) -> Result<Applied, Error> {
+pub(super) fn applied(db: &DB) -> Result<Applied, Error> {
     let (mut batch, copy) = (Batch::default(), MemoryDb::new());
-    read(db, Family::Meta.name(), |key, value| {
+    read(db, Family::Meta.name(), &[], &mut |key, value| {
         batch.put(Family::Meta, key.to_vec(), value.to_vec());
+        Ok(Step::Next)
     })?;
     copy.write(&batch)?;
     let view = copy.view();
@@ -119,11 +128,17 @@ fn applied(db: &DB) -> Result<Applied, Error> {
 }
 
 fn read_all(db: &DB, families: &[String]) -> Result<(), Error> {
-    families.iter().try_for_each(|family| read(db, family, |_, _| {}))
+    families.iter().try_for_each(|family| read(db, family, &[], &mut |_, _| Ok(Step::Next)))
 }
 
-/// Reads a family, if the database has it. RocksDB verifies the checksum of each block.
-fn read(db: &DB, family: &str, mut visit: impl FnMut(&[u8], &[u8])) -> Result<(), Error> {
+/// Reads a family from a key on, if the database has it, while `visit` returns [`Step::Next`].
+/// RocksDB verifies the checksum of each block.
+pub(super) fn read(
+    db: &DB,
+    family: &str,
+    start: &[u8],
+    visit: &mut Visit<'_>,
+) -> Result<(), Error> {
     let Some(family) = db.cf_handle(family) else { return Ok(()) };
     let mut options = ReadOptions::default();
     options.fill_cache(false);
@@ -131,9 +146,10 @@ fn read(db: &DB, family: &str, mut visit: impl FnMut(&[u8], &[u8])) -> Result<()
     #[allow(deprecated, reason = "the binding does not offer `DB::VerifyChecksum`")]
     options.set_ignore_range_deletions(true);
     let mut at = db.raw_iterator_cf_opt(family, options);
-    at.seek_to_first();
-    while let Some((key, value)) = at.item() {
-        visit(key, value);
+    at.seek(start);
+    while let Some((key, value)) = at.item()
+        && visit(key, value)? == Step::Next
+    {
         at.next();
     }
     at.status().map_err(failed_to_read("verify its files"))

@@ -15,7 +15,7 @@ use prost::Message;
 use quorate_types::{ClusterId, LogIndex, Revision, Term};
 use std::collections::BTreeSet;
 
-const STATE: &[u8] = b"state";
+pub(crate) const STATE: &[u8] = b"state";
 const FORMAT: &[u8] = b"format";
 const CLUSTER: &[u8] = b"cluster";
 /// Layout of all families. In layout 1, the index could hold only one change of a key per revision.
@@ -55,6 +55,30 @@ impl Default for Meta {
     }
 }
 
+/// What is stored about the key index. Releases up to 0.3 drop it with their first write, so it is
+/// never outdated.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct IndexRecord {
+    /// The number of keys that exist.
+    #[prost(uint64, tag = "1")]
+    pub(crate) keys: u64,
+    /// A checksum of the positions of their values in the history.
+    #[prost(fixed64, tag = "2")]
+    pub(crate) checksum: u64,
+    /// Memory that does not count towards the quota: the least that the index has taken since the
+    /// keys came from a store that did not count it.
+    #[prost(uint64, tag = "3")]
+    pub(crate) exempt_bytes: u64,
+}
+
+impl IndexRecord {
+    pub(crate) fn load(view: &dyn View) -> Result<Option<Self>, Error> {
+        let bytes = view.value(Family::Meta, STATE)?.unwrap_or_default();
+        let message = MetaMessage::decode(bytes);
+        Ok(message.map_err(|_| damaged("the applied state", STATE))?.key_index)
+    }
+}
+
 #[derive(Clone, PartialEq, Message)]
 struct MetaMessage {
     #[prost(uint64, optional, tag = "1")]
@@ -75,6 +99,8 @@ struct MetaMessage {
     /// 0 for the version of the first release.
     #[prost(uint32, tag = "10")]
     version: u32,
+    #[prost(message, optional, tag = "14")]
+    key_index: Option<IndexRecord>,
     #[prost(message, optional, tag = "15")]
     machine_write: Option<WriteId>,
 }
@@ -140,7 +166,7 @@ impl Meta {
     }
 
     /// The key and value to store in the family `meta`.
-    pub(crate) fn encode(&self) -> (Vec<u8>, Bytes) {
+    pub(crate) fn encode(&self, key_index: IndexRecord) -> (Vec<u8>, Bytes) {
         let message = MetaMessage {
             index: self.applied.index.map(|index| index.0),
             term: self.applied.term.0,
@@ -150,6 +176,7 @@ impl Meta {
             requests: self.requests,
             alarms: self.alarms.iter().map(AlarmMessage::from).collect(),
             version: if self.version > FIRST_RELEASE { self.version.into() } else { 0 },
+            key_index: Some(key_index),
             machine_write: (self.version >= EFFECTS).then_some(self.machine_write),
         };
         (STATE.to_vec(), message.encode_to_vec().into())
@@ -190,9 +217,9 @@ pub(crate) fn identify(view: &dyn View, cluster: Option<ClusterId>) -> Result<Ba
 
 /// The writes that set the metadata to `meta` and assign the state to a cluster, regardless of its
 /// previous one.
-pub(crate) fn bootstrap_batch(meta: &Meta, cluster: ClusterId) -> Batch {
+pub(crate) fn bootstrap_batch(meta: &Meta, key_index: IndexRecord, cluster: ClusterId) -> Batch {
     let mut batch = Batch::default();
-    let (key, value) = meta.encode();
+    let (key, value) = meta.encode(key_index);
     batch.put(Family::Meta, key, value);
     batch.put(Family::Meta, CLUSTER, cluster.0.to_be_bytes().to_vec());
     batch

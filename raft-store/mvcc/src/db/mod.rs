@@ -16,9 +16,14 @@ mod inspect;
 mod memory;
 pub(crate) mod meta;
 #[cfg(feature = "rocks")]
+mod readable;
+#[cfg(feature = "rocks")]
 mod rocks;
 #[cfg(feature = "rocks")]
+mod rocks_scrub;
+#[cfg(feature = "rocks")]
 mod rocks_view;
+mod scrub;
 #[cfg(feature = "rocks")]
 mod stall;
 #[cfg(feature = "rocks")]
@@ -30,6 +35,9 @@ pub(crate) use memory::MapView;
 pub use memory::MemoryDb;
 #[cfg(feature = "rocks")]
 pub use rocks::{RocksDb, RocksOptions};
+pub use scrub::ScrubPosition;
+#[cfg(feature = "rocks")]
+pub(crate) use {readable::Found, readable::Readable, state_dir::has_diverged};
 
 use crate::Error;
 use bytes::Bytes;
@@ -349,6 +357,18 @@ pub trait StateDb: Send + Sync + std::fmt::Debug + 'static {
     /// That failure.
     fn check(&self) -> Result<(), Error> {
         Ok(())
+    }
+
+    /// Verifies about this many bytes, and returns where to continue; `None` at the end. The default
+    /// implementation reads them through a view.
+    ///
+    /// # Errors
+    /// The database is damaged or has failed.
+    fn scrub(&self, mut from: ScrubPosition, bytes: usize) -> Result<Option<ScrubPosition>, Error> {
+        let view = self.view();
+        let has_more = from
+            .read_keys(bytes, |family, start, visit| view.scan_once(family, start, None, visit))?;
+        Ok(has_more.then_some(from))
     }
 
     /// Records for the next start that the state differs from that of the other members. The default

@@ -9,12 +9,13 @@
 //! a loop instead of waiting would never end.
 
 use super::damage::Damage;
+use super::rocks_scrub::Scrubber;
 use super::rocks_view::RocksView;
 use super::stall::{Waiting, is_held_up, watched};
 use super::state_dir::{StateDir, adopt};
 use super::{free, inspect};
 use crate::Error;
-use crate::db::{Batch, Family, SharedView, StateDb, View};
+use crate::db::{Batch, Family, ScrubPosition, SharedView, StateDb, View};
 use quorate_seams::sync::{Mutex, RwLock};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::properties::{BACKGROUND_ERRORS, LIVE_SST_FILES_SIZE};
@@ -74,6 +75,7 @@ pub struct RocksDb {
 pub(super) struct Opened {
     // Field order matters: `db` is dropped before `remains`.
     pub(super) db: DB,
+    scrubber: Mutex<Scrubber>,
     remains: DirCleanup,
     damage: Arc<Damage>,
 }
@@ -198,8 +200,11 @@ impl StateDb for RocksDb {
 
     fn defragment_while(&self, go_on: &dyn Fn() -> bool) -> Result<(), Error> {
         let opened = self.opened();
-        free::rewrite(&opened, go_on)?;
-        opened.background_error()
+        let rewritten = free::rewrite(&opened, go_on);
+        // Its open files would keep their space.
+        *opened.scrubber.lock() = Scrubber::default();
+        // This error comes first, because it has RocksDB's reason.
+        opened.background_error().and(rewritten)
     }
 
     fn garbage(&self) -> Result<u64, Error> {
@@ -230,6 +235,12 @@ impl StateDb for RocksDb {
         }
     }
 
+    fn scrub(&self, from: ScrubPosition, bytes: usize) -> Result<Option<ScrubPosition>, Error> {
+        let opened = self.opened();
+        let next = opened.scrubber.lock().step(&opened.db, from, bytes);
+        next.map_err(|error| self.damage.record(error))
+    }
+
     fn mark_diverged(&self, reason: &str) -> Result<(), Error> {
         self.state_dir.mark_diverged(reason)
     }
@@ -255,7 +266,7 @@ impl Opened {
         let db = DB::open_cf_descriptors(&database, path, families);
         let db = db.map_err(|error| damage.record(failed("open")(error)))?;
         let remains = DirCleanup { path: path.to_owned(), replaced: AtomicBool::new(false) };
-        Ok(Self { db, remains, damage: Arc::clone(damage) })
+        Ok(Self { db, scrubber: Mutex::default(), remains, damage: Arc::clone(damage) })
     }
 
     /// As [`failed`], and records damage.
@@ -362,8 +373,8 @@ impl Drop for DirCleanup {
 }
 
 fn database_options(options: &RocksOptions) -> Result<Options, Error> {
-    // The binding has no setters for these. Failed background work is not retried: requests that
-    // wait for it fail, and the member stops with the reason.
+    // The binding has no setters for these. Failed background work is not retried, unless the disk
+    // was full: requests that wait for it fail, and the member stops with the reason.
     let mut database = Options::default()
         .get_options_from_string("avoid_flush_during_shutdown=true;max_bgerror_resume_count=0")
         .map_err(failed("apply its options"))?;

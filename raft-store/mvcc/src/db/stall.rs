@@ -112,7 +112,7 @@ fn gave_up(operation: &'static str) -> Error {
     Error::Database { operation, reason: reason.to_owned() }
 }
 
-fn number(db: &DB, name: impl CStrLike) -> Result<u64, Error> {
+pub(super) fn number(db: &DB, name: impl CStrLike) -> Result<u64, Error> {
     let found = db.property_int_value(name).map_err(failed("report its status"))?;
     Ok(found.unwrap_or_default())
 }

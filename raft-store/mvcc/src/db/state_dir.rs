@@ -2,9 +2,10 @@
 //!
 //! Pure file handling below [`super::RocksDb`]; it does not depend on the engine.
 //!
-//! Invariants: a non-empty directory without our format mark is left untouched. A state becomes
+//! Invariants: a directory with something else or of another format is left untouched. A state becomes
 //! active by the atomic rename of the pointer file, so a crash at any point leaves either the old
-//! state or the new one. The next open removes inactive states.
+//! state or the new one. The next open removes inactive states. Mark and pointer are written again
+//! if they are lost, the pointer only while there is no choice between databases.
 //!
 //! ```text
 //! FORMAT          the mark: "quorate-state 1"
@@ -34,26 +35,44 @@ impl StateDir {
     /// Opens the directory; creates and marks it if it is new.
     pub(super) fn open(root: &Path) -> Result<Self, Error> {
         OsDisk.create_dir_all(root).map_err(Error::io("create the directory", root))?;
+        if let Some(state_dir) = Self::find(root)? {
+            return Ok(state_dir);
+        }
         let state_dir = Self { root: root.to_owned() };
-        match state_dir.mark()? {
-            Some(mark) if mark == MARK => {}
-            Some(mark) => return Err(state_dir.foreign(format!("has format {:?}", mark.trim()))),
-            None if state_dir.is_new()? => state_dir.publish("FORMAT", MARK)?,
-            None => return Err(state_dir.foreign("holds something else".into())),
+        if !state_dir.has_mark()? && !state_dir.is_new()? {
+            return Err(state_dir.foreign("holds something else".into()));
         }
-        if state_dir.text("ACTIVE")?.is_none() {
-            state_dir.publish("ACTIVE", &format!("{}\n", name(1)))?;
-        }
-        state_dir.number()?;
+        state_dir.publish("FORMAT", MARK)?;
+        state_dir.point_to(1)?;
         Ok(state_dir)
     }
 
-    /// An existing directory, unchanged; `None` if it has no mark or pointer of this format, which
-    /// [`StateDir::open`] writes or refuses.
+    /// An existing directory, with its lost small files derived again; `None` if it has no database.
     pub(super) fn find(root: &Path) -> Result<Option<Self>, Error> {
         let state_dir = Self { root: root.to_owned() };
-        let is_ours = state_dir.mark()?.is_some_and(|mark| mark == MARK);
-        Ok((is_ours && state_dir.text("ACTIVE")?.is_some()).then_some(state_dir))
+        let has_mark = state_dir.has_mark()?;
+        let databases = state_dir.databases()?;
+        match (state_dir.pointer()?, &databases[..]) {
+            (_, []) => return Ok(None),
+            (Some(number), _) if databases.contains(&number) => {}
+            (_, [only]) => derive(&root.join("ACTIVE"), &format!("{}\n", name(*only)))?,
+            _ => return Err(state_dir.no_pointer()),
+        }
+        if !has_mark {
+            // The database records its layout too, so a newer one is still refused.
+            derive(&root.join("FORMAT"), MARK)?;
+        }
+        derive_current(&state_dir.active()?)?;
+        Ok(Some(state_dir))
+    }
+
+    /// The database that the pointer names, or else the newest one. Changes nothing.
+    pub(super) fn likely_active(root: &Path) -> Result<Option<PathBuf>, Error> {
+        let state_dir = Self { root: root.to_owned() };
+        state_dir.has_mark()?;
+        let databases = state_dir.databases()?;
+        let named = state_dir.pointer()?.filter(|number| databases.contains(number));
+        Ok(named.or(databases.into_iter().max()).map(|number| root.join(name(number))))
     }
 
     /// Records durably that RocksDB has reported damage.
@@ -93,7 +112,7 @@ impl StateDir {
 
     /// Makes the state in [`StateDir::next`] the active one.
     pub(super) fn advance(&self) -> Result<(), Error> {
-        self.publish("ACTIVE", &format!("{}\n", name(self.number()? + 1)))
+        self.point_to(self.number()? + 1)
     }
 
     /// Removes inactive states, which a crash during a replacement may have left behind.
@@ -109,28 +128,46 @@ impl StateDir {
         Ok(())
     }
 
-    /// The format mark. Beside a valid pointer, one that no version could have written is damage.
-    fn mark(&self) -> Result<Option<String>, Error> {
-        match self.text("FORMAT")? {
-            Some(mark) if !mark.starts_with("quorate-state ") && self.number().is_ok() => {
-                let reason = format!("{} names no format", self.root.join("FORMAT").display());
-                Err(Error::Corrupt { reason })
-            }
-            mark => Ok(mark),
+    /// Whether the format mark is intact. Fails if it is that of another version.
+    fn has_mark(&self) -> Result<bool, Error> {
+        let mark = self.text("FORMAT")?.unwrap_or_default();
+        let version = mark.trim().strip_prefix("quorate-state ");
+        if mark.trim() != MARK.trim() && version.is_some_and(|it| it.parse::<u32>().is_ok()) {
+            return Err(self.foreign(format!("has format {:?}", mark.trim())));
         }
+        Ok(mark == MARK)
+    }
+
+    fn pointer(&self) -> Result<Option<u64>, Error> {
+        Ok(self.text("ACTIVE")?.and_then(|text| parse_name(text.trim())))
+    }
+
+    fn point_to(&self, number: u64) -> Result<(), Error> {
+        self.publish("ACTIVE", &format!("{}\n", name(number)))
     }
 
     fn number(&self) -> Result<u64, Error> {
-        let text = self.text("ACTIVE")?.unwrap_or_default();
-        let number = text.trim().strip_prefix("state-").and_then(|digits| digits.parse().ok());
-        number.ok_or_else(|| Error::Corrupt {
-            reason: format!("{} names no state: {text:?}", self.root.join("ACTIVE").display()),
-        })
+        self.pointer()?.ok_or_else(|| self.no_pointer())
     }
 
-    /// Whether the directory is empty, except for what a crash while marking it may have left.
+    fn no_pointer(&self) -> Error {
+        let path = self.root.join("ACTIVE");
+        Error::Corrupt { reason: format!("{} names none of the states beside it", path.display()) }
+    }
+
+    /// The numbers of the databases.
+    fn databases(&self) -> Result<Vec<u64>, Error> {
+        if !self.root.exists() {
+            return Ok(Vec::new());
+        }
+        let entries = self.entries()?;
+        Ok(entries.iter().filter_map(|entry| parse_name(entry.file_name().to_str()?)).collect())
+    }
+
+    /// Whether the directory has nothing but mark and pointer, or their temporary files.
     fn is_new(&self) -> Result<bool, Error> {
-        Ok(self.entries()?.iter().all(|entry| entry.file_name() == "FORMAT.new"))
+        let is_own = |name: &str| matches!(name.split('.').next(), Some("FORMAT" | "ACTIVE"));
+        Ok(self.entries()?.iter().all(|entry| entry.file_name().to_str().is_some_and(is_own)))
     }
 
     fn entries(&self) -> Result<Vec<fs::DirEntry>, Error> {
@@ -140,12 +177,7 @@ impl StateDir {
     }
 
     fn text(&self, file: &str) -> Result<Option<String>, Error> {
-        let path = self.root.join(file);
-        match fs::read(&path) {
-            Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(Error::io("read", path)(error)),
-        }
+        read_text(&self.root.join(file))
     }
 
     /// Writes a file atomically.
@@ -161,6 +193,45 @@ impl StateDir {
 
 fn name(number: u64) -> String {
     format!("state-{number:06}")
+}
+
+fn parse_name(name: &str) -> Option<u64> {
+    name.strip_prefix("state-")?.parse().ok()
+}
+
+/// The content of a small file; empty if the device cannot read it.
+fn read_text(path: &Path) -> Result<Option<String>, Error> {
+    match fs::read(path) {
+        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) if disk::is_bad_block(&error) => Ok(Some(String::new())),
+        Err(error) => Err(Error::io("read", path)(error)),
+    }
+}
+
+fn derive(path: &Path, text: &str) -> Result<(), Error> {
+    tracing::warn!("{} is missing or damaged; writing it again", path.display());
+    disk::replace(&OsDisk, path, text.as_bytes()).map_err(Error::io("write", path))
+}
+
+/// Makes the file `CURRENT` of a database name its `MANIFEST`, if there is only one.
+pub(super) fn derive_current(dir: &Path) -> Result<(), Error> {
+    let mut names = OsDisk.list(dir).map_err(Error::io("list the directory", dir))?;
+    // Without tables, the creation of the database may have been interrupted.
+    let has_tables = names.iter().any(|name| name.ends_with(".sst"));
+    names.retain(|name| name.starts_with("MANIFEST-"));
+    let [manifest] = &names[..] else { return Ok(()) };
+    let path = dir.join("CURRENT");
+    let text = format!("{manifest}\n");
+    if has_tables && read_text(&path)?.as_ref() != Some(&text) {
+        derive(&path, &text)?;
+    }
+    Ok(())
+}
+
+/// Whether the state in a directory was found to differ from that of the other members.
+pub(crate) fn has_diverged(root: &Path) -> bool {
+    root.join(DIVERGED).exists()
 }
 
 /// Moves a directory and syncs everything in it, so that the pointer can then refer to it.
@@ -204,12 +275,23 @@ mod tests {
     }
 
     #[test]
-    fn a_zeroed_mark_is_damage() {
+    fn a_crash_while_the_mark_is_written_leaves_a_new_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("FORMAT.tmp"), "quor").unwrap();
+        StateDir::open(dir.path()).unwrap();
+        assert_eq!(listing(dir.path()), ["ACTIVE", "FORMAT"]);
+    }
+
+    #[test]
+    fn a_lost_pointer_is_derived_only_if_there_is_one_database() {
         let dir = tempfile::tempdir().unwrap();
         StateDir::open(dir.path()).unwrap();
-        fs::write(dir.path().join("FORMAT"), [0; 16]).unwrap();
-        assert!(matches!(StateDir::find(dir.path()), Err(Error::Corrupt { .. })));
+        let [second, third] = [2, 3].map(|number| dir.path().join(name(number)));
+        fs::create_dir(&second).unwrap();
+        fs::create_dir(&third).unwrap();
         assert!(matches!(StateDir::open(dir.path()), Err(Error::Corrupt { .. })));
+        fs::remove_dir(third).unwrap();
+        assert_eq!(StateDir::open(dir.path()).unwrap().active().unwrap(), second);
     }
 
     #[test]

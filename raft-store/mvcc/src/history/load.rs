@@ -31,10 +31,10 @@ pub struct Loaded {
 pub struct Loader<'a> {
     pub(super) state: &'a Mvcc,
     leases: BTreeSet<LeaseId>,
-    last: Option<Change>,
-    pending: Batch,
-    index: Index,
-    meta: Meta,
+    pub(super) last: Option<Change>,
+    pub(super) pending: Batch,
+    pub(super) index: Index,
+    pub(super) meta: Meta,
     loaded: Loaded,
 }
 
@@ -139,11 +139,12 @@ impl Loader<'_> {
         let last = self.last.map_or(Revision(1), |last| last.main);
         self.loaded.revision = last.max(compacted);
         let meta = Meta { revision: self.loaded.revision, compacted, ..self.meta };
+        self.index.exempt(None);
         self.state.begin_at(meta, self.index)?;
         Ok(self.loaded)
     }
 
-    fn write(&mut self) -> Result<(), LoadError> {
+    pub(super) fn write(&mut self) -> Result<(), LoadError> {
         Ok(self.state.db().write(&std::mem::take(&mut self.pending))?)
     }
 }

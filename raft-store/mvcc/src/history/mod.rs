@@ -9,6 +9,8 @@
 mod auth;
 mod export;
 mod load;
+#[cfg(feature = "rocks")]
+mod salvage;
 
 pub use export::History;
 pub use load::{Loaded, Loader};

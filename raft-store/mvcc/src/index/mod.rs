@@ -10,23 +10,29 @@ mod keys;
 mod scan;
 #[cfg(test)]
 mod tests;
+mod totals;
 mod tree;
 mod versions;
 
 pub(crate) use scan::Scan;
 
 use crate::Error;
+use crate::db::meta::IndexRecord;
 use crate::db::{Family, Step, View};
 use crate::layout::{Head, decode_head};
 use quorate_store::KeyRange;
 use quorate_types::Revision;
+use totals::Totals;
 use tree::Tree;
 
 /// Later than every revision.
 pub(crate) const LATEST: Revision = Revision(i64::MAX);
 
 #[derive(Clone, Default)]
-pub(crate) struct Index(Tree);
+pub(crate) struct Index {
+    tree: Tree,
+    totals: Totals,
+}
 
 impl Index {
     /// Reads the whole history.
@@ -37,12 +43,32 @@ impl Index {
             index.push(key, head);
             Ok(Step::Next)
         })?;
+        index.exempt(IndexRecord::load(view)?);
         Ok(index)
+    }
+
+    /// Exempts as much memory from the quota as was recorded; all of it if the keys come from a
+    /// store that did not count its index.
+    pub(crate) fn exempt(&mut self, recorded: Option<IndexRecord>) {
+        let exempt = recorded.map_or(u64::MAX, |record| record.exempt_bytes);
+        self.totals.exempt_bytes = exempt.min(self.totals.bytes);
+    }
+
+    /// Estimated bytes of memory that count towards the quota.
+    pub(crate) fn counted_bytes(&self) -> u64 {
+        self.totals.bytes - self.totals.exempt_bytes
+    }
+
+    /// What is stored about the index.
+    pub(crate) fn record(&self) -> IndexRecord {
+        let Totals { checksum, exempt_bytes, .. } = self.totals;
+        IndexRecord { keys: self.tree.summary.live, checksum, exempt_bytes }
     }
 
     /// Adds a change, which must be later than all others of its key.
     pub(crate) fn push(&mut self, key: &[u8], head: Head) {
-        self.0.push(key, head);
+        let before = self.tree.push(key, head);
+        self.totals.add(key, before, head);
     }
 
     /// The last change of a key, if the key exists.
@@ -53,7 +79,7 @@ impl Index {
 
     /// The last change of a key up to a revision, unless that deleted it.
     pub(crate) fn at(&self, key: &[u8], at: Revision) -> Option<Head> {
-        self.0.find(key)?.at(at)
+        self.tree.find(key)?.at(at)
     }
 
     /// Whether a change gave its key the value that it had at a revision.
@@ -63,17 +89,17 @@ impl Index {
 
     /// The first revision from `from` on that changed a key.
     pub(crate) fn next_change(&self, key: &[u8], from: Revision) -> Option<Revision> {
-        self.0.find(key)?.next_change(from)
+        self.tree.find(key)?.next_change(from)
     }
 
     /// The keys of a range that existed at a revision, which must not be compacted.
     pub(crate) fn scan<'a>(&'a self, range: &'a KeyRange, at: Revision) -> Scan<'a> {
-        Scan::new(&self.0, range, at)
+        Scan::new(&self.tree, range, at)
     }
 
     /// Whether [`Index::sweep`] would remove nothing.
     pub(crate) fn is_swept(&self, compacted: Revision) -> bool {
-        self.0.summary.outdated >= compacted
+        self.tree.summary.outdated >= compacted
     }
 
     /// Removes at most `most` changes: deletions before `compacted`, and what was overwritten or
@@ -84,12 +110,17 @@ impl Index {
         most: usize,
         removed: &mut dyn FnMut(&[u8], Head),
     ) {
-        self.0.sweep(compacted, most, removed);
+        let before = self.tree.clone();
+        self.tree.sweep(compacted, most, &mut |key, head| {
+            let ends_key = head.tombstone && before.find(key).is_some_and(|it| it.last() == head);
+            self.totals.remove(key, ends_key);
+            removed(key, head);
+        });
     }
 }
 
 impl std::fmt::Debug for Index {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Index").field(&self.0.summary).finish()
+        f.debug_tuple("Index").field(&self.tree.summary).finish()
     }
 }

@@ -103,6 +103,7 @@ fn the_index_and_its_clones_answer_as_a_map_does() {
         both.write(both.model.keys().cloned().collect(), || true);
         both.compacted = both.revision.next();
         both.sweep(usize::MAX);
-        assert_eq!(both.index.0.node.keys.len(), 0, "no node is left");
+        assert_eq!(both.index.tree.node.keys.len(), 0, "no node is left");
+        assert_eq!((both.index.totals.bytes, both.index.totals.checksum), (0, 0));
     }
 }

@@ -102,27 +102,29 @@ impl Tree {
         }
     }
 
-    pub(super) fn push(&mut self, key: &[u8], head: Head) {
-        self.push_below(key, head);
+    /// Adds a change, and returns the previous one of its key.
+    pub(super) fn push(&mut self, key: &[u8], head: Head) -> Option<Head> {
+        let (before, _) = self.push_below(key, head);
         if let Some(right) = self.split() {
             let children = vec![std::mem::take(self), right];
             *self = Self::new(first_keys(&children), Items::Inner(children));
         }
+        before
     }
 
-    /// Returns 1 if the key existed before, otherwise 0, and its new summary.
-    fn push_below(&mut self, key: &[u8], head: Head) -> (u64, Summary) {
+    /// Returns the previous change of the key, and its new summary.
+    fn push_below(&mut self, key: &[u8], head: Head) -> (Option<Head>, Summary) {
         let Node { keys, items } = Arc::make_mut(&mut self.node);
-        let (existed, summary) = match (items, keys.search(key)) {
+        let (before, summary) = match (items, keys.search(key)) {
             (Items::Leaf(versions), Ok(at)) => {
-                let existed = versions[at].summary().live;
+                let before = versions[at].last();
                 versions[at].push(head);
-                (existed, versions[at].summary())
+                (Some(before), versions[at].summary())
             }
             (Items::Leaf(versions), Err(at)) => {
                 *keys = Arc::new(keys.with(at, key));
                 insert(versions, at, Versions::new(head));
-                (0, versions[at].summary())
+                (None, versions[at].summary())
             }
             (Items::Inner(children), found) => {
                 let at = found.unwrap_or_else(|after| after.saturating_sub(1));
@@ -138,8 +140,8 @@ impl Tree {
             }
         };
         self.summary = self.summary.and(summary);
-        self.summary.live -= existed;
-        (existed, summary)
+        self.summary.live -= u64::from(before.is_some_and(|before| !before.tombstone));
+        (before, summary)
     }
 
     /// Splits off the upper half if the node is too large.

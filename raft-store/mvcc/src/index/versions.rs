@@ -58,6 +58,10 @@ impl Versions {
         Self { last, earlier: None }
     }
 
+    pub(super) fn last(&self) -> Head {
+        self.last
+    }
+
     pub(super) fn push(&mut self, head: Head) {
         let before = std::mem::replace(&mut self.last, head);
         if !self.earlier.as_mut().is_some_and(|earlier| earlier.try_push(before)) {

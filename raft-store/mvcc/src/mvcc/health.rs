@@ -2,17 +2,8 @@
 
 use super::Mvcc;
 use crate::Error;
-use crate::db::{Family, Step};
+use crate::db::ScrubPosition;
 use std::path::Path;
-
-/// Where [`Mvcc::scrub`] continues; by default at the beginning of the state.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ScrubPosition {
-    /// An index into [`Family::ALL`].
-    family: usize,
-    key: Vec<u8>,
-}
 
 impl Mvcc {
     /// Fails if any reader has met damage since the state was opened, or if the database has given
@@ -38,27 +29,12 @@ impl Mvcc {
         self.db.verify_checkpoint(dir)
     }
 
-    /// Reads about this many bytes of the state, so that the database verifies their checksums.
-    /// Returns where to continue; `None` at the end of the state.
+    /// Verifies about this many bytes of the state as they are on the device, and heals them from
+    /// memory where it can. Returns where to continue; `None` at the end of the state.
     ///
     /// # Errors
     /// The database failed.
     pub fn scrub(&self, from: ScrubPosition, bytes: usize) -> Result<Option<ScrubPosition>, Error> {
-        let (view, mut start, mut left) = (self.db.view(), from.key, bytes.max(1));
-        for family in Family::ALL.into_iter().skip(from.family) {
-            let mut next = None;
-            view.scan_once(family, &std::mem::take(&mut start), None, &mut |key, value| {
-                if left == 0 {
-                    next = Some(ScrubPosition { family: family.index(), key: key.to_vec() });
-                    return Ok(Step::Stop);
-                }
-                left = left.saturating_sub(key.len() + value.len());
-                Ok(Step::Next)
-            })?;
-            if next.is_some() {
-                return Ok(next);
-            }
-        }
-        Ok(None)
+        self.db.scrub(from, bytes)
     }
 }

@@ -189,11 +189,12 @@ impl Mvcc {
         self.admit_computed(&computed)?;
         self.auth.publish(auth);
         self.db.write(&ahead.batch)?;
-        self.space.written(ahead.batch.bytes(), outdated);
         let view = Arc::new(now.view.after(&ahead.batch, self.db.view()));
         view.refresh(&ahead.batch, &ahead.written, announcement.whole);
         let (index, meta) = (ahead.index_over(&now), ahead.meta.clone());
+        let indexed = index.counted_bytes().saturating_sub(now.index.counted_bytes());
         self.publish(Published { view, index, meta, epoch: now.epoch });
+        self.space.written(ahead.batch.bytes().max(indexed), outdated);
         self.leases.publish(&leases);
         self.counter.applied(&outcomes);
         Ok((outcomes, announcement))

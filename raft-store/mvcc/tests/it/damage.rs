@@ -1,9 +1,11 @@
 //! Damaged files of the real database are found, whoever reads them.
 
 use crate::durability::open;
+use crate::salvage::{flip, large};
 use crate::script::{apply, put};
 use quorate_mvcc::{Command, Error, Mvcc, Options, RocksDb, RocksOptions, ScrubPosition};
 use quorate_seams::{Random, SeededRandom};
+use quorate_store::RangeRequest;
 use quorate_test_support::until;
 use quorate_types::LogIndex;
 use std::path::Path;
@@ -34,7 +36,7 @@ fn damaged(dir: &Path) -> Arc<Mvcc> {
 }
 
 /// Scrubs the whole state; returns the number of steps.
-fn scrub(mvcc: &Mvcc) -> Result<usize, Error> {
+pub(crate) fn scrub(mvcc: &Mvcc) -> Result<usize, Error> {
     let (mut position, mut steps) = (Some(ScrubPosition::default()), 0);
     while let Some(from) = position {
         position = mvcc.scrub(from, 16 * 1024)?;
@@ -74,4 +76,18 @@ fn damage_that_a_background_compaction_has_found_is_reported() {
     }
     until("it is reported", || mvcc.check().is_err());
     assert!(matches!(mvcc.check(), Err(Error::Corrupt { .. })));
+}
+
+#[test]
+fn a_scrub_finds_damage_in_a_block_that_is_cached() {
+    let dir = tempfile::tempdir().unwrap();
+    let mvcc = open(dir.path());
+    crate::script::raise_version(&mvcc, 5);
+    apply(&mvcc, &[large("a", 1)]);
+    mvcc.flush().unwrap();
+    drop(mvcc);
+    let mvcc = open(dir.path());
+    mvcc.range(&RangeRequest::key("a")).unwrap();
+    flip(dir.path(), 1);
+    assert!(matches!(scrub(&mvcc), Err(Error::Corrupt { .. })));
 }

@@ -7,6 +7,7 @@ mod auth;
 mod conformance;
 mod costs;
 mod damage;
+mod device;
 mod durability;
 mod effects;
 mod etcd;
@@ -15,8 +16,10 @@ mod install;
 mod machines;
 mod migration;
 mod overlap;
+mod salvage;
 mod script;
 mod single;
+mod space;
 mod test_db;
 mod twins;
 

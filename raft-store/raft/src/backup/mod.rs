@@ -14,7 +14,7 @@ mod tests;
 
 use crate::consensus::Consensus;
 use crate::scratch::Scratch;
-use crate::snapshot::{OutgoingSnapshot, Traffic, receive_in_place};
+use crate::snapshot::{Checksums, OutgoingSnapshot, Traffic, receive_in_place};
 use crate::types::members::{ClusterMember, Role};
 use crate::types::{Membership, Node, StoredMembership, Vote, log_id};
 use crate::wire::lineage::{Lineage, decode_lineage, encode_vote_in};
@@ -29,6 +29,7 @@ use quorate_types::{ClusterId, LogIndex, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::Arc;
 
 /// The log id at which a restored cluster begins. Everything before it is in the restored state,
 /// and members that join receive that state as a snapshot.
@@ -45,12 +46,7 @@ impl Consensus {
     pub async fn backup(&self, path: &Path) -> Result<u64, io::Error> {
         let unfinished = Unfinished::new(path)?;
         let copied = self.copy().await?;
-        let file = OsDisk::create_private(unfinished.temporary())?;
-        let (file, bytes) = write(copied, file).await?;
-        let finish = move || sync_file(&file).and_then(|()| unfinished.finish());
-        let named = spawn_blocking(finish).await;
-        named.ok_or_else(panicked)??;
-        Ok(bytes)
+        write_file(copied, unfinished).await
     }
 
     /// Writes the same bytes as [`Consensus::backup`] to any writer, on threads that may block;
@@ -84,6 +80,28 @@ impl Consensus {
     pub(crate) fn vote(&self) -> Vote {
         self.inner.node.raft.metrics().borrow_watched().vote
     }
+}
+
+/// As [`Consensus::backup`], of a state that belongs to no running member. `scratch` is a directory
+/// on the state's file system, which this function may empty.
+///
+/// # Errors
+/// As for [`Consensus::backup`].
+pub async fn backup_state(state: Arc<Mvcc>, scratch: &Path, path: &Path) -> Result<u64, io::Error> {
+    let unfinished = Unfinished::new(path)?;
+    let scratch = Scratch::open(scratch)?;
+    let vote = Vote::new(state.applied().term.0, 0);
+    let copy = move || OutgoingSnapshot::copy(&state, &scratch, &Checksums::default(), vote, 0);
+    write_file(spawn_blocking(copy).await.ok_or_else(panicked)??, unfinished).await
+}
+
+async fn write_file(copied: OutgoingSnapshot, unfinished: Unfinished) -> Result<u64, io::Error> {
+    let file = OsDisk::create_private(unfinished.temporary())?;
+    let (file, bytes) = write(copied, file).await?;
+    let finish = move || sync_file(&file).and_then(|()| unfinished.finish());
+    let named = spawn_blocking(finish).await;
+    named.ok_or_else(panicked)??;
+    Ok(bytes)
 }
 
 async fn write<W: Write + Send + 'static>(

@@ -277,28 +277,34 @@ struct Batch {
 
 impl Batch {
     fn push(&mut self, entry: Entry, responder: Option<ApplyResponder<TypeConfig>>) {
-        let kind = match entry.payload {
-            Payload::Blank => EntryKind::Blank,
-            Payload::Normal(proposal) => EntryKind::Command(proposal.command()),
-            Payload::Membership(membership) => {
-                let stored = StoredMembership::new(Some(entry.log_id), membership);
-                EntryKind::Membership(encode_membership(&stored))
-            }
-        };
-        self.bytes += match &kind {
+        let entry = apply_entry(entry);
+        self.bytes += match &entry.kind {
             EntryKind::Command(command) => command.len(),
             _ => 0,
         };
         self.responders.push(responder);
-        self.entries.push(ApplyEntry {
-            index: LogIndex(entry.log_id.index),
-            term: Term(entry.log_id.leader_id.term),
-            kind,
-        });
+        self.entries.push(entry);
     }
 
     fn is_full(&self) -> bool {
         self.entries.len() >= BATCH_ENTRIES || self.bytes >= BATCH_BYTES || self.compared.is_some()
+    }
+}
+
+/// An entry as the state takes it.
+pub(crate) fn apply_entry(entry: Entry) -> ApplyEntry {
+    let kind = match entry.payload {
+        Payload::Blank => EntryKind::Blank,
+        Payload::Normal(proposal) => EntryKind::Command(proposal.command()),
+        Payload::Membership(membership) => {
+            let stored = StoredMembership::new(Some(entry.log_id), membership);
+            EntryKind::Membership(encode_membership(&stored))
+        }
+    };
+    ApplyEntry {
+        index: LogIndex(entry.log_id.index),
+        term: Term(entry.log_id.leader_id.term),
+        kind,
     }
 }
 

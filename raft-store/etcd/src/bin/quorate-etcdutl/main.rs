@@ -1,9 +1,11 @@
-//! quorate-etcdutl: imports the data of an etcd into quorate-etcd, while neither is running.
+//! quorate-etcdutl: imports the data of an etcd into quorate-etcd, while neither is running, and
+//! salvages the data of a damaged member.
 //!
 //! ```text
 //! quorate-etcdutl snapshot status FILE [-w simple|table|json|fields]
 //! quorate-etcdutl snapshot restore FILE --data-dir DIR [--skip-hash-check]
 //! quorate-etcdutl import ETCD-DATA-DIR --data-dir DIR
+//! quorate-etcdutl salvage FILE --data-dir DIR [--wal-dir DIR]
 //! ```
 //!
 //! FILE is the output of `etcdctl snapshot save`, taken from etcd 3.4 to 3.6 or from quorate-etcd.
@@ -12,21 +14,21 @@
 //! with `--mark-compacted`, which keep clients with a cache from mistaking new changes for old
 //! ones. For a cluster with several members, restore the same file once for each member, and start
 //! all of them. For the opposite direction, run `etcdctl snapshot save` on quorate-etcd and
-//! `etcdutl snapshot restore`.
+//! `etcdutl snapshot restore`. `salvage` writes such a FILE, and lists what it lacks.
 
 mod arguments;
 mod status;
 mod wal_dir;
 
 use arguments::{Arguments, Failure, UsageError};
-use quorate_etcd::snapshot::{Imported, RevisionBump, SnapshotFile, import_above};
+use quorate_etcd::snapshot::{Imported, RevisionBump, SnapshotFile, import_above, save};
 use quorate_etcd::{InitialCluster, InitialMember};
-use quorate_member::Restore;
+use quorate_member::{Restore, SalvageOptions};
 use quorate_metrics::draw_progress;
 use quorate_seams::Seams;
 use std::ffi::OsString;
 use std::io::{Write, stdout};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// The exit code of etcd's tools for invalid arguments.
@@ -35,6 +37,7 @@ const BAD_ARGUMENTS: u8 = 128;
 const USAGE: &str = "quorate-etcdutl snapshot status FILE [-w simple|table|json|fields]
 quorate-etcdutl snapshot restore FILE --data-dir DIR [--skip-hash-check] [MEMBER]
 quorate-etcdutl import ETCD-DATA-DIR --data-dir DIR [MEMBER]
+quorate-etcdutl salvage FILE --data-dir DIR [--wal-dir DIR]
 MEMBER: [--name NAME] [--initial-cluster NAME=URL,…] [--initial-cluster-token TOKEN]
         [--initial-advertise-peer-urls URL,…] [--wal-dir DIR] [--bump-revision N --mark-compacted]
 ";
@@ -79,8 +82,17 @@ async fn run() -> Result<String, Failure> {
         }
         ["snapshot", "restore", file] => restore(open(file, &arguments)?, &arguments).await,
         ["import", dir] => restore(SnapshotFile::open_data_dir(dir)?, &arguments).await,
+        ["salvage", file] => salvage(file, &arguments).await,
         _ => Err(UsageError(format!("unknown command; usage:\n{USAGE}")).into()),
     }
+}
+
+async fn salvage(file: &str, arguments: &Arguments) -> Result<String, Failure> {
+    let mut options = SalvageOptions::new(arguments.needed("data-dir")?, file);
+    options.wal_dir = arguments.given("wal-dir").map(PathBuf::from);
+    let salvaged = quorate_member::salvage(options, Seams::system()).await?;
+    salvaged.history(|history| save(history, Path::new(file)))??;
+    Ok(format!("{file}: {}\n", salvaged.report()))
 }
 
 fn open(file: &str, arguments: &Arguments) -> Result<SnapshotFile, Failure> {

@@ -27,7 +27,7 @@ fn told(output: &Output) -> (bool, String) {
 }
 
 #[tokio::test]
-async fn a_restored_directory_serves_the_keys_of_the_snapshot() {
+async fn a_restored_directory_serves_the_keys_of_the_snapshot_and_can_be_salvaged() {
     let root = tempfile::tempdir().unwrap();
     let (file, dir) = (file(root.path()), root.path().join("data"));
     let (file, dir) = (file.to_str().unwrap(), dir.to_str().unwrap());
@@ -51,7 +51,14 @@ async fn a_restored_directory_serves_the_keys_of_the_snapshot() {
     member.wait_ready(Duration::from_secs(30)).await.unwrap();
     let found = member.range(RangeRequest::key("k")).await.unwrap();
     assert_eq!(found.kvs[0].value, "v");
-    member.shutdown().await.unwrap();
+    member.txn(Txn::put("only", "in the log")).await.unwrap();
+    member.kill().await;
+
+    let [file, new] = ["salvaged", "new"].map(|name| format!("{}/{name}", root.path().display()));
+    let (done, text) = told(&run(&["salvage", &file, "--data-dir", dir]));
+    assert!(done && text.contains("revision 3, 2 keys; nothing is lost"), "{text}");
+    let (done, text) = told(&run(&["snapshot", "restore", &file, "--data-dir", &new]));
+    assert!(done && text.contains("revision 3, 2 changes"), "{text}");
 }
 
 #[tokio::test]
