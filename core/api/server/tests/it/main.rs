@@ -20,6 +20,7 @@ mod definitions;
 mod extension;
 mod flow_control;
 mod gate;
+mod health;
 mod indexes;
 mod kubectl;
 mod leader;

@@ -138,6 +138,7 @@ async fn the_node_proxy_serves_kubelet_endpoints() {
     assert_eq!(pods["kind"], "PodList");
     assert_eq!(pods["items"][0]["metadata"]["name"], "a");
     assert_eq!(client.get(&format!("{node}/configz")).await.0, 404);
+    assert_eq!(client.get(&format!("{node}/healthz")).await.0, 404, "no agent answers");
     assert_eq!(client.get("/api/v1/nodes/none/proxy/pods").await.0, 404);
 }
 

@@ -4,7 +4,7 @@ use crate::handlers::Call;
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
 use quorate_seams::timeout;
-use quorate_store::RangeRequest;
+use quorate_store::{Error, RangeRequest};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -13,10 +13,8 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 /// What a store that knows its leader gets in addition, because that may be far away.
 const DISTANCE_ALLOWANCE: Duration = Duration::from_secs(3);
 
-/// The checks of a path. A server is alive as long as it responds, and ready as long as its store does.
-fn checks(path: &str) -> &'static [&'static str] {
-    if path == "livez" { &["ping"] } else { &["ping", "store"] }
-}
+/// As in Kubernetes, `ping` fails only by getting no response.
+const CHECKS: [&str; 2] = ["ping", "store"];
 
 /// Handles a request for all checks of a path, or for one.
 pub(crate) async fn health(
@@ -25,17 +23,16 @@ pub(crate) async fn health(
     path: &str,
     check: Option<&str>,
 ) -> Result<Reply, Failure> {
-    let checks = checks(path);
     if let Some(check) = check {
         // Kubernetes' name for the check of its store.
         let check = if check == "etcd" { "store" } else { check };
-        let known = checks.iter().find(|name| **name == check).ok_or(Failure::NoSuchPath)?;
-        let ok = holds(served, call, known).await;
+        let known = CHECKS.iter().find(|name| **name == check).ok_or(Failure::NoSuchPath)?;
+        let ok = holds(served, call, path, known).await;
         return Ok(if ok { reply::text(200, "ok") } else { reply::text(500, "failed") });
     }
     let (mut lines, mut well) = (String::new(), true);
-    for check in checks {
-        let ok = holds(served, call, check).await;
+    for check in CHECKS {
+        let ok = holds(served, call, path, check).await;
         well &= ok;
         lines += &if ok { format!("[+]{check} ok\n") } else { format!("[-]{check} failed\n") };
     }
@@ -47,8 +44,20 @@ pub(crate) async fn health(
     })
 }
 
-async fn holds(served: &Served, call: &Call, check: &str) -> bool {
-    check != "store" || is_ready(served, call).await
+async fn holds(served: &Served, call: &Call, path: &str, check: &str) -> bool {
+    match (check, path) {
+        ("store", "livez") => is_alive(served).await,
+        ("store", _) => is_ready(served, call).await,
+        _ => true,
+    }
+}
+
+/// Whether the store can serve without a restart. A restart does not help one that only lacks a leader.
+async fn is_alive(served: &Served) -> bool {
+    let objects = served.objects(false);
+    let read = objects.store().range(RangeRequest::key("/health").count_only().serializable());
+    let answer = timeout(&*objects.seams().clock, STORE_TIMEOUT, read).await;
+    !matches!(answer, Some(Err(Error::Fatal { .. })))
 }
 
 /// Whether a linearizable read from the store succeeds in time.

@@ -1,7 +1,7 @@
 //! The subresource `proxy` of nodes: the part of the kubelet's HTTP API that is supported here.
 //!
-//! Metrics come from the node. The other responses are derived from the store, and so is the summary of a node that
-//! serves none.
+//! Health and metrics come from the node. The other responses are derived from the store, and so is the summary of a
+//! node that serves none.
 
 use crate::handlers::Call;
 use crate::handlers::admission::admit_proxy;
@@ -29,7 +29,10 @@ pub(crate) async fn answer(
     objects.get(&Node::group_kind(), &node).await?;
     admit_proxy(served, call, "Node", &node, &format!("/{}", target.path)).await?;
     let found = match target.path.as_str() {
-        "healthz" => return Ok(reply::text(200, "ok")),
+        path @ "healthz" => {
+            let page = node_page(&call.reach, &node, path).await?.ok_or(Failure::NoSuchPath)?;
+            return Ok(reply::bytes("text/plain; charset=utf-8", page));
+        }
         "pods" | "runningpods" => {
             let pods = pods(objects, &node.name).await?;
             json!({ "kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": pods })
