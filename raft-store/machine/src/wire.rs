@@ -9,6 +9,9 @@ use crate::{Error, RequestId, StateMachine};
 use bytes::{Buf, BufMut, Bytes};
 use quorate_types::Revision;
 
+/// What precedes the JSON of a command with a request id.
+const MAX_HEADER_BYTES: usize = 33;
+
 /// A command with what is needed to apply it safely.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Envelope<'a> {
@@ -25,7 +28,9 @@ impl<'a> Envelope<'a> {
         command: &M::Command,
         id: Option<RequestId>,
     ) -> Result<Bytes, Error> {
-        let mut bytes = Vec::with_capacity(128);
+        let json = quorate_json::to_vec(command)
+            .map_err(|error| Error::Encode { machine: M::NAME, source: error.into_serde() })?;
+        let mut bytes = Vec::with_capacity(MAX_HEADER_BYTES + json.len());
         bytes.put_u8(u8::from(id.is_some()));
         bytes.put_u32(since::<M>(command));
         bytes.put_u32(M::VERSION);
@@ -33,10 +38,7 @@ impl<'a> Envelope<'a> {
             bytes.put_u128(id.random);
             bytes.put_i64(id.created.0);
         }
-        let json = quorate_json::to_vec(command);
-        bytes.extend(
-            json.map_err(|error| Error::Encode { machine: M::NAME, source: error.into_serde() })?,
-        );
+        bytes.extend(json);
         Ok(bytes.into())
     }
 

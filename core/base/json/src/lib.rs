@@ -31,7 +31,8 @@ pub fn to_vec<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, Err
     let mut json = Vec::with_capacity(128);
     serde_json::to_writer(&mut json, value).map_err(|error| Error::encode(&json, &error))?;
     let read: T = serde_json::from_slice(&json).map_err(|error| Error::decode(&json, &error))?;
-    let (written, read) = (Tape::of(value)?, Tape::of(&read)?);
+    let written = Tape::sized(value, json.len())?;
+    let read = Tape::sized(&read, json.len())?;
     if written != read {
         written.to_tree().check_read_as(&read.to_tree())?;
     }

@@ -30,7 +30,12 @@ pub(crate) struct Tape(Vec<u8>);
 
 impl Tape {
     pub(crate) fn of<T: Serialize + ?Sized>(value: &T) -> Result<Self, Error> {
-        let mut tape = Self(Vec::with_capacity(256));
+        Self::sized(value, 0)
+    }
+
+    /// The tape of a value whose JSON has this length, for which it reserves room.
+    pub(crate) fn sized<T: Serialize + ?Sized>(value: &T, bytes: usize) -> Result<Self, Error> {
+        let mut tape = Self(Vec::with_capacity(bytes + 256));
         match value.serialize(&mut tape) {
             Ok(()) => Ok(tape),
             Err(error) => Err(Error::new(
