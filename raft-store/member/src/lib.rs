@@ -77,6 +77,7 @@ mod rebuild;
 mod repair;
 mod request_limit;
 mod reserve;
+#[cfg(feature = "node")]
 mod restoring;
 #[cfg(feature = "node")]
 mod salvage;

@@ -22,6 +22,7 @@ const CALLS: [&str; 10] = [
 const EXEMPT: &[(&str, &str)] = &[
     ("core/base/seams", "implements the one way"),
     ("raft-store/log", "orders its own syncs, on a disk that is simulated"),
+    ("raft-store/mvcc/src/digest_log.rs", "appends to a log, on a disk that is simulated"),
     ("raft-store/member/src/measured/disk.rs", "measures syncs"),
     ("core/doctor/src/disk.rs", "measures syncs"),
     ("raft-store/raft/src/snapshot/writer.rs", "moves parts between scratch directories"),
