@@ -329,7 +329,7 @@ impl Cluster {
             }
             // It may know none of the current members. Otherwise it has to heal once the faults end.
             Err(Failure::Damaged(_)) if node.damaged && self.plan.faults.members => {
-                node.health = Health::Lost
+                node.health = Health::Lost;
             }
             Err(Failure::SetBack(_)) if node.rolled_back => node.health = Health::Lost,
             // The harness stops it, and starts it again once the disk works.
