@@ -331,6 +331,8 @@ impl Cluster {
             Err(Failure::Damaged(_)) if node.damaged && self.plan.faults.members => {
                 node.health = Health::Lost;
             }
+            // An emptied disk must not take part, so it need not heal either.
+            Err(Failure::Damaged(_)) if node.damaged && node.wiped => node.health = Health::Lost,
             Err(Failure::SetBack(_)) if node.rolled_back => node.health = Health::Lost,
             // The harness stops it, and starts it again once the disk works.
             Err(_) if node.faulty_disk || node.damaged => node.health = Health::Starting,
