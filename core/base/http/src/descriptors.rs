@@ -13,8 +13,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 
-/// The limit is raised no further than this.
-const MAX_OPEN_FILES: u64 = 1 << 20;
+/// The limit is raised no further than this. macOS may refuse more than its `OPEN_MAX`.
+const MAX_OPEN_FILES: u64 = if cfg!(target_os = "macos") { 10_240 } else { 1 << 20 };
 /// Enough for the 256 tables that a store keeps open, its log, its snapshots and its peers.
 const MIN_RESERVE: usize = 384;
 /// The shortest time between two warnings.

@@ -127,9 +127,14 @@ impl Clock for SystemClock {
         WallTime(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
     }
 
-    #[cfg(target_os = "linux")]
+    #[cfg(any(target_os = "linux", target_os = "macos"))]
     fn boot_time(&self) -> Monotonic {
-        let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+        #[cfg(target_os = "linux")]
+        let clock = rustix::time::ClockId::Boottime;
+        // Unlike the clock behind `Instant`, this one advances while a Mac sleeps.
+        #[cfg(target_os = "macos")]
+        let clock = rustix::time::ClockId::Monotonic;
+        let time = rustix::time::clock_gettime(clock);
         let seconds = Duration::from_secs(u64::try_from(time.tv_sec).unwrap_or_default());
         Monotonic(seconds + Duration::from_nanos(u64::try_from(time.tv_nsec).unwrap_or_default()))
     }

@@ -18,19 +18,31 @@ static HANDED_OUT: AtomicU16 = AtomicU16::new(0);
 /// process on the machine gets the same ones, even while their servers are down. Within a process,
 /// an address is returned again only after 12,000 others.
 ///
+/// macOS has only 127.0.0.1. There the first port is derived from the process id, which makes a
+/// clash with another process unlikely.
+///
 /// # Errors
-/// Only 127.0.0.1 is a loopback address on this system, or all ports are in use.
+/// All ports are in use.
 pub fn unused_loopback(count: usize) -> io::Result<Vec<SocketAddr>> {
-    let [_, high, middle, low] = std::process::id().to_be_bytes();
-    let host = Ipv4Addr::new(127, 64 | high, middle, low);
-    (0..count).map(|_| next(host)).collect()
+    (0..count).map(|_| next()).collect()
 }
 
-fn next(host: Ipv4Addr) -> io::Result<SocketAddr> {
+/// The address that this process tries at its `turn`.
+fn candidate(turn: u16) -> SocketAddr {
+    let [_, high, middle, low] = std::process::id().to_be_bytes();
+    let port = |offset: u16| PORTS.start + offset % (PORTS.end - PORTS.start);
+    if cfg!(target_os = "linux") {
+        return (Ipv4Addr::new(127, 64 | high, middle, low), port(turn)).into();
+    }
+    // With the bytes swapped, consecutive processes start 256 ports apart.
+    let first = u16::from_be_bytes([low, middle]);
+    (Ipv4Addr::LOCALHOST, port(first.wrapping_add(turn))).into()
+}
+
+fn next() -> io::Result<SocketAddr> {
     let mut refusal = io::Error::from(io::ErrorKind::AddrNotAvailable);
     for _ in PORTS {
-        let turn = HANDED_OUT.fetch_add(1, Ordering::Relaxed);
-        let address = SocketAddr::from((host, PORTS.start + turn % (PORTS.end - PORTS.start)));
+        let address = candidate(HANDED_OUT.fetch_add(1, Ordering::Relaxed));
         match TcpListener::bind(address) {
             Ok(_) => return Ok(address),
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => refusal = error,

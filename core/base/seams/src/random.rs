@@ -1,8 +1,6 @@
 //! Randomness: the machine's entropy in production, a seed in tests and simulation.
 
 use crate::sync::Mutex;
-use rustix::io::Errno;
-use rustix::rand::{GetRandomFlags, getrandom};
 use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
@@ -61,16 +59,10 @@ thread_local! {
     static DRAWN: RefCell<Vec<u64>> = const { RefCell::new(Vec::new()) };
 }
 
-/// As many numbers as `getrandom` returns without interruption.
+/// As many numbers as one system call is sure to return.
 fn draw() -> [u64; 32] {
     let mut bytes = [0; 256];
-    loop {
-        match getrandom(&mut bytes, GetRandomFlags::empty()) {
-            Ok(256) => break,
-            Ok(_) | Err(Errno::INTR) => {}
-            Err(error) => panic!("cannot get random numbers from the kernel: {error}"),
-        }
-    }
+    getrandom::fill(&mut bytes).expect("cannot get random numbers from the kernel");
     let (numbers, _) = bytes.as_chunks::<8>();
     std::array::from_fn(|at| u64::from_ne_bytes(numbers[at]))
 }

@@ -1,15 +1,13 @@
 //! A file that does not respond, like one on an NFS server that is down.
 
-use crate::{Need, netns, require};
-use rustix::thread::{self, UnshareFlags};
+use crate::{Need, namespaces, netns, require};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Runs a test in a mount namespace of its own, so that no other process meets its [`HungMount`].
-#[expect(deprecated, reason = "its successor is unsafe for flags that are not used here")]
 pub fn with_own_mounts(test: impl Future<Output = ()>) {
-    let is_able = fuse().is_ok() && thread::unshare(UnshareFlags::NEWNS).is_ok();
+    let is_able = fuse().is_ok() && namespaces::unshare_mounts().is_ok();
     if require(Need::Privilege("CAP_SYS_ADMIN and FUSE"), is_able.then_some(())).is_some() {
         netns::run("mount --make-rslave /");
         // Its threads inherit the namespace.

@@ -5,16 +5,19 @@
 pub mod certificates;
 pub mod chromium;
 pub mod etcd;
+#[cfg(target_os = "linux")]
 #[allow(missing_docs, reason = "tests set the fields, whose names say what they do")]
 pub mod fake_executor;
 pub mod faults;
 pub mod fuzz;
 pub mod hung_mount;
 pub mod loop_disk;
+mod namespaces;
 pub mod netns;
 pub mod process;
 mod programs;
 mod require;
+mod stack;
 #[cfg(feature = "store-suite")]
 pub mod store_suite;
 pub mod tcp;
@@ -22,4 +25,5 @@ mod wait;
 
 pub use programs::{built, installed, on_path};
 pub use require::{Found, Need, require};
+pub use stack::{SMALL_STACK, on_small_stack};
 pub use wait::{eventually, soon, until};

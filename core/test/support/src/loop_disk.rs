@@ -1,7 +1,6 @@
 //! A real file system whose power can be cut.
 
-use crate::{Need, on_path, require};
-use rustix::thread::{self, UnshareFlags};
+use crate::{Need, namespaces, on_path, require};
 use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
@@ -15,10 +14,9 @@ pub struct LoopDisk(TempDir);
 
 impl LoopDisk {
     /// Requires root.
-    #[expect(deprecated, reason = "its successor is unsafe for flags that are not used here")]
     pub fn mount() -> Option<Self> {
         on_path(&["mkfs.ext4"])?;
-        require(Need::Privilege("mount namespaces"), thread::unshare(UnshareFlags::NEWNS))?;
+        require(Need::Privilege("mount namespaces"), namespaces::unshare_mounts())?;
         let disk = Self(TempDir::new().unwrap());
         assert!(
             disk.run(

@@ -1,7 +1,6 @@
 //! Threads that stand for machines or pods: each one, and every process it starts, has a network namespace of its own.
 
-use crate::{Need, on_path, require};
-use rustix::thread::{self, LinkNameSpaceType, UnshareFlags};
+use crate::{Need, namespaces, on_path, require};
 use std::cell::OnceCell;
 use std::fs::File;
 use std::os::fd::{AsFd, AsRawFd};
@@ -55,10 +54,9 @@ pub fn own_network() -> bool {
     ENTERED.with(|entered| *entered.get_or_init(enter_new))
 }
 
-#[expect(deprecated, reason = "its successor is unsafe for flags that are not used here")]
 fn enter_new() -> bool {
     let has_ip = Command::new("ip").arg("-V").output().is_ok();
-    let entered = has_ip && thread::unshare(UnshareFlags::NEWNET).is_ok();
+    let entered = has_ip && namespaces::unshare_network().is_ok();
     if entered {
         run("ip link set lo up");
     }
@@ -77,7 +75,7 @@ pub fn create() -> File {
 
 /// Moves this thread into a namespace.
 pub fn enter(namespace: &File) {
-    thread::move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+    namespaces::enter_network(namespace.as_fd()).unwrap();
 }
 
 /// Runs `work` in a namespace. The sockets, threads and processes that it creates stay there.

@@ -133,7 +133,16 @@ fn sync_content(path: &Path, kind: fs::FileType) -> io::Result<()> {
 /// # Errors
 /// As for [`sync_file`].
 pub fn sync_file_system(path: &Path) -> io::Result<()> {
-    Ok(rustix::fs::syncfs(File::open(path)?)?)
+    let file = File::open(path)?;
+    #[cfg(target_os = "linux")]
+    rustix::fs::syncfs(file)?;
+    #[cfg(not(target_os = "linux"))]
+    {
+        // `sync` hands the data to the drives. The sync of a file then flushes its drive's cache.
+        rustix::fs::sync();
+        sync_file(&file)?;
+    }
+    Ok(())
 }
 
 pub(super) fn sync_name(path: &Path) -> io::Result<()> {

@@ -3,6 +3,9 @@
 //! Invariant: only the owner can access the files and directories created here, whatever the
 //! process's umask, because they hold users' secrets. [`OsDisk::restrict`] corrects those that were
 //! created otherwise.
+//!
+//! Syncs go through the standard library, which uses `F_FULLFSYNC` on macOS. A plain `fsync` there
+//! leaves the data in the drive's cache.
 
 use super::durable::sync_name;
 use super::{Disk, DiskFile, Open};
@@ -134,6 +137,10 @@ impl OsDisk {
     /// # Errors
     /// The file system does not support ACLs, or the directory belongs to another user.
     pub fn keep_private(dir: &Path) -> io::Result<()> {
+        // macOS would store the attribute, and ignore it.
+        if !cfg!(target_os = "linux") {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
         let flags = rustix::fs::XattrFlags::empty();
         Ok(rustix::fs::setxattr(dir, "system.posix_acl_default", &owner_alone(), flags)?)
     }
@@ -273,12 +280,18 @@ impl DiskFile for OsFile {
     }
 
     fn allocate(&self, length: u64) -> io::Result<()> {
+        // On macOS, `fallocate` would shorten a longer file.
+        if cfg!(target_os = "macos") && self.len()? >= length {
+            return Ok(());
+        }
         let flags = rustix::fs::FallocateFlags::empty();
         match rustix::fs::fallocate(&self.0, flags, 0, length) {
             Ok(()) => Ok(()),
             // File systems without `fallocate` work too; they allocate blocks with each write
             // instead.
             Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => self.0.set_len(length),
+            #[cfg(target_os = "macos")]
+            Err(rustix::io::Errno::NOTSUP) => self.0.set_len(length),
             Err(errno) => Err(errno.into()),
         }
     }

@@ -5,6 +5,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::io::{Errno, pread, retry_on_intr};
 use std::fs::File;
 use std::io;
+use std::os::fd::OwnedFd;
 use std::path::Path;
 
 /// `O_DIRECT` needs offsets, lengths and addresses that are multiples of the device's block size.
@@ -15,8 +16,7 @@ struct DirectFile(File);
 
 /// Opens a file with `O_DIRECT`, or as usual if its file system refuses that.
 pub(super) fn open(path: &Path) -> io::Result<Box<dyn DiskFile>> {
-    let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
-    let file = match rustix::fs::open(path, flags, Mode::empty()) {
+    let file = match open_direct(path) {
         Err(Errno::INVAL) => return OsDisk.open(path, Open::Read),
         opened => DirectFile(opened?.into()),
     };
@@ -25,6 +25,19 @@ pub(super) fn open(path: &Path) -> io::Result<Box<dyn DiskFile>> {
         return OsDisk.open(path, Open::Read);
     }
     Ok(Box::new(file))
+}
+
+#[cfg(not(target_os = "macos"))]
+fn open_direct(path: &Path) -> Result<OwnedFd, Errno> {
+    rustix::fs::open(path, OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC, Mode::empty())
+}
+
+/// macOS has no `O_DIRECT`. With `F_NOCACHE`, pages that are cached already are still read from the cache.
+#[cfg(target_os = "macos")]
+fn open_direct(path: &Path) -> Result<OwnedFd, Errno> {
+    let file = rustix::fs::open(path, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty())?;
+    rustix::fs::fcntl_nocache(&file, true)?;
+    Ok(file)
 }
 
 impl DiskFile for DirectFile {
