@@ -42,6 +42,29 @@ impl Consensus {
         join_all(calls).await
     }
 
+    /// Calls a member at an address that was discovered in another way, if it answers there and no
+    /// longer at its former one. This lets members find each other after all of them have moved.
+    #[quorate_macros::boxed]
+    pub async fn follow(&self, id: MemberId, addr: &str) {
+        let node = &self.inner.node;
+        let transport = &*node.transport;
+        let Some(known) = node.membership().get_node(&id.0).cloned() else { return };
+        let peer = Peer { id, addr: known.addr, lane: Lane::Control };
+        if id == node.id() || transport.address(&peer) == addr || self.answers(&peer).await {
+            return;
+        }
+        let moved = Peer { addr: addr.to_owned(), ..peer };
+        if transport.relocate(&moved, inquiry::limit(node.options.timing)).await.is_ok() {
+            tracing::info!("member {:x} has moved to {addr}", id.0);
+        }
+    }
+
+    async fn answers(&self, peer: &Peer) -> bool {
+        let node = &self.inner.node;
+        let timing = node.options.timing;
+        inquiry::hello(&*node.transport, &*node.clock, timing, peer, Bytes::new()).await.is_ok()
+    }
+
     pub(crate) async fn serve_announcement(&self, body: Bytes) -> Result<Bytes, String> {
         let announced = wire::decode_announcement(body).map_err(|error| error.to_string())?;
         let known = self.caller(announced.member, announced.incarnation)?;
@@ -49,9 +72,7 @@ impl Consensus {
         let (transport, timing) = (&*node.transport, node.options.timing);
         let peer = Peer { id: MemberId(announced.member), addr: known.addr, lane: Lane::Control };
         let old = transport.address(&peer);
-        if old == announced.addr
-            || inquiry::hello(transport, &*node.clock, timing, &peer, Bytes::new()).await.is_ok()
-        {
+        if old == announced.addr || self.answers(&peer).await {
             return Ok(old.into());
         }
         let moved = Peer { addr: announced.addr, ..peer };

@@ -5,6 +5,7 @@
 //! one, so that even a data directory that is lost right afterwards is noticed, see
 //! [`crate::incarnation`].
 
+use crate::consensus::Consensus;
 use crate::error::{Error, start_error};
 use crate::incarnation::LogIncarnation;
 use crate::network::hello;
@@ -20,6 +21,18 @@ use std::time::Duration;
 
 /// Log incarnations by member id.
 type Incarnations = BTreeMap<u64, u64>;
+
+impl Consensus {
+    /// Forms the cluster without asking the other voters, so that a majority of them is enough.
+    /// Does nothing if this member has a vote or an entry already.
+    ///
+    /// The caller guarantees that all members of this cluster are given the same voters, and that
+    /// no id is ever used with a second log.
+    #[quorate_macros::boxed]
+    pub async fn form(&self, voters: &BTreeMap<MemberId, String>) {
+        initialize(&self.inner.node, voters, &Incarnations::new()).await;
+    }
+}
 
 /// Forms the cluster if this member has never run. With peers, a background task does it, which
 /// waits until they answer.
@@ -41,17 +54,21 @@ pub(crate) async fn bootstrap(
     } else if options.peers.len() > 1 {
         tasks.spawn(form_with_peers(Arc::clone(node), own, leadership.clone()));
     } else {
-        initialize(node, &Incarnations::from([(options.id.0, own)])).await;
+        initialize(node, &options.peers, &Incarnations::from([(options.id.0, own)])).await;
     }
     Ok(())
 }
 
-async fn initialize(node: &RaftNode, incarnations: &Incarnations) {
+async fn initialize(
+    node: &RaftNode,
+    peers: &BTreeMap<MemberId, String>,
+    incarnations: &Incarnations,
+) {
     let peer = |(id, addr): (&MemberId, &String)| {
         let incarnation = incarnations.get(&id.0).copied().unwrap_or_default();
         (id.0, Node { incarnation, ..Node::at(addr) })
     };
-    let peers: BTreeMap<u64, Node> = node.options.peers.iter().map(peer).collect();
+    let peers: BTreeMap<u64, Node> = peers.iter().map(peer).collect();
     if let Err(error) = node.raft.initialize(peers).await {
         // Another member was faster.
         tracing::debug!(%error, "another member has formed the cluster");
@@ -81,7 +98,7 @@ async fn form_with_peers(node: Arc<RaftNode>, own: u64, leadership: LeadershipWa
             && let Some(mut incarnations) = all_are_new(&node).await
         {
             incarnations.insert(options.id.0, own);
-            return initialize(&node, &incarnations).await;
+            return initialize(&node, &options.peers, &incarnations).await;
         }
         // A new leader ends the pause early.
         let _ = timeout(&**clock, pause, known.changed()).await;
