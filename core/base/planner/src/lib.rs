@@ -1,0 +1,37 @@
+//! Decides which instance gets which item. Items are of any type, and a [`Policy`] describes them.
+//!
+//! [`plan`] is a pure function of the instances, the items and their present owners. A replica goes
+//! only to an instance that is not draining, has room for it, has no other replica of the item, and
+//! passes every [`Filter`]. Among those it prefers, in this order: a zone with fewer replicas of the
+//! item, a zone with fewer items of its group, a higher [`Score`], and a lower load.
+//!
+//! Invariants: a replica leaves a live owner only for another one; every move improves on the
+//! order above, so nothing moves back and forth.
+//!
+//! ```
+//! use quorate_planner::{InstanceInfo, Item, Policy, plan};
+//!
+//! let instances = [InstanceInfo::new("a").with_capacity(10), InstanceInfo::new("b").with_capacity(5)];
+//! let policy = Policy::new().weight(|gigabytes: &u64| *gigabytes);
+//! let plan = plan(&policy, &instances, &[Item::new(&4), Item::new(&8), Item::new(&11)]);
+//! assert_eq!(plan.owners(0), [Some(1)]);
+//! assert_eq!(plan.owners(1), [Some(0)]);
+//! let reason = plan.unplaced(2).unwrap().to_string();
+//! assert_eq!(reason, "0/2 instances are available: 2 had too little capacity.");
+//! ```
+
+mod instance;
+mod loads;
+mod plan;
+mod planner;
+mod plugin;
+mod policy;
+mod rebalance;
+mod refusal;
+
+pub use instance::InstanceInfo;
+pub use plan::{Item, Move, Plan, Reason, plan};
+pub use planner::Planner;
+pub use plugin::{Filter, MAX_SCORE, Score};
+pub use policy::Policy;
+pub use refusal::{Refusal, Unplaced, write_refusals};

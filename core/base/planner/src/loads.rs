@@ -1,0 +1,129 @@
+//! What each instance and each zone carries.
+//!
+//! Loads are balanced when the sum of `load² / share` over all instances is least. A move for balance
+//! must lower that sum, which is why moves come to an end.
+
+use crate::InstanceInfo;
+use crate::policy::Demand;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Loads {
+    instances: Vec<Load>,
+    /// The instances that are not draining, by [`Load::sort_key`].
+    by_load: BTreeSet<(u64, usize)>,
+    /// The zones that have such an instance.
+    open_zones: BTreeSet<usize>,
+    /// The number of replicas, by group and zone.
+    groups: BTreeMap<u64, BTreeMap<usize, usize>>,
+}
+
+#[derive(Clone, Debug)]
+struct Load {
+    zone: usize,
+    weight: u128,
+    capacity: u128,
+    share: f64,
+}
+
+impl Load {
+    /// What adding this weight, or removing it if it is negative, changes in the sum for each unit.
+    fn marginal_cost(&self, weight: f64) -> f64 {
+        (2.0 * self.weight as f64 + weight) / self.share
+    }
+
+    /// The bits of positive floats sort as their values do.
+    fn sort_key(&self) -> u64 {
+        self.marginal_cost(1.0).to_bits()
+    }
+}
+
+impl Loads {
+    pub(crate) fn new(instances: &[InstanceInfo]) -> Self {
+        let largest = instances.iter().filter_map(|instance| instance.capacity).max();
+        let mut loads = Self {
+            instances: Vec::with_capacity(instances.len()),
+            by_load: BTreeSet::new(),
+            open_zones: BTreeSet::new(),
+            groups: BTreeMap::new(),
+        };
+        // A zone has the number of its first instance.
+        let mut zones = BTreeMap::new();
+        for (at, instance) in instances.iter().enumerate() {
+            let load = Load {
+                zone: instance.zone.as_ref().map_or(at, |zone| *zones.entry(zone).or_insert(at)),
+                weight: 0,
+                capacity: instance.capacity.map_or(u128::MAX, u128::from),
+                share: instance.capacity.or(largest).unwrap_or(1).max(1) as f64,
+            };
+            if !instance.draining {
+                loads.by_load.insert((load.sort_key(), at));
+                loads.open_zones.insert(load.zone);
+            }
+            loads.instances.push(load);
+        }
+        loads
+    }
+
+    pub(crate) fn add(&mut self, instance: usize, demand: Demand) {
+        self.set_weight(instance, self.instances[instance].weight + u128::from(demand.weight));
+        if let Some(group) = demand.group {
+            let zone = self.zone(instance);
+            *self.groups.entry(group).or_default().entry(zone).or_default() += 1;
+        }
+    }
+
+    pub(crate) fn remove(&mut self, instance: usize, demand: Demand) {
+        let remaining = self.instances[instance].weight.saturating_sub(demand.weight.into());
+        self.set_weight(instance, remaining);
+        let zone = self.zone(instance);
+        let Some(group) = demand.group else { return };
+        let Some(zones) = self.groups.get_mut(&group) else { return };
+        if let Some(count @ 2..) = zones.remove(&zone) {
+            zones.insert(zone, count - 1);
+        }
+        if zones.is_empty() {
+            self.groups.remove(&group);
+        }
+    }
+
+    fn set_weight(&mut self, instance: usize, weight: u128) {
+        let load = &mut self.instances[instance];
+        let is_open = self.by_load.remove(&(load.sort_key(), instance));
+        load.weight = weight;
+        if is_open {
+            self.by_load.insert((load.sort_key(), instance));
+        }
+    }
+
+    /// The instances that are not draining, the least loaded first.
+    pub(crate) fn ascending(&self) -> impl Iterator<Item = usize> {
+        self.by_load.iter().map(|(_, instance)| *instance)
+    }
+
+    pub(crate) fn zone(&self, instance: usize) -> usize {
+        self.instances[instance].zone
+    }
+
+    pub(crate) fn open_zones(&self) -> impl Iterator<Item = usize> {
+        self.open_zones.iter().copied()
+    }
+
+    /// How many replicas of a group each zone has.
+    pub(crate) fn zones_of(&self, group: Option<u64>) -> Option<&BTreeMap<usize, usize>> {
+        self.groups.get(&group?)
+    }
+
+    pub(crate) fn has_room(&self, instance: usize, weight: u64) -> bool {
+        let load = &self.instances[instance];
+        load.weight + u128::from(weight) <= load.capacity
+    }
+
+    pub(crate) fn cost_of_adding(&self, instance: usize, weight: u64) -> f64 {
+        self.instances[instance].marginal_cost(weight as f64)
+    }
+
+    pub(crate) fn gain_of_removing(&self, instance: usize, weight: u64) -> f64 {
+        self.instances[instance].marginal_cost(-(weight as f64)).max(0.0)
+    }
+}

@@ -1,0 +1,182 @@
+//! How the items of one placement are placed.
+
+use crate::{Filter, InstanceInfo, MAX_SCORE, Refusal, Score};
+use std::fmt;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::sync::Arc;
+use std::time::Duration;
+
+type Property<T> = Arc<dyn Fn(&T) -> u64 + Send + Sync>;
+
+/// How items of the type `T` are placed. By default each has one owner, and all weigh the same.
+#[must_use]
+pub struct Policy<T> {
+    replicas: usize,
+    max_moves: usize,
+    prepare_timeout: Duration,
+    grace_period: Duration,
+    tolerance: Option<u32>,
+    weight: Option<Property<T>>,
+    group: Option<Property<T>>,
+    filters: Vec<Arc<dyn Filter<T>>>,
+    scores: Vec<(i64, Arc<dyn Score<T>>)>,
+}
+
+/// What each replica of an item needs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Demand {
+    pub(crate) weight: u64,
+    /// The hash of its group.
+    pub(crate) group: Option<u64>,
+}
+
+impl<T: 'static> Policy<T> {
+    /// The default policy.
+    pub fn new() -> Self {
+        Self {
+            replicas: 1,
+            max_moves: 16,
+            prepare_timeout: Duration::from_secs(300),
+            grace_period: Duration::from_secs(10),
+            tolerance: None,
+            weight: None,
+            group: None,
+            filters: Vec::new(),
+            scores: Vec::new(),
+        }
+    }
+
+    /// How many instances own each item: at least one, which is the default. They are in different
+    /// zones as far as possible.
+    pub fn replicas(self, replicas: usize) -> Self {
+        Self { replicas: replicas.max(1), ..self }
+    }
+
+    /// How much of an instance's capacity a replica takes. It is at least 1, which is the default.
+    pub fn weight(self, weight: impl Fn(&T) -> u64 + Send + Sync + 'static) -> Self {
+        Self { weight: Some(Arc::new(weight)), ..self }
+    }
+
+    /// Spreads the items of each group, such as the shards of a tenant, evenly over the zones.
+    pub fn spread_by<G: Hash>(self, group: impl Fn(&T) -> G + Send + Sync + 'static) -> Self {
+        let hasher = BuildHasherDefault::<DefaultHasher>::new();
+        Self { group: Some(Arc::new(move |item| hasher.hash_one(group(item)))), ..self }
+    }
+
+    /// Adds a filter. An instance must pass all of them.
+    pub fn filter(mut self, filter: impl Filter<T>) -> Self {
+        self.filters.push(Arc::new(filter));
+        self
+    }
+
+    /// Adds a score with a weight. The highest weighted sum wins, and load decides only among equals.
+    pub fn score(mut self, weight: u32, score: impl Score<T>) -> Self {
+        self.scores.push((weight.into(), Arc::new(score)));
+        self
+    }
+
+    /// By how many percent the loads of two instances may differ before an item moves between them.
+    /// The default is 0, or 5 with [`Policy::weight`], because measured weights keep changing.
+    pub fn tolerance(self, percent: u32) -> Self {
+        Self { tolerance: Some(percent), ..self }
+    }
+
+    /// How many planned moves may be in flight: at least one, and 16 by default. Items without an
+    /// owner do not count, and do not wait.
+    pub fn max_moves(self, moves: usize) -> Self {
+        Self { max_moves: moves.max(1), ..self }
+    }
+
+    /// How long the successor may prepare in a planned move; five minutes by default.
+    pub fn prepare_timeout(self, prepare_timeout: Duration) -> Self {
+        Self { prepare_timeout, ..self }
+    }
+
+    /// How long an owner may take to finish once its grant is revoked; ten seconds by default.
+    pub fn grace_period(self, grace_period: Duration) -> Self {
+        Self { grace_period, ..self }
+    }
+
+    /// The value of [`Policy::replicas`].
+    #[must_use]
+    pub fn get_replicas(&self) -> usize {
+        self.replicas
+    }
+
+    /// The value of [`Policy::max_moves`].
+    #[must_use]
+    pub fn get_max_moves(&self) -> usize {
+        self.max_moves
+    }
+
+    /// The value of [`Policy::prepare_timeout`].
+    #[must_use]
+    pub fn get_prepare_timeout(&self) -> Duration {
+        self.prepare_timeout
+    }
+
+    /// The value of [`Policy::grace_period`].
+    #[must_use]
+    pub fn get_grace_period(&self) -> Duration {
+        self.grace_period
+    }
+
+    /// The ratio of two loads that is left as it is.
+    pub(crate) fn tolerated_ratio(&self) -> f64 {
+        let default = if self.weight.is_some() { 5 } else { 0 };
+        1.0 + f64::from(self.tolerance.unwrap_or(default)) / 100.0
+    }
+
+    pub(crate) fn calls_application(&self) -> bool {
+        self.weight.is_some()
+            || self.group.is_some()
+            || !self.filters.is_empty()
+            || !self.scores.is_empty()
+    }
+
+    pub(crate) fn demand(&self, item: &T) -> Demand {
+        Demand {
+            weight: self.weight.as_ref().map_or(1, |weight| weight(item).max(1)),
+            group: self.group.as_ref().map(|group| group(item)),
+        }
+    }
+
+    pub(crate) fn run_filters(&self, item: &T, instance: &InstanceInfo) -> Result<(), Refusal> {
+        self.filters.iter().try_for_each(|filter| filter.filter(item, instance))
+    }
+
+    /// How far the weighted sum of the scores is below the best possible one.
+    pub(crate) fn missed_score(&self, item: &T, instance: &InstanceInfo) -> i64 {
+        let missed = self.scores.iter().map(|(weight, score)| {
+            weight * (MAX_SCORE - score.score(item, instance).clamp(0, MAX_SCORE))
+        });
+        missed.sum()
+    }
+}
+
+impl<T: 'static> Default for Policy<T> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<T> Clone for Policy<T> {
+    fn clone(&self) -> Self {
+        Self {
+            weight: self.weight.clone(),
+            group: self.group.clone(),
+            filters: self.filters.clone(),
+            scores: self.scores.clone(),
+            ..*self
+        }
+    }
+}
+
+impl<T> fmt::Debug for Policy<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Policy")
+            .field("replicas", &self.replicas)
+            .field("max_moves", &self.max_moves)
+            .finish_non_exhaustive()
+    }
+}

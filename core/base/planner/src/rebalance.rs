@@ -1,0 +1,173 @@
+//! Improves an assignment by single moves until none is left that helps.
+
+use crate::planner::Replica;
+use crate::policy::Demand;
+use crate::{InstanceInfo, Item, Move, Plan, Planner, Policy, Reason, Unplaced};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+
+/// Two or three rounds are usual. The limit is for a score that is not a function of its arguments.
+const MAX_ROUNDS: usize = 32;
+
+/// A plan in the making. A slot is the position of a replica among those of all items.
+pub(crate) struct Draft<'a, T> {
+    planner: Planner<T>,
+    items: &'a [Item<'a, T>],
+    replicas: usize,
+    /// Each slot whose item has a demand, the heaviest first, since light ones fill gaps better.
+    slots: Vec<(usize, Demand)>,
+    /// The present owner, by slot.
+    before: Vec<Option<usize>>,
+    /// The planned owner, by slot.
+    owners: Vec<Option<usize>>,
+    /// Each change of `owners`.
+    steps: Vec<(usize, Reason)>,
+    /// The items whose demand is unknown, because the policy panicked. They stay where they are.
+    failed: BTreeMap<usize, Unplaced>,
+}
+
+impl<'a, T: 'static> Draft<'a, T> {
+    pub(crate) fn new(
+        policy: &Policy<T>,
+        instances: &[InstanceInfo],
+        items: &'a [Item<'a, T>],
+    ) -> Self {
+        let mut planner = Planner::new(policy, instances);
+        let replicas = policy.get_replicas();
+        let mut owners = Vec::with_capacity(items.len() * replicas);
+        let mut slots = Vec::with_capacity(items.len() * replicas);
+        let mut failed = BTreeMap::new();
+        for (at, item) in items.iter().enumerate() {
+            let first = owners.len();
+            owners.extend(planner.known_owners(item.owners));
+            match planner.assume(item.value, &owners[first..]) {
+                Ok(demand) => slots.extend((first..owners.len()).map(|slot| (slot, demand))),
+                Err(unplaced) => drop(failed.insert(at, unplaced)),
+            }
+        }
+        slots.sort_by_key(|(_, demand)| Reverse(demand.weight));
+        let before = owners.clone();
+        Self { planner, items, replicas, slots, before, owners, steps: Vec::new(), failed }
+    }
+
+    pub(crate) fn settle(mut self) -> Plan<T> {
+        let mut unplaced = BTreeMap::new();
+        for _ in 0..MAX_ROUNDS {
+            let steps = self.steps.len();
+            unplaced = self.find_better_owners();
+            self.balance();
+            if self.steps.len() == steps {
+                break;
+            }
+        }
+        unplaced.append(&mut self.failed);
+        self.keep_replicas_in_place();
+        let moves = self.moves();
+        Plan {
+            replicas: self.replicas,
+            owners: self.owners,
+            moves,
+            unplaced,
+            planner: self.planner,
+        }
+    }
+
+    /// Makes the moves that are not for balance, and returns why items cannot make theirs.
+    fn find_better_owners(&mut self) -> BTreeMap<usize, Unplaced> {
+        let mut unplaced = BTreeMap::new();
+        for (slot, demand) in self.by_urgency() {
+            match self.planner.better_owner(&self.replica(slot, demand)) {
+                Ok(Some((to, reason))) => self.assign(slot, demand, to, reason),
+                Ok(None) => {}
+                Err(why) => drop(unplaced.insert(slot / self.replicas, why)),
+            }
+        }
+        unplaced
+    }
+
+    /// The slots in the order in which they get free room: first those without an owner, and among
+    /// them one replica of every item before the second of any; then those of draining instances.
+    fn by_urgency(&self) -> Vec<(usize, Demand)> {
+        let mut slots = self.slots.clone();
+        slots.sort_by_cached_key(|&(slot, demand)| match self.owners[slot] {
+            Some(owner) if self.planner.instances[owner].draining => self.replicas,
+            Some(_) => self.replicas + 1,
+            None => {
+                let number = slot % self.replicas;
+                let later = &self.replica(slot, demand).owners[number..];
+                number + later.iter().flatten().count()
+            }
+        });
+        slots
+    }
+
+    /// Offers each replica once to less loaded instances, always from the most loaded one.
+    fn balance(&mut self) {
+        let mut offers = vec![Vec::new(); self.planner.instances.len()];
+        for &(slot, demand) in self.slots.iter().rev() {
+            if let Some(owner) = self.owners[slot] {
+                offers[owner].push((slot, demand));
+            }
+        }
+        for slots in &mut offers {
+            // They are taken from the end. Redirecting a replica that moves anyway costs nothing.
+            slots.sort_by_key(|(slot, _)| self.owners[*slot] != self.before[*slot]);
+        }
+        let mut sources: BinaryHeap<_> = (0..offers.len()).map(|at| self.source(at)).collect();
+        while let Some((_, source)) = sources.pop() {
+            while let Some((slot, demand)) = offers[source].pop() {
+                if let Some(to) = self.planner.less_loaded_owner(&self.replica(slot, demand)) {
+                    self.assign(slot, demand, to, Reason::Balance);
+                    sources.push(self.source(source));
+                    break;
+                }
+            }
+        }
+    }
+
+    /// An instance after a key that sorts by load.
+    fn source(&self, instance: usize) -> (u64, usize) {
+        (self.planner.loads.gain_of_removing(instance, 1).to_bits(), instance)
+    }
+
+    /// An instance that would give up one replica of an item and get another keeps the one that it has.
+    fn keep_replicas_in_place(&mut self) {
+        let items = self.owners.chunks_mut(self.replicas).zip(self.before.chunks(self.replicas));
+        for (owners, before) in items {
+            for (replica, owner) in before.iter().enumerate() {
+                if owner.is_some()
+                    && owners[replica] != *owner
+                    && let Some(other) = owners.iter().position(|other| other == owner)
+                    && owners[other] != before[other]
+                {
+                    owners.swap(replica, other);
+                }
+            }
+        }
+    }
+
+    fn moves(&self) -> Vec<Move> {
+        let mut owners = self.before.clone();
+        let mut moves = Vec::new();
+        for &(slot, reason) in &self.steps {
+            let Some(to) = self.owners[slot] else { continue };
+            let from = owners[slot].replace(to);
+            if from != Some(to) {
+                let item = slot / self.replicas;
+                moves.push(Move { item, replica: slot % self.replicas, from, to, reason });
+            }
+        }
+        moves
+    }
+
+    fn replica(&self, slot: usize, demand: Demand) -> Replica<'_, T> {
+        let item = slot / self.replicas;
+        let owners = &self.owners[item * self.replicas..][..self.replicas];
+        Replica { item: self.items[item].value, demand, owners, owner: self.owners[slot] }
+    }
+
+    fn assign(&mut self, slot: usize, demand: Demand, to: usize, reason: Reason) {
+        self.planner.assign(demand, &mut self.owners[slot], to);
+        self.steps.push((slot, reason));
+    }
+}
