@@ -16,6 +16,11 @@
 //! - The `code` and `signal` of an exit are never folded into 128 + n.
 //! - An exit is reported only after the task's whole output is in its log file.
 
+#[cfg(not(target_os = "linux"))]
+compile_error!(
+    "Quorate's nodes need Linux, and so does the crate `quorate`. On macOS, use `quorate-runtime` or `quorate-testing`."
+);
+
 #[doc(hidden)]
 pub mod cgroup;
 mod check;

@@ -30,26 +30,39 @@
 //!
 //! Of several programs of a cluster on one machine, one serves the addresses of Services, and another takes over when
 //! it ends.
+//!
+//! Policies, the table and the proxy need Linux. The assignment of addresses also compiles on macOS, for control planes in tests.
+#![cfg_attr(
+    not(target_os = "linux"),
+    allow(dead_code, reason = "only the proxy uses some helpers")
+)]
 
 mod error;
 mod frontend;
+#[cfg(target_os = "linux")]
 mod fuzz;
 mod ipam;
+#[cfg(target_os = "linux")]
 mod legacy;
 mod load_balancer;
 mod machine;
 mod objects;
 #[doc(hidden)]
 pub mod own_address;
+#[cfg(target_os = "linux")]
 pub mod policy;
+#[cfg(target_os = "linux")]
 mod proxy;
+#[cfg(target_os = "linux")]
 mod rootless;
+#[cfg(target_os = "linux")]
 pub mod table;
 #[cfg(test)]
 mod tests;
 
 pub use error::Error;
 #[doc(hidden)]
+#[cfg(target_os = "linux")]
 pub use fuzz::fuzz_rules;
 pub use ipam::admission::{NODE_PORTS, ServiceAddresses};
 pub use ipam::agreement::AgreedRange;
@@ -60,6 +73,7 @@ pub use ipam::nodes::NodeAddresses;
 pub use ipam::pool::{ClusterRange, RangeClaim};
 pub use ipam::registry::{RangeEntry, RangeOwner, RangeRegistry};
 pub use ipam::renumber::renumber;
+#[cfg(target_os = "linux")]
 pub use legacy::LoopbackRange;
 pub use load_balancer::{ExternalLoadBalancers, LoadBalancers};
 pub use machine::files::open_files;
@@ -68,13 +82,21 @@ pub use machine::keep_alive::keep_alive;
 pub use machine::listen::bind_when_free;
 #[doc(hidden)]
 pub use machine::sockets::listening;
+#[cfg(target_os = "linux")]
 pub use proxy::activator::{Activator, Hold};
+#[cfg(target_os = "linux")]
 pub use proxy::backend::{Backends, Connection};
+#[cfg(target_os = "linux")]
 pub use proxy::dialer::Dialer;
 #[doc(hidden)]
+#[cfg(target_os = "linux")]
 pub use proxy::machine_ports::MachinePorts;
+#[cfg(target_os = "linux")]
 pub use proxy::traffic::{Connections, ServiceTraffic};
+#[cfg(target_os = "linux")]
 pub use proxy::{Proxy, ProxyMode, ProxyOptions, ProxyStats};
 pub use quorate_pod_network::{ClusterCidrs, Subnet};
+#[cfg(target_os = "linux")]
 pub use rootless::Rootless;
+#[cfg(target_os = "linux")]
 pub use table::gate::ProxyGate;

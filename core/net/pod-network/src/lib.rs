@@ -17,6 +17,8 @@
 //! range of Services is local to the machine: pods reach a program that listens on one of its addresses through their
 //! gateway.
 //!
+//! On other systems than Linux, the crate has only [`Subnet`] and [`ClusterCidrs`].
+//!
 //! Invariants:
 //! - A namespace lives as long as the processes in it. When the last one ends, it vanishes with its interfaces, even if
 //!   the agent is gone by then.
@@ -32,45 +34,82 @@
 //! ```
 
 mod cidrs;
+#[cfg(target_os = "linux")]
 mod conntrack;
+#[cfg(target_os = "linux")]
 mod error;
+#[cfg(target_os = "linux")]
 mod features;
+#[cfg(target_os = "linux")]
 mod filter;
+#[cfg(target_os = "linux")]
 pub mod firewall;
+#[cfg(target_os = "linux")]
 mod forwarding;
+#[cfg(target_os = "linux")]
 mod guard;
+#[cfg(target_os = "linux")]
 mod kernel;
+#[cfg(target_os = "linux")]
 mod legacy;
+#[cfg(target_os = "linux")]
 mod link;
+#[cfg(target_os = "linux")]
 mod message;
+#[cfg(target_os = "linux")]
 mod monitor;
+#[cfg(target_os = "linux")]
 mod namespace;
+#[cfg(target_os = "linux")]
 mod network;
+#[cfg(target_os = "linux")]
 mod next_hop;
+#[cfg(target_os = "linux")]
 mod nftables;
+#[cfg(target_os = "linux")]
 mod own_table;
+#[cfg(target_os = "linux")]
 mod restrict;
+#[cfg(target_os = "linux")]
 mod route;
+#[cfg(target_os = "linux")]
 mod services;
+#[cfg(target_os = "linux")]
 mod socket;
+#[cfg(target_os = "linux")]
 mod source_guard;
 mod subnet;
+#[cfg(target_os = "linux")]
 mod sysctl;
+#[cfg(target_os = "linux")]
 mod tunnel;
+#[cfg(target_os = "linux")]
 mod uplink;
+#[cfg(target_os = "linux")]
 mod wireguard;
 
 pub use cidrs::ClusterCidrs;
+#[cfg(target_os = "linux")]
 pub use error::Error;
+#[cfg(target_os = "linux")]
 pub use features::KernelFeature;
 #[expect(deprecated, reason = "the former name stays")]
+#[cfg(target_os = "linux")]
 pub use legacy::Way;
+#[cfg(target_os = "linux")]
 pub use monitor::Monitor;
+#[cfg(target_os = "linux")]
 pub use namespace::Namespace;
+#[cfg(target_os = "linux")]
 pub use network::PodNetwork;
+#[cfg(target_os = "linux")]
 pub use next_hop::NextHop;
+#[cfg(target_os = "linux")]
 pub use restrict::{Exception, Restrictions};
+#[cfg(target_os = "linux")]
 pub use services::{DnsRedirect, Endpoints, Filter, PolicyFilters, ServicePort, ServiceRules};
 pub use subnet::Subnet;
+#[cfg(target_os = "linux")]
 pub use tunnel::Tunnel;
+#[cfg(target_os = "linux")]
 pub use wireguard::{WireGuard, WireGuardPeer};

@@ -6,7 +6,6 @@ use std::env;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::LazyLock;
 
 /// Requires a program from elsewhere, such as `etcd`: the one that the variable of its name in
 /// capitals names (`ETCD`; `KUBECTL_1_20` for `kubectl-1.20`), or the one on the path.
@@ -36,7 +35,7 @@ fn search(name: &str) -> Option<PathBuf> {
 /// The program does not compile.
 #[must_use]
 pub fn built(name: &str) -> Option<PathBuf> {
-    static BUILDING: LazyLock<Mutex<()>> = LazyLock::new(Mutex::default);
+    static BUILDING: Mutex<()> = Mutex::new(());
     let _one_at_a_time = BUILDING.lock();
     let test = env::current_exe().expect("the path of this test");
     let dir = test.ancestors().nth(2).expect("a test in TARGET/PROFILE/deps");

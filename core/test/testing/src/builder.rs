@@ -4,7 +4,7 @@ use crate::{ControlPlane, Error, PodBehavior};
 use kube::CustomResourceExt;
 use quorate_controllers::{ControllerOptions, DefaultTolerationSeconds, NodeLifecycleOptions};
 use quorate_kinds::{CustomResourceDefinition, Namespace, Pod};
-use quorate_network::{LoopbackRange, ServiceAddresses};
+use quorate_network::{ClusterRange, ServiceAddresses};
 use quorate_reconcile::{Cache, Context, Reconciler, Runtime};
 use quorate_resources::{Admission, Change, KindInfo, Object, Objects, Registry};
 use quorate_scheduler::{Scheduler, SchedulerOptions};
@@ -24,7 +24,7 @@ const NAMESPACES: [&str; 4] = ["default", "kube-system", "kube-public", "kube-no
 pub(crate) const LEASE: Duration = Duration::from_secs(3600);
 pub(crate) const HEARTBEAT: Duration = Duration::from_secs(900);
 /// The range for the addresses of services. Nothing listens there.
-const RANGE: LoopbackRange = LoopbackRange::new(1);
+const RANGE: ClusterRange = ClusterRange::new(1);
 
 /// Sets up a [`ControlPlane`]. Nothing runs before [`Builder::start`].
 pub struct Builder {

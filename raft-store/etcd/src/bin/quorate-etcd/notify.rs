@@ -3,8 +3,6 @@
 
 use std::ffi::OsStr;
 use std::io;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 /// Sends `READY=1` or `STOPPING=1` if systemd listens.
@@ -19,9 +17,13 @@ pub(crate) fn notify(state: &str) {
 }
 
 fn send(name: &OsStr, state: &str) -> io::Result<usize> {
-    let socket = UnixDatagram::unbound()?;
-    match name.as_bytes().strip_prefix(b"@") {
-        Some(name) => socket.send_to_addr(state.as_bytes(), &SocketAddr::from_abstract_name(name)?),
-        None => socket.send_to(state.as_bytes(), name),
+    UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &address(name)?)
+}
+
+fn address(name: &OsStr) -> io::Result<SocketAddr> {
+    #[cfg(target_os = "linux")]
+    if let Some(name) = name.as_encoded_bytes().strip_prefix(b"@") {
+        return std::os::linux::net::SocketAddrExt::from_abstract_name(name);
     }
+    SocketAddr::from_pathname(name)
 }
