@@ -41,7 +41,7 @@ mod envelope;
 
 pub use envelope::{SALT_BYTES, is_sealed};
 
-use envelope::{Key, name_of};
+use envelope::{Cipher, Key, name_of};
 use thiserror::Error;
 
 /// Why values cannot be encrypted or decrypted.
@@ -80,7 +80,7 @@ pub enum EncryptionError {
 }
 
 /// Which values are encrypted, and with which keys.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Encryption {
     rules: Vec<Rule>,
     /// Keys in the store that are encrypted like Secrets although they are not objects.
@@ -88,14 +88,16 @@ pub struct Encryption {
 }
 
 /// The providers for some resources.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Rule {
     resources: Vec<Pattern>,
+    /// Prefixes of keys in the store that are not objects.
+    prefixes: Vec<String>,
     providers: Vec<Provider>,
 }
 
 /// How a value is stored.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Provider {
     /// Unencrypted.
     Identity,
@@ -128,8 +130,36 @@ impl Pattern {
 
 /// The prefix of the keys of all objects.
 const ROOT: &str = "/registry/";
+/// The prefix of the keys of all state machines.
+pub const MACHINES_PREFIX: &str = "/quorate/machines/";
 
 impl Encryption {
+    /// Encrypts the values below some prefixes with AES-256-GCM. The first of the named keys encrypts, and all decrypt;
+    /// `None` stands for no encryption.
+    ///
+    /// # Panics
+    /// If a name has a colon.
+    #[must_use]
+    pub fn of_prefixes(prefixes: &[&str], keys: &[Option<(&str, &[u8; 32])>]) -> Self {
+        let provider = |key: &Option<(&str, &[u8; 32])>| {
+            let Some((name, secret)) = key else { return Provider::Identity };
+            assert!(!name.contains(':'), "the name of a key has a colon");
+            Provider::Key(Key::new(Cipher::AesGcm, name, secret.to_vec()))
+        };
+        let rule = Rule {
+            resources: Vec::new(),
+            prefixes: prefixes.iter().map(|prefix| (*prefix).to_owned()).collect(),
+            providers: keys.iter().map(provider).collect(),
+        };
+        Self { rules: vec![rule], secrets: Vec::new() }
+    }
+
+    /// Whether new values of this key of the store are encrypted.
+    #[must_use]
+    pub fn seals_key(&self, key: &[u8]) -> bool {
+        matches!(self.first(key), Some(Provider::Key(_)))
+    }
+
     /// Encrypts these further keys of the store like Secrets.
     #[must_use]
     pub fn with_secrets<S: Into<String>>(mut self, keys: impl IntoIterator<Item = S>) -> Self {
@@ -194,6 +224,7 @@ impl Encryption {
     pub fn prefixes(&self) -> Vec<String> {
         let objects = self.rules.iter().flat_map(|rule| &rule.resources).map(Pattern::prefix);
         let mut all: Vec<String> = objects.chain(self.secrets.iter().cloned()).collect();
+        all.extend(self.rules.iter().flat_map(|rule| &rule.prefixes).cloned());
         all.sort_unstable();
         // A longer prefix is already covered by a shorter one.
         all.dedup_by(|later, before| later.starts_with(before.as_str()));
@@ -208,6 +239,13 @@ impl Encryption {
 
     /// The provider that writes the value of a key; `None` if no rule matches.
     fn first(&self, key: &[u8]) -> Option<&Provider> {
+        if is_machine_metadata(key) {
+            return None;
+        }
+        let covers = |rule: &&Rule| rule.prefixes.iter().any(|it| key.starts_with(it.as_bytes()));
+        if let Some(rule) = self.rules.iter().find(covers) {
+            return rule.providers.first();
+        }
         let key = std::str::from_utf8(key).ok()?;
         let (group, resource) = match key.strip_prefix(ROOT) {
             Some(path) => {
@@ -221,6 +259,13 @@ impl Encryption {
         let fits = |rule: &&Rule| rule.resources.iter().any(|one| one.fits(group, resource));
         self.rules.iter().find(fits)?.providers.first()
     }
+}
+
+/// Whether a key belongs to a state machine, but has no value of the application: an index entry, a timer, a counter.
+fn is_machine_metadata(key: &[u8]) -> bool {
+    let Some(path) = key.strip_prefix(MACHINES_PREFIX.as_bytes()) else { return false };
+    let after_name = path.splitn(2, |byte| *byte == b'/').nth(1).unwrap_or_default();
+    !["state/", "tables/", "requests/ids/"].iter().any(|it| after_name.starts_with(it.as_bytes()))
 }
 
 #[cfg(test)]

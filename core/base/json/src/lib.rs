@@ -31,10 +31,19 @@ pub fn to_vec<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, Err
     let mut json = Vec::with_capacity(128);
     serde_json::to_writer(&mut json, value).map_err(|error| Error::encode(&json, &error))?;
     let read: T = serde_json::from_slice(&json).map_err(|error| Error::decode(&json, &error))?;
-    let written = Tape::sized(value, json.len())?;
-    let read = Tape::sized(&read, json.len())?;
+    check_read_back(value, &read, json.len())?;
+    Ok(json)
+}
+
+/// Compares a value with what was decoded from its encoding, in any format. `bytes` is the size of that encoding.
+///
+/// # Errors
+/// The first field that differs.
+pub fn check_read_back<T: Serialize>(value: &T, read: &T, bytes: usize) -> Result<(), Error> {
+    let written = Tape::sized(value, bytes)?;
+    let read = Tape::sized(read, bytes)?;
     if written != read {
         written.to_tree().check_read_as(&read.to_tree())?;
     }
-    Ok(json)
+    Ok(())
 }

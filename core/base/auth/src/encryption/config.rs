@@ -1,13 +1,16 @@
 //! Reads an `EncryptionConfiguration`, with Kubernetes' fields and rules.
 
 use super::envelope::{Cipher, Key};
-use super::{Encryption, EncryptionError, Pattern, Provider, Rule};
+use super::{Encryption, EncryptionError, MACHINES_PREFIX, Pattern, Provider, Rule};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 const VERSIONS: [&str; 2] = ["apiserver.config.k8s.io/v1", "v1"];
 const KIND: &str = "EncryptionConfiguration";
+/// The resource that stands for all state machines. No wildcard includes it, because releases up to 0.3 accept
+/// wildcards but cannot read encrypted machines.
+const MACHINES: &str = "statemachines.quorate.dev";
 
 type Read<T> = Result<T, EncryptionError>;
 
@@ -61,14 +64,19 @@ fn only<'v>(value: &'v Value, path: &str, fields: &[&str]) -> Read<&'v Map<Strin
 fn rule(value: &Value, path: &str) -> Read<Rule> {
     only(value, path, &["resources", "providers"])?;
     let mut resources = Vec::new();
+    let mut prefixes = Vec::new();
     for (at, name) in list(value, path, "resources")?.iter().enumerate() {
-        resources.push(pattern(name, &format!("{path}.resources[{at}]"))?);
+        if name.as_str() == Some(MACHINES) {
+            prefixes.push(MACHINES_PREFIX.to_owned());
+        } else {
+            resources.push(pattern(name, &format!("{path}.resources[{at}]"))?);
+        }
     }
     let mut providers = Vec::new();
     for (at, one) in list(value, path, "providers")?.iter().enumerate() {
         providers.extend(provider(one, &format!("{path}.providers[{at}]"))?);
     }
-    Ok(Rule { resources, providers })
+    Ok(Rule { resources, prefixes, providers })
 }
 
 /// A resource as in `secrets`, `deployments.apps`, `*.apps`, `*.` for the core group, or `*.*`.

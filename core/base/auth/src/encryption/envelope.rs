@@ -55,6 +55,7 @@ impl Cipher {
 }
 
 /// A named secret. It is never printed.
+#[derive(Clone)]
 pub(super) struct Key {
     cipher: Cipher,
     /// Includes the name of the cipher.
