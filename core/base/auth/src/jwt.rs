@@ -6,8 +6,8 @@
 //! Invariants: the listener chooses the algorithm, never the token. A claim of the wrong type makes a
 //! token invalid; it never counts as missing. Secrets are never printed.
 //!
-//! Written here because the crate jsonwebtoken would add a second implementation of cryptography
-//! beside ring (AWS-LC, or 38 more crates) and checks expiry against the system's clock.
+//! Written here because the crate jsonwebtoken has no backend for ring, and chooses among its two by features of the
+//! whole program: ours would make it panic in an application that uses the other. A fuzz target compares us with it.
 
 mod key;
 mod pem;
@@ -248,5 +248,7 @@ fn object(part: &str) -> Option<Map<String, Value>> {
     serde_json::from_slice(&json).ok()
 }
 
+#[cfg(test)]
+mod fuzz;
 #[cfg(test)]
 mod tests;

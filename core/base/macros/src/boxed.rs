@@ -14,7 +14,7 @@ use syn::{
 
 /// Gives the async methods of a trait's impl the signatures that `#[async_trait]` has declared.
 pub(crate) fn trait_impl(mut block: ItemImpl) -> syn::Result<TokenStream> {
-    let Some(name) = block.trait_.as_ref().and_then(|(_, path, _)| path.segments.last()) else {
+    let Some(name) = block.trait_.as_ref().and_then(|(path, _)| path.segments.last()) else {
         return Err(syn::Error::new_spanned(&block.self_ty, "expected the impl of a trait"));
     };
     let prefix = name.ident.to_string().to_lowercase();
@@ -107,9 +107,7 @@ fn move_body(method: &mut ImplItemFn, prefix: &str) -> syn::Result<Moved> {
 fn plain_name((position, input): (usize, &mut FnArg)) -> TokenStream {
     match input {
         FnArg::Receiver(receiver) => {
-            if receiver.reference.is_none() {
-                receiver.mutability = None;
-            }
+            receiver.mutability = None;
             let token = receiver.self_token;
             quote!(#token)
         }
@@ -138,9 +136,10 @@ impl Elided {
 
 impl VisitMut for Elided {
     fn visit_receiver_mut(&mut self, receiver: &mut syn::Receiver) {
-        match &mut receiver.reference {
-            Some((_, lifetime)) => *lifetime = Some(self.name()),
-            None => self.visit_type_mut(&mut receiver.ty),
+        match &mut receiver.kind {
+            syn::ReceiverKind::Reference(_, lifetime, _) => *lifetime = Some(self.name()),
+            syn::ReceiverKind::Typed(_, explicit) => self.visit_type_mut(explicit),
+            _ => {}
         }
     }
 

@@ -40,7 +40,7 @@ impl<'a, T: 'static> Draft<'a, T> {
         for (at, item) in items.iter().enumerate() {
             let first = owners.len();
             owners.extend(planner.known_owners(item.owners));
-            match planner.assume(item.value, &owners[first..]) {
+            match planner.add(item.value, &owners[first..]) {
                 Ok(demand) => slots.extend((first..owners.len()).map(|slot| (slot, demand))),
                 Err(unplaced) => drop(failed.insert(at, unplaced)),
             }
@@ -163,7 +163,8 @@ impl<'a, T: 'static> Draft<'a, T> {
     fn replica(&self, slot: usize, demand: Demand) -> Replica<'_, T> {
         let item = slot / self.replicas;
         let owners = &self.owners[item * self.replicas..][..self.replicas];
-        Replica { item: self.items[item].value, demand, owners, owner: self.owners[slot] }
+        let Item { value, avoided, .. } = self.items[item];
+        Replica { item: value, avoided, demand, owners, owner: self.owners[slot] }
     }
 
     fn assign(&mut self, slot: usize, demand: Demand, to: usize, reason: Reason) {

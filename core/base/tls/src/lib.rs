@@ -2,8 +2,11 @@
 //! [`Verifier`], which judges certificates as Go does.
 
 mod certificate;
+mod cluster;
 mod config;
 mod constraints;
+#[cfg(test)]
+mod fuzz;
 mod handshake;
 mod legacy;
 mod names;
@@ -18,6 +21,7 @@ mod verifier;
 #[doc(hidden)]
 pub mod x509;
 
+pub use cluster::PeerVerifiers;
 pub use config::{HTTP1, HTTP2, client_builder, client_config, server_builder};
 pub use handshake::AnyServer;
 #[doc(hidden)]
@@ -28,6 +32,8 @@ pub use legacy::{
 };
 pub use names::is_valid_for_host;
 pub use pem::{certificates_in_pem, certified_key};
+#[doc(hidden)]
+pub use provider::fallback_provider;
 pub use provider::provider;
 pub use unsupported::Unsupported;
 pub use verifier::Verifier;

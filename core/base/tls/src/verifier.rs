@@ -4,7 +4,7 @@ use crate::certificate::Certificate;
 use crate::path::{CLIENT_AUTH, Rules, SERVER_AUTH};
 use crate::revocation::Revoked;
 use crate::roots::Roots;
-use crate::{Unsupported, certificates_in_pem, names, provider};
+use crate::{Unsupported, certificates_in_pem, cluster, names, provider};
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 /// Verifies servers and clients as Go's `crypto/x509` does. It accepts a certificate that is trusted itself, or that
 /// chains to a trusted CA; a server's must also have its name. What Go accepts and the crypto provider cannot verify is
-/// refused with an [`Unsupported`]. Clones share the trusted certificates.
+/// refused with an [`Unsupported`]. A certificate that a cluster has issued must pass rustls-webpki too. Clones share the trusted certificates.
 #[derive(Clone, Debug)]
 pub struct Verifier {
     roots: Arc<Roots>,
@@ -113,6 +113,7 @@ impl Verifier {
             now,
         };
         rules.verify(&own, &others)?;
+        cluster::verify(&own, &rules)?;
         Ok(own)
     }
 }

@@ -44,7 +44,18 @@ fn tests_of_one_crate_use_the_build_of_all() {
 fn no_feature_of_a_dependency_disturbs_the_application() {
     let packages =
         ["--package", "quorate", "--package", "quorate-testing", "--package", "quorate-etcd"];
-    let what = ["--all-features", "--edges", "normal,no-proc-macro", "--format", "{p} {f}"];
+    // All features but the two by which the application names its provider.
+    let listing = ["--all-features", "--depth", "0", "--format", "{p} {f}"];
+    let mut features = Vec::new();
+    for line in tree(&[&packages[..], &listing].concat()) {
+        let package = line.split(' ').next().unwrap();
+        let all = line.rsplit(' ').next().unwrap().split_terminator(',');
+        let others = all.filter(|name| !["ring", "aws-lc-rs"].contains(name));
+        features.extend(others.map(|name| format!("{package}/{name}")));
+    }
+    assert!(features.len() > 10, "{features:?}");
+    let features = features.join(",");
+    let what = ["--features", &features, "--edges", "normal,no-proc-macro", "--format", "{p} {f}"];
     let linked = tree(&[&packages[..], &what].concat());
     for (name, features) in [
         ("rustls ", &["ring", "aws_lc_rs", "custom-provider", "fips"][..]),

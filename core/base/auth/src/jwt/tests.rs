@@ -10,12 +10,12 @@ fn at(seconds: u64) -> WallTime {
     WallTime(Duration::from_secs(seconds))
 }
 
-fn signer(method: &str, private: &[u8], public: Option<&str>) -> Jwt {
+pub(super) fn signer(method: &str, private: &[u8], public: Option<&str>) -> Jwt {
     let files = KeyFiles { private: Some(private), public: public.map(str::as_bytes) };
     Jwt::new(method.parse().unwrap(), files, JWT_TTL).unwrap()
 }
 
-fn cases() -> Vec<(&'static str, &'static str, Option<&'static str>)> {
+pub(super) fn cases() -> Vec<(&'static str, &'static str, Option<&'static str>)> {
     vec![
         ("HS256", "secret", None),
         ("HS384", "secret", None),

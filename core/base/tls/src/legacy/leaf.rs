@@ -69,7 +69,7 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
     static INSTALLED: OnceLock<Vec<Algorithm>> = OnceLock::new();
     let (mut provider, cell) = match CryptoProvider::get_default() {
         Some(installed) => (CryptoProvider::clone(installed), &INSTALLED),
-        None => (crate::provider::with_ring(), &BUILT_IN),
+        None => (crate::provider::from_features(), &BUILT_IN),
     };
     let plain = provider.signature_verification_algorithms.all;
     let wrap = |algorithm: &Algorithm| -> Algorithm { Box::leak(Box::new(OfOriginal(*algorithm))) };

@@ -1,12 +1,16 @@
 //! Our provider against rustls' own.
 
 use crate::{Folder, P256};
-use quorate_tls::{AnyServer, certified_key, provider};
+use quorate_tls::{AnyServer, certified_key, fallback_provider};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ClientConnection, Connection, Error, ServerConfig, ServerConnection};
 use std::io::{Read, Write};
 use std::sync::Arc;
+
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(fallback_provider())
+}
 
 fn keys() -> Option<Folder> {
     let folder = Folder::new()?;

@@ -31,7 +31,7 @@ impl Weight {
     /// What a score adds to the points of a node.
     pub(crate) fn apply(self, score: i64) -> i64 {
         match self {
-            Self::Factor(weight) => POINT * weight * score.clamp(0, 100),
+            Self::Factor(weight) => POINT * weight * score.clamp(0, quorate_planner::MAX_SCORE),
             Self::Included => score.clamp(-MAX_POINTS, MAX_POINTS),
         }
     }

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Why a node cannot take a pod, as `kubectl describe pod` shows it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Refusal(pub String);
+pub use quorate_planner::Refusal;
 
 /// Why no node can take a pod: the reasons, each with the number of nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,11 +17,6 @@ pub struct Unschedulable {
 impl fmt::Display for Unschedulable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "0/{} nodes are available", self.nodes)?;
-        let mut separator = ": ";
-        for (reason, count) in &self.reasons {
-            write!(f, "{separator}{count} {}", reason.0)?;
-            separator = ", ";
-        }
-        f.write_str(".")
+        quorate_planner::write_refusals(f, &self.reasons)
     }
 }
