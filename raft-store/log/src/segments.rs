@@ -20,6 +20,8 @@ use std::sync::Arc;
 const SEAL_ROOM: u64 = 64;
 /// Segments of at least this length also keep a block for the last trailer.
 const LARGE_SEGMENT: u64 = 64 << 10;
+/// Bytes of each write of zeros before small groups.
+const PREWRITE_PIECE: u64 = 32 << 10;
 /// Most bytes of queued calls that make one group, unless a single call is larger.
 const GROUP_BYTES: u64 = 8 << 20;
 
@@ -205,7 +207,11 @@ impl Segments {
         let mut slices = group.slices();
         zeros(trailer_start - end).for_each(|zeros| slices.push(zeros));
         slices.push(&trailer);
-        zeros(ahead).for_each(|zeros| slices.push(zeros));
+        if group.length > BLOCK as u64 {
+            zeros(ahead).for_each(|zeros| slices.push(zeros));
+        } else {
+            self.prewrite_for_small_groups(trailer_end, trailer_end + ahead)?;
+        }
         self.active.write_at(self.tail.offset, &slices).map_err(DiskError::of("writing", &path))?;
         self.written = self.written.max(trailer_end + ahead);
         self.sync(&path)?;
@@ -318,6 +324,18 @@ impl Segments {
         } else {
             PREWRITE_BYTES.min(self.capacity().saturating_sub(end))
         }
+    }
+
+    /// Writes zeros in small pieces. Linux caches a file in folios as large as the writes that create
+    /// them, and each later write and sync walks through all blocks of its folio.
+    fn prewrite_for_small_groups(&self, mut start: u64, end: u64) -> Result<(), DiskError> {
+        while start < end {
+            let next = (start + 1).next_multiple_of(PREWRITE_PIECE).min(end);
+            let piece: Vec<_> = zeros(next - start).collect();
+            self.active.write_at(start, &piece).map_err(DiskError::of("writing", &self.path()))?;
+            start = next;
+        }
+        Ok(())
     }
 
     fn encode(&self, frames: &[Frame]) -> Encoded {

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests panic")]
 
 mod chains;
+mod cluster;
 mod legacy;
 mod only_verifier;
 mod provider;
