@@ -65,7 +65,7 @@ pub(crate) fn verify(own: &Certificate<'_>, rules: &Rules<'_>) -> Result<(), Err
         Ok(own) => own,
         // It was signed by hand, for example with critical policies, which the caller has checked.
         Err(webpki::Error::UnsupportedCriticalExtension) => return Ok(()),
-        Err(error) => return Err(refused(error)),
+        Err(error) => return Err(refused(error).into()),
     };
     own.verify_for_usage(rules.algorithms, &anchors, &[], rules.now, usage, None, None)
         .map_err(refused)?;

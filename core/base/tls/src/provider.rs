@@ -22,6 +22,7 @@ pub fn provider() -> Arc<CryptoProvider> {
     CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(from_features()))
 }
 
+#[allow(deprecated, reason = "ring has no post-quantum key exchange, but the application chose it")]
 pub(crate) fn from_features() -> CryptoProvider {
     cfg_select! {
         feature = "aws-lc-rs" => rustls::crypto::aws_lc_rs::default_provider(),

@@ -14,9 +14,9 @@ use bollard::container::LogOutput;
 use bollard::exec::{CreateExecOptions, ResizeExecOptions, StartExecOptions, StartExecResults};
 use bollard::query_parameters::{
     AttachContainerOptions, CreateContainerOptions, CreateImageOptions, EventsOptions,
-    ImportImageOptions, InspectContainerOptions, KillContainerOptions, ListContainersOptions,
-    ListImagesOptions, LogsOptions, RemoveContainerOptions, RemoveImageOptions,
-    ResizeContainerTTYOptions, StartContainerOptions, StatsOptions,
+    ImportImageOptions, InspectContainerOptions, InspectImageOptions, KillContainerOptions,
+    ListContainersOptions, ListImagesOptions, LogsOptions, RemoveContainerOptions,
+    RemoveImageOptions, ResizeContainerTTYOptions, StartContainerOptions, StatsOptions,
 };
 use bollard::{API_DEFAULT_VERSION, ClientVersion, Docker, body_full};
 use bytes::Bytes;
@@ -158,7 +158,12 @@ impl Engine for Client {
     }
 
     async fn image(&self, image: &str) -> EngineResult<Option<Image>> {
-        let found = self.docker().await?.inspect_image(image).await.map_err(fault);
+        let found = self
+            .docker()
+            .await?
+            .inspect_image(image, None::<InspectImageOptions>)
+            .await
+            .map_err(fault);
         let Some(found) = unless_missing(found)? else { return Ok(None) };
         let user = found.config.and_then(|config| config.user).unwrap_or_default();
         let bytes = found.size.and_then(|size| u64::try_from(size).ok()).unwrap_or_default();
@@ -241,7 +246,7 @@ impl Engine for Client {
             {
                 Err(EngineError::Refused(reason))
             }
-            started => started,
+            started => started.map(drop),
         }
     }
 

@@ -1,5 +1,7 @@
 //! The fallback provider beside rustls' own.
 
+#![allow(deprecated, reason = "the peer is the provider for ring, which rustls deprecates")]
+
 use super::{KEY, chain};
 use crate::{AnyServer, fallback_provider};
 use rustls::crypto::{CryptoProvider, ring};

@@ -1,5 +1,7 @@
 //! Our provider against rustls' own.
 
+#![allow(deprecated, reason = "the peer is the provider for ring, which rustls deprecates")]
+
 use crate::{Folder, P256};
 use quorate_tls::{AnyServer, certified_key, fallback_provider};
 use rustls::crypto::{CryptoProvider, ring};
