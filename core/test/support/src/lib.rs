@@ -25,5 +25,5 @@ mod wait;
 
 pub use programs::{built, installed, on_path};
 pub use require::{Found, Need, require};
-pub use stack::{SMALL_STACK, on_small_stack};
+pub use stack::{SMALL_STACK, on_small_stack, with_small_stacks};
 pub use wait::{eventually, soon, until};
