@@ -4,6 +4,7 @@
 //! never came about are not applied, see [`crate::write_id`], and their answers are never returned.
 
 use crate::codec::{EffectsMessage, WriteMessage};
+use crate::gaps::Gaps;
 use crate::leader_machine::Writes;
 use crate::machine::refused;
 use crate::write_id::WriteId;
@@ -77,6 +78,7 @@ impl Evaluator {
         self.last.sequence += 1;
         let mut batch = EvaluatedBatch { base, id: self.last, ..EvaluatedBatch::default() };
         let mut effects = EffectsMessage { base, id: self.last, ..EffectsMessage::default() };
+        let mut gaps = Gaps::default();
         let mut bytes = 0;
         while bytes < BATCH_BYTES
             && let Some(command) = commands.next()
@@ -85,12 +87,16 @@ impl Evaluator {
                 applied: now.keyspace(),
                 in_flight: &in_flight,
                 batch: &batch.writes,
+                gaps: &gaps,
                 revision: Revision(revision + batch.revisions),
                 failure: OnceCell::new(),
             };
             let evaluated =
                 run(state.machines(), view, command).and_then(|it| it.admit(now.meta.is_full()));
             bytes += evaluated.as_ref().map_or(0, |it| it.written_bytes() + it.answer.len());
+            if let Ok(evaluation) = &evaluated {
+                gaps.fill(&evaluation.writes);
+            }
             batch.push(evaluated, &mut effects);
         }
         batch.entry = effects.to_entry();

@@ -1,7 +1,9 @@
 //! Machines whose commands run only on the leader, and the state that they see there.
 
 use crate::Error;
+use crate::gaps::{Gaps, successor};
 use crate::index::LATEST;
+use crate::layout::Head;
 use crate::read::Keyspace;
 use crate::write_id::MACHINE_PREFIX;
 use bytes::Bytes;
@@ -10,7 +12,7 @@ use quorate_types::Revision;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Bound;
+use std::ops::Range;
 
 /// New values by key; `None` deletes.
 pub(crate) type Writes = BTreeMap<Bytes, Option<Bytes>>;
@@ -52,8 +54,16 @@ pub struct LeaderView<'a> {
     pub(crate) in_flight: &'a [&'a Writes],
     /// The writes of the earlier commands of this batch.
     pub(crate) batch: &'a Writes,
+    pub(crate) gaps: &'a Gaps,
     pub(crate) revision: Revision,
     pub(crate) failure: OnceCell<Refusal>,
+}
+
+/// Where the newest value of a key is.
+enum Slot<'a> {
+    Applied(Head),
+    /// `None` is a deletion.
+    Pending(Option<&'a Bytes>),
 }
 
 impl LeaderView<'_> {
@@ -72,19 +82,20 @@ impl LeaderView<'_> {
     /// The first keys with a prefix and their values, at most `limit`.
     #[must_use]
     pub fn first(&self, prefix: &[u8], limit: usize) -> Vec<(Bytes, Bytes)> {
-        self.read(prefix, || {
-            let mut found = self.first_unchanged(prefix, limit)?;
-            for writes in self.layers() {
-                let from = writes.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
-                let keys = from.map(|(key, _)| key).take_while(|key| key.starts_with(prefix));
-                let live = keys.filter_map(|key| Some((key.clone(), self.pending(key)?.clone()?)));
-                found.extend(live.take(limit));
-            }
-            found.sort_by(|a, b| a.0.cmp(&b.0));
-            found.dedup_by(|a, b| a.0 == b.0);
-            found.truncate(limit);
-            Ok(found)
-        })
+        let range = KeyRange::prefix(Bytes::copy_from_slice(prefix));
+        self.first_in(range.start().clone()..range.end().unwrap_or_default(), limit)
+    }
+
+    /// The first keys of a range and their values, at most `limit`.
+    #[must_use]
+    pub fn first_in(&self, range: Range<Bytes>, limit: usize) -> Vec<(Bytes, Bytes)> {
+        self.read(&range.start.clone(), || self.scan(range, false, limit))
+    }
+
+    /// The last keys of a range and their values, at most `limit`, in descending order.
+    #[must_use]
+    pub fn last_in(&self, range: Range<Bytes>, limit: usize) -> Vec<(Bytes, Bytes)> {
+        self.read(&range.start.clone(), || self.scan(range, true, limit))
     }
 
     /// A revision that the store will have reached before the command's effects are applied.
@@ -93,18 +104,53 @@ impl LeaderView<'_> {
         self.revision
     }
 
-    /// The first applied keys that no pending write changes.
-    fn first_unchanged(&self, prefix: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        let range = KeyRange::prefix(Bytes::copy_from_slice(prefix));
-        let mut heads = Vec::new();
-        self.applied.index.scan(&range, LATEST).visit(|key, head| {
-            if self.pending(key).is_none() {
-                heads.push((key, head));
+    fn scan(
+        &self,
+        mut range: Range<Bytes>,
+        descending: bool,
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, Error> {
+        if !range.end.starts_with(MACHINE_PREFIX.as_bytes()) {
+            range.end = range.end.min(KeyRange::prefix(MACHINE_PREFIX).end().unwrap_or_default());
+        }
+        let mut found = Vec::new();
+        while found.len() < limit
+            && !range.is_empty()
+            && let Some((key, slot)) = self.nearest(&range, descending)
+        {
+            let mut passed = if descending {
+                key.clone()..range.end.clone()
+            } else {
+                range.start.clone()..successor(&key)
+            };
+            match slot {
+                Slot::Applied(head) => found.push((key, self.applied.key_value(head)?.value)),
+                Slot::Pending(Some(value)) => found.push((key, value.clone())),
+                Slot::Pending(None) => passed = self.gaps.add(passed),
             }
-            heads.len() < limit
+            if descending {
+                range.end = passed.start;
+            } else {
+                range.start = passed.end;
+            }
+        }
+        Ok(found)
+    }
+
+    /// The first or last key of a range that exists in the applied state or has a pending write.
+    fn nearest(&self, range: &Range<Bytes>, descending: bool) -> Option<(Bytes, Slot<'_>)> {
+        let pending = self.layers().filter_map(|writes| {
+            let mut within = writes.range::<Bytes, _>(&range.start..&range.end);
+            let (key, value) = if descending { within.next_back() } else { within.next() }?;
+            Some((key.clone(), Slot::Pending(value.as_ref())))
         });
-        let kvs = self.applied.key_values(&heads, false)?;
-        Ok(kvs.into_iter().map(|kv| (kv.key, kv.value)).collect())
+        let span = KeyRange::Span(range.start.clone(), range.end.clone());
+        let mut scan = self.applied.index.scan(&span, LATEST);
+        scan.descending = descending;
+        let applied = scan.first(1).pop();
+        let applied = applied.map(|(key, head)| (Bytes::copy_from_slice(key), Slot::Applied(head)));
+        // Among equal keys `min_by` takes the first, which is the newest write.
+        pending.chain(applied).min_by(|a, b| if descending { b.0.cmp(&a.0) } else { a.0.cmp(&b.0) })
     }
 
     /// All writes that are not applied, newest first.

@@ -73,6 +73,7 @@ mod error;
 mod evaluator;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
+mod gaps;
 mod hash;
 mod history;
 mod index;

@@ -22,6 +22,9 @@ struct Set;
 impl LeaderMachine for Set {
     fn evaluate(&self, state: &LeaderView<'_>, command: &[u8]) -> Result<Evaluation, Error> {
         let first = state.first(PREFIX.as_bytes(), 3);
+        let range = Bytes::from(PREFIX)..Bytes::from("z");
+        let last = state.last_in(range.clone(), 3);
+        assert!(state.first_in(range, usize::MAX).into_iter().rev().take(3).eq(last));
         let answer = first.into_iter().map(|(key, _)| key[PREFIX.len()]).collect();
         let key = Bytes::from([PREFIX.as_bytes(), &command[1..]].concat());
         let value = match command[0] {
