@@ -8,7 +8,7 @@ KEEP ?= 0
 BUILD = $(if $(BIN),@:,$(CARGO) build)
 BUILT = $(or $(BIN),$(CARGO_TARGET_DIR)/release)
 
-.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-page bench-peers bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-page bench-peers bench-runtime bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -48,6 +48,7 @@ help:
 	@echo "make bench-api    the API server of mini-kube: a restore, and the cost of security; API='greedy --minutes 60' for clients that misbehave"
 	@echo "make bench-showcase the movie recommender under 2,000 requests a second"
 	@echo "make bench-scale  thousands of simulated nodes: SCALE='sustained idle' for some of it"
+	@echo "make bench-runtime tables and placement: RUNTIME='planning' for some of it"
 	@echo "make bench-store  the store in process: STORE='put range' for some of it"
 
 prepare:
@@ -230,6 +231,10 @@ bench-scale: prepare
 e2e: prepare
 	$(CARGO) build --package quorate-etcd --bins
 	@raft-store/etcd/tests/e2e/run $(CARGO_TARGET_DIR)/debug/quorate-etcd $(TESTS)
+
+bench-runtime: prepare
+	$(BUILD) --release --package quorate-benches --no-default-features
+	@$(BUILT)/quorate-bench runtime $(RUNTIME)
 
 bench-store: prepare
 	$(BUILD) --release --package quorate-benches --no-default-features

@@ -18,6 +18,7 @@ mod http;
 mod join;
 #[cfg(feature = "cluster")]
 mod net;
+mod runtime;
 #[cfg(feature = "scale")]
 mod scale;
 #[cfg(feature = "scale")]
@@ -55,6 +56,8 @@ struct Arguments {
 enum Bench {
     /// The store in this process.
     Store(store::Options),
+    /// Tables and placement, without Kubernetes.
+    Runtime(runtime::Options),
     /// A control plane with thousands of simulated nodes.
     #[cfg(feature = "scale")]
     Scale(scale::Options),
@@ -100,6 +103,7 @@ fn run(bench: Bench) -> Outcome<()> {
     };
     let done = match bench {
         Bench::Store(options) => runtime.block_on(store::run(options)),
+        Bench::Runtime(options) => runtime.block_on(runtime::run(options)),
         #[cfg(feature = "scale")]
         Bench::Scale(options) => runtime.block_on(scale::run(options)),
         #[cfg(feature = "api")]

@@ -3,7 +3,7 @@
 //! Invariant: safety does not rest on anything here. Effects that were computed on a state that
 //! never came about are not applied, see [`crate::write_id`], and their answers are never returned.
 
-use crate::codec::{EffectsMessage, WriteMessage};
+use crate::codec::{EffectsMessage, ReadMessage, WriteMessage};
 use crate::gaps::Gaps;
 use crate::leader_machine::Writes;
 use crate::machine::refused;
@@ -15,7 +15,7 @@ use quorate_seams::bug;
 use quorate_store::{Error as Refusal, Txn};
 use quorate_types::Revision;
 use quorate_types::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPS};
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::sync::{Arc, Weak};
 
 /// Once a batch has this many bytes of writes and answers, it takes no more commands.
@@ -83,6 +83,7 @@ impl Evaluator {
         while bytes < BATCH_BYTES
             && let Some(command) = commands.next()
         {
+            let reads = RefCell::default();
             let view = LeaderView {
                 applied: now.keyspace(),
                 in_flight: &in_flight,
@@ -90,12 +91,17 @@ impl Evaluator {
                 gaps: &gaps,
                 revision: Revision(revision + batch.revisions),
                 failure: OnceCell::new(),
+                reads: &reads,
             };
             let evaluated =
                 run(state.machines(), view, command).and_then(|it| it.admit(now.meta.is_full()));
             bytes += evaluated.as_ref().map_or(0, |it| it.written_bytes() + it.answer.len());
             if let Ok(evaluation) = &evaluated {
                 gaps.fill(&evaluation.writes);
+            }
+            for (key, Revision(modified)) in reads.into_inner() {
+                bytes += key.len();
+                effects.reads.push(ReadMessage { command: batch.commands() as u64, key, modified });
             }
             batch.push(evaluated, &mut effects);
         }

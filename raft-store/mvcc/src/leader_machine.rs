@@ -9,7 +9,7 @@ use crate::write_id::MACHINE_PREFIX;
 use bytes::Bytes;
 use quorate_store::{Error as Refusal, KeyRange};
 use quorate_types::Revision;
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
@@ -46,8 +46,8 @@ impl Evaluation {
 
 /// The keys that begin with `/quorate/machine`, as they will be once the effects in flight are applied.
 ///
-/// A read that fails, or is for other keys, finds nothing. The command then fails with that error,
-/// whatever the machine returns.
+/// A read that fails, or is for a range of other keys, finds nothing. The command then fails with that
+/// error, whatever the machine returns.
 pub struct LeaderView<'a> {
     pub(crate) applied: Keyspace<'a>,
     /// The writes of earlier batches that are not applied, oldest first.
@@ -57,6 +57,8 @@ pub struct LeaderView<'a> {
     pub(crate) gaps: &'a Gaps,
     pub(crate) revision: Revision,
     pub(crate) failure: OnceCell<Refusal>,
+    /// The other keys that the command has read, with the revisions of their last changes.
+    pub(crate) reads: &'a RefCell<BTreeMap<Bytes, Revision>>,
 }
 
 /// Where the newest value of a key is.
@@ -67,9 +69,12 @@ enum Slot<'a> {
 }
 
 impl LeaderView<'_> {
-    /// The value of a key.
+    /// The value of a key, which may be any key of the store.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<Bytes> {
+        if !key.starts_with(MACHINE_PREFIX.as_bytes()) {
+            return self.get_other(key);
+        }
         self.read(key, || {
             if let Some(written) = self.pending(key) {
                 return Ok(written.clone());
@@ -102,6 +107,14 @@ impl LeaderView<'_> {
     #[must_use]
     pub fn min_revision(&self) -> Revision {
         self.revision
+    }
+
+    /// Reads the applied value. The command's effects are applied only if it is still the latest then.
+    fn get_other(&self, key: &[u8]) -> Option<Bytes> {
+        let head = self.applied.index.get(key);
+        self.reads.borrow_mut().insert(Bytes::copy_from_slice(key), modified(head));
+        let found = self.applied.key_value(head?);
+        self.or_fail(found.map(|kv| Some(kv.value)).map_err(Refusal::from))
     }
 
     fn scan(
@@ -170,11 +183,20 @@ impl LeaderView<'_> {
             let reason = format!("a machine reads {key:?}, which is not below {MACHINE_PREFIX}");
             Err(Refusal::Invalid { reason })
         };
+        self.or_fail(found)
+    }
+
+    fn or_fail<T: Default>(&self, found: Result<T, Refusal>) -> T {
         found.unwrap_or_else(|failure| {
             self.failure.get_or_init(|| failure);
             T::default()
         })
     }
+}
+
+/// The revision of the last change of a key that may not exist.
+pub(crate) fn modified(head: Option<Head>) -> Revision {
+    head.map_or(Revision::NONE, |head| head.change.main)
 }
 
 impl fmt::Debug for LeaderView<'_> {

@@ -7,7 +7,7 @@
 use prost::Message;
 use quorate_types::Revision;
 
-/// The prefix of all keys that a [`crate::LeaderMachine`] may read.
+/// The prefix of the keys of all [`crate::LeaderMachine`]s. Effects list any other key that they rest on.
 pub(crate) const MACHINE_PREFIX: &str = "/quorate/machine";
 
 /// Identifies a write below [`MACHINE_PREFIX`], and so the content of all these keys.

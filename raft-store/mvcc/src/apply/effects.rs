@@ -2,6 +2,7 @@
 
 use super::Machine;
 use crate::codec::{EffectsMessage, WriteMessage};
+use crate::leader_machine::modified;
 use crate::{Error, Outcome, Reply};
 use bytes::Bytes;
 use quorate_seams::bug;
@@ -16,7 +17,13 @@ impl Machine<'_> {
         }
         let mut outcomes = Vec::with_capacity(effects.counts.len());
         let mut writes = effects.writes.into_iter();
-        for count in effects.counts {
+        let mut reads = effects.reads.into_iter().peekable();
+        for (position, count) in (0..).zip(effects.counts) {
+            while let Some(read) = reads.next_if(|read| read.command <= position) {
+                if modified(self.keyspace().index.get(&read.key)).0 != read.modified {
+                    return Ok(outcomes);
+                }
+            }
             let own = writes.by_ref().take(usize::try_from(count).unwrap_or(usize::MAX));
             if let Err(refusal) = self.write_all(own)? {
                 outcomes.push(Err(refusal));

@@ -56,6 +56,21 @@ pub(crate) struct EffectsMessage {
     /// The number of writes of each command.
     #[prost(uint64, repeated, tag = "4")]
     pub(crate) counts: Vec<u64>,
+    /// The keys that were read, as far as `base` does not stand for them.
+    #[prost(message, repeated, tag = "5")]
+    pub(crate) reads: Vec<ReadMessage>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ReadMessage {
+    /// The position of the command that has read it. These ascend.
+    #[prost(uint64, tag = "1")]
+    pub(crate) command: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(crate) key: Bytes,
+    /// The revision of its last change; 0 if it did not exist.
+    #[prost(int64, tag = "3")]
+    pub(crate) modified: i64,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -32,7 +32,7 @@ mod wire;
 
 pub use batch::{begin_version, encode_batch};
 pub use effects::LeaderCommand;
-pub(crate) use effects::{EffectsMessage, WriteMessage};
+pub(crate) use effects::{EffectsMessage, ReadMessage, WriteMessage};
 pub(crate) use put::LonePut;
 pub(crate) use wire::AlarmMessage;
 

@@ -32,7 +32,8 @@ impl LeaderMachine for Set {
             b'-' => None,
             b'M' => Some(vec![0; 1 << 20].into()),
             b'G' => Some(vec![0; 2 << 20].into()),
-            b'/' => state.get(b"/elsewhere"),
+            b'/' => state.first(b"/elsewhere", 1).pop().map(|(_, value)| value),
+            b'=' => state.get(b"/grant"),
             _ => return Ok(Evaluation::new(answer, Vec::new())),
         };
         Ok(Evaluation::new(answer, vec![(key, value)]))
@@ -132,6 +133,24 @@ fn no_answer_rests_on_a_key_whose_lease_has_ended() {
     let read = leader.evaluate(&["?"]);
     apply(&leader.state, &[Command::LeaseRevoke { ids: vec![lease] }]);
     assert_eq!(leader.commit(&read), []);
+}
+
+#[test]
+fn a_change_of_another_key_stops_only_effects_that_rest_on_it() {
+    let mut leader = Leader::new();
+    for change in [put("/grant", "1"), put("/grant", "2"), Command::Txn(Txn::delete("/grant"))] {
+        let first = leader.evaluate(&["+a", "=b", "+c"]);
+        let second = leader.evaluate(&["+d"]);
+        apply(&leader.state, &[change]);
+        assert_eq!(leader.commit(&first).len(), 1);
+        assert_eq!(leader.commit(&second), []);
+        assert_eq!(leader.letters(), b"a");
+    }
+    apply(&leader.state, &[put("/grant", "3")]);
+    let batch = leader.evaluate(&["=b"]);
+    apply(&leader.state, &[put("/another-grant", "")]);
+    leader.commit(&batch);
+    assert_eq!(leader.letters(), b"ab");
 }
 
 #[test]
