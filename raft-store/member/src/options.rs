@@ -5,7 +5,7 @@ use crate::platform::Platform;
 use crate::space::{Quota, WhenFull};
 use quorate_mvcc::{Machine, Machines};
 use quorate_raft::{Retention, Timing};
-use quorate_transport::{ClientTls, ServerTls, Url};
+use quorate_transport::{ClientTls, ServerTls, SharedPort, Url};
 use quorate_types::limits::DEFAULT_QUOTA_BYTES;
 use quorate_types::{ClusterId, MemberId};
 use std::collections::BTreeMap;
@@ -26,6 +26,8 @@ pub struct PeerSockets {
     pub client_tls: Option<ClientTls>,
     /// Whether the ports can be shared with other sockets (`SO_REUSEPORT`).
     pub reuse_port: bool,
+    /// A port that is open already, in the place of `listen`.
+    pub(crate) shared: Option<SharedPort>,
 }
 
 impl PeerSockets {
@@ -36,7 +38,13 @@ impl PeerSockets {
         server_tls: Option<ServerTls>,
         client_tls: Option<ClientTls>,
     ) -> Self {
-        Self { listen, server_tls, client_tls, reuse_port: false }
+        Self { listen, server_tls, client_tls, reuse_port: false, shared: None }
+    }
+
+    /// Uses a port that outlives the member, and its TLS.
+    #[must_use]
+    pub fn shared(port: SharedPort) -> Self {
+        Self { client_tls: Some(port.raft_tls()), shared: Some(port), ..Self::default() }
     }
 }
 

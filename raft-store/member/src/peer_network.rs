@@ -1,6 +1,6 @@
 //! A member's connections to the others: gRPC, unless a [`Platform`] provides them.
 
-use crate::{Error, MemberOptions, Platform};
+use crate::{Error, MemberOptions, PeerSockets, Platform};
 use quorate_raft::{Inbound, Transport};
 use quorate_seams::{SharedClock, Task};
 use quorate_transport::{GrpcTransport, Identity, KeepAlive, Listener, Server, Sockets};
@@ -27,6 +27,7 @@ impl Bound {
             return Ok(Self::Platform(Arc::clone(platform)));
         }
         let listener = match &options.sockets {
+            Some(PeerSockets { shared: Some(port), .. }) => Listener::from(port.clone()),
             Some(sockets) => {
                 let tls = sockets.server_tls.clone();
                 Listener::from(Sockets::bind_with(&sockets.listen, tls, sockets.reuse_port).await?)

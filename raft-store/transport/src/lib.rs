@@ -11,6 +11,7 @@ mod client;
 mod identity;
 mod net;
 mod server;
+mod shared_port;
 mod tls;
 mod traffic;
 
@@ -18,9 +19,10 @@ pub use client::{GrpcTransport, KeepAlive, describe};
 pub use identity::Identity;
 pub use net::{Caller, ListenError, Serving, Socket, Sockets, Url, UrlError, serve};
 pub use server::{Listener, Server};
+pub use shared_port::SharedPort;
 pub use tls::{
-    ClientTls, PeerAuthority, PlaintextFallback, ServerTls, TlsError, TlsOptions, TlsVersion,
-    self_signed,
+    AuthorityKey, ClientTls, NoCommonKey, PeerAuthority, PlaintextFallback, ServerTls, TlsError,
+    TlsOptions, TlsVersion, self_signed,
 };
 
 #[allow(

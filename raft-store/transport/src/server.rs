@@ -5,6 +5,7 @@ use crate::identity::Identity;
 use crate::net::{ListenError, Serving, Sockets, Url, serve};
 use crate::proto::peer_server::{Peer, PeerServer};
 use crate::proto::{Frame, Request};
+use crate::shared_port::SharedPort;
 use crate::tls::ServerTls;
 use crate::traffic::Traffic;
 use crate::{BULK_PING_TIMEOUT, CONNECTION_WINDOW, MAX_MESSAGE_BYTES, STREAM_WINDOW};
@@ -29,9 +30,23 @@ const FRAME_BYTES: u32 = 512 * 1024;
 /// Bound sockets that do not serve calls yet.
 #[derive(Debug)]
 pub struct Listener {
-    sockets: Sockets,
+    source: Source,
     addr: SocketAddr,
     traffic: Traffic,
+}
+
+/// Where connections come from.
+#[derive(Debug)]
+enum Source {
+    Own(Sockets),
+    Shared(SharedPort),
+}
+
+/// Stopping the server closes the member's connections, and leaves the port open.
+impl From<SharedPort> for Listener {
+    fn from(port: SharedPort) -> Self {
+        Self { addr: port.local_addr(), source: Source::Shared(port), traffic: Traffic::default() }
+    }
 }
 
 impl From<Sockets> for Listener {
@@ -62,7 +77,7 @@ impl Listener {
 
     fn of(sockets: Sockets, otherwise: SocketAddr) -> Self {
         let addr = sockets.addr().unwrap_or(otherwise);
-        Self { sockets: sockets.for_peers(), addr, traffic: Traffic::default() }
+        Self { source: Source::Own(sockets.for_peers()), addr, traffic: Traffic::default() }
     }
 
     /// Adds the calls that it serves to the traffic that this transport reports.
@@ -99,7 +114,11 @@ impl Listener {
             // Any connection may carry bulk, and nothing here waits for a dead one.
             keep_alive: Some((keep_alive.interval, keep_alive.timeout.max(BULK_PING_TIMEOUT))),
         };
-        let task = spawn(serve(self.sockets.accept(clock, seen), service, serving));
+        let connections = match self.source {
+            Source::Own(sockets) => sockets.accept(clock, seen).boxed(),
+            Source::Shared(port) => port.accept_raft(seen),
+        };
+        let task = spawn(serve(connections, service, serving));
         Server { task, alive }
     }
 }

@@ -35,7 +35,7 @@ impl Dialer {
         Self { urls: urls.into(), tls, limit }
     }
 
-    async fn connect(self) -> io::Result<TokioIo<Box<dyn Bytes>>> {
+    pub(crate) async fn connect(self) -> io::Result<TokioIo<Box<dyn Bytes>>> {
         let connected = timeout(&*SystemClock::shared(), self.limit, self.race()).await;
         connected.ok_or(io::ErrorKind::TimedOut)?.map(TokioIo::new)
     }

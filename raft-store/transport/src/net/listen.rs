@@ -22,9 +22,9 @@ use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 
 /// Time limit for a TLS handshake.
-const HANDSHAKE: Duration = Duration::from_secs(10);
+pub(crate) const HANDSHAKE: Duration = Duration::from_secs(10);
 /// Most accepted connections that wait for the server.
-const BACKLOG: usize = 128;
+pub(crate) const BACKLOG: usize = 128;
 /// Most connections that wait in the kernel to be accepted.
 const KERNEL_BACKLOG: u32 = 1024;
 /// Pause after a failure to accept a connection, most often because file descriptors have run out.

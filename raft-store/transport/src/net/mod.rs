@@ -11,6 +11,7 @@ mod socket;
 mod url;
 
 pub(crate) use dial::Dialer;
+pub(crate) use listen::{BACKLOG, HANDSHAKE};
 pub use listen::{ListenError, Sockets};
 pub use serve::{Serving, serve};
 pub(crate) use socket::Bytes;

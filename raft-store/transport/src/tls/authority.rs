@@ -11,8 +11,9 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose,
 };
-use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::server::NoServerSessionStorage;
+use rustls::{ClientConfig, ServerConfig};
 use std::fmt;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -65,35 +66,48 @@ impl PeerAuthority {
         expires: WallTime,
     ) -> Result<(ServerTls, ClientTls), TlsError> {
         let issuer = Issuer::new(authority(), KeyPair::from_pem(&self.key).map_err(failed)?);
-        let mut params = CertificateParams::new([Self::PEER_NAME.to_owned()]).map_err(failed)?;
-        // Also valid for members whose clocks have not been set yet.
-        params.not_before = SystemTime::UNIX_EPOCH.into();
-        params.not_after = (SystemTime::UNIX_EPOCH + expires.0).into();
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let key = KeyPair::generate().map_err(failed)?;
-        let chain = vec![params.signed_by(&key, &issuer).map_err(failed)?.der().clone()];
-        let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
-
-        // The dates of an authority begin in 1975, which is too late for a clock that has not been set.
-        let verifier = Verifier::of_pem(trusted.as_bytes()).map_err(failed)?;
-        let verifier = Arc::new(verifier.ignore_dates_of_roots());
-        let server = server_builder().map_err(failed)?.with_client_cert_verifier(verifier.clone());
-        let mut server = server.with_single_cert(chain.clone(), key.clone_key()).map_err(failed)?;
-        server.alpn_protocols = vec![HTTP2.to_vec()];
-        // A member that resumes a session does not show its certificate again, which may have expired since.
-        server.session_storage = Arc::new(NoServerSessionStorage {});
-        let client = client_builder().map_err(failed)?.dangerous();
-        let client = client.with_custom_certificate_verifier(verifier);
-        let mut client = client.with_client_auth_cert(chain, key).map_err(failed)?;
-        client.alpn_protocols = vec![HTTP2.to_vec()];
+        let (server, client) = mutual_tls(&issuer, Vec::new(), trusted, expires)?;
         let client = ClientTls { server_name: Some(Self::PEER_NAME), ..ClientTls::new(client) };
         Ok((ServerTls::new(server), client))
     }
 }
 
+/// Both sides of mutual TLS, with a new key and a certificate for it.
+pub(super) fn mutual_tls(
+    issuer: &Issuer<'_, KeyPair>,
+    intermediates: Vec<CertificateDer<'static>>,
+    trusted: &str,
+    expires: WallTime,
+) -> Result<(ServerConfig, ClientConfig), TlsError> {
+    let mut params =
+        CertificateParams::new([PeerAuthority::PEER_NAME.to_owned()]).map_err(failed)?;
+    // Also valid for members whose clocks have not been set yet.
+    params.not_before = SystemTime::UNIX_EPOCH.into();
+    params.not_after = (SystemTime::UNIX_EPOCH + expires.0).into();
+    params.extended_key_usages =
+        vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    let key = KeyPair::generate().map_err(failed)?;
+    let mut chain = vec![params.signed_by(&key, issuer).map_err(failed)?.der().clone()];
+    chain.extend(intermediates);
+    let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
+
+    // The dates of an authority begin in 1975, which is too late for a clock that has not been set.
+    let verifier = Verifier::of_pem(trusted.as_bytes()).map_err(failed)?;
+    let verifier = Arc::new(verifier.ignore_dates_of_roots());
+    let server = server_builder().map_err(failed)?.with_client_cert_verifier(verifier.clone());
+    let mut server = server.with_single_cert(chain.clone(), key.clone_key()).map_err(failed)?;
+    server.alpn_protocols = vec![HTTP2.to_vec()];
+    // A member that resumes a session does not show its certificate again, which may have expired since.
+    server.session_storage = Arc::new(NoServerSessionStorage {});
+    let client = client_builder().map_err(failed)?.dangerous();
+    let client = client.with_custom_certificate_verifier(verifier);
+    let mut client = client.with_client_auth_cert(chain, key).map_err(failed)?;
+    client.alpn_protocols = vec![HTTP2.to_vec()];
+    Ok((server, client))
+}
+
 /// The parameters are always the same, so that the key is enough to issue certificates.
-fn authority() -> CertificateParams {
+pub(super) fn authority() -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, "quorate-peers");

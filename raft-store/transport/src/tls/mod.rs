@@ -6,6 +6,7 @@
 //! these checks fails.
 
 mod authority;
+mod authority_key;
 mod ciphers;
 mod fallback;
 mod files;
@@ -14,11 +15,12 @@ mod self_signed;
 mod verify;
 
 pub use authority::PeerAuthority;
+pub use authority_key::{AuthorityKey, NoCommonKey};
 pub use fallback::PlaintextFallback;
 pub use options::{TlsError, TlsOptions, TlsVersion};
 pub use self_signed::self_signed;
 
-use crate::net::{Bytes, Url};
+use crate::net::{Bytes, Caller, Socket, Url};
 use quorate_seams::sync::Mutex;
 use quorate_tls::Unsupported;
 use rustls::pki_types::ServerName;
@@ -29,6 +31,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::watch;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 /// The server side of TLS.
@@ -83,6 +86,8 @@ pub struct ClientTls {
     server_name: Option<&'static str>,
     /// If set, the scheme of a URL does not decide on TLS.
     pub(crate) fallback: Option<PlaintextFallback>,
+    /// On a shared port, the signal that ends the connections which are open at that time.
+    disconnect: Option<watch::Sender<()>>,
 }
 
 impl fmt::Debug for ClientTls {
@@ -93,7 +98,22 @@ impl fmt::Debug for ClientTls {
 
 impl ClientTls {
     fn new(config: ClientConfig) -> Self {
-        Self { config: Arc::new(Mutex::new(Arc::new(config))), server_name: None, fallback: None }
+        Self {
+            config: Arc::new(Mutex::new(Arc::new(config))),
+            server_name: None,
+            fallback: None,
+            disconnect: None,
+        }
+    }
+
+    /// The client side of a shared port, which uses TLS for every address.
+    pub(crate) fn of_shared_port(config: ClientConfig, disconnect: watch::Sender<()>) -> Self {
+        Self {
+            server_name: Some(PeerAuthority::PEER_NAME),
+            fallback: Some(PlaintextFallback::new(false)),
+            disconnect: Some(disconnect),
+            ..Self::new(config)
+        }
     }
 
     /// Uses TLS for every address, also for one that was recorded before the cluster turned TLS on. If that fails, it
@@ -123,10 +143,19 @@ impl ClientTls {
     ) -> io::Result<Box<dyn Bytes>> {
         let name = ServerName::try_from(self.server_name.unwrap_or(host).to_owned())
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
+        // Subscribing first means that no connection with a replaced configuration misses the signal.
+        let disconnect = self.disconnect.as_ref().map(watch::Sender::subscribe);
         let config = Arc::clone(&self.config.lock());
         let connected = TlsConnector::from(config).connect(name, stream).await;
         match connected {
-            Ok(stream) => Ok(Box::new(AlertLogger { stream: Box::new(stream), url: url.clone() })),
+            Ok(stream) => {
+                let stream = Box::new(AlertLogger { stream: Box::new(stream), url: url.clone() });
+                match disconnect {
+                    Some(signal) => Ok(Box::new(Socket::new(stream, Caller::default(), signal))),
+                    None => Ok(stream),
+                }
+            }
+            Err(error) if self.disconnect.is_some() => Err(authority_key::explain(error)),
             Err(error) if self.falls_back() => Err(error),
             Err(error) => {
                 tracing::warn!(to = %url, error = %error_text(&error), "a TLS connection was refused");
@@ -177,7 +206,7 @@ impl AsyncWrite for AlertLogger {
     }
 }
 
-fn tls_error(error: &io::Error) -> Option<&Error> {
+pub(crate) fn tls_error(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
