@@ -6,7 +6,7 @@
 use super::options::failed;
 use super::{ClientTls, ServerTls, TlsError};
 use quorate_seams::WallTime;
-use quorate_tls::{HTTP2, Verifier, client_builder, server_builder};
+use quorate_tls::{HTTP2, PeerVerifiers, client_builder, server_builder};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose,
@@ -91,16 +91,14 @@ pub(super) fn mutual_tls(
     chain.extend(intermediates);
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
 
-    // The dates of an authority begin in 1975, which is too late for a clock that has not been set.
-    let verifier = Verifier::of_pem(trusted.as_bytes()).map_err(failed)?;
-    let verifier = Arc::new(verifier.ignore_dates_of_roots());
-    let server = server_builder().map_err(failed)?.with_client_cert_verifier(verifier.clone());
+    let verifiers = PeerVerifiers::of_pem(trusted.as_bytes()).map_err(failed)?;
+    let server = server_builder().map_err(failed)?.with_client_cert_verifier(verifiers.clients);
     let mut server = server.with_single_cert(chain.clone(), key.clone_key()).map_err(failed)?;
     server.alpn_protocols = vec![HTTP2.to_vec()];
     // A member that resumes a session does not show its certificate again, which may have expired since.
     server.session_storage = Arc::new(NoServerSessionStorage {});
     let client = client_builder().map_err(failed)?.dangerous();
-    let client = client.with_custom_certificate_verifier(verifier);
+    let client = client.with_custom_certificate_verifier(verifiers.servers);
     let mut client = client.with_client_auth_cert(chain, key).map_err(failed)?;
     client.alpn_protocols = vec![HTTP2.to_vec()];
     Ok((server, client))
