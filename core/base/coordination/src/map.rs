@@ -49,6 +49,8 @@ pub enum Event<V> {
     /// The events so far add up to the map at this revision. It follows the keys that exist at the
     /// start, and the changes that a compaction or an error of the store had hidden.
     Synced(Revision),
+    /// All changes of one transaction or command have been reported. [`Map::watch`] leaves this out.
+    Committed(Revision),
 }
 
 impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
@@ -169,16 +171,19 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     /// The stream continues after [`Error::Decode`] and after errors that are transient.
     #[must_use]
     pub fn watch(&self, prefix: &str) -> BoxStream<'static, Result<Event<V>, Error>> {
-        let follower = Follower::new(Arc::clone(&self.store), KeyRange::prefix(self.key(prefix)));
-        let changes = stream::unfold(follower, |mut follower| async move {
-            Some((follower.next().await?, follower))
-        });
-        let map = self.clone();
-        let events = move |changes| match changes {
-            Ok(changes) => map.events(changes),
-            Err(error) => vec![Err(Error::Store(error))],
-        };
-        changes.map(events).flat_map(stream::iter).boxed()
+        self.follow(prefix, Self::events)
+    }
+
+    /// As [`Map::watch`], with an [`Event::Committed`] after the changes of each transaction.
+    #[must_use]
+    pub fn watch_commits(&self, prefix: &str) -> BoxStream<'static, Result<Event<V>, Error>> {
+        self.follow(prefix, |map, changes| {
+            let mut events = map.events(changes);
+            if !changes.synced {
+                events.push(Ok(Event::Committed(changes.revision)));
+            }
+            events
+        })
     }
 
     /// A put for a transaction, such as that of [`crate::LockGuard::txn`].
@@ -208,7 +213,21 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
         Ok(Txn::ops([op]).when(Compare::mod_revision(self.key(key), expected)))
     }
 
-    fn events(&self, changes: Changes) -> Vec<Result<Event<V>, Error>> {
+    fn follow(
+        &self,
+        prefix: &str,
+        events: impl Fn(&Self, &Changes) -> Vec<Result<Event<V>, Error>> + Send + 'static,
+    ) -> BoxStream<'static, Result<Event<V>, Error>> {
+        let follower = Follower::new(Arc::clone(&self.store), KeyRange::prefix(self.key(prefix)));
+        let map = self.clone();
+        let events = move |changes| match changes {
+            Ok(changes) => events(&map, &changes),
+            Err(error) => vec![Err(Error::Store(error))],
+        };
+        follower.into_stream().map(events).flat_map(stream::iter).boxed()
+    }
+
+    fn events(&self, changes: &Changes) -> Vec<Result<Event<V>, Error>> {
         let events = changes.events.iter().map(|(kind, kv)| match kind {
             EventKind::Put => self.decode(kv).map(Event::Put),
             EventKind::Delete => Ok(Event::Delete(self.own_key(kv))),
@@ -218,7 +237,8 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
 
     fn decode(&self, kv: &KeyValue) -> Result<Entry<V>, Error> {
         let key = self.own_key(kv);
-        match serde_json::from_slice(&kv.value) {
+        // The map of a state machine may have binary values.
+        match quorate_codec::tagged::from_slice(&kv.value) {
             Ok(value) => Ok(Entry { key, value, revision: kv.mod_revision }),
             Err(source) => Err(Error::Decode { key: self.key(&key), source }),
         }

@@ -9,13 +9,13 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const BACKOFF: Backoff = Backoff { base: Duration::from_millis(5), limit: Duration::from_secs(1) };
 
 /// Waits after so many failures in a row.
-pub(crate) async fn back_off(failures: u32) {
+pub async fn back_off(failures: u32) {
     sleep_until(Moment::now() + BACKOFF.delay(failures, entropy())).await;
 }
 
 /// Repeats a request that is safe to repeat. If it fails in the end, the error says whether any of
 /// the attempts may have been applied.
-pub(crate) async fn retry<T, F>(mut request: impl FnMut() -> F) -> Result<T, Error>
+pub async fn retry<T, F>(mut request: impl FnMut() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,
 {
@@ -39,7 +39,7 @@ where
 }
 
 /// Commits a transaction once, however often it has to be sent.
-pub(crate) async fn commit(store: &SharedStore, mut txn: Txn) -> Result<TxnResponse, Error> {
+pub async fn commit(store: &SharedStore, mut txn: Txn) -> Result<TxnResponse, Error> {
     let random = || RequestId(u128::from(entropy()) << 64 | u128::from(entropy()));
     txn.request_id.get_or_insert_with(random);
     retry(|| store.txn(txn.clone())).await

@@ -91,6 +91,12 @@ impl Session {
         self.inner.lease.remaining().is_none()
     }
 
+    /// For how long the lease certainly lasts without another renewal; `None` if the session is lost.
+    #[must_use]
+    pub fn remaining(&self) -> Option<Duration> {
+        self.inner.lease.remaining()
+    }
+
     /// Waits until the session is lost. If the store cannot be reached, that is no later than the
     /// lease can expire. A revocation by someone else is noticed at the next renewal.
     pub async fn lost(&self) {
@@ -111,7 +117,8 @@ impl Session {
     }
 
     /// Gives the session up, so that its keys are deleted.
-    pub(crate) fn abandon(&self) {
+    #[doc(hidden)]
+    pub fn abandon(&self) {
         self.inner.lease.deadline.send_replace(None);
     }
 

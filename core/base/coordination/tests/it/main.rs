@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
 
 mod election;
+mod follower;
 mod leading;
 mod lock;
 mod map;

@@ -1,0 +1,119 @@
+//! Keys as bytes that sort as the keys do.
+//!
+//! | type | bytes |
+//! |---|---|
+//! | integer, `char` | big-endian in its own width, with the sign bit inverted if it has one |
+//! | `bool`, `Option`, enum | one byte for the position of the variant, then its fields |
+//! | tuple, array, struct | the fields, one after the other |
+//! | string, bytes, list | the items, then 0; a 1 precedes each item that is empty or begins with 0 or 1 |
+//! | [`Descending`] | its content, with all bits inverted |
+//!
+//! Invariant: no key's bytes begin with those of another key of the same type. So the keys whose first fields are equal are
+//! exactly those that begin with the bytes of these fields.
+
+mod de;
+mod ser;
+#[cfg(test)]
+mod tests;
+
+use crate::{Error, ErrorKind};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
+use std::fmt::Debug;
+
+/// Ends a list.
+const END: u8 = 0;
+/// Precedes an item that could be taken for [`END`] or for this.
+const ESCAPE: u8 = 1;
+/// The name under which [`Descending`] is serialized.
+const DESCENDING: &str = "quorate::Descending";
+
+/// A type that can be a key: an integer, a string, bytes, a `bool`, a `SystemTime`, or an option, tuple, list, struct or enum
+/// of these. Derive the traits that it requires; there is nothing to implement.
+///
+/// Keys sort as `#[derive(Ord)]` sorts them. An `Ord` written by hand and explicit discriminants have no effect.
+///
+/// Keys are stored without names or types. Once some are stored, the only compatible changes are to rename fields and
+/// variants, and to add variants at the end of an enum.
+pub trait Key: Serialize + DeserializeOwned + Ord + Clone + Debug + Send + Sync + 'static {}
+
+impl<T: Serialize + DeserializeOwned + Ord + Clone + Debug + Send + Sync + 'static> Key for T {}
+
+/// A part of a key that sorts from high to low. It replaces [`std::cmp::Reverse`], which serde does not show to an encoder.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename = "quorate::Descending")]
+pub struct Descending<T>(pub T);
+
+impl<T: Ord> Ord for Descending<T> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        other.0.cmp(&self.0)
+    }
+}
+
+impl<T: Ord> PartialOrd for Descending<T> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// Encodes a key, its first fields, or a borrowed form such as `str`.
+///
+/// # Errors
+/// It has a float, a map or a time before 1970, or omits a field.
+pub fn to_vec<Q: Serialize + ?Sized>(key: &Q) -> Result<Vec<u8>, Error> {
+    let mut bytes = Vec::new();
+    append(&mut bytes, key)?;
+    Ok(bytes)
+}
+
+/// As [`to_vec`], for a key that is to be stored.
+///
+/// # Errors
+/// Also if it would not be read back as it is.
+pub fn to_vec_checked<K: Key>(key: &K) -> Result<Vec<u8>, Error> {
+    let bytes = to_vec(key)?;
+    if from_slice::<K>(&bytes).map_err(Error::on_read_back)? != *key {
+        return Err(Error::new(ErrorKind::Altered, "would be read back as another key"));
+    }
+    Ok(bytes)
+}
+
+/// As [`to_vec`], at the end of a buffer.
+///
+/// # Errors
+/// As [`to_vec`]. The buffer may then have a part of the key.
+pub fn append<Q: Serialize + ?Sized>(bytes: &mut Vec<u8>, key: &Q) -> Result<(), Error> {
+    ser::Encoder(bytes).field(key)
+}
+
+/// The bytes with which all strings begin that begin with `text`.
+#[must_use]
+pub fn text_prefix(text: &str) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    ser::Encoder(&mut bytes).escaped(text.as_bytes());
+    bytes
+}
+
+/// Decodes a key.
+///
+/// # Errors
+/// The bytes are no key of this type.
+pub fn from_slice<K: DeserializeOwned>(mut bytes: &[u8]) -> Result<K, Error> {
+    let key = take(&mut bytes)?;
+    if !bytes.is_empty() {
+        return Err(Error::decode("the key is too long for its type"));
+    }
+    Ok(key)
+}
+
+/// Decodes the key at the start of `bytes`, and leaves what follows it.
+///
+/// # Errors
+/// As [`from_slice`].
+pub fn take<K: DeserializeOwned>(bytes: &mut &[u8]) -> Result<K, Error> {
+    let mut decoder = de::Decoder::new(bytes);
+    let key = K::deserialize(&mut decoder)?;
+    *bytes = decoder.rest;
+    Ok(key)
+}

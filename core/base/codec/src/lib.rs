@@ -1,0 +1,28 @@
+//! The encodings of an application's keys and values. Both go through serde.
+//!
+//! | module | encodes | as |
+//! |---|---|---|
+//! | [`key`] | keys of rows, indexes and placed items | bytes that sort as the keys do |
+//! | [`to_vec`], [`from_slice`] | rows and placed items | MessagePack, with the names of fields and variants |
+//! | [`tagged`] | commands, answers, values of a machine's map | the same after a tag, where JSON may stand as well |
+//!
+//! Invariant: a value is read back as it was written, or refused.
+//!
+//! ```
+//! use quorate_codec::key;
+//!
+//! assert!(key::to_vec(&("mail", 9_u32))? < key::to_vec(&("mail", 10_u32))?);
+//! let bytes = quorate_codec::to_vec(&vec![200_u8; 1000])?;
+//! assert_eq!(bytes.len(), 1003);
+//! assert_eq!(quorate_codec::from_slice::<Vec<u8>>(&bytes)?, [200; 1000]);
+//! # Ok::<(), quorate_codec::Error>(())
+//! ```
+
+mod error;
+pub mod key;
+pub mod tagged;
+mod value;
+
+pub use error::{Error, ErrorKind};
+pub use key::{Descending, Key};
+pub use value::{from_slice, to_vec};
