@@ -4,8 +4,8 @@
 use quorate_macros::async_impl;
 use quorate_store::{Certainty, Error, RangeRequest, SharedStore, Store, Txn, TxnResponse};
 use quorate_types::Revision;
+use quorate_workqueue::WriteTracker;
 use std::cell::RefCell;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 tokio::task_local! {
     static WRITTEN: RefCell<Vec<Revision>>;
@@ -20,35 +20,21 @@ pub(crate) async fn recording<T>(call: impl Future<Output = T>) -> (T, Vec<Revis
 #[derive(Debug)]
 pub(crate) struct OwnWrites {
     inner: SharedStore,
-    revision: AtomicI64,
-    /// Number of writes with an unknown outcome.
-    uncertain: AtomicU64,
-    /// How many of them are covered by a later transaction.
-    settled: AtomicU64,
+    tracker: WriteTracker,
 }
 
 impl OwnWrites {
     pub(crate) fn new(inner: SharedStore) -> Self {
-        Self {
-            inner,
-            revision: AtomicI64::new(0),
-            uncertain: AtomicU64::new(0),
-            settled: AtomicU64::new(0),
-        }
+        Self { inner, tracker: WriteTracker::default() }
     }
 
     /// A revision that includes all writes so far. This needs a request only after a write with an
     /// unknown outcome.
     pub(crate) async fn revision(&self) -> Result<Revision, Error> {
-        let uncertain = self.uncertain.load(Ordering::SeqCst);
-        if self.settled.load(Ordering::SeqCst) < uncertain {
-            // Deleting a key that does not exist changes nothing, but comes after all writes that are
-            // still on their way. A read would not wait for them, nor would an empty transaction in
-            // etcd. Concurrent calls each send one: none may continue before one has succeeded.
-            self.saw(self.inner.txn(Txn::delete("/registry/")).await?.revision);
-            self.settled.fetch_max(uncertain, Ordering::SeqCst);
-        }
-        Ok(Revision(self.revision.load(Ordering::SeqCst)))
+        // Deleting a key that does not exist changes nothing, but comes after all writes that are
+        // still on their way. A read would not wait for them, nor would an empty transaction in etcd.
+        let barrier = async { Ok(self.inner.txn(Txn::delete("/registry/")).await?.revision) };
+        self.tracker.revision(barrier).await
     }
 
     /// Waits for the outcome of a write, and remembers it.
@@ -56,37 +42,14 @@ impl OwnWrites {
         &self,
         write: impl Future<Output = Result<TxnResponse, Error>> + Send,
     ) -> Result<TxnResponse, Error> {
-        let mut pending = PendingWrite { uncertain: &self.uncertain, has_outcome: false };
+        let pending = self.tracker.begin();
         let result = write.await;
-        pending.has_outcome = match &result {
-            Ok(response) => {
-                if response.succeeded {
-                    self.saw(response.revision);
-                }
-                true
-            }
-            Err(error) => error.certainty() != Certainty::Unknown,
-        };
-        result
-    }
-
-    fn saw(&self, revision: Revision) {
-        self.revision.fetch_max(revision.0, Ordering::SeqCst);
-    }
-}
-
-/// Counts a write as uncertain if it ends without an outcome: its answer was lost, or the reconciler has
-/// stopped waiting, as `try_join!` does when another future fails.
-struct PendingWrite<'w> {
-    uncertain: &'w AtomicU64,
-    has_outcome: bool,
-}
-
-impl Drop for PendingWrite<'_> {
-    fn drop(&mut self) {
-        if !self.has_outcome {
-            self.uncertain.fetch_add(1, Ordering::SeqCst);
+        match &result {
+            Ok(response) if response.succeeded => pending.applied(response.revision),
+            Err(error) if error.certainty() == Certainty::Unknown => drop(pending),
+            _ => pending.refused(),
         }
+        result
     }
 }
 

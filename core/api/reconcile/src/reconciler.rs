@@ -1,6 +1,6 @@
 //! The trait of controllers.
 
-use crate::{Context, Error, Watch};
+use crate::{Context, Error, Next, Watch};
 use async_trait::async_trait;
 use futures::stream::{self, BoxStream};
 use quorate_types::ObjectKey;
@@ -74,12 +74,3 @@ pub trait Reconciler: Send + Sync + 'static {
 
 /// The keys of [`Reconciler::reconcile_on`].
 pub type Triggers = BoxStream<'static, Result<ObjectKey, Error>>;
-
-/// When to reconcile the key again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
-    /// When something changes.
-    Done,
-    /// After this time, or when something changes.
-    After(Duration),
-}

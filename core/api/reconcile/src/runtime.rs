@@ -7,11 +7,7 @@
 //! again, they start anew only when none of their former calls runs any more.
 
 mod driver;
-mod metrics;
 mod opening;
-mod pace;
-
-pub use metrics::RuntimeMetrics;
 
 use crate::own_writes::{OwnWrites, current_revision};
 use crate::{Backoff, Cache, Reconciler, while_leading};
@@ -19,15 +15,12 @@ use driver::{Alive, Driver};
 use quorate_resources::Objects;
 use quorate_seams::{Task, bug, spawn};
 use quorate_types::{Revision, Term};
+use quorate_workqueue::{Runner, RuntimeMetrics};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use tokio::sync::{Mutex, mpsc, watch};
-
-/// How many keys each reconciler processes at the same time by default.
-const WORKERS: usize = 8;
 
 /// Sets up a [`Runtime`].
 #[derive(Debug)]
@@ -131,8 +124,8 @@ impl Runtime {
                     "two reconcilers have one name, and share their metrics"
                 );
             }
-            let counters = self.metrics.counters(reconciler.name());
-            counters.workers.store(self.workers_of(&**reconciler), Ordering::Relaxed);
+            // Members that do not lead list the reconciler in their metrics, too.
+            drop(self.runner(&**reconciler));
         }
         let metrics = self.metrics.clone();
         let active = self.active.subscribe();
@@ -168,7 +161,8 @@ impl Runtime {
         let drive = |one| {
             let (listener, existing) = mpsc::channel(opening::QUEUE_CAPACITY);
             listeners.push(listener);
-            spawn(self.driver(one, term, alive.clone()).run(self.cache.subscription(), existing))
+            let driver = Arc::new(self.driver(one, term, alive.clone()));
+            spawn(driver.run(self.cache.subscription(), existing))
         };
         let drivers: Vec<Task<()>> = self.reconcilers.iter().map(drive).collect();
         let _opening = spawn(opening::show(Arc::clone(&self.cache), revision, listeners));
@@ -204,8 +198,9 @@ impl Runtime {
         earlier.filter(|it| it.name() == reconciler.name()).count()
     }
 
-    fn workers_of(&self, reconciler: &dyn Reconciler) -> usize {
-        reconciler.max_concurrent_reconciles().or(self.workers).unwrap_or(WORKERS).max(1)
+    fn runner(&self, reconciler: &dyn Reconciler) -> Runner {
+        let workers = reconciler.max_concurrent_reconciles().or(self.workers);
+        Runner::new(reconciler.name(), workers, &self.metrics, self.objects.seams())
     }
 
     fn driver(&self, reconciler: &Arc<dyn Reconciler>, term: Option<Term>, alive: Alive) -> Driver {
@@ -217,15 +212,13 @@ impl Runtime {
             objects: self.cache.write_through(self.objects.over(writes.clone()).fenced(term)),
             writes,
             cache: Arc::clone(&self.cache),
-            workers: self.workers_of(&**reconciler),
-            is_limit_strict: reconciler.max_concurrent_reconciles().or(self.workers).is_some(),
-            counters: self.metrics.counters(reconciler.name()),
-            alive,
+            runner: self.runner(&**reconciler),
+            _alive: alive,
         }
     }
 }
 
-/// Resets the queue depths when a term ends, in whatever way.
+/// Marks the runtime as inactive when a term ends, in whatever way.
 struct Session<'a> {
     runtime: &'a Runtime,
 }
@@ -233,9 +226,6 @@ struct Session<'a> {
 impl Drop for Session<'_> {
     fn drop(&mut self) {
         self.runtime.active.send_replace(false);
-        for reconciler in &self.runtime.reconcilers {
-            self.runtime.metrics.counters(reconciler.name()).depth.store(0, Ordering::Relaxed);
-        }
     }
 }
 
@@ -256,7 +246,7 @@ impl Running {
     /// The number of keys that wait for a worker, by reconciler.
     #[must_use]
     pub fn queue_depths(&self) -> BTreeMap<&'static str, usize> {
-        self.metrics.depths()
+        self.metrics.queue_depths()
     }
 
     /// What the reconcilers have done since the start, for Prometheus.

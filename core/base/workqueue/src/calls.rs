@@ -3,45 +3,68 @@
 //! A call that notes its failure in the status must not wake itself by that. Its write may arrive before or after it ends,
 //! so changes are held back while it runs.
 
-use crate::CacheChange;
-use quorate_resources::{Metadata, Object};
 use quorate_seams::Monotonic;
-use quorate_types::{ObjectKey, Revision};
+use quorate_types::Revision;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// After this time a call leaves its worker to other keys, unless the application has set the number of workers.
-pub(super) const STUCK_AFTER: Duration = Duration::from_secs(10);
+pub const STUCK_AFTER: Duration = Duration::from_secs(10);
 /// The most calls that do so.
 const MAX_STUCK: usize = 256;
 /// The most changes that are held back for one call. Further ones wake its key.
 const MAX_HELD: usize = 1024;
 
-#[derive(Debug, Default)]
-pub(super) struct Calls {
-    running: BTreeMap<ObjectKey, (Monotonic, Vec<Wake>)>,
-    failed: BTreeMap<ObjectKey, Known>,
+#[derive(Debug)]
+pub(crate) struct Calls<K> {
+    running: BTreeMap<K, (Monotonic, Vec<Wake>)>,
+    failed: BTreeMap<K, Known>,
 }
 
 /// A change that concerns a key.
 #[derive(Clone, Copy, Debug)]
-struct Wake {
+pub struct Wake {
     revision: Revision,
     is_own_status: bool,
 }
 
+impl Wake {
+    /// A change at this revision.
+    #[must_use]
+    pub fn at(revision: Revision) -> Self {
+        Self { revision, is_own_status: false }
+    }
+
+    /// A change of nothing but the status of the key's own object.
+    #[must_use]
+    pub fn of_status(revision: Revision) -> Self {
+        Self { revision, is_own_status: true }
+    }
+}
+
 /// The changes that are no news to a failed call.
 #[derive(Debug)]
-pub(super) struct Known {
+pub struct Known {
     /// All up to its snapshot.
-    pub(super) seen: Revision,
+    seen: Revision,
     /// Its writes through its context.
-    pub(super) written: Vec<Revision>,
+    written: Vec<Revision>,
     /// Those to the status of its object up to here, which it may have made through a handle or a client.
-    pub(super) status_until: Revision,
+    status_until: Revision,
 }
 
 impl Known {
+    /// For a call with a snapshot at `seen`, and writes at these revisions.
+    #[must_use]
+    pub fn new(seen: Revision, written: Vec<Revision>) -> Self {
+        Self { seen, written, status_until: seen }
+    }
+
+    /// Adds each [`Wake::of_status`] up to a revision.
+    pub fn add_status_until(&mut self, revision: Revision) {
+        self.status_until = revision;
+    }
+
     fn is_news(&self, Wake { revision, is_own_status }: Wake) -> bool {
         let is_echo =
             self.written.contains(&revision) || (is_own_status && revision <= self.status_until);
@@ -49,22 +72,18 @@ impl Known {
     }
 }
 
-impl Calls {
-    pub(super) fn begin(&mut self, key: &ObjectKey, now: Monotonic) {
+impl<K: Ord + Clone> Calls<K> {
+    pub(crate) fn new() -> Self {
+        Self { running: BTreeMap::new(), failed: BTreeMap::new() }
+    }
+
+    pub(crate) fn begin(&mut self, key: &K, now: Monotonic) {
         self.failed.remove(key);
         self.running.insert(key.clone(), (now, Vec::new()));
     }
 
     /// Whether a change makes a key ready.
-    pub(super) fn wakes(&mut self, key: &ObjectKey, change: &CacheChange) -> bool {
-        let wake = || {
-            let versions =
-                change.old.as_deref().zip(change.new.as_deref()).filter(|_| change.key == *key);
-            Wake {
-                revision: change.revision,
-                is_own_status: versions.is_some_and(only_status_differs),
-            }
-        };
+    pub(crate) fn wakes(&mut self, key: &K, wake: impl Fn() -> Wake) -> bool {
         match self.running.get_mut(key) {
             Some((_, held)) if held.len() < MAX_HELD => {
                 held.push(wake());
@@ -75,7 +94,7 @@ impl Calls {
     }
 
     /// Ends a call, and returns whether a change that was held back makes its key ready.
-    pub(super) fn end(&mut self, key: &ObjectKey, failure: Option<Known>) -> bool {
+    pub(crate) fn end(&mut self, key: &K, failure: Option<Known>) -> bool {
         let (_, held) = self.running.remove(key).unwrap_or_default();
         let is_woken =
             held.into_iter().any(|wake| failure.as_ref().is_none_or(|known| known.is_news(wake)));
@@ -84,7 +103,7 @@ impl Calls {
     }
 
     /// From when on a worker is free; `None` if a call has to end first.
-    pub(super) fn free_at(&self, workers: usize, is_limit_strict: bool) -> Option<Monotonic> {
+    pub(crate) fn free_at(&self, workers: usize, is_limit_strict: bool) -> Option<Monotonic> {
         let Some(excess) = self.running.len().checked_sub(workers) else {
             return Some(Monotonic::default());
         };
@@ -94,20 +113,4 @@ impl Calls {
             *starts.select_nth_unstable(excess).1 + STUCK_AFTER
         })
     }
-}
-
-fn only_status_differs((old, new): (&Object, &Object)) -> bool {
-    fn watched(it: &Metadata) -> impl PartialEq + '_ {
-        (
-            &it.uid,
-            &it.labels,
-            &it.annotations,
-            &it.finalizers,
-            &it.owner_references,
-            &it.deletion_timestamp,
-        )
-    }
-    let mut names = old.body.keys().chain(new.body.keys());
-    watched(&old.metadata) == watched(&new.metadata)
-        && names.all(|name| name == "status" || old.body.get(name) == new.body.get(name))
 }

@@ -1,6 +1,6 @@
 //! What the reconcilers of a runtime have done, for Prometheus, with the names of controller-runtime.
 
-use crate::{Error, Next};
+use crate::Next;
 use quorate_metrics::{Histogram, Page, Type};
 use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
@@ -24,11 +24,11 @@ const FAILED: usize = 2;
 
 /// The counts of one reconciler.
 #[derive(Debug)]
-pub(super) struct Counters {
+pub(crate) struct Counters {
     /// Keys that wait for a worker.
-    pub(super) depth: AtomicUsize,
+    pub(crate) depth: AtomicUsize,
     /// The most calls at the same time.
-    pub(super) workers: AtomicUsize,
+    pub(crate) workers: AtomicUsize,
     results: [AtomicU64; RESULTS.len()],
     panics: AtomicU64,
     timeouts: AtomicU64,
@@ -56,13 +56,13 @@ impl Default for Counters {
 
 impl Counters {
     /// Counts a call as in progress until the result is dropped, which also happens when leadership is lost.
-    pub(super) fn begin(self: &Arc<Self>) -> Working {
+    pub(crate) fn begin(self: &Arc<Self>) -> Working {
         self.active.fetch_add(1, Ordering::Relaxed);
         Working(Arc::clone(self))
     }
 
     /// Counts a finished call.
-    pub(super) fn end(&self, result: &Result<Next, Error>, took: Duration) {
+    pub(crate) fn end<E>(&self, result: &Result<Next, E>, took: Duration) {
         let at = match result {
             Ok(Next::Done) => 0,
             Ok(Next::After(_)) => 1,
@@ -72,22 +72,22 @@ impl Counters {
         self.took.observe(took);
     }
 
-    pub(super) fn panicked(&self) {
+    pub(crate) fn panicked(&self) {
         self.panics.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn timed_out(&self) {
+    pub(crate) fn timed_out(&self) {
         self.timeouts.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn looped(&self) {
+    pub(crate) fn looped(&self) {
         self.loops.fetch_add(1, Ordering::Relaxed);
     }
 }
 
 /// A call in progress.
 #[derive(Debug)]
-pub(super) struct Working(Arc<Counters>);
+pub(crate) struct Working(Arc<Counters>);
 
 impl Drop for Working {
     fn drop(&mut self) {
@@ -99,7 +99,7 @@ impl Drop for Working {
 /// that receive them. The text form is a page for Prometheus.
 ///
 /// ```
-/// use quorate_reconcile::RuntimeMetrics;
+/// use quorate_workqueue::RuntimeMetrics;
 /// let metrics = RuntimeMetrics::default(); // for `RuntimeBuilder::metrics`
 /// assert!(metrics.to_string().contains("# TYPE controller_runtime_reconcile_total counter"));
 /// ```
@@ -110,11 +110,13 @@ type ByName = BTreeMap<&'static str, Arc<Counters>>;
 
 impl RuntimeMetrics {
     /// The counters of a reconciler.
-    pub(super) fn counters(&self, name: &'static str) -> Arc<Counters> {
+    pub(crate) fn counters(&self, name: &'static str) -> Arc<Counters> {
         Arc::clone(self.0.lock().entry(name).or_default())
     }
 
-    pub(super) fn depths(&self) -> BTreeMap<&'static str, usize> {
+    /// The number of keys that wait for a worker, by reconciler.
+    #[must_use]
+    pub fn queue_depths(&self) -> BTreeMap<&'static str, usize> {
         let all = self.0.lock();
         all.iter().map(|(name, it)| (*name, it.depth.load(Ordering::Relaxed))).collect()
     }

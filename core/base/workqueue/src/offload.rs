@@ -21,9 +21,7 @@ impl Wake for Woken {
 
 /// The same call. If it is dropped during a poll, the call is dropped after that poll. A runtime with a single thread
 /// polls the call itself: its time may be virtual, and would not wait for another thread.
-pub(super) fn offloaded<T: Send + 'static>(
-    mut call: BoxFuture<'static, T>,
-) -> BoxFuture<'static, T> {
+pub fn offloaded<T: Send + 'static>(mut call: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
     if !Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread) {
         return call;
     }

@@ -6,7 +6,6 @@
 //! A key that is processed again and again, because a reconciler reacts to its own writes, is slowed down.
 
 use quorate_seams::Monotonic;
-use quorate_types::ObjectKey;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -24,23 +23,27 @@ const HOT_LOOP_DELAY: Duration = Duration::from_millis(50);
 const MAX_KEYS: usize = 10_000;
 
 /// The calls of one reconciler.
-#[derive(Debug, Default)]
-pub(super) struct Pace {
+#[derive(Debug)]
+pub(crate) struct Pace<K> {
     since: Monotonic,
-    calls: BTreeMap<ObjectKey, u32>,
+    calls: BTreeMap<K, u32>,
 }
 
 /// The pause of a key before it is processed again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Rest {
-    pub(super) time: Duration,
+pub(crate) struct Rest {
+    pub(crate) time: Duration,
     /// Whether the key has started to loop with this call.
-    pub(super) loops: bool,
+    pub(crate) loops: bool,
 }
 
-impl Pace {
+impl<K: Ord + Clone> Pace<K> {
+    pub(crate) fn new() -> Self {
+        Self { since: Monotonic::default(), calls: BTreeMap::new() }
+    }
+
     /// The rest after a call that has computed for this long.
-    pub(super) fn rest(&mut self, key: &ObjectKey, now: Monotonic, spent: Duration) -> Rest {
+    pub(crate) fn rest(&mut self, key: &K, now: Monotonic, spent: Duration) -> Rest {
         if now - self.since > WINDOW || self.calls.len() >= MAX_KEYS {
             *self = Self { since: now, calls: BTreeMap::new() };
         }
@@ -62,7 +65,7 @@ mod tests {
 
     #[test]
     fn a_key_is_delayed_by_its_compute_time() {
-        let (mut pace, key) = (Pace::default(), ObjectKey::cluster("a"));
+        let (mut pace, key) = (Pace::new(), "a");
         for (spent, rest) in [(0, 0), (1, 0), (40, 40), (9_000, 1_000)] {
             let spent = Duration::from_millis(spent);
             assert_eq!(pace.rest(&key, at(0), spent).time, Duration::from_millis(rest));
@@ -71,12 +74,12 @@ mod tests {
 
     #[test]
     fn only_the_key_that_loops_is_slowed_down_until_it_stops() {
-        let (mut pace, busy) = (Pace::default(), ObjectKey::cluster("busy"));
+        let (mut pace, busy) = (Pace::new(), "busy");
         let rests: Vec<Rest> =
             (0..=HOT_LOOP_CALLS + 1).map(|_| pace.rest(&busy, at(5), Duration::ZERO)).collect();
         assert_eq!(rests.iter().filter(|rest| rest.loops).count(), 1, "it is told once");
         assert_eq!(rests.iter().filter(|rest| rest.time == HOT_LOOP_DELAY).count(), 2);
-        let other = pace.rest(&ObjectKey::cluster("other"), at(5), Duration::ZERO);
+        let other = pace.rest(&"other", at(5), Duration::ZERO);
         assert_eq!(other, Rest { time: Duration::ZERO, loops: false });
         assert_eq!(pace.rest(&busy, at(20_000), Duration::ZERO).time, Duration::ZERO);
     }

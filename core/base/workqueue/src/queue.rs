@@ -5,7 +5,7 @@
 //! processed in the order in which they became ready. Memory is bounded by the number of distinct keys.
 //!
 //! ```
-//! use quorate_reconcile::queue::{Outcome, WorkQueue};
+//! use quorate_workqueue::queue::{Outcome, WorkQueue};
 //! use quorate_seams::Monotonic;
 //! let (mut queue, now) = (WorkQueue::default(), Monotonic::default());
 //! queue.add("a");
@@ -17,8 +17,7 @@
 //! assert_eq!(queue.pop(now), Some("a"));
 //! ```
 
-use crate::Backoff;
-use quorate_seams::Monotonic;
+use quorate_seams::{Backoff, Monotonic};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 

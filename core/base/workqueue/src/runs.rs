@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 /// Futures that run within one task.
-pub(super) struct Runs<T> {
+pub(crate) struct Runs<T> {
     runs: Vec<(Arc<Woken>, BoxFuture<'static, T>)>,
     task: Arc<AtomicWaker>,
 }
@@ -30,17 +30,17 @@ impl Wake for Woken {
 }
 
 impl<T> Runs<T> {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { runs: Vec::new(), task: Arc::default() }
     }
 
-    pub(super) fn push(&mut self, run: BoxFuture<'static, T>) {
+    pub(crate) fn push(&mut self, run: BoxFuture<'static, T>) {
         let woken = Woken { is_set: AtomicBool::new(true), task: Arc::clone(&self.task) };
         self.runs.push((Arc::new(woken), run));
     }
 
     /// Waits until one of the futures has ended; forever if there is none. Cancel-safe.
-    pub(super) async fn next(&mut self) -> T {
+    pub(crate) async fn next(&mut self) -> T {
         poll_fn(|cx| {
             self.task.register(cx.waker());
             for (at, (woken, run)) in self.runs.iter_mut().enumerate() {

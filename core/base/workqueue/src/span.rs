@@ -1,11 +1,10 @@
 //! The `tracing` span of one call of a reconciler.
 
-use crate::{Error, Next};
-use quorate_types::ObjectKey;
+use crate::Next;
 use tracing::Span;
 use tracing::field::Empty;
 
-pub(super) fn reconcile(reconciler: &str, key: &ObjectKey) -> Span {
+pub(crate) fn reconcile(reconciler: &str, key: &str) -> Span {
     tracing::debug_span!(
         target: "quorate::span::reconcile",
         parent: None,
@@ -18,7 +17,7 @@ pub(super) fn reconcile(reconciler: &str, key: &ObjectKey) -> Span {
 }
 
 /// The error is left out, because it may quote an object.
-pub(super) fn record_outcome(span: &Span, result: &Result<Next, Error>) {
+pub(crate) fn record_outcome<E>(span: &Span, result: &Result<Next, E>) {
     match result {
         Ok(Next::Done) => span.record("outcome", "done"),
         Ok(Next::After(_)) => span.record("outcome", "after"),

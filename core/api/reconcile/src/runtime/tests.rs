@@ -10,7 +10,7 @@ use quorate_seams::{Clock, Monotonic, timeout};
 use quorate_store::MemoryStore;
 use quorate_types::ObjectKey;
 use std::collections::BTreeSet;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// Creates as many children as a parent wants. Their names are random, so a stale snapshot leads to too many.

@@ -1,11 +1,11 @@
 //! Turns changes into keys. A change on which the reconciler's own function panics is mapped again later.
 
 use super::Driver;
-use super::calls::Calls;
-use crate::queue::WorkQueue;
-use crate::{CacheChange, Snapshot, Update, Watch};
+use crate::{CacheChange, Error, Snapshot, Update, Watch};
+use quorate_resources::{Metadata, Object};
 use quorate_seams::Monotonic;
 use quorate_types::ObjectKey;
+use quorate_workqueue::{Wake, Workers};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -24,16 +24,12 @@ impl<'a> Mapper<'a> {
         Self { driver, watches, failed: BTreeMap::new() }
     }
 
-    pub(super) fn enqueue(
-        &mut self,
-        queue: &mut WorkQueue<ObjectKey>,
-        calls: &mut Calls,
-        update: &Update,
-    ) {
+    pub(super) fn enqueue(&mut self, workers: &mut Workers<ObjectKey, Error>, update: &Update) {
         for change in update.changes.iter() {
             for watch in self.watches.iter().filter(|it| it.concerns(&change.kind)) {
-                let keys = self.keys(watch, &update.snapshot, change, 0).into_iter();
-                keys.filter(|key| calls.wakes(key, change)).for_each(|key| queue.add(key));
+                for key in self.keys(watch, &update.snapshot, change, 0) {
+                    workers.wake(key, |key| wake(key, change));
+                }
             }
         }
     }
@@ -43,14 +39,14 @@ impl<'a> Mapper<'a> {
     }
 
     /// Maps the changes that are due first.
-    pub(super) fn retry(&mut self, queue: &mut WorkQueue<ObjectKey>) {
+    pub(super) fn retry(&mut self, workers: &mut Workers<ObjectKey, Error>) {
         let snapshot = self.driver.cache.snapshot();
         for (watch, change, failures) in
             self.failed.pop_first().into_iter().flat_map(|(_, due)| due)
         {
             self.keys(watch, &snapshot, &change, failures)
                 .into_iter()
-                .for_each(|key| queue.add(key));
+                .for_each(|key| workers.add(key));
         }
     }
 
@@ -61,9 +57,10 @@ impl<'a> Mapper<'a> {
         change: &CacheChange,
         failures: u32,
     ) -> Vec<ObjectKey> {
-        let call = self.driver.call("Watch::map").on(&change.key.name).stuck_after(Duration::MAX);
+        let call =
+            self.driver.runner.guard("Watch::map").on(&change.key.name).stuck_after(Duration::MAX);
         call.run(|| watch.keys(snapshot, change)).unwrap_or_else(|_| {
-            self.driver.counters.panicked();
+            self.driver.runner.count_panic();
             if failures < MAX_RETRIES {
                 let due =
                     self.driver.objects.seams().clock.now() + Duration::from_secs(1 << failures);
@@ -72,4 +69,29 @@ impl<'a> Mapper<'a> {
             Vec::new()
         })
     }
+}
+
+fn wake(key: &ObjectKey, change: &CacheChange) -> Wake {
+    let versions = change.old.as_deref().zip(change.new.as_deref());
+    if change.key == *key && versions.is_some_and(only_status_differs) {
+        Wake::of_status(change.revision)
+    } else {
+        Wake::at(change.revision)
+    }
+}
+
+fn only_status_differs((old, new): (&Object, &Object)) -> bool {
+    fn watched(it: &Metadata) -> impl PartialEq + '_ {
+        (
+            &it.uid,
+            &it.labels,
+            &it.annotations,
+            &it.finalizers,
+            &it.owner_references,
+            &it.deletion_timestamp,
+        )
+    }
+    let mut names = old.body.keys().chain(new.body.keys());
+    watched(&old.metadata) == watched(&new.metadata)
+        && names.all(|name| name == "status" || old.body.get(name) == new.body.get(name))
 }

@@ -1,7 +1,5 @@
 //! Triggers, stalls and back-off, in virtual time.
 
-use super::STALL_WARNING;
-use super::calls::STUCK_AFTER;
 use crate::testing::{
     LIMIT, World, child, child_kind, parent, parent_kind, reconciler, yield_times,
 };
@@ -11,6 +9,7 @@ use quorate_resources::{Objects, Patch};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, timeout};
 use quorate_types::ObjectKey;
+use quorate_workqueue::{STALL_WARNING, STUCK_AFTER};
 use serde_json::json;
 use std::io;
 use std::sync::Arc;

@@ -48,10 +48,11 @@ impl Driver {
                 source.keys = key.is_some().then_some(keys);
                 Ok::<_, Error>(key)
             };
-            match self.call("reconcile_on").stuck_after(Duration::MAX).run_async(next).await {
+            match self.runner.guard("reconcile_on").stuck_after(Duration::MAX).run_async(next).await
+            {
                 Ok(Ok(key)) => return Some((key?, source)),
                 Ok(Err(error)) => tracing::warn!(reconciler, %error, "reconcile_on failed"),
-                Err(_) => self.counters.panicked(),
+                Err(_) => self.runner.count_panic(),
             }
             let has_lasted = seams.clock.now() - source.opened_at >= RESET_AFTER;
             source.failures = if has_lasted { 1 } else { source.failures.saturating_add(1) };
