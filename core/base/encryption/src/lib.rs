@@ -1,16 +1,23 @@
 //! Encryption at rest. Values are encrypted on their way into the store and decrypted on their way out, so that the
-//! Raft log, the state, snapshots and backups contain no readable Secrets.
+//! Raft log, the state, snapshots and backups contain no readable Secrets or rows.
 //!
 //! `quorate-auth` decides what is encrypted, and how. [`EncryptedStore`] applies that to requests, and [`rewrite_all`]
-//! to values that are already stored.
+//! to values that are already stored. Without Kubernetes, a [`Keyring`] is the configuration, and [`start()`] does both.
 //!
 //! ```text
 //! /quorate/encryption    which keys may have sealed values; there as long as one has
+//! /quorate/rewritten     an encrypted value, by which `start` checks a keyring
 //! ```
 
+mod error;
+mod keyring;
 mod rewrite;
+mod start;
 mod store;
 
-pub use quorate_auth::encryption::Encryption;
-pub use rewrite::{Marker, rewrite_all};
-pub use store::EncryptedStore;
+pub use error::Error;
+pub use keyring::{EncryptionKey, Keyring};
+pub use quorate_auth::encryption::{Encryption, MACHINES_PREFIX, is_sealed};
+pub use rewrite::{Marker, count_outdated, rewrite_all};
+pub use start::start;
+pub use store::{EncryptedStore, seal};

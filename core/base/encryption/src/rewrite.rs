@@ -3,16 +3,18 @@
 //! Invariants: rewriting never changes the content of a value; if a value changes meanwhile, it is skipped, because
 //! that write is a change of its own.
 
+use super::start::KEY_CHECK;
 use super::store::{seal, unreadable};
 use futures::StreamExt;
 use futures::stream::SelectAll;
-use quorate_auth::encryption::Encryption;
+use quorate_auth::encryption::{Encryption, MACHINES_PREFIX};
 use quorate_seams::Seams;
 use quorate_store::{
     Compare, Error, Event, EventKind, KeyRange, KeyValue, Op, PutOp, RangeRequest, SharedStore,
     Txn, WatchRequest,
 };
 use serde::{Deserialize, Serialize};
+use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +26,8 @@ const LOG_TARGET: &str = "quorate::encryption::rewrite";
 const FORMAT: u32 = 1;
 /// The number of values that are read at once.
 const PAGE_SIZE: usize = 200;
+/// Rewriting a machine's keys makes its commands in flight run again. So a pause follows, this many times as long.
+const PAUSE_FACTOR: u32 = 3;
 /// Pause before the next attempt.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -124,7 +128,7 @@ async fn keep_current(store: &SharedStore, with: &Encryption, seams: &Seams) -> 
         let batch = batch?;
         let is_former = |event: &&Event| !with.is_current(&event.kv.key, &event.kv.value);
         for event in batch.events.iter().filter(is_former) {
-            rewrite(store, with, seams, &event.kv).await?;
+            rewrite(store, with, seams, from_ref(&event.kv)).await?;
         }
     }
     Ok(())
@@ -143,20 +147,23 @@ async fn concerned(store: &SharedStore, with: &Encryption) -> Result<Vec<String>
 /// Makes one pass, and returns the number of values that were rewritten.
 async fn once(store: &SharedStore, with: &Encryption, seams: &Seams) -> Result<u64, Error> {
     let before = Marker::read(store).await?;
-    let (mut count, mut failure) = (0, None);
+    let mut count = 0;
+    let mut failure = None;
     for prefix in concerned(store, with).await? {
-        let mut request = RangeRequest::prefix(prefix).limit(PAGE_SIZE);
-        loop {
-            let page = store.page(request.clone()).await?;
-            for kv in page.kvs.iter().filter(|kv| !with.is_current(&kv.key, &kv.value)) {
-                match rewrite(store, with, seams, kv).await {
-                    Ok(written) => count += u64::from(written),
-                    Err(error) if error.is_transient() => return Err(error),
-                    Err(error) => failure = Some(error),
-                }
+        if failure.is_some() && prefix == KEY_CHECK {
+            continue;
+        }
+        let mut pages = Outdated::below(&prefix);
+        while let Some(kvs) = pages.next(store, with).await? {
+            let begun = seams.clock.now();
+            match rewrite_page(store, with, seams, &kvs).await {
+                Ok(written) => count += written,
+                Err(error) if error.is_transient() => return Err(error),
+                Err(error) => failure = Some(error),
             }
-            let Some(last) = page.kvs.last().filter(|_| page.more) else { break };
-            request = after(&request, &last.key);
+            if prefix == MACHINES_PREFIX {
+                seams.clock.sleep(PAUSE_FACTOR * (seams.clock.now() - begun)).await;
+            }
         }
     }
     if let Some(failure) = failure {
@@ -170,6 +177,51 @@ async fn once(store: &SharedStore, with: &Encryption, seams: &Seams) -> Result<u
     Ok(count)
 }
 
+/// How many stored values do not have the form that this configuration writes. It reads them all, so `store` must be the one
+/// that does not decrypt.
+///
+/// # Errors
+/// The store failed.
+pub async fn count_outdated(store: &SharedStore, with: &Encryption) -> Result<u64, Error> {
+    let mut count = 0;
+    for prefix in concerned(store, with).await? {
+        let mut pages = Outdated::below(&prefix);
+        while let Some(kvs) = pages.next(store, with).await? {
+            count += kvs.len() as u64;
+        }
+    }
+    Ok(count)
+}
+
+/// Reads the values that do not match the configuration, in pages that are not empty.
+struct Outdated {
+    unread: Option<RangeRequest>,
+}
+
+impl Outdated {
+    fn below(prefix: &str) -> Self {
+        Self { unread: Some(RangeRequest::prefix(prefix.to_owned()).limit(PAGE_SIZE)) }
+    }
+
+    async fn next(
+        &mut self,
+        store: &SharedStore,
+        with: &Encryption,
+    ) -> Result<Option<Vec<KeyValue>>, Error> {
+        while let Some(request) = self.unread.take() {
+            let mut page = store.page(request.clone()).await?;
+            if page.more {
+                self.unread = page.kvs.last().map(|last| after(&request, &last.key));
+            }
+            page.kvs.retain(|kv| !with.is_current(&kv.key, &kv.value));
+            if !page.kvs.is_empty() {
+                return Ok(Some(page.kvs));
+            }
+        }
+        Ok(None)
+    }
+}
+
 /// The rest of a range after this key.
 fn after(request: &RangeRequest, last: &[u8]) -> RangeRequest {
     let start = [last, &[0]].concat().into();
@@ -180,20 +232,46 @@ fn after(request: &RangeRequest, last: &[u8]) -> RangeRequest {
     RangeRequest { range, ..request.clone() }
 }
 
-/// Rewrites one value; `false` if it has changed meanwhile.
+/// Rewrites values in few transactions, and returns how many. One that fails, because it is too large or because of one of
+/// its values, is split in halves.
+async fn rewrite_page(
+    store: &SharedStore,
+    with: &Encryption,
+    seams: &Seams,
+    kvs: &[KeyValue],
+) -> Result<u64, Error> {
+    let mut count = 0;
+    let mut failure = None;
+    let mut batches = vec![kvs];
+    while let Some(batch) = batches.pop() {
+        match rewrite(store, with, seams, batch).await {
+            Ok(true) => count += batch.len() as u64,
+            Err(error) if error.is_transient() => return Err(error),
+            _ if batch.len() > 1 => batches.extend(batch.chunks(batch.len().div_ceil(2))),
+            Ok(false) => {}
+            Err(error) => failure = Some(error),
+        }
+    }
+    failure.map_or(Ok(count), Err)
+}
+
+/// Rewrites values in one transaction; `false` if one has changed meanwhile.
 async fn rewrite(
     store: &SharedStore,
     with: &Encryption,
     seams: &Seams,
-    kv: &KeyValue,
+    kvs: &[KeyValue],
 ) -> Result<bool, Error> {
-    let opened = with.open(&kv.key, &kv.value).map_err(|error| unreadable(&error))?;
-    let plain = opened.unwrap_or_else(|| kv.value.to_vec());
-    let value = seal(with, &seams.random, &kv.key, &plain).unwrap_or(plain);
-    let put =
-        PutOp { key: kv.key.clone(), value: value.into(), ignore_lease: true, ..PutOp::default() };
-    let unchanged = Compare::mod_revision(kv.key.clone(), kv.mod_revision);
-    Ok(store.txn(Txn::ops([Op::Put(put)]).when(unchanged)).await?.succeeded)
+    let mut txn = Txn::ops([]);
+    for kv in kvs {
+        let opened = with.open(&kv.key, &kv.value).map_err(|error| unreadable(&error))?;
+        let plain = opened.unwrap_or_else(|| kv.value.to_vec());
+        let value = seal(with, &seams.random, &kv.key, &plain).unwrap_or(plain).into();
+        let put = PutOp { key: kv.key.clone(), value, ignore_lease: true, ..PutOp::default() };
+        txn.success.push(Op::Put(put));
+        txn.compares.push(Compare::mod_revision(kv.key.clone(), kv.mod_revision));
+    }
+    Ok(store.txn(txn).await?.succeeded)
 }
 
 #[cfg(test)]

@@ -20,12 +20,10 @@ pub struct EncryptedStore {
 }
 
 /// Encrypts a value; `None` if the configuration does not encrypt this key.
-pub(crate) fn seal(
-    with: &Encryption,
-    random: &SharedRandom,
-    key: &[u8],
-    value: &[u8],
-) -> Option<Vec<u8>> {
+pub fn seal(with: &Encryption, random: &SharedRandom, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+    if !with.seals_key(key) {
+        return None;
+    }
     let mut salt = [0; SALT_BYTES];
     for part in salt.chunks_mut(8) {
         part.copy_from_slice(&random.next_u64().to_ne_bytes());
@@ -84,7 +82,7 @@ impl EncryptedStore {
     fn seal_txn(&self, txn: &mut Txn) -> Result<(), Error> {
         for compare in &txn.compares {
             let is_value = matches!(compare.target, CompareTarget::Value(_));
-            if is_value && seal(&self.with, &self.random, compare.range.start(), b"").is_some() {
+            if is_value && self.with.seals_key(compare.range.start()) {
                 let reason = "encrypted values cannot be compared: compare revisions";
                 return Err(Error::Invalid { reason: reason.to_owned() });
             }

@@ -33,6 +33,7 @@ const CONFINED: &[(&str, &[&str])] = &[
         &[
             "quorate-api-client",
             "quorate-auth",
+            "quorate-encryption",
             "quorate-etcd",
             "quorate-images",
             "quorate-machine",

@@ -4,7 +4,7 @@
 //! encrypted before every member can read it.
 
 use crate::{Error, MemberLauncher, RunningMember};
-use quorate_encryption::{EncryptedStore, Encryption, Marker};
+use quorate_encryption::{EncryptedStore, Encryption, MACHINES_PREFIX, Marker};
 use quorate_machine::Proposer;
 use quorate_macros::async_impl;
 use quorate_member::{Member, Role};
@@ -17,17 +17,20 @@ use std::time::Duration;
 
 /// The cluster version from which on all members can read encrypted values. Earlier ones take them for damaged objects.
 const READ_SINCE: u8 = 4;
+/// The same for state machines. Before it, their commands also enter the log unencrypted.
+const MACHINES_SINCE: u8 = 6;
 /// Interval at which the cluster's version is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Waits until every member can read encrypted values.
 async fn all_can_read(
+    since: u8,
     version: impl Fn() -> u8,
     clock: &dyn Clock,
     limit: Duration,
 ) -> Result<(), Error> {
     let rises = async {
-        while version() < READ_SINCE {
+        while version() < since {
             clock.sleep(POLL_INTERVAL).await;
         }
     };
@@ -129,15 +132,21 @@ impl EncryptedMember {
         };
         if with.seals()
             && let Some(member) = self.member.durable()
-            && Marker::read(&store).await?.is_none()
         {
-            if member.members().iter().any(|it| it.id == member.id() && it.role == Role::Learner) {
+            let is_joining =
+                member.members().iter().any(|it| it.id == member.id() && it.role == Role::Learner);
+            let is_first = Marker::read(&store).await?.is_none();
+            if is_first && is_joining {
                 let reason = "the cluster does not encrypt, so its servers could not read what this one writes: \
                               join without --encryption-provider-config, then turn encryption on for all";
                 return Err(Error::Setting { field: "encryption_config", reason: reason.into() });
             }
             let version = || member.core().cluster_version();
-            all_can_read(version, &*self.seams.clock, limit).await?;
+            if with.prefixes().iter().any(|prefix| prefix == MACHINES_PREFIX) {
+                all_can_read(MACHINES_SINCE, version, &*self.seams.clock, limit).await?;
+            } else if is_first {
+                all_can_read(READ_SINCE, version, &*self.seams.clock, limit).await?;
+            }
         }
         Marker::announce(&store, with).await?;
         let rewriting = (self.rewrite)(store, Arc::clone(with), self.seams.clone());
@@ -209,7 +218,7 @@ mod tests {
         let limit = Duration::from_secs(60);
         let wait = || {
             let version = || version.load(Ordering::Relaxed);
-            all_can_read(version, &*clock, limit).boxed()
+            all_can_read(READ_SINCE, version, &*clock, limit).boxed()
         };
         let mut waits = wait();
         assert!((&mut waits).now_or_never().is_none());
