@@ -49,8 +49,8 @@ pub enum Event<V> {
     /// The events so far add up to the map at this revision. It follows the keys that exist at the
     /// start, and the changes that a compaction or an error of the store had hidden.
     Synced(Revision),
-    /// All changes of one transaction or command have been reported. [`Map::watch`] leaves this out.
-    Committed(Revision),
+    /// So many of the next items belong together: a copy is consistent only after all of them. [`Map::watch`] leaves this out.
+    Batch(usize),
 }
 
 impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
@@ -174,14 +174,17 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
         self.follow(prefix, Self::events)
     }
 
-    /// As [`Map::watch`], with an [`Event::Committed`] after the changes of each transaction.
+    /// As [`Map::watch`], but after the first [`Event::Synced`], an [`Event::Batch`] precedes two or more changes that belong
+    /// together: those of one transaction, or those that a compaction has hidden.
     #[must_use]
-    pub fn watch_commits(&self, prefix: &str) -> BoxStream<'static, Result<Event<V>, Error>> {
-        self.follow(prefix, |map, changes| {
+    pub fn watch_batches(&self, prefix: &str) -> BoxStream<'static, Result<Event<V>, Error>> {
+        let mut has_listed = false;
+        self.follow(prefix, move |map, changes| {
             let mut events = map.events(changes);
-            if !changes.synced {
-                events.push(Ok(Event::Committed(changes.revision)));
+            if has_listed && changes.events.len() > 1 {
+                events.insert(0, Ok(Event::Batch(changes.events.len())));
             }
+            has_listed = true;
             events
         })
     }
@@ -216,7 +219,7 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     fn follow(
         &self,
         prefix: &str,
-        events: impl Fn(&Self, &Changes) -> Vec<Result<Event<V>, Error>> + Send + 'static,
+        mut events: impl FnMut(&Self, &Changes) -> Vec<Result<Event<V>, Error>> + Send + 'static,
     ) -> BoxStream<'static, Result<Event<V>, Error>> {
         let follower = Follower::new(Arc::clone(&self.store), KeyRange::prefix(self.key(prefix)));
         let map = self.clone();
