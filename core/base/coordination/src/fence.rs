@@ -6,8 +6,7 @@ use quorate_store::{Compare, CompareOp, CompareTarget, KeyRange};
 /// A key of the store and the value that it has while somebody owns something. A write that carries the fence is refused once
 /// the key has another value or is gone, however long the write was delayed.
 ///
-/// The key must never get the same value again, so include an epoch. For the commands of a state machine, the key has to begin
-/// with `/quorate/machine`.
+/// The key must never get the same value again, so include an epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Fence {
     key: Bytes,
