@@ -2,16 +2,21 @@
 //!
 //! Invariant: a release that is too old for a command returns no result.
 
+use crate::draft::Draft;
 use crate::keys::Keys;
+use crate::maintenance::Maintenance;
 use crate::requests::Requests;
-use crate::state::{Draft, Source, Writes};
+use crate::schema::Declared;
+use crate::source::{Source, Writes};
 use crate::wire::{Envelope, Kind, Outcome};
-use crate::{State, StateMachine, encode, versions};
+use crate::{Schema, State, StateMachine, encode, versions};
+use bytes::Bytes;
 use quorate_guard::Call;
 use quorate_store::Op;
 use quorate_types::limits::REQUEST_WINDOW;
 use std::any::TypeId;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A machine without its types.
@@ -20,6 +25,7 @@ pub(crate) struct Registered {
     pub(crate) version: u32,
     pub(crate) type_id: TypeId,
     pub(crate) keys: Keys,
+    pub(crate) schema: Declared,
     run: Box<Run>,
 }
 
@@ -39,12 +45,14 @@ pub(crate) struct Unsupported(pub(crate) u32);
 
 impl Registered {
     pub(crate) fn new<M: StateMachine>(machine: M) -> Self {
+        let machine = Arc::new(machine);
         Self {
             name: M::NAME,
             version: M::VERSION,
             type_id: TypeId::of::<M>(),
             keys: Keys::of(M::NAME),
-            run: Box::new(move |draft, json| run(&machine, draft, json)),
+            schema: Schema::collect(Arc::clone(&machine)),
+            run: Box::new(move |draft, json| run(&*machine, draft, json)),
         }
     }
 
@@ -53,9 +61,13 @@ impl Registered {
         source: &dyn Source,
         command: &[u8],
     ) -> Result<Effects, Unsupported> {
-        let active = source.get(&self.keys.active).map_or(0, |text| versions::parse(&text));
+        let active =
+            source.get(self.keys.active.as_bytes()).map_or(0, |text| versions::parse(&text));
         if active > self.version {
             return Err(Unsupported(active));
+        }
+        if let Some(maintenance) = Maintenance::decode(command) {
+            return Ok(maintenance.apply(Draft::new(source, self, active)));
         }
         let Some(command) = Envelope::decode(command) else {
             return Ok(Effects::none(Kind::Refused, "it was not sent by the machine's client"));
@@ -66,7 +78,9 @@ impl Registered {
             return Ok(Effects { outcome, writes: Writes::new() });
         }
         let mut effects = self.apply_new(source, active, command)?;
-        requests.remember(id, &effects.outcome, REQUEST_WINDOW, &mut effects.writes);
+        if !effects.outcome.is_provisional() {
+            requests.remember(id, &effects.outcome, REQUEST_WINDOW, &mut effects.writes);
+        }
         Ok(effects)
     }
 
@@ -80,7 +94,7 @@ impl Registered {
             let reason = format!("it needs version {}, which is not active", command.since);
             return Ok(Effects::none(Kind::Refused, reason));
         }
-        let draft = Draft::new(source, &self.keys.state, active);
+        let draft = Draft::new(source, self, active);
         // Outside `run`, because the application's serde code may panic as well.
         match guard(self.name).run(|| (self.run)(draft, command.json)) {
             Ok(Ok(effects)) => {
@@ -115,7 +129,7 @@ impl Effects {
 
 /// The operations that carry out writes.
 pub(crate) fn ops(writes: Writes) -> Vec<Op> {
-    let op = |(key, json): (String, _)| match json {
+    let op = |(key, json): (Bytes, _)| match json {
         Some(json) => Op::put(key, json),
         None => Op::delete(key),
     };
@@ -123,24 +137,30 @@ pub(crate) fn ops(writes: Writes) -> Vec<Op> {
 }
 
 /// A command that hangs is reported by its member.
-fn guard(name: &str) -> Call<'_> {
+pub(crate) fn guard(name: &str) -> Call<'_> {
     Call::new("state machine", name, "apply").stuck_after(Duration::MAX)
 }
 
 fn run<M: StateMachine>(machine: &M, draft: Draft<'_>, json: &[u8]) -> serde_json::Result<Effects> {
     let command = serde_json::from_slice(json)?;
-    let (source, mut state) = (draft.source, State::new(draft));
+    let source = draft.overlay.source;
+    let keys = &draft.machine.keys;
+    if let Err(outcome) = draft.check_blocking_migrations() {
+        return Ok(Effects { outcome, writes: Writes::new() });
+    }
     // A panic may be the consequence of a value that was left out, which is then the better reason.
-    let answer = guard(M::NAME).run(|| machine.apply(&mut state, command));
-    let (kind, json, writes) = match (state.finish(), answer) {
-        (Err((key, error)), _) => {
-            return Ok(Effects::none(Kind::Refused, format!("invalid value of {key:?}: {error}")));
-        }
+    let answer = guard(M::NAME).run(|| machine.apply(&mut State::new(&draft), command));
+    let (kind, json, writes) = match (draft.finish(), answer) {
+        (Err(outcome), _) => return Ok(Effects { outcome, writes: Writes::new() }),
         (Ok(_), Err(panic)) => return Ok(Effects::none(Kind::Panicked, panic.message())),
         (Ok(writes), Ok(Ok(response))) => {
             (Kind::Response, encode::answer(source, &response), writes)
         }
-        (Ok(_), Ok(Err(why))) => (Kind::Rejection, encode::answer(source, &why), Writes::new()),
+        (Ok(mut writes), Ok(Err(why))) => {
+            // The rejection may rest on the time, so no later command may see an earlier one.
+            writes.retain(|key, _| *key == keys.time);
+            (Kind::Rejection, encode::answer(source, &why), writes)
+        }
     };
     Ok(match json {
         Ok(json) => Effects { outcome: Outcome::new(kind, json), writes },

@@ -1,6 +1,7 @@
 //! Commands, queries and watches of one machine.
 
 use crate::apply::Registered;
+use crate::readiness::Retry;
 use crate::versions::{self, Versions};
 use crate::wire::{self, Envelope, Outcome};
 use crate::{Error, Event, Proposer, RequestId, StateMachine};
@@ -8,7 +9,7 @@ use bytes::{Buf, Bytes};
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use quorate_coordination::Map;
 use quorate_seams::{Backoff, Seams, SharedClock, SharedRandom, timeout};
-use quorate_store::{Certainty, RangeRequest, SharedStore};
+use quorate_store::{Certainty, Consistency, RangeRequest, SharedStore};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -28,7 +29,8 @@ const BACKOFF: Backoff = Backoff { base: Duration::from_millis(5), limit: Durati
 pub struct Client<M: StateMachine> {
     inner: Arc<Inner>,
     state: Map<M::Value>,
-    activation_timeout: Duration,
+    consistency: Consistency,
+    pub(crate) activation_timeout: Duration,
 }
 
 /// The part of a client that does not depend on the machine's types.
@@ -55,7 +57,7 @@ impl<M: StateMachine> Client<M> {
     ) -> Result<Result<M::Response, M::Rejection>, Error> {
         let (since, command) = (wire::since::<M>(&command), Envelope::encode::<M>(&command, None)?);
         self.admit(since).await?;
-        self.inner.propose(command).await?.decode::<M>()
+        self.inner.propose(command, self.activation_timeout).await?.decode::<M>()
     }
 
     /// A new id for [`Client::execute_once`]. Take it just before the first attempt.
@@ -96,13 +98,21 @@ impl<M: StateMachine> Client<M> {
         let (mut failures, mut unknown) = (0, None);
         loop {
             let error = match self.admit(since).await {
-                Ok(()) => match self.inner.propose(command.clone()).await {
-                    Ok(outcome) => return outcome.decode::<M>(),
-                    Err(error) if error.certainty() == Certainty::Unknown => {
-                        unknown.insert(error).clone()
+                Ok(()) => {
+                    match self.inner.propose(command.clone(), self.activation_timeout).await {
+                        Ok(outcome) => match unknown {
+                            // An earlier attempt may still arrive, and nothing would keep it out.
+                            Some(error) if outcome.is_provisional() => {
+                                return Err(Error::Store(error));
+                            }
+                            _ => return outcome.decode::<M>(),
+                        },
+                        Err(error) if error.certainty() == Certainty::Unknown => {
+                            unknown.insert(error).clone()
+                        }
+                        Err(error) => error,
                     }
-                    Err(error) => error,
-                },
+                }
                 Err(Error::Store(error)) => error,
                 Err(error) => return Err(error),
             };
@@ -117,7 +127,11 @@ impl<M: StateMachine> Client<M> {
     /// The same client with [serializable reads](Map::serializable), which work without a majority and may be stale.
     #[must_use]
     pub fn serializable(&self) -> Self {
-        Self { state: self.state.serializable(), ..self.clone() }
+        Self {
+            state: self.state.serializable(),
+            consistency: Consistency::Serializable,
+            ..self.clone()
+        }
     }
 
     /// The value of a key.
@@ -161,7 +175,8 @@ impl<M: StateMachine> Client<M> {
     }
 
     /// Sets how long a command waits for its version to become active before it fails with
-    /// [`Error::Inactive`]; 5 seconds by default.
+    /// [`Error::Inactive`]; 5 seconds by default. Commands and queries wait as long for an index or a
+    /// migration before they fail with [`Error::NotReady`].
     #[must_use]
     pub fn activation_timeout(mut self, limit: Duration) -> Self {
         self.activation_timeout = limit;
@@ -177,7 +192,28 @@ impl<M: StateMachine> Client<M> {
         let state = Map::new(Arc::clone(&store), &*machine.keys.state);
         let (clock, random) = (Arc::clone(&seams.clock), Arc::clone(&seams.random));
         let inner = Inner { machine, store, proposer, clock, random, active: AtomicU32::new(0) };
-        Self { inner: Arc::new(inner), state, activation_timeout: ACTIVATION_TIMEOUT }
+        Self {
+            inner: Arc::new(inner),
+            state,
+            consistency: Consistency::Linearizable,
+            activation_timeout: ACTIVATION_TIMEOUT,
+        }
+    }
+
+    pub(crate) fn machine(&self) -> &Arc<Registered> {
+        &self.inner.machine
+    }
+
+    pub(crate) fn store(&self) -> &SharedStore {
+        &self.inner.store
+    }
+
+    pub(crate) fn consistency(&self) -> Consistency {
+        self.consistency
+    }
+
+    pub(crate) fn clock(&self) -> &SharedClock {
+        &self.inner.clock
     }
 
     /// Makes sure that every member can apply a command.
@@ -192,8 +228,20 @@ impl<M: StateMachine> Client<M> {
 }
 
 impl Inner {
-    async fn propose(&self, command: Bytes) -> Result<Outcome, quorate_store::Error> {
-        Ok(Outcome(self.proposer.propose(self.machine.name, command).await?.1))
+    /// Sends a command, and again for up to `limit` while the machine is not ready for it.
+    async fn propose(
+        &self,
+        command: Bytes,
+        limit: Duration,
+    ) -> Result<Outcome, quorate_store::Error> {
+        let mut retry = Retry::new(&*self.clock, limit);
+        loop {
+            let outcome =
+                Outcome(self.proposer.propose(self.machine.name, command.clone()).await?.1);
+            if !retry.pause_after(&outcome).await {
+                return Ok(outcome);
+            }
+        }
     }
 
     /// Waits until a version is active.

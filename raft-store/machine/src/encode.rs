@@ -2,7 +2,7 @@
 //!
 //! Invariant: beside a member of an earlier release, the result is the one of that release, down to the text of an error.
 
-use crate::state::Source;
+use crate::source::Source;
 use crate::versions::{EXACT, READ_BACK, all_publish};
 use quorate_json::ErrorKind;
 use serde::Serialize;
@@ -49,8 +49,10 @@ mod tests {
     fn a_value_is_refused_only_as_the_oldest_member_refuses_it() {
         let outcomes = |oldest: &'static str| {
             let mut source = Replica::default();
-            source.keys.insert(format!("{MEMBERS}1"), r#"{"/exact":0,"/read-back":0}"#.into());
-            source.keys.insert(format!("{MEMBERS}2"), oldest.into());
+            source
+                .keys
+                .insert(format!("{MEMBERS}1").into(), r#"{"/exact":0,"/read-back":0}"#.into());
+            source.keys.insert(format!("{MEMBERS}2").into(), oldest.into());
             let infinite = [Some(f64::INFINITY)];
             let all = [
                 value(&source, &[f64::NAN]),

@@ -9,7 +9,7 @@ pub enum Error {
     /// The store failed or refused the request.
     #[error(transparent)]
     Store(#[from] quorate_store::Error),
-    /// A machine's name or version is not allowed, or its name is taken.
+    /// A machine's name, version or schema is not allowed, or its name is taken.
     #[error("cannot register the machine {machine:?}: {reason}")]
     Invalid {
         /// The machine's name.
@@ -97,6 +97,51 @@ pub enum Error {
         /// The machine's name.
         machine: &'static str,
     },
+    /// The command would have given two rows the same key in a unique index. It had no effect.
+    #[error(
+        "the machine {machine:?} cannot apply the command: another row of the table {table:?} has \
+         the same key in the unique index {index:?}"
+    )]
+    #[non_exhaustive]
+    Duplicate {
+        /// The machine's name.
+        machine: &'static str,
+        /// The table's name.
+        table: String,
+        /// The index's name.
+        index: String,
+    },
+    /// The command or query has to wait for an index, a migration or an upgrade. It had no effect.
+    #[error("the machine {machine:?} is not ready for this request yet: {reason}")]
+    #[non_exhaustive]
+    NotReady {
+        /// The machine's name.
+        machine: &'static str,
+        /// What it waits for.
+        reason: String,
+    },
+    /// The command or query needs an index or a migration that cannot get past a row. It had no
+    /// effect. The leader goes on once that row is written, or a release with a fix leads.
+    #[error("the machine {machine:?} cannot complete its schema: {reason}")]
+    #[non_exhaustive]
+    Stuck {
+        /// The machine's name.
+        machine: &'static str,
+        /// The row, and what is wrong with it.
+        reason: String,
+    },
+    /// A query has an invalid key or an undeclared index, or found a row that cannot be decoded.
+    #[error("cannot query the machine {machine:?}: {reason}")]
+    #[non_exhaustive]
+    Query {
+        /// The machine's name.
+        machine: &'static str,
+        /// What is wrong.
+        reason: String,
+    },
+    /// A cursor does not come from a page of this table or index.
+    #[error("the cursor is damaged, or belongs to another table or index: start at the first page")]
+    InvalidCursor,
 }
 
 impl Error {
@@ -115,7 +160,7 @@ impl Error {
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Store(error) => error.is_transient(),
-            Self::Inactive { .. } => true,
+            Self::Inactive { .. } | Self::NotReady { .. } => true,
             _ => false,
         }
     }

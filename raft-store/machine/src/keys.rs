@@ -1,5 +1,9 @@
 //! Where machines and their versions are stored.
 
+use bytes::Bytes;
+
+const MAX_NAME_BYTES: usize = 63;
+
 /// The prefix of [`ACTIVE`] and [`MEMBERS`].
 pub(crate) const VERSIONS: &str = "/quorate/machine-versions/";
 /// Followed by a machine's name: its active version.
@@ -14,13 +18,63 @@ pub(crate) struct Keys {
     pub(crate) active: String,
     /// The prefix of everything that its commands write.
     pub(crate) root: String,
-    /// The prefix of its state.
+    /// The prefix of its map.
     pub(crate) state: String,
+    /// The prefix of the rows of all its tables.
+    pub(crate) tables: String,
+    /// The prefix of the queues of all its timers.
+    pub(crate) timer_queues: Bytes,
+    /// The key of its catalog of indexes and migrations.
+    pub(crate) catalog: Bytes,
+    /// The key of the latest time that a command has seen.
+    pub(crate) time: Bytes,
 }
 
 impl Keys {
     pub(crate) fn of(name: &str) -> Self {
         let root = format!("/quorate/machines/{name}/");
-        Self { active: format!("{ACTIVE}{name}"), state: format!("{root}state/"), root }
+        Self {
+            active: format!("{ACTIVE}{name}"),
+            state: format!("{root}state/"),
+            tables: format!("{root}tables/"),
+            timer_queues: format!("{root}due/").into(),
+            catalog: format!("{root}schema").into(),
+            time: format!("{root}time").into(),
+            root,
+        }
     }
+
+    /// The prefix of a table's rows.
+    pub(crate) fn table(&self, name: &str) -> Bytes {
+        [&self.tables, name, "/"].concat().into()
+    }
+
+    /// The prefix of an index's entries.
+    pub(crate) fn index(&self, path: &str) -> Bytes {
+        [&self.root, "indexes/", path, "/"].concat().into()
+    }
+
+    /// The prefix of a timer's deadlines by key.
+    pub(crate) fn deadlines(&self, timer: &str) -> Bytes {
+        [&self.root, "timers/", timer, "/"].concat().into()
+    }
+
+    /// The prefix of a timer's keys by deadline.
+    pub(crate) fn timer_queue(&self, timer: &str) -> Bytes {
+        [&self.timer_queues, timer.as_bytes(), b"/"].concat().into()
+    }
+}
+
+/// Whether a machine, table, index, timer or migration may have this name.
+pub(crate) const fn is_name(name: &str) -> bool {
+    let mut rest = name.as_bytes();
+    while let [b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.', tail @ ..] = rest {
+        rest = tail;
+    }
+    rest.is_empty() && !name.is_empty() && name.len() <= MAX_NAME_BYTES
+}
+
+#[track_caller]
+pub(crate) const fn assert_name(name: &str) {
+    assert!(is_name(name), "a name must be 1 to 63 lower-case letters, digits, '-', '_' and '.'");
 }

@@ -2,6 +2,7 @@
 //!
 //! Implement [`StateMachine`], register it with [`Machines`] on every member, and send it commands
 //! with a [`Client`]. A `Cluster` does the wiring. [`testing`] runs a machine without a store.
+//! Its state consists of [`Table`]s; a [`Schema`] adds [`Index`]es, [`Timer`]s and [`Migration`]s.
 //!
 //! Invariants: the state is ordinary keys below `/quorate/machines/<name>/`, so snapshots, backups
 //! and hashes cover it. A command runs on the leader, and the log has only its effects, so no
@@ -42,18 +43,29 @@
 
 mod apply;
 mod client;
+mod draft;
 mod encode;
 mod error;
 mod keys;
 mod machine;
 mod machines;
+mod maintenance;
 mod memory;
+mod overlay;
 mod proposer;
+mod query;
 #[cfg(feature = "raft")]
 mod raft;
+mod readiness;
 mod requests;
+mod schema;
+mod source;
+mod span;
 mod state;
+mod tables;
 pub mod testing;
+mod time;
+mod timer;
 mod versions;
 mod wire;
 
@@ -62,7 +74,11 @@ pub use error::Error;
 pub use machine::StateMachine;
 pub use machines::Machines;
 pub use proposer::Proposer;
+pub use query::{Cursor, IndexClient, Page, Query, TableClient};
 pub use quorate_coordination::{Entry, Event};
 pub use requests::RequestId;
+pub use schema::{Migration, Schema};
 pub use state::State;
+pub use tables::{AsKey, Index, IndexHandle, Prefix, Rows, Table, TableHandle};
+pub use timer::{Timer, TimerHandle};
 pub use versions::check_versions;

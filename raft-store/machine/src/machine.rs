@@ -1,6 +1,6 @@
 //! The trait [`StateMachine`].
 
-use crate::State;
+use crate::{Schema, State};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -21,8 +21,15 @@ pub trait StateMachine: Send + Sync + 'static {
     type Response: Serialize + DeserializeOwned + Send + 'static;
     /// Why a command was not accepted; a `String` will do.
     type Rejection: Serialize + DeserializeOwned + Send + 'static;
-    /// The values of the state, which is a map with strings as keys.
+    /// The values of its map, which has strings as keys; `()` if it uses only tables.
     type Value: Serialize + DeserializeOwned + Send + 'static;
+
+    /// Declares its indexes, timers and migrations. Tables need no declaration.
+    fn schema(_schema: &mut Schema<Self>)
+    where
+        Self: Sized,
+    {
+    }
 
     /// The first version that knows a command. Until that version is active, the command is refused
     /// before it runs.
@@ -34,7 +41,7 @@ pub trait StateMachine: Send + Sync + 'static {
     }
 
     /// Applies a command: on the leader, one at a time. Only its changes to `state` are replicated,
-    /// so it may read a clock or draw random numbers.
+    /// so it may draw random numbers. For the time, use [`State::now`].
     ///
     /// If these changes cannot be committed, for example after an election, they are discarded and
     /// the command may run again. So it must change nothing but `state`. The commands of all machines

@@ -1,14 +1,13 @@
 //! The machines of a program.
 
 use crate::apply::Registered;
+use crate::keys::is_name;
 use crate::{Client, Error, Proposer, StateMachine};
-use quorate_seams::Seams;
+use quorate_seams::{Seams, SharedClock, SystemClock};
 use quorate_store::SharedStore;
 use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-const MAX_NAME_BYTES: usize = 63;
 
 /// The state machines that a program has.
 ///
@@ -17,6 +16,7 @@ const MAX_NAME_BYTES: usize = 63;
 #[derive(Clone, Debug, Default)]
 pub struct Machines {
     pub(crate) all: Vec<Arc<Registered>>,
+    clock: Option<SharedClock>,
 }
 
 impl Machines {
@@ -25,28 +25,37 @@ impl Machines {
         self.all.push(Arc::new(Registered::new(machine)));
     }
 
+    /// Sets the clock of [`crate::State::now`] and of timers; by default the system's. Call it
+    /// before `install` or [`Machines::in_memory`].
+    pub fn set_clock(&mut self, clock: SharedClock) {
+        self.clock = Some(clock);
+    }
+
+    pub(crate) fn clock(&self) -> SharedClock {
+        self.clock.clone().unwrap_or_else(SystemClock::shared)
+    }
+
     /// Whether there is no machine.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
-    /// Checks names and versions.
+    /// Checks names, versions and schemas.
     ///
     /// # Errors
     /// [`Error::Invalid`].
     pub fn check(&self) -> Result<(), Error> {
-        let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.');
         for (at, machine) in self.all.iter().enumerate() {
             let name = machine.name;
-            let is_valid =
-                (1..=MAX_NAME_BYTES).contains(&name.len()) && name.bytes().all(is_allowed);
-            let reason = if !is_valid {
+            let reason = if !is_name(name) {
                 "its name must be 1 to 63 lower-case letters, digits, '-', '_' and '.'"
             } else if machine.version == 0 {
                 "its version must be at least 1"
             } else if self.all[..at].iter().any(|other| other.name == name) {
                 "another machine has the same name"
+            } else if let Some(defect) = machine.schema.defect(machine.version) {
+                defect
             } else {
                 continue;
             };

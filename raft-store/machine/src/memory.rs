@@ -6,11 +6,13 @@
 //! writes one marker key, whose revision is compared.
 
 use crate::apply::{Registered, Unsupported, ops};
-use crate::state::{Source, Writes, with_prefix};
+use crate::source::{Source, Writes};
+use crate::span::{Direction, Span};
 use crate::versions::Versions;
 use crate::{Error, Machines, Proposer};
 use bytes::Bytes;
 use quorate_macros::async_impl;
+use quorate_seams::{SharedClock, Task, WallTime, spawn};
 use quorate_store::{
     Compare, Error as StoreError, KeyValue, Op, OpResponse, RangeRequest, SharedStore, Txn,
 };
@@ -23,7 +25,7 @@ use tokio::sync::Mutex;
 impl Machines {
     /// Runs the machines in this process, on a store that does not replicate commands, such as
     /// [`quorate_store::MemoryStore`]. Their versions become active at once. Nothing but commands
-    /// may write their keys.
+    /// may write their keys. Timers, index builds and migrations run while the proposer exists.
     ///
     /// # Errors
     /// As [`Machines::check`] and [`crate::check_versions`].
@@ -42,14 +44,20 @@ impl Machines {
             }
         }
         let machines = self.all.iter().map(|it| (Arc::clone(it), Mutex::default())).collect();
-        Ok(Arc::new(InMemory { store, machines }))
+        let proposer: Arc<dyn Proposer> =
+            Arc::new(InMemory { store: Arc::clone(&store), clock: self.clock(), machines });
+        if self.all.iter().all(|machine| machine.schema.is_empty()) {
+            return Ok(proposer);
+        }
+        Ok(Arc::new(Maintained { _maintenance: spawn(self.maintain(&store, &proposer)), proposer }))
     }
 }
 
 /// Keys in memory.
 #[derive(Clone, Default)]
 pub(crate) struct Replica {
-    pub(crate) keys: BTreeMap<String, Bytes>,
+    pub(crate) keys: BTreeMap<Bytes, Bytes>,
+    pub(crate) time: WallTime,
     pub(crate) revision: Revision,
 }
 
@@ -66,13 +74,18 @@ impl Replica {
 }
 
 impl Source for Replica {
-    fn get(&self, key: &str) -> Option<Bytes> {
+    fn get(&self, key: &[u8]) -> Option<Bytes> {
         self.keys.get(key).cloned()
     }
 
-    fn first(&self, prefix: &str, limit: usize) -> Vec<(String, Bytes)> {
-        let found = with_prefix(&self.keys, prefix).take(limit);
-        found.map(|(key, json)| (key.clone(), json.clone())).collect()
+    fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Vec<(Bytes, Bytes)> {
+        let mut within = self.keys.range(span.clone());
+        let found = std::iter::from_fn(|| direction.next(&mut within)).take(limit);
+        found.map(|(key, value)| (key.clone(), value.clone())).collect()
+    }
+
+    fn wall_time(&self) -> Option<WallTime> {
+        Some(self.time)
     }
 
     fn revision(&self) -> Revision {
@@ -80,8 +93,23 @@ impl Source for Replica {
     }
 }
 
+/// A proposer that keeps the maintenance of its machines running.
+#[derive(Debug)]
+struct Maintained {
+    proposer: Arc<dyn Proposer>,
+    _maintenance: Task<()>,
+}
+
+#[async_impl]
+impl Proposer for Maintained {
+    async fn propose(&self, name: &str, command: Bytes) -> Result<(Revision, Bytes), StoreError> {
+        self.proposer.propose(name, command).await
+    }
+}
+
 struct InMemory {
     store: SharedStore,
+    clock: SharedClock,
     machines: Vec<(Arc<Registered>, Mutex<Option<Cached>>)>,
 }
 
@@ -106,6 +134,7 @@ impl Proposer for InMemory {
                 None => cache.insert(self.load(machine, &marker).await?),
             };
             cached.replica.revision = cached.replica.revision.max(self.store.status().revision);
+            cached.replica.time = self.clock.wall();
             let effects =
                 machine.apply(&cached.replica, &command).map_err(|Unsupported(version)| {
                     invalid(format!("this program lacks version {version} of the machine {name:?}"))
@@ -142,8 +171,11 @@ impl InMemory {
             kvs.iter().find(|kv| kv.key == key).map_or(Revision::NONE, |kv| kv.mod_revision)
         };
         let (marker, active) = (changed(marker), changed(&keys.active));
-        let replica =
-            Replica { keys: kvs.into_iter().map(entry).collect(), revision: done.revision };
+        let replica = Replica {
+            keys: kvs.into_iter().map(entry).collect(),
+            time: self.clock.wall(),
+            revision: done.revision,
+        };
         Ok(Cached { replica, marker, active })
     }
 }
@@ -154,7 +186,6 @@ impl fmt::Debug for InMemory {
     }
 }
 
-/// A key as text, and its value.
-pub(crate) fn entry(kv: KeyValue) -> (String, Bytes) {
-    (String::from_utf8_lossy(&kv.key).into_owned(), kv.value)
+pub(crate) fn entry(kv: KeyValue) -> (Bytes, Bytes) {
+    (kv.key, kv.value)
 }

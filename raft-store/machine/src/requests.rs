@@ -6,7 +6,7 @@
 //! Invariant: a request is never applied twice. One that is older than the newest forgotten request
 //! may have been forgotten itself, and is refused.
 
-use crate::state::{Source, Writes};
+use crate::source::{Source, Writes};
 use crate::wire::{Kind, Outcome};
 use bytes::Bytes;
 use quorate_types::{Revision, limits};
@@ -49,7 +49,7 @@ pub(crate) struct Requests<'a> {
 
 impl<'a> Requests<'a> {
     pub(crate) fn read(source: &'a dyn Source, root: &'a str) -> Self {
-        let stored = source.get(&format!("{root}requests/ring"));
+        let stored = source.get(format!("{root}requests/ring").as_bytes());
         let ring = stored.and_then(|json| serde_json::from_slice(&json).ok());
         let (count, forgotten) = ring.unwrap_or_default();
         Self { source, root, count, forgotten }
@@ -71,7 +71,8 @@ impl<'a> Requests<'a> {
         writes: &mut Writes,
     ) {
         let slot = format!("{}requests/ring/{}", self.root, self.count % window);
-        let oldest = self.source.get(&slot).and_then(|json| serde_json::from_slice(&json).ok());
+        let oldest =
+            self.source.get(slot.as_bytes()).and_then(|json| serde_json::from_slice(&json).ok());
         let mut forgotten = self.forgotten;
         if let Some((id, applied)) = oldest {
             writes.insert(self.by_id(id), None);
@@ -85,13 +86,13 @@ impl<'a> Requests<'a> {
         }
         let entry = format!("[\"{}\",{}]", String::from(id), self.source.revision().next().0);
         let ring = format!("[{},{forgotten}]", self.count + 1);
-        writes.insert(slot, Some(entry.into()));
-        writes.insert(format!("{}requests/ring", self.root), Some(ring.into()));
+        writes.insert(slot.into(), Some(entry.into()));
+        writes.insert(format!("{}requests/ring", self.root).into(), Some(ring.into()));
         writes.insert(self.by_id(id), Some(remembered(outcome)));
     }
 
-    fn by_id(&self, id: RequestId) -> String {
-        format!("{}requests/ids/{:032x}", self.root, id.random)
+    fn by_id(&self, id: RequestId) -> Bytes {
+        format!("{}requests/ids/{:032x}", self.root, id.random).into()
     }
 }
 
@@ -111,6 +112,8 @@ fn remembered(outcome: &Outcome) -> Bytes {
 mod tests {
     use super::*;
     use crate::memory::Replica;
+    use crate::span::{Direction, Span};
+    use quorate_seams::WallTime;
 
     fn id(random: u128, replica: &Replica) -> RequestId {
         RequestId { random, created: replica.revision }
@@ -142,12 +145,16 @@ mod tests {
     struct Lagging<'a>(&'a Replica);
 
     impl Source for Lagging<'_> {
-        fn get(&self, key: &str) -> Option<Bytes> {
+        fn get(&self, key: &[u8]) -> Option<Bytes> {
             self.0.get(key)
         }
 
-        fn first(&self, prefix: &str, limit: usize) -> Vec<(String, Bytes)> {
-            self.0.first(prefix, limit)
+        fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Vec<(Bytes, Bytes)> {
+            self.0.scan(span, direction, limit)
+        }
+
+        fn wall_time(&self) -> Option<WallTime> {
+            self.0.wall_time()
         }
 
         fn revision(&self) -> Revision {

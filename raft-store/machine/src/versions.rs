@@ -5,7 +5,7 @@
 
 use crate::Error;
 use crate::keys::{ACTIVE, MEMBERS, VERSIONS};
-use crate::state::Source;
+use crate::source::Source;
 use futures::StreamExt;
 use quorate_store::{
     Compare, CompareOp, CompareTarget, KeyRange, KeyValue, RangeRequest, SharedStore, Store,

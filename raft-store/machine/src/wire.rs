@@ -70,6 +70,9 @@ pub(crate) enum Kind {
     Panicked = 2,
     Refused = 3,
     Forgotten = 4,
+    Duplicate = 16,
+    NotReady = 17,
+    Stuck = 18,
 }
 
 /// An encoded outcome.
@@ -83,12 +86,29 @@ impl Outcome {
         Self(bytes.into())
     }
 
+    pub(crate) fn refused(reason: String) -> Self {
+        Self::new(Kind::Refused, reason)
+    }
+
+    /// Whether the command has yet to get its turn, after an index build or a migration. Its request
+    /// id is not used up.
+    pub(crate) fn is_provisional(&self) -> bool {
+        matches!(self.kind(), Kind::NotReady | Kind::Stuck)
+    }
+
+    pub(crate) fn text(&self) -> String {
+        String::from_utf8_lossy(self.body()).into_owned()
+    }
+
     pub(crate) fn kind(&self) -> Kind {
         match self.0.last() {
             Some(0) => Kind::Response,
             Some(1) => Kind::Rejection,
             Some(2) => Kind::Panicked,
             Some(3) => Kind::Refused,
+            Some(16) => Kind::Duplicate,
+            Some(17) => Kind::NotReady,
+            Some(18) => Kind::Stuck,
             _ => Kind::Forgotten,
         }
     }
@@ -101,14 +121,27 @@ impl Outcome {
         &self,
     ) -> Result<Result<M::Response, M::Rejection>, Error> {
         let (machine, body) = (M::NAME, self.body());
-        let text = || String::from_utf8_lossy(body).into_owned();
         let answer = match self.kind() {
             Kind::Response => serde_json::from_slice(body).map(Ok),
             Kind::Rejection => serde_json::from_slice(body).map(Err),
-            Kind::Panicked => return Err(Error::Panicked { machine, message: text() }),
-            Kind::Refused => return Err(Error::Refused { machine, reason: text() }),
-            Kind::Forgotten => return Err(Error::Forgotten { machine }),
+            _ => return Err(self.error(machine)),
         };
         answer.map_err(|source| Error::Answer { machine, source })
+    }
+
+    /// The error for an outcome that is not the expected answer.
+    pub(crate) fn error(&self, machine: &'static str) -> Error {
+        let reason = self.text();
+        match self.kind() {
+            Kind::Panicked => Error::Panicked { machine, message: reason },
+            Kind::Forgotten => Error::Forgotten { machine },
+            Kind::Duplicate => {
+                let (table, index) = reason.split_once('/').unwrap_or_default();
+                Error::Duplicate { machine, table: table.to_owned(), index: index.to_owned() }
+            }
+            Kind::NotReady => Error::NotReady { machine, reason },
+            Kind::Stuck => Error::Stuck { machine, reason },
+            Kind::Refused | Kind::Response | Kind::Rejection => Error::Refused { machine, reason },
+        }
     }
 }

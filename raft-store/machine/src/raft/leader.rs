@@ -1,38 +1,52 @@
 //! Runs a command on the leader, which replicates its writes.
 
-use crate::apply::{Registered, Unsupported};
-use crate::state::Source;
+use super::Installed;
+use crate::apply::Unsupported;
+use crate::source::Source;
+use crate::span::{Direction, Span};
 use bytes::Bytes;
 use quorate_member::{Evaluation, LeaderMachine, LeaderView};
+use quorate_seams::{Clock, WallTime};
 use quorate_store::Error;
 use quorate_types::Revision;
 
-impl LeaderMachine for Registered {
+impl LeaderMachine for Installed {
     fn evaluate(&self, state: &LeaderView<'_>, command: &[u8]) -> Result<Evaluation, Error> {
-        let effects = self.apply(state, command).map_err(|Unsupported(needed)| {
+        let source = LeaderSource { view: state, clock: &*self.clock };
+        let effects = self.machine.apply(&source, command).map_err(|Unsupported(needed)| {
             Error::unavailable(format!(
                 "the command needs version {needed} of the machine {:?}, but the leader has \
                  version {}: upgrade it",
-                self.name, self.version
+                self.machine.name, self.machine.version
             ))
         })?;
-        let writes = effects.writes.into_iter().map(|(key, json)| (key.into(), json));
-        Ok(Evaluation::new(effects.outcome.0, writes.collect()))
+        Ok(Evaluation::new(effects.outcome.0, effects.writes.into_iter().collect()))
     }
 }
 
-impl Source for LeaderView<'_> {
-    fn get(&self, key: &str) -> Option<Bytes> {
-        LeaderView::get(self, key.as_bytes())
+struct LeaderSource<'v, 'a> {
+    view: &'v LeaderView<'a>,
+    clock: &'v dyn Clock,
+}
+
+impl Source for LeaderSource<'_, '_> {
+    fn get(&self, key: &[u8]) -> Option<Bytes> {
+        self.view.get(key)
     }
 
-    fn first(&self, prefix: &str, limit: usize) -> Vec<(String, Bytes)> {
-        let found = LeaderView::first(self, prefix.as_bytes(), limit).into_iter();
-        found.map(|(key, json)| (String::from_utf8_lossy(&key).into_owned(), json)).collect()
+    fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Vec<(Bytes, Bytes)> {
+        match direction {
+            Direction::Ascending => self.view.first_in(span.clone(), limit),
+            Direction::Descending => self.view.last_in(span.clone(), limit),
+        }
+    }
+
+    fn wall_time(&self) -> Option<WallTime> {
+        Some(self.clock.wall())
     }
 
     fn revision(&self) -> Revision {
-        self.min_revision()
+        self.view.min_revision()
     }
 
     fn revision_is_lower_bound(&self) -> bool {

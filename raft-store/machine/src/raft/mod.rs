@@ -6,7 +6,8 @@ mod publish;
 
 use crate::apply::{Registered, Unsupported, ops};
 use crate::memory::entry;
-use crate::state::Source;
+use crate::source::Source;
+use crate::span::{Direction, Span};
 use crate::wire::Envelope;
 use crate::{Machines, Proposer};
 use async_trait::async_trait;
@@ -15,6 +16,7 @@ use quorate_member::{
     LeaderMachine, Machine, MachineEffects, MachineError, MachineView, MemberOptions, MemberStore,
     SalvageOptions,
 };
+use quorate_seams::{SharedClock, WallTime};
 use quorate_types::Revision;
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -23,14 +25,26 @@ impl Machines {
     /// Adds the machines to a member. Call [`Machines::publish`] once it is ready.
     #[must_use]
     pub fn install(&self, options: MemberOptions) -> MemberOptions {
-        self.all.iter().fold(options, |options, machine| options.machine(Arc::clone(machine) as _))
+        self.installed().fold(options, MemberOptions::machine)
     }
 
     /// Adds the machines to a salvage, which needs them for commands of releases up to 0.3.
     #[must_use]
     pub fn install_for_salvage(&self, options: SalvageOptions) -> SalvageOptions {
-        self.all.iter().fold(options, |options, machine| options.machine(Arc::clone(machine) as _))
+        self.installed().fold(options, SalvageOptions::machine)
     }
+
+    fn installed(&self) -> impl Iterator<Item = Arc<dyn Machine>> {
+        let all = self.all.iter().cloned();
+        all.map(|machine| Arc::new(Installed { machine, clock: self.clock() }) as _)
+    }
+}
+
+/// A machine on one member.
+#[derive(Debug)]
+struct Installed {
+    machine: Arc<Registered>,
+    clock: SharedClock,
 }
 
 #[async_trait]
@@ -45,9 +59,9 @@ impl Proposer for MemberStore {
 }
 
 /// Every member runs a command, which is how entries from before cluster version 6 are applied.
-impl Machine for Registered {
+impl Machine for Installed {
     fn name(&self) -> &str {
-        self.name
+        self.machine.name
     }
 
     fn apply(
@@ -56,12 +70,12 @@ impl Machine for Registered {
         command: Bytes,
     ) -> Result<MachineEffects, MachineError> {
         let source = MemberSource { view, failure: OnceCell::new() };
-        let applied = Registered::apply(self, &source, &command);
+        let applied = self.machine.apply(&source, &command);
         if let Some(failure) = source.failure.into_inner() {
             return Err(failure);
         }
         let effects =
-            applied.map_err(|Unsupported(version)| view.unsupported(self.name, version))?;
+            applied.map_err(|Unsupported(version)| view.unsupported(self.machine.name, version))?;
         Ok(MachineEffects { ops: ops(effects.writes), answer: effects.outcome.0 })
     }
 
@@ -91,12 +105,17 @@ impl MemberSource<'_, '_> {
 }
 
 impl Source for MemberSource<'_, '_> {
-    fn get(&self, key: &str) -> Option<Bytes> {
-        self.check(self.view.get(key.as_bytes())).map(|kv| kv.value)
+    fn get(&self, key: &[u8]) -> Option<Bytes> {
+        self.check(self.view.get(key)).map(|kv| kv.value)
     }
 
-    fn first(&self, prefix: &str, limit: usize) -> Vec<(String, Bytes)> {
-        self.check(self.view.first(prefix.as_bytes(), limit)).into_iter().map(entry).collect()
+    fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Vec<(Bytes, Bytes)> {
+        let found = self.view.range(&direction.request(span).limit(limit));
+        self.check(found.map(|found| found.kvs)).into_iter().map(entry).collect()
+    }
+
+    fn wall_time(&self) -> Option<WallTime> {
+        None
     }
 
     fn revision(&self) -> Revision {
@@ -130,9 +149,11 @@ mod tests {
 
     #[test]
     fn a_command_is_named_without_its_data() {
-        let name = |command| {
-            Registered::new(Any).command_name(&Envelope::encode::<Any>(&command, None).unwrap())
-        };
+        let mut machines = Machines::default();
+        machines.add(Any);
+        let machine = machines.installed().next().unwrap();
+        let name =
+            |command| machine.command_name(&Envelope::encode::<Any>(&command, None).unwrap());
         assert_eq!(name(json!({ "SignIn": ["ada", "secret"] })).as_deref(), Some("SignIn"));
         assert_eq!(name(json!("Rotate")).as_deref(), Some("Rotate"));
         assert_eq!([name(json!(["secret"])), name(json!("token 123"))], [None, None]);

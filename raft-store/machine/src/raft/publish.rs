@@ -3,11 +3,11 @@
 use super::activation::{self, RETRY_INTERVAL};
 use crate::keys::MEMBERS;
 use crate::versions::{EXACT, READ_BACK, Versions};
-use crate::{Error, Machines};
+use crate::{Error, Machines, Proposer};
 use quorate_coordination::while_leading;
 use quorate_member::MemberStore;
 use quorate_seams::{Seams, Task, spawn};
-use quorate_store::{Error as StoreError, Store, Txn};
+use quorate_store::{Error as StoreError, SharedStore, Store, Txn};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ impl Machines {
     /// release has published. It writes only if something has changed.
     ///
     /// Keep the returned task as long as the member runs. While the member leads, it activates the
-    /// versions that all members support.
+    /// versions that all members support, fires timers, builds indexes and runs migrations.
     ///
     /// # Errors
     /// As [`Machines::check`] and [`crate::check_versions`]. The member must not continue.
@@ -50,8 +50,14 @@ impl Machines {
                 activation::run(member.clone(), Arc::clone(&clock), term)
             })
         });
+        let maintenance = (!self.is_empty()).then(|| {
+            let machines = self.clone();
+            let store: SharedStore = Arc::new(member.clone());
+            let proposer: Arc<dyn Proposer> = Arc::new(member.clone());
+            while_leading(Arc::clone(&store), move |_| machines.maintain(&store, &proposer))
+        });
         Ok(spawn(async move {
-            let _leading = leading;
+            let _tasks = [leading, maintenance];
             while !is_published {
                 clock.sleep(RETRY_INTERVAL).await;
                 is_published = publish(&member, &supported).await.is_ok();

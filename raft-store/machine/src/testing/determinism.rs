@@ -221,7 +221,8 @@ fn describe(effects: Option<&Effects>, machine: &Registered) -> String {
     let mut parts =
         vec![format!("{:?}({})", outcome.kind(), String::from_utf8_lossy(outcome.body()))];
     for (key, json) in writes {
-        let key = key.strip_prefix(&machine.keys.state).unwrap_or(key);
+        let key = String::from_utf8_lossy(key);
+        let key = key.strip_prefix(&machine.keys.state).unwrap_or(&key);
         parts.push(match json {
             Some(json) => format!("{key:?} = {}", String::from_utf8_lossy(json)),
             None => format!("{key:?} deleted"),

@@ -1,14 +1,28 @@
 //! One machine with its state in memory.
 
 use crate::apply::{Effects, Registered, Unsupported};
+use crate::draft::Draft;
+use crate::maintenance::{Maintenance, Report};
 use crate::memory::Replica;
-use crate::state::{Source, Writes};
-use crate::wire::{self, Envelope};
-use crate::{Error, StateMachine, versions};
+use crate::source::{Source, Writes};
+use crate::time::Timestamp;
+use crate::wire::{self, Envelope, Outcome};
+use crate::{AsKey, Error, State, StateMachine, Table, versions};
+use quorate_codec::Key;
+use quorate_seams::{Clock, ManualClock, WallTime};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::fmt;
 use std::marker::PhantomData;
+use std::time::{Duration, SystemTime};
+
+/// How many steps of timers may follow each other without the time advancing.
+const MAX_STEPS_AT_ONCE: usize = 10_000;
 
 /// Runs a machine in a unit test, with the same encoding and checks as a member.
+///
+/// Nothing happens by itself: [`Harness::advance`] moves the time and fires timers, and
+/// [`Harness::settle`] builds indexes and runs migrations.
 pub struct Harness<M> {
     machine: Registered,
     replica: Replica,
@@ -23,9 +37,21 @@ impl<M: StateMachine> Harness<M> {
         Self { machine, replica, types: PhantomData }
     }
 
+    /// Hands the state and the time to another release of the machine, as if that had become the
+    /// leader. The active version stays until [`Harness::activate`] is called.
+    ///
+    /// # Panics
+    /// The machines have different names.
+    pub fn upgrade<N: StateMachine>(self, machine: N) -> Harness<N> {
+        assert_eq!(M::NAME, N::NAME, "the releases of a machine have the same name");
+        Harness { machine: Registered::new(machine), replica: self.replica, types: PhantomData }
+    }
+
     /// Sets the active version for the following commands.
     pub fn activate(&mut self, version: u32) {
-        self.replica.keys.insert(self.machine.keys.active.clone(), version.to_string().into());
+        self.replica
+            .keys
+            .insert(self.machine.keys.active.clone().into(), version.to_string().into());
     }
 
     /// Applies a command.
@@ -37,36 +63,142 @@ impl<M: StateMachine> Harness<M> {
         command: M::Command,
     ) -> Result<Result<M::Response, M::Rejection>, Error> {
         let (machine, needed) = (M::NAME, wire::since::<M>(&command));
-        let active = self.replica.get(&self.machine.keys.active);
-        let active = active.map_or(0, |text| versions::parse(&text));
+        let active = self.active();
         if needed > active {
             return Err(Error::Inactive { machine, needed, active });
         }
-        match step(&self.machine, &mut self.replica, &Envelope::encode::<M>(&command, None)?) {
-            Ok(effects) => effects.outcome.decode::<M>(),
-            Err(Unsupported(active)) => Err(Error::Unsupported {
-                machine: machine.to_owned(),
-                active,
-                supported: M::VERSION,
-            }),
+        self.apply(&Envelope::encode::<M>(&command, None)?)?.decode::<M>()
+    }
+
+    /// The time of the next command. It begins on 1 January 2026.
+    #[must_use]
+    pub fn now(&self) -> SystemTime {
+        Timestamp::from(self.replica.time).into()
+    }
+
+    /// Lets time pass. The timers that come due fire in order, each at its deadline.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] for the first timer whose command has panicked or failed. All the time has
+    /// passed nevertheless, and that timer has been postponed as in a cluster.
+    ///
+    /// # Panics
+    /// Timers keep setting deadlines that are due at once.
+    pub fn advance(&mut self, duration: Duration) -> Result<(), Error> {
+        let end = WallTime(self.replica.time.0.saturating_add(duration));
+        let mut failure = None;
+        let mut steps_at_once = 0;
+        loop {
+            let report = self.maintain(Maintenance::Timers)?;
+            failure = failure.or(report.failures.into_iter().next());
+            match report.next {
+                Some(Timestamp::EPOCH) => steps_at_once += 1,
+                Some(next) if next <= end.into() => {
+                    self.replica.time = WallTime(next - Timestamp::EPOCH);
+                    steps_at_once = 0;
+                }
+                _ => break,
+            }
+            assert!(
+                steps_at_once < MAX_STEPS_AT_ONCE,
+                "timers keep setting deadlines that are due"
+            );
+        }
+        self.replica.time = end;
+        failure.map_or(Ok(()), |reason| Err(Error::Refused { machine: M::NAME, reason }))
+    }
+
+    /// Takes one step of a migration, or of building or dropping an index, so that a test can put
+    /// commands in between. Returns false if there was nothing to do.
+    ///
+    /// # Errors
+    /// [`Error::Stuck`] if all that remains is stuck.
+    pub fn step(&mut self) -> Result<bool, Error> {
+        let report = self.maintain(Maintenance::Schema)?;
+        match report.failures.into_iter().next() {
+            Some(reason) => Err(Error::Stuck { machine: M::NAME, reason }),
+            None => Ok(report.next.is_some()),
         }
     }
 
-    /// The value of a key.
+    /// Takes [steps](Harness::step) until there is nothing to do.
+    ///
+    /// # Errors
+    /// As [`Harness::step`].
+    pub fn settle(&mut self) -> Result<(), Error> {
+        while self.step()? {}
+        Ok(())
+    }
+
+    /// Reads the state as a command would. Writes are discarded.
+    ///
+    /// # Panics
+    /// The command would have failed, for example because an index is incomplete.
+    #[track_caller]
+    pub fn read<T>(&self, read: impl FnOnce(&State<'_, M::Value>) -> T) -> T {
+        let draft = Draft::new(&self.replica, &self.machine, self.active());
+        let result = read(&State::new(&draft));
+        match draft.finish() {
+            Ok(_) => result,
+            Err(failure) => panic!("{}", failure.error(M::NAME)),
+        }
+    }
+
+    /// A row of a table. It panics as [`Harness::read`] does.
+    #[must_use]
+    #[track_caller]
+    pub fn row<K: Key, V: Serialize + DeserializeOwned>(
+        &self,
+        table: Table<K, V>,
+        key: &(impl AsKey<K> + ?Sized),
+    ) -> Option<V> {
+        self.read(|state| state.table(table).get(key))
+    }
+
+    /// All rows of a table. It panics as [`Harness::read`] does.
+    #[must_use]
+    #[track_caller]
+    pub fn rows<K: Key, V: Serialize + DeserializeOwned>(&self, table: Table<K, V>) -> Vec<(K, V)> {
+        self.read(|state| state.table(table).iter().collect())
+    }
+
+    /// The value of a key of the map.
     ///
     /// # Panics
     /// The machine has written a value that it cannot read.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<M::Value> {
-        let json = self.replica.get(&format!("{}{key}", self.machine.keys.state))?;
-        Some(serde_json::from_slice(&json).unwrap_or_else(|error| panic!("{key:?}: {error}")))
+        self.row(Table::map(), key)
     }
 
-    /// All keys, sorted.
+    /// All keys of the map, sorted.
     #[must_use]
     pub fn keys(&self) -> Vec<&str> {
-        let keys = self.replica.keys.keys();
+        let keys = self.replica.keys.keys().filter_map(|key| str::from_utf8(key).ok());
         keys.filter_map(|key| key.strip_prefix(&self.machine.keys.state)).collect()
+    }
+
+    fn active(&self) -> u32 {
+        let active = self.replica.get(self.machine.keys.active.as_bytes());
+        active.map_or(0, |text| versions::parse(&text))
+    }
+
+    fn maintain(&mut self, command: Maintenance) -> Result<Report, Error> {
+        Report::decode(M::NAME, &self.apply(&command.encode())?)
+    }
+
+    fn apply(&mut self, command: &[u8]) -> Result<Outcome, Error> {
+        if let Some(reason) = self.machine.schema.defect(M::VERSION) {
+            return Err(Error::Invalid { machine: M::NAME, reason });
+        }
+        match step(&self.machine, &mut self.replica, command) {
+            Ok(effects) => Ok(effects.outcome),
+            Err(Unsupported(active)) => Err(Error::Unsupported {
+                machine: M::NAME.to_owned(),
+                active,
+                supported: M::VERSION,
+            }),
+        }
     }
 }
 
@@ -78,8 +210,8 @@ impl<M> fmt::Debug for Harness<M> {
 
 /// An empty state at a version.
 pub(super) fn empty(machine: &Registered, version: u32) -> Replica {
-    let mut replica = Replica::default();
-    let active = (machine.keys.active.clone(), Some(version.to_string().into()));
+    let mut replica = Replica { time: ManualClock::new().wall(), ..Replica::default() };
+    let active = (machine.keys.active.clone().into(), Some(version.to_string().into()));
     replica.write(Writes::from([active]), replica.revision.next());
     replica
 }

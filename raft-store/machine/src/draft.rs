@@ -1,0 +1,113 @@
+//! A command in progress, without its types: its writes, its time and its first failure.
+//!
+//! Invariant: the time that a command has seen is stored with its effects, so no later command sees
+//! an earlier one, whichever member leads.
+
+use crate::apply::Registered;
+use crate::overlay::Overlay;
+use crate::schema::Catalog;
+use crate::source::{Source, Writes};
+use crate::time::Timestamp;
+use crate::wire::{Kind, Outcome};
+use std::cell::{OnceCell, RefCell};
+use std::rc::Rc;
+
+pub(crate) struct Draft<'a> {
+    pub(crate) machine: &'a Registered,
+    /// The active version of the machine.
+    pub(crate) version: u32,
+    pub(crate) overlay: Overlay<'a>,
+    time: OnceCell<Timestamp>,
+    catalog: RefCell<Option<Rc<Catalog>>>,
+    failure: OnceCell<Outcome>,
+}
+
+impl<'a> Draft<'a> {
+    pub(crate) fn new(source: &'a dyn Source, machine: &'a Registered, version: u32) -> Self {
+        Self {
+            machine,
+            version,
+            overlay: Overlay::new(source),
+            time: OnceCell::new(),
+            catalog: RefCell::new(None),
+            failure: OnceCell::new(),
+        }
+    }
+
+    /// The command's time, for the application to see.
+    pub(crate) fn now(&self) -> Timestamp {
+        self.require_leader();
+        let time = self.time();
+        if time > self.stored_time() {
+            self.overlay.write(self.machine.keys.time.clone(), Some(time.to_bytes()));
+        }
+        time
+    }
+
+    /// The command's time, without storing it.
+    pub(crate) fn time(&self) -> Timestamp {
+        let wall = || Timestamp::from(self.overlay.wall_time().unwrap_or_default());
+        *self.time.get_or_init(|| wall().max(self.stored_time()))
+    }
+
+    /// Fails a command that runs on every member.
+    pub(crate) fn require_leader(&self) {
+        if !self.overlay.runs_on_leader() {
+            let reason = "tables, timers and the time need cluster version 6: upgrade all members";
+            self.fail(Outcome::new(Kind::NotReady, reason));
+        }
+    }
+
+    /// Returns an error while commands have to wait for a migration.
+    pub(crate) fn check_blocking_migrations(&self) -> Result<(), Outcome> {
+        let schema = &self.machine.schema;
+        if !schema.has_blocking_migrations() {
+            return Ok(());
+        }
+        self.catalog().check_blocking_migrations(schema, self.version)
+    }
+
+    /// The catalog, brought in line with the schema of this release.
+    pub(crate) fn catalog(&self) -> Rc<Catalog> {
+        let load = || {
+            let stored = self.overlay.get(&self.machine.keys.catalog);
+            let mut catalog = self.check(Catalog::decode(stored.as_deref())).unwrap_or_default();
+            if self.overlay.runs_on_leader() && catalog.reconcile(self) {
+                self.overlay.write(self.machine.keys.catalog.clone(), Some(catalog.encode()));
+            }
+            Rc::new(catalog)
+        };
+        Rc::clone(self.catalog.borrow_mut().get_or_insert_with(load))
+    }
+
+    pub(crate) fn update_catalog(&self, update: impl FnOnce(&mut Catalog)) {
+        let mut catalog = Catalog::clone(&self.catalog());
+        update(&mut catalog);
+        self.overlay.write(self.machine.keys.catalog.clone(), Some(catalog.encode()));
+        self.catalog.replace(Some(Rc::new(catalog)));
+    }
+
+    /// Makes the command end with this outcome and without effect, unless it has failed before.
+    pub(crate) fn fail(&self, outcome: Outcome) {
+        self.failure.get_or_init(|| outcome);
+    }
+
+    /// Fails the command if there is an error.
+    pub(crate) fn check<T>(&self, result: Result<T, Outcome>) -> Option<T> {
+        result.map_err(|outcome| self.fail(outcome)).ok()
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failure.get().is_some()
+    }
+
+    /// The writes, or the first failure.
+    pub(crate) fn finish(self) -> Result<Writes, Outcome> {
+        self.failure.into_inner().map_or(Ok(self.overlay.into_writes()), Err)
+    }
+
+    fn stored_time(&self) -> Timestamp {
+        let stored = self.overlay.get(&self.machine.keys.time);
+        stored.and_then(|bytes| Timestamp::read(&bytes)).unwrap_or_default()
+    }
+}

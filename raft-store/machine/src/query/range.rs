@@ -1,0 +1,101 @@
+//! The type [`Query`].
+
+use super::reader::{Reader, Selection};
+use crate::span::{Direction, Span};
+use crate::wire::Outcome;
+use crate::{Cursor, Error, Page, Table};
+use futures::future::BoxFuture;
+use quorate_codec::Key;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt;
+
+/// A read of a range of a table or an index. Awaiting it gives a [`Page`], which has the whole range
+/// unless there is a [limit](Query::limit).
+///
+/// It fails with [`Error::NotReady`] or [`Error::Stuck`] if its index is incomplete or a migration
+/// blocks it, with [`Error::InvalidCursor`], with [`Error::Query`], or because the store failed.
+#[must_use = "a query does nothing until it is awaited"]
+pub struct Query<K, V> {
+    reader: Reader,
+    table: Table<K, V>,
+    span: Result<Span, Outcome>,
+    direction: Direction,
+    after: Option<Cursor>,
+    limit: usize,
+}
+
+impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
+    /// Reverses the order.
+    pub fn rev(mut self) -> Self {
+        self.direction = self.direction.reversed();
+        self
+    }
+
+    /// Continues after the page whose [`Page::next`] this is; from the start if it is `None`.
+    pub fn after(mut self, cursor: impl Into<Option<Cursor>>) -> Self {
+        self.after = cursor.into();
+        self
+    }
+
+    /// Returns at most this many rows. With 0, the page has neither rows nor a cursor.
+    pub fn limit(mut self, rows: usize) -> Self {
+        self.limit = rows;
+        self
+    }
+
+    /// The first row.
+    ///
+    /// # Errors
+    /// See [`Query`].
+    pub async fn first(self) -> Result<Option<(K, V)>, Error> {
+        Ok(self.limit(1).await?.rows.pop())
+    }
+
+    /// The number of rows, regardless of the limit. They are not read.
+    ///
+    /// # Errors
+    /// See [`Query`].
+    pub async fn count(self) -> Result<u64, Error> {
+        self.reader.count(&self.selection()?.span).await
+    }
+
+    pub(super) fn new(reader: Reader, table: Table<K, V>, span: Result<Span, Outcome>) -> Self {
+        Self {
+            reader,
+            table,
+            span,
+            direction: Direction::Ascending,
+            after: None,
+            limit: usize::MAX,
+        }
+    }
+
+    fn selection(&self) -> Result<Selection, Error> {
+        let mut span = self.reader.check(self.span.clone())?;
+        if let Some(cursor) = &self.after {
+            self.direction.skip_key(&mut span, &cursor.key(&self.reader.keyspace)?);
+        }
+        Ok(Selection { span, direction: self.direction, limit: self.limit })
+    }
+}
+
+impl<K: Key, V: Serialize + DeserializeOwned + 'static> IntoFuture for Query<K, V> {
+    type Output = Result<Page<K, V>, Error>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move {
+            let Page { rows, next } = self.reader.page(&self.selection()?).await?;
+            let keyspace = self.table.keyspace(&self.reader.machine.keys);
+            let rows = rows.iter().map(|(key, row)| self.table.decode_row(&keyspace, key, row));
+            Ok(Page { rows: self.reader.check(rows.collect())?, next })
+        })
+    }
+}
+
+impl<K, V> fmt::Debug for Query<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Query").field("table", &self.table).finish_non_exhaustive()
+    }
+}

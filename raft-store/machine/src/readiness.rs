@@ -1,0 +1,118 @@
+//! How a client waits for indexes and migrations.
+
+use crate::apply::Registered;
+use crate::schema::Catalog;
+use crate::wire::{Kind, Outcome};
+use crate::{Client, Error, StateMachine, versions};
+use bytes::Bytes;
+use futures::StreamExt;
+use quorate_seams::{Clock, Monotonic};
+use quorate_store::{
+    Consistency, Error as StoreError, KeyRange, Op, OpResponse, RangeRequest, Store, Txn,
+    WatchRequest,
+};
+use quorate_types::Revision;
+use std::time::Duration;
+
+/// The pauses between the attempts of a command or a query that is not ready.
+const FIRST_PAUSE: Duration = Duration::from_millis(5);
+const MAX_PAUSE: Duration = Duration::from_millis(500);
+
+impl<M: StateMachine> Client<M> {
+    /// Waits, without a time limit, until this release's version of the machine is active, its
+    /// migrations have run and its indexes are complete.
+    ///
+    /// That takes all members to be upgraded, so a rolling upgrade must not wait for it.
+    ///
+    /// # Errors
+    /// [`Error::Stuck`], or the store failed.
+    pub async fn wait_for_schema(&self) -> Result<(), Error> {
+        wait_for_schema(&**self.store(), self.machine()).await
+    }
+}
+
+async fn wait_for_schema(store: &dyn Store, machine: &Registered) -> Result<(), Error> {
+    loop {
+        let status = SchemaStatus::read(store, machine, Consistency::Linearizable).await?;
+        let awaited = if status.version < machine.version {
+            machine.keys.active.clone().into()
+        } else {
+            match status.catalog.check_all(&machine.schema, status.version) {
+                Err(failure) if failure.kind() == Kind::NotReady => machine.keys.catalog.clone(),
+                verdict => return verdict.map_err(|failure| failure.error(machine.name)),
+            }
+        };
+        let request = WatchRequest::new(KeyRange::Key(awaited)).from(status.revision.next());
+        // If the watch has failed for good, the next read reports why.
+        store.watch(request).await?.next().await;
+    }
+}
+
+/// The catalog and the active version of a machine at one revision.
+pub(crate) struct SchemaStatus {
+    pub(crate) catalog: Catalog,
+    pub(crate) version: u32,
+    pub(crate) revision: Revision,
+}
+
+impl SchemaStatus {
+    pub(crate) async fn read(
+        store: &dyn Store,
+        machine: &Registered,
+        consistency: Consistency,
+    ) -> Result<Self, Error> {
+        let keys = [machine.keys.catalog.clone(), machine.keys.active.clone().into()];
+        let requests = keys.map(|key| RangeRequest { consistency, ..RangeRequest::key(key) });
+        let (revision, mut values) = read_keys(store, requests.into()).await?;
+        let version = values.pop().flatten().map_or(0, |text| versions::parse(&text));
+        let catalog = Catalog::decode(values.pop().flatten().as_deref());
+        Ok(Self {
+            catalog: catalog.map_err(|failure| failure.error(machine.name))?,
+            version,
+            revision,
+        })
+    }
+}
+
+/// Reads single keys in one transaction, and returns the store's revision and their values.
+pub(crate) async fn read_keys(
+    store: &dyn Store,
+    requests: Vec<RangeRequest>,
+) -> Result<(Revision, Vec<Option<Bytes>>), StoreError> {
+    let done = store.txn(Txn::ops(requests.into_iter().map(Op::Range))).await?;
+    let values = done.responses.into_iter().map(|response| match response {
+        OpResponse::Range(mut found) => found.kvs.pop().map(|kv| kv.value),
+        _ => None,
+    });
+    Ok((done.revision, values.collect()))
+}
+
+/// Paces the attempts of a request that needs an unfinished index or migration.
+pub(crate) struct Retry<'a> {
+    clock: &'a dyn Clock,
+    timeout: Duration,
+    /// Set at the first failure, so that other requests do not read the clock.
+    deadline: Option<Monotonic>,
+    pause: Duration,
+}
+
+impl<'a> Retry<'a> {
+    pub(crate) fn new(clock: &'a dyn Clock, timeout: Duration) -> Self {
+        Self { clock, timeout, deadline: None, pause: FIRST_PAUSE }
+    }
+
+    /// Pauses and returns true if a request with this outcome should be sent again.
+    pub(crate) async fn pause_after(&mut self, outcome: &Outcome) -> bool {
+        if outcome.kind() != Kind::NotReady {
+            return false;
+        }
+        let now = self.clock.now();
+        let deadline = *self.deadline.get_or_insert(now + self.timeout);
+        if now >= deadline {
+            return false;
+        }
+        self.clock.sleep_until(deadline.min(now + self.pause)).await;
+        self.pause = MAX_PAUSE.min(self.pause * 2);
+        true
+    }
+}

@@ -1,0 +1,88 @@
+//! The type [`Schema`].
+
+use super::{Declared, DeclaredIndex, DeclaredTimer};
+use crate::keys::Keys;
+use crate::{Index, Migration, StateMachine, Timer};
+use quorate_codec::Key;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt;
+use std::ops::RangeBounds;
+use std::sync::Arc;
+
+/// Collects the indexes, timers and migrations of a machine, in [`StateMachine::schema`].
+///
+/// The leader makes the stored state match the schema of its own release, in small steps between
+/// commands: it builds the indexes that are missing, and drops those that are not declared.
+pub struct Schema<M> {
+    machine: Arc<M>,
+    keys: Keys,
+    declared: Declared,
+}
+
+impl<M: StateMachine> Schema<M> {
+    /// Declares an index.
+    ///
+    /// To add one to a running cluster, prefer [`Schema::index_in`]. Otherwise the index is dropped
+    /// whenever a release without it leads, and has to be built again.
+    pub fn index<K, V, I>(&mut self, index: Index<K, V, I>) -> &mut Self
+    where
+        K: Key,
+        V: Serialize + DeserializeOwned + 'static,
+        I: Key,
+    {
+        self.index_in(.., index)
+    }
+
+    /// Declares an index that exists while the machine's active version is in a range. With `2..` it
+    /// is built once all members support version 2, and with `..2` it is dropped then.
+    pub fn index_in<K, V, I>(
+        &mut self,
+        versions: impl RangeBounds<u32>,
+        index: Index<K, V, I>,
+    ) -> &mut Self
+    where
+        K: Key,
+        V: Serialize + DeserializeOwned + 'static,
+        I: Key,
+    {
+        let versions = (versions.start_bound().cloned(), versions.end_bound().cloned());
+        self.declared.indexes.push(DeclaredIndex::new(&self.keys, index, versions));
+        self
+    }
+
+    /// Declares a timer, and the command that runs when the deadline of one of its keys has passed.
+    ///
+    /// The deadline is removed together with the command's effects, so they happen exactly once. A
+    /// rejection removes it, too. If the command panics or fails, it is tried again later.
+    pub fn timer<K: Key>(
+        &mut self,
+        timer: Timer<K>,
+        command: impl Fn(K) -> M::Command + Send + Sync + 'static,
+    ) -> &mut Self {
+        let machine = Arc::clone(&self.machine);
+        self.declared.timers.push(DeclaredTimer::new(&self.keys, timer, machine, command));
+        self
+    }
+
+    /// Declares a migration, which begins once this version of the machine is active. Migrations run
+    /// one after the other: by version, and then in the order of their declaration.
+    pub fn migration(&mut self, version: u32, migration: Migration<M>) -> &mut Self {
+        self.declared.migrations.push(migration.starting_at(version));
+        self.declared.migrations.sort_by_key(|migration| migration.version);
+        self
+    }
+
+    /// What a machine declares.
+    pub(crate) fn collect(machine: Arc<M>) -> Declared {
+        let mut schema = Self { machine, keys: Keys::of(M::NAME), declared: Declared::default() };
+        M::schema(&mut schema);
+        schema.declared
+    }
+}
+
+impl<M> fmt::Debug for Schema<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Schema").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,78 @@
+//! A schema without its types.
+
+use super::{DeclaredIndex, DeclaredMigration, DeclaredTimer};
+use crate::tables::IndexId;
+use crate::wire::Outcome;
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::ops::{Bound, RangeBounds};
+
+#[derive(Default)]
+pub(crate) struct Declared {
+    pub(crate) indexes: Vec<DeclaredIndex>,
+    pub(crate) timers: Vec<DeclaredTimer>,
+    /// In the order in which they run.
+    pub(crate) migrations: Vec<DeclaredMigration>,
+}
+
+impl Declared {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.indexes.is_empty() && self.timers.is_empty() && self.migrations.is_empty()
+    }
+
+    /// What is wrong with it for a machine of this version, if anything.
+    pub(crate) fn defect(&self, version: u32) -> Option<&'static str> {
+        let has_begun =
+            |index: &DeclaredIndex| (index.versions.0, Bound::Unbounded).contains(&version);
+        if repeats(self.indexes.iter().map(|index| &*index.path)) {
+            Some("two indexes of one table have the same name")
+        } else if repeats(self.timers.iter().map(|timer| timer.name)) {
+            Some("two timers have the same name")
+        } else if repeats(self.migrations.iter().map(|migration| migration.name)) {
+            Some("two migrations have the same name")
+        } else if !self.indexes.iter().all(has_begun) {
+            Some("an index begins at a version above the machine's: raise VERSION")
+        } else if !self.migrations.iter().all(|it| (2..=version).contains(&it.version)) {
+            Some("a migration needs a new version, from 2 to the machine's: raise VERSION")
+        } else {
+            None
+        }
+    }
+
+    pub(crate) fn index(&self, id: IndexId) -> Result<&DeclaredIndex, Outcome> {
+        self.indexes.iter().find(|index| index.id == id).ok_or_else(|| undeclared(id))
+    }
+
+    pub(crate) fn timer(&self, name: &str) -> Result<&DeclaredTimer, Outcome> {
+        let found = self.timers.iter().find(|timer| timer.name == name);
+        found.ok_or_else(|| undeclared(format_args!("the timer {name:?}")))
+    }
+
+    pub(crate) fn migration(&self, name: &str) -> Result<&DeclaredMigration, Outcome> {
+        let found = self.migrations.iter().find(|migration| migration.name == name);
+        found.ok_or_else(|| undeclared(format_args!("the migration {name:?}")))
+    }
+
+    /// The indexes that should exist at an active version.
+    pub(crate) fn indexes_at(&self, version: u32) -> impl Iterator<Item = &DeclaredIndex> {
+        self.indexes.iter().filter(move |index| index.versions.contains(&version))
+    }
+
+    /// The migrations that should have run at an active version.
+    pub(crate) fn migrations_at(&self, version: u32) -> impl Iterator<Item = &DeclaredMigration> {
+        self.migrations.iter().filter(move |migration| migration.version <= version)
+    }
+
+    pub(crate) fn has_blocking_migrations(&self) -> bool {
+        self.migrations.iter().any(|migration| !migration.is_online)
+    }
+}
+
+fn repeats<'a>(mut names: impl Iterator<Item = &'a str>) -> bool {
+    let mut seen = BTreeSet::new();
+    names.any(|name| !seen.insert(name))
+}
+
+fn undeclared(what: impl Display) -> Outcome {
+    Outcome::refused(format!("{what} is not declared: add it in `StateMachine::schema`"))
+}

@@ -1,0 +1,17 @@
+//! The indexes, timers and migrations that a release declares, and the catalog of those that the
+//! stored state has.
+
+mod builder;
+mod catalog;
+mod declared;
+mod index;
+mod migration;
+mod timer;
+
+pub use builder::Schema;
+pub(crate) use catalog::{Catalog, Obstacle, Phase, Progress};
+pub(crate) use declared::Declared;
+pub(crate) use index::DeclaredIndex;
+pub(crate) use migration::DeclaredMigration;
+pub use migration::Migration;
+pub(crate) use timer::{DeclaredTimer, Due};

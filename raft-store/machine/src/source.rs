@@ -1,0 +1,41 @@
+//! What a command reads from, and what it returns to be written.
+
+use crate::span::{Direction, Span, prefixed};
+use bytes::Bytes;
+use quorate_seams::WallTime;
+use quorate_types::Revision;
+use std::collections::BTreeMap;
+
+/// The changes of a command, by key in the store; `None` deletes.
+pub(crate) type Writes = BTreeMap<Bytes, Option<Bytes>>;
+
+/// The keys of the store just before a command. If a read fails it returns nothing, and whoever
+/// made the source discards the command's effects.
+pub(crate) trait Source {
+    fn get(&self, key: &[u8]) -> Option<Bytes>;
+
+    /// The first keys of a span in a direction. The span is not empty, and the limit is not zero.
+    fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Vec<(Bytes, Bytes)>;
+
+    /// The first keys with a prefix.
+    fn first(&self, prefix: &str, limit: usize) -> Vec<(Bytes, Bytes)> {
+        self.scan(&prefixed(prefix.to_owned().into()), Direction::Ascending, limit)
+    }
+
+    /// The leader's time; `None` if the command runs on every member.
+    fn wall_time(&self) -> Option<WallTime>;
+
+    fn runs_on_leader(&self) -> bool {
+        self.wall_time().is_some()
+    }
+
+    fn revision(&self) -> Revision;
+
+    /// Whether other writes may come between [`Source::revision`] and the command.
+    fn revision_is_lower_bound(&self) -> bool {
+        false
+    }
+
+    /// Notes that this release cannot decode something that an earlier one may have.
+    fn report_unreadable(&self, _reason: &str) {}
+}

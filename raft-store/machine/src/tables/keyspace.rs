@@ -1,0 +1,123 @@
+//! Turns the typed keys of a table, an index or a timer into keys of the store, and back.
+
+use crate::Prefix;
+use crate::span::{Span, join, prefixed, successor};
+use crate::wire::Outcome;
+use bytes::Bytes;
+use quorate_codec::{Key, key};
+use serde::Serialize;
+use serde_json::Value;
+use std::fmt::Display;
+use std::ops::{Bound, RangeBounds};
+
+/// The longest encoded key. Members hold all keys in memory.
+const MAX_KEY_BYTES: usize = 4096;
+
+/// The keys of the store below one prefix.
+#[derive(Clone, Debug)]
+pub(crate) struct Keyspace {
+    pub(crate) prefix: Bytes,
+    /// Whether keys are strings that are stored as they are, like those of the map. Otherwise no
+    /// encoded key is the beginning of another, and a key of the store may continue after it.
+    is_text: bool,
+}
+
+impl Keyspace {
+    pub(crate) fn typed(prefix: Bytes) -> Self {
+        Self { prefix, is_text: false }
+    }
+
+    pub(crate) fn text(prefix: Bytes) -> Self {
+        Self { prefix, is_text: true }
+    }
+
+    /// The store's key, for a lookup.
+    pub(crate) fn encode(&self, key: &(impl Serialize + ?Sized)) -> Result<Bytes, Outcome> {
+        let encoded = if self.is_text {
+            let text = serde_json::to_value(key).and_then(serde_json::from_value::<String>);
+            text.map_err(|error| self.invalid(&error))?.into_bytes()
+        } else {
+            key::to_vec(key).map_err(|error| self.invalid(&error))?
+        };
+        Ok(self.absolute(&encoded))
+    }
+
+    /// The store's key, for a write: it is within the limit, and will be read back.
+    pub(crate) fn encode_checked(&self, key: &impl Key) -> Result<Bytes, Outcome> {
+        if self.is_text {
+            return self.encode(key);
+        }
+        let encoded = key::to_vec_checked(key).map_err(|error| self.invalid(&error))?;
+        if encoded.len() > MAX_KEY_BYTES {
+            let reason =
+                format!("it has {} bytes, and the limit is {MAX_KEY_BYTES}", encoded.len());
+            return Err(self.invalid(&reason));
+        }
+        Ok(self.absolute(&encoded))
+    }
+
+    pub(crate) fn decode<K: Key>(&self, stored: &[u8]) -> Result<K, Outcome> {
+        let encoded = self.relative(stored);
+        if self.is_text {
+            let text = Value::from(String::from_utf8_lossy(encoded));
+            serde_json::from_value(text).map_err(|error| self.invalid(&error))
+        } else {
+            key::from_slice(encoded).map_err(|error| self.invalid(&error))
+        }
+    }
+
+    /// A key of the store as a message shows it.
+    pub(crate) fn describe<K: Key>(&self, stored: &[u8]) -> String {
+        match self.decode::<K>(stored) {
+            Ok(key) => format!("{key:?}"),
+            Err(_) => self.relative(stored).escape_ascii().to_string(),
+        }
+    }
+
+    pub(crate) fn absolute(&self, encoded: &[u8]) -> Bytes {
+        join(&self.prefix, encoded)
+    }
+
+    pub(crate) fn relative<'k>(&self, stored: &'k [u8]) -> &'k [u8] {
+        &stored[self.prefix.len()..]
+    }
+
+    pub(crate) fn all(&self) -> Span {
+        prefixed(self.prefix.clone())
+    }
+
+    /// The keys of the store that belong to one typed key.
+    pub(crate) fn equal(&self, key: &(impl Serialize + ?Sized)) -> Result<Span, Outcome> {
+        let key = self.encode(key)?;
+        Ok(if self.is_text { key.clone()..successor(&key) } else { prefixed(key) })
+    }
+
+    pub(crate) fn range<K: Key>(&self, range: &impl RangeBounds<K>) -> Result<Span, Outcome> {
+        let start = match range.start_bound() {
+            Bound::Included(key) => self.encode(key)?,
+            Bound::Excluded(key) => self.equal(key)?.end,
+            Bound::Unbounded => self.prefix.clone(),
+        };
+        let end = match range.end_bound() {
+            Bound::Included(key) => self.equal(key)?.end,
+            Bound::Excluded(key) => self.encode(key)?,
+            Bound::Unbounded => self.all().end,
+        };
+        Ok(start..end)
+    }
+
+    pub(crate) fn beginning_with<K, const FIELDS: usize>(
+        &self,
+        prefix: &(impl Prefix<K, FIELDS> + ?Sized),
+    ) -> Result<Span, Outcome> {
+        Ok(prefixed(match prefix.characters() {
+            Some(text) if self.is_text => self.absolute(text.as_bytes()),
+            Some(text) => self.absolute(&key::text_prefix(text)),
+            None => self.encode(prefix)?,
+        }))
+    }
+
+    fn invalid(&self, reason: &dyn Display) -> Outcome {
+        Outcome::refused(format!("invalid key below {}: {reason}", self.prefix.escape_ascii()))
+    }
+}

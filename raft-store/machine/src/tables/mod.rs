@@ -1,0 +1,19 @@
+//! Tables and indexes: their definitions, and how a command reads and writes them.
+
+mod index;
+mod index_handle;
+mod key;
+mod keyspace;
+mod rows;
+mod table;
+mod table_handle;
+mod write;
+
+pub use index::Index;
+pub(crate) use index::IndexId;
+pub use index_handle::IndexHandle;
+pub use key::{AsKey, Prefix};
+pub(crate) use keyspace::Keyspace;
+pub use rows::Rows;
+pub use table::Table;
+pub use table_handle::TableHandle;

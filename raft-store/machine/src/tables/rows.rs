@@ -1,0 +1,74 @@
+//! The iterator over a range of a table or an index.
+
+use crate::TableHandle;
+use crate::overlay::Scan;
+use crate::schema::DeclaredIndex;
+use crate::source::Source;
+use crate::span::{Direction, Span};
+use crate::wire::Outcome;
+use quorate_codec::Key;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt;
+
+/// Iterates over rows and their keys, from either end. It reads them as they are asked for, so its
+/// cost does not depend on the size of the range.
+///
+/// The table may be written meanwhile. The iterator returns each row as it is then, and leaves out
+/// those that have been removed. It does not visit keys that did not exist when it was made, so
+/// inserting rows, or moving them ahead in an index, cannot make a loop endless.
+#[must_use = "iterators are lazy"]
+pub struct Rows<'a, K, V> {
+    table: TableHandle<'a, K, V>,
+    /// The index whose entries `scan` returns, if it does not return the rows themselves.
+    index: Option<&'a DeclaredIndex>,
+    scan: Scan<'a>,
+}
+
+impl<'a, K: Key, V: Serialize + DeserializeOwned> Rows<'a, K, V> {
+    pub(super) fn new(
+        table: TableHandle<'a, K, V>,
+        index: Option<&'a DeclaredIndex>,
+        span: Result<Span, Outcome>,
+    ) -> Self {
+        let draft = table.draft;
+        Self { table, index, scan: draft.overlay.range(draft.check(span).unwrap_or_default()) }
+    }
+
+    fn advance(&mut self, direction: Direction) -> Option<(K, V)> {
+        let TableHandle { draft, table, keyspace } = &self.table;
+        if draft.has_failed() {
+            return None;
+        }
+        let (mut key, mut value) = self.scan.advance(direction)?;
+        if let Some(index) = self.index {
+            key = index.row_key(&value);
+            value = draft.check(draft.overlay.get(&key).ok_or_else(|| index.dangling(&key)))?;
+        }
+        draft.check(table.decode_row(keyspace, &key, &value))
+    }
+}
+
+impl<K: Key, V: Serialize + DeserializeOwned> Iterator for Rows<'_, K, V> {
+    type Item = (K, V);
+
+    fn next(&mut self) -> Option<(K, V)> {
+        self.advance(Direction::Ascending)
+    }
+
+    fn last(mut self) -> Option<(K, V)> {
+        self.next_back()
+    }
+}
+
+impl<K: Key, V: Serialize + DeserializeOwned> DoubleEndedIterator for Rows<'_, K, V> {
+    fn next_back(&mut self) -> Option<(K, V)> {
+        self.advance(Direction::Descending)
+    }
+}
+
+impl<K, V> fmt::Debug for Rows<'_, K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Rows").field("table", &self.table).finish_non_exhaustive()
+    }
+}

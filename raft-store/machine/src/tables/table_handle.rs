@@ -1,0 +1,110 @@
+//! A table during a command.
+
+use super::Keyspace;
+use crate::draft::Draft;
+use crate::source::Source;
+use crate::{AsKey, Prefix, Rows, Table};
+use bytes::Bytes;
+use quorate_codec::Key;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt;
+use std::ops::RangeBounds;
+
+/// A table that a command has opened with [`crate::State::table`]. It may be written while it is
+/// being iterated over; see [`Rows`].
+pub struct TableHandle<'a, K, V> {
+    pub(super) draft: &'a Draft<'a>,
+    pub(super) table: Table<K, V>,
+    pub(super) keyspace: Keyspace,
+}
+
+impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
+    /// The row with a key.
+    #[must_use]
+    pub fn get(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<V> {
+        let key = self.locate(key)?;
+        let row = self.draft.overlay.get(&key)?;
+        self.check(&key, self.table.decode(&row))
+    }
+
+    /// Whether there is a row with a key.
+    #[must_use]
+    pub fn contains_key(&self, key: &(impl AsKey<K> + ?Sized)) -> bool {
+        self.locate(key).is_some_and(|key| self.draft.overlay.get(&key).is_some())
+    }
+
+    /// Inserts or replaces a row, and updates the table's indexes.
+    pub fn insert(&self, key: &(impl AsKey<K> + ?Sized), row: &V) {
+        if let Some(key) = self.draft.check(self.keyspace.encode_checked(&key.to_owned()))
+            && let Some(row) = self.check(&key, self.table.encode(&self.draft.overlay, row))
+        {
+            self.draft.write_row(self.table.name(), key, Some(row));
+        }
+    }
+
+    /// Removes a row and returns it.
+    pub fn remove(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<V> {
+        let row = self.get(key)?;
+        self.delete(key);
+        Some(row)
+    }
+
+    /// Removes a row, if it exists. It is decoded only if an index has it.
+    pub fn delete(&self, key: &(impl AsKey<K> + ?Sized)) {
+        if let Some(key) = self.locate(key) {
+            self.draft.write_row(self.table.name(), key, None);
+        }
+    }
+
+    /// All rows, in the order of their keys.
+    pub fn iter(&self) -> Rows<'a, K, V> {
+        self.range(..)
+    }
+
+    /// The rows with keys in a range. A range that ends before it starts is empty.
+    pub fn range(&self, range: impl RangeBounds<K>) -> Rows<'a, K, V> {
+        Rows::new(self.clone(), None, self.keyspace.range(&range))
+    }
+
+    /// The rows whose keys begin with a [`Prefix`].
+    pub fn prefix<const FIELDS: usize>(
+        &self,
+        prefix: &(impl Prefix<K, FIELDS> + ?Sized),
+    ) -> Rows<'a, K, V> {
+        Rows::new(self.clone(), None, self.keyspace.beginning_with(prefix))
+    }
+
+    /// The store's key of a row, unless the command has failed.
+    fn locate(&self, key: &(impl Serialize + ?Sized)) -> Option<Bytes> {
+        if self.draft.has_failed() {
+            return None;
+        }
+        self.draft.check(self.keyspace.encode(key))
+    }
+
+    fn check<T>(&self, key: &[u8], coded: serde_json::Result<T>) -> Option<T> {
+        self.draft.check(coded.map_err(|error| self.table.invalid(&self.keyspace, key, &error)))
+    }
+}
+
+impl<'a, K, V> TableHandle<'a, K, V> {
+    pub(crate) fn new(draft: &'a Draft<'a>, table: Table<K, V>) -> Self {
+        if !table.is_map() {
+            draft.require_leader();
+        }
+        Self { draft, table, keyspace: table.keyspace(&draft.machine.keys) }
+    }
+}
+
+impl<K, V> Clone for TableHandle<'_, K, V> {
+    fn clone(&self) -> Self {
+        Self { keyspace: self.keyspace.clone(), ..*self }
+    }
+}
+
+impl<K, V> fmt::Debug for TableHandle<'_, K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TableHandle").field(&self.table.name()).finish()
+    }
+}

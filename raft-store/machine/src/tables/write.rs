@@ -1,0 +1,66 @@
+//! Writes a row together with its index entries.
+//!
+//! Invariant: an index has the entries of exactly those rows that the catalog says it covers.
+
+use super::IndexId;
+use crate::draft::Draft;
+use crate::schema::DeclaredIndex;
+use crate::source::Source;
+use crate::wire::{Kind, Outcome};
+use bytes::Bytes;
+use std::cell::LazyCell;
+
+impl<'a> Draft<'a> {
+    /// An index, if it is complete.
+    pub(crate) fn index(&self, id: IndexId) -> Result<&'a DeclaredIndex, Outcome> {
+        let index = self.machine.schema.index(id)?;
+        self.catalog().check_index(index, self.version)?;
+        Ok(index)
+    }
+
+    /// Puts a row, or deletes it if it is `None`.
+    pub(super) fn write_row(&self, table: &str, key: Bytes, row: Option<Bytes>) {
+        let catalog = self.catalog();
+        let old = LazyCell::new(|| self.overlay.get(&key));
+        for index in &self.machine.schema.indexes {
+            if index.id.table == table
+                && catalog.covers(index, &key)
+                && self.update_index(index, &key, old.as_deref(), row.as_deref()).is_some()
+            {
+                self.fail(Outcome::new(Kind::Duplicate, index.path.clone()));
+            }
+        }
+        if catalog.is_stuck_at(&key) {
+            self.update_catalog(|catalog| catalog.resume_at(&key));
+        }
+        self.overlay.write(key.clone(), row);
+    }
+
+    /// Replaces the entries of a row's old value by those of its new one. If another row has one of
+    /// them in a unique index, it returns that row's key, and the draft must be discarded.
+    pub(crate) fn update_index(
+        &self,
+        index: &DeclaredIndex,
+        key: &[u8],
+        old: Option<&[u8]>,
+        new: Option<&[u8]>,
+    ) -> Option<Bytes> {
+        let entries = |row: Option<&[u8]>| {
+            row.and_then(|row| self.check(index.entry_keys(key, row))).unwrap_or_default()
+        };
+        let old = entries(old);
+        let new = entries(new);
+        for entry in old.difference(&new) {
+            self.overlay.write(entry.clone(), None);
+        }
+        for entry in new.difference(&old) {
+            if index.is_unique
+                && let Some(taken) = self.overlay.get(entry)
+            {
+                return Some(index.row_key(&taken));
+            }
+            self.overlay.write(entry.clone(), Some(index.entry_value(key)));
+        }
+        None
+    }
+}

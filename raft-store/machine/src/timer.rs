@@ -1,0 +1,104 @@
+//! Durable timers, as a command sets and cancels them.
+
+use crate::AsKey;
+use crate::draft::Draft;
+use crate::keys::assert_name;
+use crate::schema::DeclaredTimer;
+use crate::time::Timestamp;
+use bytes::Bytes;
+use quorate_codec::Key;
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::SystemTime;
+
+/// The name of a durable timer, which has at most one deadline for each key of type `K`.
+///
+/// [`crate::Schema::timer`] says which command runs when a deadline has passed, and
+/// [`crate::State::timer`] sets deadlines. They are part of the state, so they survive restarts and
+/// elections.
+pub struct Timer<K> {
+    name: &'static str,
+    key: PhantomData<fn() -> K>,
+}
+
+/// A timer that a command has opened with [`crate::State::timer`].
+pub struct TimerHandle<'a, K> {
+    draft: &'a Draft<'a>,
+    timer: Timer<K>,
+    /// `None` if the schema lacks the timer, which has failed the command.
+    declared: Option<&'a DeclaredTimer>,
+}
+
+impl<K> Timer<K> {
+    /// The timer with this name.
+    ///
+    /// # Panics
+    /// As [`crate::Table::new`].
+    #[must_use]
+    pub const fn new(name: &'static str) -> Self {
+        assert_name(name);
+        Self { name, key: PhantomData }
+    }
+
+    /// Its name.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        self.name
+    }
+}
+
+impl<'a, K: Key> TimerHandle<'a, K> {
+    /// Sets or moves the deadline of a key. It is rounded up to a millisecond, and one in the past
+    /// counts as now.
+    pub fn set(&self, key: &(impl AsKey<K> + ?Sized), deadline: SystemTime) {
+        if let Some(timer) = self.declared
+            && let Some(key) = self.draft.check(timer.deadlines.encode_checked(&key.to_owned()))
+        {
+            // A timer that sets itself to a time in the past would otherwise starve all others.
+            let deadline = Timestamp::ceiling(deadline).max(self.draft.time());
+            timer.set(&self.draft.overlay, &key, deadline, 0);
+        }
+    }
+
+    /// Removes the deadline of a key, so that its command will not run. Returns whether it had one.
+    pub fn cancel(&self, key: &(impl AsKey<K> + ?Sized)) -> bool {
+        self.locate(key).is_some_and(|(timer, key)| timer.cancel(&self.draft.overlay, &key))
+    }
+
+    /// The deadline of a key. The command that it triggers no longer sees it.
+    #[must_use]
+    pub fn get(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<SystemTime> {
+        let (_, key) = self.locate(key)?;
+        DeclaredTimer::deadline(&self.draft.overlay, &key).map(SystemTime::from)
+    }
+
+    pub(crate) fn new(draft: &'a Draft<'a>, timer: Timer<K>) -> Self {
+        draft.require_leader();
+        Self { draft, timer, declared: draft.check(draft.machine.schema.timer(timer.name)) }
+    }
+
+    fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<(&'a DeclaredTimer, Bytes)> {
+        let timer = self.declared?;
+        Some((timer, self.draft.check(timer.deadlines.encode(key))?))
+    }
+}
+
+impl<K> Clone for Timer<K> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<K> Copy for Timer<K> {}
+
+impl<K> fmt::Debug for Timer<K> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Timer").field(&self.name).finish()
+    }
+}
+
+impl<K> fmt::Debug for TimerHandle<'_, K> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TimerHandle").field(&self.timer.name).finish()
+    }
+}
