@@ -67,8 +67,8 @@ impl<M: StateMachine> Schema<M> {
 
     /// Declares a migration, which begins once this version of the machine is active. Migrations run
     /// one after the other: by version, and then in the order of their declaration.
-    pub fn migration(&mut self, version: u32, migration: Migration<M>) -> &mut Self {
-        self.declared.migrations.push(migration.starting_at(version));
+    pub fn migration(&mut self, version: u32, migration: Migration<M::Value>) -> &mut Self {
+        self.declared.migrations.push(migration.declare(&self.keys, version));
         self.declared.migrations.sort_by_key(|migration| migration.version);
         self
     }

@@ -4,7 +4,7 @@ use crate::draft::Draft;
 use crate::keys::{Keys, assert_name};
 use crate::tables::Keyspace;
 use crate::wire::Outcome;
-use crate::{State, StateMachine, Table};
+use crate::{State, Table};
 use quorate_codec::Key;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -17,9 +17,15 @@ use std::marker::PhantomData;
 /// It runs in small steps. Each step is committed together with its position, so the effects for a
 /// row happen exactly once, also across crashes and elections. Commands, timers and queries of
 /// tables wait until it has finished, unless it is [online](Migration::online).
-pub struct Migration<M> {
-    declared: DeclaredMigration,
-    machine: PhantomData<fn() -> M>,
+///
+/// `Value` is that of the machine.
+pub struct Migration<Value = ()> {
+    name: &'static str,
+    is_online: bool,
+    rows: Box<dyn Fn(&Keys) -> Keyspace + Send + Sync>,
+    describe: fn(&Keyspace, &[u8]) -> String,
+    visit: Box<Visit>,
+    value: PhantomData<fn(Value)>,
 }
 
 /// A migration without its types.
@@ -35,7 +41,7 @@ pub(crate) struct DeclaredMigration {
 /// Migrates a row, given its key and value.
 type Visit = dyn Fn(&Keyspace, &Draft<'_>, &[u8], &[u8]) -> Result<(), Outcome> + Send + Sync;
 
-impl<M: StateMachine> Migration<M> {
+impl<Value: Serialize + DeserializeOwned> Migration<Value> {
     /// A migration of the rows of `table`, in the order of their keys, up to the last key that the
     /// table has at the start. Like a command, `visit` may read and write the whole state, and must
     /// change nothing else. The name records that it has run, so never reuse one.
@@ -45,40 +51,40 @@ impl<M: StateMachine> Migration<M> {
     pub fn new<K: Key, V: Serialize + DeserializeOwned + 'static>(
         name: &'static str,
         table: Table<K, V>,
-        visit: impl Fn(&mut State<'_, M::Value>, K, V) + Send + Sync + 'static,
+        visit: impl Fn(&mut State<'_, Value>, K, V) + Send + Sync + 'static,
     ) -> Self {
         assert_name(name);
-        let declared = DeclaredMigration {
+        Self {
             name,
-            version: M::VERSION,
             is_online: false,
-            rows: table.keyspace(&Keys::of(M::NAME)),
+            rows: Box::new(move |keys| table.keyspace(keys)),
             describe: Keyspace::describe::<K>,
             visit: Box::new(move |rows, draft, key, row| {
                 let (key, row) = table.decode_row(rows, key, row)?;
                 visit(&mut State::new(draft), key, row);
                 Ok(())
             }),
-        };
-        Self { declared, machine: PhantomData }
+            value: PhantomData,
+        }
     }
 
     /// Lets commands, timers and queries run between the steps. They must cope with rows in both
     /// forms until [`State::has_migrated`], and the migration with rows that they have written.
     #[must_use]
     pub fn online(mut self) -> Self {
-        self.declared.is_online = true;
+        self.is_online = true;
         self
     }
 
-    pub(super) fn starting_at(self, version: u32) -> DeclaredMigration {
-        DeclaredMigration { version, ..self.declared }
+    pub(super) fn declare(self, keys: &Keys, version: u32) -> DeclaredMigration {
+        let Self { name, is_online, rows, describe, visit, .. } = self;
+        DeclaredMigration { name, version, is_online, rows: rows(keys), describe, visit }
     }
 }
 
-impl<M> fmt::Debug for Migration<M> {
+impl<Value> fmt::Debug for Migration<Value> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Migration").field(&self.declared.name).finish()
+        f.debug_tuple("Migration").field(&self.name).finish()
     }
 }
 

@@ -143,6 +143,13 @@ impl Cluster {
         }
     }
 
+    /// Ends a member without handing over its leadership.
+    pub(crate) async fn crash(&mut self, at: usize) {
+        let Running { member, task, .. } = self.running.remove(&at).unwrap();
+        task.unwrap().stop().await;
+        member.kill().await;
+    }
+
     pub(crate) fn member(&self, at: usize) -> &Member {
         &self.running[&at].member
     }

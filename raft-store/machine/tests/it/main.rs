@@ -11,4 +11,5 @@ mod leader;
 mod releases;
 mod replay;
 mod replication;
+mod tables;
 mod upgrade;
