@@ -121,6 +121,35 @@ impl<T: 'static> Policy<T> {
         self.grace_period
     }
 
+    /// The weight of one replica of an item.
+    #[doc(hidden)]
+    pub fn weight_of(&self, item: &T) -> u64 {
+        self.weight.as_ref().map_or(1, |weight| weight(item).max(1))
+    }
+
+    /// The same policy for a type that contains the item.
+    #[doc(hidden)]
+    pub fn adapt<U: 'static>(self, item: fn(&U) -> &T) -> Policy<U> {
+        let property = |of: Property<T>| -> Property<U> { Arc::new(move |outer| of(item(outer))) };
+        let filters = self.filters.into_iter().map(|filter| -> Arc<dyn Filter<U>> {
+            Arc::new(move |outer: &U, on: &InstanceInfo| filter.filter(item(outer), on))
+        });
+        let scores = self.scores.into_iter().map(|(weight, score)| -> (i64, Arc<dyn Score<U>>) {
+            (weight, Arc::new(move |outer: &U, on: &InstanceInfo| score.score(item(outer), on)))
+        });
+        Policy {
+            replicas: self.replicas,
+            max_moves: self.max_moves,
+            prepare_timeout: self.prepare_timeout,
+            grace_period: self.grace_period,
+            tolerance: self.tolerance,
+            weight: self.weight.map(property),
+            group: self.group.map(property),
+            filters: filters.collect(),
+            scores: scores.collect(),
+        }
+    }
+
     /// The ratio of two loads that is left as it is.
     pub(crate) fn tolerated_ratio(&self) -> f64 {
         let default = if self.weight.is_some() { 5 } else { 0 };
@@ -135,10 +164,7 @@ impl<T: 'static> Policy<T> {
     }
 
     pub(crate) fn demand(&self, item: &T) -> Demand {
-        Demand {
-            weight: self.weight.as_ref().map_or(1, |weight| weight(item).max(1)),
-            group: self.group.as_ref().map(|group| group(item)),
-        }
+        Demand { weight: self.weight_of(item), group: self.group.as_ref().map(|group| group(item)) }
     }
 
     pub(crate) fn run_filters(&self, item: &T, instance: &InstanceInfo) -> Result<(), Refusal> {

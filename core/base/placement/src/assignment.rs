@@ -1,0 +1,128 @@
+//! What the application's task gets, and how that task is registered.
+
+use crate::Grant;
+use crate::context::Context;
+use crate::follow::find;
+use crate::item_type::Value;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use quorate_codec::Key;
+use quorate_seams::sync::Mutex;
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::{Arc, Weak};
+use tokio::sync::watch;
+
+/// Why a task has failed. Any error converts into it with `?`.
+pub type TaskError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Creates the task of an item.
+pub(crate) type TaskFn =
+    dyn Fn(Arc<Channels>) -> BoxFuture<'static, Result<(), TaskError>> + Send + Sync;
+/// [`Serving`] owns the function, which may itself own a handle of the placement.
+pub(crate) type Handler = Weak<TaskFn>;
+
+/// An item that this instance is to own. Prepare, then call [`Assignment::acquire`].
+pub struct Assignment<K, T> {
+    key: K,
+    channels: Arc<Channels>,
+    /// The value that the task has last been given.
+    seen: Mutex<Value>,
+    value_type: PhantomData<fn() -> T>,
+}
+
+/// Connects a task with the driver of its item.
+pub(crate) struct Channels {
+    pub(crate) key: Bytes,
+    pub(crate) replica: u8,
+    pub(crate) value: watch::Sender<Value>,
+    pub(crate) is_prepared: watch::Sender<bool>,
+    pub(crate) grant: watch::Sender<Option<Grant>>,
+}
+
+impl<K: Key, T: Send + Sync + 'static> Assignment<K, T> {
+    pub(crate) fn new(channels: Arc<Channels>) -> Result<Self, quorate_codec::Error> {
+        let key = quorate_codec::key::from_slice(&channels.key)?;
+        let seen = Mutex::new(channels.value.borrow().clone());
+        Ok(Self { key, channels, seen, value_type: PhantomData })
+    }
+
+    /// The item's key.
+    #[must_use]
+    pub fn key(&self) -> &K {
+        &self.key
+    }
+
+    /// The number of the replica, from 0.
+    #[must_use]
+    pub fn replica(&self) -> usize {
+        self.channels.replica.into()
+    }
+
+    /// The latest value that has reached this instance. After [`Assignment::acquire`], it includes
+    /// every change from before the grant, such as the former owner's last fenced write.
+    #[must_use]
+    pub fn value(&self) -> Arc<T> {
+        let value = self.channels.value.borrow().clone();
+        self.mark_seen(value)
+    }
+
+    /// Waits for a newer value than this method or [`Assignment::value`] has last returned. It
+    /// skips values that were replaced meanwhile, and is safe to cancel.
+    pub async fn changed(&self) -> Arc<T> {
+        let seen = self.seen.lock().clone();
+        let newer = |value: &Value| (!Arc::ptr_eq(value, &seen)).then(|| value.clone());
+        self.mark_seen(find(&self.channels.value, newer).await)
+    }
+
+    /// Says that the task is prepared, and waits until the former owner's task has ended. If the
+    /// move is called off, the task is dropped here.
+    pub async fn acquire(&self) -> Grant {
+        self.channels.is_prepared.send_replace(true);
+        find(&self.channels.grant, Clone::clone).await
+    }
+
+    fn mark_seen(&self, value: Value) -> Arc<T> {
+        *self.seen.lock() = value.clone();
+        value.downcast().expect("a placement is open with one type")
+    }
+}
+
+impl<K: fmt::Debug, T> fmt::Debug for Assignment<K, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Assignment")
+            .field("key", &self.key)
+            .field("replica", &self.channels.replica)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The instance serves a placement until this is dropped. Its grants are then revoked, and others
+/// take over without preparing first.
+#[must_use = "the instance stops serving when this is dropped: bind it with `let _serving = ..`"]
+pub struct Serving {
+    context: Arc<Context>,
+    task: Arc<TaskFn>,
+}
+
+impl Serving {
+    pub(crate) fn start(context: Arc<Context>, task: Arc<TaskFn>) -> Self {
+        context.view.send_modify(|view| view.handler = Some(Arc::downgrade(&task)));
+        Self { context, task }
+    }
+}
+
+impl Drop for Serving {
+    fn drop(&mut self) {
+        let own = Arc::downgrade(&self.task);
+        self.context.view.send_modify(|view| {
+            view.handler.take_if(|handler| handler.ptr_eq(&own));
+        });
+    }
+}
+
+impl fmt::Debug for Serving {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Serving").field(&self.context.name).finish()
+    }
+}

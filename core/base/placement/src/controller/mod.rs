@@ -1,0 +1,16 @@
+//! Carries out what the planner decides. One server of each placement does so (`election`).
+//!
+//! `targets` keeps the plan up to date as items change, `step` says what brings one item closer to
+//! it, and `run` writes those steps in batches.
+//!
+//! Invariant: the controller never changes or deletes a grant, so no mistake of it, and no second
+//! controller, can give a replica two owners.
+
+mod election;
+mod run;
+mod servers;
+mod step;
+mod targets;
+
+pub(crate) use election::campaign;
+pub(crate) use targets::{Snapshot, Targets};

@@ -1,0 +1,158 @@
+//! The controller's loop: bring the plan up to date, write a batch, and wait until the view shows it.
+
+use super::targets::{Snapshot, Targets};
+use crate::context::Context;
+use crate::follow::until;
+use crate::view::Subscription;
+use crate::{keys, writes};
+use futures::future::OptionFuture;
+use quorate_coordination::retry::back_off;
+use quorate_seams::{Monotonic, bug, spawn_blocking};
+use quorate_store::{Compare, CompareOp, CompareTarget, Txn};
+use quorate_types::{LeaseId, Revision};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Changed items are placed one by one, at once. All items are rebalanced after a delay, which
+/// grows with their number so that planning takes a bounded share of a processor.
+const REBALANCE_DELAY: Duration = Duration::from_secs(1);
+const REBALANCE_DELAY_PER_ITEM: Duration = Duration::from_micros(200);
+
+struct Controller<'a> {
+    context: &'a Context,
+    lease: LeaseId,
+    changes: Subscription,
+    /// The revision of the servers for which the plan was made.
+    servers_revision: Revision,
+    /// The plan knows all moves up to this revision.
+    moves_revision: Revision,
+    rebalance_at: Option<Monotonic>,
+    max_ops: usize,
+    /// Whether the last batch was one of grants.
+    has_granted: bool,
+    /// Batches in a row that had no effect.
+    failures: u32,
+}
+
+/// Runs until it is dropped, or planning panics.
+pub(super) async fn control(context: &Context, lease: LeaseId) -> Option<()> {
+    let mut view = context.view.subscribe();
+    let changes = view.borrow().subscribe();
+    let mut controller = Controller {
+        context,
+        lease,
+        changes,
+        servers_revision: Revision::NONE,
+        moves_revision: Revision::NONE,
+        rebalance_at: None,
+        max_ops: writes::BATCH_OPS,
+        has_granted: false,
+        failures: 0,
+    };
+    let mut previous = None;
+    loop {
+        until(&context.instance.state, |state| !state.is_on_hold).await;
+        view.mark_unchanged();
+        let targets = controller.plan(previous).await?;
+        let is_idle = !controller.advance(&targets).await;
+        previous = Some(targets);
+        if is_idle {
+            let clock = context.instance.clock();
+            let rebalance = controller.rebalance_at.map(|at| clock.sleep_until(at));
+            tokio::select! {
+                biased;
+                _ = view.changed() => {}
+                Some(()) = OptionFuture::from(rebalance) => {}
+            }
+        }
+    }
+}
+
+impl Controller<'_> {
+    /// Plans on a blocking thread: it may take seconds, and the lease must be renewed meanwhile.
+    async fn plan(&mut self, previous: Option<Targets>) -> Option<Targets> {
+        let work = self.planning(previous);
+        let targets = spawn_blocking(work).await?;
+        if targets.is_outdated {
+            let items = u32::try_from(targets.len()).unwrap_or(u32::MAX);
+            let delay = REBALANCE_DELAY.max(REBALANCE_DELAY_PER_ITEM * items);
+            self.rebalance_at.get_or_insert(self.context.instance.clock().now() + delay);
+        }
+        Some(targets)
+    }
+
+    /// Takes from the view what the next plan needs.
+    fn planning(&mut self, previous: Option<Targets>) -> Box<dyn FnOnce() -> Targets + Send> {
+        let view = self.context.view.borrow();
+        let changed = self.changes.take();
+        self.moves_revision = view.control.revision;
+        let now = self.context.instance.clock().now();
+        let is_due = self.rebalance_at.is_some_and(|at| at <= now)
+            || (self.servers_revision != view.servers_revision && !bug("no-failover"));
+        match previous {
+            Some(mut targets) if !is_due => {
+                let items: Vec<_> = changed.iter().map(|key| view.item(key)).collect();
+                Box::new(move || {
+                    for (key, item) in changed.into_iter().zip(items) {
+                        targets.update(key, item);
+                    }
+                    targets
+                })
+            }
+            outdated => {
+                self.servers_revision = view.servers_revision;
+                self.rebalance_at = None;
+                self.context.counters.plans.fetch_add(1, Ordering::Relaxed);
+                let snapshot = Snapshot::of(&view);
+                let item_type = self.context.item_type.clone();
+                Box::new(move || {
+                    let mut targets = Targets::plan(item_type, snapshot);
+                    if let Some(outdated) = outdated {
+                        targets.inherit_weights(&outdated);
+                    }
+                    targets
+                })
+            }
+        }
+    }
+
+    /// Writes the next batch, and returns whether there was one. Grants and moves take turns, so
+    /// that a stream of new items does not hold up a drain.
+    async fn advance(&mut self, targets: &Targets) -> bool {
+        let keys = &self.context.keys;
+        let grants = targets.grants(keys, self.max_ops);
+        let moves = targets.moves(keys, self.max_ops);
+        if grants.is_empty() && moves.is_empty() {
+            return false;
+        }
+        self.has_granted = moves.is_empty() || (!grants.is_empty() && !self.has_granted);
+        if self.has_granted {
+            self.write(writes::batch(&grants, self.max_ops)).await;
+        } else {
+            // A batch whose answer was lost may have created moves that are not counted yet.
+            let known = CompareTarget::CreateRevision(self.moves_revision.next());
+            let all_known = writes::all(keys.moves.clone(), CompareOp::Less, known);
+            self.write(writes::batch(&moves, self.max_ops).when(all_known)).await;
+        }
+        true
+    }
+
+    async fn write(&mut self, batch: Txn) {
+        let Context { instance, keys, view, .. } = self.context;
+        let ops = batch.success.len();
+        let is_controller = writes::has(keys.controller.clone(), CompareTarget::Lease(self.lease));
+        let batch = batch.when(is_controller).when(Compare::absent(keys::HOLD));
+        self.failures = self.failures.saturating_add(1);
+        match instance.store.txn(batch).await {
+            Ok(response) if response.responses.iter().any(writes::has_succeeded) => {
+                self.failures = 0;
+                return until(view, |view| view.control.revision >= response.revision).await;
+            }
+            // The view is behind.
+            Ok(_) => {}
+            Err(error) if writes::is_over_limit(&error) && ops > 1 => self.max_ops = ops / 2,
+            Err(error) => writes::log_failure(&error, self.failures),
+        }
+        back_off(self.failures).await;
+    }
+}

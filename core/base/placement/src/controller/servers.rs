@@ -1,0 +1,63 @@
+//! The servers of a plan, by the positions that the planner knows them by, with their present loads.
+
+use crate::InstanceInfo;
+use crate::item::Item;
+use crate::records::{Record, Records};
+use quorate_types::LeaseId;
+use std::collections::BTreeMap;
+
+pub(super) struct Servers {
+    pub(super) records: Vec<Record>,
+    pub(super) infos: Vec<InstanceInfo>,
+    positions: BTreeMap<LeaseId, usize>,
+    /// A replica that moves counts on both sides.
+    loads: Vec<u128>,
+}
+
+impl Servers {
+    pub(super) fn new(all: &Records) -> Self {
+        let newest = all.by_name();
+        let mut records: Vec<Record> = all.iter().cloned().collect();
+        records.sort_by_key(|record| record.created);
+        let mut infos = Vec::new();
+        for record in &records {
+            let mut info = (*record.info).clone();
+            // An instance that has restarted leaves its former record behind for a lease.
+            info.draining |= newest[info.name.as_str()].lease != record.lease;
+            infos.push(info);
+        }
+        let positions = records.iter().map(|record| record.lease).zip(0..).collect();
+        Self { loads: vec![0; records.len()], records, infos, positions }
+    }
+
+    pub(super) fn position(&self, lease: LeaseId) -> Option<usize> {
+        self.positions.get(&lease).copied()
+    }
+
+    /// Where the replicas of an item are once its move is done.
+    pub(super) fn owners(&self, item: &Item, replicas: usize) -> Vec<Option<usize>> {
+        let owner = |replica| {
+            let successor = item.successor(replica).and_then(|moving| self.position(moving.lease));
+            successor.or_else(|| self.position(item.grant(replica)?.lease))
+        };
+        (0..).take(replicas).map(owner).collect()
+    }
+
+    pub(super) fn add_load(&mut self, item: &Item, weight: u64) {
+        for at in item.holders().filter_map(|lease| self.positions.get(&lease)) {
+            self.loads[*at] += u128::from(weight);
+        }
+    }
+
+    pub(super) fn remove_load(&mut self, item: &Item, weight: u64) {
+        for at in item.holders().filter_map(|lease| self.positions.get(&lease)) {
+            self.loads[*at] -= u128::from(weight);
+        }
+    }
+
+    /// The free capacity of each server.
+    pub(super) fn room(&self) -> Vec<u128> {
+        let capacities = self.infos.iter().map(|info| info.capacity.map_or(u128::MAX, u128::from));
+        capacities.zip(&self.loads).map(|(capacity, load)| capacity.saturating_sub(*load)).collect()
+    }
+}

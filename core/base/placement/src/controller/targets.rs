@@ -1,0 +1,257 @@
+//! The planned owners of all items, and which items are not with them yet. Pure.
+
+use super::servers::Servers;
+use super::step::Step;
+use crate::item::Item;
+use crate::item_type::{Candidate, ItemType};
+use crate::keys::Keys;
+use crate::records::Records;
+use crate::view::View;
+use bytes::Bytes;
+use quorate_planner::{Planner, Reason, plan};
+use quorate_store::Txn;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// What a plan is made from.
+pub(crate) struct Snapshot {
+    servers: Records,
+    items: Vec<(Bytes, Arc<Item>)>,
+}
+
+impl Snapshot {
+    pub(crate) fn of(view: &View) -> Self {
+        let items = view.items.iter().map(|(key, item)| (key.clone(), item.clone()));
+        Self { servers: view.servers.clone(), items: items.collect() }
+    }
+}
+
+pub(crate) struct Targets {
+    item_type: ItemType,
+    servers: Servers,
+    planner: Planner<Candidate>,
+    targets: BTreeMap<Bytes, Target>,
+    /// The items with a replica that can be granted.
+    to_grant: BTreeSet<Bytes>,
+    /// The items with a replica that can begin to move, by [`Target::priority`].
+    to_move: BTreeSet<(Priority, Bytes)>,
+    moves_in_flight: usize,
+    /// Whether the planned loads have changed, so that a new plan may be a better one.
+    pub(super) is_outdated: bool,
+}
+
+/// The reason and the position of an item's move in the plan. Moves decided since then come first.
+type Priority = Option<(Reason, usize)>;
+
+#[derive(Default)]
+struct Target {
+    item: Arc<Item>,
+    /// `None` if the item is removed or cannot be decoded. Its owners are then left alone.
+    candidate: Option<Candidate>,
+    weight: u64,
+    owners: Vec<Option<usize>>,
+    unplaced: Option<String>,
+    priority: Priority,
+}
+
+impl Targets {
+    /// Plans all items. Moves in flight count as done.
+    pub(crate) fn plan(item_type: ItemType, snapshot: Snapshot) -> Self {
+        let servers = Servers::new(&snapshot.servers);
+        let mut targets = Vec::with_capacity(snapshot.items.len());
+        for (key, item) in snapshot.items {
+            let target = Target::new(&key, item, &item_type, &servers);
+            targets.push((key, target));
+        }
+        let mut planned: Vec<&mut Target> = targets.iter_mut().map(|(_, target)| target).collect();
+        planned.retain(|target| target.candidate.is_some());
+        let items = planned.iter().filter_map(|target| {
+            Some(quorate_planner::Item::new(target.candidate.as_ref()?).owned_by(&target.owners))
+        });
+        let plan = plan(&item_type.policy, &servers.infos, &items.collect::<Vec<_>>());
+        for (at, target) in planned.iter_mut().enumerate() {
+            target.owners.copy_from_slice(plan.owners(at));
+            target.unplaced = plan.unplaced(at).map(ToString::to_string);
+        }
+        for (position, step) in plan.moves().iter().enumerate() {
+            planned[step.item].priority.get_or_insert((step.reason, position));
+        }
+        let mut this = Self {
+            item_type,
+            servers,
+            planner: plan.into_planner(),
+            targets: BTreeMap::new(),
+            to_grant: BTreeSet::new(),
+            to_move: BTreeSet::new(),
+            moves_in_flight: 0,
+            is_outdated: false,
+        };
+        for (key, target) in &targets {
+            this.track(key, target);
+        }
+        Self { targets: targets.into_iter().collect(), ..this }
+    }
+
+    pub(crate) fn into_unplaced(self) -> BTreeMap<Bytes, String> {
+        self.targets.into_iter().filter_map(|(key, target)| Some((key, target.unplaced?))).collect()
+    }
+
+    /// Takes from the previous plan the weights of removed items whose tasks still run.
+    pub(super) fn inherit_weights(&mut self, previous: &Self) {
+        for (key, target) in &mut self.targets {
+            if target.candidate.is_none()
+                && let Some(known) = previous.targets.get(key)
+            {
+                target.weight = known.weight;
+                self.servers.add_load(&target.item, target.weight);
+            }
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.targets.len()
+    }
+
+    /// Takes the change of one item, without looking at the others.
+    pub(super) fn update(&mut self, key: Bytes, item: Arc<Item>) {
+        let old = self.targets.remove(&key).unwrap_or_default();
+        self.untrack(&key, &old);
+        let new = if self.has_left_plan(&old, &item) {
+            self.place(&key, item, &old, None)
+        } else if item.row != old.item.row || item.failures != old.item.failures {
+            self.place(&key, item, &old, Some(&old.owners))
+        } else {
+            Target { item, ..old }
+        };
+        if !new.item.is_empty() {
+            self.track(&key, &new);
+            self.targets.insert(key, new);
+        }
+    }
+
+    /// The next transactions that create grants.
+    pub(super) fn grants(&self, keys: &Keys, limit: usize) -> Vec<Txn> {
+        let mut room = self.servers.room();
+        let txns = self.to_grant.iter().filter_map(|key| {
+            let Target { item, owners, weight, .. } = &self.targets[key];
+            let step = Step::grant(item, owners, &self.servers)?.reserve(&mut room, *weight)?;
+            Some(step.txn(key, item, &self.servers, keys))
+        });
+        txns.take(limit).collect()
+    }
+
+    /// The next transactions that create moves. A move waits until others have made room for it.
+    pub(super) fn moves(&self, keys: &Keys, limit: usize) -> Vec<Txn> {
+        let free = self.item_type.policy.get_max_moves().saturating_sub(self.moves_in_flight);
+        let txns = self.moves_within(self.servers.room(), keys, limit.min(free));
+        if txns.is_empty() && self.moves_in_flight == 0 {
+            // Items that trade places between full servers would wait for each other.
+            return self.moves_within(vec![u128::MAX; self.servers.infos.len()], keys, 1);
+        }
+        txns
+    }
+
+    fn moves_within(&self, mut room: Vec<u128>, keys: &Keys, limit: usize) -> Vec<Txn> {
+        let txns = self.to_move.iter().filter_map(|(_, key)| {
+            let Target { item, owners, weight, .. } = &self.targets[key];
+            let step = Step::relocate(item, owners, &self.servers)?.reserve(&mut room, *weight)?;
+            Some(step.txn(key, item, &self.servers, keys))
+        });
+        txns.take(limit).collect()
+    }
+
+    /// Whether a replica has gone to another server than planned, or has left one on which it
+    /// was kept for want of a better one.
+    fn has_left_plan(&self, old: &Target, item: &Item) -> bool {
+        let is_unplanned = item.grants.iter().any(|grant| {
+            let planned = old.owners.get(usize::from(grant.replica));
+            !old.item.grants.contains(grant) && planned != Some(&self.servers.position(grant.lease))
+        });
+        is_unplanned || (old.unplaced.is_some() && !item.holders().eq(old.item.holders()))
+    }
+
+    /// Plans one item again. It keeps the `preferred` owners if they still suit it, and otherwise
+    /// starts from its present ones.
+    fn place(
+        &mut self,
+        key: &[u8],
+        item: Arc<Item>,
+        old: &Target,
+        preferred: Option<&[Option<usize>]>,
+    ) -> Target {
+        if let Some(candidate) = &old.candidate {
+            self.planner.remove(candidate, &old.owners);
+        }
+        let mut new = Target::new(key, item, &self.item_type, &self.servers);
+        let Some(candidate) = &new.candidate else {
+            self.is_outdated |= old.candidate.is_some();
+            // It takes up room until its tasks have ended.
+            return Target { weight: old.weight, ..new };
+        };
+        if let Some(preferred) = preferred
+            && self.place_at(candidate, preferred)
+        {
+            new.owners = preferred.to_vec();
+            new.priority = old.priority;
+        } else if let Err(unplaced) = self.planner.place(candidate, &mut new.owners) {
+            new.unplaced = Some(unplaced.to_string());
+        }
+        self.is_outdated |= new.weight != old.weight
+            || new.owners != old.owners
+            || new.item.failures != old.item.failures;
+        new
+    }
+
+    /// Adds an item to the planned loads only if the planner leaves it with these owners.
+    fn place_at(&mut self, candidate: &Candidate, wanted: &[Option<usize>]) -> bool {
+        if wanted.is_empty() {
+            return false;
+        }
+        let mut owners = wanted.to_vec();
+        let stays = self.planner.place(candidate, &mut owners).is_ok() && owners == wanted;
+        if !stays {
+            self.planner.remove(candidate, &owners);
+        }
+        stays
+    }
+
+    fn track(&mut self, key: &Bytes, target: &Target) {
+        let Target { item, owners, .. } = target;
+        self.servers.add_load(item, target.weight);
+        self.moves_in_flight += usize::from(item.moving.is_some());
+        if Step::grant(item, owners, &self.servers).is_some() {
+            self.to_grant.insert(key.clone());
+        }
+        if Step::relocate(item, owners, &self.servers).is_some() {
+            self.to_move.insert((target.priority, key.clone()));
+        }
+    }
+
+    fn untrack(&mut self, key: &Bytes, target: &Target) {
+        self.servers.remove_load(&target.item, target.weight);
+        self.moves_in_flight -= usize::from(target.item.moving.is_some());
+        self.to_grant.remove(key);
+        self.to_move.remove(&(target.priority, key.clone()));
+    }
+}
+
+impl Target {
+    /// An item with its present owners.
+    fn new(key: &[u8], item: Arc<Item>, item_type: &ItemType, servers: &Servers) -> Self {
+        let Some(row) = &item.row else { return Self { item, ..Self::default() } };
+        let value = match item_type.decode(key, &row.value) {
+            Ok(value) => value,
+            Err(reason) => return Self { item, unplaced: Some(reason), ..Self::default() },
+        };
+        let failed_on = item.failures.iter().map(|failure| failure.instance.clone()).collect();
+        let candidate = Candidate { value, failed_on };
+        Self {
+            weight: item_type.weight(&candidate),
+            candidate: Some(candidate),
+            owners: servers.owners(&item, item_type.policy.get_replicas()),
+            item,
+            unplaced: None,
+            priority: None,
+        }
+    }
+}

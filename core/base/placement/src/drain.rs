@@ -1,0 +1,62 @@
+//! Waits for the items of a draining instance to leave it.
+
+use crate::Error;
+use crate::context::Context;
+use crate::follow::until;
+use bytes::Bytes;
+use quorate_seams::timeout;
+use quorate_types::LeaseId;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How often a drain checks whether what is left can move at all.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Context {
+    pub(crate) async fn drained(&self, lease: LeaseId) -> Result<(), Error> {
+        // Once the record says so, the controller can give this instance nothing new.
+        until(&self.view, |view| {
+            view.servers.get(lease).map_or(view.handler.is_none(), |own| own.info.draining)
+        })
+        .await;
+        let mut view = self.view.subscribe();
+        let changes = view.borrow().subscribe();
+        let mut left = BTreeSet::new();
+        let clock = self.instance.clock();
+        let mut next_check = clock.now() + CHECK_INTERVAL;
+        loop {
+            for key in changes.take() {
+                if self.view.borrow().item(&key).replica_of(lease).is_some() {
+                    left.insert(key);
+                } else if left.remove(&key) {
+                    next_check = clock.now() + CHECK_INTERVAL;
+                }
+            }
+            if left.is_empty() {
+                return Ok(());
+            }
+            if clock.now() >= next_check {
+                self.check_can_move(&left).await?;
+                next_check = clock.now() + CHECK_INTERVAL;
+            }
+            timeout(clock, CHECK_INTERVAL, view.changed()).await;
+        }
+    }
+
+    async fn check_can_move(&self, left: &BTreeSet<Bytes>) -> Result<(), Error> {
+        let Some(first) = left.first() else { return Ok(()) };
+        if left.iter().any(|key| self.view.borrow().item(key).moving.is_some()) {
+            return Ok(());
+        }
+        let unplaced = self.unplaced().await?;
+        if !left.iter().all(|key| unplaced.contains_key(key)) {
+            return Ok(());
+        }
+        Err(Error::DrainBlocked {
+            placement: self.name.to_string(),
+            items: left.len(),
+            key: self.item_type.describe(first),
+            reason: unplaced[first].clone(),
+        })
+    }
+}

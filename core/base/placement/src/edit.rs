@@ -1,0 +1,88 @@
+//! Inserts and removes items. A call returns once the local view shows its effect.
+
+use crate::context::Context;
+use crate::keys::MAX_KEY_BYTES;
+use crate::{Error, writes};
+use bytes::Bytes;
+use quorate_coordination::retry::commit;
+use quorate_store::{Compare, CompareOp, Error as StoreError, Txn};
+use quorate_types::Revision;
+use std::collections::BTreeMap;
+
+const MAX_VALUE_BYTES: usize = 1024 * 1024;
+
+impl Context {
+    pub(crate) async fn insert(&self, items: BTreeMap<Bytes, Bytes>) -> Result<(), Error> {
+        let txns: Result<Vec<Txn>, Error> =
+            items.into_iter().map(|(key, value)| self.insertion(&key, value)).collect();
+        self.edit(&txns?).await
+    }
+
+    pub(crate) async fn remove(&self, key: &[u8]) -> Result<(), Error> {
+        let key = self.keys.item(key);
+        self.edit(&[Txn::delete(key.clone()).when(Compare::present(key))]).await
+    }
+
+    fn insertion(&self, key: &[u8], value: Bytes) -> Result<Txn, Error> {
+        self.check_size("key", key.len(), MAX_KEY_BYTES)?;
+        self.check_size("value", value.len(), MAX_VALUE_BYTES)?;
+        let item = self.view.borrow().item(key);
+        let key = self.keys.item(key);
+        let mut txn = Txn::put(key.clone(), value.clone());
+        // The store cannot compare the value itself if that is encrypted.
+        if let Some(row) = item.row.as_ref().filter(|row| row.value == value) {
+            let unchanged = Compare::mod_revision(key, row.modified);
+            txn = txn.when(Compare { op: CompareOp::NotEqual, ..unchanged });
+        }
+        Ok(txn)
+    }
+
+    fn check_size(&self, part: &str, bytes: usize, limit: usize) -> Result<(), Error> {
+        if bytes > limit {
+            return Err(Error::invalid(format!(
+                "a {part} of {bytes} bytes is too large for placement {}, the limit is {limit}",
+                self.name
+            )));
+        }
+        Ok(())
+    }
+
+    /// Commits transactions, each of which changes an item if it succeeds.
+    #[quorate_macros::boxed]
+    async fn edit(&self, txns: &[Txn]) -> Result<(), Error> {
+        if self.rows.is_some() {
+            return Err(Error::invalid(format!(
+                "the items of placement {} are the rows of a table: change them with a command",
+                self.name
+            )));
+        }
+        if self.instance.state.borrow().is_stopped {
+            return Err(Error::Stopped);
+        }
+        let mut left = txns;
+        let mut max_ops = writes::BATCH_OPS;
+        let mut written = Revision::NONE;
+        while !left.is_empty() {
+            let batch = writes::batch(left, max_ops);
+            let (sent, rest) = left.split_at(batch.success.len());
+            match commit(&self.instance.store, batch).await {
+                Ok(response) if response.responses.iter().any(writes::has_succeeded) => {
+                    written = response.revision;
+                }
+                Ok(_) => {}
+                Err(StoreError::AlreadyApplied { revision }) => {
+                    if sent.iter().any(|txn| txn.compares.is_empty()) {
+                        written = revision;
+                    }
+                }
+                Err(error) if writes::is_over_limit(&error) && sent.len() > 1 => {
+                    max_ops = sent.len() / 2;
+                    continue;
+                }
+                Err(error) => return Err(error.into()),
+            }
+            left = rest;
+        }
+        self.wait_for_rows(written).await
+    }
+}

@@ -1,0 +1,78 @@
+//! The errors of this crate.
+
+/// Why a call has failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The placement has no such item.
+    #[error("placement {placement} has no item {key}")]
+    #[non_exhaustive]
+    NotFound {
+        /// The name of the placement.
+        placement: String,
+        /// The item's key, as `Debug` prints it.
+        key: String,
+    },
+    /// The item exists, but nobody owns it at the moment.
+    #[error(
+        "item {key} of placement {placement} has no owner: `wait_for_owner` waits for one, and \
+         `explain` says why there is none"
+    )]
+    #[non_exhaustive]
+    NoOwner {
+        /// The name of the placement.
+        placement: String,
+        /// The item's key, as `Debug` prints it.
+        key: String,
+    },
+    /// This instance has lost contact with the cluster. It recovers by itself.
+    #[error("this instance is cut off from its cluster: try again later, or ask another instance")]
+    Stale {
+        /// The failure of a watch; `None` if the lease is lost.
+        source: Option<quorate_store::Error>,
+    },
+    /// No other instance can take the items that are left. This one keeps them, and stays draining.
+    #[error(
+        "cannot drain: no other instance can take {items} item(s) of placement {placement}, such \
+         as {key}: {reason}"
+    )]
+    #[non_exhaustive]
+    DrainBlocked {
+        /// The name of the placement.
+        placement: String,
+        /// How many items are left.
+        items: usize,
+        /// The key of one of them, as `Debug` prints it.
+        key: String,
+        /// Why that one cannot move.
+        reason: String,
+    },
+    /// `undrain` was called before the drain had finished.
+    #[error("the drain was cancelled by `undrain`")]
+    DrainCancelled,
+    /// The call can never succeed as it is.
+    #[error("{reason}")]
+    #[non_exhaustive]
+    Invalid {
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// The instance was shut down or dropped.
+    #[error("the instance has stopped")]
+    Stopped,
+    /// A key or a value cannot be encoded or decoded.
+    #[error(transparent)]
+    Codec(#[from] quorate_codec::Error),
+    /// The instance cannot get a lease.
+    #[error(transparent)]
+    Lease(#[from] quorate_coordination::Error),
+    /// The store failed.
+    #[error(transparent)]
+    Store(#[from] quorate_store::Error),
+}
+
+impl Error {
+    pub(crate) fn invalid(reason: String) -> Self {
+        Self::Invalid { reason }
+    }
+}

@@ -1,0 +1,117 @@
+//! Says where an item is, and why. Nothing is stored for that: the planner runs on the local view.
+
+use crate::context::Context;
+use crate::controller::{Snapshot, Targets};
+use crate::item::Item;
+use crate::view::View;
+use crate::{Error, Owner};
+use bytes::Bytes;
+use quorate_types::Revision;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+/// The state of an item. `Display` gives it in one line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Explanation {
+    /// Its owners, sorted by replica.
+    pub owners: Vec<Owner>,
+    /// The name of the instance that is preparing to take over a replica.
+    pub moving_to: Option<String>,
+    /// Why a replica has no owner, or stays with one that it should leave.
+    pub unplaced: Option<String>,
+    /// The errors of its tasks, by the names of the instances that are backing off from it.
+    pub failures: BTreeMap<String, String>,
+}
+
+impl fmt::Display for Explanation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.owners.is_empty() {
+            f.write_str("no owner")?;
+        }
+        let mut separator = "owned by ";
+        for owner in &self.owners {
+            write!(f, "{separator}{} (epoch {})", owner.name(), owner.epoch())?;
+            separator = ", ";
+        }
+        if let Some(successor) = &self.moving_to {
+            write!(f, "; moving to {successor}")?;
+        }
+        for (instance, message) in &self.failures {
+            write!(f, "; failed on {instance}: {message}")?;
+        }
+        self.unplaced.iter().try_for_each(|reason| write!(f, "; {reason}"))
+    }
+}
+
+/// The result of the last plan, so that explaining all items costs only one.
+#[derive(Default)]
+pub(crate) struct ReasonCache(tokio::sync::Mutex<Reasons>);
+
+#[derive(Default)]
+struct Reasons {
+    revisions: [Revision; 2],
+    by_item: Arc<BTreeMap<Bytes, String>>,
+}
+
+impl Context {
+    pub(crate) async fn explain(&self, key: &[u8]) -> Result<Explanation, Error> {
+        drop(self.current()?);
+        self.catch_up(key).await?;
+        let unplaced = if self.instance.state.borrow().is_on_hold {
+            Some("the cluster was restored, and grants nothing for one lease".to_owned())
+        } else if self.view.borrow().servers.iter().next().is_none() {
+            Some("no instance serves this placement: call `serve`".to_owned())
+        } else {
+            self.unplaced().await?.get(key).cloned()
+        };
+        let view = self.current()?;
+        Ok(Explanation { unplaced, ..describe(&view, &view.item(key)) })
+    }
+
+    /// The items that cannot go where they should, with the reasons.
+    pub(crate) async fn unplaced(&self) -> Result<Arc<BTreeMap<Bytes, String>>, Error> {
+        let mut reasons = self.reasons.0.lock().await;
+        let revisions = self.view.borrow().progress().map(|progress| progress.revision);
+        if reasons.revisions != revisions {
+            let snapshot = Snapshot::of(&self.view.borrow());
+            let item_type = self.item_type.clone();
+            let plan = move || Targets::plan(item_type, snapshot).into_unplaced();
+            let by_item = quorate_seams::spawn_blocking(plan).await.ok_or(Error::Stopped)?;
+            *reasons = Reasons { revisions, by_item: Arc::new(by_item) };
+        }
+        Ok(reasons.by_item.clone())
+    }
+
+    pub(crate) fn unsettled(&self) -> Vec<String> {
+        let lease = self.instance.state.borrow().registered().map(|lease| lease.id);
+        let (view, lease) = match lease.and_then(|lease| Ok((self.current()?, lease))) {
+            Ok(current) => current,
+            Err(error) => return vec![format!("{}: {error}", self.name)],
+        };
+        let acquired = self.acquired.read();
+        let mut unsettled = Vec::new();
+        for (key, item) in &view.items {
+            let wanted = if item.row.is_some() { self.item_type.policy.get_replicas() } else { 0 };
+            let is_preparing = item.grant_of(lease).is_some() && !acquired.contains_key(key);
+            if view.owners(item).len() != wanted || item.moving.is_some() || is_preparing {
+                let key = self.item_type.describe(key);
+                unsettled.push(format!("{} {key}: {}", self.name, describe(&view, item)));
+            }
+        }
+        unsettled
+    }
+}
+
+fn describe(view: &View, item: &Item) -> Explanation {
+    let moving = item.moving.filter(|moving| item.grant_of(moving.lease).is_none());
+    let successor = moving.and_then(|moving| view.servers.get(moving.lease));
+    let failures = item.failures.iter().map(|it| (it.instance.clone(), it.message.clone()));
+    Explanation {
+        owners: view.owners(item),
+        moving_to: successor.map(|server| server.info.name.clone()),
+        unplaced: None,
+        failures: failures.collect(),
+    }
+}

@@ -1,0 +1,132 @@
+//! What all placements of an instance share: its lease, and the records of the cluster.
+
+use crate::follow::{Progress, Sink, find, follow, until};
+use crate::lease::Lease;
+use crate::records::Records;
+use crate::writes::persist;
+use crate::{Error, InstanceInfo, Options, keys};
+use quorate_coordination::retry::back_off;
+use quorate_seams::Clock;
+use quorate_store::{KeyValue, SharedStore, Txn, TxnResponse};
+use quorate_types::LeaseId;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+pub(crate) struct Instance {
+    pub(crate) store: SharedStore,
+    pub(crate) options: Options,
+    pub(crate) state: watch::Sender<State>,
+}
+
+#[derive(Default)]
+pub(crate) struct State {
+    /// What this instance's records should say.
+    pub(crate) info: InstanceInfo,
+    /// The latest lease, which may be lost.
+    pub(crate) lease: Option<Arc<Lease>>,
+    pub(crate) leases_lost: u64,
+    pub(crate) is_stopped: bool,
+    pub(crate) instances: Records,
+    /// Whether grants have to wait, after a restore.
+    pub(crate) is_on_hold: bool,
+    pub(crate) progress: Progress,
+}
+
+impl State {
+    /// The lease, if it is valid and has a record, by which a restore would find it.
+    pub(crate) fn registered(&self) -> Result<&Arc<Lease>, Error> {
+        if self.is_stopped {
+            return Err(Error::Stopped);
+        }
+        let lease = self.lease.as_ref();
+        lease
+            .filter(|lease| lease.is_valid() && self.instances.get(lease.id).is_some())
+            .ok_or(Error::Stale { source: None })
+    }
+}
+
+impl Instance {
+    pub(crate) fn new(store: SharedStore, options: Options) -> Self {
+        let state = State { info: options.info.clone(), ..State::default() };
+        Self { store, options, state: watch::Sender::new(state) }
+    }
+
+    pub(crate) fn clock(&self) -> &dyn Clock {
+        &*self.options.clock
+    }
+
+    /// Commits a transaction that is safe to repeat.
+    pub(crate) async fn write(&self, txn: Txn) -> TxnResponse {
+        persist(|| self.store.txn(txn.clone())).await
+    }
+
+    pub(crate) async fn follow_cluster(self: Arc<Self>) {
+        follow(&self.store, keys::CLUSTER.into(), &self.state, ClusterSink).await;
+    }
+
+    /// Keeps the instance registered, under a new lease whenever one is lost.
+    pub(crate) async fn stay_registered(self: Arc<Self>, first: Lease) {
+        let mut lease = Arc::new(first);
+        loop {
+            self.state.send_modify(|state| state.lease = Some(lease.clone()));
+            tokio::select! {
+                biased;
+                () = lease.lost() => {}
+                () = self.publish_record(lease.id) => {}
+            }
+            tracing::warn!("this instance has lost its lease, and with it all items that it owned");
+            self.state.send_modify(|state| state.leases_lost += 1);
+            let next = Arc::new(self.next_lease().await);
+            // After an outage the store has extended the lost lease, and others would wait for it.
+            lease.release(&self.store).await;
+            lease = next;
+        }
+    }
+
+    async fn next_lease(&self) -> Lease {
+        let mut failures = 0_u32;
+        loop {
+            match Lease::acquire(&self.store, &self.options).await {
+                Ok(lease) if lease.is_valid() => return lease,
+                Ok(_) => tracing::debug!("a lease was granted too late to be used"),
+                Err(error) => tracing::debug!(%error, "cannot get a lease"),
+            }
+            failures = failures.saturating_add(1);
+            back_off(failures).await;
+        }
+    }
+
+    async fn publish_record(&self, lease: LeaseId) {
+        let key = keys::instance(lease);
+        loop {
+            let (txn, seen) = find(&self.state, |state| {
+                let txn = state.instances.correction(&key, lease, Some(&state.info))?;
+                Some((txn, state.progress.revision))
+            })
+            .await;
+            self.write(txn).await;
+            until(&self.state, |state| state.progress.revision > seen).await;
+        }
+    }
+}
+
+struct ClusterSink;
+
+impl Sink<State> for ClusterSink {
+    fn progress<'a>(&self, state: &'a mut State) -> &'a mut Progress {
+        &mut state.progress
+    }
+
+    fn clear(&self, state: &mut State) {
+        state.instances = Records::default();
+        state.is_on_hold = false;
+    }
+
+    fn apply(&self, state: &mut State, key: &[u8], kv: Option<&KeyValue>) {
+        if key == keys::HOLD.as_bytes() {
+            state.is_on_hold = kv.is_some();
+        } else if key.starts_with(keys::INSTANCES.as_bytes()) {
+            state.instances.apply(key, kv);
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Erases the application's types, so that the rest of the crate is compiled only once.
+
+use crate::keys::MAX_KEY_BYTES;
+use crate::{InstanceInfo, Policy};
+use quorate_codec::{Key, key};
+use quorate_guard::Call;
+use quorate_planner::Refusal;
+use serde::de::DeserializeOwned;
+use std::any::{Any, TypeId};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Longer timeouts, such as `Duration::MAX`, would overflow a clock.
+const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+
+/// The decoded value of an item.
+pub(crate) type Value = Arc<dyn Any + Send + Sync>;
+
+/// An item as the planner gets it.
+pub(crate) struct Candidate {
+    pub(crate) value: Value,
+    /// The names of the instances on which its task has recently failed.
+    pub(crate) failed_on: Vec<String>,
+}
+
+#[derive(Clone)]
+pub(crate) struct ItemType {
+    pub(crate) id: TypeId,
+    pub(crate) policy: Policy<Candidate>,
+    decode: fn(&[u8], &[u8]) -> Result<Value, quorate_codec::Error>,
+    describe: fn(&[u8]) -> Option<String>,
+}
+
+impl ItemType {
+    pub(crate) fn of<K: Key, T: DeserializeOwned + Send + Sync + 'static>(
+        policy: Policy<T>,
+    ) -> Self {
+        let policy = policy.adapt(|candidate: &Candidate| {
+            candidate.value.downcast_ref::<T>().expect("`decode` has made it")
+        });
+        Self {
+            id: TypeId::of::<(K, T)>(),
+            policy: policy.filter(has_not_failed),
+            decode: |key, value| {
+                key::from_slice::<K>(key)?;
+                Ok(Arc::new(quorate_codec::from_slice::<T>(value)?))
+            },
+            describe: |key| Some(format!("{:?}", key::from_slice::<K>(key).ok()?)),
+        }
+    }
+
+    /// The value of an item, or why it cannot be placed.
+    pub(crate) fn decode(&self, key: &[u8], value: &[u8]) -> Result<Value, String> {
+        if key.len() > MAX_KEY_BYTES {
+            return Err(format!("its key has {} bytes, the limit is {MAX_KEY_BYTES}", key.len()));
+        }
+        let decoded = guard("decode").run(|| (self.decode)(key, value));
+        let decoded = decoded.map_err(|panicked| panicked.to_string())?;
+        decoded.map_err(|error| format!("it cannot be decoded: {error}"))
+    }
+
+    /// A key as it appears in messages.
+    pub(crate) fn describe(&self, key: &[u8]) -> String {
+        let described = guard("describe").run(|| (self.describe)(key));
+        described.ok().flatten().unwrap_or_else(|| key.escape_ascii().to_string())
+    }
+
+    /// Zero if the policy panics: the planner then reports the item as unplaced.
+    pub(crate) fn weight(&self, candidate: &Candidate) -> u64 {
+        guard("weight").run(|| self.policy.weight_of(candidate)).unwrap_or(0)
+    }
+
+    pub(crate) fn prepare_timeout(&self) -> Duration {
+        self.policy.get_prepare_timeout().min(FOREVER)
+    }
+
+    pub(crate) fn grace_period(&self) -> Duration {
+        self.policy.get_grace_period().min(FOREVER)
+    }
+}
+
+fn has_not_failed(candidate: &Candidate, instance: &InstanceInfo) -> Result<(), Refusal> {
+    if candidate.failed_on.contains(&instance.name) {
+        return Err("had recently failed to run it".into());
+    }
+    Ok(())
+}
+
+fn guard(method: &'static str) -> Call<'static> {
+    Call::new("placement", "item", method).stuck_after(Duration::MAX)
+}

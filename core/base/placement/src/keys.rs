@@ -1,0 +1,92 @@
+//! Where everything is in the store. `docs/reference/formats.md` describes the values.
+//!
+//! The keys of items are prefix-free, so what follows one cannot be mistaken for a part of another.
+
+use bytes::Bytes;
+use quorate_types::LeaseId;
+
+/// What every instance follows: [`INSTANCES`] and [`HOLD`].
+pub(crate) const CLUSTER: &str = "/quorate/placement/cluster/";
+pub(crate) const INSTANCES: &str = "/quorate/placement/cluster/instances/";
+/// While it exists, nothing is granted.
+pub(crate) const HOLD: &str = "/quorate/placement/cluster/hold";
+/// Written once a restore has been dealt with.
+pub(crate) const RESTORED: &str = "/quorate/placement/restored";
+
+/// With both of these limits, the grants of one item fit into one transaction.
+pub(crate) const MAX_KEY_BYTES: usize = 4096;
+pub(crate) const MAX_REPLICAS: usize = 64;
+
+/// The length of a lease in a key.
+const LEASE_DIGITS: usize = 16;
+
+/// The keys and prefixes of one placement.
+pub(crate) struct Keys {
+    pub(crate) items: Bytes,
+    /// The common prefix of the remaining fields, which one watch follows.
+    pub(crate) control: Bytes,
+    pub(crate) controller: Bytes,
+    pub(crate) servers: Bytes,
+    pub(crate) grants: Bytes,
+    pub(crate) moves: Bytes,
+    pub(crate) failures: Bytes,
+}
+
+impl Keys {
+    /// `rows` is the prefix of the items, if they are the rows of a table.
+    pub(crate) fn new(name: &str, rows: Option<Bytes>) -> Self {
+        let control = |rest| Bytes::from(format!("/quorate/placement/control/{name}/{rest}"));
+        Self {
+            items: rows.unwrap_or_else(|| format!("/quorate/placement/items/{name}/").into()),
+            control: control(""),
+            controller: control("controller"),
+            servers: control("servers/"),
+            grants: control("grants/"),
+            moves: control("moves/"),
+            failures: control("failures/"),
+        }
+    }
+
+    pub(crate) fn item(&self, item: &[u8]) -> Bytes {
+        join(&self.items, item)
+    }
+
+    pub(crate) fn grants_of(&self, item: &[u8]) -> Bytes {
+        join(&self.grants, item)
+    }
+
+    pub(crate) fn grant(&self, item: &[u8], replica: u8) -> Bytes {
+        join(&self.grants_of(item), &[replica])
+    }
+
+    pub(crate) fn server(&self, lease: LeaseId) -> Bytes {
+        with_lease(&self.servers, lease)
+    }
+
+    pub(crate) fn move_of(&self, item: &[u8]) -> Bytes {
+        join(&self.moves, item)
+    }
+
+    pub(crate) fn failure(&self, item: &[u8], lease: LeaseId) -> Bytes {
+        with_lease(&join(&self.failures, item), lease)
+    }
+}
+
+pub(crate) fn instance(lease: LeaseId) -> Bytes {
+    with_lease(INSTANCES.as_bytes(), lease)
+}
+
+/// Splits off the lease with which a key ends.
+pub(crate) fn split_lease(key: &[u8]) -> Option<(&[u8], LeaseId)> {
+    let (rest, digits) = key.split_last_chunk::<LEASE_DIGITS>()?;
+    let id = u64::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()?;
+    Some((rest, LeaseId(id.cast_signed())))
+}
+
+fn with_lease(prefix: &[u8], lease: LeaseId) -> Bytes {
+    join(prefix, format!("{:0LEASE_DIGITS$x}", lease.0).as_bytes())
+}
+
+fn join(prefix: &[u8], rest: &[u8]) -> Bytes {
+    [prefix, rest].concat().into()
+}

@@ -1,0 +1,70 @@
+//! Gives items owners among the instances of a cluster, on any [`quorate_store::Store`].
+//!
+//! An instance has one [`Registration`], which keeps one lease alive. For each [`Placement`] that it
+//! opens, it follows the items and their grants (`view`). If it serves the placement, it runs a task
+//! for each item that it is given (`worker`), and may be elected to carry out what
+//! `quorate-planner` decides (`controller`). A planned move takes three writes:
+//!
+//! ```text
+//! controller   creates the move                       the successor's task starts
+//! successor    marks the move as ready                the owner's task ends
+//! owner        rewrites the grant, deletes the move   `Assignment::acquire` returns
+//! ```
+//!
+//! Invariants: a grant is attached to its owner's lease. Only the owner changes or deletes it, and
+//! only after its task has ended; the controller merely creates grants that do not exist. So a grant
+//! that an instance has not released is its own for as long as its lease lives, however outdated its
+//! view is. Each write of a grant or a move compares the revisions on which it was decided, so it is
+//! safe to repeat. A grant's epoch is the revision that wrote it.
+//!
+//! ```
+//! use quorate_placement::{InstanceInfo, Options, Policy, Registration};
+//! # #[tokio::main] async fn main() -> Result<(), quorate_placement::Error> {
+//! let store = quorate_store::MemoryStore::new(quorate_seams::SystemClock::shared());
+//! let instance = Registration::start(store, Options::new(InstanceInfo::new("a"))).await?;
+//! let feeds = instance.placement::<u32, String>("feeds", Policy::new()).await?;
+//! let _serving = feeds.serve(|assignment| async move {
+//!     let grant = assignment.acquire().await;
+//!     println!("reading {} in epoch {}", assignment.value(), grant.epoch());
+//!     Ok(())
+//! });
+//! feeds.insert(&1, &"weather".to_owned()).await?;
+//! assert_eq!(feeds.wait_for_owner(&1).await?.name(), "a");
+//! instance.shutdown().await;
+//! # Ok(()) }
+//! ```
+
+mod assignment;
+mod context;
+mod controller;
+mod drain;
+mod edit;
+mod error;
+mod explanation;
+mod follow;
+mod grant;
+mod instance;
+mod item;
+mod item_type;
+mod keys;
+mod lease;
+mod metrics;
+mod options;
+mod owner;
+mod placement;
+mod records;
+mod registration;
+mod restore;
+mod view;
+mod worker;
+mod writes;
+
+pub use assignment::{Assignment, Serving, TaskError};
+pub use error::Error;
+pub use explanation::Explanation;
+pub use grant::{Grant, Observer};
+pub use options::Options;
+pub use owner::Owner;
+pub use placement::Placement;
+pub use quorate_planner::{InstanceInfo, Policy};
+pub use registration::Registration;

@@ -1,0 +1,60 @@
+//! The metrics of an instance's placements.
+
+use crate::context::Context;
+use crate::instance::Instance;
+use crate::item::Item;
+use quorate_metrics::{Page, Type};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+#[derive(Default)]
+pub(crate) struct Counters {
+    pub(crate) grants: AtomicUsize,
+    pub(crate) failures: AtomicUsize,
+    pub(crate) plans: AtomicUsize,
+}
+
+pub(crate) fn write(page: &mut Page, instance: &Instance, placements: &[Arc<Context>]) {
+    let lost = instance.state.borrow().leases_lost;
+    let help = "Times that this instance has lost its lease.";
+    page.one("quorate_placement_leases_lost_total", Type::Counter, help, lost);
+    let lease = instance.state.borrow().registered().ok().map(|lease| lease.id);
+
+    let mut metric = |name: &str, help: &str, value: &dyn Fn(&Context) -> usize| {
+        let kind = if name.ends_with("_total") { Type::Counter } else { Type::Gauge };
+        page.head(name, kind, help);
+        for placement in placements {
+            page.value(name, &[("placement", &placement.name)], value(placement));
+        }
+    };
+    metric("quorate_placement_items", "Items in the placement.", &|it| sum(it, |_| 1));
+    metric("quorate_placement_unowned_replicas", "Replicas without an owner.", &|it| {
+        sum(it, |item| it.item_type.policy.get_replicas().saturating_sub(item.grants.len()))
+    });
+    metric("quorate_placement_moves", "Planned moves in flight.", &|it| {
+        sum(it, |item| item.moving.is_some().into())
+    });
+    metric("quorate_placement_owned_replicas", "Replicas that this instance owns.", &|it| {
+        it.acquired.read().len()
+    });
+    metric("quorate_placement_stale", "Whether this instance is cut off.", &|it| {
+        it.current().is_err().into()
+    });
+    metric("quorate_placement_is_controller", "Whether this instance is the controller.", &|it| {
+        lease.is_some_and(|lease| it.view.borrow().is_controller(lease)).into()
+    });
+    metric("quorate_placement_grants_total", "Grants that this instance has acquired.", &|it| {
+        it.counters.grants.load(Relaxed)
+    });
+    metric("quorate_placement_task_failures_total", "Tasks that have failed here.", &|it| {
+        it.counters.failures.load(Relaxed)
+    });
+    metric("quorate_placement_plans_total", "Plans of all items, made as controller.", &|it| {
+        it.counters.plans.load(Relaxed)
+    });
+}
+
+fn sum(placement: &Context, count: impl Fn(&Item) -> usize) -> usize {
+    let view = placement.view.borrow();
+    view.items.values().filter(|item| item.row.is_some()).map(|item| count(item)).sum()
+}

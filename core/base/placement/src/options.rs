@@ -1,0 +1,55 @@
+//! The settings of a [`crate::Registration`].
+
+use crate::{InstanceInfo, Observer};
+use quorate_seams::{SharedClock, SystemClock};
+use quorate_types::Revision;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How an instance registers.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Options {
+    pub(crate) info: InstanceInfo,
+    pub(crate) lease: Duration,
+    pub(crate) clock: SharedClock,
+    pub(crate) restored_at: Revision,
+    pub(crate) observer: Option<Arc<dyn Observer>>,
+}
+
+impl Options {
+    /// The defaults for this instance.
+    pub fn new(info: InstanceInfo) -> Self {
+        Self {
+            info,
+            lease: Duration::from_secs(10),
+            clock: SystemClock::shared(),
+            restored_at: Revision::NONE,
+            observer: None,
+        }
+    }
+
+    /// How long the instance may be silent before others get its items: ten seconds by default.
+    /// The store rounds it up to whole seconds.
+    pub fn lease(self, lease: Duration) -> Self {
+        Self { lease, ..self }
+    }
+
+    /// The clock that times the lease; the machine's by default.
+    pub fn clock(self, clock: SharedClock) -> Self {
+        Self { clock, ..self }
+    }
+
+    /// The revision at which the store began after its last restore. It must be above every
+    /// revision that the store had before. The first instance to start with it voids the grants in
+    /// the backup, and nothing is granted for one lease.
+    pub fn restored_at(self, restored_at: Revision) -> Self {
+        Self { restored_at, ..self }
+    }
+
+    /// Reports grants to a simulation.
+    #[doc(hidden)]
+    pub fn observer(self, observer: Arc<dyn Observer>) -> Self {
+        Self { observer: Some(observer), ..self }
+    }
+}

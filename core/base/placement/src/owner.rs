@@ -1,0 +1,99 @@
+//! Looks up owners in the local view.
+
+use crate::context::Context;
+use crate::item::Item;
+use crate::view::View;
+use crate::{Error, InstanceInfo};
+use std::sync::Arc;
+
+/// The instance that has the grant for one replica of an item.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Owner {
+    instance: Arc<InstanceInfo>,
+    replica: usize,
+    epoch: u64,
+}
+
+impl Owner {
+    /// The instance's name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.instance.name
+    }
+
+    /// The instance's address in the cluster. The address of the application's own service belongs
+    /// in a label.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.instance.address
+    }
+
+    /// One of the instance's labels.
+    #[must_use]
+    pub fn label(&self, key: &str) -> Option<&str> {
+        self.instance.label(key)
+    }
+
+    /// All that the instance says about itself.
+    #[must_use]
+    pub fn instance(&self) -> &InstanceInfo {
+        &self.instance
+    }
+
+    /// The number of the replica, from 0.
+    #[must_use]
+    pub fn replica(&self) -> usize {
+        self.replica
+    }
+
+    /// The epoch of its grant.
+    #[must_use]
+    pub fn epoch(&self) -> u64 {
+        self.epoch
+    }
+}
+
+impl View {
+    /// Without instances that have stopped serving, and are about to release their grants.
+    pub(crate) fn owners(&self, item: &Item) -> Vec<Owner> {
+        let owners = item.grants.iter().filter_map(|grant| {
+            Some(Owner {
+                instance: self.servers.get(grant.lease)?.info.clone(),
+                replica: grant.replica.into(),
+                epoch: grant.epoch.0.cast_unsigned(),
+            })
+        });
+        owners.collect()
+    }
+}
+
+impl Context {
+    pub(crate) fn owners(&self, key: &[u8]) -> Result<Vec<Owner>, Error> {
+        let view = self.current()?;
+        let item = view.items.get(key).filter(|item| item.row.is_some());
+        Ok(view.owners(item.ok_or_else(|| self.not_found(key))?))
+    }
+
+    pub(crate) fn owner(&self, key: &[u8]) -> Result<Owner, Error> {
+        self.owners(key)?.into_iter().next().ok_or_else(|| Error::NoOwner {
+            placement: self.name.to_string(),
+            key: self.item_type.describe(key),
+        })
+    }
+
+    pub(crate) async fn wait_for_owner(&self, key: &[u8]) -> Result<Owner, Error> {
+        let mut view = self.view.subscribe();
+        let mut instance = self.instance.state.subscribe();
+        loop {
+            match self.owner(key) {
+                Err(Error::NotFound { .. }) => self.catch_up(key).await?,
+                Err(Error::NoOwner { .. } | Error::Stale { .. }) => tokio::select! {
+                    biased;
+                    _ = view.changed() => {}
+                    _ = instance.changed() => {}
+                },
+                done => return done,
+            }
+        }
+    }
+}

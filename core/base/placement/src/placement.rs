@@ -1,0 +1,185 @@
+//! The application's handle of a placement.
+
+use crate::assignment::TaskFn;
+use crate::context::Context;
+use crate::{Assignment, Error, Explanation, Grant, Owner, Serving, TaskError};
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use quorate_codec::{Key, key};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+/// Items with keys of the type `K` and values of the type `T`, and their owners.
+///
+/// The methods that are not `async` read a local copy, which lags a little behind the store. They
+/// fail with [`Error::Stale`] while this instance is cut off.
+pub struct Placement<K, T> {
+    context: Arc<Context>,
+    types: PhantomData<fn() -> (K, T)>,
+}
+
+impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<K, T> {
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        Self { context, types: PhantomData }
+    }
+
+    /// Its name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.context.name
+    }
+
+    /// Adds an item or changes its value. A change reaches the running task through
+    /// [`Assignment::changed`], and moves the item only if the policy asks for that.
+    ///
+    /// # Errors
+    /// The items are a table's rows, the item is too large or cannot be encoded, or the store failed.
+    pub async fn insert(&self, key: &K, value: &T) -> Result<(), Error> {
+        self.context.insert(BTreeMap::from([encode(key, value)?])).await
+    }
+
+    /// Inserts many items, in as many transactions as that takes. Those that already have their
+    /// value are left alone, so every instance can call this when it starts.
+    ///
+    /// # Errors
+    /// As [`Placement::insert`]. If the store failed, some of the items may have been inserted.
+    pub fn insert_all<I: IntoIterator<Item = (K, T)>>(
+        &self,
+        items: I,
+    ) -> BoxFuture<'_, Result<(), Error>> {
+        // The future does not hold the iterator, whose closures could keep it from being `Send`.
+        let items: Result<_, Error> =
+            items.into_iter().map(|(key, value)| encode(&key, &value)).collect();
+        Box::pin(async move { self.context.insert(items?).await })
+    }
+
+    /// Removes an item, if it exists. Its grants are revoked; this does not wait for its tasks.
+    ///
+    /// # Errors
+    /// The items are a table's rows, or the store failed.
+    pub async fn remove(&self, key: &K) -> Result<(), Error> {
+        self.context.remove(&key::to_vec(key)?).await
+    }
+
+    /// The value of an item.
+    ///
+    /// # Errors
+    /// [`Error::Stale`], or it cannot be decoded.
+    pub fn get(&self, key: &K) -> Result<Option<T>, Error> {
+        let item = self.context.current()?.item(&key::to_vec(key)?);
+        Ok(item.row.as_ref().map(|row| quorate_codec::from_slice(&row.value)).transpose()?)
+    }
+
+    /// The keys of all items, in order.
+    ///
+    /// # Errors
+    /// [`Error::Stale`], or one cannot be decoded.
+    pub fn keys(&self) -> Result<Vec<K>, Error> {
+        let view = self.context.current()?;
+        let existing = view.items.iter().filter(|(_, item)| item.row.is_some());
+        existing.map(|(key, _)| Ok(key::from_slice(key)?)).collect()
+    }
+
+    /// Offers this instance as an owner, and runs `task` for each item that it gets. A second call
+    /// replaces the first, whose grants are revoked.
+    ///
+    /// | the task | the item |
+    /// |---|---|
+    /// | runs, or returns `Ok` | stays here until its grant is revoked |
+    /// | returns `Err`, panics, or exceeds the policy's `prepare_timeout` | goes to another instance, or comes back after a back-off |
+    ///
+    /// The task is dropped before another instance can acquire the item, so it must not block its
+    /// thread. Tasks that it spawns are not stopped with it.
+    pub fn serve<F, Fut>(&self, task: F) -> Serving
+    where
+        F: Fn(Assignment<K, T>) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(), TaskError>> + Send + 'static,
+    {
+        let task: Arc<TaskFn> = Arc::new(move |channels| match Assignment::new(channels) {
+            Ok(assignment) => task(assignment).boxed(),
+            Err(error) => std::future::ready(Err(error.into())).boxed(),
+        });
+        Serving::start(self.context.clone(), task)
+    }
+
+    /// Where to send a request for an item: the owner of its first replica that has one. That
+    /// instance must check [`Placement::grant`], as it may still be preparing or have just handed over.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`], [`Error::NoOwner`] or [`Error::Stale`].
+    pub fn owner(&self, key: &K) -> Result<Owner, Error> {
+        self.context.owner(&key::to_vec(key)?)
+    }
+
+    /// The owners of an item's replicas, in their order; those without one are left out.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] or [`Error::Stale`].
+    pub fn owners(&self, key: &K) -> Result<Vec<Owner>, Error> {
+        self.context.owners(&key::to_vec(key)?)
+    }
+
+    /// As [`Placement::owner`], but waits while there is none or this instance is cut off. It has no
+    /// time limit, and is safe to cancel.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if the store confirms that, or the store's failure to answer.
+    pub async fn wait_for_owner(&self, key: &K) -> Result<Owner, Error> {
+        self.context.wait_for_owner(&key::to_vec(key)?).await
+    }
+
+    /// This instance's grant for an item, from when its task acquires it until it is revoked.
+    #[must_use]
+    pub fn grant(&self, key: &K) -> Option<Grant> {
+        let key = key::to_vec(key).ok()?;
+        self.context.acquired.read().get(&key[..]).filter(|grant| grant.is_held()).cloned()
+    }
+
+    /// As [`Placement::grant`], with the state that the task has given to [`Grant::attach`]. `None`
+    /// until it has done so.
+    ///
+    /// # Panics
+    /// The attached state has another type.
+    #[must_use]
+    #[track_caller]
+    pub fn local<S: Send + Sync + 'static>(&self, key: &K) -> Option<(Grant, Arc<S>)> {
+        let grant = self.grant(key)?;
+        let Ok(state) = grant.attached()?.downcast() else {
+            panic!("the state attached to this grant is no `{}`", std::any::type_name::<S>());
+        };
+        Some((grant, state))
+    }
+
+    /// Says where an item is, and what keeps it from being where it should. After any change, this
+    /// plans all items again, so do not call it for every request.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`], [`Error::Stale`], or the store failed.
+    pub async fn explain(&self, key: &K) -> Result<Explanation, Error> {
+        self.context.explain(&key::to_vec(key)?).await
+    }
+}
+
+impl<K, T> Clone for Placement<K, T> {
+    fn clone(&self) -> Self {
+        Self { context: self.context.clone(), types: PhantomData }
+    }
+}
+
+impl<K, T> fmt::Debug for Placement<K, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Placement").field(&self.context.name).finish()
+    }
+}
+
+fn encode<K: Key, T: Serialize + DeserializeOwned>(
+    key: &K,
+    value: &T,
+) -> Result<(Bytes, Bytes), Error> {
+    Ok((key::to_vec_checked(key)?.into(), quorate_codec::to_vec(value)?.into()))
+}

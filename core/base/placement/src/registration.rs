@@ -1,0 +1,261 @@
+//! An instance's part in placement, from its start to its shutdown.
+
+use crate::context::{Context, Rows};
+use crate::follow::until;
+use crate::instance::Instance;
+use crate::item_type::ItemType;
+use crate::keys::MAX_REPLICAS;
+use crate::lease::Lease;
+use crate::{Error, InstanceInfo, Options, Placement, Policy, metrics, restore};
+use bytes::Bytes;
+use futures::future::join_all;
+use quorate_codec::Key;
+use quorate_coordination::retry::retry;
+use quorate_metrics::Page;
+use quorate_seams::sync::Mutex;
+use quorate_seams::{TaskSet, timeout};
+use quorate_store::SharedStore;
+use quorate_types::Revision;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+const MAX_NAME_BYTES: usize = 128;
+/// How long the start waits for the instance's record to be written.
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Makes an instance known to the others, and opens placements.
+///
+/// Dropping the last clone stops all tasks, and their items wait for the lease to expire, as after
+/// a crash. [`Registration::shutdown`] releases them at once.
+#[derive(Clone)]
+pub struct Registration(Arc<Inner>);
+
+struct Inner {
+    instance: Arc<Instance>,
+    placements: Mutex<BTreeMap<String, Arc<Context>>>,
+    /// `None` once it has stopped.
+    tasks: Mutex<Option<TaskSet>>,
+}
+
+impl Registration {
+    /// Takes a lease and writes the instance's record. Both are renewed whenever they are lost.
+    ///
+    /// # Errors
+    /// The lease is out of range, or the store failed.
+    #[quorate_macros::boxed]
+    pub async fn start(store: SharedStore, options: Options) -> Result<Self, Error> {
+        if options.restored_at != Revision::NONE {
+            retry(|| restore::void_grants(&store, &options)).await?;
+        }
+        let lease = Lease::acquire(&store, &options).await?;
+        let instance = Arc::new(Instance::new(store, options));
+        let tasks = TaskSet::new();
+        tasks.spawn(instance.clone().follow_cluster());
+        tasks.spawn(instance.clone().stay_registered(lease));
+        let inner =
+            Inner { instance, placements: Mutex::default(), tasks: Mutex::new(Some(tasks)) };
+        let registered = until(&inner.instance.state, |state| state.registered().is_ok());
+        timeout(inner.instance.clock(), REGISTER_TIMEOUT, registered)
+            .await
+            .ok_or(quorate_store::Error::Timeout)?;
+        Ok(Self(Arc::new(inner)))
+    }
+
+    /// Opens a placement, and returns once its items and owners are known here. All instances
+    /// should give the same policy. If it is already open here, it keeps the policy that it has.
+    ///
+    /// # Errors
+    /// The name or the policy is invalid, it is open with other types, or the store failed.
+    pub async fn placement<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static>(
+        &self,
+        name: &str,
+        policy: Policy<T>,
+    ) -> Result<Placement<K, T>, Error> {
+        self.open(name, None, ItemType::of::<K, T>(policy)).await.map(Placement::new)
+    }
+
+    /// As [`Registration::placement`], for items that somebody else writes: those below a prefix,
+    /// with keys and values as `quorate-codec` encodes them. `store` is this registration's store,
+    /// or a wrapper that decrypts it.
+    ///
+    /// # Errors
+    /// As [`Registration::placement`].
+    pub async fn place_rows<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static>(
+        &self,
+        name: &str,
+        store: SharedStore,
+        prefix: Bytes,
+        policy: Policy<T>,
+    ) -> Result<Placement<K, T>, Error> {
+        let rows = Rows { store, prefix };
+        self.open(name, Some(rows), ItemType::of::<K, T>(policy)).await.map(Placement::new)
+    }
+
+    /// The instances that have a lease, sorted by name. It sends no request.
+    ///
+    /// # Errors
+    /// [`Error::Stale`] or [`Error::Stopped`].
+    pub fn instances(&self) -> Result<Vec<InstanceInfo>, Error> {
+        let state = self.0.instance.state.borrow();
+        state.registered()?;
+        state.progress.check()?;
+        Ok(state.instances.by_name().values().map(|record| (*record.info).clone()).collect())
+    }
+
+    /// Moves all items to other instances, and returns when this one has none. It takes no more
+    /// until [`Registration::undrain`], even if this call fails or is cancelled.
+    ///
+    /// # Errors
+    /// [`Error::DrainBlocked`], once everything that can move has moved; [`Error::Stale`] if the
+    /// lease is lost meanwhile.
+    #[quorate_macros::boxed]
+    pub async fn drain(&self) -> Result<(), Error> {
+        let state = &self.0.instance.state;
+        state.send_modify(|state| state.info.draining = true);
+        let lease = state.borrow().registered()?.clone();
+        let placements = self.placements();
+        let drained = async {
+            until(state, |it| it.instances.get(lease.id).is_some_and(|own| own.info.draining))
+                .await;
+            join_all(placements.iter().map(|placement| placement.drained(lease.id))).await
+        };
+        tokio::select! {
+            biased;
+            () = lease.lost() => Err(Error::Stale { source: None }),
+            () = until(state, |state| !state.info.draining) => Err(Error::DrainCancelled),
+            results = drained => results.into_iter().collect(),
+        }
+    }
+
+    /// Lets the instance take items again.
+    pub fn undrain(&self) {
+        self.0.instance.state.send_modify(|state| state.info.draining = false);
+    }
+
+    /// Revokes all grants, lets their tasks finish, and ends the lease, so that others take over at
+    /// once. Call it while the store still works; otherwise they wait for the lease to expire.
+    #[quorate_macros::boxed]
+    pub async fn shutdown(&self) {
+        let instance = &self.0.instance;
+        if instance.state.borrow().is_stopped {
+            return;
+        }
+        let mut grace_period = Duration::ZERO;
+        for placement in self.placements() {
+            placement.view.send_modify(|view| view.handler = None);
+            grace_period = grace_period.max(placement.item_type.grace_period());
+        }
+        if let Some(lease) = self.0.lease() {
+            timeout(instance.clock(), grace_period, until(&lease.tasks, |tasks| *tasks == 0)).await;
+        }
+        let tasks = self.0.tasks.lock().take();
+        if let Some(tasks) = tasks {
+            tasks.stop().await;
+        }
+        self.0.stop();
+        if let Some(lease) = self.0.lease() {
+            lease.release(&instance.store).await;
+        }
+    }
+
+    /// Stops as a crash would.
+    #[doc(hidden)]
+    pub fn kill(&self) {
+        self.0.stop();
+    }
+
+    /// Writes the metrics whose names begin with `quorate_placement_`.
+    pub fn write_metrics(&self, page: &mut Page) {
+        metrics::write(page, &self.0.instance, &self.placements());
+    }
+
+    /// Describes the items that lack an owner or are moving, as far as this instance knows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unsettled(&self) -> Vec<String> {
+        self.placements().iter().flat_map(|placement| placement.unsettled()).collect()
+    }
+
+    fn placements(&self) -> Vec<Arc<Context>> {
+        self.0.placements.lock().values().cloned().collect()
+    }
+
+    async fn open(
+        &self,
+        name: &str,
+        rows: Option<Rows>,
+        item_type: ItemType,
+    ) -> Result<Arc<Context>, Error> {
+        validate(name, &item_type)?;
+        let context = self.insert(Context::new(self.0.instance.clone(), name, rows, item_type))?;
+        context.wait(|view| view.progress().iter().all(|it| it.has_begun())).await?;
+        context.view.borrow().check()?;
+        Ok(context)
+    }
+
+    /// Starts a placement, or returns the one of its name that runs.
+    fn insert(&self, new: Context) -> Result<Arc<Context>, Error> {
+        let mut placements = self.0.placements.lock();
+        if let Some(open) = placements.get(&*new.name) {
+            if open.item_type.id != new.item_type.id || open.keys.items != new.keys.items {
+                return Err(Error::invalid(format!(
+                    "placement {} is already open with other types or rows: choose another name",
+                    new.name
+                )));
+            }
+            return Ok(open.clone());
+        }
+        let new = Arc::new(new);
+        new.start(self.0.tasks.lock().as_ref().ok_or(Error::Stopped)?);
+        placements.insert(new.name.to_string(), new.clone());
+        Ok(new)
+    }
+}
+
+impl fmt::Debug for Registration {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Registration").field(&self.0.instance.options.info.name).finish()
+    }
+}
+
+impl Inner {
+    fn lease(&self) -> Option<Arc<Lease>> {
+        self.instance.state.borrow().lease.clone()
+    }
+
+    fn stop(&self) {
+        let tasks = self.tasks.lock().take();
+        drop(tasks);
+        self.instance.state.send_modify(|state| state.is_stopped = true);
+        if let Some(lease) = self.lease() {
+            lease.abandon();
+        }
+    }
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+fn validate(name: &str, item_type: &ItemType) -> Result<(), Error> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if !(1..=MAX_NAME_BYTES).contains(&name.len()) || !name.bytes().all(is_allowed) {
+        return Err(Error::invalid(format!(
+            "{name:?} cannot name a placement: use 1 to {MAX_NAME_BYTES} ASCII letters, digits, \
+             '-', '_' and '.'"
+        )));
+    }
+    let replicas = item_type.policy.get_replicas();
+    if replicas > MAX_REPLICAS {
+        return Err(Error::invalid(format!(
+            "placement {name} asks for {replicas} replicas, the limit is {MAX_REPLICAS}"
+        )));
+    }
+    Ok(())
+}

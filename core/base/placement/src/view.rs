@@ -1,0 +1,174 @@
+//! An instance's copy of one placement. Every instance has all of it, so lookups are local, and a
+//! new controller has nothing to read.
+
+use crate::Error;
+use crate::assignment::Handler;
+use crate::follow::{Progress, Sink};
+use crate::item::{Failure, Item, Move, Row, StoredGrant};
+use crate::keys::{self, Keys};
+use crate::records::{Records, decode};
+use bytes::Bytes;
+use quorate_seams::sync::Mutex;
+use quorate_store::KeyValue;
+use quorate_types::{LeaseId, Revision};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+
+#[derive(Default)]
+pub(crate) struct View {
+    pub(crate) items: BTreeMap<Bytes, Arc<Item>>,
+    /// The instances that serve the placement.
+    pub(crate) servers: Records,
+    /// When `servers` last changed.
+    pub(crate) servers_revision: Revision,
+    pub(crate) controller: Option<Claim>,
+    /// What this instance serves the placement with, if it does.
+    pub(crate) handler: Option<Handler>,
+    pub(crate) rows: Progress,
+    pub(crate) control: Progress,
+    subscriptions: Mutex<Vec<Weak<Mutex<BTreeSet<Bytes>>>>>,
+}
+
+/// The key that makes an instance the controller.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Claim {
+    pub(crate) lease: LeaseId,
+    pub(crate) modified: Revision,
+}
+
+/// Collects the keys of the items that change.
+pub(crate) struct Subscription(Arc<Mutex<BTreeSet<Bytes>>>);
+
+impl Subscription {
+    pub(crate) fn take(&self) -> BTreeSet<Bytes> {
+        std::mem::take(&mut *self.0.lock())
+    }
+}
+
+impl View {
+    /// An empty item if nothing is known of it.
+    pub(crate) fn item(&self, key: &[u8]) -> Arc<Item> {
+        self.items.get(key).cloned().unwrap_or_default()
+    }
+
+    /// At first, all items count as changed.
+    pub(crate) fn subscribe(&self) -> Subscription {
+        let keys = Arc::new(Mutex::new(self.items.keys().cloned().collect()));
+        let mut subscriptions = self.subscriptions.lock();
+        subscriptions.retain(|keys| keys.strong_count() > 0);
+        subscriptions.push(Arc::downgrade(&keys));
+        Subscription(keys)
+    }
+
+    pub(crate) fn progress(&self) -> [&Progress; 2] {
+        [&self.rows, &self.control]
+    }
+
+    /// Fails if a watch has failed.
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        self.progress().into_iter().try_for_each(Progress::check)
+    }
+
+    pub(crate) fn is_controller(&self, lease: LeaseId) -> bool {
+        self.controller.is_some_and(|claim| claim.lease == lease)
+    }
+
+    pub(crate) fn is_served_by(&self, handler: &Handler) -> bool {
+        self.handler.as_ref().is_some_and(|current| current.ptr_eq(handler))
+    }
+
+    /// Whether the controller may give an instance more items.
+    pub(crate) fn accepts_items(&self, lease: LeaseId) -> bool {
+        self.servers.get(lease).is_some_and(|server| !server.info.draining)
+    }
+
+    fn update(&mut self, key: &[u8], change: impl FnOnce(&mut Item)) {
+        // Keys and values are copied, so that they do not keep a whole response in memory.
+        let key = Bytes::copy_from_slice(key);
+        let item = Arc::make_mut(self.items.entry(key.clone()).or_default());
+        change(item);
+        if item.is_empty() {
+            self.items.remove(&key);
+        }
+        for keys in self.subscriptions.get_mut().iter().filter_map(Weak::upgrade) {
+            keys.lock().insert(key.clone());
+        }
+    }
+
+    fn update_all(&mut self, change: fn(&mut Item)) {
+        let keys: Vec<Bytes> = self.items.keys().cloned().collect();
+        for key in keys {
+            self.update(&key, change);
+        }
+    }
+}
+
+pub(crate) struct RowSink<'a>(pub(crate) &'a Keys);
+
+impl Sink<View> for RowSink<'_> {
+    fn progress<'a>(&self, view: &'a mut View) -> &'a mut Progress {
+        &mut view.rows
+    }
+
+    fn clear(&self, view: &mut View) {
+        view.update_all(|item| item.row = None);
+    }
+
+    fn apply(&self, view: &mut View, key: &[u8], kv: Option<&KeyValue>) {
+        let row = kv.map(|kv| Row {
+            created: kv.create_revision,
+            modified: kv.mod_revision,
+            value: Bytes::copy_from_slice(&kv.value),
+        });
+        view.update(&key[self.0.items.len()..], |item| item.row = row);
+    }
+}
+
+pub(crate) struct ControlSink<'a>(pub(crate) &'a Keys);
+
+impl Sink<View> for ControlSink<'_> {
+    fn progress<'a>(&self, view: &'a mut View) -> &'a mut Progress {
+        &mut view.control
+    }
+
+    fn clear(&self, view: &mut View) {
+        view.servers = Records::default();
+        view.controller = None;
+        view.update_all(|item| {
+            item.grants.clear();
+            item.moving = None;
+            item.failures.clear();
+        });
+    }
+
+    fn apply(&self, view: &mut View, key: &[u8], kv: Option<&KeyValue>) {
+        if key == self.0.controller {
+            view.controller = kv.map(|kv| Claim { lease: kv.lease, modified: kv.mod_revision });
+        } else if key.starts_with(&self.0.servers) {
+            view.servers.apply(key, kv);
+            view.servers_revision = view.control.revision;
+        } else if let Some([key @ .., replica]) = key.strip_prefix(&*self.0.grants) {
+            let grant = kv.map(|kv| StoredGrant {
+                replica: *replica,
+                lease: kv.lease,
+                epoch: kv.mod_revision,
+                token: Bytes::copy_from_slice(&kv.value),
+            });
+            view.update(key, |item| item.set_grant(*replica, grant));
+        } else if let Some(key) = key.strip_prefix(&*self.0.moves) {
+            let moving = kv.and_then(|kv| {
+                Some(Move { lease: kv.lease, created: kv.create_revision, ..decode(kv)? })
+            });
+            view.update(key, |item| item.moving = moving);
+        } else if let Some(key) = key.strip_prefix(&*self.0.failures)
+            && let Some((key, lease)) = keys::split_lease(key)
+        {
+            let failure =
+                kv.and_then(|kv| Some(Failure { lease, modified: kv.mod_revision, ..decode(kv)? }));
+            view.update(key, |item| {
+                item.failures.retain(|failure| failure.lease != lease);
+                item.failures.extend(failure);
+            });
+        }
+    }
+}

@@ -1,0 +1,11 @@
+//! Runs the application's tasks for the items that an instance is given.
+//!
+//! `dispatch` keeps one `driver` for each item that involves the instance. A driver acts on the
+//! item's keys, and starts and stops its `task`. All of them end with the lease.
+
+mod dispatch;
+mod driver;
+mod failures;
+mod task;
+
+pub(crate) use dispatch::run;

@@ -1,0 +1,13 @@
+//! Instances in a simulated world, on one store in memory.
+
+#![allow(clippy::unwrap_used, reason = "the helpers of tests")]
+
+mod cluster;
+mod failover;
+mod faults;
+mod items;
+mod link;
+mod moves;
+mod restore;
+mod scale;
+mod tasks;
