@@ -150,12 +150,18 @@ impl Driver {
     }
 
     async fn ask_for_grant(&self, replica: u8) -> StoredGrant {
+        let granted = |item: &Item| item.grant(replica).filter(|it| it.lease == self.lease).cloned();
         if let Some(moving) = self.item().successor(replica).filter(|it| it.lease == self.lease) {
             let ready = encode(&Move { phase: Phase::Ready, ..moving });
             let put = writes::put(self.context.keys.move_of(&self.key), ready, self.lease);
-            self.worker.write(Txn::ops([put]).when(self.exists(moving))).await;
+            // The owner may hand over although the answer to this write is lost.
+            tokio::select! {
+                biased;
+                grant = self.find(granted) => return grant,
+                _ = self.worker.write(Txn::ops([put]).when(self.exists(moving))) => {}
+            }
         }
-        self.find(|item| item.grant(replica).filter(|it| it.lease == self.lease).cloned()).await
+        self.find(granted).await
     }
 
     /// When the row was last changed, as of the epoch or later. `None` if it was removed.
