@@ -72,6 +72,18 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the same call may succeed later, without any intervention.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::NoOwner { .. } | Self::Stale { source: None } => true,
+            Self::Stale { source: Some(error) }
+            | Self::Store(error)
+            | Self::Lease(quorate_coordination::Error::Store(error)) => error.is_transient(),
+            _ => false,
+        }
+    }
+
     pub(crate) fn invalid(reason: String) -> Self {
         Self::Invalid { reason }
     }

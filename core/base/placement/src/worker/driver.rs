@@ -150,7 +150,8 @@ impl Driver {
     }
 
     async fn ask_for_grant(&self, replica: u8) -> StoredGrant {
-        let granted = |item: &Item| item.grant(replica).filter(|it| it.lease == self.lease).cloned();
+        let granted =
+            |item: &Item| item.grant(replica).filter(|it| it.lease == self.lease).cloned();
         if let Some(moving) = self.item().successor(replica).filter(|it| it.lease == self.lease) {
             let ready = encode(&Move { phase: Phase::Ready, ..moving });
             let put = writes::put(self.context.keys.move_of(&self.key), ready, self.lease);

@@ -41,7 +41,7 @@ fn many_items_are_granted_in_batches_and_changes_need_no_new_plan() {
         let before = store.status().revision;
         a.insert(items).await;
         sleep(30 * SECOND).await;
-        assert_eq!(cluster.count("grants").await, items.into());
+        assert_eq!(cluster.count("grants").await, u64::from(items));
         assert_eq!(a.owned(), items as usize / 500);
         assert!(store.status().revision.0 - before.0 < (items / 200).into());
 
@@ -54,7 +54,7 @@ fn many_items_are_granted_in_batches_and_changes_need_no_new_plan() {
 
         store.lease_revoke(LeaseId(7)).await.unwrap();
         sleep(SECOND).await;
-        assert_eq!(cluster.count("grants").await, (items + 50).into());
+        assert_eq!(cluster.count("grants").await, u64::from(items + 50));
         assert_eq!(cluster.count("moves").await, 0);
     });
 }
