@@ -11,7 +11,9 @@ use crate::source::{Source, Writes};
 use crate::wire::{Envelope, Kind, Outcome};
 use crate::{Schema, State, StateMachine, encode, versions};
 use bytes::Bytes;
+use quorate_codec::tagged;
 use quorate_guard::Call;
+use quorate_seams::bug;
 use quorate_store::Op;
 use quorate_types::limits::REQUEST_WINDOW;
 use std::any::TypeId;
@@ -52,7 +54,7 @@ impl Registered {
             type_id: TypeId::of::<M>(),
             keys: Keys::of(M::NAME),
             schema: Schema::collect(Arc::clone(&machine)),
-            run: Box::new(move |draft, json| run(&*machine, draft, json)),
+            run: Box::new(move |draft, body| run(&*machine, draft, body)),
         }
     }
 
@@ -72,13 +74,14 @@ impl Registered {
         let Some(command) = Envelope::decode(command) else {
             return Ok(Effects::none(Kind::Refused, "it was not sent by the machine's client"));
         };
-        let Some(id) = command.id else { return self.apply_new(source, active, command) };
+        let Some(id) = command.id else { return self.apply_new(source, active, &command) };
         let requests = Requests::read(source, &self.keys.root);
         if let Some(outcome) = requests.outcome(id) {
             return Ok(Effects { outcome, writes: Writes::new() });
         }
-        let mut effects = self.apply_new(source, active, command)?;
-        if !effects.outcome.is_provisional() {
+        let mut effects = self.apply_new(source, active, &command)?;
+        // A former owner must not use up the id under which its successor repeats the request.
+        if !effects.outcome.is_provisional() && effects.outcome.kind() != Kind::Fenced {
             requests.remember(id, &effects.outcome, REQUEST_WINDOW, &mut effects.writes);
         }
         Ok(effects)
@@ -88,15 +91,20 @@ impl Registered {
         &self,
         source: &dyn Source,
         active: u32,
-        command: Envelope<'_>,
+        command: &Envelope<'_>,
     ) -> Result<Effects, Unsupported> {
+        for &(key, value) in &command.fences {
+            if source.get(key).as_deref() != Some(value) && !bug("ignore-fence") {
+                return Ok(Effects::none(Kind::Fenced, key.escape_ascii().to_string()));
+            }
+        }
         if command.since > active {
             let reason = format!("it needs version {}, which is not active", command.since);
             return Ok(Effects::none(Kind::Refused, reason));
         }
         let draft = Draft::new(source, self, active);
         // Outside `run`, because the application's serde code may panic as well.
-        match guard(self.name).run(|| (self.run)(draft, command.json)) {
+        match guard(self.name).run(|| (self.run)(draft, command.body)) {
             Ok(Ok(effects)) => {
                 if effects.outcome.kind() == Kind::Refused && command.sender < self.version {
                     source.report_unreadable(&String::from_utf8_lossy(effects.outcome.body()));
@@ -141,8 +149,9 @@ pub(crate) fn guard(name: &str) -> Call<'_> {
     Call::new("state machine", name, "apply").stuck_after(Duration::MAX)
 }
 
-fn run<M: StateMachine>(machine: &M, draft: Draft<'_>, json: &[u8]) -> serde_json::Result<Effects> {
-    let command = serde_json::from_slice(json)?;
+fn run<M: StateMachine>(machine: &M, draft: Draft<'_>, body: &[u8]) -> serde_json::Result<Effects> {
+    let command = tagged::from_slice(body)?;
+    let in_binary = encode::prefers_binary::<M>() && tagged::strip_tag(body).is_some();
     let source = draft.overlay.source;
     let keys = &draft.machine.keys;
     if let Err(outcome) = draft.check_blocking_migrations() {
@@ -150,20 +159,20 @@ fn run<M: StateMachine>(machine: &M, draft: Draft<'_>, json: &[u8]) -> serde_jso
     }
     // A panic may be the consequence of a value that was left out, which is then the better reason.
     let answer = guard(M::NAME).run(|| machine.apply(&mut State::new(&draft), command));
-    let (kind, json, writes) = match (draft.finish(), answer) {
+    let (kind, encoded, writes) = match (draft.finish(), answer) {
         (Err(outcome), _) => return Ok(Effects { outcome, writes: Writes::new() }),
         (Ok(_), Err(panic)) => return Ok(Effects::none(Kind::Panicked, panic.message())),
         (Ok(writes), Ok(Ok(response))) => {
-            (Kind::Response, encode::answer(source, &response), writes)
+            (Kind::Response, encode::answer(source, &response, in_binary), writes)
         }
         (Ok(mut writes), Ok(Err(why))) => {
             // The rejection may rest on the time, so no later command may see an earlier one.
             writes.retain(|key, _| *key == keys.time);
-            (Kind::Rejection, encode::answer(source, &why), writes)
+            (Kind::Rejection, encode::answer(source, &why, in_binary), writes)
         }
     };
-    Ok(match json {
-        Ok(json) => Effects { outcome: Outcome::new(kind, json), writes },
+    Ok(match encoded {
+        Ok(body) => Effects { outcome: Outcome::new(kind, body), writes },
         Err(error) => Effects::none(Kind::Refused, format!("invalid answer: {error}")),
     })
 }

@@ -3,12 +3,12 @@
 use crate::apply::Registered;
 use crate::readiness::Retry;
 use crate::versions::{self, Versions};
-use crate::wire::{self, Envelope, Outcome};
-use crate::{Error, Event, Proposer, RequestId, StateMachine};
+use crate::wire::{self, Envelope, Kind, Outcome};
+use crate::{Error, Event, Fence, Proposer, RequestId, RuntimeMetrics, StateMachine};
 use bytes::{Buf, Bytes};
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use quorate_coordination::Map;
-use quorate_seams::{Backoff, Seams, SharedClock, SharedRandom, timeout};
+use quorate_seams::{Backoff, Seams, SharedClock, timeout};
 use quorate_store::{Certainty, Consistency, RangeRequest, SharedStore};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -28,6 +28,8 @@ const BACKOFF: Backoff = Backoff { base: Duration::from_millis(5), limit: Durati
 /// Queries are linearizable: they see every command that was answered before they began.
 pub struct Client<M: StateMachine> {
     inner: Arc<Inner>,
+    proposer: Arc<dyn Proposer>,
+    fences: Vec<Fence>,
     state: Map<M::Value>,
     consistency: Consistency,
     pub(crate) activation_timeout: Duration,
@@ -37,9 +39,8 @@ pub struct Client<M: StateMachine> {
 struct Inner {
     machine: Arc<Registered>,
     store: SharedStore,
-    proposer: Arc<dyn Proposer>,
-    clock: SharedClock,
-    random: SharedRandom,
+    seams: Seams,
+    metrics: RuntimeMetrics,
     /// The active version is at least this.
     active: AtomicU32,
 }
@@ -48,23 +49,24 @@ impl<M: StateMachine> Client<M> {
     /// Applies a command atomically, at most once, and returns the machine's response or rejection.
     ///
     /// # Errors
-    /// [`Error::Encode`], [`Error::Inactive`], [`Error::Panicked`], [`Error::Refused`], or the store failed.
+    /// [`Error::Encode`], [`Error::Fenced`], [`Error::Inactive`], [`Error::Panicked`], [`Error::Refused`], or the store failed.
     /// [`Error::certainty`] says whether the command may have been applied; if that must not stay
     /// open, use [`Client::execute_once`].
     pub async fn execute(
         &self,
         command: M::Command,
     ) -> Result<Result<M::Response, M::Rejection>, Error> {
-        let (since, command) = (wire::since::<M>(&command), Envelope::encode::<M>(&command, None)?);
+        let since = wire::since::<M>(&command);
+        let command = Envelope::encode::<M>(&command, None, &self.fences)?;
         self.admit(since).await?;
-        self.inner.propose(command, self.activation_timeout).await?.decode::<M>()
+        self.propose(command).await?.decode::<M>()
     }
 
     /// A new id for [`Client::execute_once`]. Take it just before the first attempt.
     #[must_use]
     pub fn request_id(&self) -> RequestId {
-        let Inner { random, store, .. } = &*self.inner;
-        RequestId { random: random.next_u128(), created: store.status().revision }
+        let Inner { seams, store, .. } = &*self.inner;
+        RequestId { random: seams.random.next_u128(), created: store.status().revision }
     }
 
     /// The id for a key that the application's own client has chosen, such as HTTP's `Idempotency-Key`. Equal keys are the
@@ -92,14 +94,14 @@ impl<M: StateMachine> Client<M> {
         command: M::Command,
     ) -> Result<Result<M::Response, M::Rejection>, Error> {
         let since = wire::since::<M>(&command);
-        let command = Envelope::encode::<M>(&command, Some(id))?;
-        let (clock, random) = (&self.inner.clock, &self.inner.random);
+        let command = Envelope::encode::<M>(&command, Some(id), &self.fences)?;
+        let Seams { clock, random, .. } = &self.inner.seams;
         let deadline = clock.now() + RETRY_TIMEOUT;
         let (mut failures, mut unknown) = (0, None);
         loop {
             let error = match self.admit(since).await {
                 Ok(()) => {
-                    match self.inner.propose(command.clone(), self.activation_timeout).await {
+                    match self.propose(command.clone()).await {
                         Ok(outcome) => match unknown {
                             // An earlier attempt may still arrive, and nothing would keep it out.
                             Some(error) if outcome.is_provisional() => {
@@ -122,6 +124,18 @@ impl<M: StateMachine> Client<M> {
             failures += 1;
             clock.sleep(BACKOFF.delay(failures, random.next_u64())).await;
         }
+    }
+
+    /// The same client, whose commands are applied only while a fence holds, such as that of a grant. Otherwise they fail with
+    /// [`Error::Fenced`]. The check is atomic with the command. Fences add up; queries are not fenced.
+    ///
+    /// With [`Client::execute_once`], a request that was applied gets its answer even after the fence has ended. One that fails
+    /// with [`Error::Fenced`] was not applied by any attempt, and the next owner can use its id.
+    #[must_use]
+    pub fn fenced(&self, fence: impl Into<Fence>) -> Self {
+        let mut client = self.clone();
+        client.fences.push(fence.into());
+        client
     }
 
     /// The same client with [serializable reads](Map::serializable), which work without a majority and may be stale.
@@ -160,10 +174,11 @@ impl<M: StateMachine> Client<M> {
         Ok(found.into_iter().map(|entry| (entry.key, entry.value)).collect())
     }
 
-    /// Reports the keys that begin with `prefix`, and then their changes, as [`Map::watch`] does.
+    /// Reports the keys that begin with `prefix`, and then their changes, as [`Map::watch_batches`] does: an
+    /// [`Event::Batch`] precedes the changes of a command that has several. For a local copy, use [`Client::mirror`].
     #[must_use]
     pub fn watch(&self, prefix: &str) -> BoxStream<'static, Result<Event<M::Value>, Error>> {
-        self.state.watch(prefix).map_err(Error::from).boxed()
+        self.state.watch_batches(prefix).map_err(Error::from).boxed()
     }
 
     /// The active version of the machine; 0 until all members have it.
@@ -188,12 +203,15 @@ impl<M: StateMachine> Client<M> {
         store: SharedStore,
         proposer: Arc<dyn Proposer>,
         seams: &Seams,
+        metrics: RuntimeMetrics,
     ) -> Self {
         let state = Map::new(Arc::clone(&store), &*machine.keys.state);
-        let (clock, random) = (Arc::clone(&seams.clock), Arc::clone(&seams.random));
-        let inner = Inner { machine, store, proposer, clock, random, active: AtomicU32::new(0) };
+        let inner =
+            Inner { machine, store, seams: seams.clone(), metrics, active: AtomicU32::new(0) };
         Self {
             inner: Arc::new(inner),
+            proposer,
+            fences: Vec::new(),
             state,
             consistency: Consistency::Linearizable,
             activation_timeout: ACTIVATION_TIMEOUT,
@@ -213,7 +231,42 @@ impl<M: StateMachine> Client<M> {
     }
 
     pub(crate) fn clock(&self) -> &SharedClock {
-        &self.inner.clock
+        &self.inner.seams.clock
+    }
+
+    pub(crate) fn seams(&self) -> &Seams {
+        &self.inner.seams
+    }
+
+    pub(crate) fn metrics(&self) -> &RuntimeMetrics {
+        &self.inner.metrics
+    }
+
+    pub(crate) fn proposer(&self) -> &Arc<dyn Proposer> {
+        &self.proposer
+    }
+
+    pub(crate) fn with_proposer(self, proposer: Arc<dyn Proposer>) -> Self {
+        Self { proposer, ..self }
+    }
+
+    /// Sends a command, and again while the machine is not ready for it. Beside members of an earlier release, it is sent
+    /// in their format.
+    async fn propose(&self, mut command: Bytes) -> Result<Outcome, quorate_store::Error> {
+        let mut retry = Retry::new(&**self.clock(), self.activation_timeout);
+        loop {
+            let mut outcome = Outcome(self.proposer.propose(M::NAME, command.clone()).await?.1);
+            if outcome.kind() == Kind::TooNew {
+                if let Some(legacy) = Envelope::to_legacy::<M>(&command) {
+                    command = legacy;
+                    continue;
+                }
+                outcome = Outcome::new(Kind::NotReady, outcome.body());
+            }
+            if !retry.pause_after(&outcome).await {
+                return Ok(outcome);
+            }
+        }
     }
 
     /// Makes sure that every member can apply a command.
@@ -228,22 +281,6 @@ impl<M: StateMachine> Client<M> {
 }
 
 impl Inner {
-    /// Sends a command, and again for up to `limit` while the machine is not ready for it.
-    async fn propose(
-        &self,
-        command: Bytes,
-        limit: Duration,
-    ) -> Result<Outcome, quorate_store::Error> {
-        let mut retry = Retry::new(&*self.clock, limit);
-        loop {
-            let outcome =
-                Outcome(self.proposer.propose(self.machine.name, command.clone()).await?.1);
-            if !retry.pause_after(&outcome).await {
-                return Ok(outcome);
-            }
-        }
-    }
-
     /// Waits until a version is active.
     async fn activation(&self, needed: u32, limit: Duration) -> Result<(), Error> {
         let (machine, store) = (self.machine.name, &*self.store);
@@ -251,17 +288,17 @@ impl Inner {
         let stale = RangeRequest::key(self.machine.keys.active.clone()).serializable();
         let stale = store.range(stale).await.map_err(unsent)?;
         let mut active = stale.kvs.first().map_or(0, |kv| versions::parse(&kv.value));
-        let deadline = self.clock.now() + limit;
+        let deadline = self.seams.clock.now() + limit;
         while active < needed {
             let versions = Versions::read(store).await.map_err(unsent)?;
             active = versions.active(machine);
             if active < needed {
-                let now = self.clock.now();
+                let now = self.seams.clock.now();
                 if now >= deadline {
                     return Err(Error::Inactive { machine, needed, active });
                 }
                 // If the watch has failed, the next read reports why.
-                timeout(&*self.clock, deadline - now, versions.changed(store)).await;
+                timeout(&*self.seams.clock, deadline - now, versions.changed(store)).await;
             }
         }
         self.active.fetch_max(active, Ordering::Relaxed);
@@ -279,7 +316,13 @@ fn unsent(error: quorate_store::Error) -> quorate_store::Error {
 
 impl<M: StateMachine> Clone for Client<M> {
     fn clone(&self) -> Self {
-        Self { inner: Arc::clone(&self.inner), state: self.state.clone(), ..*self }
+        Self {
+            inner: Arc::clone(&self.inner),
+            proposer: Arc::clone(&self.proposer),
+            fences: self.fences.clone(),
+            state: self.state.clone(),
+            ..*self
+        }
     }
 }
 

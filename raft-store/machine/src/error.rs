@@ -1,6 +1,7 @@
 //! Why a machine cannot be used, or a command was not applied.
 
 use quorate_store::Certainty;
+use std::sync::Arc;
 
 /// Failure of a command, a query or the set-up. A machine's rejection is no such failure.
 #[derive(Debug, thiserror::Error)]
@@ -68,8 +69,8 @@ pub enum Error {
         /// What the members report.
         reason: String,
     },
-    /// A command cannot be written as JSON and read back.
-    #[error("cannot encode a command for the machine {machine:?} as JSON: {source}")]
+    /// A command cannot be encoded and read back.
+    #[error("cannot encode a command for the machine {machine:?}: {source}")]
     Encode {
         /// The machine's name.
         machine: &'static str,
@@ -142,6 +143,28 @@ pub enum Error {
     /// A cursor does not come from a page of this table or index.
     #[error("the cursor is damaged, or belongs to another table or index: start at the first page")]
     InvalidCursor,
+    /// A fence of the client no longer holds. The command had no effect.
+    #[error(
+        "the machine {machine:?} refuses the command, because the fence {key} no longer holds: stop \
+         the work that it protects"
+    )]
+    #[non_exhaustive]
+    Fenced {
+        /// The machine's name.
+        machine: &'static str,
+        /// The fence's key, with escapes for bytes that are not ASCII.
+        key: String,
+    },
+    /// A mirror cannot follow its tables, for this reason.
+    #[error("the mirror may be out of date: {0}")]
+    Stale(#[source] Arc<Error>),
+    /// A reconciler reads a table that it does not follow.
+    #[error("the reconciler does not follow the table {table:?}: add it with `watch`")]
+    #[non_exhaustive]
+    NotWatched {
+        /// The table's name.
+        table: &'static str,
+    },
 }
 
 impl Error {
@@ -160,6 +183,7 @@ impl Error {
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Store(error) => error.is_transient(),
+            Self::Stale(cause) => cause.is_transient(),
             Self::Inactive { .. } | Self::NotReady { .. } => true,
             _ => false,
         }

@@ -3,6 +3,7 @@
 //! Implement [`StateMachine`], register it with [`Machines`] on every member, and send it commands
 //! with a [`Client`]. A `Cluster` does the wiring. [`testing`] runs a machine without a store.
 //! Its state consists of [`Table`]s; a [`Schema`] adds [`Index`]es, [`Timer`]s and [`Migration`]s.
+//! A [`Mirror`] keeps tables in the memory of any instance, and a [`Reconciler`] acts on their rows.
 //!
 //! Invariants: the state is ordinary keys below `/quorate/machines/<name>/`, so snapshots, backups
 //! and hashes cover it. A command runs on the leader, and the log has only its effects, so no
@@ -51,12 +52,14 @@ mod machine;
 mod machines;
 mod maintenance;
 mod memory;
+pub mod mirror;
 mod overlay;
 mod proposer;
 mod query;
 #[cfg(feature = "raft")]
 mod raft;
 mod readiness;
+mod reconcile;
 mod requests;
 mod schema;
 mod source;
@@ -73,9 +76,12 @@ pub use client::Client;
 pub use error::Error;
 pub use machine::StateMachine;
 pub use machines::Machines;
+pub use mirror::{Mirror, Snapshot, Stale};
 pub use proposer::Proposer;
 pub use query::{Cursor, IndexClient, Page, Query, TableClient};
-pub use quorate_coordination::{Entry, Event};
+pub use quorate_coordination::{Entry, Event, Fence};
+pub use quorate_workqueue::{Next, RuntimeMetrics};
+pub use reconcile::{Context, ReconcileError, Reconciler};
 pub use requests::RequestId;
 pub use schema::{Migration, Schema};
 pub use state::State;

@@ -6,7 +6,8 @@ use serde::de::DeserializeOwned;
 
 /// A state machine whose commands run on the leader, and whose state every member has.
 ///
-/// Commands, responses, rejections and values are encoded as JSON.
+/// Commands and answers are encoded as MessagePack. If the machine has a map, so that its `Value` is not `()`, they and the map's
+/// values must also be valid as JSON.
 pub trait StateMachine: Send + Sync + 'static {
     /// Its name in the cluster: 1 to 63 lower-case letters, digits, `-`, `_` and `.`.
     const NAME: &'static str;

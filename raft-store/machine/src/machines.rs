@@ -2,8 +2,9 @@
 
 use crate::apply::Registered;
 use crate::keys::is_name;
-use crate::{Client, Error, Proposer, StateMachine};
-use quorate_seams::{Seams, SharedClock, SystemClock};
+use crate::{Client, Error, Proposer, RuntimeMetrics, StateMachine};
+use quorate_encryption::Encryption;
+use quorate_seams::{Seams, SharedClock, SharedRandom, SystemClock};
 use quorate_store::SharedStore;
 use std::any::TypeId;
 use std::collections::BTreeMap;
@@ -17,6 +18,15 @@ use std::sync::Arc;
 pub struct Machines {
     pub(crate) all: Vec<Arc<Registered>>,
     clock: Option<SharedClock>,
+    pub(crate) cipher: Option<Cipher>,
+    metrics: RuntimeMetrics,
+}
+
+/// The keys for encryption at rest, and the source of salts.
+#[derive(Clone, Debug)]
+pub(crate) struct Cipher {
+    pub(crate) keys: Arc<Encryption>,
+    pub(crate) random: SharedRandom,
 }
 
 impl Machines {
@@ -29,6 +39,19 @@ impl Machines {
     /// before `install` or [`Machines::in_memory`].
     pub fn set_clock(&mut self, clock: SharedClock) {
         self.clock = Some(clock);
+    }
+
+    /// Encrypts what commands write, if the configuration covers state machines. Call it before `install` or
+    /// [`Machines::in_memory`], which takes the store that does not decrypt. Clients need the one that does, see
+    /// [`quorate_encryption::start()`].
+    pub fn encrypt(&mut self, with: Arc<Encryption>, seams: &Seams) {
+        self.cipher = Some(Cipher { keys: with, random: Arc::clone(&seams.random) });
+    }
+
+    /// What the reconcilers of these machines' tables have done, for Prometheus.
+    #[must_use]
+    pub fn reconciler_metrics(&self) -> RuntimeMetrics {
+        self.metrics.clone()
     }
 
     pub(crate) fn clock(&self) -> SharedClock {
@@ -82,6 +105,6 @@ impl Machines {
     ) -> Result<Client<M>, Error> {
         let found = self.all.iter().find(|machine| machine.type_id == TypeId::of::<M>());
         let machine = found.ok_or(Error::NotRegistered { machine: M::NAME })?;
-        Ok(Client::new(Arc::clone(machine), store, proposer, seams))
+        Ok(Client::new(Arc::clone(machine), store, proposer, seams, self.reconciler_metrics()))
     }
 }

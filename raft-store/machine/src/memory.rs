@@ -6,11 +6,14 @@
 //! writes one marker key, whose revision is compared.
 
 use crate::apply::{Registered, Unsupported, ops};
+use crate::machines::Cipher;
 use crate::source::{Source, Writes};
 use crate::span::{Direction, Span};
 use crate::versions::Versions;
+use crate::wire::Envelope;
 use crate::{Error, Machines, Proposer};
 use bytes::Bytes;
+use quorate_encryption::EncryptedStore;
 use quorate_macros::async_impl;
 use quorate_seams::{SharedClock, Task, WallTime, spawn};
 use quorate_store::{
@@ -31,6 +34,10 @@ impl Machines {
     /// As [`Machines::check`] and [`crate::check_versions`].
     pub async fn in_memory(&self, store: SharedStore) -> Result<Arc<dyn Proposer>, Error> {
         self.check()?;
+        let store: SharedStore = match self.cipher.clone() {
+            Some(Cipher { keys, random }) => Arc::new(EncryptedStore::new(store, keys, random)),
+            None => store,
+        };
         loop {
             let versions = Versions::read(&*store).await?;
             versions.check(&self.versions())?;
@@ -57,6 +64,8 @@ impl Machines {
 #[derive(Clone, Default)]
 pub(crate) struct Replica {
     pub(crate) keys: BTreeMap<Bytes, Bytes>,
+    /// The keys of the current command's fences, which are not the machine's own.
+    pub(crate) fences: BTreeMap<Bytes, Bytes>,
     pub(crate) time: WallTime,
     pub(crate) revision: Revision,
 }
@@ -75,7 +84,7 @@ impl Replica {
 
 impl Source for Replica {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
-        self.keys.get(key).cloned()
+        self.keys.get(key).or_else(|| self.fences.get(key)).cloned()
     }
 
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Vec<(Bytes, Bytes)> {
@@ -134,15 +143,17 @@ impl Proposer for InMemory {
                 None => cache.insert(self.load(machine, &marker).await?),
             };
             cached.replica.revision = cached.replica.revision.max(self.store.status().revision);
+            let fences = self.load_fences(&command, &mut cached.replica).await?;
             cached.replica.time = self.clock.wall();
             let effects =
                 machine.apply(&cached.replica, &command).map_err(|Unsupported(version)| {
                     invalid(format!("this program lacks version {version} of the machine {name:?}"))
                 })?;
             let mark = (!effects.writes.is_empty()).then(|| Op::put(marker.clone(), ""));
-            let txn = Txn::ops(ops(effects.writes.clone()).into_iter().chain(mark))
+            let mut txn = Txn::ops(ops(effects.writes.clone()).into_iter().chain(mark))
                 .when(Compare::mod_revision(marker.clone(), cached.marker))
                 .when(Compare::mod_revision(machine.keys.active.clone(), cached.active));
+            txn.compares.extend(fences);
             let done = self.store.txn(txn).await?;
             if done.succeeded {
                 if !effects.writes.is_empty() {
@@ -157,6 +168,24 @@ impl Proposer for InMemory {
 }
 
 impl InMemory {
+    /// Copies the keys of a command's fences, and returns the conditions that they have not changed since.
+    async fn load_fences(
+        &self,
+        command: &[u8],
+        replica: &mut Replica,
+    ) -> Result<Vec<Compare>, StoreError> {
+        let mut unchanged = Vec::new();
+        replica.fences.clear();
+        for (key, _) in Envelope::decode(command).map(|it| it.fences).unwrap_or_default() {
+            let key = Bytes::copy_from_slice(key);
+            let found = self.store.range(RangeRequest::key(key.clone())).await?.kvs.pop();
+            let revision = found.as_ref().map_or(Revision::NONE, |kv| kv.mod_revision);
+            unchanged.push(Compare::mod_revision(key, revision));
+            replica.fences.extend(found.map(entry));
+        }
+        Ok(unchanged)
+    }
+
     async fn load(&self, machine: &Registered, marker: &str) -> Result<Cached, StoreError> {
         let keys = &machine.keys;
         let reads =
@@ -173,6 +202,7 @@ impl InMemory {
         let (marker, active) = (changed(marker), changed(&keys.active));
         let replica = Replica {
             keys: kvs.into_iter().map(entry).collect(),
+            fences: BTreeMap::new(),
             time: self.clock.wall(),
             revision: done.revision,
         };

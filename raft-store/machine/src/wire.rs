@@ -1,60 +1,113 @@
 //! The bytes of a command, and of its outcome.
 //!
-//! A command is a byte that says whether it has a request id (1) or not (0), the version that it
-//! needs and the version of its sender (32 bits each), the request id if any (128 random bits and
-//! a revision of 64), and JSON. Numbers are big-endian. An outcome is JSON or text, followed by a
-//! byte for its [`Kind`].
+//! | part of a command | bytes |
+//! |---|---|
+//! | flags | one: [`HAS_ID`], [`HAS_FENCES`] |
+//! | the version that it needs, and that of its sender | 4 each |
+//! | the request id, if any | 16 random ones, and 8 for a revision |
+//! | the fences, if any | their number, then each key and value after its length; 8 for each number |
+//! | the body | the rest, see [`crate::encode`] |
+//!
+//! Numbers are big-endian. An outcome is an encoded answer or text, followed by a byte for its [`Kind`].
 
-use crate::{Error, RequestId, StateMachine};
+use crate::{Error, Fence, RequestId, StateMachine, encode};
 use bytes::{Buf, BufMut, Bytes};
+use quorate_codec::tagged;
 use quorate_types::Revision;
 
-/// What precedes the JSON of a command with a request id.
-const MAX_HEADER_BYTES: usize = 33;
+const HAS_ID: u8 = 1;
+const HAS_FENCES: u8 = 2;
+/// What precedes the body of a command with a request id and no fence.
+const HEADER_BYTES: usize = 33;
 
 /// A command with what is needed to apply it safely.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Envelope<'a> {
     /// See [`StateMachine::since`].
     pub(crate) since: u32,
     /// The sender's [`StateMachine::VERSION`].
     pub(crate) sender: u32,
     pub(crate) id: Option<RequestId>,
-    pub(crate) json: &'a [u8],
+    /// Keys, and the values that they must have.
+    pub(crate) fences: Vec<(&'a [u8], &'a [u8])>,
+    pub(crate) body: &'a [u8],
 }
 
 impl<'a> Envelope<'a> {
     pub(crate) fn encode<M: StateMachine>(
         command: &M::Command,
         id: Option<RequestId>,
+        fences: &[Fence],
     ) -> Result<Bytes, Error> {
-        let json = quorate_json::to_vec(command)
-            .map_err(|error| Error::Encode { machine: M::NAME, source: error.into_serde() })?;
-        let mut bytes = Vec::with_capacity(MAX_HEADER_BYTES + json.len());
-        bytes.put_u8(u8::from(id.is_some()));
-        bytes.put_u32(since::<M>(command));
-        bytes.put_u32(M::VERSION);
-        if let Some(id) = id {
-            bytes.put_u128(id.random);
-            bytes.put_i64(id.created.0);
-        }
-        bytes.extend(json);
-        Ok(bytes.into())
+        let body = encode::command::<M>(command)
+            .map_err(|source| Error::Encode { machine: M::NAME, source })?;
+        let fences = fences.iter().map(|fence| (&fence.key()[..], &fence.value()[..])).collect();
+        Ok(Envelope { since: since::<M>(command), sender: M::VERSION, id, fences, body: &body }
+            .to_bytes())
     }
 
     pub(crate) fn decode(mut bytes: &'a [u8]) -> Option<Self> {
-        let format = bytes.try_get_u8().ok()?;
-        let (since, sender) = (bytes.try_get_u32().ok()?, bytes.try_get_u32().ok()?);
-        let id = match format {
-            0 => None,
-            1 => Some(RequestId {
-                random: bytes.try_get_u128().ok()?,
-                created: Revision(bytes.try_get_i64().ok()?),
-            }),
-            _ => return None,
-        };
-        Some(Self { since, sender, id, json: bytes })
+        let flags = bytes.try_get_u8().ok()?;
+        if flags & !(HAS_ID | HAS_FENCES) != 0 {
+            return None;
+        }
+        let since = bytes.try_get_u32().ok()?;
+        let sender = bytes.try_get_u32().ok()?;
+        let mut id = None;
+        if flags & HAS_ID != 0 {
+            let random = bytes.try_get_u128().ok()?;
+            id = Some(RequestId { random, created: Revision(bytes.try_get_i64().ok()?) });
+        }
+        let mut fences = Vec::new();
+        if flags & HAS_FENCES != 0 {
+            for _ in 0..bytes.try_get_u64().ok()? {
+                fences.push((take_sized(&mut bytes)?, take_sized(&mut bytes)?));
+            }
+        }
+        Some(Self { since, sender, id, fences, body: bytes })
     }
+
+    /// Whether members of releases up to 0.3 can read it.
+    #[cfg(feature = "raft")]
+    pub(crate) fn is_legacy(&self) -> bool {
+        self.fences.is_empty() && tagged::strip_tag(self.body).is_none()
+    }
+
+    /// A binary command in the form that members of releases up to 0.3 read; `None` if it has none.
+    pub(crate) fn to_legacy<M: StateMachine>(command: &[u8]) -> Option<Bytes> {
+        let envelope = Envelope::decode(command).filter(|it| it.fences.is_empty())?;
+        let command: M::Command =
+            quorate_codec::from_slice(tagged::strip_tag(envelope.body)?).ok()?;
+        let json = quorate_json::to_vec(&command).ok()?;
+        Some(Envelope { body: &json, ..envelope }.to_bytes())
+    }
+
+    fn to_bytes(&self) -> Bytes {
+        let mut bytes = Vec::with_capacity(HEADER_BYTES + self.body.len());
+        bytes.put_u8(0);
+        bytes.put_u32(self.since);
+        bytes.put_u32(self.sender);
+        if let Some(id) = self.id {
+            bytes[0] |= HAS_ID;
+            bytes.put_u128(id.random);
+            bytes.put_i64(id.created.0);
+        }
+        if !self.fences.is_empty() {
+            bytes[0] |= HAS_FENCES;
+            bytes.put_u64(self.fences.len() as u64);
+            for part in self.fences.iter().flat_map(|&(key, value)| [key, value]) {
+                bytes.put_u64(part.len() as u64);
+                bytes.put_slice(part);
+            }
+        }
+        bytes.put_slice(self.body);
+        bytes.into()
+    }
+}
+
+fn take_sized<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(bytes.try_get_u64().ok()?).ok()?;
+    bytes.split_off(..length)
 }
 
 /// The version that a command needs.
@@ -70,6 +123,9 @@ pub(crate) enum Kind {
     Panicked = 2,
     Refused = 3,
     Forgotten = 4,
+    Fenced = 5,
+    /// The command was not proposed, because a member may be unable to read it.
+    TooNew = 6,
     Duplicate = 16,
     NotReady = 17,
     Stuck = 18,
@@ -106,6 +162,8 @@ impl Outcome {
             Some(1) => Kind::Rejection,
             Some(2) => Kind::Panicked,
             Some(3) => Kind::Refused,
+            Some(5) => Kind::Fenced,
+            Some(6) => Kind::TooNew,
             Some(16) => Kind::Duplicate,
             Some(17) => Kind::NotReady,
             Some(18) => Kind::Stuck,
@@ -122,8 +180,8 @@ impl Outcome {
     ) -> Result<Result<M::Response, M::Rejection>, Error> {
         let (machine, body) = (M::NAME, self.body());
         let answer = match self.kind() {
-            Kind::Response => serde_json::from_slice(body).map(Ok),
-            Kind::Rejection => serde_json::from_slice(body).map(Err),
+            Kind::Response => tagged::from_slice(body).map(Ok),
+            Kind::Rejection => tagged::from_slice(body).map(Err),
             _ => return Err(self.error(machine)),
         };
         answer.map_err(|source| Error::Answer { machine, source })
@@ -139,7 +197,8 @@ impl Outcome {
                 let (table, index) = reason.split_once('/').unwrap_or_default();
                 Error::Duplicate { machine, table: table.to_owned(), index: index.to_owned() }
             }
-            Kind::NotReady => Error::NotReady { machine, reason },
+            Kind::Fenced => Error::Fenced { machine, key: reason },
+            Kind::NotReady | Kind::TooNew => Error::NotReady { machine, reason },
             Kind::Stuck => Error::Stuck { machine, reason },
             Kind::Refused | Kind::Response | Kind::Rejection => Error::Refused { machine, reason },
         }

@@ -1,6 +1,7 @@
 //! Runs a command on the leader, which replicates its writes.
 
 use super::Installed;
+use super::encryption::{Decryptor, encrypt};
 use crate::apply::Unsupported;
 use crate::source::Source;
 use crate::span::{Direction, Span};
@@ -12,14 +13,20 @@ use quorate_types::Revision;
 
 impl LeaderMachine for Installed {
     fn evaluate(&self, state: &LeaderView<'_>, command: &[u8]) -> Result<Evaluation, Error> {
-        let source = LeaderSource { view: state, clock: &*self.clock };
-        let effects = self.machine.apply(&source, command).map_err(|Unsupported(needed)| {
+        let decryptor = Decryptor::new(self.cipher.as_ref());
+        let source = LeaderSource { view: state, clock: &*self.clock, decryptor };
+        let applied = self.machine.apply(&source, command);
+        source.decryptor.finish()?;
+        let mut effects = applied.map_err(|Unsupported(needed)| {
             Error::unavailable(format!(
                 "the command needs version {needed} of the machine {:?}, but the leader has \
                  version {}: upgrade it",
                 self.machine.name, self.machine.version
             ))
         })?;
+        if let Some(cipher) = &self.cipher {
+            encrypt(cipher, &mut effects.writes);
+        }
         Ok(Evaluation::new(effects.outcome.0, effects.writes.into_iter().collect()))
     }
 }
@@ -27,18 +34,22 @@ impl LeaderMachine for Installed {
 struct LeaderSource<'v, 'a> {
     view: &'v LeaderView<'a>,
     clock: &'v dyn Clock,
+    decryptor: Decryptor<'v>,
 }
 
 impl Source for LeaderSource<'_, '_> {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
-        self.view.get(key)
+        self.decryptor.open(key, self.view.get(key)?)
     }
 
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Vec<(Bytes, Bytes)> {
-        match direction {
+        let found = match direction {
             Direction::Ascending => self.view.first_in(span.clone(), limit),
             Direction::Descending => self.view.last_in(span.clone(), limit),
-        }
+        };
+        let open =
+            |(key, value): (Bytes, Bytes)| self.decryptor.open(&key, value).map(|it| (key, it));
+        found.into_iter().map_while(open).collect()
     }
 
     fn wall_time(&self) -> Option<WallTime> {

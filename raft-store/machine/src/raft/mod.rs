@@ -1,14 +1,16 @@
 //! Machines on a member of the replicated store.
 
 mod activation;
+mod encryption;
 mod leader;
 mod publish;
 
 use crate::apply::{Registered, Unsupported, ops};
+use crate::machines::Cipher;
 use crate::memory::entry;
 use crate::source::Source;
 use crate::span::{Direction, Span};
-use crate::wire::Envelope;
+use crate::wire::{Envelope, Kind, Outcome};
 use crate::{Machines, Proposer};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -20,6 +22,9 @@ use quorate_seams::{SharedClock, WallTime};
 use quorate_types::Revision;
 use std::cell::OnceCell;
 use std::sync::Arc;
+
+/// The cluster version from which on all members read binary commands and fences.
+const BINARY_SINCE: u8 = 6;
 
 impl Machines {
     /// Adds the machines to a member. Call [`Machines::publish`] once it is ready.
@@ -36,7 +41,9 @@ impl Machines {
 
     fn installed(&self) -> impl Iterator<Item = Arc<dyn Machine>> {
         let all = self.all.iter().cloned();
-        all.map(|machine| Arc::new(Installed { machine, clock: self.clock() }) as _)
+        all.map(|machine| {
+            Arc::new(Installed { machine, clock: self.clock(), cipher: self.cipher.clone() }) as _
+        })
     }
 }
 
@@ -45,6 +52,7 @@ impl Machines {
 struct Installed {
     machine: Arc<Registered>,
     clock: SharedClock,
+    cipher: Option<Cipher>,
 }
 
 #[async_trait]
@@ -54,6 +62,14 @@ impl Proposer for MemberStore {
         machine: &str,
         command: Bytes,
     ) -> Result<(Revision, Bytes), quorate_store::Error> {
+        // The version is 0 on a member that has stopped, which `execute` reports.
+        if (1..BINARY_SINCE).contains(&self.cluster_version())
+            && Envelope::decode(&command).is_some_and(|it| !it.is_legacy())
+        {
+            let reason =
+                "fences and commands that JSON cannot hold need Quorate 0.4 on all members";
+            return Ok((Revision::NONE, Outcome::new(Kind::TooNew, reason).0));
+        }
         self.execute(machine, command).await.map(|done| (done.revision, done.answer))
     }
 }
@@ -85,7 +101,7 @@ impl Machine for Installed {
 
     /// The variant of an enum as serde writes it by default, or the first field of a struct.
     fn command_name(&self, command: &[u8]) -> Option<String> {
-        let json = Envelope::decode(command)?.json;
+        let json = Envelope::decode(command)?.body;
         let text = json.strip_prefix(b"{").unwrap_or(json).strip_prefix(b"\"")?;
         let name = text.split(|byte| *byte == b'"').next()?;
         let is_word = name.iter().all(|byte| byte.is_ascii_alphabetic() || b"_-".contains(byte));
@@ -140,9 +156,9 @@ mod tests {
         type Command = Value;
         type Response = ();
         type Rejection = ();
-        type Value = ();
+        type Value = u8;
 
-        fn apply(&self, _: &mut State<'_, ()>, _: Value) -> Result<(), ()> {
+        fn apply(&self, _: &mut State<'_, u8>, _: Value) -> Result<(), ()> {
             Ok(())
         }
     }
@@ -153,7 +169,7 @@ mod tests {
         machines.add(Any);
         let machine = machines.installed().next().unwrap();
         let name =
-            |command| machine.command_name(&Envelope::encode::<Any>(&command, None).unwrap());
+            |command| machine.command_name(&Envelope::encode::<Any>(&command, None, &[]).unwrap());
         assert_eq!(name(json!({ "SignIn": ["ada", "secret"] })).as_deref(), Some("SignIn"));
         assert_eq!(name(json!("Rotate")).as_deref(), Some("Rotate"));
         assert_eq!([name(json!(["secret"])), name(json!("token 123"))], [None, None]);

@@ -79,7 +79,7 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
 
     pub(crate) fn decode(self, row: &[u8]) -> serde_json::Result<V> {
         if self.is_map() {
-            serde_json::from_slice(row)
+            quorate_codec::tagged::from_slice(row)
         } else {
             quorate_codec::from_slice(row).map_err(quorate_codec::Error::into_serde)
         }

@@ -151,10 +151,12 @@ impl fmt::Display for Cause {
     }
 }
 
-/// The commands, each with the version that it needs.
+/// The commands, each with the version that it needs. They are JSON, as in a cluster whose members all run them.
 fn encode<M: StateMachine>(commands: impl IntoIterator<Item = M::Command>) -> Vec<(u32, Bytes)> {
-    let encode = |command| match Envelope::encode::<M>(&command, None) {
-        Ok(bytes) => (wire::since::<M>(&command), bytes),
+    let encode = |command| match Envelope::encode::<M>(&command, None, &[]) {
+        Ok(bytes) => {
+            (wire::since::<M>(&command), Envelope::to_legacy::<M>(&bytes).unwrap_or(bytes))
+        }
         Err(error) => panic!("{error}"),
     };
     commands.into_iter().map(encode).collect()
@@ -189,7 +191,7 @@ impl Run {
             let found = step(restarted.as_ref().unwrap_or(machine), &mut replica, command);
             let found = comparable(found);
             if found != *expected {
-                let json = Envelope::decode(command).map_or(&[][..], |command| command.json);
+                let json = Envelope::decode(command).map_or(&[][..], |command| command.body);
                 return Err(Divergence {
                     machine: machine.name,
                     version: self.version,

@@ -67,7 +67,7 @@ impl<M: StateMachine> Harness<M> {
         if needed > active {
             return Err(Error::Inactive { machine, needed, active });
         }
-        self.apply(&Envelope::encode::<M>(&command, None)?)?.decode::<M>()
+        self.apply(&Envelope::encode::<M>(&command, None, &[])?)?.decode::<M>()
     }
 
     /// The time of the next command. It begins on 1 January 2026.

@@ -1,0 +1,101 @@
+//! Sets up a reconciler.
+
+use super::Context;
+use super::driver::Driver;
+use super::watched::Watched;
+use crate::mirror::{Snapshot, Tables};
+use crate::{Client, StateMachine, Table, TableClient};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use quorate_codec::Key;
+use quorate_seams::Task;
+use quorate_workqueue::Next;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt;
+use std::time::Duration;
+
+/// Why a call of a reconciler has failed. `?` converts any error into it, and a `String`.
+pub type ReconcileError = Box<dyn std::error::Error + Send + Sync>;
+
+type Reconcile<M, K, V> =
+    dyn Fn(K, Context<M, K, V>) -> BoxFuture<'static, Result<Next, ReconcileError>> + Send + Sync;
+
+/// A reconciler that has not started yet, from [`TableClient::reconcile`].
+#[must_use = "call `start`"]
+pub struct Reconciler<M: StateMachine, K, V> {
+    pub(super) client: Client<M>,
+    pub(super) reconcile: Box<Reconcile<M, K, V>>,
+    pub(super) tables: Watched<K, V>,
+    pub(super) concurrency: Option<usize>,
+    pub(super) timeout: Option<Duration>,
+}
+
+impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + Send + Sync + 'static>
+    TableClient<M, K, V>
+{
+    /// Sets up a function that the leader calls for each row, and again whenever that row is written or removed.
+    ///
+    /// It must be idempotent, because it is also called when nothing has changed. It never runs twice at the same time for
+    /// one key in this process. After an error or a panic it is called again with exponential back-off, 5 ms to 30 s. When
+    /// leadership is lost, its future is dropped at the next await point.
+    pub fn reconcile<F, Fut>(&self, reconcile: F) -> Reconciler<M, K, V>
+    where
+        F: Fn(K, Context<M, K, V>) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<Next, ReconcileError>> + Send + 'static,
+    {
+        let name = if self.table.is_map() { M::NAME } else { self.table.name() };
+        Reconciler {
+            client: self.client.clone(),
+            reconcile: Box::new(move |key, cx| reconcile(key, cx).boxed()),
+            tables: Watched::new(name, self.table.name(), self.table.empty(M::NAME)),
+            concurrency: None,
+            timeout: None,
+        }
+    }
+}
+
+impl<M: StateMachine, K: Key, V: Send + Sync + 'static> Reconciler<M, K, V> {
+    /// Sets its name in logs and metrics; by default that of its table.
+    pub fn name(mut self, name: &'static str) -> Self {
+        self.tables.reconciler = name;
+        self
+    }
+
+    /// Also follows another table of the machine, which calls can read with [`Context::table`].
+    ///
+    /// When one of its rows changes, `keys` says which rows to reconcile. It gets the changed row, once as it was and once as
+    /// it is, and the rows of the reconciler's own table. It must not block.
+    pub fn watch<L: Key, W: Serialize + DeserializeOwned + Send + Sync + 'static>(
+        mut self,
+        table: Table<L, W>,
+        keys: impl Fn(&L, &W, &Snapshot<K, V>) -> Vec<K> + Send + Sync + 'static,
+    ) -> Self {
+        self.tables.add(table.name(), table.empty(M::NAME), keys);
+        self
+    }
+
+    /// Sets how many rows are reconciled at the same time: at least one. By default 8, not counting up to 256 calls that have
+    /// run for more than ten seconds.
+    pub fn max_concurrent_reconciles(mut self, limit: usize) -> Self {
+        self.concurrency = Some(limit);
+        self
+    }
+
+    /// Sets how long a call may take; by default for ever. After that it is dropped at its next await point, and has failed.
+    pub fn reconcile_timeout(mut self, limit: Duration) -> Self {
+        self.timeout = Some(limit);
+        self
+    }
+
+    /// Runs the reconciler whenever this instance leads, until the task is dropped. Start it on every instance.
+    pub fn start(self) -> Task<()> {
+        Driver::start(self)
+    }
+}
+
+impl<M: StateMachine, K, V> fmt::Debug for Reconciler<M, K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reconciler").field("name", &self.tables.reconciler).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,16 @@
+//! Reconcilers over the rows of a table: a mirror feeds the workers of `quorate-workqueue`.
+//!
+//! Invariants:
+//! - They run on the leader. Before the first call of a term, the commands of all earlier terms are fenced off.
+//! - A call sees every command that its reconciler has sent before.
+//! - A row that cannot be decoded is never shown as removed.
+
+mod builder;
+mod context;
+mod driver;
+mod recorder;
+mod term;
+mod watched;
+
+pub use builder::{ReconcileError, Reconciler};
+pub use context::Context;

@@ -1,0 +1,95 @@
+//! Where commands, answers and values are binary, and where they stay JSON.
+
+use crate::bank::only;
+use crate::cluster::Cluster;
+use quorate_machine::testing::Harness;
+use quorate_machine::{Error, Fence, State, StateMachine};
+use quorate_store::{RangeRequest, Store};
+use std::collections::BTreeMap;
+use std::process::Command;
+use std::time::Duration;
+
+/// Stores a plan in the map, and returns the one before.
+struct Plans;
+
+impl StateMachine for Plans {
+    const NAME: &'static str = "plans";
+    type Command = Vec<u8>;
+    type Response = Option<Vec<u8>>;
+    type Rejection = ();
+    type Value = Vec<u8>;
+
+    fn apply(&self, state: &mut State<'_, Vec<u8>>, plan: Vec<u8>) -> Result<Self::Response, ()> {
+        let before = state.get("plan");
+        state.put("plan", &plan);
+        Ok(before)
+    }
+}
+
+/// A machine without a map, whose commands JSON can hold only if they are empty.
+struct Echo;
+
+impl StateMachine for Echo {
+    const NAME: &'static str = "echo";
+    type Command = BTreeMap<(u8, u8), f64>;
+    type Response = Self::Command;
+    type Rejection = ();
+    type Value = ();
+
+    fn apply(&self, _: &mut State<'_>, command: Self::Command) -> Result<Self::Command, ()> {
+        Ok(command)
+    }
+}
+
+async fn stored_plan(cluster: &Cluster) -> bytes::Bytes {
+    let read = RangeRequest::key("/quorate/machines/plans/state/plan");
+    cluster.member(0).range(read).await.unwrap().kvs.remove(0).value
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_bytes_cost_their_size_and_small_values_of_the_map_stay_json() {
+    let cluster = Cluster::start(&[&only(Plans)]).await;
+    let plans = cluster.client::<Plans>(0);
+    let plan: Vec<u8> = (0..=255).cycle().take(600_000).collect();
+    plans.execute(plan.clone()).await.unwrap().unwrap();
+    assert_eq!(stored_plan(&cluster).await.len(), 600_006);
+    assert!(plans.get("plan").await.unwrap().unwrap() == plan);
+    assert!(plans.execute(vec![1, 200]).await.unwrap() == Ok(Some(plan)));
+    assert_eq!(stored_plan(&cluster).await, "[1,200]");
+}
+
+#[test]
+fn a_machine_without_a_map_is_not_limited_to_json() {
+    let command = BTreeMap::from([((1, 2), f64::INFINITY)]);
+    assert_eq!(Harness::new(Echo).execute(command.clone()).unwrap(), Ok(command));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_of_an_earlier_release_get_only_json() {
+    // The limit of the cluster's version holds for a whole process, so the test repeats itself in another.
+    const LIMIT: &str = "QUORATE_CLUSTER_VERSION";
+    if std::env::var_os(LIMIT).is_none() {
+        let mut test = Command::new(std::env::current_exe().unwrap());
+        let output = test
+            .arg("members_of_an_earlier_release_get_only_json")
+            .env(LIMIT, "5")
+            .output()
+            .unwrap();
+        let report = String::from_utf8_lossy(&output.stdout);
+        assert!(report.contains("ok. 1 passed"), "{report}");
+        return;
+    }
+    let mut machines = only(Plans);
+    machines.add(Echo);
+    let cluster = Cluster::start(&[&machines]).await;
+    cluster.client::<Plans>(0).execute(vec![200; 5000]).await.unwrap().unwrap();
+    assert!(stored_plan(&cluster).await.starts_with(b"[200,200,"));
+
+    let echo = cluster.client::<Echo>(0);
+    assert_eq!(echo.execute(BTreeMap::new()).await.unwrap(), Ok(BTreeMap::new()));
+    let echo = echo.activation_timeout(Duration::ZERO);
+    let binary = echo.execute(BTreeMap::from([((1, 2), 3.0)])).await;
+    assert!(matches!(binary, Err(Error::NotReady { .. })), "{binary:?}");
+    let fenced = echo.fenced(Fence::new("a", "b")).execute(BTreeMap::new()).await;
+    assert!(matches!(fenced, Err(Error::NotReady { .. })), "{fenced:?}");
+}
