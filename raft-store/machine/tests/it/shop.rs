@@ -39,7 +39,7 @@ impl StateMachine for Shop {
         for write in writes {
             match write {
                 Write::Order(id, article) => orders.insert(&id, &article),
-                Write::Cancel(id) => orders.remove(&id),
+                Write::Cancel(id) => orders.delete(&id),
                 Write::Stock(article, count) => state.table(STOCK).insert(&article, &count),
                 Write::Garble(id) => {
                     state.table(Table::<u32, bool>::new("orders")).insert(&id, &true)
