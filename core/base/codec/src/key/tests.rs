@@ -32,7 +32,7 @@ fn bytes_sort_as_keys_do() {
     let text = "[\\x00\\x01aé]{0,2}";
     sorts_and_is_read_back(any::<(Option<i64>, Option<u128>, char)>());
     sorts_and_is_read_back((text, bytes().prop_map(Descending), bytes()));
-    sorts_and_is_read_back((vec((), 0..2), vec(bytes(), 0..3)));
+    sorts_and_is_read_back((vec(Just(()), 0..2), vec(bytes(), 0..3)));
     sorts_and_is_read_back(vec(bytes().prop_map(Descending), 0..3).prop_map(Descending));
     sorts_and_is_read_back((0..3000_u64).prop_map(|it| UNIX_EPOCH + Duration::from_millis(it)));
     sorts_and_is_read_back(prop_oneof![
