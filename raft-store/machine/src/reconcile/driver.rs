@@ -104,7 +104,7 @@ impl<M: StateMachine, K: Key, V: Send + Sync + 'static> Session<M, K, V> {
                     }
                 }
                 Some(Err(stale)) => {
-                    log_interruption(self.driver.reconciler.tables.reconciler, stale.cause())
+                    log_interruption(self.driver.reconciler.tables.reconciler, stale.cause());
                 }
                 None => return,
             }

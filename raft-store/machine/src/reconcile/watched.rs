@@ -15,9 +15,10 @@ pub(super) struct Watched<K, V> {
     pub(super) reconciler: &'static str,
     own_name: &'static str,
     pub(super) own: Snapshot<K, V>,
-    others: Vec<(&'static str, Box<dyn AnyWatch<K, V>>)>,
+    others: Vec<NamedWatch<K, V>>,
 }
 
+type NamedWatch<K, V> = (&'static str, Box<dyn AnyWatch<K, V>>);
 type MapToKeys<K, V, L, W> = dyn Fn(&L, &W, &Snapshot<K, V>) -> Vec<K> + Send + Sync;
 
 /// Another table, whose rows of type `W` have keys of type `L`.

@@ -16,6 +16,6 @@ mod reconcilers;
 mod releases;
 mod replay;
 mod replication;
-mod tables;
 mod shop;
+mod tables;
 mod upgrade;

@@ -42,7 +42,7 @@ impl StateMachine for Shop {
                 Write::Cancel(id) => orders.delete(&id),
                 Write::Stock(article, count) => state.table(STOCK).insert(&article, &count),
                 Write::Garble(id) => {
-                    state.table(Table::<u32, bool>::new("orders")).insert(&id, &true)
+                    state.table(Table::<u32, bool>::new("orders")).insert(&id, &true);
                 }
             }
         }
