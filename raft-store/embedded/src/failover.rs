@@ -1,8 +1,11 @@
 //! One store handle for all members of the process: requests go to the preferred member for as long as it answers.
+//! While the process has no member, they go to a remote store, if one is set.
 //!
 //! Agents, the service proxy and the application use it, so that the loss of a member costs them a retry at most.
 //! Invariant: a write is only retried on the next member if the previous one has certainly not carried it out. If the
 //! outcome is unknown, the caller gets the error.
+
+mod resuming;
 
 use crate::RunningMember;
 use bytes::Bytes;
@@ -17,16 +20,19 @@ use quorate_store::{
 use quorate_types::{LeaseId, MemberId, Revision, Term};
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 
 /// Pause before the next attempt if a member could not answer.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+/// Stands for the remote store. No member has this id.
+const REMOTE: MemberId = MemberId(0);
 
 /// A store whose members may come and go.
 #[derive(Debug)]
 pub struct FailoverStore {
+    this: Weak<Self>,
     members: Mutex<Members>,
     seams: Seams,
     /// How long a request is retried.
@@ -43,6 +49,9 @@ struct Members {
     #[cfg(feature = "raft")]
     replicated: BTreeMap<MemberId, quorate_member::MemberStore>,
     preferred: Option<MemberId>,
+    remote: Option<SharedStore>,
+    /// How often a remote store has been set.
+    generation: u64,
     /// Whether no member will run again.
     is_closed: bool,
 }
@@ -53,7 +62,11 @@ pub struct CloseOnDrop(pub Arc<FailoverStore>);
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        self.0.members.lock().is_closed = true;
+        let mut members = self.0.members.lock();
+        members.is_closed = true;
+        members.remote = None;
+        members.proposers.remove(&REMOTE);
+        drop(members);
         self.0.status.send_modify(|_| {});
     }
 }
@@ -61,7 +74,8 @@ impl Drop for CloseOnDrop {
 impl FailoverStore {
     /// A store without members, which retries each request for this time.
     pub fn new(seams: Seams, retry_timeout: Duration) -> Arc<Self> {
-        Arc::new(Self {
+        Arc::new_cyclic(|this| Self {
+            this: Weak::clone(this),
             members: Mutex::default(),
             seams,
             retry_timeout,
@@ -75,6 +89,30 @@ impl FailoverStore {
         self.insert_store(id, member.store(), member.proposer());
         #[cfg(feature = "raft")]
         self.members.lock().replicated.extend(member.durable().map(|it| (id, it.core().clone())));
+    }
+
+    /// Adds a member of the replicated store, or replaces it.
+    #[cfg(feature = "raft")]
+    pub fn insert_member(&self, member: &quorate_member::MemberStore) {
+        let shared = Arc::new(member.clone());
+        self.insert_store(member.id(), shared.clone(), Some(shared));
+        self.members.lock().replicated.insert(member.id(), member.clone());
+    }
+
+    /// Sets where requests go while this process has no member. Watches that are opened from now on resume by
+    /// themselves, without a gap, when a member or a connection is lost.
+    ///
+    /// A later call stands for another history, as after a restore: open watches end with [`Error::Compacted`].
+    pub fn set_remote(&self, store: SharedStore, proposer: Arc<dyn Proposer>) {
+        let mut members = self.members.lock();
+        if members.preferred.is_none() {
+            self.forward_status(&*store);
+        }
+        members.remote = Some(store);
+        members.proposers.insert(REMOTE, proposer);
+        members.generation += 1;
+        drop(members);
+        self.status.send_modify(|_| {});
     }
 
     fn insert_store(&self, id: MemberId, store: SharedStore, proposer: Option<Arc<dyn Proposer>>) {
@@ -97,6 +135,8 @@ impl FailoverStore {
             members.preferred = None;
             if let Some(next) = members.stores.keys().next().copied() {
                 self.prefer(&mut members, next);
+            } else if let Some(remote) = &members.remote {
+                self.forward_status(&**remote);
             }
         }
     }
@@ -130,8 +170,14 @@ impl FailoverStore {
     /// Sends requests to this member from now on, and forwards its status.
     fn prefer(&self, members: &mut Members, id: MemberId) {
         members.preferred = Some(id);
-        let Some(store) = members.stores.get(&id) else { return };
-        let (mut source, target) = (store.status_watch(), self.status.clone());
+        if let Some(store) = members.stores.get(&id) {
+            self.forward_status(&**store);
+        }
+    }
+
+    fn forward_status(&self, store: &dyn Store) {
+        let mut source = store.status_watch();
+        let target = self.status.clone();
         let follow = async move {
             loop {
                 target.send_replace(*source.borrow_and_update());
@@ -146,7 +192,7 @@ impl FailoverStore {
 
     fn current(&self) -> Option<(MemberId, SharedStore)> {
         let members = self.members.lock();
-        let id = members.preferred?;
+        let Some(id) = members.preferred else { return Some((REMOTE, members.remote.clone()?)) };
         Some((id, members.stores.get(&id)?.clone()))
     }
 
@@ -276,6 +322,10 @@ impl Store for FailoverStore {
     }
 
     async fn watch(&self, request: WatchRequest) -> Result<WatchStream, Error> {
+        let has_remote = self.members.lock().remote.is_some();
+        if has_remote && let Some(this) = self.this.upgrade() {
+            return resuming::watch(this, request).await;
+        }
         let request = &request;
         let watch = |store: SharedStore| async move {
             self.check_open()?;

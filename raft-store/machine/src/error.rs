@@ -41,7 +41,7 @@ pub enum Error {
     /// Some member may not know the command, so it has not entered the log.
     #[error(
         "the command needs version {needed} of the machine {machine:?}, but the cluster {}: start \
-         all members with a release that supports it, or remove those that are lost",
+         all members and instances with a release that supports it, or remove those that are lost",
         has(*active)
     )]
     Inactive {

@@ -10,6 +10,8 @@ pub(crate) const VERSIONS: &str = "/quorate/machine-versions/";
 pub(crate) const ACTIVE: &str = "/quorate/machine-versions/active/";
 /// Followed by a member's id in hexadecimal: the versions that it supports, by name.
 pub(crate) const MEMBERS: &str = "/quorate/machine-versions/members/";
+/// Followed by an instance's name: the same, under a lease. Commands do not read these keys.
+pub(crate) const INSTANCES: &str = "/quorate/instance-versions/";
 
 /// The keys of one machine.
 #[derive(Debug)]

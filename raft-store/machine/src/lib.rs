@@ -42,6 +42,7 @@
 //! # Ok(()) }
 //! ```
 
+mod announcement;
 mod apply;
 mod client;
 mod draft;
@@ -72,6 +73,7 @@ mod timer;
 mod versions;
 mod wire;
 
+pub use announcement::Announcement;
 pub use client::Client;
 pub use error::Error;
 pub use machine::StateMachine;

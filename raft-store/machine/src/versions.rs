@@ -1,7 +1,7 @@
 //! The active versions of machines, and those that members support.
 //!
-//! Invariant: an active version never falls, and rises only to what every member has published.
-//! Publishing and raising are conditional on each other's keys.
+//! Invariant: an active version never falls, and rises only to what every member has published and
+//! every live instance has announced. Publishing and raising are conditional on each other's keys.
 
 use crate::Error;
 use crate::keys::{ACTIVE, MEMBERS, VERSIONS};

@@ -1,17 +1,21 @@
-//! The leader activates the versions that all members support, and forgets removed members.
+//! The leader activates the versions that all members and live instances support, and forgets removed members.
 
-use crate::keys::ACTIVE;
+use crate::keys::{ACTIVE, INSTANCES};
 use crate::versions::Versions;
+use futures::StreamExt;
 use quorate_member::MemberStore;
 use quorate_seams::{Clock, SharedClock};
-use quorate_store::{Compare, Error, KeyValue, Op, Store, Txn};
+use quorate_store::{
+    Compare, CompareOp, CompareTarget, Error, KeyRange, KeyValue, Op, RangeRequest, RangeResponse,
+    Store, Txn, WatchRequest,
+};
 use quorate_types::{MemberId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The pause after a failure.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// The members are compared at most this often, and only after the log has grown.
+/// Members and instances are compared at most this often, and only after the log has grown.
 const MEMBERS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A member's id in its key.
@@ -36,7 +40,8 @@ async fn step(member: &MemberStore, clock: &dyn Clock, term: Term) -> Result<(),
     let versions = Versions::read(member).await?;
     // After the read, so that everybody who has published is known.
     let members = ids(member);
-    let (txn, raised) = plan(&versions, &members);
+    let instances = member.range(RangeRequest::prefix(INSTANCES)).await?;
+    let (txn, raised) = plan(&versions, &members, &instances);
     if !txn.success.is_empty() {
         // So that even the first command of a new cluster is replicated by its effects.
         member.update_cluster_version().await;
@@ -56,10 +61,17 @@ async fn step(member: &MemberStore, clock: &dyn Clock, term: Term) -> Result<(),
             applied.changed().await.map_err(|_| Error::unavailable("the member has stopped"))?;
         }
     };
+    let instances_changed = async {
+        clock.sleep(MEMBERS_INTERVAL).await;
+        let request =
+            WatchRequest::new(KeyRange::prefix(INSTANCES)).from(instances.revision.next());
+        member.watch(request).await?.next().await.transpose().map(drop)
+    };
     tokio::select! {
         biased;
         changed = versions.changed(member) => changed,
         changed = members_changed => changed,
+        changed = instances_changed => changed,
     }
 }
 
@@ -69,13 +81,18 @@ fn ids(member: &MemberStore) -> BTreeSet<String> {
 }
 
 /// The transaction that brings the versions up to date, and the versions that it activates.
-fn plan(versions: &Versions, members: &BTreeSet<String>) -> (Txn, BTreeMap<String, u32>) {
+fn plan(
+    versions: &Versions,
+    members: &BTreeSet<String>,
+    instances: &RangeResponse,
+) -> (Txn, BTreeMap<String, u32>) {
     let (current, removed): (Vec<_>, Vec<_>) =
         versions.members().partition(|(id, _)| members.contains(*id));
-    let decode = |(_, kv): &(_, &KeyValue)| serde_json::from_slice(&kv.value).unwrap_or_default();
-    let published: Vec<BTreeMap<String, u32>> = current.iter().map(decode).collect();
+    let decode = |kv: &KeyValue| serde_json::from_slice(&kv.value).unwrap_or_default();
+    let published: Vec<BTreeMap<String, u32>> =
+        current.iter().map(|(_, kv)| *kv).chain(&instances.kvs).map(decode).collect();
     // A member that has published nothing has no machines, or has not started yet.
-    let candidates = published.first().filter(|_| published.len() == members.len());
+    let candidates = if current.len() == members.len() { published.first() } else { None };
     let common = |name| published.iter().map(|all| all.get(name).copied().unwrap_or(0)).min();
     let raised: BTreeMap<String, u32> = candidates
         .into_iter()
@@ -90,6 +107,11 @@ fn plan(versions: &Versions, members: &BTreeSet<String>) -> (Txn, BTreeMap<Strin
     let unchanged =
         |(_, kv): &(_, &KeyValue)| Compare::mod_revision(kv.key.clone(), kv.mod_revision);
     txn.compares.extend(current.iter().map(unchanged));
+    txn.compares.push(Compare {
+        range: KeyRange::prefix(INSTANCES),
+        op: CompareOp::Less,
+        target: CompareTarget::ModRevision(instances.revision.next()),
+    });
     (txn, raised)
 }
 
@@ -101,17 +123,19 @@ mod tests {
     use quorate_store::MemoryStore;
 
     #[tokio::test]
-    async fn a_version_is_not_activated_if_a_member_has_withdrawn_it_meanwhile() {
+    async fn a_version_is_not_activated_if_somebody_lacks_it_meanwhile() {
         let key = format!("{MEMBERS}1");
         let members = BTreeSet::from(["1".to_owned()]);
         for (meanwhile, succeeds) in [
             (Txn::put("other", ""), true),
             (Txn::put(key.clone(), r#"{"m":1}"#), false),
             (Txn::delete(key.clone()), false),
+            (Txn::put(format!("{INSTANCES}old"), r#"{"m":1}"#), false),
         ] {
             let store = MemoryStore::new(ManualClock::new());
             store.txn(Txn::put(key.clone(), r#"{"m":2}"#)).await.unwrap();
-            let (txn, raised) = plan(&Versions::read(&*store).await.unwrap(), &members);
+            let instances = store.range(RangeRequest::prefix(INSTANCES)).await.unwrap();
+            let (txn, raised) = plan(&Versions::read(&*store).await.unwrap(), &members, &instances);
             assert_eq!(raised, BTreeMap::from([("m".to_owned(), 2)]));
             store.txn(meanwhile).await.unwrap();
             assert_eq!(store.txn(txn).await.unwrap().succeeded, succeeds);

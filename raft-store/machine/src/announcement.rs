@@ -1,0 +1,159 @@
+//! An instance tells the cluster which versions it supports, for as long as it is alive.
+
+use crate::keys::INSTANCES;
+use crate::versions::Versions;
+use crate::{Error, Machines};
+use quorate_coordination::Session;
+use quorate_seams::sync::Mutex;
+use quorate_seams::{Seams, SharedClock, Task, spawn, timeout};
+use quorate_store::{Error as StoreError, Op, PutOp, SharedStore, Txn};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The pause after a failure.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the first announcement is repeated while there is no leader.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a withdrawal waits for the store. Without an answer, the lease expires instead.
+const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Holds back the versions that this instance lacks, until it is dropped or its lease expires.
+#[derive(Debug)]
+#[must_use = "dropping it withdraws the announcement"]
+pub struct Announcement {
+    announcer: Arc<Announcer>,
+    task: Mutex<Option<Task<()>>>,
+}
+
+#[derive(Debug)]
+struct Announcer {
+    store: SharedStore,
+    clock: SharedClock,
+    key: String,
+    ttl: Duration,
+    supported: BTreeMap<String, u32>,
+    session: Mutex<Option<Session>>,
+    /// The machine that has moved on without this instance, and its active version.
+    refusal: watch::Sender<Option<(String, u32)>>,
+}
+
+impl Machines {
+    /// Makes an instance count when a version is activated, whether or not it is a member. `name`
+    /// must be unique among the running instances. One that is silent for `ttl` no longer counts,
+    /// and is checked again when it returns: see [`Announcement::refused`].
+    ///
+    /// # Errors
+    /// As [`Machines::check`] and [`crate::check_versions`]. The instance must not continue.
+    pub async fn announce(
+        &self,
+        store: SharedStore,
+        name: &str,
+        ttl: Duration,
+        seams: &Seams,
+    ) -> Result<Announcement, Error> {
+        self.check()?;
+        let announcer = Arc::new(Announcer {
+            store,
+            clock: Arc::clone(&seams.clock),
+            key: format!("{INSTANCES}{name}"),
+            ttl,
+            supported: self.versions(),
+            session: Mutex::default(),
+            refusal: watch::Sender::new(None),
+        });
+        let deadline = seams.clock.now() + START_TIMEOUT;
+        loop {
+            match announcer.announce().await {
+                // An instance must be able to start, so that somebody can make room.
+                Ok(()) | Err(Error::Store(StoreError::NoSpace)) => break,
+                Err(error) if may_pass(&error) && seams.clock.now() < deadline => {}
+                Err(error) => return Err(error),
+            }
+            seams.clock.sleep(RETRY_INTERVAL).await;
+        }
+        let task = Mutex::new(Some(spawn(Arc::clone(&announcer).run())));
+        Ok(Announcement { announcer, task })
+    }
+}
+
+impl Announcement {
+    /// Completes with [`Error::Unsupported`] if a version that this instance lacks was activated
+    /// while it was cut off or paused. The instance must not continue.
+    pub async fn refused(&self) -> Error {
+        let mut refusal = self.announcer.refusal.subscribe();
+        loop {
+            if let Some((machine, active)) = refusal.borrow_and_update().clone() {
+                let supported = self.announcer.supported.get(&machine).copied().unwrap_or(0);
+                return Error::Unsupported { machine, active, supported };
+            }
+            // The sender is in `self`, so waiting cannot fail.
+            let _ = refusal.changed().await;
+        }
+    }
+
+    /// Stops counting at once, if the store can be reached.
+    pub async fn withdraw(&self) {
+        let task = self.task.lock().take();
+        if let Some(task) = task {
+            task.stop().await;
+        }
+        let session = self.announcer.session.lock().take();
+        if let Some(session) = session {
+            timeout(&*self.announcer.clock, WITHDRAW_TIMEOUT, session.close()).await;
+        }
+    }
+}
+
+impl Announcer {
+    /// Announces again whenever the lease is lost.
+    async fn run(self: Arc<Self>) {
+        loop {
+            let session = self.session.lock().clone();
+            if let Some(session) = session {
+                session.lost().await;
+            }
+            match self.announce().await {
+                Ok(()) => {}
+                Err(Error::Unsupported { machine, active, .. }) => {
+                    self.refusal.send_replace(Some((machine, active)));
+                    return;
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "cannot announce the versions of state machines");
+                    self.clock.sleep(RETRY_INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    async fn announce(&self) -> Result<(), Error> {
+        let mut versions = self.checked_versions().await?;
+        let session =
+            Session::start_with_clock(Arc::clone(&self.store), self.ttl, Arc::clone(&self.clock))
+                .await?;
+        let put = Txn::ops([Op::Put(PutOp {
+            key: self.key.clone().into(),
+            value: serde_json::json!(self.supported).to_string().into(),
+            lease: session.lease(),
+            ..PutOp::default()
+        })]);
+        while !self.store.txn(put.clone().when(versions.none_raised())).await?.succeeded {
+            versions = self.checked_versions().await?;
+        }
+        *self.session.lock() = Some(session);
+        Ok(())
+    }
+
+    async fn checked_versions(&self) -> Result<Versions, Error> {
+        let versions = Versions::read(&*self.store).await?;
+        versions.check(&self.supported)?;
+        Ok(versions)
+    }
+}
+
+/// Whether another attempt, with a new lease, may succeed.
+fn may_pass(error: &Error) -> bool {
+    error.is_transient() || matches!(error, Error::Store(StoreError::LeaseNotFound(_)))
+}

@@ -1,0 +1,156 @@
+//! Calls to other ports: one connection to each, opened on first use and again after it broke.
+
+use super::framing::Decoder;
+use super::{MAX_STREAMS, PING_INTERVAL, PING_TIMEOUT};
+use crate::CallErrorKind::{Lost, NoService, Unreachable, WrongSecret};
+use crate::network::MAX_REQUEST_BYTES;
+use crate::{CallError, Replies};
+use bytes::Bytes;
+use futures::future::{BoxFuture, Shared};
+use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper::client::conn::http2::{Builder, SendRequest};
+use hyper::header::CONTENT_LENGTH;
+use hyper::{Request, StatusCode};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use quorate_seams::spawn_detached;
+use quorate_seams::sync::Mutex;
+use quorate_transport::{NoCommonKey, SharedPort};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The bytes of replies that wait for a slow reader, after which the service has to wait.
+const STREAM_WINDOW: u32 = 256 << 10;
+/// Room for the windows of all calls, so that slow readers hold up no other call.
+const CONNECTION_WINDOW: u32 = STREAM_WINDOW * MAX_STREAMS;
+
+type Sender = SendRequest<Full<Bytes>>;
+type Connection = Shared<BoxFuture<'static, Result<Sender, CallError>>>;
+
+#[derive(Debug)]
+pub(super) struct Client {
+    port: SharedPort,
+    /// By address; `None` once the port is closed.
+    connections: Mutex<Option<BTreeMap<String, Connection>>>,
+}
+
+impl Client {
+    pub(super) fn new(port: SharedPort) -> Self {
+        Self { port, connections: Mutex::new(Some(BTreeMap::new())) }
+    }
+
+    pub(super) fn close(&self) {
+        *self.connections.lock() = None;
+        self.port.disconnect();
+    }
+
+    pub(super) fn call(
+        self: Arc<Self>,
+        address: String,
+        service: String,
+        request: Bytes,
+    ) -> Replies {
+        let replies = async move {
+            let body = self.send(&address, &service, request).await?;
+            let replies =
+                stream::try_unfold(Reader { body, decoder: Decoder::default() }, Reader::next);
+            Ok::<_, CallError>(replies.map_err(move |error| CallError::new(Lost, &address, error)))
+        };
+        replies.try_flatten_stream().boxed()
+    }
+
+    async fn send(&self, address: &str, service: &str, body: Bytes) -> Result<Incoming, CallError> {
+        if body.len() > MAX_REQUEST_BYTES {
+            let reason =
+                format!("the request has {} bytes, the limit is {MAX_REQUEST_BYTES}", body.len());
+            return Err(CallError::new(Unreachable, address, reason));
+        }
+        let request = Request::post(format!("https://instance/{service}"))
+            .header(CONTENT_LENGTH, body.len())
+            .body(Full::new(body))
+            .map_err(|error| CallError::new(NoService, address, error))?;
+        let mut sender = self.connection(address)?.await?;
+        let response = sender.try_send_request(request).await.map_err(|mut error| {
+            let kind = if error.take_message().is_some() { Unreachable } else { Lost };
+            CallError::new(kind, address, error.into_error())
+        })?;
+        match response.status() {
+            StatusCode::OK => Ok(response.into_body()),
+            StatusCode::NOT_FOUND => {
+                Err(CallError::new(NoService, address, format!("it does not offer {service}")))
+            }
+            other => Err(CallError::new(Lost, address, format!("it answered with {other}"))),
+        }
+    }
+
+    fn connection(&self, address: &str) -> Result<Connection, CallError> {
+        let mut connections = self.connections.lock();
+        let Some(connections) = &mut *connections else {
+            return Err(CallError::new(Unreachable, address, "this instance has stopped"));
+        };
+        if let Some(connection) = connections.get(address)
+            && is_usable(connection)
+        {
+            return Ok(connection.clone());
+        }
+        connections.retain(|_, connection| is_usable(connection));
+        let connection = connect(self.port.clone(), address.to_owned()).boxed().shared();
+        // The attempt goes on if its caller gives up, so that a distant instance is reached in the end.
+        spawn_detached(connection.clone().map(drop));
+        connections.insert(address.to_owned(), connection.clone());
+        Ok(connection)
+    }
+}
+
+/// Whether a connection is open, or being opened.
+fn is_usable(connection: &Connection) -> bool {
+    connection.peek().is_none_or(|opened| opened.as_ref().is_ok_and(|sender| !sender.is_closed()))
+}
+
+async fn connect(port: SharedPort, address: String) -> Result<Sender, CallError> {
+    let socket = port.dial(&address, CONNECT_TIMEOUT).await.map_err(|error| {
+        match error.downcast::<NoCommonKey>() {
+            Ok(cause) => CallError::new(WrongSecret, &address, cause),
+            Err(error) => CallError::new(Unreachable, &address, error),
+        }
+    })?;
+    let (sender, connection) = Builder::new(TokioExecutor::new())
+        .timer(TokioTimer::new())
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        // Late replies to cancelled calls count as errors, and would add up over a connection's life.
+        .max_local_error_reset_streams(None)
+        .keep_alive_interval(PING_INTERVAL)
+        .keep_alive_timeout(PING_TIMEOUT)
+        .keep_alive_while_idle(true)
+        .handshake(TokioIo::new(socket))
+        .await
+        .map_err(|error| CallError::new(Unreachable, &address, error))?;
+    spawn_detached(connection);
+    Ok(sender)
+}
+
+struct Reader {
+    body: Incoming,
+    decoder: Decoder,
+}
+
+impl Reader {
+    async fn next(mut self) -> io::Result<Option<(Bytes, Self)>> {
+        loop {
+            if let Some(reply) = self.decoder.pop()? {
+                return Ok(Some((reply, self)));
+            }
+            let Some(frame) = self.body.frame().await else {
+                return self.decoder.finish().map(|()| None);
+            };
+            if let Some(chunk) = frame.map_err(io::Error::other)?.data_ref() {
+                self.decoder.push(chunk);
+            }
+        }
+    }
+}

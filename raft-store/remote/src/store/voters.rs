@@ -1,0 +1,192 @@
+//! What an instance knows of the voters, and which of them it uses. Pure.
+//!
+//! Invariant: once a leader has been reported, no member of an earlier term is used.
+
+use super::Lineage;
+use super::wire::Report;
+use quorate_store::Error;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How many seeds are polled at a time, of the hundreds that a DNS name may stand for.
+const SEEDS_AT_ONCE: usize = 4;
+
+#[derive(Debug, Default)]
+pub(super) struct Voters {
+    pub(super) seeds: Vec<String>,
+    /// The voters' addresses, according to the member that was used last.
+    pub(super) addresses: Vec<String>,
+    /// The addresses that others have named since there is no leader.
+    referred: BTreeSet<String>,
+    /// The result of the last poll of each address.
+    pub(super) contacts: BTreeMap<String, Contact>,
+    /// The newest term that had a leader.
+    pub(super) term: u64,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Contact {
+    Member(Report),
+    /// An instance that is no member, and the voters that it knows.
+    Referral(Vec<String>),
+    OtherLineage(Lineage),
+    /// It has not answered, for this reason.
+    Silent(String),
+    /// It has been silent for so long that no call waits for it any more.
+    Down(String),
+}
+
+/// Where a call was sent, and in which term.
+#[derive(Clone, Debug)]
+pub(super) struct Route {
+    pub(super) address: String,
+    term: u64,
+}
+
+/// Whether a call can be sent again without harm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Repeat {
+    Safe,
+    Never,
+}
+
+impl Voters {
+    /// Records the result of a poll, and returns whether it is news.
+    pub(super) fn record(&mut self, address: &str, contact: Contact) -> bool {
+        if self.contacts.get(address) == Some(&contact) {
+            return false;
+        }
+        if let Contact::Member(Report { leader: Some(_), term, .. }) = &contact {
+            self.term = self.term.max(*term);
+        }
+        self.contacts.insert(address.to_owned(), contact);
+        if let Some((_, report)) = self.best() {
+            self.addresses = report.voters.clone();
+            self.referred.clear();
+        } else {
+            self.referred.extend(self.contacts.values().flat_map(Contact::voters).cloned());
+        }
+        true
+    }
+
+    /// The leader, which saves a hop, or else a member that hears from it.
+    pub(super) fn best(&self) -> Option<(&String, &Report)> {
+        let usable =
+            self.contacts.keys().filter_map(|address| Some((address, self.usable(address)?)));
+        usable.max_by_key(|(address, report)| {
+            (report.leader == Some(report.member), report.voters.contains(address))
+        })
+    }
+
+    /// Where the next call goes.
+    pub(super) fn route(&self) -> Result<Route, Error> {
+        if let Some((address, _)) = self.best() {
+            return Ok(Route { address: address.clone(), term: self.term });
+        }
+        let mut reasons = vec!["this instance reaches no voter that has a leader".to_owned()];
+        reasons.extend(self.contacts.iter().map(|(address, contact)| contact.describe(address)));
+        Err(Error::unavailable(reasons.join("; ")))
+    }
+
+    /// Whether a call should stop waiting. Giving up a write leaves its outcome unknown, so that takes more.
+    pub(super) fn should_abandon(&self, route: &Route, repeat: Repeat) -> bool {
+        match (self.contacts.get(&route.address), repeat) {
+            (Some(Contact::Down(_)), _) => true,
+            (Some(Contact::Silent(_)), Repeat::Never) => self.term > route.term,
+            (_, Repeat::Never) => false,
+            (_, Repeat::Safe) => self.usable(&route.address).is_none() && self.best().is_some(),
+        }
+    }
+
+    /// The addresses to poll. While there is no leader, each round includes other seeds.
+    pub(super) fn to_poll(&self, round: usize) -> BTreeSet<String> {
+        let mut polled: BTreeSet<_> =
+            self.addresses.iter().chain(&self.referred).cloned().collect();
+        if let Some((address, _)) = self.best() {
+            polled.insert(address.clone());
+        } else if let Some(first) = round.wrapping_mul(SEEDS_AT_ONCE).checked_rem(self.seeds.len())
+        {
+            polled.extend(self.seeds.iter().cycle().skip(first).take(SEEDS_AT_ONCE).cloned());
+        }
+        polled
+    }
+
+    fn usable(&self, address: &str) -> Option<&Report> {
+        match self.contacts.get(address)? {
+            Contact::Member(report) if report.leader.is_some() && report.term == self.term => {
+                Some(report)
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Contact {
+    fn voters(&self) -> &[String] {
+        match self {
+            Self::Member(Report { voters, .. }) | Self::Referral(voters) => voters,
+            _ => &[],
+        }
+    }
+
+    fn describe(&self, address: &str) -> String {
+        match self {
+            Self::Member(_) => format!("{address} knows no current leader"),
+            Self::Referral(_) => format!("{address} is not a member"),
+            Self::OtherLineage(lineage) => {
+                format!("{address} belongs to another cluster or lineage: {lineage}")
+            }
+            Self::Silent(reason) | Self::Down(reason) => reason.clone(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(member: u64, leader: u64, term: u64) -> Contact {
+        Contact::Member(Report {
+            member,
+            leader: Some(leader),
+            term,
+            voters: vec!["1".into(), "2".into()],
+        })
+    }
+
+    #[test]
+    fn reads_leave_a_silent_leader_at_once_and_writes_when_it_is_replaced() {
+        let mut voters = Voters::default();
+        voters.record("1", member(1, 1, 5));
+        voters.record("2", member(2, 1, 5));
+        let route = voters.route().unwrap();
+        assert_eq!(route.address, "1");
+        assert!(!voters.should_abandon(&route, Repeat::Safe));
+        voters.record("1", Contact::Silent(String::new()));
+        assert!(voters.should_abandon(&route, Repeat::Safe));
+        assert!(!voters.should_abandon(&route, Repeat::Never));
+        voters.record("2", member(2, 2, 6));
+        assert!(voters.should_abandon(&route, Repeat::Never));
+    }
+
+    #[test]
+    fn a_deposed_leader_is_not_used_even_if_nobody_else_answers() {
+        let mut voters = Voters::default();
+        voters.record("2", member(2, 2, 6));
+        voters.record("2", Contact::Silent(String::new()));
+        voters.record("1", member(1, 1, 5));
+        voters.route().unwrap_err();
+    }
+
+    #[test]
+    fn seeds_are_polled_a_few_at_a_time_and_only_without_a_leader() {
+        let mut voters =
+            Voters { seeds: (10..20).map(|seed| seed.to_string()).collect(), ..Voters::default() };
+        assert_eq!(voters.to_poll(0).len(), SEEDS_AT_ONCE);
+        assert_eq!(
+            (0..3).flat_map(|round| voters.to_poll(round)).collect::<BTreeSet<_>>().len(),
+            10
+        );
+        voters.record("1", member(1, 1, 5));
+        assert_eq!(Vec::from_iter(voters.to_poll(0)), ["1", "2"]);
+    }
+}

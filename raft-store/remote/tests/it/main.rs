@@ -1,0 +1,10 @@
+//! The secret, the port and the remote store: over real sockets, and in a simulated world.
+
+#![allow(clippy::unwrap_used, reason = "a failure is the test's result")]
+
+mod faults;
+mod port;
+mod secret;
+mod sockets;
+mod versions;
+mod world;
