@@ -27,7 +27,7 @@ help:
 	@echo "make vm-test      the package in an emulated machine with systemd and firewalls (as root): STEPS='ufw reboot'"
 	@echo "make lint         formatting and clippy"
 	@echo "make doc          the API documentation, with all features"
-	@echo "make release-check licences, packages, semver and upgrades from earlier releases: CHECKS=semver for one of them"
+	@echo "make release-check licences, packages, macOS, plain cargo, semver and upgrades from earlier releases: CHECKS=semver for one of them"
 	@echo "make sim          the store in a simulated world: SEEDS=10000 for many, SEED=123 replays one"
 	@echo "make sim-cluster  servers, controllers, scheduler and agents in a simulated world: SEEDS and SEED likewise"
 	@echo "make mutants      deliberate bugs, and how many seeds find each; make mutants-cluster for those above the store"

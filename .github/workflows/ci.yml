@@ -37,3 +37,20 @@ jobs:
       - run: >-
           sudo --user tester env --ignore-environment --chdir /home/tester/quorate
           HOME=/home/tester PATH=/home/tester/.cargo/bin:/usr/local/bin:/usr/bin:/bin CARGO_INCREMENTAL=0 make test
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install
+      - run: .ci/macos
+
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - uses: EmbarkStudios/cargo-deny-action@v2
+        with:
+          command: check advisories

@@ -42,9 +42,9 @@ jobs:
           - name: the README's program from git, also optimized
             run: .ci/outside git release
           - name: release-check
-            run: |
-              make release-check
-              PATH="$PATH:$HOME/.cache/quorate/cargo-deny/bin" cargo-deny check advisories
+            run: make release-check
+          - name: plain cargo
+            run: .ci/plain-cargo each doc install
     steps:
       - uses: actions/checkout@v4
         with:
@@ -67,3 +67,12 @@ jobs:
       - uses: actions/checkout@v4
       - run: apt-get update -qq && apt-get install -qq crun iproute2 nftables procps python3
       - run: make conformance
+
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - uses: EmbarkStudios/cargo-deny-action@v2
+        with:
+          command: check advisories

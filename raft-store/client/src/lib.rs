@@ -2,7 +2,8 @@
 //!
 //! The crate `quorate-member` implements the same contract in the caller's process; a control plane
 //! can use either. The crate [`etcd_client`] implements the protocol and is re-exported: connect
-//! with it (addresses, users, TLS), then pass the client to the store.
+//! with it (addresses, users, TLS), then pass the client to the store. Its build needs `protoc`, from
+//! the system package `protobuf-compiler`.
 //!
 //! Invariants: no request is repeated without the caller's knowledge, and an error says whether the
 //! request may have taken effect. All keys of the store are below [`Options::root`], so the same

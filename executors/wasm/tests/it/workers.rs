@@ -5,15 +5,16 @@ use crate::support::{Bench, SLEEPER, options, start};
 use quorate_conformance::Wasi;
 use quorate_conformance::testing::{exit, kill_task, run_task};
 use quorate_executor::{Observed, SharedExecutor};
-use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand, testing};
+use quorate_process::{ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate_seams::Seams;
+use quorate_test_support::built;
 use quorate_wasm::{WasmExecutor, WasmWorkers};
 use std::path::Path;
 use std::sync::Arc;
 
 /// Opens the executor like an agent that starts. The compiler of the modules stays the same.
 fn open(dir: &Path, compiler: &Arc<WasmExecutor>) -> SharedExecutor {
-    let shim = ShimCommand::Program(testing::shim_program().unwrap());
+    let shim = ShimCommand::Program(built("quorate-shim").unwrap());
     let processes = ProcessOptions { shim, ..ProcessOptions::new(dir.join("processes")) };
     let processes = ProcessExecutor::new(processes, Seams::system()).unwrap();
     let program = env!("CARGO_BIN_EXE_quorate-wasm-worker");

@@ -4,6 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "real servers in real time")]
 
 mod conformance;
+mod coordination;
 mod jobs;
 mod leader;
 mod servers;

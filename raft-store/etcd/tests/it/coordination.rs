@@ -3,16 +3,13 @@
 
 use crate::support::TestServer;
 use futures::StreamExt;
-use quorate_client::{EtcdStore, Options, etcd_client::Client};
-use quorate_coordination::{Election, Error, Event, Map, Session};
+use quorate_coordination::{Election, Session};
 use quorate_seams::spawn;
-use quorate_store::{SharedStore, Txn};
-use quorate_test_support::etcd::{Etcd, Etcdctl};
+use quorate_test_support::etcd::Etcdctl;
 use quorate_test_support::{eventually, soon};
 use rustix::process::{Pid, Signal, kill_process};
 use std::net::SocketAddr;
 use std::process::Stdio;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
@@ -107,27 +104,4 @@ async fn etcdctl_observes_an_election_and_takes_part() {
     let _leadership = soon(again.join()).await.unwrap().unwrap();
     assert_eq!(soon(observed.next()).await.unwrap(), "rust again");
     server.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn maps_and_locks_work_on_a_stock_etcd() {
-    let (Some(etcd), Some(etcdctl)) = (Etcd::start(&[]).await, Etcdctl::find()) else { return };
-    let client = Client::connect([etcd.addr.to_string()], None).await.unwrap();
-    let store: SharedStore = Arc::new(EtcdStore::new(client, Options::default()).await.unwrap());
-    let map = Map::<u64>::new(Arc::clone(&store), "m/");
-    let mut watch = map.watch("");
-    assert!(matches!(soon(watch.next()).await, Some(Ok(Event::Synced(_)))));
-    assert_eq!(map.update("k", |_| Some(1)).await.unwrap(), Some(1));
-    assert!(matches!(soon(watch.next()).await, Some(Ok(Event::Put(entry))) if entry.value == 1));
-
-    let mut peer = Peer::start(&etcdctl, etcd.addr, &["lock", "/quorate/keys/jobs"]);
-    peer.printed().await;
-    let session = Session::start(Arc::clone(&store), Duration::from_secs(600)).await.unwrap();
-    assert!(session.try_lock("jobs").await.unwrap().is_none());
-    let (held, ()) = soon(futures::future::join(session.lock("jobs"), peer.interrupt())).await;
-    let (held, put) = (held.unwrap(), |value| Txn::ops([map.put_op("k", &value).unwrap()]));
-    held.txn(put(2)).await.unwrap();
-    store.lease_revoke(session.lease()).await.unwrap();
-    assert!(matches!(held.txn(put(3)).await, Err(Error::NotHeld { .. })));
-    assert_eq!(map.get_many(&["k"]).await.unwrap()[0].as_ref().unwrap().value, 2);
 }

@@ -19,7 +19,6 @@ const labelsOf = ({ metadata }) => Object.entries(metadata.labels ?? {}).map(lab
 const ROOMIEST = 1000;
 
 export class Cluster {
-  #api;
   #changed;
   #room = new Room();
   #index = {
@@ -47,7 +46,6 @@ export class Cluster {
    * everything else. Includes all namespaces unless one is given.
    */
   constructor(api, namespace, changed) {
-    this.#api = api;
     this.#changed = changed;
     this.namespace = namespace;
     for (const [plural, [root, , namespaced]] of Object.entries(KINDS)) {

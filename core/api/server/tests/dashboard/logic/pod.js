@@ -106,7 +106,7 @@ test('every state has its reason', () => {
     const found = state(pod(given));
     assert.deepEqual([found.id, found.what], [id, what], JSON.stringify(given));
     for (const text of [found.what, found.why, ...(found.help ?? []).flatMap((one) => [one.text, one.command])]) {
-      assert.doesNotMatch(text ?? '', /undefined|\{\w|\.\.$|^\s|  /, `${id}: ${text}`);
+      assert.doesNotMatch(text ?? '', /undefined|\{\w|\.\.$|^\s| {2}/, `${id}: ${text}`);
     }
   }
 });
