@@ -2,6 +2,7 @@
 
 use crate::context::Context;
 use crate::controller::{Snapshot, Targets};
+use crate::follow::until;
 use crate::item::Item;
 use crate::view::View;
 use crate::{Error, Owner};
@@ -57,8 +58,17 @@ struct Reasons {
 
 impl Context {
     pub(crate) async fn explain(&self, key: &[u8]) -> Result<Explanation, Error> {
-        drop(self.current()?);
+        let lease = self.instance.state.borrow().registered()?.clone();
+        self.view.borrow().check()?;
         self.catch_up(key).await?;
+        // A call of `serve` takes one write to show.
+        let is_pending =
+            |view: &View| view.handler.is_some() && view.servers.get(lease.id).is_none();
+        tokio::select! {
+            biased;
+            () = lease.lost() => {}
+            () = until(&self.view, |view| !is_pending(view)) => {}
+        }
         let unplaced = if self.instance.state.borrow().is_on_hold {
             Some("the cluster was restored, and grants nothing for one lease".to_owned())
         } else if self.view.borrow().servers.iter().next().is_none() {

@@ -31,7 +31,8 @@ impl Lease {
         let store = Arc::new(NeverRevoking(store.clone()));
         let clock = options.clock.clone();
         let session = Session::start_with_clock(store, options.lease, clock.clone()).await?;
-        let granted = Duration::from_secs_f64(options.lease.as_secs_f64().ceil());
+        // The store may have rounded it up.
+        let granted = options.lease.max(session.remaining().unwrap_or_default());
         let margin = granted / MARGIN_DIVISOR;
         Ok(Self { id: session.lease(), tasks: watch::Sender::new(0), session, clock, margin })
     }

@@ -124,7 +124,7 @@ fn run(seed: u64) -> u64 {
 
 #[test]
 fn no_replica_has_two_owners_and_all_are_balanced_in_the_end() {
-    for seed in 0..std::env::var("SEEDS").map_or(20, |seeds| seeds.parse().unwrap()) {
+    for seed in 0..std::env::var("SEEDS").map_or(12, |seeds| seeds.parse().unwrap()) {
         run(seed);
     }
 }

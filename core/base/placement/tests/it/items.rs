@@ -79,6 +79,7 @@ fn rows_are_items_and_an_unreadable_one_concerns_only_itself() {
         assert!(rows.explain(&1).await.unwrap().to_string().contains("no instance serves"));
 
         let _serving = rows.serve(|_| async { Ok(()) });
+        assert_eq!(rows.explain(&1).await.unwrap().unplaced, None);
         cluster.until(|| rows.grant(&1).is_some()).await;
         assert!(matches!(rows.owner(&2), Err(Error::NoOwner { .. })));
         assert!(rows.explain(&2).await.unwrap().to_string().contains("cannot be decoded"));

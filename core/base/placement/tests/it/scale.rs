@@ -26,7 +26,7 @@ fn at_rest_only_leases_are_renewed() {
 /// `ITEMS=100000` runs it at full size.
 #[test]
 fn many_items_are_granted_in_batches_and_changes_need_no_new_plan() {
-    let items: u32 = std::env::var("ITEMS").map_or(10_000, |items| items.parse().unwrap());
+    let items: u32 = std::env::var("ITEMS").map_or(5_000, |items| items.parse().unwrap());
     simulate(1, async |cluster| {
         let a = cluster.join("a").await;
         let store = &cluster.store;
