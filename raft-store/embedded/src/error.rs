@@ -23,9 +23,18 @@ pub enum Error {
     /// This server cannot join its cluster.
     #[error("cannot join the cluster: {0}")]
     Join(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The cluster does not admit another server.
+    /// The cluster does not admit another server, or refuses another change.
     #[error("{reason}")]
     Refused { reason: String },
+    /// The cluster was restored or forced anew without this instance.
+    #[error(
+        "the cluster was restored or forced anew, and goes on at {address}: restart this instance to join it"
+    )]
+    Superseded { address: String },
+    /// The port of this instance cannot be used.
+    #[cfg(feature = "raft")]
+    #[error(transparent)]
+    Port(#[from] quorate_remote::PortError),
     /// A state machine of the application cannot run.
     #[error(transparent)]
     Machine(#[from] quorate_machine::Error),

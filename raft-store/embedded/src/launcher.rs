@@ -45,6 +45,11 @@ pub trait MemberLauncher: Send + Sync + fmt::Debug {
     fn name_and_host(&self) -> Option<(String, String)> {
         None
     }
+    /// The first revision after the latest restore or forced cluster, if that is known.
+    #[cfg(feature = "raft")]
+    fn restored_at(&self) -> Option<quorate_types::Revision> {
+        self.server()?.restored_at()
+    }
     /// What admits other servers, if they join with a token. It exists once [`Self::settle`] has returned.
     #[cfg(feature = "raft")]
     fn server(&self) -> Option<crate::Server> {

@@ -6,6 +6,7 @@
 //! <data>/member/           the same, of the only one in a process that has peers elsewhere; no cluster.json
 //! <data>/former-cluster.json   the cluster.json of a cluster that began in one process, and has grown
 //! <data>/server.json       name, id and peer authority of a server that others can join
+//! <data>/instance.json     id and cluster of an instance that finds the others by seeds
 //! <data>/nodes/<name>/     journal, logs and runtime files of a node
 //! <data>/backups/          scheduled backups
 //! <data>/replaced/<n>/     a store that a restore has set aside
@@ -125,6 +126,13 @@ impl Layout {
 
     pub(crate) fn mirrored_server_file(&self) -> Mirrored {
         Mirrored { path: self.server_file(), copy: self.only_member().join("server.json.copy") }
+    }
+
+    pub(crate) fn mirrored_instance_file(&self) -> Mirrored {
+        Mirrored {
+            path: self.root.join("instance.json"),
+            copy: self.only_member().join("instance.json.copy"),
+        }
     }
 
     pub(crate) fn root(&self) -> &Path {

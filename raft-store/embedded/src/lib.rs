@@ -2,8 +2,8 @@
 //! that have a process each.
 //!
 //! A [`MemberLauncher`] starts members in a data directory with a [`Layout`], and a
-//! [`FailoverStore`] sends requests to any of them that answers. Nothing here knows objects or
-//! nodes.
+//! [`FailoverStore`] sends requests to any of them that answers. An `Autopilot` finds or founds a cluster from seeds, and runs
+//! a member only while that cluster needs its vote. Nothing here knows objects or nodes.
 
 // The future that starts a member contains the futures of every layer below it.
 #![recursion_limit = "256"]
@@ -30,9 +30,10 @@ pub use memory::MemoryLauncher;
 pub use raft::S3Options;
 #[cfg(feature = "raft")]
 pub use raft::{
-    AdvertisedAddress, BackupMetrics, BackupSchedule, EncryptingLauncher, JoinClient,
-    LocalLauncher, Membership, PeerLauncher, Peers, SERVER_TOKEN_PREFIX, SERVERS_KEY, ScratchDir,
-    Server, ServerClient, ServerLauncher, ServerSettings, ServerUrls, Unanswered, finish_restore,
+    AdvertisedAddress, Autopilot, AutopilotSettings, BackupMetrics, BackupSchedule,
+    EncryptingLauncher, InstanceId, JoinClient, LocalLauncher, Membership, PeerLauncher, Peers,
+    SERVER_TOKEN_PREFIX, SERVERS_KEY, ScratchDir, SeedLauncher, Server, ServerClient,
+    ServerLauncher, ServerSettings, ServerUrls, Unanswered, VoterPolicy, finish_restore,
     raft_member, salvage, write_metrics,
 };
 pub use settings::{MemberSettings, MemberTiming, StoreLimits};

@@ -1,4 +1,4 @@
-//! `cluster.json` and `server.json` have a copy in a member's directory, from which they are repaired.
+//! `cluster.json`, `instance.json` and `server.json` have a copy in a member's directory, from which they are repaired.
 //!
 //! There, the copy is replaced and deleted together with the store that it describes. A file that is missing is not
 //! restored, because administrators delete it on purpose.

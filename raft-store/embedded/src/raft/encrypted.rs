@@ -11,7 +11,7 @@ use quorate_member::{Member, Role};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Seams, Task, timeout};
 use quorate_store::SharedStore;
-use quorate_types::MemberId;
+use quorate_types::{MemberId, Revision};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,6 +89,10 @@ impl MemberLauncher for EncryptingLauncher {
 
     fn name_and_host(&self) -> Option<(String, String)> {
         self.launcher.name_and_host()
+    }
+
+    fn restored_at(&self) -> Option<Revision> {
+        self.launcher.restored_at()
     }
 
     fn server(&self) -> Option<crate::Server> {

@@ -1,5 +1,6 @@
 //! Members of the replicated store.
 
+mod autopilot;
 mod backups;
 mod encrypted;
 mod grow;
@@ -10,13 +11,16 @@ mod metrics;
 mod peer_launcher;
 mod peer_member;
 mod peers;
+mod recovery;
 #[cfg(feature = "s3")]
 mod s3;
 mod salvage;
 mod scratch;
 mod server;
 mod staging;
+mod voters;
 
+pub use autopilot::{Autopilot, AutopilotSettings, InstanceId, SeedLauncher};
 pub use backups::{BackupMetrics, BackupSchedule};
 pub use encrypted::EncryptingLauncher;
 pub use local::LocalLauncher;
@@ -34,3 +38,4 @@ pub use server::{
     ServerLauncher, ServerSettings, ServerUrls, Unanswered,
 };
 pub use staging::finish_restore;
+pub use voters::VoterPolicy;

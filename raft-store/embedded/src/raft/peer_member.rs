@@ -87,13 +87,17 @@ impl PeerMember {
         Self { server: Some(server.clone()), ..self }
     }
 
+    pub(super) fn core(&self) -> &MemberStore {
+        self.member.member.core()
+    }
+
     async fn superseded(&self) -> Error {
         let Some(server) = &self.server else { return std::future::pending().await };
         server.superseded().await
     }
 
     /// Waits for a majority, and publishes this member's name.
-    async fn majority(&self) -> Result<(), Error> {
+    pub(super) async fn majority(&self) -> Result<(), Error> {
         loop {
             match self.member.member.wait_ready(WAIT_LOG_INTERVAL).await {
                 Ok(_) => {

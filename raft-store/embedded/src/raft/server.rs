@@ -5,6 +5,7 @@
 //! admission   the other side of that request: checks the token, adds a learner, hands out the authority
 //! registry    one value in the store: the peer authority, tokens, and a record of each server
 //! sync        keeps certificate, `server.json` and the own record in line with the registry
+//! standby     removes abandoned learners, and replaces silent voters
 //! founding    looks for signs of an earlier cluster before a server founds one
 //! recovery    begins a new incarnation of the cluster, from a backup or from one member
 //! incarnation keeps two incarnations, or two copies of a server, from serving side by side
@@ -22,23 +23,26 @@ mod incarnation;
 mod launcher;
 mod recovery;
 mod registry;
+mod standby;
 mod sync;
 #[cfg(test)]
 mod tests;
 
 pub use address::AdvertisedAddress;
+pub(super) use incarnation::first_revision;
 pub use incarnation::{ServerClient, Unanswered};
 pub use launcher::{JoinClient, ServerLauncher, ServerSettings};
 pub(super) use registry::Registry;
 pub use registry::{SERVER_TOKEN_PREFIX, SERVERS_KEY};
 
 use super::raft_member;
-use crate::{Error, MemberSettings, RunningMember};
+use crate::{Error, MemberSettings, RunningMember, VoterPolicy};
 use identity::Credentials;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Task, spawn};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
@@ -63,6 +67,9 @@ struct Inner {
     client: Option<Arc<dyn ServerClient>>,
     /// The URL of a server of a later incarnation, once one is known.
     superseded_by: watch::Sender<Option<String>>,
+    voters: Option<VoterPolicy>,
+    /// Whether it has started, and found no vacant vote.
+    is_standby: AtomicBool,
 }
 
 impl Server {
@@ -100,11 +107,11 @@ impl Server {
         Ok(spawn(self.clone().keep_in_sync(member, store, revision)))
     }
 
-    /// Waits until the member is a voter. This is the last step of a start.
+    /// Waits until the member is a voter, unless there are enough of them. This is the last step of a start.
     pub async fn vote(&self, running: &Arc<dyn RunningMember>) -> Result<(), Error> {
         tokio::select! {
             biased;
-            () = raft_member(running, "joined")?.core().ask_for_vote() => Ok(()),
+            () = self.vote_or_stand_by(raft_member(running, "joined")?.core()) => Ok(()),
             failure = running.failed() => Err(failure),
         }
     }

@@ -19,8 +19,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// What makes up a store, in any form of cluster.
-const STORE: [&str; 5] =
-    ["member", "members", "server.json", "cluster.json", "former-cluster.json"];
+const STORE: [&str; 6] =
+    ["member", "members", "instance.json", "server.json", "cluster.json", "former-cluster.json"];
 const BUILDING: &str = ".staging";
 const COMMITTED: &str = ".staged";
 
@@ -104,19 +104,25 @@ fn step(layout: &Layout, seams: &Seams) -> Result<bool, Error> {
     } else if disk.exists(&ready) {
         fs::remove_dir(&ready).map_err(|source| io(&ready, source))?;
     } else if part_in(&old).is_some() {
-        let all = layout.replaced();
-        let names = disk.create_dir_all(&all).and_then(|()| disk.list(&all));
-        let names = names.map_err(|source| io(&all, source))?;
-        let last = names.iter().filter_map(|name| name.parse::<u32>().ok()).max();
-        let to = all.join((u64::from(last.unwrap_or_default()) + 1).to_string());
-        rename(seams, &old, &to)?;
-        tracing::warn!("the former store is in {}: delete it once the cluster works", to.display());
+        set_aside(layout, seams, &old)?;
     } else if disk.exists(&old) {
         fs::remove_dir(&old).map_err(|source| io(&old, source))?;
     } else {
         return Ok(false);
     }
     Ok(true)
+}
+
+/// Moves a directory with a former store to `replaced/<n>`.
+pub(super) fn set_aside(layout: &Layout, seams: &Seams, store: &Path) -> Result<(), Error> {
+    let all = layout.replaced();
+    let names = seams.disk.create_dir_all(&all).and_then(|()| seams.disk.list(&all));
+    let names = names.map_err(|source| io(&all, source))?;
+    let last = names.iter().filter_map(|name| name.parse::<u32>().ok()).max();
+    let to = all.join((u64::from(last.unwrap_or_default()) + 1).to_string());
+    rename(seams, store, &to)?;
+    tracing::warn!("the former store is in {}: delete it once the cluster works", to.display());
+    Ok(())
 }
 
 /// Renames durably.

@@ -6,9 +6,9 @@
 use super::Server;
 use super::identity::Authorities;
 use super::registry::{Registry, ServerRecord, refused};
+use crate::raft::voters::{admit, remove};
 use crate::{Error, RunningMember, raft_member};
-use quorate_member::{ClusterMember, MemberStore, MembershipError, Role};
-use quorate_store::Error as StoreError;
+use quorate_member::{ClusterMember, Role};
 use quorate_types::name::check_dns_subdomain;
 use quorate_types::{ClusterId, MemberId, Revision};
 use serde::{Deserialize, Serialize};
@@ -70,12 +70,13 @@ impl Server {
         if let Some(abandoned) = abandoned {
             remove(core, abandoned.id).await?;
         }
-        add(core, &request).await?;
+        admit(core, request.member, &request.peer_url).await?;
         let entered = Registry::update(running, |registry| {
             registry.use_token(&request.token, request.member, now)?;
             check_name(registry, &core.members(), &request)?;
             let url = request.api_url.clone();
-            let record = ServerRecord { member: request.member, url, trusts: 0, signs: 0 };
+            let record =
+                ServerRecord { member: request.member, url, trusts: 0, signs: 0, standby: false };
             // An earlier attempt may have had another name.
             registry.servers.retain(|_, other| other.member != request.member);
             registry.servers.insert(request.name.clone(), record);
@@ -131,34 +132,5 @@ fn check_name(
             other.addr
         )),
         None => Ok(()),
-    }
-}
-
-async fn add(core: &MemberStore, request: &JoinRequest) -> Result<(), Error> {
-    let (id, url) = (request.member, request.peer_url.clone());
-    let added = match core.members().into_iter().find(|other| other.id == id) {
-        None => core.add_joining(id, url).await,
-        // An earlier attempt, maybe from another address.
-        Some(other) if other.role == Role::Learner => core.relocate(id, url).await,
-        Some(_) => {
-            return refused("a voter has the id of this server: join with an empty data directory");
-        }
-    };
-    added.map(drop).map_err(changed)
-}
-
-async fn remove(core: &MemberStore, id: MemberId) -> Result<(), Error> {
-    match core.remove(id).await {
-        Ok(_) | Err(MembershipError::NotFound { .. }) => Ok(()),
-        Err(error) => Err(changed(error)),
-    }
-}
-
-/// The new server repeats its request after errors of the store, and gives up after all others.
-fn changed(error: MembershipError) -> Error {
-    match error {
-        MembershipError::Store(error) => error.into(),
-        MembershipError::InProgress => StoreError::unavailable(error.to_string()).into(),
-        other => Error::Refused { reason: other.to_string() },
     }
 }

@@ -113,7 +113,7 @@ struct Answer {
 
 /// The revision at which an incarnation begins: the microseconds since 2026. No store makes a change in each of them, so
 /// it is above all that earlier incarnations have reached, even those that came from the same backup.
-pub(super) fn first_revision(backup: Revision, now: WallTime) -> Revision {
+pub(in crate::raft) fn first_revision(backup: Revision, now: WallTime) -> Revision {
     let time = i64::try_from(now.0.saturating_sub(EARLIEST).as_micros()).ok();
     let is_set = |time: &i64| *time > backup.0.max(REVISION_BUMP.into());
     Revision(time.filter(is_set).unwrap_or(backup.0.saturating_add(REVISION_BUMP.into())))

@@ -6,7 +6,7 @@ use super::incarnation::{ServerClient, Survey};
 use super::{AdvertisedAddress, Inner, Server, founding};
 use crate::raft::grow;
 use crate::raft::peer_member::PeerMember;
-use crate::{Error, MemberLauncher, MemberSettings, Peers, RunningMember};
+use crate::{Error, MemberLauncher, MemberSettings, Peers, RunningMember, VoterPolicy};
 use async_trait::async_trait;
 use quorate_member::{MemberOptions, owner};
 use quorate_seams::sync::Mutex;
@@ -55,13 +55,16 @@ pub struct ServerSettings {
     pub peers: Option<Peers>,
     /// Without it, the server does not notice other incarnations of its cluster.
     pub client: Option<Arc<dyn ServerClient>>,
+    /// Servers beyond its count stand by as learners, and replace silent voters. Without it, every server votes until it
+    /// is removed.
+    pub voters: Option<VoterPolicy>,
 }
 
 impl ServerSettings {
     /// The first server of a cluster, or one that has run before.
     #[must_use]
     pub fn new(address: AdvertisedAddress) -> Self {
-        Self { address, name: None, join: None, peers: None, client: None }
+        Self { address, name: None, join: None, peers: None, client: None, voters: None }
     }
 }
 
@@ -76,6 +79,7 @@ pub struct ServerLauncher {
 impl ServerLauncher {
     /// Checks the settings. Nothing is read or written yet.
     pub fn new(mut own: ServerSettings, settings: MemberSettings) -> Result<Self, Error> {
+        own.voters.iter().try_for_each(VoterPolicy::check)?;
         if let Some(peers) = &own.peers {
             if !peers.allows_plaintext() {
                 let reason = "cannot have certificates of their own beside those that `advertise` issues: to change \
@@ -291,6 +295,8 @@ impl MemberLauncher for ServerLauncher {
             wake: Notify::new(),
             client: self.own.client.clone(),
             superseded_by: watch::Sender::default(),
+            voters: self.own.voters,
+            is_standby: false.into(),
         }));
         // The cell is empty, because this function is called once.
         let _ = self.server.set(server);

@@ -3,23 +3,14 @@
 //! Invariants: the server keeps its name and its nodes; its former store is set aside unchanged.
 
 use super::identity::ServerIdentity;
-use super::incarnation::{first_revision, superseded};
+use super::incarnation::superseded;
 use super::launcher::ServerLauncher;
 use super::registry::refused;
-use crate::layout::io;
-use crate::raft::member::DurableMember;
-use crate::raft::scratch::ScratchDir;
+use crate::Error;
+use crate::raft::recovery::{back_up_stopped, restore_alone};
 use crate::raft::staging::{Staging, on_other_disk};
-use crate::{Error, RunningMember};
-use quorate_member::{ClusterMember, MemberOptions, Restore, Role, force_new_cluster, restore_on};
-use quorate_seams::spawn_blocking;
-use std::fs;
-use std::net::Ipv4Addr;
+use quorate_member::{MemberOptions, force_new_cluster};
 use std::path::Path;
-use std::time::Duration;
-
-/// How long a member that is alone may take to apply its log.
-const REPLAY_TIMEOUT: Duration = Duration::from_secs(600);
 
 impl ServerLauncher {
     pub(super) async fn begin_from_backup(&self, backup: &Path) -> Result<(), Error> {
@@ -42,26 +33,9 @@ impl ServerLauncher {
         }
         let staging = Staging::begin(&self.settings).await?;
         let scratch = staging.scratch()?;
-        let (copy, backup) =
-            (ScratchDir::new(scratch.path().join("member"))?, scratch.path().join("backup"));
-        let (from, to) = (self.settings.layout.only_member(), copy.path().to_owned());
-        let copied = spawn_blocking(move || copy_dir(&from, &to)).await;
-        let copied = copied.unwrap_or_else(|| Err(std::io::Error::other("copying panicked")));
-        copied.map_err(|source| io(copy.path(), source))?;
-
-        // No other member knows this port.
-        let mut options = self.options(cluster, id);
-        (options.data_dir, options.listen) = (copy.path().into(), (Ipv4Addr::LOCALHOST, 0).into());
-        options.sockets = Some(self.private_sockets()?);
-        self.force(options.clone()).await?;
-        let alone = DurableMember::start(options, &self.settings).await?;
-        let saved = async {
-            alone.member.wait_ready(REPLAY_TIMEOUT).await?;
-            alone.member.backup(&backup).await.map_err(|error| Error::member(id, &error))
-        };
-        let saved = saved.await;
-        alone.kill().await;
-        drop((saved?, copy));
+        let url = self.own.address.peer_url();
+        let backup =
+            back_up_stopped(&self.settings, self.options(cluster, id), url, &scratch).await?;
         self.fill(&staging, former, &backup).await?;
         drop(scratch);
         staging.commit()
@@ -95,18 +69,6 @@ impl ServerLauncher {
         forced.map_err(|error| Error::member(id, &error))
     }
 
-    /// A port on loopback, with an authority that nobody else has.
-    fn private_sockets(&self) -> Result<quorate_member::PeerSockets, Error> {
-        let (mut nobody, now) = (
-            ServerIdentity::new(String::new(), self.random_ids().1),
-            self.settings.seams.clock.wall(),
-        );
-        nobody.authorities.add(now)?;
-        let listen =
-            "https://127.0.0.1:0".parse().or_else(|error| self.unusable(format!("{error}")))?;
-        Ok(super::identity::Credentials::issue(nobody, now)?.sockets(listen))
-    }
-
     /// What the directory says of this server, unless that is lost as well. Fails if its cluster still works.
     async fn former_identity(&self) -> Result<Option<ServerIdentity>, Error> {
         let Ok(Some(former)) = ServerIdentity::read(&self.settings) else { return Ok(None) };
@@ -125,31 +87,16 @@ impl ServerLauncher {
         former: Option<ServerIdentity>,
         backup: &Path,
     ) -> Result<(), Error> {
-        let (seams, (cluster, id)) = (&self.settings.seams, self.random_ids());
+        let (cluster, id) = self.random_ids();
         let (name, before) = former.map(|it| (it.name, it.incarnation)).unwrap_or_default();
-        let (now, begun) = (seams.clock.wall(), before.revision);
-        let first = move |backup| first_revision(begun.max(backup), now);
-        let alone = ClusterMember::new(id, self.own.address.peer_url(), Role::Voter);
-        let to = Restore { cluster, id, members: vec![alone], log: self.options(cluster, id).log };
-        let paths = (backup.to_owned(), staging.settings.layout.only_member());
-        let restored =
-            restore_on(self.settings.platform.clone(), paths, first, to, seams.clone()).await;
+        let url = self.own.address.peer_url();
+        let first =
+            restore_alone(staging, backup, &self.options(cluster, id), url, before.revision)
+                .await?;
         let mut identity = ServerIdentity::new(name, id);
         identity.cluster = Some(cluster);
-        identity.incarnation = before.next(restored.map_err(|error| Error::member(id, &error))?);
-        identity.authorities.add(now)?;
+        identity.incarnation = before.next(first);
+        identity.authorities.add(self.settings.seams.clock.wall())?;
         identity.write(&staging.settings)
     }
-}
-
-fn copy_dir(from: &Path, to: &Path) -> std::io::Result<()> {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let name = entry?.file_name();
-        match (from.join(&name), to.join(&name)) {
-            (from, to) if from.is_dir() => copy_dir(&from, &to)?,
-            (from, to) => drop(fs::copy(from, to)?),
-        }
-    }
-    Ok(())
 }

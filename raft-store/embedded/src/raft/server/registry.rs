@@ -48,6 +48,9 @@ pub(super) struct ServerRecord {
     pub(super) trusts: u64,
     /// The generation that has signed its certificate; 0 until it runs.
     pub(super) signs: u64,
+    /// Whether it has completed its start, so that the leader may give it a vote.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) standby: bool,
 }
 
 /// The registry at a revision of the store.

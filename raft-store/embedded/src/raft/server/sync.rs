@@ -5,20 +5,19 @@ use super::identity::ServerIdentity;
 use super::registry::{Registry, SERVERS_KEY, ServerRecord, Stored, new_token};
 use crate::Error;
 use futures::StreamExt;
-use quorate_member::{MemberStore, Role};
-use quorate_seams::{Monotonic, timeout};
+use quorate_coordination::while_leading;
+use quorate_member::MemberStore;
+use quorate_seams::timeout;
 use quorate_store::{KeyRange, SharedStore, WatchRequest};
 use quorate_types::{MemberId, Revision};
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The pause after a failure.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval of checks for what no watch reports: the age of certificates, and members that have left.
-const RESYNC_INTERVAL: Duration = Duration::from_secs(30);
-/// How long a server that has not finished joining may be silent before it is removed. Until then it holds up the
-/// rotation of the authority, and new versions of formats and state machines.
-const ABANDONED_AFTER: Duration = Duration::from_secs(600);
+pub(super) const RESYNC_INTERVAL: Duration = Duration::from_secs(30);
 
 impl Server {
     /// Runs for as long as it is polled.
@@ -28,14 +27,19 @@ impl Server {
         store: SharedStore,
         mut seen: Revision,
     ) {
-        let (clock, mut silent) = (&self.0.settings.seams.clock, BTreeMap::new());
+        let clock = &self.0.settings.seams.clock;
+        let _leading = while_leading(store.clone(), {
+            let server = self.clone();
+            let member = member.clone();
+            let store = store.clone();
+            move |_| server.clone().keep_voters(member.clone(), store.clone())
+        });
         loop {
             tokio::select! {
                 biased;
                 _ = timeout(&**clock, RESYNC_INTERVAL, changed(&store, seen)) => {}
                 () = self.0.wake.notified() => {}
             }
-            self.remove_abandoned(&member, &mut silent).await;
             match self.sync(&member, &store).await {
                 Ok(revision) => seen = revision,
                 Err(error) => {
@@ -69,8 +73,14 @@ impl Server {
             self.adopt(registry, &members)?;
             let mut next = registry.clone();
             let (trusts, signs) = (next.authorities.newest(), next.authorities.signing);
-            let record =
-                ServerRecord { member: member.id(), url: self.0.address.api_url(), trusts, signs };
+            let standby = self.0.is_standby.load(Ordering::Relaxed);
+            let record = ServerRecord {
+                member: member.id(),
+                url: self.0.address.api_url(),
+                trusts,
+                signs,
+                standby,
+            };
             next.servers.insert(self.0.name.clone(), record);
             next.advance(&members);
             if next.authorities.is_due(seams.clock.wall()) {
@@ -108,31 +118,6 @@ impl Server {
             .token
             .send_if_modified(|known| std::mem::replace(known, registry.token.clone()) != *known);
         Ok(())
-    }
-
-    /// On the leader, removes learners that have not answered for long. `since` remembers when each was first missed.
-    async fn remove_abandoned(
-        &self,
-        member: &MemberStore,
-        since: &mut BTreeMap<MemberId, Monotonic>,
-    ) {
-        let (now, members) = (self.0.settings.seams.clock.now(), member.members());
-        let is_joining =
-            |id| members.iter().any(|it| it.id == id && it.role == Role::Learner && it.joining);
-        let mut silent = member.consensus().followers();
-        silent
-            .retain(|it| is_joining(it.id) && it.silent.is_none_or(|time| time >= RESYNC_INTERVAL));
-        since.retain(|id, _| silent.iter().any(|it| it.id == *id));
-        for id in silent.into_iter().map(|it| it.id) {
-            if now >= *since.entry(id).or_insert(now) + ABANDONED_AFTER
-                && member.remove(id).await.is_ok()
-            {
-                tracing::warn!(
-                    member = format!("{:x}", id.0),
-                    "removed a server that never finished joining"
-                );
-            }
-        }
     }
 }
 

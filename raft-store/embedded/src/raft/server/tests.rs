@@ -29,7 +29,13 @@ fn during_rotations_every_server_trusts_every_other() {
             let at = usize::try_from(if step < 45 { random.below(3) } else { step % 3 }).unwrap();
             known[at] = registry.authorities.clone();
             let (trusts, signs) = (known[at].newest(), known[at].signing);
-            let record = ServerRecord { member: members[at], url: String::new(), trusts, signs };
+            let record = ServerRecord {
+                member: members[at],
+                url: String::new(),
+                trusts,
+                signs,
+                standby: false,
+            };
             registry.servers.insert(at.to_string(), record);
             registry.advance(&members);
             for (one, other) in

@@ -1,0 +1,142 @@
+//! Greets other instances. One without a leader does so to find it. The leader does so to be found: by a seed that has
+//! lost its disk, and by the instances of another lineage.
+
+use super::context::Context;
+use super::protocol::Greeting;
+use futures::StreamExt;
+use futures::future::{join, join_all};
+use futures::stream::FuturesUnordered;
+use quorate_seams::timeout;
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use tokio::net::lookup_host;
+
+/// The most addresses that one search takes from DNS, and from referrals. Hundreds of instances that have lost their
+/// leader must not all call each other.
+const SAMPLE: usize = 12;
+/// The leader resolves the DNS name once in so many rounds.
+const DNS_ROUNDS: u64 = 10;
+
+/// The answer from an address, or why there is none.
+pub(super) type Answer = Result<Greeting, String>;
+
+impl Context {
+    /// Begins a round in every interval, however long earlier rounds wait for silent addresses.
+    pub(super) async fn discover(&self) -> Infallible {
+        let mut rounds = FuturesUnordered::new();
+        let mut number = 0;
+        loop {
+            rounds.push(self.discovery_round(number));
+            number += 1;
+            let mut tick = self.clock().tick(self.interval());
+            loop {
+                tokio::select! {
+                    biased;
+                    Some(()) = rounds.next() => {}
+                    () = &mut tick => break,
+                    () = self.wake_discovery.notified() => break,
+                }
+            }
+        }
+    }
+
+    async fn discovery_round(&self, number: u64) {
+        let has_leader = self.status.borrow().has_leader;
+        if self.leader().is_some() {
+            self.greet_absent(self.own.seeds.clone()).await;
+            if number.is_multiple_of(DNS_ROUNDS) {
+                self.greet_absent(self.resolve().await.unwrap_or_default()).await;
+            }
+        } else if !has_leader {
+            let answers = self.search().await;
+            *self.search_failures.lock() = answers.into_iter().filter_map(Result::err).collect();
+        }
+    }
+
+    /// Greets the seeds, the contacts, some addresses from DNS, and some of those that they refer to.
+    pub(super) async fn search(&self) -> Vec<Answer> {
+        let mut known = self.greeting().contacts;
+        known.extend(self.own.seeds.iter().cloned());
+        let from_dns = async {
+            match self.resolve().await {
+                Ok(addresses) => self.greet_with_referrals(addresses.into_iter().collect()).await,
+                Err(failure) => vec![Err(failure)],
+            }
+        };
+        let (known, from_dns) = join(self.greet_with_referrals(known), from_dns).await;
+        [known, from_dns].concat()
+    }
+
+    async fn greet_with_referrals(&self, mut called: BTreeSet<String>) -> Vec<Answer> {
+        let limit = called.len() + SAMPLE;
+        let greet = |address: String| async move { self.greet(&address).await };
+        let mut calls: FuturesUnordered<_> = called.iter().cloned().map(greet).collect();
+        let mut answers = Vec::new();
+        while let Some(answer) = calls.next().await {
+            let referrals =
+                answer.iter().flat_map(|it| it.contacts.difference(&called)).cloned().collect();
+            for address in self.sample(referrals, limit - called.len()) {
+                called.insert(address.clone());
+                calls.push(greet(address));
+            }
+            answers.push(answer);
+        }
+        answers
+    }
+
+    async fn greet_absent(&self, mut addresses: Vec<String>) {
+        let now = self.clock().now();
+        addresses.retain(|it| {
+            self.roster.lock().heard_at(it).is_none_or(|at| at + self.interval() < now)
+        });
+        join_all(addresses.iter().map(|it| self.greet(it))).await;
+    }
+
+    pub(super) async fn greet(&self, address: &str) -> Answer {
+        if address == self.own.address {
+            return Ok(self.greeting());
+        }
+        let answer = self.call(address, &self.greeting()).await;
+        answer.inspect(|it| self.receive(it.clone())).map_err(|error| error.to_string())
+    }
+
+    pub(super) fn greeting(&self) -> Greeting {
+        let mut greeting = Greeting::new(self.state(), self.own.address.clone());
+        greeting.contacts.extend(self.sightings.lock().values().cloned());
+        greeting.member = self.member().map(|it| it.id());
+        greeting.is_leader = self.leader().is_some();
+        greeting
+    }
+
+    /// Passes the greeting of an instance that has a cluster to the driver.
+    pub(super) fn receive(&self, greeting: Greeting) {
+        if greeting.lineage.is_none() || greeting.address == self.own.address {
+            return;
+        }
+        let is_leader = greeting.is_leader;
+        self.inbox.lock().insert(greeting.address.clone(), greeting);
+        if is_leader {
+            self.wake_driver.notify_one();
+        }
+    }
+
+    /// Some of the addresses of the DNS name.
+    async fn resolve(&self) -> Result<Vec<String>, String> {
+        let Some(name) = &self.own.dns else { return Ok(Vec::new()) };
+        if self.port.is_none() {
+            // A simulated network resolves names by itself.
+            return Ok(vec![name.clone()]);
+        }
+        match timeout(self.clock(), 2 * self.call_timeout(), lookup_host(name)).await {
+            Some(Ok(found)) => Ok(self.sample(found.map(|it| it.to_string()).collect(), SAMPLE)),
+            Some(Err(error)) => Err(format!("cannot resolve {name}: {error}")),
+            None => Err(format!("cannot resolve {name}: DNS does not answer")),
+        }
+    }
+
+    fn sample(&self, mut addresses: Vec<String>, count: usize) -> Vec<String> {
+        addresses.sort_by_cached_key(|_| self.settings.seams.random.next_u64());
+        addresses.truncate(count);
+        addresses
+    }
+}

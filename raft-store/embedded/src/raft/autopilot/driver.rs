@@ -1,0 +1,146 @@
+//! The loop of an instance. It alone changes the state, and starts and stops the member.
+
+mod heartbeat;
+mod search;
+
+use super::context::Context;
+use super::service;
+use super::state::{Lineage, State, random_id};
+use crate::{CloseOnDrop, Error, RunningMember};
+use quorate_remote::RemoteStore;
+use quorate_seams::{Monotonic, Task, TaskSet, spawn, timeout};
+use quorate_types::MemberId;
+use std::convert::Infallible;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How often the log repeats what an instance waits for.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(super) struct Driver {
+    context: Arc<Context>,
+    /// The address and the lineage of the instance that has last claimed to lead.
+    leader: Option<(String, Lineage)>,
+    /// The id of the next member that this instance runs.
+    offer: MemberId,
+    /// Ends when the member fails.
+    serving: Option<Task<Error>>,
+    /// Calls to members that have moved.
+    relocations: TaskSet,
+    remote: Option<Arc<RemoteStore>>,
+    /// When a leader last answered, or else when the instance began to serve.
+    last_contact: Monotonic,
+    next_log: Monotonic,
+}
+
+impl Driver {
+    pub(super) fn new(context: Arc<Context>) -> Self {
+        let now = context.clock().now();
+        Self {
+            leader: None,
+            offer: MemberId(random_id(&context.settings.seams)),
+            serving: None,
+            relocations: TaskSet::new(),
+            remote: None,
+            last_contact: now,
+            next_log: now + 5 * context.interval(),
+            context,
+        }
+    }
+
+    /// Runs until the instance fails, and then stops it.
+    pub(super) async fn run(self) {
+        let context = Arc::clone(&self.context);
+        let services = service::serve(&context);
+        let Err(failure) = tokio::select! {
+            biased;
+            failure = self.drive() => failure,
+            never = context.discover() => Ok(never),
+        };
+        drop(services);
+        drop(CloseOnDrop(Arc::clone(&context.store)));
+        context.close().await;
+        context.fail(failure);
+    }
+
+    async fn drive(mut self) -> Result<Infallible, Error> {
+        self.resume().await?;
+        loop {
+            self.read_greetings().await?;
+            if self.context.lineage().is_none() && self.leader.is_none() {
+                self.try_to_found().await?;
+            }
+            self.send_heartbeat().await?;
+            if let Some(lineage) = self.context.lineage() {
+                self.answer_founding_requests(&Ok(lineage));
+            }
+            self.pause().await;
+            if let Some(ended) = self.serving.take_if(|it| it.is_finished()) {
+                let reason = "the task of the member has panicked".to_owned();
+                return Err(ended
+                    .join()
+                    .await
+                    .unwrap_or(quorate_store::Error::Fatal { reason }.into()));
+            }
+        }
+    }
+
+    /// Goes on where the last run has ended.
+    async fn resume(&mut self) -> Result<(), Error> {
+        if self.context.lineage().is_some() {
+            // The cluster may have been restored since.
+            timeout(self.context.clock(), self.context.interval(), self.context.search()).await;
+            self.read_greetings().await?;
+        }
+        let state = self.context.state();
+        if state.member.is_none() {
+            return self.context.dispose_of_member().await;
+        }
+        if state.has_log && self.context.stored_member()?.is_none() {
+            tracing::warn!(
+                "the data of this instance's member is missing: it can only return as a new member"
+            );
+            return Ok(());
+        }
+        self.start_member().await
+    }
+
+    async fn pause(&self) {
+        let context = &self.context;
+        let interval =
+            if self.leader.is_some() { context.interval() } else { context.interval() / 4 };
+        timeout(context.clock(), interval, context.wake_driver.notified()).await;
+    }
+
+    /// Starts the member that the state names, if any.
+    async fn start_member(&mut self) -> Result<(), Error> {
+        if let State { lineage: Some(lineage), member: Some(id), .. } = self.context.state() {
+            let member = self.context.start_member(lineage, id).await?;
+            self.serving = Some(spawn(Arc::clone(&self.context).serve_member(member, lineage)));
+        }
+        Ok(())
+    }
+
+    /// Stops a member that the state no longer names, and disposes of its data.
+    async fn retire_member(&mut self) -> Result<(), Error> {
+        if let Some(serving) = self.serving.take() {
+            serving.stop().await;
+        }
+        if let Some(member) = self.context.take_member() {
+            member.kill().await;
+        }
+        self.context.dispose_of_member().await?;
+        self.context.status.send_modify(|status| status.is_member = false);
+        Ok(())
+    }
+
+    /// Logs a lasting problem from time to time.
+    fn warn(&mut self, problem: fmt::Arguments<'_>) {
+        let now = self.context.clock().now();
+        if now >= self.next_log {
+            self.next_log = now + LOG_INTERVAL;
+            tracing::warn!(instance = %self.context.id, "{problem}");
+        }
+    }
+}

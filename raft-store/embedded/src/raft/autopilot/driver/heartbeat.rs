@@ -1,0 +1,160 @@
+//! Sends heartbeats to the leader, and does what its answers say.
+
+use super::Driver;
+use crate::Error;
+use crate::raft::autopilot::member::removed;
+use crate::raft::autopilot::protocol::{Heartbeat, HeartbeatAnswer, Progress, Standing};
+use crate::raft::autopilot::state::{Lineage, random_id};
+use quorate_remote::RemoteStore;
+use quorate_types::MemberId;
+use std::sync::Arc;
+
+const INDISPENSABLE: &str = "this voter cannot leave: no instance can take over its vote, and there is no majority \
+                             without it. Start another instance, or shut this one down and keep its directory";
+const LEADERLESS: &str = "this voter cannot leave, because it reaches no leader: start the other voters, or shut this \
+                          one down and keep its directory";
+
+impl Driver {
+    pub(super) async fn send_heartbeat(&mut self) -> Result<(), Error> {
+        let context = Arc::clone(&self.context);
+        if context.leader().is_some() {
+            self.leader = context.lineage().map(|lineage| (context.own.address.clone(), lineage));
+        }
+        if let Some((address, lineage)) = self.leader.clone() {
+            let heartbeat = self.heartbeat(context.lineage().unwrap_or(lineage));
+            let answer = if address == context.own.address {
+                context.answer_heartbeat(heartbeat.clone()).await
+            } else {
+                context.call(&address, &heartbeat).await.map_err(|error| error.to_string())
+            };
+            match answer {
+                Ok(answer) => return self.obey(&heartbeat, answer).await,
+                Err(error) => tracing::debug!(address, error, "looking for another leader"),
+            }
+        }
+        self.miss_leader();
+        Ok(())
+    }
+
+    fn heartbeat(&self, lineage: Lineage) -> Heartbeat {
+        let own = &self.context.own;
+        let status = self.context.status.borrow();
+        let progress = match status.member {
+            None => Progress::Offered,
+            Some(_) if status.is_ready => Progress::Ready,
+            Some(_) => Progress::CatchingUp,
+        };
+        let is_deferred = own.defers_vote && !status.is_vote_allowed && !status.is_member;
+        Heartbeat {
+            lineage,
+            address: own.address.clone(),
+            zone: own.zone.clone(),
+            member: status.member.as_ref().map_or(self.offer, |it| it.core().id()),
+            progress,
+            may_vote: own.may_vote && !is_deferred && !status.is_leaving(),
+        }
+    }
+
+    fn miss_leader(&mut self) {
+        self.leader = None;
+        if self.context.status.send_if_modified(|status| std::mem::take(&mut status.has_leader)) {
+            self.context.wake_discovery.notify_one();
+        }
+        let silence = self.context.clock().now() - self.last_contact;
+        if silence > 5 * self.context.call_timeout() {
+            self.refuse_departure(LEADERLESS);
+        }
+        if silence > 2 * self.context.call_timeout() && self.context.lineage().is_some() {
+            self.warn_of_waiting(
+                "no leader is found: start a majority of the voters or, if they are lost for good, force a new cluster \
+                 or restore a backup",
+            );
+        }
+    }
+
+    async fn obey(&mut self, sent: &Heartbeat, answer: HeartbeatAnswer) -> Result<(), Error> {
+        let HeartbeatAnswer { standing, voters, contacts } = answer;
+        self.last_contact = self.context.clock().now();
+        self.context.sightings.lock().clear();
+        self.context.update(|state| state.lineage = Some(sent.lineage))?;
+        if let Err(error) = self.context.update(|state| state.contacts = contacts) {
+            self.warn(format_args!("cannot save the addresses of other instances: {error}"));
+        }
+        // A voter's own member serves its requests from the start.
+        let is_starting = matches!(standing, Standing::Voter | Standing::Indispensable)
+            && sent.progress != Progress::Ready;
+        if !is_starting && standing != Standing::Removed {
+            self.connect(sent.lineage, voters);
+        }
+        match standing {
+            Standing::Learner if sent.progress == Progress::Offered => self.become_member().await?,
+            Standing::Indispensable if !sent.may_vote => self.refuse_departure(INDISPENSABLE),
+            Standing::Removed => {
+                tracing::info!(
+                    "this instance is no longer a member, and deletes its copy of the store"
+                );
+                self.context.update(|state| state.set_member(None))?;
+                self.retire_member().await?;
+                if self.context.own.keeps_standbys && sent.progress == Progress::Ready {
+                    return Err(removed(sent.member));
+                }
+                self.context.wake_driver.notify_one();
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Points the store at the voters, and lets the application use it.
+    fn connect(&mut self, lineage: Lineage, voters: Vec<String>) {
+        let context = &self.context;
+        match &self.remote {
+            Some(remote) if voters != context.status.borrow().voters => {
+                remote.set_seeds(voters.clone());
+            }
+            Some(_) => {}
+            None => {
+                let network = Arc::clone(&context.network);
+                let seams = &context.settings.seams;
+                let remote = RemoteStore::start(
+                    network,
+                    lineage.into(),
+                    voters.clone(),
+                    context.own.silence,
+                    seams,
+                );
+                context.store.set_remote(remote.clone(), remote.clone());
+                self.remote = Some(remote);
+            }
+        }
+        context.status.send_modify(|status| {
+            status.joined = Some(lineage);
+            status.has_leader = true;
+            status.voters = voters;
+        });
+    }
+
+    async fn become_member(&mut self) -> Result<(), Error> {
+        let id =
+            std::mem::replace(&mut self.offer, MemberId(random_id(&self.context.settings.seams)));
+        // This is one step, so that no member starts after `leave` has returned.
+        let is_accepted = self.context.status.send_if_modified(|status| {
+            status.is_member = !status.is_leaving();
+            status.is_member
+        });
+        if !is_accepted {
+            return Ok(());
+        }
+        self.context.dispose_of_member().await?;
+        self.context.update(|state| state.set_member(Some(id)))?;
+        self.start_member().await
+    }
+
+    fn refuse_departure(&self, reason: &'static str) {
+        self.context.status.send_modify(|status| {
+            if status.is_member && status.is_leaving() {
+                status.departure = Some(Err(reason));
+            }
+        });
+    }
+}

@@ -1,0 +1,137 @@
+//! What an instance does with greetings: it finds its leader, follows a restore, or founds the cluster.
+
+use super::Driver;
+use crate::Error;
+use crate::raft::autopilot::founding::{self, Answers, Obstacle};
+use crate::raft::autopilot::protocol::Greeting;
+use crate::raft::autopilot::state::Lineage;
+use futures::future::join_all;
+use quorate_seams::bug;
+use std::sync::Arc;
+
+/// For how many intervals a new instance listens before it promises or founds. This never permits founding; it only lets
+/// a cluster whose seeds have all lost their disks prevent it.
+const LISTEN_INTERVALS: u32 = 3;
+
+impl Driver {
+    pub(super) async fn read_greetings(&mut self) -> Result<(), Error> {
+        let greetings = std::mem::take(&mut *self.context.inbox.lock());
+        for greeting in greetings.into_values() {
+            let Some(theirs) = greeting.lineage else { continue };
+            match self.context.lineage() {
+                None => {
+                    self.context.update(|state| founding::learn(state, &greeting))?;
+                    self.start_member().await?;
+                }
+                Some(own) if own == theirs => {}
+                Some(own) if own.restored_at < theirs.restored_at => {
+                    self.enter_lineage(theirs, &greeting.address).await?;
+                }
+                // The other instance learns of the restore from this one's greeting.
+                Some(own) if own.restored_at > theirs.restored_at => continue,
+                Some(own) => {
+                    self.warn(format_args!(
+                        "there are two clusters with one secret: this instance is in {}, and {} is in {}. Stop the \
+                         instances of one of them, and empty their directories",
+                        own.cluster, greeting.address, theirs.cluster
+                    ));
+                    continue;
+                }
+            }
+            self.locate(greeting, theirs);
+        }
+        Ok(())
+    }
+
+    /// Takes note of where a member is, and whether it leads.
+    fn locate(&mut self, greeting: Greeting, lineage: Lineage) {
+        let Greeting { member: Some(id), address, is_leader, .. } = greeting else { return };
+        self.context.sightings.lock().insert(id, address.clone());
+        if is_leader {
+            self.leader = Some((address.clone(), lineage));
+        }
+        if let Some(member) = self.context.member() {
+            self.relocations.spawn(async move { member.consensus().follow(id, &address).await });
+        }
+    }
+
+    /// Leaves a lineage that a restore has ended. An application that has used it must restart, because what it has read
+    /// and been granted may no longer exist.
+    async fn enter_lineage(&mut self, lineage: Lineage, address: &str) -> Result<(), Error> {
+        self.context.update(|state| {
+            state.lineage = Some(lineage);
+            state.set_member(None);
+            state.contacts.insert(address.to_owned());
+        })?;
+        if self.context.status.borrow().joined.is_some() {
+            return Err(Error::Superseded { address: address.to_owned() });
+        }
+        tracing::warn!(
+            "the cluster was restored or forced anew: this instance joins it through {address}"
+        );
+        self.leader = None;
+        self.retire_member().await
+    }
+
+    /// Takes the next step towards a new cluster, if any is allowed.
+    pub(super) async fn try_to_found(&mut self) -> Result<(), Error> {
+        let context = Arc::clone(&self.context);
+        let listen_until = self.last_contact + LISTEN_INTERVALS * context.interval();
+        if context.has_fixed_port && context.clock().now() < listen_until {
+            return Ok(());
+        }
+        context.founding_requests.lock().retain(|caller| !caller.is_closed());
+        let is_told =
+            context.own.founder == Some(context.id) || !context.founding_requests.lock().is_empty();
+        if is_told {
+            context.search().await;
+        }
+        let seeds = &context.own.seeds;
+        let answers = join_all(seeds.iter().map(|seed| context.greet(seed))).await;
+        let mut answers: Answers = seeds.iter().cloned().zip(answers).collect();
+        if bug("found-without-all") {
+            answers.retain(|_, answer| answer.is_ok());
+        }
+        self.read_greetings().await?;
+        if context.lineage().is_some() || self.leader.is_some() {
+            return Ok(());
+        }
+        let next = match context.own.founder {
+            Some(other) if other != context.id => Err(Obstacle::OtherFounder(other)),
+            _ if is_told => founding::alone(&context.state(), &answers),
+            _ => founding::with_seeds(&context.state(), &answers),
+        };
+        match next {
+            Ok(next) => {
+                context.update(|state| *state = next)?;
+                context.wake_driver.notify_one();
+                if let Some(lineage) = context.lineage() {
+                    tracing::info!(cluster = %lineage.cluster, "founded the cluster");
+                }
+                self.start_member().await?;
+            }
+            Err(obstacle) if is_told => {
+                self.answer_founding_requests(&Err(obstacle.to_string()));
+                self.warn_of_waiting(&obstacle.to_string());
+            }
+            Err(obstacle) => self.warn_of_waiting(&obstacle.to_string()),
+        }
+        Ok(())
+    }
+
+    pub(super) fn answer_founding_requests(&self, answer: &Result<Lineage, String>) {
+        for caller in self.context.founding_requests.lock().drain(..) {
+            // The caller may have given up.
+            drop(caller.send(answer.clone()));
+        }
+    }
+
+    /// Logs why the instance waits, with the failures of its latest search.
+    pub(super) fn warn_of_waiting(&mut self, reason: &str) {
+        let mut parts = vec![reason.to_owned()];
+        parts.extend(
+            self.context.search_failures.lock().iter().filter(|it| !reason.contains(*it)).cloned(),
+        );
+        self.warn(format_args!("{}", parts.join("; ")));
+    }
+}

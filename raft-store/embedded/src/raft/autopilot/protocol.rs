@@ -1,0 +1,134 @@
+//! The messages between instances. They are JSON; an answer is a `Result` whose error is a text.
+
+use super::state::{Founder, Founders, InstanceId, Lineage, State};
+use bytes::Bytes;
+use quorate_remote::Network;
+use quorate_seams::{Clock, timeout};
+use quorate_types::MemberId;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// A message, and the service that answers it.
+pub(super) trait Request: Serialize + DeserializeOwned + Send + Sync + 'static {
+    const SERVICE: &'static str;
+    type Answer: Serialize + DeserializeOwned + Send;
+}
+
+/// What two instances tell each other about themselves.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Greeting {
+    pub id: InstanceId,
+    pub address: String,
+    pub as_founder: Founder,
+    pub founders: Founders,
+    pub lineage: Option<Lineage>,
+    pub contacts: BTreeSet<String>,
+    /// The member that it runs.
+    pub member: Option<MemberId>,
+    pub is_leader: bool,
+}
+
+impl Greeting {
+    pub(super) fn new(state: State, address: String) -> Self {
+        let State { id, as_founder, founders, lineage, contacts, .. } = state;
+        Self {
+            id,
+            address,
+            as_founder,
+            founders,
+            lineage,
+            contacts,
+            member: None,
+            is_leader: false,
+        }
+    }
+}
+
+impl Request for Greeting {
+    const SERVICE: &'static str = "membership.greet";
+    type Answer = Self;
+}
+
+/// What every instance tells the leader, once in each election timeout.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Heartbeat {
+    pub lineage: Lineage,
+    pub address: String,
+    pub zone: String,
+    /// The member that it runs, or offers to run.
+    pub member: MemberId,
+    pub progress: Progress,
+    pub may_vote: bool,
+}
+
+/// How far an instance's member has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Progress {
+    Offered,
+    CatchingUp,
+    Ready,
+}
+
+impl Request for Heartbeat {
+    const SERVICE: &'static str = "membership.heartbeat";
+    type Answer = HeartbeatAnswer;
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct HeartbeatAnswer {
+    pub standing: Standing,
+    pub voters: Vec<String>,
+    pub contacts: BTreeSet<String>,
+}
+
+/// What the cluster makes of the member in a heartbeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Standing {
+    NotNeeded,
+    Learner,
+    Voter,
+    /// A voter that cannot leave.
+    Indispensable,
+    /// A membership without it is committed.
+    Removed,
+}
+
+/// The explicit step that founds a cluster.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Found {}
+
+impl Request for Found {
+    const SERVICE: &'static str = "membership.found";
+    type Answer = Lineage;
+}
+
+/// Why a request has no answer.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CallError {
+    #[error(transparent)]
+    Network(#[from] quorate_remote::CallError),
+    #[error("{0} does not answer within {1:?}")]
+    Timeout(String, Duration),
+    #[error("the answer is malformed: {0}")]
+    Malformed(#[from] serde_json::Error),
+    #[error("{0}")]
+    Refused(String),
+}
+
+pub(super) async fn call<R: Request>(
+    network: &dyn Network,
+    clock: &dyn Clock,
+    address: &str,
+    request: &R,
+    limit: Duration,
+) -> Result<R::Answer, CallError> {
+    let answer = timeout(clock, limit, network.ask(address, R::SERVICE, encode(request))).await;
+    let answer = answer.ok_or_else(|| CallError::Timeout(address.to_owned(), limit))??;
+    serde_json::from_slice::<Result<R::Answer, String>>(&answer)?.map_err(CallError::Refused)
+}
+
+pub(super) fn encode(message: &impl Serialize) -> Bytes {
+    serde_json::to_vec(message).expect("all maps in messages have strings as keys").into()
+}

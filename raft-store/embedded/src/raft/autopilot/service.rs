@@ -1,0 +1,62 @@
+//! Answers the requests of other instances.
+
+use super::context::Context;
+use super::protocol::{self, CallError, Found, Greeting, Heartbeat, Request, encode};
+use crate::Error;
+use quorate_remote::{Network, Registration};
+use quorate_seams::Clock;
+use quorate_types::ClusterId;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// How long an instance may look for an existing cluster when it is told to found one.
+const FOUNDING_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Serves until the result is dropped.
+pub(super) fn serve(context: &Arc<Context>) -> [Registration; 3] {
+    [
+        register(context, |context, greeting: Greeting| async move {
+            context.receive(greeting);
+            Ok(context.greeting())
+        }),
+        register(context, |context, heartbeat: Heartbeat| async move {
+            context.answer_heartbeat(heartbeat).await
+        }),
+        register(context, |context, Found {}| async move {
+            let (sender, answer) = oneshot::channel();
+            context.founding_requests.lock().push(sender);
+            answer.await.map_err(|_| "the instance has stopped".to_owned())?
+        }),
+    ]
+}
+
+pub(super) async fn request_founding(
+    network: &dyn Network,
+    clock: &dyn Clock,
+    address: &str,
+) -> Result<ClusterId, Error> {
+    match protocol::call(network, clock, address, &Found {}, FOUNDING_TIMEOUT).await {
+        Ok(lineage) => Ok(lineage.cluster),
+        Err(CallError::Refused(reason)) => Err(Error::Refused { reason }),
+        Err(error) => Err(Error::Join(error.into())),
+    }
+}
+
+fn register<R, F>(context: &Arc<Context>, answer: fn(Arc<Context>, R) -> F) -> Registration
+where
+    R: Request,
+    F: Future<Output = Result<R::Answer, String>> + Send + 'static,
+{
+    let services = context.network.services();
+    let context = Arc::clone(context);
+    services.insert_unary(R::SERVICE, move |request| {
+        let context = Arc::clone(&context);
+        async move {
+            encode(&match serde_json::from_slice(&request) {
+                Ok(request) => answer(context, request).await,
+                Err(error) => Err(format!("the request is malformed: {error}")),
+            })
+        }
+    })
+}

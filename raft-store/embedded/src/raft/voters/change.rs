@@ -1,0 +1,66 @@
+//! Changes of the membership. Each of them can be repeated.
+
+use super::Step;
+use crate::Error;
+use quorate_member::{MemberStore, MembershipError, Role};
+use quorate_store::Error as StoreError;
+use quorate_types::MemberId;
+
+/// Takes a step on the leader. A step that fails is decided anew in the next round.
+pub(in crate::raft) async fn apply(leader: &MemberStore, step: &Step) {
+    let members = leader.members();
+    let label = |id| {
+        members.iter().find(|it| it.id == id).map(|it| format!("{} at {}", it.label(), it.addr))
+    };
+    let applied = match step {
+        Step::Admit { id, address } => admit(leader, *id, address).await.map(|()| {
+            tracing::info!(address, "added a learner");
+        }),
+        Step::Promote(id) => leader.promote(*id).await.map_err(classify).map(|_| {
+            tracing::info!(member = label(*id), "promoted a learner to voter");
+        }),
+        // The next leader comes to the same decision.
+        Step::Remove(id, _) if *id == leader.id() => return leader.hand_over().await,
+        Step::Remove(id, cause) => remove(leader, *id).await.map(|()| {
+            tracing::warn!(member = label(*id), ?cause, "removed a member");
+        }),
+    };
+    if let Err(error) = applied {
+        tracing::debug!(?step, %error, "the membership is not changed yet");
+    }
+}
+
+/// Adds a learner.
+pub(in crate::raft) async fn admit(
+    member: &MemberStore,
+    id: MemberId,
+    address: &str,
+) -> Result<(), Error> {
+    let added = match member.members().into_iter().find(|other| other.id == id) {
+        None => member.add_joining(id, address).await,
+        // An earlier attempt, maybe from another address.
+        Some(other) if other.role == Role::Learner => member.relocate(id, address).await,
+        Some(_) => {
+            let reason = "a voter has the id of this server: join with an empty data directory";
+            return Err(Error::Refused { reason: reason.to_owned() });
+        }
+    };
+    added.map(drop).map_err(classify)
+}
+
+/// Returns once a membership without this id is committed.
+pub(in crate::raft) async fn remove(member: &MemberStore, id: MemberId) -> Result<(), Error> {
+    match member.remove(id).await {
+        Ok(_) | Err(MembershipError::NotFound { .. }) => Ok(()),
+        Err(error) => Err(classify(error)),
+    }
+}
+
+/// A server that joins repeats its request after errors of the store, and gives up after all others.
+fn classify(error: MembershipError) -> Error {
+    match error {
+        MembershipError::Store(error) => error.into(),
+        MembershipError::InProgress => StoreError::unavailable(error.to_string()).into(),
+        other => Error::Refused { reason: other.to_string() },
+    }
+}
