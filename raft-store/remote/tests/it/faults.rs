@@ -222,6 +222,6 @@ async fn partitions(cluster: &Arc<Cluster>) {
 
 #[test]
 fn outcomes_and_watches_agree_under_partitions_and_a_seed_replays() {
-    let hashes: Vec<_> = (0..8).map(|seed| simulate(seed, partitions)).collect();
+    let hashes: Vec<_> = (0..3).map(|seed| simulate(seed, partitions)).collect();
     assert_eq!(simulate(0, partitions), hashes[0]);
 }

@@ -1,6 +1,8 @@
 //! Members that call each other with TLS; the tests generate the certificates.
 
-use super::{ClientTls, PeerAuthority, TlsOptions, TlsVersion, self_signed};
+use super::{
+    AuthorityKey, ClientTls, PeerAuthority, ServerTls, TlsOptions, TlsVersion, self_signed,
+};
 use crate::tests::{Echo, KEEP_ALIVE, LIMIT, identity};
 use crate::{GrpcTransport, KeepAlive, Listener, Server, Url, describe};
 use bytes::Bytes;
@@ -312,4 +314,24 @@ async fn a_listener_without_a_certificate_is_refused() {
     assert!(error.contains("https://127.0.0.1:0") && error.contains("certificate"), "{error}");
     let error = describe(&Url::list("http://127.0.0.1:1").unwrap(), None, KEEP_ALIVE).await;
     error.unwrap_err();
+}
+
+/// Ordinary clients give up first, because they distrust the server. This one trusts it.
+#[tokio::test]
+async fn a_server_refuses_a_certificate_from_a_withdrawn_key() {
+    let old = AuthorityKey::new([1; 32]);
+    let new = AuthorityKey::new([2; 32]);
+    let expires = WallTime(SystemClock::shared().wall().0 + Duration::from_hours(1));
+    let issue = |keys: &[AuthorityKey]| AuthorityKey::issue(keys, expires).unwrap();
+    let (server, mut client) = issue(std::slice::from_ref(&new));
+    let server = ServerTls::new(server);
+    let url = Url::plain("server:1");
+    for (held, is_accepted) in [(vec![old.clone(), new], true), (vec![old], false)] {
+        client.client_auth_cert_resolver = issue(&held).1.client_auth_cert_resolver;
+        let client = ClientTls::new(client.clone());
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let (accepted, _connected) =
+            tokio::join!(server.accept(far), client.connect(PeerAuthority::PEER_NAME, &url, near));
+        assert_eq!(accepted.is_ok(), is_accepted);
+    }
 }
