@@ -1,6 +1,7 @@
 //! The network between an instance and the store.
 
 use futures::StreamExt;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Host, entropy};
 use quorate_store::{
     Error, LeaseGranted, RangeRequest, RangeResponse, SharedStore, Store, Txn, TxnResponse,
@@ -31,6 +32,7 @@ pub(crate) struct LinkState {
     /// Watches of items are a second late.
     pub(crate) delays_items: AtomicBool,
     pub(crate) messages: AtomicUsize,
+    pub(crate) txns: Mutex<Vec<Txn>>,
 }
 
 impl Link {
@@ -72,6 +74,7 @@ impl quorate_store::wrapper::StoreWrapper for Link {
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
+        self.state.txns.lock().push(txn.clone());
         if !self.has_fault() {
             return self.send(self.store.txn(txn)).await;
         }

@@ -160,3 +160,20 @@ fn replicas_are_on_different_instances_and_follow_a_new_policy() {
         assert_eq!(b.shards.owner(&0).unwrap().replica(), 0);
     });
 }
+
+#[test]
+fn late_duplicates_of_all_writes_change_no_owner() {
+    simulate(1, async |cluster| {
+        let a = cluster.join("a").await;
+        a.insert(4).await;
+        let b = cluster.join("b").await;
+        cluster.until(|| b.owned() == 2).await;
+        let owners = || [0, 1, 2, 3].map(|key| a.shards.owner(&key).unwrap());
+        let before = owners();
+        for txn in [&a, &b].map(|node| node.link.txns.lock().clone()).concat() {
+            cluster.store.txn(txn).await.unwrap();
+            sleep(SECOND).await;
+            assert_eq!(owners(), before);
+        }
+    });
+}
