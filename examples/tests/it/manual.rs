@@ -73,11 +73,12 @@ async fn manifests_are_accepted() {
 
 #[test]
 fn every_page_with_rust_blocks_is_a_doctest() {
-    let doctests = fs::read_to_string(here("src/lib.rs")).unwrap();
+    let lists = ["src/lib.rs", "../core/runtime/tests/manual/mod.rs"];
+    let doctests = lists.map(|list| fs::read_to_string(here(list)).unwrap()).concat();
     for (page, text) in manual() {
-        let included = format!("\"../{}\"", page.strip_prefix(here("")).unwrap().display());
-        let is_compiled = doctests.contains(&included);
-        assert!(is_compiled || !text.contains("```rust"), "{included} is not in src/lib.rs");
+        let page = page.strip_prefix(here("")).unwrap().display();
+        let is_compiled = doctests.contains(&format!("../{page}\""));
+        assert!(is_compiled || !text.contains("```rust"), "{page} is in none of {lists:?}");
     }
 }
 

@@ -1,19 +1,23 @@
-//! A launcher with a single member that keeps everything in memory, for tests and experiments.
+//! Members that keep everything in memory, for tests and experiments.
 
 use crate::Error;
 use crate::launcher::{MemberLauncher, RunningMember};
 use quorate_machine::{Machines, Proposer};
 use quorate_macros::async_impl;
+use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, Task, spawn};
-use quorate_store::{AutoCompaction, MemoryStore, SharedStore, auto_compact};
-use quorate_types::MemberId;
-use std::sync::Arc;
+use quorate_store::{AutoCompaction, MemoryStore, SharedStore, Store, auto_compact};
+use quorate_types::{MemberId, Term};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// Starts the only member of a store in memory.
+/// Starts one member of a store in memory.
 #[derive(Debug)]
 pub struct MemoryLauncher {
-    store: Arc<MemoryStore>,
+    id: MemberId,
+    group: Arc<Group>,
     clock: SharedClock,
     kept: AutoCompaction,
     machines: Machines,
@@ -22,35 +26,91 @@ pub struct MemoryLauncher {
 impl MemoryLauncher {
     /// An empty store that keeps this much history.
     pub fn new(clock: SharedClock, kept: AutoCompaction, machines: Machines) -> Self {
-        Self { store: MemoryStore::new(clock.clone()), clock, kept, machines }
+        let id = MemoryStore::MEMBER;
+        let group = Group {
+            store: MemoryStore::new(clock.clone()),
+            next_id: AtomicU64::new(id.0 + 1),
+            running: Mutex::default(),
+        };
+        Self { id, group: Arc::new(group), clock, kept, machines }
+    }
+
+    /// The launcher of one more member of the same store. When the leader stops, another member
+    /// takes over in a new term.
+    #[must_use]
+    pub fn another(&self, machines: Machines) -> Self {
+        Self {
+            id: MemberId(self.group.next_id.fetch_add(1, Ordering::Relaxed)),
+            group: Arc::clone(&self.group),
+            clock: self.clock.clone(),
+            kept: self.kept,
+            machines,
+        }
     }
 }
 
 #[async_impl]
 impl MemberLauncher for MemoryLauncher {
     fn ids(&self) -> Vec<MemberId> {
-        vec![MemberId(1)]
+        vec![self.id]
     }
 
     async fn start(&self, _: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
-        let (store, clock, kept) = (self.store.clone(), self.clock.clone(), self.kept);
-        let compactor = spawn(async move { auto_compact(&*store, &clock, kept).await });
-        let proposer = self.machines.in_memory(self.store.clone()).await?;
-        Ok(Arc::new(MemoryMember { store: self.store.clone(), proposer, _compactor: compactor }))
+        let store = self.group.store.clone();
+        let proposer = self.machines.in_memory(store.clone()).await?;
+        let clock = self.clock.clone();
+        let kept = self.kept;
+        let member = Arc::new(MemoryMember {
+            id: self.id,
+            group: Arc::clone(&self.group),
+            proposer,
+            _compactor: spawn(async move { auto_compact(&*store, &clock, kept).await }),
+        });
+        self.group.running.lock().insert(self.id, Arc::downgrade(&member));
+        self.group.elect();
+        Ok(member)
+    }
+}
+
+/// The members that share a store.
+#[derive(Debug)]
+struct Group {
+    store: Arc<MemoryStore>,
+    next_id: AtomicU64,
+    running: Mutex<BTreeMap<MemberId, Weak<MemoryMember>>>,
+}
+
+impl Group {
+    /// Replaces a leader that has stopped, if another member runs.
+    fn elect(&self) {
+        let mut running = self.running.lock();
+        running.retain(|_, member| member.strong_count() > 0);
+        let status = self.store.status();
+        let has_leader = status.leader.is_some_and(|leader| running.contains_key(&leader));
+        if !has_leader && let Some(successor) = running.keys().next() {
+            self.store.set_leadership(Some(*successor), Term(status.term.0 + 1));
+        }
     }
 }
 
 #[derive(Debug)]
 struct MemoryMember {
-    store: Arc<MemoryStore>,
+    id: MemberId,
+    group: Arc<Group>,
     proposer: Arc<dyn Proposer>,
     _compactor: Task<()>,
+}
+
+impl Drop for MemoryMember {
+    fn drop(&mut self) {
+        self.group.elect();
+    }
 }
 
 #[async_impl]
 impl RunningMember for MemoryMember {
     fn store(&self) -> SharedStore {
-        self.store.clone()
+        self.group.store.clone()
     }
 
     fn proposer(&self) -> Option<Arc<dyn Proposer>> {
@@ -62,8 +122,12 @@ impl RunningMember for MemoryMember {
     }
 
     async fn shut_down(&self) -> Result<(), Error> {
+        self.kill().await;
         Ok(())
     }
 
-    async fn kill(&self) {}
+    async fn kill(&self) {
+        self.group.running.lock().remove(&self.id);
+        self.group.elect();
+    }
 }

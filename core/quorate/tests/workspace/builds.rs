@@ -82,6 +82,44 @@ fn the_demo_compiles_only_what_it_runs() {
     }
 }
 
+/// Instances need no Kubernetes, no privileges and no code that runs before `main`.
+#[test]
+fn the_runtime_has_no_kubernetes_agent_netlink_or_constructor() {
+    let names = |features| -> BTreeSet<String> {
+        let crates = tree(&[
+            "--package",
+            "quorate-runtime",
+            features,
+            "--edges",
+            "normal,build",
+            "--format",
+            "{p}",
+        ]);
+        crates.iter().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
+    };
+    let all = names("--all-features");
+    for needless in [
+        "k8s-openapi",
+        "quorate-resources",
+        "quorate-agent",
+        "quorate-pod-network",
+        "quorate-process",
+        "ctor",
+        "inventory",
+    ] {
+        assert!(!all.contains(needless), "the runtime depends on {needless}");
+    }
+    assert_eq!(all.iter().find(|name| name.contains("netlink")), None);
+
+    let in_memory = names("--no-default-features");
+    for heavy in ["rocksdb", "openraft", "tonic", "rustls"] {
+        assert!(
+            all.contains(heavy) && !in_memory.contains(heavy),
+            "{heavy} belongs to the feature raft"
+        );
+    }
+}
+
 /// Every embedder compiles these. `docs/getting-started/build-times.md` states the limit.
 #[test]
 fn the_readmes_program_gains_no_dependencies() {

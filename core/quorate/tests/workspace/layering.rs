@@ -14,6 +14,7 @@ const WINGS: &[(&str, &[&str])] = &[
     ("raft-store", &["core/base"]),
     ("executors", &["core/base"]),
     ("core/doctor", &["core/base", "core/net", "core/node", "executors"]),
+    ("core/runtime", &["core/base", "raft-store"]),
     ("core/quorate", &["core", "raft-store", "executors"]),
     ("core/test", &["core", "raft-store", "executors"]),
 ];

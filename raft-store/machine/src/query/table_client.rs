@@ -56,11 +56,12 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
         self.query(|rows| rows.beginning_with(prefix))
     }
 
-    /// What the keys of the rows begin with in the store.
+    /// What the keys of the rows begin with in the store; `None` for [`Table::map`], whose rows
+    /// have another encoding.
     #[doc(hidden)]
     #[must_use]
-    pub fn key_prefix(&self) -> Bytes {
-        self.reader().keyspace.prefix
+    pub fn key_prefix(&self) -> Option<Bytes> {
+        (!self.table.name().is_empty()).then(|| self.reader().keyspace.prefix)
     }
 
     fn query(&self, span: impl FnOnce(&Keyspace) -> Result<Span, Outcome>) -> Query<K, V> {

@@ -1,0 +1,131 @@
+//! An instance that finds its cluster by seeds, and is a Raft member only while it has a vote.
+
+use super::{Backend, retry};
+use crate::assembly::StoreSettings;
+use crate::{Error, Result};
+use quorate_embedded::{Autopilot, AutopilotSettings, DirLock, FailoverStore, RunningMember};
+use quorate_machine::Announcement;
+use quorate_macros::async_impl;
+use quorate_seams::sync::Mutex;
+use quorate_seams::{SharedClock, Task, timeout};
+use quorate_store::SharedStore;
+use quorate_types::{ClusterId, Revision};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a shutdown tries to withdraw the announcement, which otherwise expires.
+const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(crate) struct Networked {
+    joined: Joined,
+    autopilot: Autopilot,
+    clock: SharedClock,
+    /// Declared last, so that the directory stays locked until everything else has stopped.
+    lock: Mutex<Option<DirLock>>,
+}
+
+/// What needs a working store to start.
+struct Joined {
+    store: SharedStore,
+    /// The versions of machines that this instance supports.
+    announcement: Announcement,
+    /// Encrypts stored values with the current key.
+    _rewriter: Task<()>,
+}
+
+impl Networked {
+    pub(crate) async fn start(
+        mut own: AutopilotSettings,
+        dir: &Path,
+        settings: &StoreSettings,
+        lease: Duration,
+    ) -> Result<Self> {
+        let lock = Mutex::new(settings.open_data_dir()?);
+        let clock = settings.seams.clock.clone();
+        // A start that fails after it has been given a vote could cost the cluster its majority.
+        own.defers_vote = true;
+        let autopilot = Autopilot::start(own, settings.member_settings(dir)).await?;
+        let joined = tokio::select! {
+            biased;
+            joined = retry(&*clock, || Joined::start(&autopilot, settings, lease)) => joined,
+            failure = autopilot.failed() => Err(failure.into()),
+        };
+        if joined.is_err()
+            && let Err(error) = autopilot.shut_down().await
+        {
+            tracing::warn!(%error, "the instance did not shut down cleanly");
+        }
+        Ok(Self { joined: joined?, autopilot, clock, lock })
+    }
+}
+
+impl Joined {
+    async fn start(
+        autopilot: &Autopilot,
+        settings: &StoreSettings,
+        lease: Duration,
+    ) -> Result<Self> {
+        let StoreSettings { machines, seams, .. } = settings;
+        let keys = settings.encryption.clone().map(Arc::new);
+        let (store, rewriter) = quorate_encryption::start(autopilot.store(), keys, seams).await?;
+        let announcement = machines.announce(store.clone(), autopilot.name(), lease, seams).await?;
+        autopilot.allow_vote();
+        Ok(Self { store, announcement, _rewriter: rewriter })
+    }
+}
+
+#[async_impl]
+impl Backend for Networked {
+    fn endpoints(&self) -> Arc<FailoverStore> {
+        self.autopilot.store()
+    }
+
+    fn store(&self) -> SharedStore {
+        self.joined.store.clone()
+    }
+
+    fn members(&self) -> Vec<Arc<dyn RunningMember>> {
+        self.autopilot.member().into_iter().collect()
+    }
+
+    fn cluster_id(&self) -> ClusterId {
+        self.autopilot.cluster_id()
+    }
+
+    fn restored_at(&self) -> Option<Revision> {
+        self.autopilot.restored_at()
+    }
+
+    fn is_voter(&self) -> bool {
+        self.autopilot.is_voter()
+    }
+
+    fn voters(&self) -> Vec<String> {
+        self.autopilot.voters()
+    }
+
+    fn autopilot(&self) -> Option<&Autopilot> {
+        Some(&self.autopilot)
+    }
+
+    async fn failed(&self) -> Error {
+        tokio::select! {
+            biased;
+            failure = self.autopilot.failed() => failure.into(),
+            refusal = self.joined.announcement.refused() => refusal.into(),
+        }
+    }
+
+    async fn shut_down(&self) -> Result<()> {
+        timeout(&*self.clock, WITHDRAW_TIMEOUT, self.joined.announcement.withdraw()).await;
+        let stopped = self.autopilot.shut_down().await;
+        *self.lock.lock() = None;
+        Ok(stopped?)
+    }
+
+    async fn kill(&self) {
+        self.autopilot.kill().await;
+        *self.lock.lock() = None;
+    }
+}

@@ -1,0 +1,165 @@
+//! Settings from environment variables.
+
+use super::InstanceBuilder;
+use crate::{Error, Instance, Keyring, Result, Secret};
+use quorate_types::go_duration;
+use std::ffi::OsString;
+use std::str::FromStr;
+use std::time::Duration;
+
+const DEFAULT_DATA_DIR: &str = "data";
+
+type Apply = fn(InstanceBuilder, &str) -> Result<InstanceBuilder>;
+
+const VARIABLES: &[(&str, Apply)] = &[
+    ("QUORATE_DATA_DIR", |builder, text| Ok(builder.data_dir(text))),
+    ("QUORATE_ADDRESS", |builder, text| Ok(builder.address(text))),
+    ("QUORATE_LISTEN", |builder, text| Ok(builder.listen(text))),
+    (
+        "QUORATE_SEEDS",
+        |builder, text| Ok(builder.seeds(list(text).flat_map(str::split_whitespace))),
+    ),
+    ("QUORATE_DNS", |builder, text| Ok(builder.dns(text))),
+    ("QUORATE_FOUNDER", |builder, text| Ok(builder.founder(parse(text, "an instance's id")?))),
+    ("QUORATE_SECRET", |builder, text| Ok(builder.secret(text.parse()?))),
+    ("QUORATE_SECRET_FILE", |builder, path| Ok(builder.secret(Secret::read(path)?))),
+    ("QUORATE_NAME", |builder, text| Ok(builder.name(text))),
+    ("QUORATE_ZONE", |builder, text| Ok(builder.zone(text))),
+    ("QUORATE_LABELS", |builder, text| list(text).try_fold(builder, label)),
+    ("QUORATE_CAPACITY", |builder, text| Ok(builder.capacity(parse(text, "a whole number")?))),
+    ("QUORATE_LEASE", |builder, text| Ok(builder.lease(duration(text)?))),
+    ("QUORATE_VOTERS", |builder, text| Ok(builder.voters(parse(text, "a whole number")?))),
+    ("QUORATE_MAY_VOTE", |builder, text| Ok(builder.may_vote(parse(text, "true or false")?))),
+    ("QUORATE_REPLACE_VOTER_AFTER", |builder, text| {
+        Ok(builder.replace_voter_after(duration(text)?))
+    }),
+    ("QUORATE_ENCRYPTION_KEYS_FILE", |builder, path| Ok(builder.encryption(Keyring::read(path)?))),
+];
+
+/// # Starting from the environment
+impl Instance {
+    /// A builder with the settings of the environment. Its methods override them.
+    ///
+    /// | variable | example |
+    /// |---|---|
+    /// | `QUORATE_DATA_DIR` | `/var/lib/shop`; `data` by default |
+    /// | `QUORATE_ADDRESS`, `QUORATE_LISTEN`, `QUORATE_DNS` | `10.0.0.1:7400` |
+    /// | `QUORATE_SEEDS` | `a:7400,b:7400,c:7400` |
+    /// | `QUORATE_SECRET`, or `QUORATE_SECRET_FILE` | the output of `openssl rand -hex 32` |
+    /// | `QUORATE_FOUNDER` | the id that a waiting instance logs |
+    /// | `QUORATE_NAME`, `QUORATE_ZONE` | `shop-1` |
+    /// | `QUORATE_LABELS` | `disk=ssd,http=10.0.0.1:8080` |
+    /// | `QUORATE_CAPACITY`, `QUORATE_VOTERS` | `5` |
+    /// | `QUORATE_MAY_VOTE` | `false` |
+    /// | `QUORATE_LEASE`, `QUORATE_REPLACE_VOTER_AFTER` | `10s`, `1m30s` |
+    /// | `QUORATE_ENCRYPTION_KEYS_FILE` | the file of a [`Keyring`] |
+    ///
+    /// An empty variable counts as unset. Without any, the instance is a cluster of its own. With an
+    /// address it needs seeds or a DNS name, so that a forgotten variable founds no second cluster.
+    ///
+    /// # Errors
+    /// [`Error::Setting`], which names the variable.
+    pub fn from_env() -> Result<InstanceBuilder> {
+        from_variables(&|name| std::env::var_os(name))
+    }
+}
+
+fn from_variables(lookup: &dyn Fn(&str) -> Option<OsString>) -> Result<InstanceBuilder> {
+    let mut builder = Instance::builder(DEFAULT_DATA_DIR);
+    let mut found = Vec::new();
+    for &(name, apply) in VARIABLES {
+        let value = lookup(name).unwrap_or_default();
+        let text = value.to_str().ok_or_else(|| Error::setting(name, "is not UTF-8"))?;
+        let text = text.trim_start_matches('\u{feff}').trim();
+        if !text.is_empty() {
+            builder =
+                apply(builder, text).map_err(|error| Error::setting(name, error.to_string()))?;
+            found.push(name);
+        }
+    }
+    let is_set = |name| found.contains(&name);
+    if is_set("QUORATE_SECRET") && is_set("QUORATE_SECRET_FILE") {
+        return Err(Error::setting("QUORATE_SECRET", "cannot be set beside QUORATE_SECRET_FILE"));
+    }
+    if is_set("QUORATE_ADDRESS") && !is_set("QUORATE_SEEDS") {
+        // The start refuses an empty list, unless the program adds seeds or there is a DNS name.
+        builder = builder.seeds::<String>([]);
+    }
+    Ok(builder)
+}
+
+fn list(text: &str) -> impl Iterator<Item = &str> {
+    text.split([',', '\n']).map(str::trim).filter(|item| !item.is_empty())
+}
+
+fn label(builder: InstanceBuilder, pair: &str) -> Result<InstanceBuilder> {
+    let (key, value) = pair.split_once('=').ok_or_else(|| invalid(pair, "key=value"))?;
+    Ok(builder.label(key.trim(), value.trim()))
+}
+
+fn duration(text: &str) -> Result<Duration> {
+    go_duration::parse(text).ok_or_else(|| invalid(text, "a duration such as 10s or 1m30s"))
+}
+
+fn parse<T: FromStr>(text: &str, expected: &str) -> Result<T> {
+    text.parse().map_err(|_| invalid(text, expected))
+}
+
+fn invalid(text: &str, expected: &str) -> Error {
+    Error::other(format!("expected {expected}, found {text:?}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(variables: &[(&str, &str)]) -> Result<InstanceBuilder> {
+        from_variables(&|name| Some(variables.iter().find(|(key, _)| *key == name)?.1.into()))
+    }
+
+    #[test]
+    fn values_are_read_as_people_write_them() {
+        let secret = Secret::generate().expose();
+        let builder = read(&[
+            ("QUORATE_ADDRESS", "a:1\r"),
+            ("QUORATE_SEEDS", "a:1, b:1\r\nc:1 d:1,"),
+            ("QUORATE_SECRET", &format!("\u{feff}{secret}\n")),
+            ("QUORATE_LABELS", "disk = ssd, url=/?a=b"),
+            ("QUORATE_LEASE", "1m30s"),
+            ("QUORATE_MAY_VOTE", "false"),
+            ("QUORATE_ZONE", ""),
+        ])
+        .unwrap();
+        let own = builder.autopilot_settings().unwrap();
+        assert_eq!(own.seeds, ["a:1", "b:1", "c:1", "d:1"]);
+        assert!(!own.may_vote);
+        assert_eq!(builder.profile.lease, Duration::from_secs(90));
+        let info =
+            crate::InstanceInfo::default().with_label("disk", "ssd").with_label("url", "/?a=b");
+        assert_eq!(builder.profile.info, info);
+        assert!(!format!("{builder:?}").contains(&secret));
+    }
+
+    #[test]
+    fn an_error_names_its_variable_and_no_secret() {
+        for (name, value) in [
+            ("QUORATE_LEASE", "10"),
+            ("QUORATE_VOTERS", "three"),
+            ("QUORATE_LABELS", "ssd"),
+            ("QUORATE_SECRET", "hunter2"),
+            ("QUORATE_SECRET_FILE", "/no/such/file"),
+        ] {
+            let error = read(&[(name, value)]).unwrap_err().to_string();
+            assert!(error.starts_with(name) && !error.contains("hunter2"), "{error}");
+        }
+    }
+
+    #[test]
+    fn an_address_without_seeds_founds_nothing() {
+        let builder = read(&[("QUORATE_ADDRESS", "a:1"), ("QUORATE_SEEDS", "")]).unwrap();
+        let builder = builder.secret(Secret::generate());
+        let error = builder.autopilot_settings().unwrap_err();
+        assert!(matches!(error, Error::Setting { field: "seeds", .. }), "{error}");
+        builder.seeds(["a:1"]).autopilot_settings().unwrap();
+    }
+}

@@ -1,0 +1,186 @@
+//! The settings that every instance has, and the start of one in memory.
+
+#[cfg(feature = "raft")]
+mod disk;
+#[cfg(feature = "raft")]
+mod env;
+#[cfg(feature = "raft")]
+mod network;
+
+use crate::assembly::{LocalMembers, Profile, StoreSettings};
+use crate::{Error, Instance, Result, StateMachine};
+use quorate_embedded::{MemberLauncher, MemoryLauncher};
+use quorate_seams::{RuntimeClock, Seams};
+use quorate_store::AutoCompaction;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Configures an [`Instance`]. Nothing runs before [`start`](Self::start).
+///
+/// | for | begin with |
+/// |---|---|
+/// | tests | [`Instance::in_memory`] |
+/// | one machine | [`Instance::builder`] |
+/// | several machines | the same, with [`address`](Self::address), [`seeds`](Self::seeds) and [`secret`](Self::secret) |
+/// | whichever the operator chooses | [`Instance::from_env`] |
+#[derive(Clone, Debug)]
+#[must_use = "an instance runs only after `start`"]
+pub struct InstanceBuilder {
+    store: StoreSettings,
+    profile: Profile,
+    memory: Memory,
+    #[cfg(feature = "raft")]
+    network: network::NetworkSettings,
+}
+
+/// The store of an instance in memory.
+#[derive(Clone, Debug)]
+enum Memory {
+    New,
+    SharedWith(Arc<MemoryLauncher>),
+    /// [`InstanceBuilder::beside`] was given an instance that has no such store.
+    Invalid,
+}
+
+/// # Starting in memory
+impl Instance {
+    /// A builder of an instance that has no disk and no port, for tests. It ignores the settings of
+    /// the network and of the disk. Its clock is tokio's, so timers and leases take no time in a
+    /// test with `start_paused`.
+    ///
+    /// ```
+    /// # use quorate_runtime::Instance;
+    /// # #[tokio::main] async fn main() -> quorate_runtime::Result<()> {
+    /// let a = Instance::in_memory().name("a").start().await?;
+    /// let b = Instance::in_memory().name("b").beside(&a).start().await?;
+    /// a.kill().await;
+    /// assert!(b.is_leader());
+    /// # Ok(()) }
+    /// ```
+    pub fn in_memory() -> InstanceBuilder {
+        InstanceBuilder::new().seams(Seams { clock: RuntimeClock::shared(), ..Seams::system() })
+    }
+}
+
+impl InstanceBuilder {
+    fn new() -> Self {
+        Self {
+            store: StoreSettings::default(),
+            profile: Profile::default(),
+            memory: Memory::New,
+            #[cfg(feature = "raft")]
+            network: network::NetworkSettings::default(),
+        }
+    }
+
+    /// Founds the cluster, joins it or returns to it. It waits without a limit until the cluster
+    /// works, and logs what it is waiting for, so start the founders at the same time.
+    ///
+    /// # Errors
+    /// A setting is invalid, the port or the data directory is in use, or the cluster needs an
+    /// encryption key or a version of a machine that this instance lacks.
+    #[quorate_macros::boxed]
+    pub async fn start(self) -> Result<Instance> {
+        self.check()?;
+        #[cfg(feature = "raft")]
+        if let Some(dir) = self.store.data_dir.clone() {
+            return self.start_on_disk(&dir).await;
+        }
+        self.start_in_memory().await
+    }
+
+    /// Adds a state machine. Every instance needs the same ones, because any may become the leader.
+    pub fn machine(mut self, machine: impl StateMachine) -> Self {
+        self.store.machines.add(machine);
+        self
+    }
+
+    /// A name that no other instance has. By default it is made up at the first start, and kept in
+    /// the data directory.
+    pub fn name(mut self, name: impl Into<String>) -> Self {
+        self.profile.info.name = name.into();
+        self
+    }
+
+    /// Its failure domain, such as a rack or an availability zone. Voters and the replicas of an
+    /// item are spread over zones.
+    pub fn zone(mut self, zone: impl Into<String>) -> Self {
+        self.profile.info.zone = Some(zone.into());
+        self
+    }
+
+    /// Adds a label, for filters and scores, and for those who look up an [`Owner`](crate::Owner):
+    /// the address of your own service, for example.
+    pub fn label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.profile.info.labels.insert(key.into(), value.into());
+        self
+    }
+
+    /// The total weight that it accepts in each placement; unlimited by default. Load is shared in
+    /// proportion to it.
+    pub fn capacity(mut self, capacity: u64) -> Self {
+        self.profile.info.capacity = Some(capacity);
+        self
+    }
+
+    /// How long its items wait for new owners after it has gone silent: 10 seconds by default, and
+    /// at least one. It also gives them up itself if it reaches no leader for almost that long.
+    pub fn lease(mut self, lease: Duration) -> Self {
+        self.profile.lease = lease;
+        self
+    }
+
+    /// How long the store keeps old revisions; 5 minutes by default. A mirror that was cut off for
+    /// longer reads its tables again.
+    pub fn history(mut self, time: Duration) -> Self {
+        self.store.limits.kept = AutoCompaction::Periodic(time);
+        self
+    }
+
+    /// Makes an instance in memory share the store and the clock of another one, which may have
+    /// stopped. One of them leads; when that stops, another takes over.
+    pub fn beside(mut self, other: &Instance) -> Self {
+        self.memory = other.shared.memory.clone().map_or(Memory::Invalid, Memory::SharedWith);
+        self.store.seams.clock = other.clock();
+        self
+    }
+
+    /// Replaces the clock, the randomness and the disk, for tests.
+    pub fn seams(mut self, seams: Seams) -> Self {
+        self.store.seams = seams;
+        self
+    }
+
+    fn check(&self) -> Result<()> {
+        let is_shared_in_memory =
+            matches!(self.memory, Memory::SharedWith(_)) && self.store.data_dir.is_none();
+        if !is_shared_in_memory && !matches!(self.memory, Memory::New) {
+            let reason = "needs two instances from `Instance::in_memory`: others join with `seeds`";
+            return Err(Error::setting("beside", reason));
+        }
+        if self.store.data_dir.as_ref().is_some_and(|dir| dir.as_os_str().is_empty()) {
+            return Err(Error::setting("data_dir", "must not be empty"));
+        }
+        self.store.check()?;
+        self.profile.check()
+    }
+
+    async fn start_in_memory(mut self) -> Result<Instance> {
+        #[cfg(feature = "raft")]
+        self.store.encryption.take();
+        let machines = self.store.configured_machines();
+        let launcher = Arc::new(match &self.memory {
+            Memory::SharedWith(other) => other.another(machines),
+            _ => MemoryLauncher::new(
+                self.store.seams.clock.clone(),
+                self.store.limits.kept,
+                machines,
+            ),
+        });
+        let number = launcher.ids()[0].0;
+        self.profile.complete(&format!("instance-{number}"), &format!("memory:{number}"));
+        let members = LocalMembers::start(launcher.clone(), &self.store).await?;
+        let instance = Instance::new(Arc::new(members), self.store, self.profile, Some(launcher));
+        instance.run(Vec::new()).await
+    }
+}

@@ -1,0 +1,171 @@
+//! The one error type of an application.
+
+use std::error::Error as StdError;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// A result whose error is usually [`Error`].
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// An error of an instance, or of the program around it. `?` converts the errors of machines,
+/// mirrors, placements and the store, the usual ones of the standard library, and strings.
+/// [`Error::other`] converts any other.
+#[derive(thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// A setting is invalid, or rules out this call.
+    #[error("{field}: {reason}")]
+    Setting {
+        /// The builder's method, or the environment variable.
+        field: &'static str,
+        /// What is wrong, and what to do.
+        reason: String,
+    },
+    /// The data directory is in use, gone, or belongs to something else.
+    #[error("data directory {}: {reason}", path.display())]
+    DataDir {
+        /// The directory, or a file in it.
+        path: PathBuf,
+        /// What is wrong, and what to do.
+        reason: String,
+    },
+    /// A file or directory cannot be used.
+    #[error("{}: {source}", path.display())]
+    Io {
+        /// The file or directory.
+        path: PathBuf,
+        /// The error of the operating system.
+        source: std::io::Error,
+    },
+    /// The instance cannot join its cluster, stay in it or leave it.
+    #[error(transparent)]
+    Membership(quorate_embedded::Error),
+    /// A state machine cannot run, or cannot carry out a request.
+    #[error(transparent)]
+    Machine(#[from] quorate_machine::Error),
+    /// A placement cannot carry out a request.
+    #[error(transparent)]
+    Placement(#[from] quorate_placement::Error),
+    /// A map, lock or election cannot carry out a request.
+    #[error(transparent)]
+    Coordination(#[from] quorate_coordination::Error),
+    /// The store does not answer, or refuses a request.
+    #[error(transparent)]
+    Store(#[from] quorate_store::Error),
+    /// The encryption keys cannot be read, or do not fit the cluster.
+    #[cfg(feature = "raft")]
+    #[error(transparent)]
+    Encryption(quorate_encryption::Error),
+    /// The instance can no longer work, for this reason: see [`Instance::failed`](crate::Instance::failed).
+    #[error(transparent)]
+    Failed(Arc<Error>),
+    /// The instance has been shut down.
+    #[error("the instance has stopped")]
+    Stopped,
+    /// Any other error of the program.
+    #[error(transparent)]
+    Other(Box<dyn StdError + Send + Sync>),
+}
+
+impl Error {
+    /// Converts any error, or a message.
+    pub fn other(error: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
+        Self::Other(error.into())
+    }
+
+    /// Whether the same request may succeed later, for example after an election. A write that
+    /// failed in this way may have been applied: repeat commands with
+    /// [`Client::execute_once`](crate::Client::execute_once).
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::Machine(error) => error.is_transient(),
+            Self::Placement(error) => error.is_transient(),
+            Self::Coordination(error) => error.is_transient(),
+            Self::Store(error) => error.is_transient(),
+            _ => false,
+        }
+    }
+
+    pub(crate) fn setting(field: &'static str, reason: impl Into<String>) -> Self {
+        Self::Setting { field, reason: reason.into() }
+    }
+}
+
+/// The message and its causes, because that is what a `main` prints that returns this error.
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&with_causes(self, "\n  caused by: "))
+    }
+}
+
+/// An error followed by its causes. Causes that an earlier message contains are left out.
+pub fn with_causes(error: &dyn StdError, separator: &str) -> String {
+    let mut text = error.to_string();
+    for cause in std::iter::successors(error.source(), |&cause| cause.source()) {
+        let cause = cause.to_string();
+        if !text.contains(&cause) {
+            text.extend([separator, &cause]);
+        }
+    }
+    text
+}
+
+impl From<quorate_embedded::Error> for Error {
+    fn from(error: quorate_embedded::Error) -> Self {
+        use quorate_embedded::Error as Embedded;
+        match error {
+            Embedded::Setting { field, reason } => Self::Setting { field, reason },
+            Embedded::Layout { path, reason } => Self::DataDir { path, reason },
+            Embedded::Io { path, source } => Self::Io { path, source },
+            Embedded::Machine(error) => Self::Machine(error),
+            Embedded::Store(error) => Self::Store(error),
+            other => Self::Membership(other),
+        }
+    }
+}
+
+#[cfg(feature = "raft")]
+impl From<quorate_encryption::Error> for Error {
+    fn from(error: quorate_encryption::Error) -> Self {
+        match error {
+            quorate_encryption::Error::Store(error) => Self::Store(error),
+            other => Self::Encryption(other),
+        }
+    }
+}
+
+impl<T> From<crate::Stale<T>> for Error {
+    fn from(stale: crate::Stale<T>) -> Self {
+        Self::Machine(stale.into())
+    }
+}
+
+macro_rules! from_others {
+    ($($other:ty),* $(,)?) => {$(
+        impl From<$other> for Error {
+            fn from(error: $other) -> Self {
+                Self::other(error)
+            }
+        }
+    )*};
+}
+
+from_others!(
+    &str,
+    String,
+    Box<dyn StdError + Send + Sync>,
+    std::convert::Infallible,
+    std::env::VarError,
+    std::io::Error,
+    std::net::AddrParseError,
+    std::num::ParseIntError,
+    std::str::Utf8Error,
+    std::string::FromUtf8Error,
+    std::time::SystemTimeError,
+    quorate_codec::Error,
+    tokio::task::JoinError,
+);
+#[cfg(feature = "raft")]
+from_others!(quorate_remote::SecretError);

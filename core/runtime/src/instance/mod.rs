@@ -1,0 +1,173 @@
+//! A running instance.
+
+mod lifecycle;
+mod metrics;
+mod placement;
+mod profile;
+mod state;
+
+pub(crate) use lifecycle::StopOnDrop;
+pub use profile::Profile;
+
+use crate::assembly::StoreSettings;
+use crate::backend::Backend;
+use crate::{Error, Result};
+use futures::future::BoxFuture;
+use lifecycle::Running;
+use quorate_embedded::{FailoverStore, MemoryLauncher};
+use quorate_machine::Machines;
+use quorate_seams::SharedClock;
+use quorate_seams::sync::Mutex;
+use quorate_store::SharedStore;
+use quorate_types::ClusterId;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+use tokio::sync::{OnceCell, watch};
+
+/// This process's part in a cluster. It works alike whether or not it votes, and is cheap to clone.
+///
+/// [`shutdown`](Self::shutdown) stops it in order. Dropping the last clone stops it as a crash
+/// would: clients, mirrors and placements do not keep it running.
+///
+/// ```
+/// # #[tokio::main] async fn main() -> quorate_runtime::Result<()> {
+/// let instance = quorate_runtime::Instance::in_memory().start().await?;
+/// instance.map::<u64>("/limits/").put("acme", &100).await?;
+/// instance.shutdown().await
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct Instance {
+    pub(crate) shared: Arc<Shared>,
+    /// `None` in handles that do not keep the instance running: those of its own tasks, and all
+    /// that a `Cluster` gives out.
+    owner: Option<Arc<StopOnDrop>>,
+}
+
+pub(crate) struct Shared {
+    pub(crate) settings: StoreSettings,
+    profile: Profile,
+    machines: Machines,
+    cluster_id: ClusterId,
+    store: SharedStore,
+    endpoints: Arc<FailoverStore>,
+    /// Starts further instances on the same store, if that is in memory.
+    pub(crate) memory: Option<Arc<MemoryLauncher>>,
+    /// `None` once the instance has stopped.
+    running: Mutex<Option<Running>>,
+    is_stopping: watch::Sender<bool>,
+    /// A failure is reported once, but many may wait for it.
+    failure: OnceCell<Arc<Error>>,
+    /// Held while the instance registers for placement, and while it shuts down.
+    transition: tokio::sync::Mutex<()>,
+    pub(crate) before_backup: OnceLock<BeforeBackup>,
+    #[cfg(feature = "raft")]
+    pub(crate) backups: quorate_embedded::BackupMetrics,
+}
+
+type BeforeBackup =
+    Box<dyn Fn(SharedStore) -> BoxFuture<'static, Result<(), quorate_store::Error>> + Send + Sync>;
+
+/// # Identity and role
+impl Instance {
+    /// Its name, by which owners and [`instances`](Self::instances) are known.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.shared.profile.info.name
+    }
+
+    /// The `host:port` at which other instances reach it. If the builder had port 0, this has the
+    /// port that was chosen.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.shared.profile.info.address
+    }
+
+    /// The id of its cluster, which a restore changes; 0 in memory.
+    #[must_use]
+    pub fn cluster_id(&self) -> ClusterId {
+        self.shared.cluster_id
+    }
+
+    /// Whether it votes in Raft at the moment, and so has the data on its disk.
+    #[must_use]
+    pub fn is_voter(&self) -> bool {
+        self.backend().is_ok_and(|backend| backend.is_voter())
+    }
+
+    /// The addresses of the voters, as far as it knows; none in memory.
+    #[must_use]
+    pub fn voters(&self) -> Vec<String> {
+        self.backend().map(|backend| backend.voters()).unwrap_or_default()
+    }
+
+    /// Whether it leads. That can end at any moment: see [`while_leading`](Self::while_leading).
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        self.shared.store.status().leading().is_some()
+    }
+
+    /// Its clock. Code that waits with it also runs in a simulation.
+    #[must_use]
+    pub fn clock(&self) -> SharedClock {
+        self.shared.settings.seams.clock.clone()
+    }
+
+    /// Replaces the secret without a restart. To rotate it, give every instance the new secret
+    /// [`and`](crate::Secret::and) the old one, and then the new one alone.
+    ///
+    /// # Errors
+    /// The instance has stopped, runs in memory, or belongs to a `Cluster`.
+    #[cfg(feature = "raft")]
+    pub fn set_secret(&self, secret: &crate::Secret) -> Result<()> {
+        let backend = self.backend()?;
+        let Some(autopilot) = backend.autopilot() else {
+            let reason = "cannot be replaced on an instance that is in memory or part of a Cluster";
+            return Err(Error::setting("secret", reason));
+        };
+        Ok(autopilot.set_secret(secret)?)
+    }
+
+    /// Returns a handle that does not keep the instance running.
+    pub(crate) fn new(
+        backend: Arc<dyn Backend>,
+        settings: StoreSettings,
+        profile: Profile,
+        memory: Option<Arc<MemoryLauncher>>,
+    ) -> Self {
+        let shared = Shared {
+            machines: settings.configured_machines(),
+            settings,
+            profile,
+            cluster_id: backend.cluster_id(),
+            store: backend.store(),
+            endpoints: backend.endpoints(),
+            memory,
+            running: Mutex::new(Some(Running::new(backend))),
+            is_stopping: watch::Sender::new(false),
+            failure: OnceCell::new(),
+            transition: tokio::sync::Mutex::default(),
+            before_backup: OnceLock::new(),
+            #[cfg(feature = "raft")]
+            backups: Default::default(),
+        };
+        Self { shared: Arc::new(shared), owner: None }
+    }
+
+    pub(crate) fn backend(&self) -> Result<Arc<dyn Backend>> {
+        self.with_running(|running| Arc::clone(&running.backend))
+    }
+
+    fn with_running<T>(&self, access: impl FnOnce(&mut Running) -> T) -> Result<T> {
+        self.shared.running.lock().as_mut().map(access).ok_or(Error::Stopped)
+    }
+}
+
+impl fmt::Debug for Instance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Instance")
+            .field("name", &self.name())
+            .field("address", &self.address())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,109 @@
+//! An instance's part in placements.
+
+use super::Instance;
+use crate::{Error, InstanceInfo, Key, Placement, Policy, Result, StateMachine, TableClient};
+use quorate_placement::{Options, Registration};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// # Placement
+impl Instance {
+    /// Opens a set of items that are spread over the instances that [`serve`](Placement::serve) it.
+    /// Give it the same policy on all of them: one is elected to do the planning.
+    ///
+    /// # Errors
+    /// The name or the policy is invalid, or the store does not answer.
+    pub async fn placement<K, T>(&self, name: &str, policy: Policy<T>) -> Result<Placement<K, T>>
+    where
+        K: Key,
+        T: Serialize + DeserializeOwned + Send + Sync + 'static,
+    {
+        let registration = self.register().await?;
+        Ok(registration.placement(name, policy).await?)
+    }
+
+    /// Like [`placement`](Self::placement), with the rows of a table as its items: the machine's
+    /// commands add, change and remove them.
+    ///
+    /// # Errors
+    /// As for [`placement`](Self::placement).
+    pub async fn place_rows<M, K, T>(
+        &self,
+        name: &str,
+        table: TableClient<M, K, T>,
+        policy: Policy<T>,
+    ) -> Result<Placement<K, T>>
+    where
+        M: StateMachine,
+        K: Key,
+        T: Serialize + DeserializeOwned + Send + Sync + 'static,
+    {
+        let Some(prefix) = table.key_prefix() else {
+            return Err(Error::setting(
+                "place_rows",
+                "needs a table from `Table::new`, not `Table::map`",
+            ));
+        };
+        let registration = self.register().await?;
+        Ok(registration.place_rows(name, self.store(), prefix, policy).await?)
+    }
+
+    /// The instances whose leases are alive, from a local copy.
+    ///
+    /// # Errors
+    /// This instance is cut off, so its copy may be out of date.
+    pub async fn instances(&self) -> Result<Vec<InstanceInfo>> {
+        Ok(self.register().await?.instances()?)
+    }
+
+    /// Moves this instance's items to others, and returns when they have arrived. It gets no new
+    /// ones until [`undrain`](Self::undrain) or its next start.
+    ///
+    /// # Errors
+    /// No other instance can take an item, or the store does not answer.
+    #[quorate_macros::boxed]
+    pub async fn drain(&self) -> Result<()> {
+        Ok(self.register().await?.drain().await?)
+    }
+
+    /// Accepts items again after [`drain`](Self::drain).
+    ///
+    /// # Errors
+    /// The instance has stopped.
+    pub async fn undrain(&self) -> Result<()> {
+        self.register().await?.undrain();
+        Ok(())
+    }
+
+    /// Writes this instance's record and takes its lease, unless that has been done.
+    #[quorate_macros::boxed]
+    pub(super) async fn register(&self) -> Result<Registration> {
+        if let Some(registration) = self.registration() {
+            return Ok(registration);
+        }
+        let _transition = self.shared.transition.lock().await;
+        if let Some(registration) = self.registration() {
+            return Ok(registration);
+        }
+        let registration = Registration::start(self.store(), self.placement_options()?).await?;
+        self.with_running(|running| running.registration = Some(registration.clone()))?;
+        Ok(registration)
+    }
+
+    pub(super) fn registration(&self) -> Option<Registration> {
+        self.with_running(|running| running.registration.clone()).ok()?
+    }
+
+    fn placement_options(&self) -> Result<Options> {
+        let profile = &self.shared.profile;
+        let mut options =
+            Options::new(profile.info.clone()).lease(profile.lease).clock(self.clock());
+        if let Some(revision) = self.backend()?.restored_at() {
+            options = options.restored_at(revision);
+        }
+        if let Some(observer) = &profile.observer {
+            options = options.observer(observer.clone());
+        }
+        Ok(options)
+    }
+}

@@ -1,0 +1,95 @@
+//! Machines, reconcilers, maps and locks.
+
+use super::Instance;
+use crate::{
+    Client, Context, Key, Map, Next, ReconcileError, Result, Session, StateMachine, TableClient,
+    Task, Term,
+};
+use quorate_store::SharedStore;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::time::Duration;
+
+/// # Replicated state
+impl Instance {
+    /// The client of a state machine, for commands, queries and mirrors.
+    ///
+    /// # Errors
+    /// It was not added with [`InstanceBuilder::machine`](crate::InstanceBuilder::machine).
+    pub fn machine<M: StateMachine>(&self) -> Result<Client<M>> {
+        let shared = &self.shared;
+        Ok(shared.machines.client(
+            self.store(),
+            shared.endpoints.clone(),
+            &shared.settings.seams,
+        )?)
+    }
+
+    /// Calls `reconcile` for each row of a table, and again when the row changes, until the task is
+    /// dropped. A call that fails is repeated with a back-off.
+    ///
+    /// Start it on every instance: it runs on the one that leads. [`TableClient::reconcile`] has
+    /// further options.
+    pub fn reconcile<M, K, V, F, Fut>(&self, table: TableClient<M, K, V>, reconcile: F) -> Task<()>
+    where
+        M: StateMachine,
+        K: Key,
+        V: Serialize + DeserializeOwned + Send + Sync + 'static,
+        F: Fn(K, Context<M, K, V>) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<Next, ReconcileError>> + Send + 'static,
+    {
+        table.reconcile(reconcile).start()
+    }
+
+    /// Typed values below a prefix of the store, for state that needs no commands. Keys below
+    /// `/quorate/` are reserved.
+    #[must_use]
+    pub fn map<V: Serialize + DeserializeOwned + Send + 'static>(&self, prefix: &str) -> Map<V> {
+        Map::new(self.store(), prefix)
+    }
+
+    /// Starts a session for locks and elections. It is renewed in the background, and ends `ttl`
+    /// after the last renewal.
+    ///
+    /// # Errors
+    /// The store does not answer.
+    #[quorate_macros::boxed]
+    pub async fn session(&self, ttl: Duration) -> Result<Session> {
+        Ok(Session::start_with_clock(self.store(), ttl, self.clock()).await?)
+    }
+
+    /// Runs a future while this instance leads, again for every term, until the task is dropped.
+    /// When the term ends, the future is dropped; fence writes that may be under way with
+    /// [`Txn::fenced`](quorate_store::Txn::fenced). After a panic it is started again.
+    pub fn while_leading<F, Fut>(&self, work: F) -> Task<()>
+    where
+        F: Fn(Term) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = ()> + Send,
+    {
+        quorate_coordination::while_leading(self.store(), work)
+    }
+
+    /// How many stored values are not encrypted with this instance's first key yet. The rotation of
+    /// a key is complete at 0. It reads all encrypted values.
+    ///
+    /// # Errors
+    /// The store does not answer.
+    #[cfg(feature = "raft")]
+    #[quorate_macros::boxed]
+    pub async fn outdated_encrypted_values(&self) -> Result<u64> {
+        let Some(keys) = &self.shared.settings.encryption else { return Ok(0) };
+        // The endpoints of a `Cluster` decrypt, unlike its members.
+        let members = self.maintenance().running();
+        let raw: SharedStore = match members.iter().find_map(|member| member.durable()) {
+            Some(member) => member.store(),
+            None => self.shared.endpoints.clone(),
+        };
+        Ok(quorate_encryption::count_outdated(&raw, keys).await?)
+    }
+
+    /// The key-value store below all of this, with etcd's transactions, watches and leases.
+    #[must_use]
+    pub fn store(&self) -> SharedStore {
+        self.shared.store.clone()
+    }
+}

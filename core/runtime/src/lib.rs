@@ -1,0 +1,77 @@
+#![doc = include_str!("../README.md")]
+// The future that starts a member contains the futures of every layer below it.
+#![recursion_limit = "256"]
+#![cfg_attr(docsrs, feature(doc_cfg))]
+#![cfg_attr(not(feature = "raft"), allow(dead_code, reason = "instances on disk use the rest"))]
+//!
+//! # Where to start
+//!
+//! | to | use |
+//! |---|---|
+//! | form a cluster | [`Instance::builder`] or [`Instance::from_env`], with a [`Secret`] |
+//! | keep replicated state | a [`StateMachine`] with [`Table`]s, [`Index`]es and [`Timer`]s |
+//! | change and query it | the [`Client`] from [`Instance::machine`] |
+//! | read it without a round trip | a [`Mirror`] |
+//! | act on rows until they are as they should be | [`Instance::reconcile`] |
+//! | spread work over the instances | [`Instance::placement`] or [`Instance::place_rows`], with a [`Policy`] |
+//! | keep a former owner from writing | a [`Grant`], with [`Client::fenced`] |
+//! | take locks, or run a task on one instance | [`Instance::session`], [`Instance::while_leading`] |
+//! | operate it | [`Instance::drain`], [`Instance::backup`], [`Instance::metrics`] |
+//! | test it | [`Instance::in_memory`]; with faults, the crate `quorate-simulation` |
+//!
+//! # How it works
+//!
+//! Instances talk over one port, with mutual TLS. Three of them vote and have the data on disk. The
+//! others send their requests to those, through the same handles, and take over the vote of one
+//! that stays silent. A write is acknowledged once a majority of the voters has synced it.
+//! Commands, timers and reconcilers run on the voter that leads.
+//!
+//! # Features
+//!
+//! | feature | adds |
+//! |---|---|
+//! | `raft` (default) | instances on disk and on the network; it compiles RocksDB |
+//! | `ring` or `aws-lc-rs` | that provider of rustls, for TLS |
+//! | `s3` | backups to S3, and restores from there |
+
+#[doc(hidden)]
+pub mod assembly;
+mod backend;
+mod builder;
+mod error;
+mod instance;
+mod maintenance;
+#[cfg(doctest)]
+#[path = "../tests/manual/mod.rs"]
+mod manual;
+
+pub use builder::InstanceBuilder;
+pub use error::{Error, Result};
+pub use instance::Instance;
+pub use maintenance::{Maintenance, StoreSize};
+pub use quorate_codec::{Descending, Key};
+pub use quorate_coordination::{Fence, Map, Session};
+pub use quorate_embedded::MemberTiming;
+#[cfg(feature = "s3")]
+pub use quorate_embedded::S3Options;
+pub use quorate_machine::{
+    Client, Context, Cursor, Index, Migration, Mirror, Next, Page, ReconcileError, Schema,
+    Snapshot, Stale, State, StateMachine, Table, TableClient, Timer,
+};
+pub use quorate_placement::{Assignment, Grant, Owner, Placement, Serving, TaskError};
+pub use quorate_planner::{Filter, InstanceInfo, Policy, Refusal, Score};
+pub use quorate_seams::Task;
+pub use quorate_types::{ClusterId, Revision, Term};
+#[cfg(feature = "raft")]
+pub use {
+    quorate_embedded::{BackupSchedule, InstanceId},
+    quorate_encryption::{EncryptionKey, Keyring},
+    quorate_remote::{Secret, SecretError},
+};
+
+#[doc(no_inline)]
+pub use {
+    quorate_codec as codec, quorate_coordination as coordination, quorate_machine as machine,
+    quorate_placement as placement, quorate_planner as planner, quorate_seams as seams,
+    quorate_store as store,
+};

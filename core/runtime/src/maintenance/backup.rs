@@ -1,0 +1,103 @@
+//! Backups, on demand and on a schedule.
+
+use super::{Maintenance, transfer};
+use crate::{BackupSchedule, Instance, Result};
+use futures::FutureExt;
+use quorate_embedded::{Error as MemberError, RunningMember, raft_member};
+use quorate_store::{Error as StoreError, RangeRequest};
+use std::io::Write;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Interval of the checks whether the instance has gained or lost a vote.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// # Backups
+impl Instance {
+    /// Writes a backup of the whole cluster to a new file, which only its owner can read, and
+    /// returns its size in bytes. Reads and writes continue. An instance that does not vote fetches
+    /// it from one that does. [`InstanceBuilder::restore`](crate::InstanceBuilder::restore) creates
+    /// a cluster from it.
+    ///
+    /// A voter that has no majority backs up what it has, which may lack the latest changes.
+    ///
+    /// # Errors
+    /// The file exists or cannot be written, no voter answers, or the store is kept in memory. No
+    /// file is left behind then.
+    pub async fn backup(&self, file: impl Into<PathBuf> + Send) -> Result<u64> {
+        self.maintenance().backup(file.into()).await
+    }
+}
+
+impl Maintenance<'_> {
+    /// Writes a backup of a member in this process to a writer, and returns that and the size.
+    #[doc(hidden)]
+    pub async fn backup_to<W: Write + Send + 'static>(&self, writer: W) -> Result<(W, u64)> {
+        let running = self.member_to_copy().await?;
+        let member = raft_member(&running, "backed up")?;
+        let written = member.backup_to(writer).await;
+        Ok(written.map_err(|error| MemberError::member(member.id(), &error))?)
+    }
+
+    #[quorate_macros::boxed]
+    async fn backup(&self, file: PathBuf) -> Result<u64> {
+        if !self.instance.is_voter()
+            && let Some(network) = transfer::network(self.instance)
+        {
+            return transfer::fetch(self.instance, &*network, &file).await;
+        }
+        let running = self.member_to_copy().await?;
+        let member = raft_member(&running, "backed up")?;
+        Ok(member.backup(file).await.map_err(|error| MemberError::member(member.id(), &error))?)
+    }
+
+    /// Returns a member in this process, once it has all that was committed.
+    async fn member_to_copy(&self) -> Result<Arc<dyn RunningMember>, StoreError> {
+        let running = self.any()?;
+        let store = running.reserve();
+        let caught_up = match self.instance.shared.before_backup.get() {
+            Some(prepare) => prepare(store).await,
+            None => store.range(RangeRequest::key("/quorate")).await.map(drop),
+        };
+        if let Err(error) = caught_up {
+            if !error.is_transient() || self.has_majority() {
+                return Err(error);
+            }
+            tracing::warn!("no majority of the members runs: a backup may lack the latest changes");
+        }
+        Ok(running)
+    }
+
+    /// Whether this instance is expected to have the data.
+    pub(super) fn takes_backups(&self) -> bool {
+        let backend = self.instance.backend();
+        backend.is_ok_and(|backend| backend.autopilot().is_none() || backend.is_voter())
+    }
+}
+
+/// Follows a schedule whenever the instance has the data.
+pub(crate) async fn take_backups(instance: Instance, schedule: BackupSchedule) {
+    let shared = &instance.shared;
+    let Some(dir) = &shared.settings.data_dir else { return };
+    let source = || {
+        let instance = instance.clone();
+        async move { Ok(instance.maintenance().member_to_copy().await?) }.boxed()
+    };
+    loop {
+        until_takes_backups(&instance, true).await;
+        let settings = shared.settings.member_settings(dir);
+        let name = instance.name().to_owned();
+        tokio::select! {
+            biased;
+            () = until_takes_backups(&instance, false) => {}
+            () = schedule.clone().run(settings, name, source, shared.backups.clone()) => {}
+        }
+    }
+}
+
+async fn until_takes_backups(instance: &Instance, expected: bool) {
+    while instance.maintenance().takes_backups() != expected {
+        instance.clock().tick(POLL_INTERVAL).await;
+    }
+}

@@ -1,0 +1,14 @@
+//! Instances as applications use them: in memory, and on disk over loopback.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
+
+#[cfg(feature = "raft")]
+mod backup;
+#[cfg(feature = "raft")]
+mod cluster;
+#[cfg(feature = "raft")]
+mod lifecycle;
+#[cfg(feature = "raft")]
+mod loopback;
+mod memory;
+mod notes;
