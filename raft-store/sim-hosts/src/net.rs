@@ -6,24 +6,38 @@
 //! ends its replies properly. A delivered request is served by a task on the receiving host. These faults come and
 //! go; the distance of [`Wan`] adds to them, and lasts.
 
-mod pipe;
+pub mod pipe;
 mod transport;
 
-pub(crate) use transport::SimTransport;
+pub use transport::SimTransport;
 
 use crate::wan::{Distances, Flow, Wan};
-use quorate_raft::{Inbound, Peer};
+use quorate_raft::Inbound;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Host, SharedClock, SharedRandom};
-use quorate_types::MemberId;
+use quorate_types::{ClusterId, MemberId};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The host of a member.
-pub(crate) fn host_of(member: MemberId) -> Host {
-    Host(u32::try_from(member.0).unwrap_or(u32::MAX))
+/// The member that listens on a host.
+#[derive(Clone)]
+pub struct Listener {
+    /// Its cluster. It refuses calls from others.
+    pub cluster: ClusterId,
+    /// Its id. It refuses calls for others.
+    pub member: MemberId,
+    /// Its address.
+    pub addr: String,
+    /// What answers the calls.
+    pub inbound: Arc<dyn Inbound>,
+}
+
+impl fmt::Debug for Listener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "member {} at {}", self.member, self.addr)
+    }
 }
 
 /// The state of a link in one direction.
@@ -34,15 +48,15 @@ struct Link {
 
 /// The faults of the whole network.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct NetworkFaults {
+pub struct NetworkFaults {
     /// Messages that are lost, per thousand.
-    pub(crate) loss: u64,
+    pub loss: u64,
     /// Calls that are delivered twice, per thousand.
-    pub(crate) duplicate: u64,
+    pub duplicate: u64,
     /// Requests on streams at which the connection breaks, per thousand.
-    pub(crate) reset: u64,
+    pub reset: u64,
     /// The minimum and maximum delay.
-    pub(crate) delay: (Duration, Duration),
+    pub delay: (Duration, Duration),
 }
 
 impl Default for NetworkFaults {
@@ -54,73 +68,62 @@ impl Default for NetworkFaults {
 
 #[derive(Default)]
 struct NetworkState {
-    /// Connected members, with the address on which each listens.
-    up: BTreeMap<MemberId, (String, Arc<dyn Inbound>)>,
+    listeners: BTreeMap<Host, Listener>,
     links: BTreeMap<(Host, Host), Link>,
     network_faults: NetworkFaults,
 }
 
 /// The network of a world.
-pub(crate) struct Net {
+pub struct Net {
     control: Control,
     random: SharedRandom,
     clock: SharedClock,
-    pub(crate) wan: Wan,
+    /// The distances between the hosts.
+    pub wan: Wan,
     state: Mutex<NetworkState>,
 }
 
 impl Net {
-    pub(crate) fn new(
-        control: Control,
-        random: SharedRandom,
-        distances: Option<Distances>,
-    ) -> Arc<Self> {
+    /// A network without faults. Without distances, all hosts are in one rack.
+    pub fn new(control: Control, random: SharedRandom, distances: Option<Distances>) -> Arc<Self> {
         let clock = control.clock(Host::HARNESS);
         let wan = Wan::new(distances, control.clone());
         Arc::new(Self { control, random, clock, wan, state: Mutex::default() })
     }
 
     /// Connects a member to the network.
-    pub(crate) fn connect(&self, member: MemberId, addr: String, inbound: Arc<dyn Inbound>) {
-        self.state.lock().up.insert(member, (addr, inbound));
+    pub fn connect(&self, host: Host, listener: Listener) {
+        self.state.lock().listeners.insert(host, listener);
     }
 
     /// Disconnects a member. The caller must drop the result on the member's host.
-    pub(crate) fn disconnect(&self, member: MemberId) -> Option<Arc<dyn Inbound>> {
-        self.state.lock().up.remove(&member).map(|(_, inbound)| inbound)
+    pub fn disconnect(&self, host: Host) -> Option<Listener> {
+        self.state.lock().listeners.remove(&host)
     }
 
-    pub(crate) fn set_faults(&self, network_faults: NetworkFaults) {
+    /// Sets the faults of all links.
+    pub fn set_faults(&self, network_faults: NetworkFaults) {
         self.state.lock().network_faults = network_faults;
     }
 
     /// Cuts or restores a link in one direction.
-    pub(crate) fn set_cut(&self, from: MemberId, to: MemberId, cut: bool) {
-        self.state.lock().links.entry((host_of(from), host_of(to))).or_default().cut = cut;
-    }
-
-    /// Cuts or restores the links between a member and others, in both directions.
-    pub(crate) fn set_isolated(&self, member: MemberId, others: &[MemberId], cut: bool) {
-        for other in others {
-            self.set_cut(member, *other, cut);
-            self.set_cut(*other, member, cut);
-        }
+    pub fn set_cut(&self, from: Host, to: Host, cut: bool) {
+        self.state.lock().links.entry((from, to)).or_default().cut = cut;
     }
 
     /// Ends all faults of the network.
-    pub(crate) fn heal(&self) {
+    pub fn heal(&self) {
         let mut state = self.state.lock();
         state.links.clear();
         state.network_faults = NetworkFaults::default();
     }
 
-    fn inbound(&self, to: &Peer) -> Option<Arc<dyn Inbound>> {
-        let state = self.state.lock();
-        let (_, inbound) = state.up.get(&to.id).filter(|(addr, _)| *addr == to.addr)?;
-        Some(Arc::clone(inbound))
+    fn listener(&self, host: Host) -> Option<Listener> {
+        self.state.lock().listeners.get(&host).cloned()
     }
 
-    fn is_cut(&self, Flow { from, to, .. }: Flow) -> bool {
+    /// Whether the link of a flow is cut.
+    pub fn is_cut(&self, Flow { from, to, .. }: Flow) -> bool {
         self.state.lock().links.get(&(from, to)).is_some_and(|link| link.cut)
     }
 
@@ -136,7 +139,7 @@ impl Net {
     }
 
     /// Delivers a message after a delay; false if it is lost.
-    async fn carry(&self, flow: Flow, bytes: usize) -> bool {
+    pub async fn carry(&self, flow: Flow, bytes: usize) -> bool {
         if self.is_cut(flow) || self.chance(self.state.lock().network_faults.loss) {
             return false;
         }

@@ -1,18 +1,23 @@
 //! In place of RocksDB: a state in memory, of which a directory has everything up to the last flush.
 
-use super::disk::{copy_dir, remove_dir};
+use crate::disk::{copy_dir, remove_dir};
 use quorate_mvcc::db::{Batch, SharedView, View};
 use quorate_mvcc::{Error, MemoryDb, StateDb};
 use std::path::{Path, PathBuf};
 
+/// The state of a simulated member.
 #[derive(Debug)]
-pub(super) struct SavedState {
+pub struct SavedState {
     db: MemoryDb,
     dir: PathBuf,
 }
 
 impl SavedState {
-    pub(super) fn open(dir: &Path) -> Result<Self, Error> {
+    /// Opens the state in a directory.
+    ///
+    /// # Errors
+    /// It is damaged.
+    pub fn open(dir: &Path) -> Result<Self, Error> {
         let (db, copy) = (MemoryDb::new(), dir.with_extension("copy"));
         if dir.exists() {
             copy_dir(dir, &copy).expect("temporary files can be copied");

@@ -4,7 +4,7 @@
 //! connections like those of TCP with TLS: a handshake takes two round trips, a lost packet is sent again and holds up
 //! what follows it, and busy connections share the bandwidth.
 
-use crate::plan::pick;
+use crate::pick;
 use quorate_raft::Lane;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Host, Random, SeededRandom};

@@ -3,8 +3,7 @@
 //! Invariant: the operator follows the manual: lost members are replaced under new ids, and after every change the
 //! healthy voters are still a majority.
 
-use crate::cluster::{Cluster, Health, Node};
-use crate::net::host_of;
+use crate::cluster::{Cluster, Health, Node, host_of};
 use quorate_member::MemberStore;
 use quorate_raft::{ClusterMember, MembershipChange, MembershipError, Role};
 use quorate_seams::{Crash, SharedRandom, timeout};

@@ -3,10 +3,10 @@
 mod bad_block;
 
 use crate::admin::Operator;
-use crate::cluster::{Cluster, Health, LOG_DIR, Node};
-use crate::net::{NetworkFaults, host_of};
+use crate::cluster::{Cluster, Health, LOG_DIR, Node, host_of};
 use quorate_seams::disk::Disk;
 use quorate_seams::{Crash, Latency, SharedRandom, SimDisk, spawn_detached};
+use quorate_sim_hosts::NetworkFaults;
 use quorate_store::Store;
 use quorate_types::{LogIndex, MemberId};
 use std::path::Path;
@@ -201,11 +201,11 @@ impl Chaos {
     async fn partition(&self) {
         let cuts = self.cuts();
         for (from, to) in &cuts {
-            self.cluster.net.set_cut(*from, *to, true);
+            self.cluster.set_cut(*from, *to, true);
         }
         self.wait(50, 1800).await;
         for (from, to) in &cuts {
-            self.cluster.net.set_cut(*from, *to, false);
+            self.cluster.set_cut(*from, *to, false);
         }
     }
 
@@ -488,11 +488,11 @@ impl Chaos {
     async fn start_cut_off(&self, id: MemberId) {
         let cluster = &self.cluster;
         cluster.nodes().entry(id).and_modify(|node| node.started_cut_off = true);
-        cluster.net.set_isolated(id, &cluster.ids(), true);
+        cluster.set_isolated(id, &cluster.ids(), true);
         cluster.start(id);
         let is_lost = || cluster.with_health(Health::Lost).contains(&id);
         self.until(ms(15_000), || is_lost() || cluster.nodes()[&id].core.is_some()).await;
-        cluster.net.set_isolated(id, &cluster.ids(), false);
+        cluster.set_isolated(id, &cluster.ids(), false);
         if !self.until(ms(5000), is_lost).await {
             cluster.findings.violation(format!(
                 "member {id} follows a leader although its disk was rolled back"

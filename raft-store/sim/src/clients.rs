@@ -2,9 +2,8 @@
 //!
 //! Every value contains the number of the operation that wrote it, so that checkers can attribute it.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, host_of};
 use crate::history::{History, Request, Response};
-use crate::net::host_of;
 use crate::observe::position;
 use crate::{machine, toggles};
 use bytes::Bytes;

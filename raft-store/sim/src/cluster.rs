@@ -5,7 +5,6 @@ mod open_log;
 use crate::check::leadership::claims;
 use crate::history::Findings;
 use crate::machine::Puts;
-use crate::net::{Net, SimTransport, host_of};
 use crate::plan::Plan;
 use crate::toggles::Toggles;
 use bytes::Bytes;
@@ -14,6 +13,7 @@ use quorate_mvcc::{Machines, MemoryDb, Mvcc};
 use quorate_raft::{ClusterMember, Parts, Retention, Role};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Crash, Host, Random, Seams, SharedClock, SharedRandom, SimDisk};
+use quorate_sim_hosts::{Listener, Net, SimTransport};
 use quorate_store::Store;
 use quorate_types::{ClusterId, LogIndex, MemberId, Term};
 use std::collections::BTreeMap;
@@ -102,6 +102,11 @@ impl Node {
     }
 }
 
+/// The host of a member.
+pub(crate) fn host_of(member: MemberId) -> Host {
+    Host(u32::try_from(member.0).unwrap_or(u32::MAX))
+}
+
 fn first_addr(id: MemberId) -> String {
     format!("member-{id}:1")
 }
@@ -158,6 +163,19 @@ impl Cluster {
         let nodes = self.nodes();
         let here = nodes.iter().filter(|(_, node)| node.health != Health::Gone);
         here.map(|(id, _)| *id).collect()
+    }
+
+    /// Cuts or restores a link in one direction.
+    pub(crate) fn set_cut(&self, from: MemberId, to: MemberId, cut: bool) {
+        self.net.set_cut(host_of(from), host_of(to), cut);
+    }
+
+    /// Cuts or restores the links between a member and others, in both directions.
+    pub(crate) fn set_isolated(&self, member: MemberId, others: &[MemberId], cut: bool) {
+        for other in others {
+            self.set_cut(member, *other, cut);
+            self.set_cut(*other, member, cut);
+        }
     }
 
     /// The highest id of any member so far.
@@ -256,8 +274,13 @@ impl Cluster {
         };
         let state = Mvcc::open(db, options).map_err(|error| Failure::Other(error.to_string()))?;
         let clock = self.control.clock(host_of(id));
-        let transport =
-            SimTransport { net: Arc::clone(&self.net), member: id, clock: Arc::clone(&clock) };
+        let transport = SimTransport {
+            net: Arc::clone(&self.net),
+            host: host_of(id),
+            cluster: CLUSTER,
+            clock: Arc::clone(&clock),
+            route: |peer| host_of(peer.id),
+        };
         let log = self.open_log(id, &state, &transport).await?;
         let disk = self.nodes()[&id].disk.shared();
         let seams = Seams { clock, random: Arc::clone(&self.random), disk };
@@ -314,7 +337,13 @@ impl Cluster {
                 self.findings.violation(found);
             }
             Ok(core) => {
-                self.net.connect(id, node.addr.clone(), core.service());
+                let listener = Listener {
+                    cluster: CLUSTER,
+                    member: id,
+                    addr: node.addr.clone(),
+                    inbound: core.service(),
+                };
+                self.net.connect(host_of(id), listener);
                 node.core = Some(core.clone());
                 if !node.forms_other_cluster(self.plan.members) && !node.rolled_back {
                     node.health = Health::Up;
@@ -448,7 +477,7 @@ impl Cluster {
             node.stopping = false;
             (node.core.take(), db)
         };
-        let inbound = self.net.disconnect(id);
+        let inbound = self.net.disconnect(host);
         self.control.crash(host);
         self.control.act_as_dying(host, || drop((inbound, taken)));
     }

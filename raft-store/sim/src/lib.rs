@@ -2,7 +2,7 @@
 //! in one thread with virtual time. A seed determines everything.
 //!
 //! The harness simulates what machines provide: disks that lose unsynced data
-//! ([`quorate_seams::SimDisk`]), an unreliable network (`net`), and clocks that drift. The
+//! ([`quorate_seams::SimDisk`]), an unreliable network ([`quorate_sim_hosts::Net`]), and clocks that drift. The
 //! simulation of a whole cluster builds on [`Simulation`].
 //!
 //! Invariants: a run is a pure function of its seed, so that one command replays a failure; all faults are legal, so
@@ -26,17 +26,14 @@ mod leases;
 mod machine;
 mod model;
 mod mutants;
-mod net;
 mod observe;
 mod plan;
 mod report;
 mod run;
 mod simulation;
 mod toggles;
-mod wan;
 mod watchers;
 
 pub use report::{Counts, Report};
 pub use run::{STORE, run};
 pub use simulation::{Mutant, Simulation, mutant};
-pub use wan::{Distances, Flow, Wan};

@@ -40,7 +40,7 @@ pub(crate) fn watch(
 ) -> Session {
     let (send, items) = mpsc::unbounded_channel();
     let (kind, client) = (cluster.random.below(4), Client { items: send, pause });
-    drop(cluster.control.spawn_on(crate::net::host_of(id), async move {
+    drop(cluster.control.spawn_on(crate::cluster::host_of(id), async move {
         let watching = async {
             match kind {
                 0 | 1 => client.watch_alone(core, request).await,

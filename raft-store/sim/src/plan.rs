@@ -1,8 +1,8 @@
 //! The plan of a run: sizes, durations and kinds of faults, all determined by the seed.
 
-use crate::wan::Distances;
 use quorate_raft::Timing;
 use quorate_seams::{Choice, Random, SeededRandom};
+use quorate_sim_hosts::{Distances, pick};
 use std::time::Duration;
 
 /// The kinds of faults in a run. Each is enabled independently, so that there are runs with rare combinations and runs
@@ -74,10 +74,6 @@ pub(crate) struct Plan {
 
 /// How long clients stay busy or quiet before this is decided again; also the longest pause of a quiet client.
 const PHASE: Duration = Duration::from_millis(250);
-
-pub(crate) fn pick<T: Copy>(random: &dyn Random, values: &[T]) -> T {
-    values[usize::try_from(random.below(values.len() as u64)).unwrap_or(0)]
-}
 
 impl Plan {
     /// The plan of a seed.

@@ -33,6 +33,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("executors/api/src/log.rs", "rotates a log"),
     ("core/test", "is for tests"),
     ("raft-store/sim", "is for tests"),
+    ("raft-store/sim-hosts", "is for tests"),
     ("executors/conformance", "is for tests"),
 ];
 

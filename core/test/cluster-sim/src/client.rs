@@ -12,7 +12,7 @@ use quorate_macros::async_impl;
 use quorate_resources::incarnation::{Fence, serves};
 use quorate_resources::{DeleteOptions, Error, Object, ObjectList, Objects};
 use quorate_seams::{Host, Seams, timeout};
-use quorate_sim::Flow;
+use quorate_sim_hosts::Flow;
 use quorate_store::Error as StoreError;
 use quorate_types::{GroupKind, ObjectKey, Selector};
 use std::sync::Arc;

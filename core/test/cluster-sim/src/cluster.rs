@@ -10,7 +10,7 @@ use quorate_resources::Registry;
 use quorate_resources::incarnation::Fence;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Host, Seams, SharedClock, SharedDisk, SharedRandom, World};
-use quorate_sim::Wan;
+use quorate_sim_hosts::Wan;
 use quorate_types::{ClusterId, Revision};
 use std::collections::BTreeMap;
 use std::fmt;

@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use crate::server::SERVERS;
 use quorate_seams::Host;
-use quorate_sim::Flow;
+use quorate_sim_hosts::Flow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

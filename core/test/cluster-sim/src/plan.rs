@@ -4,7 +4,7 @@ use crate::chaos::Fault;
 use crate::disaster::Disaster;
 use crate::workload::Workload;
 use quorate_seams::{Host, Random};
-use quorate_sim::Distances;
+use quorate_sim_hosts::Distances;
 use std::time::Duration;
 
 /// Time between two renewals of a node's lease. The times of nodes are a quarter of their defaults, because a run costs

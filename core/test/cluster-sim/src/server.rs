@@ -1,18 +1,13 @@
 //! The machines of servers. They found, join and restore their cluster with the launcher that `quorate` uses, and are
 //! restarted when they end, as by systemd.
 
-mod disk;
 mod platform;
 mod process;
 mod slow_store;
-mod state;
 mod transport;
-
-pub(crate) use disk::{copy_dir, remove_dir};
 
 use crate::cluster::Cluster;
 use crate::plan::Choices;
-use disk::ServerDisk;
 use futures::future::BoxFuture;
 use platform::SimPlatform;
 use quorate_embedded::{
@@ -21,6 +16,7 @@ use quorate_embedded::{
 };
 use quorate_resources::Objects;
 use quorate_seams::{Crash, Host};
+use quorate_sim_hosts::MemberDisk;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -62,7 +58,7 @@ pub(crate) struct Machine {
     pub(crate) failure: Option<String>,
     /// Whether the writes of its controllers are held up.
     pub(crate) delays_writes: bool,
-    disk: Option<Arc<ServerDisk>>,
+    disk: Option<Arc<MemberDisk>>,
     listener: Option<transport::Listener>,
     called_by: Option<Host>,
 }
@@ -101,7 +97,7 @@ fn host_at(url: &str) -> Host {
 pub(crate) fn launcher(cluster: &Arc<Cluster>, host: Host) -> ServerLauncher {
     cluster.wan.reset(host);
     let (dir, mut state) = (data_dir(cluster, host), cluster.state());
-    let (disk, joins) = (Arc::new(ServerDisk::new(&dir)), state.server(host).joins);
+    let (disk, joins) = (Arc::new(MemberDisk::new(dir.join("member"))), state.server(host).joins);
     state.server(host).disk = Some(disk.clone());
     let join = joins.map(|other| advertised(other).api_url()).into_iter().collect();
     let platform =

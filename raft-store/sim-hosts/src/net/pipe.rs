@@ -16,8 +16,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The direction of a stream.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Traffic {
+pub enum Traffic {
+    /// From the client to the server.
     Requests,
+    /// From the server to the client.
     Replies,
 }
 
@@ -32,13 +34,15 @@ impl Traffic {
 }
 
 /// An item on its way: a value, or the proper end of the stream.
+#[derive(Debug)]
 enum Item<T> {
     Value(T),
     End,
 }
 
 /// The sending end.
-pub(super) struct Sender<T> {
+#[derive(Debug)]
+pub struct Sender<T> {
     net: Arc<Net>,
     flow: Flow,
     last: Monotonic,
@@ -46,7 +50,8 @@ pub(super) struct Sender<T> {
 }
 
 /// The receiving end.
-pub(super) struct Receiver<T> {
+#[derive(Debug)]
+pub struct Receiver<T> {
     net: Arc<Net>,
     flow: Flow,
     traffic: Traffic,
@@ -54,7 +59,9 @@ pub(super) struct Receiver<T> {
 }
 
 /// What the receiver gets.
-pub(super) enum Received<T> {
+#[derive(Debug)]
+pub enum Received<T> {
+    /// The next value.
     Value(T),
     /// The sender has ended the stream.
     End,
@@ -62,7 +69,8 @@ pub(super) enum Received<T> {
     Broken,
 }
 
-pub(super) fn pipe<T>(net: &Arc<Net>, flow: Flow, traffic: Traffic) -> (Sender<T>, Receiver<T>) {
+/// Opens one direction of a stream.
+pub fn pipe<T>(net: &Arc<Net>, flow: Flow, traffic: Traffic) -> (Sender<T>, Receiver<T>) {
     let (send, receive) = mpsc::unbounded_channel();
     let sender = Sender { net: Arc::clone(net), flow, last: net.clock.now(), queue: send };
     (sender, Receiver { net: Arc::clone(net), flow, traffic, queue: receive })
@@ -70,12 +78,17 @@ pub(super) fn pipe<T>(net: &Arc<Net>, flow: Flow, traffic: Traffic) -> (Sender<T
 
 impl<T> Sender<T> {
     /// False if the receiver is gone.
-    pub(super) fn send(&mut self, value: T, bytes: usize) -> bool {
+    pub fn send(&mut self, value: T, bytes: usize) -> bool {
         self.push(Item::Value(value), bytes)
     }
 
+    /// Waits until the receiver is gone.
+    pub async fn closed(&self) {
+        self.queue.closed().await;
+    }
+
     /// Ends the stream properly.
-    pub(super) fn end(mut self) {
+    pub fn end(mut self) {
         self.push(Item::End, 0);
     }
 
@@ -89,7 +102,8 @@ impl<T> Sender<T> {
 }
 
 impl<T> Receiver<T> {
-    pub(super) async fn receive(&mut self) -> Received<T> {
+    /// Waits for what arrives next.
+    pub async fn receive(&mut self) -> Received<T> {
         let Some((at, item)) = self.queue.recv().await else { return Received::Broken };
         let clock = &self.net.clock;
         clock.sleep_until(at).await;

@@ -1,25 +1,32 @@
 //! Consensus' transport over the simulated network.
 
+use super::Net;
 use super::pipe::{Received, Receiver, Traffic, pipe};
-use super::{Net, host_of};
 use crate::wan::Flow;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use quorate_macros::async_impl;
 use quorate_raft::{CallError, Inbound, Method, Peer, Transport};
-use quorate_seams::{SharedClock, spawn, timeout};
-use quorate_types::MemberId;
+use quorate_seams::{Host, SharedClock, spawn, timeout};
+use quorate_types::ClusterId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// The transport of one member.
 #[derive(Debug)]
-pub(crate) struct SimTransport {
-    pub(crate) net: Arc<Net>,
-    pub(crate) member: MemberId,
-    pub(crate) clock: SharedClock,
+pub struct SimTransport {
+    /// The network.
+    pub net: Arc<Net>,
+    /// The member's host.
+    pub host: Host,
+    /// The member's cluster.
+    pub cluster: ClusterId,
+    /// The member's clock.
+    pub clock: SharedClock,
+    /// Finds the host of another member.
+    pub route: fn(&Peer) -> Host,
 }
 
 fn lost(to: &Peer, reason: impl Into<String>) -> CallError {
@@ -33,7 +40,7 @@ fn is_idempotent(method: Method) -> bool {
 
 impl SimTransport {
     fn flow(&self, to: &Peer) -> Flow {
-        Flow::new(host_of(self.member), host_of(to.id), Some(to.lane))
+        Flow::new(self.host, (self.route)(to), Some(to.lane))
     }
 
     /// Waits until a message has arrived. If it is lost, the call ends with the caller's timeout.
@@ -45,10 +52,16 @@ impl SimTransport {
 
     /// The service of a member.
     fn accept(&self, to: &Peer) -> Result<Arc<dyn Inbound>, CallError> {
-        self.net.inbound(to).ok_or_else(|| CallError::NotSent {
-            peer: to.to_string(),
-            reason: "connection refused".to_owned(),
-        })
+        let listener = self.net.listener((self.route)(to));
+        let Some(listener) = listener.filter(|listener| listener.addr == to.addr) else {
+            let reason = "connection refused".to_owned();
+            return Err(CallError::NotSent { peer: to.to_string(), reason });
+        };
+        if listener.cluster != self.cluster || listener.member != to.id {
+            let reason = "another member listens there".to_owned();
+            return Err(CallError::Refused { peer: to.to_string(), reason });
+        }
+        Ok(listener.inbound)
     }
 
     async fn exchange(&self, to: &Peer, method: Method, body: Bytes) -> Result<Bytes, CallError> {
@@ -56,7 +69,7 @@ impl SimTransport {
         let inbound = self.accept(to)?;
         self.duplicate(to, method, &body, &inbound);
         let (send, reply) = oneshot::channel();
-        drop(self.net.control.spawn_on(host_of(to.id), async move {
+        drop(self.net.control.spawn_on((self.route)(to), async move {
             // The caller may have given up.
             let _ = send.send(inbound.call(method, body).await);
         }));
@@ -71,7 +84,7 @@ impl SimTransport {
             return;
         }
         let (net, inbound, body) = (Arc::clone(&self.net), Arc::clone(inbound), body.clone());
-        drop(self.net.control.spawn_on(host_of(to.id), async move {
+        drop(self.net.control.spawn_on((self.route)(to), async move {
             net.clock.sleep(net.delay() * 3).await;
             // The reply to a duplicate is discarded.
             let _ = inbound.call(method, body).await;
@@ -135,7 +148,7 @@ impl Transport for SimTransport {
             }
             out.end();
         });
-        drop(self.net.control.spawn_on(host_of(to.id), async move {
+        drop(self.net.control.spawn_on((self.route)(to), async move {
             let mut served = inbound.append(arriving(arrived, || None));
             while let Some(reply) = served.next().await {
                 let bytes = reply.as_ref().map_or(0, Bytes::len);
@@ -163,7 +176,7 @@ impl Transport for SimTransport {
         let inbound = self.connect(to).await?;
         let (mut out, arrived) = pipe(&self.net, self.flow(to), Traffic::Requests);
         let (send, reply) = oneshot::channel();
-        drop(self.net.control.spawn_on(host_of(to.id), async move {
+        drop(self.net.control.spawn_on((self.route)(to), async move {
             let frames = arriving(arrived, || Some(Err("the sender is gone".to_owned())));
             // The sender may have given up.
             let _ = send.send(inbound.snapshot(frames).await);

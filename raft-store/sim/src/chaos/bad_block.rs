@@ -2,9 +2,9 @@
 
 use super::Chaos;
 use crate::cluster::LOG_DIR;
-use crate::plan::pick;
 use quorate_seams::disk::{self, Disk, Open};
 use quorate_seams::{Crash, SimDisk};
+use quorate_sim_hosts::pick;
 use quorate_types::MemberId;
 use std::io;
 use std::path::Path;

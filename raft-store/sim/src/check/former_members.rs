@@ -33,7 +33,7 @@ async fn split_and_meet(
     forced: MemberId,
     former: &[MemberId],
 ) -> Result<(), String> {
-    cluster.net.set_isolated(forced, &cluster.ids(), true);
+    cluster.set_isolated(forced, &cluster.ids(), true);
     cluster.force_new_cluster(forced);
     start(cluster, forced).await?;
     put(cluster, forced, "split/ours").await?;

@@ -2,9 +2,9 @@
 
 use crate::clients::ask;
 use crate::cluster::Cluster;
-use crate::plan::pick;
 use quorate_member::MemberStore;
 use quorate_seams::{Moment, sleep_until};
+use quorate_sim_hosts::pick;
 use quorate_store::{Error, Store};
 use quorate_types::LeaseId;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ pub(crate) async fn outage(cluster: &Cluster) {
     cluster.clock.sleep(left * tenths / 10).await;
     let members = cluster.ids();
     for member in &members {
-        cluster.net.set_isolated(*member, &members, true);
+        cluster.set_isolated(*member, &members, true);
     }
     cluster.clock.sleep(2 * election).await;
     if let Some(core) = cluster.leader() {
@@ -66,7 +66,7 @@ pub(crate) async fn outage(cluster: &Cluster) {
     }
     cluster.clock.sleep(lease.ttl).await;
     // The former leader's links return first, so that it usually wins, and commits what is in its log.
-    cluster.net.set_isolated(id, &members, false);
+    cluster.set_isolated(id, &members, false);
     cluster.clock.sleep(election).await;
     cluster.net.heal();
     if let Err(error) = renew(cluster, lease.id).await {

@@ -65,7 +65,7 @@ fn bare_majority(cluster: &Cluster, avoided: Option<MemberId>) -> Option<Vec<Mem
 pub(crate) async fn demand_of_a_majority(cluster: &Cluster, history: &History) {
     let Some(majority) = &bare_majority(cluster, None) else { return };
     for outside in cluster.with_health(Health::Up).iter().filter(|id| !majority.contains(id)) {
-        cluster.net.set_isolated(*outside, majority, true);
+        cluster.set_isolated(*outside, majority, true);
     }
     demand(cluster, history, majority, &format!("among {majority:?}")).await;
     cluster.net.heal();
@@ -78,7 +78,7 @@ pub(crate) async fn demand_in_a_partial_partition(cluster: &Cluster, history: &H
     let Some(majority) = bare_majority(cluster, leader) else { return };
     let cuts = partial_cuts(cluster, &majority, leader);
     for (from, to) in &cuts {
-        cluster.net.set_cut(*from, *to, true);
+        cluster.set_cut(*from, *to, true);
     }
     cluster.must_progress.store(true, Ordering::Relaxed);
     let deadline = cluster.control.now() + cluster.plan.stretch(RECOVERY);

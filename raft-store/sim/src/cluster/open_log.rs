@@ -1,10 +1,10 @@
 //! Opens the log of a member, and repairs it as `Member::start` does.
 
 use super::{CLUSTER, Cluster, Failure, LOG_DIR};
-use crate::net::SimTransport;
 use quorate_log::{Identity, RaftLog};
 use quorate_mvcc::Mvcc;
 use quorate_raft::{Error, LogRepair, Rebuild};
+use quorate_sim_hosts::SimTransport;
 use quorate_types::MemberId;
 use std::path::Path;
 

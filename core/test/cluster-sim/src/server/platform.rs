@@ -1,6 +1,5 @@
 //! Connects the launcher of a server to the simulated world.
 
-use super::state::SavedState;
 use super::transport::{Listener, PeerTransport};
 use super::{RETRY, address, host_at};
 use crate::client::{LIMIT, request_within};
@@ -12,6 +11,7 @@ use quorate_member::{MemberOptions, Platform};
 use quorate_mvcc::StateDb;
 use quorate_raft::{Inbound, Transport};
 use quorate_seams::{Host, Task, spawn};
+use quorate_sim_hosts::SavedState;
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::path::Path;

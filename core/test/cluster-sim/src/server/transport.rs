@@ -9,7 +9,7 @@ use futures::{StreamExt, future};
 use quorate_macros::async_impl;
 use quorate_raft::{CallError, Inbound, Method, Peer, Transport};
 use quorate_seams::{Host, spawn, timeout};
-use quorate_sim::Flow;
+use quorate_sim_hosts::Flow;
 use quorate_types::{ClusterId, MemberId};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
