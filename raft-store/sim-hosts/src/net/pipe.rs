@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How long a connection survives a cut link.
+/// How long a connection survives a cut link, by default.
 const KEEP_ALIVE: Duration = Duration::from_millis(600);
 /// The additional delay of a stream's data after packet loss.
 const RETRANSMIT: Duration = Duration::from_millis(60);
-/// How often a cut link is checked.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How often a cut link is checked before the connection breaks.
+const POLLS: u32 = 30;
 
 /// The direction of a stream.
 #[derive(Clone, Copy, Debug)]
@@ -55,6 +55,7 @@ pub struct Receiver<T> {
     net: Arc<Net>,
     flow: Flow,
     traffic: Traffic,
+    keep_alive: Duration,
     queue: mpsc::UnboundedReceiver<(Monotonic, Item<T>)>,
 }
 
@@ -73,7 +74,10 @@ pub enum Received<T> {
 pub fn pipe<T>(net: &Arc<Net>, flow: Flow, traffic: Traffic) -> (Sender<T>, Receiver<T>) {
     let (send, receive) = mpsc::unbounded_channel();
     let sender = Sender { net: Arc::clone(net), flow, last: net.clock.now(), queue: send };
-    (sender, Receiver { net: Arc::clone(net), flow, traffic, queue: receive })
+    (
+        sender,
+        Receiver { net: Arc::clone(net), flow, traffic, keep_alive: KEEP_ALIVE, queue: receive },
+    )
 }
 
 impl<T> Sender<T> {
@@ -102,18 +106,24 @@ impl<T> Sender<T> {
 }
 
 impl<T> Receiver<T> {
+    /// Sets how long the connection survives a cut link.
+    #[must_use]
+    pub fn keep_alive(self, keep_alive: Duration) -> Self {
+        Self { keep_alive, ..self }
+    }
+
     /// Waits for what arrives next.
     pub async fn receive(&mut self) -> Received<T> {
         let Some((at, item)) = self.queue.recv().await else { return Received::Broken };
         let clock = &self.net.clock;
         clock.sleep_until(at).await;
-        let give_up = clock.now() + KEEP_ALIVE;
+        let give_up = clock.now() + self.keep_alive;
         while self.net.is_cut(self.flow) {
             if clock.now() >= give_up {
                 self.queue.close();
                 return Received::Broken;
             }
-            clock.sleep(POLL_INTERVAL).await;
+            clock.sleep(self.keep_alive / POLLS).await;
         }
         if self
             .net
