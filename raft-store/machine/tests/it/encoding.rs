@@ -50,12 +50,18 @@ async fn stored_plan(cluster: &Cluster) -> bytes::Bytes {
 async fn many_bytes_cost_their_size_and_small_values_of_the_map_stay_json() {
     let cluster = Cluster::start(&[&only(Plans)]).await;
     let plans = cluster.client::<Plans>(0);
-    let plan: Vec<u8> = (0..=255).cycle().take(600_000).collect();
-    plans.execute(plan.clone()).await.unwrap().unwrap();
-    assert_eq!(stored_plan(&cluster).await.len(), 600_006);
-    assert!(plans.get("plan").await.unwrap().unwrap() == plan);
-    assert!(plans.execute(vec![1, 200]).await.unwrap() == Ok(Some(plan)));
+    plans.execute(vec![200; 2000]).await.unwrap().unwrap();
+    // As JSON, this answer would be too large to be remembered.
+    let id = plans.request_id();
+    for _ in 0..2 {
+        assert_eq!(plans.execute_once(id, vec![1, 200]).await.unwrap(), Ok(Some(vec![200; 2000])));
+    }
     assert_eq!(stored_plan(&cluster).await, "[1,200]");
+
+    let plan: Vec<u8> = (0..=255).cycle().take(600_000).collect();
+    plans.execute_once(plans.request_id(), plan.clone()).await.unwrap().unwrap();
+    assert_eq!(stored_plan(&cluster).await.len(), 600_006);
+    assert!(plans.get("plan").await.unwrap() == Some(plan));
 }
 
 #[test]
