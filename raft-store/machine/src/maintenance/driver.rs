@@ -19,6 +19,8 @@ use std::time::Duration;
 
 /// The pause after a step that the store has not taken.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// A lasting failure is logged this often.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// A long wait looks at the wall clock this often, because that may have been set.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -58,9 +60,13 @@ struct Driver {
 
 impl Driver {
     async fn run(self) {
+        let mut quiet_until = self.clock.now();
         while let Err(error) = self.drive().await {
-            let machine = self.machine.name;
-            tracing::debug!(machine, step = ?self.command, %error, "cannot maintain a state machine");
+            if !error.is_transient() && self.clock.now() >= quiet_until {
+                let machine = self.machine.name;
+                tracing::warn!(machine, %error, "cannot fire timers, build indexes or migrate");
+                quiet_until = self.clock.now() + WARNING_INTERVAL;
+            }
             self.clock.sleep(RETRY_INTERVAL).await;
         }
     }
@@ -157,6 +163,92 @@ impl Driver {
                 return;
             }
             self.clock.sleep_until(now + left.min(CLOCK_INTERVAL)).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Schema, State, StateMachine, Timer};
+    use bytes::Bytes;
+    use quorate_macros::async_impl;
+    use quorate_seams::{ManualClock, Seams, spawn};
+    use quorate_store::MemoryStore;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    const HOUR: Duration = Duration::from_hours(1);
+    const ALARM: Timer<u32> = Timer::new("alarm");
+
+    /// Sets an alarm for some hours from now.
+    struct Alarms;
+
+    impl StateMachine for Alarms {
+        const NAME: &'static str = "alarms";
+        type Command = Option<u32>;
+        type Response = ();
+        type Rejection = ();
+        type Value = ();
+
+        fn schema(schema: &mut Schema<Self>) {
+            schema.timer(ALARM, |_| None);
+        }
+
+        fn apply(&self, state: &mut State<'_>, hours: Option<u32>) -> Result<(), ()> {
+            if let Some(hours) = hours {
+                state.timer(ALARM).set(&hours, state.now() + hours * HOUR);
+            }
+            Ok(())
+        }
+    }
+
+    #[derive(Debug)]
+    struct Counting {
+        proposer: Arc<dyn Proposer>,
+        steps: Arc<AtomicUsize>,
+    }
+
+    #[async_impl]
+    impl Proposer for Counting {
+        async fn propose(
+            &self,
+            name: &str,
+            command: Bytes,
+        ) -> Result<(Revision, Bytes), StoreError> {
+            self.steps.fetch_add(1, Ordering::Relaxed);
+            self.proposer.propose(name, command).await
+        }
+    }
+
+    #[tokio::test]
+    async fn a_step_is_proposed_only_when_a_timer_is_due() {
+        let clock = ManualClock::new();
+        let store: SharedStore = MemoryStore::new(clock.clone());
+        let mut machines = Machines::default();
+        machines.add(Alarms);
+        machines.set_clock(clock.clone());
+        let proposer = machines.in_memory(store.clone()).await.unwrap();
+        let alarms = machines.client::<Alarms>(store.clone(), proposer.clone(), &Seams::system());
+        let alarms = alarms.unwrap();
+        let steps = Arc::default();
+        let counting: Arc<dyn Proposer> =
+            Arc::new(Counting { proposer, steps: Arc::clone(&steps) });
+        let _drivers = spawn(machines.maintain(&store, &counting));
+        // There is one thread and no I/O, so all other tasks come to rest while this one yields.
+        let steps_in_an_hour = async || {
+            clock.advance(HOUR);
+            for _ in 0..50 {
+                tokio::task::yield_now().await;
+            }
+            steps.swap(0, Ordering::Relaxed)
+        };
+        assert_eq!(steps_in_an_hour().await, 2, "one of each kind at the start");
+
+        for hours in [4, 2] {
+            alarms.execute(Some(hours)).await.unwrap().unwrap();
+        }
+        for expected in [0, 1, 0, 1, 0, 0] {
+            assert_eq!(steps_in_an_hour().await, expected);
         }
     }
 }

@@ -19,8 +19,11 @@ use quorate_types::Revision;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The most rows that one request asks for. It is etcd's default limit of a transaction.
-const REQUEST_ROWS: usize = 128;
+/// The most keys that the first request of a query asks for. Each later one doubles what it has,
+/// because a store may count the rest of the range for each.
+const FIRST_REQUEST_KEYS: usize = 256;
+/// The most rows that one transaction reads, which is etcd's default limit.
+const TRANSACTION_ROWS: usize = 128;
 /// How often a query starts over because its revision is not available.
 const MAX_RESTARTS: usize = 3;
 
@@ -140,8 +143,8 @@ impl Reader {
         let mut rows = Vec::new();
         let mut continues_after = None;
         while rows.len() < limit && !span.is_empty() {
-            let request = direction.request(&span).limit(REQUEST_ROWS.min(limit - rows.len()));
-            let request = self.pin(request, revision);
+            let wanted = FIRST_REQUEST_KEYS.max(rows.len()).min(limit - rows.len());
+            let request = self.pin(direction.request(&span).limit(wanted), revision);
             let found = match direction {
                 Direction::Ascending => self.store.page(request).await?,
                 // A member takes the count of this answer from the totals in its tree of keys.
@@ -150,7 +153,9 @@ impl Reader {
             revision.get_or_insert(found.revision);
             continues_after =
                 if found.more { found.kvs.last().map(|kv| kv.key.clone()) } else { None };
-            rows.extend(self.rows_of(found.kvs, revision).await?);
+            for part in found.kvs.chunks(TRANSACTION_ROWS) {
+                rows.extend(self.rows_of(part, revision).await?);
+            }
             let Some(last) = &continues_after else { break };
             direction.skip_key(&mut span, last);
         }
@@ -160,12 +165,11 @@ impl Reader {
     /// The rows that keys of [`Reader::keyspace`] stand for.
     async fn rows_of(
         &self,
-        found: Vec<KeyValue>,
+        found: &[KeyValue],
         revision: Option<Revision>,
     ) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        let index = match self.declared_index()? {
-            Some(index) if !found.is_empty() => index,
-            _ => return Ok(found.into_iter().map(|kv| (kv.key, kv.value)).collect()),
+        let Some(index) = self.declared_index()? else {
+            return Ok(found.iter().map(|kv| (kv.key.clone(), kv.value.clone())).collect());
         };
         let keys: Vec<_> = found.iter().map(|entry| index.row_key(&entry.value)).collect();
         let requests =

@@ -98,23 +98,31 @@ async fn a_migration_and_a_build_survive_a_crash_of_all_members() {
     for at in 0..3 {
         cluster.launch(at, &new).await;
     }
-
-    // Nothing is maintained before the members have published.
-    let jobs = cluster.client::<Jobs<MIGRATED>>(cluster.leader().await);
-    let hasty = jobs.clone().activation_timeout(Duration::ZERO);
-    let request = jobs.request_id();
-    let take = Command::Take("a".into());
-    let early = hasty.execute_once(request, take.clone()).await;
-    assert!(early.is_err_and(|error| error.is_transient()));
-    assert!(hasty.index(BY_QUEUE).all().await.is_err_and(|error| error.is_transient()));
-
     for at in 0..3 {
         cluster.publish(at).await.unwrap();
     }
-    assert_eq!(jobs.execute_once(request, take).await.unwrap(), Ok(Some(2999)));
+    let jobs = cluster.client::<Jobs<MIGRATED>>(0);
+    assert_eq!(execute(&jobs, Command::Take("a".into())).await, Ok(Some(2999)));
     assert_eq!(jobs.index(BY_QUEUE).get_all(&("a".to_owned(), 1)).count().await.unwrap(), 2999);
     assert_eq!(jobs.table(JOBS).all().count().await.unwrap(), 2999);
     cluster.agrees().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_that_comes_before_its_index_keeps_its_id() {
+    let mut cluster = Cluster::start(&[&only(Jobs::<BARE>)]).await;
+    execute(&cluster.client::<Jobs<BARE>>(0), insert([1], &job("a", 0))).await.unwrap();
+    // Nothing is built before the member has published.
+    cluster.launch(0, &only(Jobs::<INDEXED>)).await;
+    let jobs = cluster.client::<Jobs<INDEXED>>(cluster.leader().await);
+    let hasty = jobs.clone().activation_timeout(Duration::ZERO);
+    let request = jobs.request_id();
+    let take = Command::Take("a".into());
+    assert!(matches!(hasty.execute_once(request, take.clone()).await, Err(Error::NotReady { .. })));
+    assert!(matches!(hasty.index(BY_QUEUE).all().await, Err(Error::NotReady { .. })));
+
+    cluster.publish(0).await.unwrap();
+    assert_eq!(jobs.execute_once(request, take).await.unwrap(), Ok(Some(1)));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -154,7 +154,7 @@ fn ranges_and_uniqueness_agree_with_the_model() {
             match jobs.execute(command) {
                 Ok(Ok(_)) if is_applied => {}
                 Err(Error::Duplicate { index, .. }) if !is_applied && index == "name" => {
-                    duplicates += 1
+                    duplicates += 1;
                 }
                 other => panic!("{other:?}"),
             }
