@@ -1,12 +1,20 @@
 //! `quorate-bench runtime`: tables and placement.
 
+mod inserts;
+mod lookups;
 mod planning;
+mod users;
 
 use crate::Outcome;
 use clap::ValueEnum;
+use std::path::PathBuf;
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Scenario {
+    /// Lookups by key, range and index in a large table and in a small one.
+    Lookups,
+    /// Inserts with one index on three members.
+    Inserts,
     /// Plans for 100,000 shards on 500 instances.
     Planning,
 }
@@ -18,12 +26,23 @@ pub(crate) struct Options {
     /// How often to measure.
     #[arg(long, value_name = "N", default_value_t = 3)]
     rounds: usize,
+    /// The size of the large table of `lookups`.
+    #[arg(long, value_name = "N", default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..))]
+    rows: u64,
+    /// The program of benches/hiqlite, which `inserts` then runs in turn.
+    #[arg(long, value_name = "PROGRAM")]
+    hiqlite: Option<PathBuf>,
+    /// The directory for all data.
+    #[arg(long, env = "BENCH_DIR", default_value_os_t = std::env::temp_dir())]
+    dir: PathBuf,
 }
 
 pub(crate) async fn run(options: Options) -> Outcome<()> {
     let chosen = &options.scenarios[..];
     for scenario in if chosen.is_empty() { Scenario::value_variants() } else { chosen } {
         match scenario {
+            Scenario::Lookups => lookups::run(&options).await?,
+            Scenario::Inserts => inserts::run(&options).await?,
             Scenario::Planning => planning::run(&options)?,
         }
     }

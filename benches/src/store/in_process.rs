@@ -60,7 +60,7 @@ async fn measure<F: Future<Output = Outcome<()>> + Send + 'static>(
 }
 
 /// Starts a cluster in a directory and waits for its leader, which is first in the result.
-pub(super) async fn start(
+pub(crate) async fn start(
     root: &Path,
     members: usize,
     adapt: impl Fn(MemberOptions) -> MemberOptions,

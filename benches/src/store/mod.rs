@@ -3,8 +3,8 @@
 //! The comparison with etcd is in `benches/peers`.
 
 mod data;
-mod in_process;
-mod load;
+pub(crate) mod in_process;
+pub(crate) mod load;
 mod machine;
 
 use crate::Outcome;
