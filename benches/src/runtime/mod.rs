@@ -2,6 +2,7 @@
 
 mod inserts;
 mod lookups;
+mod ownership;
 mod planning;
 mod users;
 
@@ -17,6 +18,10 @@ enum Scenario {
     Inserts,
     /// Plans for 100,000 shards on 500 instances.
     Planning,
+    /// How long a shard has no owner, in a planned move and after a kill.
+    Ownership,
+    /// Writes and traffic of an idle cluster, with 100 shards and with 100,000.
+    Rest,
 }
 
 #[derive(Debug, clap::Args)]
@@ -44,6 +49,8 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
             Scenario::Lookups => lookups::run(&options).await?,
             Scenario::Inserts => inserts::run(&options).await?,
             Scenario::Planning => planning::run(&options)?,
+            Scenario::Ownership => ownership::run(&options).await?,
+            Scenario::Rest => ownership::rest(&options).await?,
         }
     }
     Ok(())
