@@ -8,7 +8,7 @@ KEEP ?= 0
 BUILD = $(if $(BIN),@:,$(CARGO) build)
 BUILT = $(or $(BIN),$(CARGO_TARGET_DIR)/release)
 
-.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-page bench-peers bench-runtime bench-scale bench-showcase bench-store sim sim-cluster mutants mutants-cluster differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-page bench-peers bench-runtime bench-scale bench-showcase bench-store sim sim-cluster sim-runtime mutants mutants-cluster mutants-runtime differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -18,8 +18,8 @@ FAULTS ?= 200
 SEED_OF_FAULTS = $(or $(SEED),1)
 
 help:
-	@echo "make demo         a cluster of three members and three nodes, and how it survives failures"
-	@echo "make demo KEEP=1  the same, left running at the end"
+	@echo "make demo         a sharded service, then a cluster that runs pods, and how they survive failures"
+	@echo "make demo KEEP=1  the same, with the pods left running at the end"
 	@echo "make showcase     a movie recommender of five services, autoscaled under load"
 	@echo "make test         every test and doctest: CRATE=quorate-dns for those of one crate, DOCTESTS=0 for no doctests"
 	@echo "make install      installs mini-kube, its shim and quorate-etcd into ~/.cargo/bin, or BINDIR; make uninstall removes them"
@@ -30,7 +30,8 @@ help:
 	@echo "make release-check licences, packages, macOS, plain cargo, semver and upgrades from earlier releases: CHECKS=semver for one of them"
 	@echo "make sim          the store in a simulated world: SEEDS=10000 for many, SEED=123 replays one"
 	@echo "make sim-cluster  servers, controllers, scheduler and agents in a simulated world: SEEDS and SEED likewise"
-	@echo "make mutants      deliberate bugs, and how many seeds find each; make mutants-cluster for those above the store"
+	@echo "make sim-runtime  instances, tables and placement in a simulated world: SEEDS and SEED likewise"
+	@echo "make mutants      deliberate bugs, and how many seeds find each; also mutants-cluster and mutants-runtime"
 	@echo "make differential random operations on quorate-etcd and on a stock etcd, compared: OPS=200000 SEED=7"
 	@echo "make torture      real processes of the store, KILLS=500 killed and FAULTS=200 with failing disks; crashes at every sync (as root)"
 	@echo "make faults       servers, agents and networks of a whole cluster fail (as root): SCENARIOS='calm mixed:7' JOBS=2"
@@ -61,9 +62,12 @@ prepare-tests:
 # the same reason nothing is kept for incremental compilation, which makes a first build a sixth longer.
 # `make demo DEMO=--workspace` shares its build with the tests instead.
 PLAIN = quorate-types quorate-seams quorate-log quorate-mvcc quorate-raft quorate-resources bytes h2 http openraft serde_json tokio ring lz4-sys
-DEMO ?= --package quickstart --config profile.dev.incremental=false $(foreach crate,$(PLAIN),--config profile.dev.package.$(crate).opt-level=0)
+DEMO ?= --package sharded --package quickstart --config profile.dev.incremental=false $(foreach crate,$(PLAIN),--config profile.dev.package.$(crate).opt-level=0)
 demo: prepare
 	$(CARGO) build $(DEMO) --bins
+	@echo "A sharded service on five processes (examples/sharded)"
+	@$(CARGO_TARGET_DIR)/debug/sharded-demo
+	@echo "Pods on three members and three nodes (examples/quickstart)"
 	@KEEP=$(KEEP) $(CARGO_TARGET_DIR)/debug/quickstart
 
 # SHOWCASE=--short for the form that takes less time; SHOWCASE='--wasm FILE' for one with WebAssembly.
@@ -131,13 +135,14 @@ lint: prepare-tests
 
 sim mutants: SIMULATION = quorate-sim
 sim-cluster mutants-cluster: SIMULATION = quorate-cluster-sim
+sim-runtime mutants-runtime: SIMULATION = quorate-runtime-sim
 
-sim sim-cluster:
+sim sim-cluster sim-runtime:
 	$(CARGO) build --quiet --profile sim --package $(SIMULATION)
 	@$(CARGO_TARGET_DIR)/sim/$(SIMULATION) $(if $(SEED),$(SEED),--seeds $(SEEDS) --from $(FROM))
 
 # Apart, so that the program with switches for bugs is never taken for the other.
-mutants mutants-cluster:
+mutants mutants-cluster mutants-runtime:
 	$(CARGO) build --quiet --profile sim --package $(SIMULATION) --features mutants --target-dir $(CARGO_TARGET_DIR)/mutants
 	@$(CARGO_TARGET_DIR)/mutants/sim/$(SIMULATION) --mutants $(LIMIT) $(MUTANTS)
 

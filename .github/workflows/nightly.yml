@@ -27,6 +27,8 @@ jobs:
           # Other seeds every night.
           - name: store simulation
             run: make sim SEEDS=10000 FROM="${GITHUB_RUN_NUMBER}0000"
+          - name: runtime simulation
+            run: make sim-runtime SEEDS=2000 FROM="${GITHUB_RUN_NUMBER}0000"
           - name: cluster simulation
             run: make sim-cluster SEEDS=2000 FROM="${GITHUB_RUN_NUMBER}0000"
           - name: api-differential

@@ -1,0 +1,60 @@
+//! The simulation of `quorate-runtime` itself: an application that uses all its parts, under all faults.
+//!
+//! `make sim-runtime` runs it, and `docs/control-plane/simulation.md` describes the faults and the invariants.
+
+mod jobs;
+mod messages;
+
+use jobs::{Jobs, JobsService};
+use messages::{Messages, MessagesService};
+use quorate_runtime::{Instance, InstanceBuilder, Result};
+use quorate_simulation::{Application, Fault, Process, Simulation};
+use std::time::Duration;
+
+/// Two releases of the application, with restores.
+pub fn simulation() -> Simulation {
+    Simulation::new(Both::default).releases(2).with(Fault::Restore)
+}
+
+#[derive(Default)]
+struct Both {
+    messages: Messages,
+    jobs: Jobs,
+}
+
+impl Application for Both {
+    type Service = (MessagesService, JobsService);
+
+    fn configure(&self, builder: InstanceBuilder, process: &Process) -> InstanceBuilder {
+        // With so short a history, watches that are cut off have to list again.
+        let builder = builder.history(Duration::from_secs(8));
+        self.jobs.configure(self.messages.configure(builder, process), process)
+    }
+
+    async fn start(&self, instance: &Instance, process: &Process) -> Result<Self::Service> {
+        let messages = self.messages.start(instance, process).await?;
+        let jobs = self.jobs.start(instance, process).await?;
+        Ok((messages, jobs))
+    }
+
+    async fn request(&self, (messages, jobs): &Self::Service, process: &Process) -> Result<()> {
+        if process.random(10) == 0 {
+            self.jobs.request(jobs, process).await
+        } else {
+            self.messages.request(messages, process).await
+        }
+    }
+
+    async fn check(&self, (messages, jobs): &Self::Service, process: &Process) -> Result<()> {
+        self.jobs.check(jobs, process).await?;
+        self.messages.check(messages, process).await
+    }
+
+    fn restored(&self) {
+        self.messages.restored();
+    }
+}
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../../docs/control-plane/simulation.md")]
+struct Manual;

@@ -1,0 +1,43 @@
+//! Runs seeds of the runtime and prints their results; see `--help`. `RUST_LOG=info` adds the log of all instances.
+
+use quorate_sim::{Report, Simulation, mutant};
+use quorate_simulation::Counts;
+use std::ops::Add;
+use std::process::ExitCode;
+use tracing_subscriber::EnvFilter;
+
+/// A run allocates constantly, from a single thread.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+const RUNTIME: Simulation<Counts> = Simulation {
+    subject: "the instances of an application",
+    target: "sim-runtime",
+    simulate,
+    sum: Counts::add,
+    mutants: &[
+        mutant("found-without-all", "seeds found a cluster without those that do not answer"),
+        mutant("grant-outlives-lease", "an owner works on when its lease has ended"),
+        mutant("ignore-fence", "a command is applied whatever its fence"),
+        mutant("no-failover", "the items of a lost instance get no new owner"),
+    ],
+};
+
+fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
+    if let Ok(filter) = EnvFilter::try_from_default_env() {
+        // The simulation's own lines have the virtual time.
+        tracing_subscriber::fmt().with_env_filter(filter).without_time().init();
+    }
+    RUNTIME.main()
+}
+
+fn simulate(seed: u64) -> Report<Counts> {
+    let report = quorate_runtime_sim::simulation().run_on_this_thread(seed);
+    Report {
+        seed,
+        hash: report.hash,
+        violations: report.violations.iter().map(ToString::to_string).collect(),
+        counts: report.counts,
+        plan: report.events.join("\n"),
+    }
+}

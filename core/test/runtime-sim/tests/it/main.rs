@@ -1,0 +1,7 @@
+//! A few seeds for every test run, and proof that each check can fail.
+
+mod planted;
+mod seeds;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,0 +1,154 @@
+//! An application that breaks one invariant on purpose. `make mutants-runtime` breaks the runtime instead.
+
+use quorate_runtime::seams::sync::Mutex;
+use quorate_runtime::store::Txn;
+use quorate_runtime::{Fence, Instance, InstanceBuilder, Policy, Result, Serving};
+use quorate_simulation::{Application, Fault, Invariant, Process, Simulation};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Flaw {
+    None,
+    FoundsAlone,
+    RevokesLeases,
+    RevivesGrants,
+    HasNoCapacity,
+    NeverStarts,
+    Panics,
+    FailsRequests,
+    FailsCheck,
+    UsesStatic,
+}
+
+struct Flawed {
+    flaw: Flaw,
+    /// Those of all grants so far, in order.
+    fences: Arc<Mutex<Vec<Fence>>>,
+}
+
+impl Flawed {
+    fn replaced_fence(&self) -> Option<Fence> {
+        let fences = self.fences.lock();
+        let (last, earlier) = fences.split_last()?;
+        earlier.iter().rfind(|fence| fence.key() == last.key()).cloned()
+    }
+}
+
+impl Application for Flawed {
+    type Service = (Instance, Serving);
+
+    fn configure(&self, builder: InstanceBuilder, process: &Process) -> InstanceBuilder {
+        match self.flaw {
+            Flaw::FoundsAlone => builder.seeds([format!("10.0.0.{}:7400", process.host())]),
+            Flaw::HasNoCapacity => builder.capacity(1),
+            _ => builder,
+        }
+    }
+
+    async fn start(&self, instance: &Instance, _: &Process) -> Result<Self::Service> {
+        if self.flaw == Flaw::NeverStarts {
+            return Err("no licence".into());
+        }
+        let shards = instance.placement::<u8, ()>("shards", Policy::new()).await?;
+        shards.insert_all((0..4).map(|shard| (shard, ()))).await?;
+        let fences = self.fences.clone();
+        let serving = shards.serve(move |assignment| {
+            let fences = fences.clone();
+            async move {
+                let grant = assignment.acquire().await;
+                fences.lock().push(grant.fence());
+                Ok(())
+            }
+        });
+        Ok((instance.clone(), serving))
+    }
+
+    async fn request(&self, (instance, _): &Self::Service, process: &Process) -> Result<()> {
+        static CALLS: AtomicU64 = AtomicU64::new(0);
+        let store = instance.store();
+        match self.flaw {
+            Flaw::RevokesLeases if process.random(8) == 0 => {
+                for lease in store.leases().await? {
+                    store.lease_revoke(lease).await?;
+                }
+            }
+            Flaw::RevivesGrants => {
+                if let Some(fence) = self.replaced_fence() {
+                    store.txn(Txn::put(fence.key().to_vec(), fence.value().to_vec())).await?;
+                }
+            }
+            Flaw::Panics => panic!("a planted panic"),
+            Flaw::FailsRequests => return Err("out of paper".into()),
+            Flaw::UsesStatic => {
+                process.sleep(Duration::from_millis(CALLS.fetch_add(1, Ordering::Relaxed))).await;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn check(&self, _: &Self::Service, _: &Process) -> Result<()> {
+        if self.flaw == Flaw::FailsCheck { Err("not yet".into()) } else { Ok(()) }
+    }
+}
+
+fn simulation(flaw: Flaw, faults: &[Fault]) -> Simulation {
+    Simulation::new(move || Flawed { flaw, fences: Arc::default() })
+        .instances(3)
+        .faults(faults.iter().copied())
+        .duration(Duration::from_secs(if faults.is_empty() { 1 } else { 20 }))
+        .settle_timeout(Duration::from_secs(20))
+}
+
+#[track_caller]
+fn assert_found(flaw: Flaw, faults: &[Fault], invariant: Invariant, text: &str) {
+    let mut others = Vec::new();
+    for violation in (1..=20).flat_map(|seed| simulation(flaw, faults).run(seed).violations) {
+        if violation.invariant == invariant && violation.message.contains(text) {
+            return;
+        }
+        others.push(violation);
+    }
+    panic!("{flaw:?} is not found as {invariant:?}: {others:#?}");
+}
+
+#[test]
+fn the_application_passes_without_a_flaw() {
+    simulation(Flaw::None, &[Fault::Partition, Fault::Drain]).test([1]);
+}
+
+#[test]
+fn two_clusters_are_found() {
+    assert_found(Flaw::FoundsAlone, &[], Invariant::OneCluster, "two clusters");
+}
+
+#[test]
+fn two_owners_are_found() {
+    assert_found(Flaw::RevokesLeases, &[Fault::Partition], Invariant::OneOwner, "begins while");
+}
+
+#[test]
+fn a_write_of_a_former_owner_is_found() {
+    assert_found(Flaw::RevivesGrants, &[Fault::Drain], Invariant::Fencing, "after the next grant");
+}
+
+#[test]
+fn an_item_without_an_owner_is_found() {
+    assert_found(Flaw::HasNoCapacity, &[], Invariant::Placed, "shards");
+}
+
+#[test]
+fn failures_of_the_application_are_reported_with_their_cause() {
+    assert_found(Flaw::NeverStarts, &[], Invariant::Recovery, "no licence");
+    assert_found(Flaw::Panics, &[], Invariant::NoPanic, "a planted panic");
+    assert_found(Flaw::FailsRequests, &[], Invariant::Application, "out of paper");
+    assert_found(Flaw::FailsCheck, &[], Invariant::Application, "not yet");
+}
+
+#[test]
+#[should_panic(expected = "does not replay")]
+fn an_application_that_is_not_deterministic_fails_its_test() {
+    simulation(Flaw::UsesStatic, &[]).test([1]);
+}

@@ -1,0 +1,39 @@
+//! The kinds of faults.
+
+/// A kind of fault or operation. Each seed uses a random subset of those that are switched on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Fault {
+    /// One process is killed, or all are. Writes to the log that were not synced may be lost or torn.
+    Crash,
+    /// A process stands still, often for longer than its lease, and then goes on.
+    Pause,
+    /// A disk takes up to 300 ms for each operation.
+    SlowDisk,
+    /// Links are cut: around one host, between two groups, in one direction, or at random.
+    Partition,
+    /// Messages are delayed, lost and duplicated, and connections are reset.
+    BadNetwork,
+    /// Clocks run up to 2 % fast or slow, and wall clocks jump by up to 30 seconds.
+    Clocks,
+    /// An instance is added.
+    Join,
+    /// An instance drains. Then it takes items again, or restarts.
+    Drain,
+    /// An instance leaves for good.
+    Leave,
+    /// An instance comes back with an empty disk.
+    LostDisk,
+    /// An instance dies, and never comes back.
+    LostHost,
+    /// The voters are stopped, and the cluster goes on from a backup or from one voter's data. This loses acknowledged
+    /// writes, so it is off by default: see [`Application::restored`](crate::Application::restored).
+    Restore,
+}
+
+impl Fault {
+    pub(crate) const OF_PROCESSES: &[Self] = &[Self::Crash, Self::Pause, Self::SlowDisk];
+    pub(crate) const OF_SURROUNDINGS: &[Self] = &[Self::Partition, Self::BadNetwork, Self::Clocks];
+    pub(crate) const OF_MEMBERSHIP: &[Self] =
+        &[Self::Join, Self::Drain, Self::Leave, Self::LostDisk, Self::LostHost];
+}

@@ -1,0 +1,124 @@
+//! Hosts, and how their processes start and end. Faults overlap, so each step does nothing if it no longer applies.
+
+mod network;
+mod platform;
+mod program;
+
+pub(crate) use network::address;
+pub(crate) use program::{Program, Started};
+
+use crate::cluster::Cluster;
+use quorate_remote::Services;
+use quorate_seams::{Crash, Host};
+use quorate_sim_hosts::{MemberDisk, copy_dir, remove_dir};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use std::{fs, io};
+
+/// How far wall clocks are past the start of the world. A restore derives its first revision from them.
+const CLOCK_AGE_SECONDS: i64 = 86_400;
+
+#[derive(Default)]
+pub(crate) struct HostState {
+    /// The release that its next process runs.
+    pub(crate) release: u32,
+    pub(crate) is_removed: bool,
+    /// Whether an instance has joined the cluster with its present disk.
+    pub(crate) has_joined: bool,
+    /// The true time until which its last pause lasted; `Duration::MAX` during one.
+    pub(crate) paused_until: Duration,
+    /// Why a process has last exited by itself.
+    pub(crate) last_exit: Option<String>,
+    pub(crate) process: Option<ProcessState>,
+}
+
+pub(crate) struct ProcessState {
+    disk: Arc<MemberDisk>,
+    services: Services,
+    pub(crate) started: Option<Started>,
+    pub(crate) has_ended_requests: bool,
+    has_exited: bool,
+}
+
+pub(crate) fn data_dir(cluster: &Cluster, host: Host) -> PathBuf {
+    cluster.scratch.join(format!("host-{}", host.0))
+}
+
+pub(crate) fn member_dir(cluster: &Cluster, host: Host) -> PathBuf {
+    data_dir(cluster, host).join("member")
+}
+
+/// Adds a host, and starts it.
+pub(crate) fn add(cluster: &Arc<Cluster>) {
+    let host = Host(cluster.states.lock().last_key_value().map_or(1, |(last, _)| last.0 + 1));
+    let release = cluster.release.load(Ordering::Relaxed);
+    cluster.states.lock().insert(host, HostState { release, ..HostState::default() });
+    cluster.control.jump_wall(host, CLOCK_AGE_SECONDS);
+    start(cluster, host);
+}
+
+pub(crate) fn start(cluster: &Arc<Cluster>, host: Host) {
+    if cluster.state(host, |state| state.process.is_none() && !state.is_removed) {
+        cluster.journal.counts.lock().starts += 1;
+        drop(cluster.control.spawn_on(host, Program::new(cluster, host).run()));
+    }
+}
+
+/// Ends a process at once. `crash` decides what happens to the parts of its log that are not synced.
+pub(crate) fn kill(cluster: &Cluster, host: Host, crash: Crash) {
+    try_kill(cluster, host, crash).expect("temporary files can be written");
+}
+
+fn try_kill(cluster: &Cluster, host: Host, crash: Crash) -> io::Result<()> {
+    let disk = cluster.state(host, |state| state.process.as_ref().map(|it| it.disk.clone()));
+    let Some(disk) = disk else { return Ok(()) };
+    disk.crash(crash, cluster.random.next_u64())?;
+    // A killed process runs no destructors, so what they do to the directory is undone.
+    let dir = data_dir(cluster, host);
+    let survivor = dir.with_extension("survivor");
+    fs::create_dir_all(&dir)?;
+    copy_dir(&dir, &survivor)?;
+    drop_process(cluster, host);
+    remove_dir(&dir)?;
+    fs::rename(survivor, dir)
+}
+
+pub(crate) fn drop_process(cluster: &Cluster, host: Host) {
+    let process = cluster.state(host, |state| {
+        state.paused_until = Duration::ZERO;
+        state.process.take()
+    });
+    let listener = cluster.net.disconnect(host);
+    let grants = cluster.owners.lock().take_grants(host);
+    cluster.control.crash(host);
+    cluster.control.act_as_dying(host, || drop((process, listener, grants)));
+}
+
+pub(crate) fn restart(cluster: &Arc<Cluster>, host: Host) {
+    kill(cluster, host, Crash::KeepAll);
+    start(cluster, host);
+}
+
+/// Does what a service manager would.
+pub(crate) fn restart_exited(cluster: &Arc<Cluster>) {
+    for host in cluster.hosts() {
+        if cluster.state(host, |state| state.process.as_ref().is_some_and(|it| it.has_exited)) {
+            restart(cluster, host);
+        }
+    }
+}
+
+/// Ends the process, and empties the disk.
+pub(crate) fn wipe(cluster: &Cluster, host: Host) {
+    drop_process(cluster, host);
+    remove_dir(&data_dir(cluster, host)).expect("temporary files can be removed");
+    cluster.state(host, |state| state.has_joined = false);
+}
+
+/// Takes a host away for good.
+pub(crate) fn remove(cluster: &Cluster, host: Host) {
+    wipe(cluster, host);
+    cluster.state(host, |state| state.is_removed = true);
+}

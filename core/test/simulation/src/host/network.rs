@@ -1,0 +1,130 @@
+//! Calls between instances, other than Raft's.
+//!
+//! As on a TCP connection, a cut link holds messages back, and they arrive if it is restored in time. So a request may
+//! be served long after its caller has given up or died.
+
+use crate::cluster::Cluster;
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+use quorate_remote::{CallError, CallErrorKind, Network, Replies, Services};
+use quorate_seams::Host;
+use quorate_sim_hosts::Flow;
+use quorate_sim_hosts::pipe::{Received, Receiver, Sender, Traffic, pipe};
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a real port keeps a silent connection.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
+const RETRANSMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// No packet is ever sent to it.
+const SUBNET: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 0);
+
+type Reply = Result<Bytes, CallErrorKind>;
+
+pub(crate) fn address(host: Host) -> String {
+    format!("{}:7400", Ipv4Addr::from_bits(SUBNET.to_bits() + host.0))
+}
+
+/// An address of no host leads to the harness, where nothing listens.
+pub(super) fn host_at(address: &str) -> Host {
+    let socket = address.parse::<SocketAddrV4>().ok();
+    let number = socket.and_then(|socket| socket.ip().to_bits().checked_sub(SUBNET.to_bits()));
+    number.map_or(Host::HARNESS, Host)
+}
+
+#[derive(Debug)]
+pub(super) struct SimNetwork {
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) host: Host,
+    pub(super) services: Services,
+}
+
+impl Network for SimNetwork {
+    fn call(&self, address: &str, service: &str, request: Bytes) -> Replies {
+        let cluster = self.cluster.clone();
+        let flow = Flow::new(self.host, host_at(address), None);
+        let address = address.to_owned();
+        let service = service.to_owned();
+        let replies = stream::once(async move {
+            let call = Call::send(cluster, flow, service, request);
+            stream::unfold(Some(call), |call| async { call?.next().await })
+        });
+        let describe = move |kind| CallError::new(kind, address.clone(), format!("{kind:?}"));
+        replies.flatten().map(move |reply| reply.map_err(&describe)).boxed()
+    }
+
+    fn services(&self) -> &Services {
+        &self.services
+    }
+}
+
+/// The caller's end of a call.
+struct Call {
+    cluster: Arc<Cluster>,
+    flow: Flow,
+    replies: Receiver<Reply>,
+}
+
+impl Call {
+    fn send(cluster: Arc<Cluster>, flow: Flow, service: String, request: Bytes) -> Self {
+        let (mut responder, replies) = pipe(&cluster.net, flow.back(), Traffic::Replies);
+        if let Some(services) = services_of(&cluster, flow.to) {
+            let (mut sender, requests) = pipe(&cluster.net, flow, Traffic::Requests);
+            let bytes = request.len();
+            sender.send(request, bytes);
+            let served = serve(services, service, requests.keep_alive(KEEP_ALIVE), responder);
+            drop(cluster.control.spawn_on(flow.to, served));
+        } else {
+            responder.send(Err(CallErrorKind::Unreachable), 0);
+        }
+        Self { cluster, flow, replies: replies.keep_alive(KEEP_ALIVE) }
+    }
+
+    /// The next reply, and the call if more may follow.
+    async fn next(mut self) -> Option<(Reply, Option<Self>)> {
+        let clock = &self.cluster.clock;
+        let give_up = clock.now() + KEEP_ALIVE;
+        match self.replies.receive().await {
+            Received::Value(Ok(reply)) => Some((Ok(reply), Some(self))),
+            Received::Value(Err(kind)) => Some((Err(kind), None)),
+            Received::End => None,
+            Received::Broken => {
+                // The news of a crash does not cross a cut link either.
+                while self.cluster.net.is_cut(self.flow.back()) && clock.now() < give_up {
+                    clock.sleep(RETRANSMIT_INTERVAL).await;
+                }
+                Some((Err(CallErrorKind::Lost), None))
+            }
+        }
+    }
+}
+
+fn services_of(cluster: &Cluster, host: Host) -> Option<Services> {
+    Some(cluster.states.lock().get(&host)?.process.as_ref()?.services.clone())
+}
+
+async fn serve(
+    services: Services,
+    service: String,
+    mut requests: Receiver<Bytes>,
+    mut responder: Sender<Reply>,
+) {
+    let Received::Value(request) = requests.receive().await else { return };
+    let Some(mut replies) = services.dispatch(&service, request) else {
+        responder.send(Err(CallErrorKind::NoService), 0);
+        return;
+    };
+    loop {
+        let reply = tokio::select! {
+            biased;
+            reply = replies.next() => reply,
+            () = responder.closed() => return,
+        };
+        let Some(reply) = reply else { return responder.end() };
+        let bytes = reply.len();
+        if !responder.send(Ok(reply), bytes) {
+            return;
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! The application's view of a simulated process.
+
+use crate::Invariant;
+use crate::journal::Journal;
+use quorate_seams::{Host, SharedClock, SharedRandom};
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// One process of the application, from its start to its crash or exit. Clone it into tasks.
+#[derive(Clone, Debug)]
+pub struct Process {
+    pub(crate) host: Host,
+    pub(crate) release: u32,
+    pub(crate) clock: SharedClock,
+    pub(crate) random: SharedRandom,
+    pub(crate) journal: Arc<Journal>,
+}
+
+impl Process {
+    /// The number of its host, from 1. It stays the same over restarts.
+    #[must_use]
+    pub fn host(&self) -> u32 {
+        self.host.0
+    }
+
+    /// Which of the application's [releases](crate::Simulation::releases) it runs, from 1.
+    #[must_use]
+    pub fn release(&self) -> u32 {
+        self.release
+    }
+
+    /// A number below `bound` that the seed determines.
+    #[must_use]
+    pub fn random(&self, bound: u64) -> u64 {
+        self.random.below(bound)
+    }
+
+    /// Waits in virtual time, by the clock of its host.
+    pub async fn sleep(&self, duration: Duration) {
+        self.clock.sleep(duration).await;
+    }
+
+    /// Adds a line to the [events](crate::Report::events) of the run.
+    pub fn log(&self, text: impl Display) {
+        self.journal.log(self.host, text);
+    }
+
+    /// Fails the run. Use it in commands, reconcilers and the tasks of owners, where the runtime would catch a panic.
+    pub fn fail(&self, reason: impl Display) {
+        self.journal.violation(Invariant::Application, format!("host {}: {reason}", self.host.0));
+    }
+}

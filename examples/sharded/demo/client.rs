@@ -1,0 +1,73 @@
+//! A client of the service.
+
+use axum::BoxError;
+use quorate_runtime::seams::SystemClock;
+use quorate_runtime::seams::sync::Mutex;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+pub(crate) const PARTITIONS: usize = 16;
+const WRITE_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A message that an instance has acknowledged.
+#[derive(Debug)]
+pub(crate) struct Acknowledged {
+    pub(crate) instance: usize,
+    pub(crate) partition: usize,
+    pub(crate) path: String,
+    pub(crate) text: String,
+}
+
+/// Offers one instance messages for all partitions in turn. It follows no redirect, so a former owner keeps getting
+/// writes while its successor does.
+pub(crate) async fn write(
+    instance: usize,
+    http: SocketAddr,
+    acknowledged: Arc<Mutex<Vec<Acknowledged>>>,
+) {
+    let clock = SystemClock::shared();
+    for (count, partition) in (0..PARTITIONS).cycle().enumerate() {
+        let text = format!("message {count} to instance {instance}");
+        let response = request("POST", &format!("http://{http}/{partition}"), &text).await;
+        if let Ok(path) = response.and_then(Response::success) {
+            acknowledged.lock().push(Acknowledged { instance, partition, path, text });
+        }
+        clock.sleep(WRITE_INTERVAL).await;
+    }
+}
+
+pub(crate) struct Response {
+    status: String,
+    pub(crate) location: Option<String>,
+    body: String,
+}
+
+impl Response {
+    /// The body, if the status is 200.
+    pub(crate) fn success(self) -> Result<String, BoxError> {
+        if self.status != "200" {
+            return Err(format!("status {}: {}", self.status, self.body).into());
+        }
+        Ok(self.body)
+    }
+}
+
+/// One exchange of HTTP/1.0, in which the body ends with the connection.
+pub(crate) async fn request(method: &str, url: &str, body: &str) -> Result<Response, BoxError> {
+    let (address, path) = url.trim_start_matches("http://").split_once('/').ok_or("no path")?;
+    let length = body.len();
+    let request = format!("{method} /{path} HTTP/1.0\r\ncontent-length: {length}\r\n\r\n{body}");
+    let mut stream = TcpStream::connect(address).await?;
+    stream.write_all(request.as_bytes()).await?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    let (head, body) = response.split_once("\r\n\r\n").ok_or("no response")?;
+    Ok(Response {
+        status: head.split(' ').nth(1).ok_or("no status")?.to_owned(),
+        location: head.lines().find_map(|line| line.strip_prefix("location: ")).map(str::to_owned),
+        body: body.to_owned(),
+    })
+}

@@ -1,0 +1,95 @@
+//! Real processes of the service fail while clients write, and no acknowledged write is lost.
+
+use fleet::{Addresses, BoxError, Fleet, Signal};
+use quorate_test_support::{Need, netns, on_path, require};
+use std::net::SocketAddr;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_sharded");
+const ALL: [usize; 5] = [0, 1, 2, 3, 4];
+
+fn all_but(absent: &[usize]) -> Vec<usize> {
+    ALL.into_iter().filter(|instance| !absent.contains(instance)).collect()
+}
+
+#[tokio::test]
+async fn joins_drains_kills_and_pauses_lose_no_write() -> Result<(), BoxError> {
+    let mut fleet = Fleet::new(PROGRAM, Addresses::on_loopback(5)?)?;
+    (0..3).try_for_each(|founder| fleet.start(founder))?;
+    fleet.served_by(&[0, 1, 2]).await?;
+    (3..5).try_for_each(|instance| fleet.start(instance))?;
+    fleet.served_by(&ALL).await?;
+    fleet.write_through(4).await?;
+
+    // Each fault hits a founder, which votes, and an instance that does not.
+    for (signal, victims) in [(Signal::TERM, [1, 3]), (Signal::KILL, [0, 4])] {
+        for victim in victims {
+            fleet.stop(victim, signal).await?;
+        }
+        fleet.served_by(&all_but(&victims)).await?;
+        victims.into_iter().try_for_each(|victim| fleet.start(victim))?;
+        fleet.served_by(&ALL).await?;
+    }
+
+    let paused = [2, 3];
+    paused.into_iter().try_for_each(|victim| fleet.signal(victim, Signal::STOP))?;
+    fleet.served_by(&all_but(&paused)).await?;
+    paused.into_iter().try_for_each(|victim| fleet.signal(victim, Signal::CONT))?;
+    fleet.served_by(&ALL).await?;
+
+    for instance in ALL {
+        fleet.stop(instance, Signal::KILL).await?;
+    }
+    ALL.into_iter().try_for_each(|instance| fleet.start(instance))?;
+    fleet.served_by(&ALL).await?;
+    fleet.read_back(3).await?;
+    Ok(())
+}
+
+/// Each instance has a network namespace, and the test's own is the router between them. So the clients still reach
+/// an instance that is cut off from the others.
+#[tokio::test]
+async fn partitions_lose_no_write() -> Result<(), BoxError> {
+    let privilege = Need::Privilege("CAP_SYS_ADMIN, for network namespaces");
+    if on_path(&["ip"]).and_then(|()| require(privilege, netns::own_network())).is_none() {
+        return Ok(());
+    }
+    let addresses = (0..5).map(|net| Addresses {
+        cluster: SocketAddr::from(([10, 0, net, 2], 7400)),
+        http: SocketAddr::from(([10, 0, net, 2], 8000)),
+    });
+    let mut fleet = Fleet::new(PROGRAM, addresses.collect())?;
+    for instance in ALL {
+        let namespace = netns::neighbour(&format!("link{instance}"), &format!("10.0.{instance}"));
+        forward(&[instance], true)?;
+        netns::inside(&namespace, || {
+            netns::run(&format!("ip route add default via 10.0.{instance}.1"));
+            fleet.start(instance)
+        })?;
+    }
+    fleet.served_by(&ALL).await?;
+
+    // Every voter has its turn, so the leader is among them.
+    for isolated in [&[0, 3][..], &[1, 4], &[2]] {
+        forward(isolated, false)?;
+        fleet.served_by(&all_but(isolated)).await?;
+        forward(isolated, true)?;
+        fleet.served_by(&ALL).await?;
+    }
+    fleet.read_back(4).await?;
+    Ok(())
+}
+
+/// Sets whether the router passes on the packets of these instances.
+fn forward(instances: &[usize], is_on: bool) -> std::io::Result<()> {
+    instances.iter().try_for_each(|instance| {
+        let setting = format!("/proc/sys/net/ipv4/conf/link{instance}/forwarding");
+        std::fs::write(setting, u8::from(is_on).to_string())
+    })
+}
+
+#[test]
+fn the_manual_shows_the_whole_program_of_at_most_80_lines() {
+    let program = include_str!("../main.rs");
+    assert!(program.lines().count() <= 80);
+    assert!(include_str!("../../../docs/control-plane/first-service.md").contains(program));
+}
