@@ -190,11 +190,8 @@ impl AdminClient {
     /// # Errors
     /// The server does not answer.
     pub async fn sizes(&self) -> Result<Vec<StoreSize>> {
-        let size = |MemberSize { member, bytes, quota, full, .. }| StoreSize {
-            member,
-            bytes,
-            quota,
-            full,
+        let size = |MemberSize { member, bytes, quota, full, .. }| {
+            StoreSize::new(member, bytes, quota, full)
         };
         Ok(self.0.send::<StoreStatus>(Request::Status).await?.sizes.into_iter().map(size).collect())
     }

@@ -9,22 +9,23 @@ mod streams;
 
 use crate::addon::{Addon, RunningAddon};
 use crate::maintenance::Maintenance;
-use crate::members::{LocalMember, LocalMembers};
 use crate::node::{self, NodeLauncher, Nodes};
 use crate::range::RangeSource;
 use crate::{Error, Handle};
 use form::Started;
 use futures::future::BoxFuture;
 use quorate_agent::{LogOptions, StopMode};
-use quorate_control_plane::Scheduling;
-use quorate_embedded::{DirLock, FailoverStore, MemberLauncher, RunningMember};
-use quorate_machine::Machines;
+use quorate_control_plane::{ControlPlane, Scheduling};
+use quorate_embedded::{DirLock, FailoverStore, MemberLauncher};
 use quorate_network::{HeldRange, Proxy, ProxyOptions, ProxyStats};
 use quorate_reconcile::{Cache, Reconciler, RuntimeMetrics, Snapshot};
 use quorate_resources::{Admission, Objects, Registry};
+use quorate_runtime::Instance;
+use quorate_runtime::assembly::HostedInstance;
 use quorate_seams::Seams;
 use quorate_store::SharedStore;
 use quorate_types::{GroupKind, MemberId, ObjectKey};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -49,7 +50,6 @@ pub(crate) struct Parts {
     pub(crate) own_reconcilers: Vec<Arc<dyn Reconciler>>,
     /// Kinds that they may watch although these do not exist yet.
     pub(crate) expected_kinds: Vec<GroupKind>,
-    pub(crate) machines: Machines,
     /// Metrics of the reconcilers beside all members of this process.
     pub(crate) controllers: RuntimeMetrics,
     pub(crate) scheduler: Option<Scheduling>,
@@ -60,7 +60,6 @@ pub(crate) struct Parts {
     pub(crate) agents: u8,
     /// With these settings, a shutdown stops the pods.
     pub(crate) stop_pods: Option<node::NodeOptions>,
-    pub(crate) retry_timeout: Duration,
 }
 
 /// A running cluster: the store members, control plane, nodes and service proxy of this process.
@@ -81,7 +80,8 @@ pub struct Cluster {
     pub(crate) endpoints: Arc<FailoverStore>,
     objects: Objects,
     cache: Arc<Cache>,
-    members: LocalMembers,
+    /// One beside each running member. The lock is held while a member starts or stops.
+    control_planes: tokio::sync::Mutex<BTreeMap<MemberId, ControlPlane>>,
     pub(crate) handle: Handle,
     pub(crate) nodes: Nodes,
     pub(crate) proxy: Option<Proxy>,
@@ -91,7 +91,7 @@ pub struct Cluster {
     /// They keep the peer certificate up to date, and take backups.
     pub(crate) tasks: quorate_seams::sync::Mutex<Vec<quorate_seams::Task<()>>>,
     drain: tokio::sync::watch::Sender<signals::Drain>,
-    _close: quorate_embedded::CloseOnDrop,
+    pub(crate) hosted: HostedInstance,
     /// Declared last, so that the directory stays locked until everything else has stopped.
     _lock: Option<DirLock>,
 }
@@ -110,6 +110,21 @@ impl Cluster {
     #[must_use]
     pub fn handle(&self) -> Handle {
         self.handle.clone()
+    }
+
+    /// This process as an instance of [`runtime`](crate::runtime), for tables, placements and reconcilers of rows. It
+    /// stops with the cluster. It takes a lease and becomes known to the other instances when it first uses a placement.
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
+    /// let cluster = quorate::Cluster::builder().start().await?;
+    /// let shards = cluster.instance().placement::<u32, ()>("shards", quorate::runtime::Policy::new()).await?;
+    /// shards.insert(&1, &()).await?;
+    /// # cluster.shutdown().await }
+    /// ```
+    #[must_use]
+    pub fn instance(&self) -> &Instance {
+        self.hosted.instance()
     }
 
     /// The store. Requests go to any member of this process that answers.
@@ -222,10 +237,9 @@ impl Cluster {
     /// No member with this id runs in this process.
     #[quorate_macros::boxed]
     pub async fn kill_member(&self, id: MemberId) -> Result<(), Error> {
-        let local = self.members.lock().await.remove(&id).ok_or_else(|| not_running(id))?;
-        local.member.kill().await;
-        drop(local.control_plane);
-        self.endpoints.remove(id);
+        let mut control_planes = self.control_planes.lock().await;
+        self.hosted.members().kill_member(id).await?;
+        control_planes.remove(&id);
         Ok(())
     }
 
@@ -235,35 +249,17 @@ impl Cluster {
     /// The member is already running, or cannot run.
     #[quorate_macros::boxed]
     pub async fn restart_member(&self, id: MemberId) -> Result<(), Error> {
-        let mut members = self.members.lock().await;
-        if members.contains_key(&id) {
-            let reason = "is already running".to_owned();
-            return Err(Error::Member { member: id, reason });
-        }
-        let member = self.parts.launcher.start(id).await?;
-        match self.with_control_plane(member.clone()).await {
-            Ok(local) => {
-                self.endpoints.insert(id, &*member);
-                members.insert(id, local);
-                Ok(())
-            }
-            Err(error) => {
-                if let Err(error) = member.shut_down().await {
-                    tracing::warn!(%id, %error, "member did not shut down cleanly");
-                }
-                Err(error)
-            }
-        }
-    }
-
-    async fn with_control_plane(
-        &self,
-        member: Arc<dyn RunningMember>,
-    ) -> Result<LocalMember, Error> {
-        member.ready(form::MEMBER_READY_TIMEOUT).await?;
+        let mut control_planes = self.control_planes.lock().await;
+        let member = self.hosted.members().restart_member(id).await?;
         // No shared cache: the process's cache may still be looking for a member that answers.
-        let control_plane = self.parts.control_plane(member.clone(), self.range.get(), None);
-        Ok(LocalMember { control_plane: control_plane.await?, member })
+        let control_plane = self.parts.control_plane(member, self.range.get(), None).await;
+        if control_plane.is_err()
+            && let Err(error) = self.hosted.members().stop_member(id).await
+        {
+            tracing::warn!(%id, %error, "member did not shut down cleanly");
+        }
+        control_planes.insert(id, control_plane?);
+        Ok(())
     }
 
     /// Simulates a power failure of a node: its agent and its workloads vanish without notice.
@@ -393,16 +389,10 @@ impl Cluster {
             server.stop().await;
         }
         drop((self.addons, self.proxy));
-        for (id, local) in std::mem::take(&mut *self.members.lock().await) {
-            running.members.insert(id, local.member);
-            running.control_planes.insert(id, local.control_plane);
-        }
+        running.control_planes = self.control_planes.into_inner();
+        running.hosted = Some(self.hosted);
         outcome.and(running.stop().await)
     }
-}
-
-fn not_running(member: MemberId) -> Error {
-    Error::Member { member, reason: "is not running in this process".to_owned() }
 }
 
 fn no_node(name: &str, reason: &str) -> Error {

@@ -1,6 +1,7 @@
 //! Errors of a cluster.
 
 use quorate_resources::manifest::ManifestError;
+use quorate_runtime::assembly::with_causes;
 use quorate_types::MemberId;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -103,6 +104,9 @@ pub enum Error {
     /// Any other error of the program.
     #[error(transparent)]
     Other(Box<dyn std::error::Error + Send + Sync>),
+    /// A placement cannot carry out a request.
+    #[error(transparent)]
+    Placement(#[from] quorate_runtime::placement::Error),
 }
 
 /// The message and its causes, because that is what a `main` prints that returns this error.
@@ -124,31 +128,38 @@ impl Error {
     }
 }
 
-/// An error followed by its causes. Causes that an earlier message contains are left out.
-pub(crate) fn with_causes(error: &dyn std::error::Error, separator: &str) -> String {
-    let mut text = error.to_string();
-    for cause in std::iter::successors(error.source(), |cause| cause.source()) {
-        let cause = cause.to_string();
-        if !text.contains(&cause) {
-            text.extend([separator, &cause]);
+impl From<quorate_runtime::Error> for Error {
+    fn from(error: quorate_runtime::Error) -> Self {
+        use quorate_embedded::Error as Embedded;
+        use quorate_runtime::Error as Runtime;
+        match error {
+            Runtime::Setting { field, reason } => Self::Builder { field, reason },
+            Runtime::DataDir { path, reason } => Self::Layout { path, reason },
+            Runtime::Io { path, source } => Self::Io { path, source },
+            Runtime::Membership(Embedded::Member { member, reason }) => {
+                Self::Member { member, reason }
+            }
+            Runtime::Membership(Embedded::Join(source)) => Self::Join(source),
+            Runtime::Membership(other) => Self::other(other),
+            Runtime::Machine(error) => Self::Machine(error),
+            Runtime::Placement(error) => Self::Placement(error),
+            Runtime::Coordination(error) => Self::Coordination(error),
+            Runtime::Store(error) => Self::Store(error),
+            Runtime::Other(error) => Self::Other(error),
+            other => Self::other(other),
         }
     }
-    text
 }
 
 impl From<quorate_embedded::Error> for Error {
     fn from(error: quorate_embedded::Error) -> Self {
-        use quorate_embedded::Error as Embedded;
-        match error {
-            Embedded::Setting { field, reason } => Self::Builder { field, reason },
-            Embedded::Layout { path, reason } => Self::Layout { path, reason },
-            Embedded::Io { path, source } => Self::Io { path, source },
-            Embedded::Member { member, reason } => Self::Member { member, reason },
-            Embedded::Join(source) => Self::Join(source),
-            Embedded::Machine(error) => Self::Machine(error),
-            Embedded::Store(error) => Self::Store(error),
-            other => Self::other(other),
-        }
+        quorate_runtime::Error::from(error).into()
+    }
+}
+
+impl<T> From<quorate_machine::Stale<T>> for Error {
+    fn from(stale: quorate_machine::Stale<T>) -> Self {
+        Self::Machine(stale.into())
     }
 }
 
@@ -190,3 +201,5 @@ from_others!(
     serde_json::Error,
     tokio::task::JoinError,
 );
+#[cfg(feature = "raft")]
+from_others!(quorate_runtime::SecretError);

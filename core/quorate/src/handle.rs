@@ -1,15 +1,16 @@
 //! A handle to a running cluster that can be cloned.
 
-use crate::members::StoreHandle;
+use crate::maintenance::StoreHandle;
 use crate::node::WeakNodes;
 use crate::{Error, Maintenance};
 use futures::stream::{self, BoxStream, StreamExt};
 use quorate_agent::{Agent, LogOptions};
 use quorate_embedded::FailoverStore;
 use quorate_executor::{ExecSession, ExecSpec};
-use quorate_machine::{Client, Machines, StateMachine};
+use quorate_machine::{Client, StateMachine};
 use quorate_reconcile::{Cache, Context, Snapshot};
 use quorate_resources::{Api, Kind, Objects};
+use quorate_runtime::Instance;
 use quorate_seams::Task;
 use quorate_store::{SharedStore, Status, Store};
 use quorate_types::{MemberId, ObjectKey, Term};
@@ -49,7 +50,7 @@ pub(crate) struct Shared {
     pub(crate) endpoints: Arc<FailoverStore>,
     pub(crate) store: StoreHandle,
     pub(crate) cache: Arc<Cache>,
-    pub(crate) machines: Machines,
+    pub(crate) objects: Objects,
     pub(crate) nodes: WeakNodes,
     /// Set during the start, if there can be nodes in other processes.
     #[cfg(feature = "server")]
@@ -69,7 +70,7 @@ impl Handle {
     /// Reads and writes objects of any kind.
     #[must_use]
     pub fn objects(&self) -> &Objects {
-        &self.0.store.objects
+        &self.0.objects
     }
 
     /// Reads and writes objects of one kind, in a namespace or in all.
@@ -90,16 +91,18 @@ impl Handle {
         self.0.endpoints.clone()
     }
 
+    /// This process as an instance of [`runtime`](crate::runtime): see [`Cluster::instance`](crate::Cluster::instance).
+    #[must_use]
+    pub fn instance(&self) -> &Instance {
+        &self.0.store.instance
+    }
+
     /// A client of one of the application's state machines.
     ///
     /// # Errors
     /// It was not added with [`ClusterBuilder::machine`](crate::ClusterBuilder::machine).
     pub fn machine<M: StateMachine>(&self) -> Result<Client<M>, Error> {
-        Ok(self.0.machines.client(
-            self.store(),
-            self.0.endpoints.clone(),
-            self.objects().seams(),
-        )?)
+        Ok(self.instance().machine()?)
     }
 
     /// Members, disk space, history and backups.
@@ -117,7 +120,7 @@ impl Handle {
     /// Whether the leader is in this process. That can end at any moment: see [`Self::while_leading`].
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.leader().is_some_and(|leader| self.0.endpoints.contains(leader))
+        self.instance().is_leader()
     }
 
     /// The present leader, and then each change of leader or term. A slow reader gets only the latest one. The stream
@@ -163,7 +166,7 @@ impl Handle {
         F: Fn(Term) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = ()> + Send,
     {
-        self.0.endpoints.while_leading(work)
+        self.instance().while_leading(work)
     }
 
     /// Reads the log of a container, on whichever node it runs.

@@ -18,6 +18,7 @@
 //! | use it from the rest of your program | [`Handle`] |
 //! | read and write objects; add a kind and its controller | [`resources`], [`kinds`], [`reconcile`] |
 //! | replicate state of your own | [`machine`], [`coordination`], [`store`] |
+//! | keep tables, place items of your own, and reconcile rows | [`Cluster::instance`], [`runtime`] |
 //! | change where and how pods run | [`scheduler`], [`executor`] |
 //! | back up, and change members | [`Maintenance`] |
 //!
@@ -35,7 +36,6 @@ mod error;
 mod handle;
 mod legacy;
 mod maintenance;
-mod members;
 mod node;
 mod paths;
 pub mod prelude;
@@ -51,11 +51,12 @@ pub use builder::ClusterBuilder;
 pub use cluster::Cluster;
 pub use error::{Error, Result};
 pub use handle::{Handle, LeaderChange};
-pub use maintenance::{Maintenance, StoreSize};
+pub use maintenance::Maintenance;
 pub use node::{NodeContext, NodeTiming};
 pub use quorate_agent::backend::Backend;
 pub use quorate_embedded::MemberTiming;
 pub use quorate_macros::{Kind, Schema, main};
+pub use quorate_runtime::StoreSize;
 pub use reexports::{
     coordination, executor, machine, reconcile, resources, scheduler, store, types,
 };
@@ -78,6 +79,8 @@ pub use quorate_doctor as doctor;
 pub use quorate_kinds as kinds;
 #[doc(inline)]
 pub use quorate_network as network;
+#[doc(inline)]
+pub use quorate_runtime as runtime;
 #[doc(inline)]
 pub use quorate_seams as seams;
 

@@ -1,12 +1,14 @@
 //! Maintenance of a long-running cluster: disk space, history, backups, members.
 //!
-//! It works on top of the store members in this process, which carry out each operation. History is compacted and space
+//! The cluster's instance carries out each operation, with the members in this process. History is compacted and space
 //! is freed automatically; these functions are for operators who want to inspect the store, or cannot wait.
 
 use crate::Error;
-use crate::members::StoreHandle;
-use quorate_store::{Error as StoreError, RangeRequest};
+use quorate_embedded::MemberLauncher;
+use quorate_runtime::Instance;
 use quorate_types::{MemberId, Revision};
+use std::fmt;
+use std::sync::Arc;
 
 #[cfg(feature = "raft")]
 mod durable;
@@ -20,24 +22,23 @@ pub struct Maintenance<'a> {
     pub(crate) handle: &'a StoreHandle,
 }
 
-/// The size of the store on one member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct StoreSize {
-    /// The member.
-    pub member: MemberId,
-    /// Size of its state, on disk and in buffers.
-    pub bytes: u64,
-    /// The quota: the size that its state may reach.
-    pub quota: u64,
-    /// Whether the member rejects writes that would make the store grow.
-    pub full: bool,
+/// The parts of a cluster that maintenance needs. It does not keep members running.
+#[derive(Clone)]
+pub(crate) struct StoreHandle {
+    pub(crate) instance: Instance,
+    pub(crate) launcher: Arc<dyn MemberLauncher>,
+}
+
+impl fmt::Debug for StoreHandle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoreHandle").field("members", &self.launcher.ids()).finish_non_exhaustive()
+    }
 }
 
 impl Maintenance<'_> {
     /// The store's leader, as far as this process knows.
     pub(crate) fn leader(&self) -> Option<MemberId> {
-        self.handle.objects.store().status().leader
+        self.handle.instance.store().status().leader
     }
 
     /// Compacts all history now, and returns the oldest revision that can still be read. Interrupted watches and
@@ -46,12 +47,10 @@ impl Maintenance<'_> {
     /// # Errors
     /// The store has no leader that answers.
     pub async fn compact(&self) -> Result<Revision, Error> {
-        let store = self.handle.objects.store();
-        let now = store.range(RangeRequest::key("/quorate")).await?.revision;
-        match store.compact(now).await {
-            Ok(()) => Ok(now),
-            Err(StoreError::Compacted { compacted, .. }) => Ok(compacted),
-            Err(error) => Err(error.into()),
-        }
+        Ok(self.inner().compact().await?)
+    }
+
+    fn inner(&self) -> quorate_runtime::Maintenance<'_> {
+        self.handle.instance.maintenance()
     }
 }

@@ -1,6 +1,6 @@
 //! The main function of a program: async runtime and exit code.
 
-use crate::error::with_causes;
+use quorate_runtime::assembly::with_causes;
 use std::error::Error;
 use std::future::Future;
 use std::io::{self, Write as _};

@@ -10,7 +10,6 @@ use quorate_embedded::{AdvertisedAddress, JoinClient, Peers, ServerLauncher, Ser
 use quorate_macros::async_impl;
 use quorate_network::is_local;
 use quorate_network::own_address::{self, SavedAddress};
-use quorate_seams::Seams;
 use quorate_serving::Cause;
 use serde_json::Value;
 use std::net::IpAddr;
@@ -90,7 +89,7 @@ impl ClusterBuilder {
             return Ok(());
         }
         let invalid = |field, reason: String| Error::Builder { field, reason };
-        let Some(dir) = &self.data_dir else {
+        let Some(dir) = &self.store.data_dir else {
             return Err(invalid("advertise", "requires a data_dir".to_owned()));
         };
         let has_run = dir.join("server.json").exists();
@@ -127,7 +126,8 @@ impl ClusterBuilder {
         }
         let mut server = ServerSettings::new(address);
         (server.name, server.peers) = (self.join.name.clone(), self.join.peers.clone());
-        let clock = self.seams.clone().unwrap_or_else(Seams::system).clock;
+        let clock = self.store.seams.clock.clone();
+        server.voters = self.voting.policy.take();
         server.client = Some(Arc::new(HttpServerClient(clock.clone())));
         if let Some((urls, token)) = &self.join.target {
             let target = JoinTarget::new(urls, token.clone(), clock);

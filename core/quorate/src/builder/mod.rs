@@ -4,6 +4,7 @@ mod controllers;
 mod history;
 #[cfg(feature = "server")]
 mod ingress;
+mod instance;
 #[cfg(all(feature = "raft", feature = "server"))]
 mod join;
 mod nodes;
@@ -13,6 +14,8 @@ mod pod_security;
 mod raft;
 #[cfg(feature = "raft")]
 mod recovery;
+#[cfg(feature = "raft")]
+mod seeds;
 #[cfg(all(feature = "raft", feature = "server"))]
 mod server_client;
 #[cfg(feature = "server")]
@@ -32,11 +35,12 @@ use crate::paths::absolute;
 use quorate_agent::pod_range::PodNetworks;
 use quorate_control_plane::{Controllers, Plugins};
 use quorate_controllers::Metrics;
-use quorate_embedded::{MemberLauncher, MemberSettings, MemberTiming, StoreLimits};
-use quorate_machine::{Machines, StateMachine};
+use quorate_embedded::{MemberLauncher, MemberSettings, MemberTiming};
+use quorate_machine::StateMachine;
 use quorate_network::ProxyOptions;
 use quorate_reconcile::Reconciler;
 use quorate_resources::{Admission, Kind, KindInfo};
+use quorate_runtime::assembly::{Profile, StoreSettings};
 use quorate_scheduler::SchedulerOptions;
 use quorate_seams::Seams;
 use quorate_types::GroupKind;
@@ -61,14 +65,14 @@ use std::sync::Arc;
 /// # cluster.shutdown().await }
 /// ```
 pub struct ClusterBuilder {
-    data_dir: Option<PathBuf>,
+    store: StoreSettings,
+    profile: Profile,
     members: u64,
     agents: u8,
     stops_pods: bool,
     pub(crate) node: NodeOptions,
     #[cfg(feature = "simulated")]
     simulated: Option<quorate_simulated::SimulatedNodes>,
-    member_timing: MemberTiming,
     kinds: Vec<KindInfo>,
     reconcilers: Vec<Arc<dyn Reconciler>>,
     admission: Vec<Arc<dyn Admission>>,
@@ -79,21 +83,16 @@ pub struct ClusterBuilder {
     proxy: Option<ProxyOptions>,
     service_lb: bool,
     ingress: Option<Arc<dyn Addon>>,
-    seams: Option<Seams>,
     peer_launcher: Option<LauncherFactory>,
     #[cfg(all(feature = "raft", feature = "server"))]
     join: join::JoinSettings,
     pod_networks: Option<PodNetworks>,
-    machines: Machines,
     expected_kinds: Vec<GroupKind>,
-    history: StoreLimits,
     #[cfg(feature = "server")]
     serve: Option<crate::ServeOptions>,
     encryption_config: Option<PathBuf>,
     #[cfg(feature = "raft")]
-    backups: Option<crate::BackupSchedule>,
-    #[cfg(feature = "s3")]
-    s3: crate::S3Options,
+    voting: seeds::VotingSettings,
 }
 
 /// Creates a launcher of which only one member runs in this process.
@@ -103,7 +102,7 @@ type LauncherFactory =
 impl fmt::Debug for ClusterBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ClusterBuilder")
-            .field("data_dir", &self.data_dir)
+            .field("data_dir", &self.store.data_dir)
             .field("members", &self.members)
             .field("agents", &self.agents)
             .finish_non_exhaustive()
@@ -113,14 +112,14 @@ impl fmt::Debug for ClusterBuilder {
 impl Default for ClusterBuilder {
     fn default() -> Self {
         Self {
-            data_dir: None,
+            store: StoreSettings::default(),
+            profile: Profile::default(),
             members: 1,
             agents: 0,
             stops_pods: false,
             node: NodeOptions::default(),
             #[cfg(feature = "simulated")]
             simulated: None,
-            member_timing: MemberTiming::default(),
             kinds: Vec::new(),
             reconcilers: Vec::new(),
             admission: Vec::new(),
@@ -131,21 +130,16 @@ impl Default for ClusterBuilder {
             proxy: Some(ProxyOptions::default()),
             service_lb: true,
             ingress: None,
-            seams: None,
             peer_launcher: None,
             #[cfg(all(feature = "raft", feature = "server"))]
             join: join::JoinSettings::default(),
             pod_networks: None,
-            machines: Machines::default(),
             expected_kinds: Vec::new(),
-            history: StoreLimits::default(),
             #[cfg(feature = "server")]
             serve: None,
             encryption_config: None,
             #[cfg(feature = "raft")]
-            backups: None,
-            #[cfg(feature = "s3")]
-            s3: crate::S3Options::default(),
+            voting: seeds::VotingSettings::default(),
         }
     }
 }
@@ -167,7 +161,7 @@ impl ClusterBuilder {
     /// ```
     #[must_use]
     pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
-        self.data_dir = Some(absolute(dir));
+        self.store.data_dir = Some(absolute(dir));
         self
     }
 
@@ -185,7 +179,7 @@ impl ClusterBuilder {
     /// Heartbeat interval and election timeout of the store members.
     #[must_use]
     pub fn member_timing(mut self, timing: MemberTiming) -> Self {
-        self.member_timing = timing;
+        self.store.timing = timing;
         self
     }
 
@@ -234,7 +228,7 @@ impl ClusterBuilder {
     /// returns its client.
     #[must_use]
     pub fn machine(mut self, machine: impl StateMachine) -> Self {
-        self.machines.add(machine);
+        self.store.machines.add(machine);
         self
     }
 
@@ -282,7 +276,7 @@ impl ClusterBuilder {
     /// Clock, randomness and disk, for tests and simulations; those of the machine by default.
     #[must_use]
     pub fn seams(mut self, seams: Seams) -> Self {
-        self.seams = Some(seams);
+        self.store.seams = seams;
         self
     }
 }

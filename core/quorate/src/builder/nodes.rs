@@ -13,7 +13,7 @@ impl ClusterBuilder {
     /// data directory, it checks the current one.
     #[quorate_macros::boxed]
     pub async fn doctor(self) -> quorate_doctor::Doctor {
-        self.node.doctor(&self.data_dir.unwrap_or_else(|| ".".into())).await
+        self.node.doctor(&self.store.data_dir.unwrap_or_else(|| ".".into())).await
     }
 
     /// The number of nodes in this process, at most 100; none by default. On a server with peers they need the feature

@@ -3,14 +3,11 @@
 use super::ClusterBuilder;
 use crate::Error;
 use crate::range::RangeSource;
-use quorate_embedded::{
-    EncryptingLauncher, Identity, Layout, LocalLauncher, MemberLauncher, PeerLauncher, Peers,
-};
-use quorate_encryption::{Encryption, rewrite_all};
+use quorate_embedded::{Identity, Layout, LocalLauncher, MemberLauncher, PeerLauncher, Peers};
+use quorate_encryption::Encryption;
 use quorate_network::ClusterRange;
-use quorate_reconcile::while_leading;
 use quorate_resources::manifest;
-use quorate_seams::Seams;
+use quorate_runtime::assembly::StoreSettings;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -55,40 +52,27 @@ impl ClusterBuilder {
         self
     }
 
-    /// Wraps the launcher so that its members encrypt what they store.
-    pub(super) async fn encrypted(
-        &self,
-        launcher: Arc<dyn MemberLauncher>,
-        seams: &Seams,
-    ) -> Result<Arc<dyn MemberLauncher>, Error> {
-        let with = self.encryption_config.as_deref().map(read_encryption_config).transpose()?;
-        launcher.settle().await?;
-        Ok(Arc::new(EncryptingLauncher::new(launcher, with, seams, |store, with, seams| {
-            while_leading(store.clone(), move |_| {
-                rewrite_all(store.clone(), with.clone(), seams.clone())
-            })
-        })))
+    /// The settings of the store, with the keys of [`Self::encryption_config`].
+    pub(super) fn store_with_keys(&self) -> Result<StoreSettings, Error> {
+        let mut store = self.store.clone();
+        store.encryption =
+            self.encryption_config.as_deref().map(read_encryption_config).transpose()?;
+        Ok(store)
     }
 
     /// Claims the address range of a data directory with all members.
     pub(super) async fn on_disk(
         &self,
         dir: &Path,
-        seams: &Seams,
     ) -> Result<(RangeSource, Arc<dyn MemberLauncher>), Error> {
         let (range, identity) =
-            RangeSource::directory(&Layout::new(dir), self.members, seams).await?;
-        Ok((range, self.local_launcher(identity, dir, seams)))
+            RangeSource::directory(&Layout::new(dir), self.members, &self.store.seams).await?;
+        Ok((range, self.local_launcher(identity, dir)))
     }
 
-    pub(super) fn local_launcher(
-        &self,
-        identity: Identity,
-        dir: &Path,
-        seams: &Seams,
-    ) -> Arc<dyn MemberLauncher> {
-        let (range, settings) =
-            (ClusterRange::new(identity.range()), self.member_settings(dir, seams));
+    pub(super) fn local_launcher(&self, identity: Identity, dir: &Path) -> Arc<dyn MemberLauncher> {
+        let range = ClusterRange::new(identity.range());
+        let settings = self.store.member_settings(dir);
         Arc::new(LocalLauncher::new(identity, |number| range.member_address(number), settings))
     }
 }

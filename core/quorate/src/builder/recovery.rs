@@ -1,29 +1,16 @@
 //! Scheduled backups, and the ways back from a loss.
 
 use super::ClusterBuilder;
-use crate::members::StoreHandle;
-use crate::{BackupSchedule, Error, Maintenance};
+use crate::{BackupSchedule, Error};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quorate_embedded::{
-    DirLock, Identity, Layout, LocalLauncher, MemberLauncher, RunningMember, ScratchDir,
-    finish_restore,
-};
+use quorate_embedded::Identity;
 use quorate_member::SalvageReport;
 use quorate_network::RangeClaim;
-use quorate_seams::{OsDisk, Seams, Task, spawn, spawn_blocking};
-use quorate_store::{KeyRange, RangeRequest};
-use std::fs::File;
-use std::io;
-use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
 
-/// How long the member of a trial may take to start.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
-/// How many values a trial reads at once.
-const PAGE: usize = 500;
+/// The prefix of the keys of objects.
+const OBJECTS: &str = "/registry/";
 
 /// What [`ClusterBuilder::check_backup`] has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +31,7 @@ impl ClusterBuilder {
     /// ```
     #[must_use]
     pub fn backups(mut self, schedule: BackupSchedule) -> Self {
-        self.backups = Some(schedule);
+        self.store.backups = Some(schedule);
         self
     }
 
@@ -60,11 +47,11 @@ impl ClusterBuilder {
     #[cfg(feature = "s3")]
     #[must_use]
     pub fn s3(mut self, options: crate::S3Options) -> Self {
-        self.s3 = options;
+        self.store.s3 = options;
         self
     }
 
-    /// Fills the data directory from a backup that [`Maintenance::backup`] has written. Start the cluster afterwards
+    /// Fills the data directory from a backup that [`Maintenance::backup`](crate::Maintenance::backup) has written. Start the cluster afterwards
     /// with these same settings. It may have another number of members than the one that was backed up. One server
     /// restores, and the others join it; only with [`Self::peers`] does each of them restore the same file.
     /// With the feature `s3`, the backup can be at a URL such as `s3://bucket/folder/name.backup`.
@@ -114,12 +101,11 @@ impl ClusterBuilder {
     /// # Errors
     /// The cluster still runs here, the directory has no store, or the file exists or cannot be written.
     pub async fn salvage(&self, backup: impl Into<PathBuf> + Send) -> Result<SalvageReport, Error> {
-        let Some(dir) = &self.data_dir else {
+        let Some(dir) = &self.store.data_dir else {
             let reason = "must be set to salvage a store".to_owned();
             return Err(Error::Builder { field: "data_dir", reason });
         };
-        let seams = self.seams.clone().unwrap_or_else(Seams::system);
-        Ok(quorate_embedded::salvage(&self.member_settings(dir, &seams), &backup.into()).await?)
+        Ok(quorate_embedded::salvage(&self.store.member_settings(dir), &backup.into()).await?)
     }
 
     /// Rehearses a restore in the system's temporary directory: starts the store alone, with the keys and state machines
@@ -131,134 +117,41 @@ impl ClusterBuilder {
         &self,
         backup: impl Into<PathBuf> + Send,
     ) -> Result<BackupInfo, Error> {
-        let (backup, seams) = (backup.into(), self.seams.clone().unwrap_or_else(Seams::system));
-        let name = format!("quorate-trial-{:032x}", seams.random.next_u128());
-        let dir = ScratchDir::new(std::env::temp_dir().join(name))?;
-        let (backup, _download) = self.fetch(backup, dir.path(), &seams).await?;
-        self.rehearse(&backup, dir.path(), &seams).await
-    }
-
-    /// Restores a backup to a scratch directory below `dir`, and reads all of it.
-    async fn rehearse(
-        &self,
-        backup: &Path,
-        dir: &Path,
-        seams: &Seams,
-    ) -> Result<BackupInfo, Error> {
-        let dir = ScratchDir::new(dir.join(".trial"))?;
-        let plain = Arc::new(LocalLauncher::isolated(self.member_settings(dir.path(), seams)));
-        let launcher = self.encrypted(plain.clone(), seams).await?;
-        plain.restore(backup).await?;
-        let member = launcher.start(launcher.ids()[0]).await?;
-        let found = read_all(&*member).await;
-        member.kill().await;
-        found
+        let store = self.store_with_keys()?;
+        Ok(BackupInfo { objects: store.check_backup(backup.into(), OBJECTS).await? })
     }
 
     /// Boxed, so that it is not compiled again in each program.
     fn recover(mut self, how: Recovery) -> BoxFuture<'static, Result<Self, Error>> {
         Box::pin(async move {
             self.check()?;
-            let refuse =
-                |field, reason: &str| Err(Error::Builder { field, reason: reason.to_owned() });
             if matches!(how, Recovery::Force) && self.peer_launcher.is_none() {
-                return refuse("peers", "requires a member that has a process of its own");
+                let reason = "requires a member that has a process of its own".to_owned();
+                return Err(Error::Builder { field: "peers", reason });
             }
-            let Some(dir) = &self.data_dir else {
-                return refuse("data_dir", "must be set to restore a backup");
-            };
-            let (had_dir, had_lock) = (dir.exists(), dir.join("lock").exists());
-            let _lock = DirLock::take(dir)?;
-            let recovered = self.recover_in(dir, how).await;
-            // What cannot be removed does no harm, and must not hide the error.
-            if recovered.is_err()
-                && !had_lock
-                && std::fs::remove_file(dir.join("lock")).is_ok()
-                && !had_dir
-            {
-                let _ = std::fs::remove_dir(dir);
-            }
-            recovered.map(|()| self)
+            self.store.recover(|dir| self.recover_in(dir, how).boxed()).await?;
+            Ok(self)
         })
     }
 
     async fn recover_in(&self, dir: &Path, how: Recovery) -> Result<(), Error> {
-        let seams = self.seams.clone().unwrap_or_else(Seams::system);
-        finish_restore(&Layout::new(dir), &seams)?;
-        let launcher: Arc<dyn MemberLauncher> = match &self.peer_launcher {
-            Some(make) => make(self.member_settings(dir, &seams))?,
+        let launcher = match &self.peer_launcher {
+            Some(make) => make(self.store.member_settings(dir))?,
             None => {
-                let identity =
-                    Identity::new(&seams, self.members, RangeClaim::any()?.range().octet());
-                self.local_launcher(identity, dir, &seams)
+                let octet = RangeClaim::any()?.range().octet();
+                self.local_launcher(Identity::new(&self.store.seams, self.members, octet), dir)
             }
         };
         let (Recovery::Restore(backup) | Recovery::InPlace(backup)) = &how else {
             return Ok(launcher.force_new_cluster().await?);
         };
-        let (backup, _download) = self.fetch(backup.clone(), dir, &seams).await?;
+        let store = self.store_with_keys()?;
         // Not in the system's temporary directory, which may be too small.
-        self.rehearse(&backup, dir, &seams).await?;
+        let backup = store.rehearse(backup.clone(), dir, OBJECTS).await?;
         Ok(match how {
-            Recovery::InPlace(_) => launcher.restore_in_place(&backup).await,
-            _ => launcher.restore(&backup).await,
+            Recovery::InPlace(_) => launcher.restore_in_place(&backup.file).await,
+            _ => launcher.restore(&backup.file).await,
         }?)
-    }
-
-    /// The file of a backup. One in S3 or in a pipe is copied to a directory below `dir`, which is returned too.
-    async fn fetch(
-        &self,
-        backup: PathBuf,
-        dir: &Path,
-        seams: &Seams,
-    ) -> Result<(PathBuf, Option<ScratchDir>), Error> {
-        let url = backup.to_str().filter(|it| it.starts_with("s3://"));
-        if url.is_none() && !backup.metadata().is_ok_and(|it| it.file_type().is_fifo()) {
-            return Ok((backup, None));
-        }
-        let dir = ScratchDir::new(dir.join(".download"))?;
-        let file = match url {
-            Some(url) => self.download(url, dir.path(), seams).await?,
-            None => spool(backup, dir.path().join("backup")).await?,
-        };
-        Ok((file, Some(dir)))
-    }
-
-    #[cfg(feature = "s3")]
-    async fn download(&self, url: &str, dir: &Path, seams: &Seams) -> Result<PathBuf, Error> {
-        Ok(self.s3.download(url, dir, seams).boxed().await?)
-    }
-
-    #[cfg(not(feature = "s3"))]
-    async fn download(&self, url: &str, _: &Path, _: &Seams) -> Result<PathBuf, Error> {
-        Err(Error::Builder { field: "s3", reason: format!("{url} requires the feature `s3`") })
-    }
-
-    /// What starts the scheduled backups, once the cluster runs.
-    pub(super) fn scheduled_backups(
-        &self,
-        seams: &Seams,
-    ) -> Result<Option<impl FnOnce(StoreHandle) -> Task<()> + use<>>, Error> {
-        let Some(schedule) = self.backups.clone() else { return Ok(None) };
-        schedule.check()?;
-        #[cfg(feature = "s3")]
-        let schedule = schedule.with_s3(&self.s3, seams)?;
-        let Some(dir) = &self.data_dir else {
-            return Err(Error::Builder {
-                field: "backups",
-                reason: "require a data_dir".to_owned(),
-            });
-        };
-        let settings = self.member_settings(dir, seams);
-        Ok(Some(move |handle: StoreHandle| {
-            let name = handle.launcher.name_and_host().map_or("local".to_owned(), |(name, _)| name);
-            let metrics = handle.backups.clone();
-            let source = move || {
-                let handle = handle.clone();
-                async move { Maintenance { handle: &handle }.any_to_copy().await.map_err(Into::into) }.boxed()
-            };
-            spawn(schedule.run(settings, name, source, metrics))
-        }))
     }
 }
 
@@ -266,25 +159,4 @@ enum Recovery {
     Restore(PathBuf),
     InPlace(PathBuf),
     Force,
-}
-
-/// Copies a pipe to a file, which can be read twice.
-async fn spool(pipe: PathBuf, file: PathBuf) -> Result<PathBuf, Error> {
-    let path = pipe.clone();
-    let copy =
-        move || io::copy(&mut File::open(pipe)?, &mut OsDisk::create_private(&file)?).map(|_| file);
-    let copied =
-        spawn_blocking(copy).await.unwrap_or_else(|| Err(io::Error::other("copying panicked")));
-    copied.map_err(|source| Error::Io { path, source })
-}
-
-async fn read_all(member: &dyn RunningMember) -> Result<BackupInfo, Error> {
-    member.ready(READY_TIMEOUT).await?;
-    let (mut rest, mut objects) = (KeyRange::all(), 0);
-    loop {
-        let page = member.store().range(RangeRequest::new(rest).limit(PAGE)).await?.kvs;
-        let Some(last) = page.last() else { return Ok(BackupInfo { objects }) };
-        objects += page.iter().filter(|kv| kv.key.starts_with(b"/registry/")).count();
-        rest = KeyRange::From([&last.key[..], b"\0"].concat().into());
-    }
 }

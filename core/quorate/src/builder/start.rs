@@ -7,13 +7,9 @@ use crate::node::{NodeLauncher, NodeTiming};
 use crate::range::RangeSource;
 use crate::{Cluster, Error};
 use quorate_controllers::{ControllerOptions, DefaultTolerationSeconds, NodeLifecycleOptions};
-use quorate_embedded::{DirLock, Layout, MemberLauncher, MemberSettings, MemoryLauncher};
-use quorate_reconcile::RuntimeMetrics;
+use quorate_embedded::{Layout, MemberLauncher, MemoryLauncher};
 use quorate_resources::Registry;
-use quorate_seams::Seams;
-use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 impl ClusterBuilder {
     /// Creates the cluster, or restarts it from its data directory. Returns once the store has a leader and everything
@@ -39,32 +35,32 @@ impl ClusterBuilder {
                           `scheduler(Some(…))` after it";
             Error::Builder { field, reason: reason.to_owned() }
         })?;
-        let lock = self.data_dir.as_deref().map(DirLock::take).transpose()?;
-        let seams = self.seams.clone().unwrap_or_else(Seams::system);
+        let lock = self.store.open_data_dir()?;
+        let seams = self.store.seams.clone();
         #[cfg(feature = "raft")]
-        let backups = self.scheduled_backups(&seams)?;
+        let backups = self.store.backup_schedule()?;
         #[cfg(feature = "raft")]
-        if let Some(dir) = &self.data_dir {
-            quorate_embedded::finish_restore(&Layout::new(dir), &seams)?;
+        {
+            self.store = self.store_with_keys()?;
         }
         let registry = Arc::new(self.registry()?);
         let addons = self.addons();
         let nodes_dir =
-            self.data_dir.as_ref().map(|dir| Layout::new(dir).nodes()).unwrap_or_default();
-        let (range, launcher) = self.launcher(&seams).await?;
+            self.store.data_dir.as_ref().map(|dir| Layout::new(dir).nodes()).unwrap_or_default();
+        let (range, launcher) = self.launcher().await?;
         #[cfg(feature = "raft")]
-        let launcher = self.encrypted(launcher, &seams).await?;
+        let launcher = self.store.encrypting(launcher).await?;
         #[cfg(feature = "server")]
         let server = self.bind_server(&*launcher, &seams).await?;
         let reconcilers = self.reconcilers(addons.clone());
         self.node.pod_networks = self.pod_networks.unwrap_or_default();
         let stop_pods = (self.stops_pods && self.agents > 0).then(|| self.node.clone());
-        let executors = self.node.factories(self.agents, self.data_dir.as_deref());
+        let executors = self.node.factories(self.agents, self.store.data_dir.as_deref());
         let tolerations = DefaultTolerationSeconds::new(self.node_lifecycle());
         self.admission.insert(0, Arc::new(tolerations));
         let parts = Parts {
             lock,
-            data_dir: self.data_dir,
+            data_dir: self.store.data_dir.clone(),
             seams,
             registry,
             range: Some(range),
@@ -72,8 +68,7 @@ impl ClusterBuilder {
             reconcilers,
             own_reconcilers: self.reconcilers,
             expected_kinds: self.expected_kinds,
-            machines: self.machines,
-            controllers: RuntimeMetrics::default(),
+            controllers: self.store.machines.reconciler_metrics(),
             scheduler,
             admission: self.admission,
             proxy: self.proxy,
@@ -90,33 +85,37 @@ impl ClusterBuilder {
             },
             agents: self.agents,
             stop_pods,
-            // As an etcd client does: five seconds and two elections.
-            retry_timeout: Duration::from_secs(5) + 4 * self.member_timing.election,
         };
-        let cluster = Cluster::form(parts).await?;
+        let cluster = Cluster::form(parts, self.store, self.profile).await?;
         #[cfg(feature = "server")]
         let cluster = server.serve(cluster).await?;
         cluster.warn_of_abandoned_nodes();
         #[cfg(feature = "raft")]
-        cluster.tasks.lock().extend(backups.map(|start| start(cluster.handle.0.store.clone())));
+        cluster
+            .tasks
+            .lock()
+            .extend(backups.map(|schedule| cluster.hosted.schedule_backups(schedule)));
         Ok(cluster)
     }
 
     pub(super) fn check(&mut self) -> Result<(), Error> {
         #[cfg(all(feature = "raft", feature = "server"))]
         self.resolve_join()?;
-        self.machines.check()?;
+        #[cfg(feature = "raft")]
+        self.resolve_seeds()?;
+        self.store.check()?;
+        self.profile.check()?;
         let fail = |field, reason: &str| Err(Error::Builder { field, reason: reason.to_owned() });
         if !matches!(self.members, 1 | 3 | 5) && self.peer_launcher.is_none() {
             return fail("members", "must be 1, 3 or 5, so that a majority is always possible");
         }
-        if self.data_dir.is_none() && self.members > 1 {
+        if self.store.data_dir.is_none() && self.members > 1 {
             return fail("members", "more than one member requires a data_dir");
         }
-        if self.data_dir.is_none() && self.peer_launcher.is_some() {
+        if self.store.data_dir.is_none() && self.peer_launcher.is_some() {
             return fail("peers", "require a data_dir");
         }
-        if self.data_dir.is_none() && self.agents > 0 {
+        if self.store.data_dir.is_none() && self.agents > 0 {
             return fail("agents", "require a data_dir for their journals and logs");
         }
         if self.agents > 0 && self.peer_launcher.is_some() && !cfg!(feature = "server") {
@@ -131,7 +130,6 @@ impl ClusterBuilder {
         if self.node.timing.lease <= self.node.timing.heartbeat {
             return fail("node_timing", "lease must be longer than heartbeat");
         }
-        self.check_limits()?;
         self.controllers.check().map_err(|reason| Error::Builder { field: "controllers", reason })
     }
 
@@ -180,36 +178,28 @@ impl ClusterBuilder {
     }
 
     /// The source of the cluster's address range, and what starts its members.
-    async fn launcher(
-        &self,
-        seams: &Seams,
-    ) -> Result<(RangeSource, Arc<dyn MemberLauncher>), Error> {
-        match (&self.data_dir, &self.peer_launcher) {
+    async fn launcher(&self) -> Result<(RangeSource, Arc<dyn MemberLauncher>), Error> {
+        match (&self.store.data_dir, &self.peer_launcher) {
             (None, _) => {
                 let launcher = MemoryLauncher::new(
-                    seams.clock.clone(),
-                    self.history.kept,
-                    self.machines.clone(),
+                    self.store.seams.clock.clone(),
+                    self.store.limits.kept,
+                    self.store.configured_machines(),
                 );
                 Ok((RangeSource::Process, Arc::new(launcher)))
             }
             (Some(dir), Some(make)) => {
                 let range = RangeSource::Agreement(Layout::new(dir));
-                Ok((range, make(self.member_settings(dir, seams))?))
+                Ok((range, make(self.store.member_settings(dir))?))
             }
             #[cfg(feature = "raft")]
-            (Some(dir), None) => self.on_disk(dir, seams).await,
+            (Some(dir), None) => self.on_disk(dir).await,
             #[cfg(not(feature = "raft"))]
             (Some(_), None) => {
                 let reason = "requires the feature \"raft\" of the quorate crate".to_owned();
                 Err(Error::Builder { field: "data_dir", reason })
             }
         }
-    }
-
-    pub(super) fn member_settings(&self, dir: &Path, seams: &Seams) -> MemberSettings {
-        MemberSettings::new(Layout::new(dir), self.member_timing, self.history, seams.clone())
-            .machines(self.machines.clone())
     }
 }
 
@@ -222,6 +212,7 @@ mod tests {
     use quorate_seams::sync::Mutex;
     use quorate_store::{MemoryStore, SharedStore};
     use quorate_types::MemberId;
+    use std::time::Duration;
 
     type Log = Arc<Mutex<Vec<MemberId>>>;
 

@@ -2,7 +2,6 @@
 
 use super::ClusterBuilder;
 use crate::Error;
-use quorate_seams::Seams;
 
 impl ClusterBuilder {
     /// Whether [`Cluster::shutdown`](crate::Cluster::shutdown) and the `run_until` methods also stop the pods of this
@@ -27,10 +26,10 @@ impl ClusterBuilder {
     /// The directory has no nodes or is in use, or some pods could not be stopped, for example because their executor
     /// is not configured. The other pods are stopped nevertheless.
     pub async fn stop_pods(self) -> Result<usize, Error> {
-        let Some(dir) = self.data_dir else {
+        let Some(dir) = self.store.data_dir else {
             let reason = "is required to stop pods".to_owned();
             return Err(Error::Builder { field: "data_dir", reason });
         };
-        self.node.stop_pods(dir, self.seams.unwrap_or_else(Seams::system)).await
+        self.node.stop_pods(dir, self.store.seams).await
     }
 }

@@ -2,39 +2,33 @@
 
 use super::{Cluster, DEFAULT_NAMESPACE, Parts};
 use crate::handle::Shared;
-use crate::members::{LocalMember, LocalMembers, StoreHandle};
+use crate::maintenance::StoreHandle;
 use crate::node::Nodes;
 use crate::range::RangeSource;
 use crate::{Error, Handle};
-use futures::future::{join_all, try_join_all};
+use futures::FutureExt;
+use futures::future::join_all;
 use quorate_agent::pod_range::AddressUsers;
 use quorate_agent::{Agent, StopMode};
 use quorate_control_plane::{ControlPlane, unknown_watch, with_extension};
-use quorate_embedded::{FailoverStore, Members, RunningMember};
+use quorate_embedded::{Members, RunningMember};
 use quorate_kinds as kinds;
-use quorate_network::{LoopbackRange, NodeAddresses, Proxy, ServiceAddresses};
+use quorate_network::{AgreedRange, LoopbackRange, NodeAddresses, Proxy, ServiceAddresses};
 use quorate_reconcile::Cache;
 use quorate_resources::{Object, Objects};
-use quorate_seams::{RuntimeClock, timeout};
+use quorate_runtime::assembly::{HostedInstance, Profile, StoreSettings, start_all};
 use quorate_store::SharedStore;
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
-use std::time::Duration;
 
-/// How long the members of this process together may take to stop.
-const MEMBER_STOP_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// How long a member may take to find a leader and catch up with it.
-pub(super) const MEMBER_READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Namespaces that every cluster has. The second one holds the leases of nodes, which are not allowed to create it.
 const NAMESPACES: [&str; 2] = [DEFAULT_NAMESPACE, "kube-node-lease"];
 
 /// What is already running, in the order in which it was started.
 #[derive(Default)]
 pub(super) struct Started {
-    pub(super) members: Members,
+    pub(super) hosted: Option<HostedInstance>,
     pub(super) control_planes: BTreeMap<MemberId, ControlPlane>,
     pub(super) nodes: BTreeMap<u8, Arc<Agent>>,
 }
@@ -49,25 +43,23 @@ impl Started {
         });
         let mut outcome: Result<(), Error> = join_all(nodes).await.into_iter().collect();
         join_all(self.control_planes.into_values().map(ControlPlane::stop)).await;
-        // A member waits for the command that it is applying.
-        let clock = RuntimeClock::shared();
-        let deadline = clock.now() + MEMBER_STOP_TIMEOUT;
-        for (id, member) in self.members {
-            let stopped = timeout(&*clock, deadline - clock.now(), member.shut_down()).await;
-            let reason = format!("has not stopped within {MEMBER_STOP_TIMEOUT:?}, see the log");
-            outcome = outcome
-                .and(stopped.map_or(Err(Error::Member { member: id, reason }), |it| Ok(it?)));
+        if let Some(hosted) = self.hosted {
+            outcome = outcome.and(hosted.shut_down().await.map_err(Error::from));
         }
         outcome
     }
 }
 
 impl Cluster {
-    pub(crate) async fn form(mut parts: Parts) -> Result<Self, Error> {
+    pub(crate) async fn form(
+        mut parts: Parts,
+        store: StoreSettings,
+        profile: Profile,
+    ) -> Result<Self, Error> {
         // The directory stays locked until everything has stopped.
         let lock = parts.lock.take();
         let mut started = Started::default();
-        match Self::assemble(parts, &mut started).await {
+        match Self::assemble(parts, store, profile, &mut started).await {
             Ok(cluster) => Ok(Self { _lock: lock, ..cluster }),
             Err(error) => {
                 if let Err(error) = started.stop().await {
@@ -78,22 +70,27 @@ impl Cluster {
         }
     }
 
-    async fn assemble(mut parts: Parts, started: &mut Started) -> Result<Self, Error> {
-        let endpoints = FailoverStore::new(parts.seams.clone(), parts.retry_timeout);
+    async fn assemble(
+        mut parts: Parts,
+        settings: StoreSettings,
+        profile: Profile,
+        started: &mut Started,
+    ) -> Result<Self, Error> {
         let launcher = parts.launcher.clone();
-        let members = launcher.ids().into_iter().map(|id| (id, launcher.start(id)));
-        all(members.collect(), &mut started.members).await?;
-        try_join_all(started.members.values().map(|member| member.ready(MEMBER_READY_TIMEOUT)))
-            .await?;
-        for (id, member) in &started.members {
-            endpoints.insert(*id, &**member);
-            #[cfg(feature = "raft")]
+        let hosted = HostedInstance::start(launcher.clone(), settings, profile).await?;
+        let hosted = started.hosted.insert(hosted);
+        let endpoints = hosted.members().endpoints();
+        let members = hosted.members().running();
+        #[cfg(feature = "raft")]
+        for member in members.values() {
             parts.mark_restored(member.reserve()).await?;
         }
         let store: SharedStore = endpoints.clone();
         let source = parts.range.take().unwrap_or(RangeSource::Process);
         let prepare = |range| with_namespaces(parts.objects(store.clone(), range));
         let (range, objects) = source.settle(&store, &parts.seams, prepare).await?;
+        let addresses = range.get();
+        hosted.before_backup(move |store| note_range(store, addresses).boxed());
         // The nodes of a server with peers are clients of the API: they start after it, with proxies of their own.
         let clients = parts.agents > 0 && launcher.peer_scheme().is_some();
         let users = match (parts.agents, &parts.proxy) {
@@ -103,26 +100,23 @@ impl Cluster {
             _ => AddressUsers::Nodes,
         };
         let nodes = &mut parts.nodes.options;
-        nodes.settle_networks(range.get(), &objects, users, &started.members).await?;
+        nodes.settle_networks(range.get(), &objects, users, &members).await?;
         let cache = Cache::start(objects.clone()).await?;
-        let (local, nodes) = (LocalMembers::default(), Nodes::default());
+        let nodes = Nodes::default();
         let handle = Handle(Arc::new(Shared {
             endpoints: endpoints.clone(),
-            store: StoreHandle::new(&local, &launcher, &objects, range.get()),
+            store: StoreHandle { instance: hosted.instance().clone(), launcher },
             cache: cache.clone(),
-            machines: parts.machines.clone(),
+            objects: objects.clone(),
             nodes: Arc::downgrade(&nodes),
             #[cfg(feature = "server")]
             remote: std::sync::OnceLock::new(),
         }));
         parts.add_reconcilers(&handle);
         let agents = if clients { 0 } else { parts.agents };
-        parts.populate(range.get(), &objects, &cache, agents, started).await?;
-        let Started { members, mut control_planes, nodes: agents } = std::mem::take(started);
+        parts.populate(range.get(), &objects, &cache, &members, agents, started).await?;
+        let Started { hosted, control_planes, nodes: agents } = std::mem::take(started);
         *nodes.lock().await = agents;
-        local.lock().await.extend(members.into_iter().filter_map(|(id, member)| {
-            Some((id, LocalMember { member, control_plane: control_planes.remove(&id)? }))
-        }));
         let addons = parts.addons.iter().filter(|_| !clients);
         let proxy = |options| {
             let (dir, seams) = (parts.data_dir.as_deref(), parts.seams.clone());
@@ -135,7 +129,7 @@ impl Cluster {
             addons: addons
                 .filter_map(|addon| addon.start(&cache, &objects, parts.data_dir.as_deref()))
                 .collect(),
-            members: local,
+            control_planes: control_planes.into(),
             handle,
             nodes,
             tasks: Default::default(),
@@ -144,7 +138,7 @@ impl Cluster {
             server: None,
             parts,
             range,
-            _close: quorate_embedded::CloseOnDrop(endpoints.clone()),
+            hosted: hosted.expect("the instance was started first"),
             endpoints,
             objects,
             cache,
@@ -186,6 +180,7 @@ impl Parts {
         range: LoopbackRange,
         objects: &Objects,
         cache: &Arc<Cache>,
+        members: &Members,
         agents: u8,
         started: &mut Started,
     ) -> Result<(), Error> {
@@ -193,14 +188,14 @@ impl Parts {
             addon.register(cache, objects).await?;
         }
         // The control plane of a single member can share the cache of the process, because both follow the same store.
-        let shared = (started.members.len() == 1).then_some(cache);
+        let shared = (members.len() == 1).then_some(cache);
         let beside = |(id, member): (&MemberId, &Arc<dyn RunningMember>)| {
             (*id, self.control_plane(member.clone(), range, shared.cloned()))
         };
-        all(started.members.iter().map(beside).collect(), &mut started.control_planes).await?;
+        start_all(members.iter().map(beside).collect(), &mut started.control_planes).await?;
         let node =
             |number| (number, self.nodes.start(number, range, objects.clone(), cache.clone()));
-        all((0..agents).map(node).collect(), &mut started.nodes).await?;
+        start_all((0..agents).map(node).collect(), &mut started.nodes).await?;
         Ok(())
     }
 
@@ -237,20 +232,9 @@ impl Parts {
     }
 }
 
-/// Waits until every future has ended, and keeps what has started even if something else failed.
-async fn all<K: Ord, T, E: Into<Error>, F: Future<Output = Result<T, E>>>(
-    starting: Vec<(K, F)>,
-    started: &mut BTreeMap<K, T>,
-) -> Result<(), Error> {
-    let (keys, starting): (Vec<K>, Vec<F>) = starting.into_iter().unzip();
-    let mut outcome = Ok(());
-    for (key, result) in keys.into_iter().zip(join_all(starting).await) {
-        match result {
-            Ok(value) => drop(started.insert(key, value)),
-            Err(error) => outcome = outcome.and(Err(error.into())),
-        }
-    }
-    outcome
+/// Notes the address range in the store, for clusters that are restored from a backup of it.
+async fn note_range(store: SharedStore, range: LoopbackRange) -> Result<(), quorate_store::Error> {
+    AgreedRange::read(&store).await?.note(&store, range).await.map(drop)
 }
 
 async fn with_namespaces(objects: Objects) -> Result<Objects, Error> {

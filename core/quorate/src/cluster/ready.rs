@@ -2,13 +2,12 @@
 
 use super::Cluster;
 use crate::Error;
-use crate::members::LocalMember;
 use quorate_agent::{AgentStatus, LeaseState};
 use quorate_kinds as kinds;
 use quorate_reconcile::Snapshot;
 use quorate_seams::timeout;
 use quorate_store::{RangeRequest, Store};
-use quorate_types::{MemberId, ObjectKey};
+use quorate_types::ObjectKey;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -70,10 +69,10 @@ impl Cluster {
             self.parts.seams.clock.sleep(RETRY_INTERVAL).await;
         }
         let here = self.parts.launcher.ids();
-        let members = self.members.lock().await;
-        let active = |(id, local): (&MemberId, &LocalMember)| (*id, local.control_plane.active());
-        let mut active: BTreeMap<_, _> = members.iter().map(active).collect();
-        drop(members);
+        let control_planes = self.control_planes.lock().await;
+        let mut active: BTreeMap<_, _> =
+            control_planes.iter().map(|(id, plane)| (*id, plane.active())).collect();
+        drop(control_planes);
         let mut status = self.endpoints.status_watch();
         loop {
             let leader = status.borrow_and_update().leader;

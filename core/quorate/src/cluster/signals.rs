@@ -1,16 +1,12 @@
 //! Running until a signal ends the process.
 
 use crate::{Cluster, Error};
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
 use quorate_agent::StopMode;
 use quorate_agent::init::Signals;
 use quorate_seams::timeout;
 use std::pin::pin;
 use std::time::Duration;
-
-/// Interval of the checks that the data directory still exists.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The graceful shutdown of the application's own work.
 #[derive(Debug, Default)]
@@ -95,34 +91,6 @@ impl Cluster {
     /// directory was moved or removed. Call [`Cluster::shutdown`] afterwards.
     #[quorate_macros::boxed]
     pub async fn failed(&self) -> Error {
-        tokio::select! {
-            failure = self.members_failed() => failure,
-            failure = self.data_dir_gone() => failure,
-        }
-    }
-
-    async fn members_failed(&self) -> Error {
-        let local = self.members.lock().await;
-        let members: Vec<_> = local.values().map(|local| local.member.clone()).collect();
-        drop(local);
-        let mut failures: FuturesUnordered<_> =
-            members.iter().map(|member| member.failed()).collect();
-        while let Some(failure) = failures.next().await {
-            if failures.len() <= members.len() / 2 {
-                return failure.into();
-            }
-        }
-        std::future::pending().await
-    }
-
-    /// Open files outlive their directory: writes would succeed for a while, and be lost.
-    async fn data_dir_gone(&self) -> Error {
-        let Some(dir) = &self.parts.data_dir else { return std::future::pending().await };
-        while dir.exists() {
-            self.parts.seams.clock.tick(POLL_INTERVAL).await;
-        }
-        let reason = "was moved or removed while the cluster was running, so the cluster stops: put it back and \
-                      start again, or start a new cluster";
-        Error::Layout { path: dir.clone(), reason: reason.to_owned() }
+        self.hosted.failed().await.into()
     }
 }

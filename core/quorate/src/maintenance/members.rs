@@ -10,7 +10,7 @@ impl Maintenance<'_> {
     /// All members of the store, including those in other processes; voters come first. Empty if the store is kept in
     /// memory.
     pub async fn members(&self) -> Vec<ClusterMember> {
-        let running = self.running().await;
+        let running = self.inner().running();
         running.iter().find_map(|one| one.durable()).map(Member::members).unwrap_or_default()
     }
 
@@ -21,7 +21,7 @@ impl Maintenance<'_> {
     /// Name or address belong to another member. Or all members of this cluster share one process: their number is
     /// fixed when the cluster is created.
     pub async fn add_member(&self, name: &str, address: SocketAddr) -> Result<(), Error> {
-        Ok(self.membership().await?.add(name, address).await?)
+        Ok(self.membership()?.add(name, address).await?)
     }
 
     /// Promotes an added member to a voter now, instead of when it asks for it.
@@ -29,7 +29,7 @@ impl Maintenance<'_> {
     /// # Errors
     /// It has not caught up yet, or as for [`Self::add_member`].
     pub async fn promote_member(&self, name: &str) -> Result<(), Error> {
-        Ok(self.membership().await?.promote(name).await?)
+        Ok(self.membership()?.promote(name).await?)
     }
 
     /// Removes a member permanently: its data directory cannot be used again. In its process,
@@ -38,7 +38,7 @@ impl Maintenance<'_> {
     /// # Errors
     /// The remaining members would have no running majority, or as for [`Self::add_member`].
     pub async fn remove_member(&self, name: &str) -> Result<(), Error> {
-        Ok(self.membership().await?.remove(name).await?)
+        Ok(self.membership()?.remove(name).await?)
     }
 
     /// Replaces a member whose data directory is lost by a new member of the same name. Start its process afterwards,
@@ -52,7 +52,7 @@ impl Maintenance<'_> {
         name: &str,
         address: Option<SocketAddr>,
     ) -> Result<(), Error> {
-        Ok(self.membership().await?.replace(name, address).await?)
+        Ok(self.membership()?.replace(name, address).await?)
     }
 
     /// Transfers leadership to another member, for example before the machine of the current leader is shut down.
@@ -60,7 +60,7 @@ impl Maintenance<'_> {
     /// # Errors
     /// The current leader is not in this process, or the other member does not take over in time.
     pub async fn move_leader(&self, name: &str) -> Result<(), Error> {
-        Ok(self.membership().await?.move_leader(name).await?)
+        Ok(self.membership()?.move_leader(name).await?)
     }
 
     /// Replaces the authority of the peer certificates, and revokes all tokens of servers. The new authority takes over
@@ -69,7 +69,7 @@ impl Maintenance<'_> {
     /// # Errors
     /// The servers of this cluster do not join with a token, or no leader answers.
     pub async fn rotate_peer_authority(&self) -> Result<(), Error> {
-        Ok(self.server()?.rotate(&self.any().await?).await?)
+        Ok(self.server()?.rotate(&self.any()?).await?)
     }
 
     pub(crate) fn server(&self) -> Result<quorate_embedded::Server, Error> {
@@ -78,8 +78,8 @@ impl Maintenance<'_> {
         self.handle.launcher.server().ok_or_else(|| Error::other(reason))
     }
 
-    async fn membership(&self) -> Result<Membership, Error> {
-        let clock = self.handle.objects.seams().clock.clone();
-        Ok(Membership::new(self.any().await?, &*self.handle.launcher, clock))
+    fn membership(&self) -> Result<Membership, Error> {
+        let clock = self.handle.instance.clock();
+        Ok(Membership::new(self.any()?, &*self.handle.launcher, clock))
     }
 }

@@ -20,7 +20,7 @@ impl Cluster {
     /// Enters this server among those of its cluster.
     pub(super) async fn register(&self, api: &BoundServer) -> Result<Option<Servers>, Error> {
         let Some(server) = self.parts.launcher.server() else { return Ok(None) };
-        let running = self.maintenance().any().await?;
+        let running = self.maintenance().any()?;
         // Nodes identify their cluster by this uid, too.
         let default =
             self.objects().get(&Namespace::group_kind(), &ObjectKey::cluster("default")).await?;
@@ -58,6 +58,6 @@ impl Cluster {
 
     pub(super) async fn vote(&self) -> Result<(), Error> {
         let Some(server) = self.parts.launcher.server() else { return Ok(()) };
-        Ok(server.vote(&self.maintenance().any().await?).await?)
+        Ok(server.vote(&self.maintenance().any()?).await?)
     }
 }

@@ -1,6 +1,6 @@
 //! Carries out the requests of `AdminClient`.
 
-use crate::members::StoreHandle;
+use crate::maintenance::StoreHandle;
 use crate::{Error, Maintenance};
 use futures::future::join_all;
 use quorate_admin::{Maintainer, Request};
@@ -30,11 +30,11 @@ impl Maintainer for StoreHandle {
             Request::RemoveMember(name) => maintenance.remove_member(name).await?,
             Request::MoveLeader(name) => maintenance.move_leader(name).await?,
             Request::Join(request) => {
-                return Ok(maintenance.server()?.admit(&maintenance.any().await?, request).await?);
+                return Ok(maintenance.server()?.admit(&maintenance.any()?, request).await?);
             }
             Request::CreateServerToken(ttl) => {
                 return Ok(json!(
-                    maintenance.server()?.create_token(&maintenance.any().await?, ttl).await?
+                    maintenance.server()?.create_token(&maintenance.any()?, ttl).await?
                 ));
             }
             Request::RotatePeerAuthority => maintenance.rotate_peer_authority().await?,
@@ -45,7 +45,7 @@ impl Maintainer for StoreHandle {
     }
 
     async fn check_backup(&self) -> Result<(), Error> {
-        Maintenance { handle: self }.check_copyable().await
+        Maintenance { handle: self }.check_copyable()
     }
 
     async fn backup(&self, to: Box<dyn Write + Send>) -> Result<u64, Error> {
@@ -54,7 +54,7 @@ impl Maintainer for StoreHandle {
 }
 
 async fn members(maintenance: &Maintenance<'_>) -> Value {
-    let (leader, running) = (maintenance.leader(), maintenance.any().await.ok());
+    let (leader, running) = (maintenance.leader(), maintenance.any().ok());
     let Some(own) = running.as_ref().and_then(|running| running.durable()) else {
         return json!([]);
     };

@@ -6,15 +6,15 @@
 
 use crate::Cluster;
 use crate::node::WeakNodes;
-use futures::FutureExt;
-use quorate_embedded::{FailoverStore, RunningMember};
+use quorate_embedded::FailoverStore;
 use quorate_metrics::{Page, Type};
 use quorate_network::{Proxy, ServiceTraffic};
 use quorate_reconcile::RuntimeMetrics;
+use quorate_runtime::Instance;
 use quorate_store::Status;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 /// Reads one value.
 type Read<T> = fn(&T) -> u64;
@@ -33,30 +33,24 @@ pub(super) struct ClusterMetrics {
     endpoints: Arc<FailoverStore>,
     traffic: Option<ServiceTraffic>,
     nodes: WeakNodes,
-    #[cfg(feature = "raft")]
-    store: crate::members::StoreHandle,
-    members: Vec<Weak<dyn RunningMember>>,
+    instance: Instance,
 }
 
 impl ClusterMetrics {
     pub(super) fn of(cluster: &Cluster) -> Self {
-        // Nothing else holds the lock: members are only started and stopped once the API is served.
-        let running = cluster.handle.0.store.running().now_or_never().unwrap_or_default();
         Self {
             controllers: cluster.controller_metrics(),
             endpoints: cluster.endpoints.clone(),
             traffic: cluster.proxy.as_ref().map(Proxy::traffic),
             nodes: Arc::downgrade(&cluster.nodes),
-            #[cfg(feature = "raft")]
-            store: cluster.handle.0.store.clone(),
-            members: running.iter().map(Arc::downgrade).collect(),
+            instance: cluster.instance().clone(),
         }
     }
 
     /// Size and quota of each member on disk, and the replication if there is just one in this process.
     #[cfg(feature = "raft")]
     fn durable(&self, page: &mut Page) {
-        let running: Vec<_> = self.members.iter().filter_map(Weak::upgrade).collect();
+        let running = self.instance.maintenance().running();
         let mut gauge = |name, help, read: fn(&quorate_member::Member) -> Option<u64>| {
             page.head(name, Type::Gauge, help);
             for member in running.iter().filter_map(|running| running.durable()) {
@@ -116,9 +110,10 @@ impl fmt::Display for ClusterMetrics {
         self.durable(&mut page);
         quorate_serving::write_traffic(self.traffic.as_ref(), &mut page);
         self.panics(&mut page);
+        self.instance.write_placement_metrics(&mut page);
         quorate_guard::write_metrics(&mut page);
         #[cfg(feature = "raft")]
-        f.write_str(&self.store.backup_metrics())?;
+        f.write_str(&self.instance.maintenance().backup_metrics())?;
         write!(f, "{}{}", self.controllers, page.into_text())
     }
 }

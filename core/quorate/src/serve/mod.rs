@@ -6,7 +6,7 @@ mod join;
 mod maintenance;
 mod metrics;
 
-use crate::members::StoreHandle;
+use crate::maintenance::StoreHandle;
 use crate::node::address::NodeAddress;
 use crate::node::role;
 use crate::{Cluster, Error};
@@ -207,7 +207,7 @@ impl Cluster {
 #[async_impl]
 impl Reserve for StoreHandle {
     async fn store(&self) -> Option<SharedStore> {
-        self.running().await.first().map(|member| member.reserve())
+        self.instance.maintenance().running().first().map(|member| member.reserve())
     }
 }
 

@@ -14,6 +14,8 @@ mod drain;
 mod drivers;
 mod error;
 mod handle;
+#[cfg(feature = "raft")]
+mod instance;
 mod manifests;
 #[cfg(all(feature = "process", feature = "raft", feature = "server", feature = "worker"))]
 mod serve;

@@ -59,6 +59,7 @@ quorate = { version = "0.3", features = ["dashboard", "docker", "oci", "server",
 quorate-client = "0.3"
 quorate-conformance = "0.3"
 quorate-etcd = "0.3"
+quorate-runtime = "0.3"
 quorate-testing = "0.3"
 "#;
 

@@ -3,7 +3,7 @@
 use super::InstanceBuilder;
 use crate::backend::{Backend, Networked};
 use crate::maintenance::{serve_backups, take_backups};
-use crate::{BackupSchedule, Instance, Keyring, Result};
+use crate::{BackupSchedule, Error, Instance, Keyring, Result};
 use futures::FutureExt;
 use quorate_embedded::Autopilot;
 use quorate_seams::spawn;
@@ -77,7 +77,7 @@ impl InstanceBuilder {
     /// The file is not a backup or is damaged, or it needs a key or a version of a machine that this
     /// builder lacks.
     pub async fn check_backup(&self, backup: impl Into<PathBuf> + Send) -> Result<()> {
-        self.store.check_backup(backup.into(), "").await.map(drop)
+        self.store.check_backup(backup.into(), "").await.map(drop).map_err(without_cluster_terms)
     }
 
     /// Begins a new cluster from a backup, with this instance as its only voter. Stop all instances
@@ -116,7 +116,8 @@ impl InstanceBuilder {
                 Autopilot::restore(&own, &settings, &backup).await?;
             }
             Some(backup) => {
-                let backup = self.store.rehearse(backup, dir, "").await?;
+                let backup =
+                    self.store.rehearse(backup, dir, "").await.map_err(without_cluster_terms)?;
                 Autopilot::restore(&own, &settings, &backup.file).await?;
             }
         }
@@ -134,5 +135,15 @@ impl InstanceBuilder {
         let mut tasks = vec![serve_backups(instance.clone())];
         tasks.extend(schedule.map(|schedule| spawn(take_backups(instance.clone(), schedule))));
         instance.run(tasks).await
+    }
+}
+
+/// A rehearsal reports missing keys by the name of a setting that only a `Cluster` has.
+fn without_cluster_terms(error: Error) -> Error {
+    match error {
+        Error::Setting { field: "encryption_config", .. } => {
+            quorate_encryption::Error::NoKeys.into()
+        }
+        other => other,
     }
 }

@@ -37,6 +37,14 @@ pub struct StoreSize {
     pub full: bool,
 }
 
+impl StoreSize {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(member: MemberId, bytes: u64, quota: u64, full: bool) -> Self {
+        Self { member, bytes, quota, full }
+    }
+}
+
 /// # Maintenance
 impl Instance {
     /// Disk space, history and integrity of the store.

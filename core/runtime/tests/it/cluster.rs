@@ -95,7 +95,7 @@ async fn an_instance_without_the_key_is_refused_and_costs_no_quorum() {
     let backup = loopback.path("backup");
     first.backup(&backup).await.unwrap();
     let error = loopback.builder(2).check_backup(&backup).await.unwrap_err();
-    assert!(error.to_string().contains("encrypted"), "{error}");
+    assert!(matches!(error, Error::Encryption(_)), "{error}");
     loopback.builder(2).encryption(key).check_backup(&backup).await.unwrap();
 }
 

@@ -1,0 +1,88 @@
+//! Servers that form their cluster by seeds and a secret, and votes that move among servers.
+
+use super::ClusterBuilder;
+use crate::Error;
+use quorate_embedded::{AutopilotSettings, SeedLauncher, VoterPolicy};
+use quorate_runtime::Secret;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Both are taken when the launcher is chosen.
+#[derive(Default)]
+pub(super) struct VotingSettings {
+    pub(super) policy: Option<VoterPolicy>,
+    seeded: Option<AutopilotSettings>,
+}
+
+impl ClusterBuilder {
+    /// Forms the cluster as [instances](crate::runtime::InstanceBuilder::seeds) do, in place of [`Self::peers`] or a
+    /// token. Other servers reach this one's store at `address`, and `seeds` are the addresses of the founders. Three
+    /// servers vote, and a silent one is replaced after a minute.
+    ///
+    /// Only servers get the secret. Nodes join with [their token](crate::Cluster::join_token), and never vote.
+    ///
+    /// ```no_run
+    /// # fn example() -> quorate::Result<()> {
+    /// let secret = quorate::runtime::Secret::read("/etc/shop/secret")?;
+    /// let founders = ["a:7400", "b:7400", "c:7400"];
+    /// let builder = quorate::Cluster::builder().data_dir("data").seeds("a:7400", founders, secret);
+    /// # Ok(()) }
+    /// ```
+    #[must_use]
+    pub fn seeds<S: Into<String>>(
+        mut self,
+        address: impl Into<String>,
+        seeds: impl IntoIterator<Item = S>,
+        secret: Secret,
+    ) -> Self {
+        let mut own = AutopilotSettings::new(address, secret);
+        own.seeds = seeds.into_iter().map(Into::into).collect();
+        self.voting.seeded = Some(own);
+        self
+    }
+
+    /// How many servers vote: an odd number, the same on all servers. The others are learners, and one of them takes
+    /// over the vote of a server that stays silent. Without this or [`Self::replace_voter_after`], every server that joins
+    /// with a token votes until it is removed.
+    #[must_use]
+    pub fn voters(mut self, count: usize) -> Self {
+        self.voting.policy.get_or_insert_default().count = count;
+        self
+    }
+
+    /// How long a voter may be silent before a learner gets its vote; a minute by default. It implies three
+    /// [`Self::voters`], unless another number is set.
+    #[must_use]
+    pub fn replace_voter_after(mut self, delay: Duration) -> Self {
+        self.voting.policy.get_or_insert_default().replace_after = delay;
+        self
+    }
+
+    /// Derives the launcher from these settings. A server that joins with a token has taken the policy before.
+    pub(super) fn resolve_seeds(&mut self) -> Result<(), Error> {
+        let fail = |field, reason: &str| Err(Error::Builder { field, reason: reason.to_owned() });
+        let Some(mut own) = self.voting.seeded.take() else {
+            if self.voting.policy.is_some() {
+                return fail("voters", "require `seeds`, or servers that join with a token");
+            }
+            return Ok(());
+        };
+        if self.peer_launcher.is_some() {
+            return fail(
+                "seeds",
+                "exclude `peers` and joining with a token; `instance_info` names this server",
+            );
+        }
+        if self.store.data_dir.is_none() {
+            return fail("seeds", "require a data_dir");
+        }
+        if own.seeds.is_empty() {
+            return fail("seeds", "must list the founders, which may be this server alone");
+        }
+        self.profile.describe(&mut own);
+        own.voters = self.voting.policy.take().unwrap_or_default();
+        self.peer_launcher =
+            Some(Arc::new(move |settings| Ok(Arc::new(SeedLauncher::new(own.clone(), settings)))));
+        Ok(())
+    }
+}
