@@ -73,7 +73,12 @@ async fn manifests_are_accepted() {
 
 #[test]
 fn every_page_with_rust_blocks_is_a_doctest() {
-    let lists = ["src/lib.rs", "../core/runtime/tests/manual/mod.rs"];
+    let lists = [
+        "src/lib.rs",
+        "../core/runtime/tests/manual/mod.rs",
+        "../core/test/runtime-sim/src/lib.rs",
+        "sharded/tests/it.rs",
+    ];
     let doctests = lists.map(|list| fs::read_to_string(here(list)).unwrap()).concat();
     for (page, text) in manual() {
         let page = page.strip_prefix(here("")).unwrap().display();
