@@ -2,13 +2,14 @@
 //! lost its disk, and by the instances of another lineage.
 
 use super::context::Context;
-use super::protocol::Greeting;
+use super::protocol::{CallError, Greeting};
 use futures::StreamExt;
 use futures::future::{join, join_all};
 use futures::stream::FuturesUnordered;
 use quorate_seams::timeout;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::io::ErrorKind;
 use tokio::net::lookup_host;
 
 /// The most addresses that one search takes from DNS, and from referrals. Hundreds of instances that have lost their
@@ -18,7 +19,7 @@ const SAMPLE: usize = 12;
 const DNS_ROUNDS: u64 = 10;
 
 /// The answer from an address, or why there is none.
-pub(super) type Answer = Result<Greeting, String>;
+pub(super) type Answer = Result<Greeting, CallError>;
 
 impl Context {
     /// Begins a round in every interval, however long earlier rounds wait for silent addresses.
@@ -49,7 +50,8 @@ impl Context {
             }
         } else if !has_leader {
             let answers = self.search().await;
-            *self.search_failures.lock() = answers.into_iter().filter_map(Result::err).collect();
+            *self.search_failures.lock() =
+                answers.into_iter().filter_map(|it| Some(it.err()?.to_string())).collect();
         }
     }
 
@@ -64,7 +66,7 @@ impl Context {
             }
         };
         let (known, from_dns) = join(self.greet_with_referrals(known), from_dns).await;
-        [known, from_dns].concat()
+        known.into_iter().chain(from_dns).collect()
     }
 
     async fn greet_with_referrals(&self, mut called: BTreeSet<String>) -> Vec<Answer> {
@@ -97,7 +99,7 @@ impl Context {
             return Ok(self.greeting());
         }
         let answer = self.call(address, &self.greeting()).await;
-        answer.inspect(|it| self.receive(it.clone())).map_err(|error| error.to_string())
+        answer.inspect(|it| self.receive(it.clone()))
     }
 
     pub(super) fn greeting(&self) -> Greeting {
@@ -121,7 +123,7 @@ impl Context {
     }
 
     /// Some of the addresses of the DNS name.
-    async fn resolve(&self) -> Result<Vec<String>, String> {
+    async fn resolve(&self) -> Result<Vec<String>, CallError> {
         let Some(name) = &self.own.dns else { return Ok(Vec::new()) };
         if self.port.is_none() {
             // A simulated network resolves names by itself.
@@ -129,8 +131,8 @@ impl Context {
         }
         match timeout(self.clock(), 2 * self.call_timeout(), lookup_host(name)).await {
             Some(Ok(found)) => Ok(self.sample(found.map(|it| it.to_string()).collect(), SAMPLE)),
-            Some(Err(error)) => Err(format!("cannot resolve {name}: {error}")),
-            None => Err(format!("cannot resolve {name}: DNS does not answer")),
+            Some(Err(error)) => Err(CallError::Resolve(name.clone(), error)),
+            None => Err(CallError::Resolve(name.clone(), ErrorKind::TimedOut.into())),
         }
     }
 

@@ -25,6 +25,8 @@ pub(super) struct Roster {
     /// The voters, at the addresses that they report.
     voters: Vec<String>,
     indispensable: BTreeSet<MemberId>,
+    /// Since when there is no heartbeat for a member.
+    missed: BTreeMap<MemberId, Monotonic>,
 }
 
 #[derive(Debug)]
@@ -139,7 +141,7 @@ impl Context {
     /// A leader's greeting makes an instance send its next heartbeat at once.
     async fn wake(self: Arc<Self>, address: String) {
         if let Err(error) = self.greet(&address).await {
-            tracing::debug!(error, "an instance does not answer its leader");
+            tracing::debug!(%error, "an instance does not answer its leader");
         }
     }
 
@@ -162,8 +164,10 @@ impl Context {
         // Within this time, an instance gives up on a silent leader and finds the next one.
         let lifetime = self.call_timeout() + 2 * self.interval();
         let keeps_standbys = self.own.keeps_standbys;
+        let learner_timeout = if keeps_standbys { STANDBY_TIMEOUT } else { 6 * lifetime };
         let mut roster = self.roster.lock();
         roster.instances.retain(|_, it| now < it.heard_at + lifetime);
+        let missed = std::mem::take(&mut roster.missed);
         for member in &mut members {
             if let Some(heartbeat) = roster.heartbeat_of(member.id) {
                 member.zone = Some(heartbeat.zone.clone());
@@ -172,7 +176,11 @@ impl Context {
             } else {
                 let is_displaced = roster.instances.contains_key(&member.address);
                 let is_dispensable = !member.is_voter && !keeps_standbys;
-                member.is_lost = (is_displaced || is_dispensable) && member.is_silent_for(lifetime);
+                let is_gone = (is_displaced || is_dispensable) && member.is_silent_for(lifetime);
+                // A learner that answers the leader but cannot call it never gets ready.
+                let missed_since = missed.get(&member.id).copied().unwrap_or(now);
+                roster.missed.insert(member.id, missed_since);
+                member.is_lost = is_gone || is_dispensable && now >= missed_since + learner_timeout;
             }
         }
         let policy = self.own.voters;
@@ -182,7 +190,7 @@ impl Context {
             members,
             knows_all_candidates: leading_for >= lifetime,
             keeps_standbys,
-            learner_timeout: if keeps_standbys { STANDBY_TIMEOUT } else { 6 * lifetime },
+            learner_timeout,
         };
         roster.indispensable = situation.indispensable().collect();
         situation

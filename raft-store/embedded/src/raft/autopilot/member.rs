@@ -1,6 +1,7 @@
 //! Starts the member of an instance, and disposes of its data.
 
 use super::context::Context;
+use super::settings::split;
 use super::state::Lineage;
 use crate::layout::io;
 use crate::raft::peer_member::PeerMember;
@@ -19,7 +20,7 @@ const DISCARDED: &str = ".discarded";
 
 impl Context {
     pub(super) fn member_options(&self, cluster: ClusterId, id: MemberId) -> MemberOptions {
-        let (_, port) = super::settings::split(&self.own.address);
+        let (_, port) = split(&self.own.address);
         let listen = (Ipv4Addr::UNSPECIFIED, port.parse().unwrap_or_default()).into();
         let mut options =
             MemberOptions::new(cluster, id, self.settings.layout.only_member(), listen).join();

@@ -2,7 +2,7 @@
 
 use super::state::{Founder, Founders, InstanceId, Lineage, State};
 use bytes::Bytes;
-use quorate_remote::Network;
+use quorate_remote::{CallErrorKind, Network};
 use quorate_seams::{Clock, timeout};
 use quorate_types::MemberId;
 use serde::de::DeserializeOwned;
@@ -115,6 +115,14 @@ pub(super) enum CallError {
     Malformed(#[from] serde_json::Error),
     #[error("{0}")]
     Refused(String),
+    #[error("cannot resolve {0}: {1}")]
+    Resolve(String, #[source] std::io::Error),
+}
+
+impl CallError {
+    pub(super) fn is_wrong_secret(&self) -> bool {
+        matches!(self, Self::Network(error) if error.kind() == CallErrorKind::WrongSecret)
+    }
 }
 
 pub(super) async fn call<R: Request>(

@@ -216,13 +216,14 @@ async fn the_secret_is_rotated_while_the_cluster_runs() {
     cluster.start(&[0, 1]).await;
     let old = cluster.own[0].secret.clone();
     let new = Secret::generate();
-    for secret in [new.clone().and(old.clone()), new.clone()] {
+    for secret in [new.clone().and(old), new.clone()] {
         for (at, instance) in &cluster.running {
             instance.set_secret(&secret).unwrap();
             cluster.put(*at, "key").await;
         }
     }
-    Autopilot::found(&cluster.own[0].address, &old, &Seams::system()).await.unwrap_err();
+    let outdated = soon(Autopilot::start(cluster.own[2].clone(), cluster.settings(2))).await;
+    assert!(matches!(outdated, Err(Error::Setting { field: "secret", .. })));
     cluster.own[2].secret = new;
     cluster.start(&[2]).await;
     cluster.expect_voters(&[0, 1, 2]).await;

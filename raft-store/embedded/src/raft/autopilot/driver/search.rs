@@ -2,8 +2,9 @@
 
 use super::Driver;
 use crate::Error;
+use crate::raft::autopilot::context::Context;
 use crate::raft::autopilot::founding::{self, Answers, Obstacle};
-use crate::raft::autopilot::protocol::Greeting;
+use crate::raft::autopilot::protocol::{CallError, Greeting};
 use crate::raft::autopilot::state::Lineage;
 use futures::future::join_all;
 use quorate_seams::bug;
@@ -21,6 +22,10 @@ impl Driver {
             match self.context.lineage() {
                 None => {
                     self.context.update(|state| founding::learn(state, &greeting))?;
+                    if self.context.state().contacts.is_empty() {
+                        // The greeting is outdated, and must not be passed on as a sign of a cluster.
+                        continue;
+                    }
                     self.start_member().await?;
                 }
                 Some(own) if own == theirs => {}
@@ -86,9 +91,7 @@ impl Driver {
         if is_told {
             context.search().await;
         }
-        let seeds = &context.own.seeds;
-        let answers = join_all(seeds.iter().map(|seed| context.greet(seed))).await;
-        let mut answers: Answers = seeds.iter().cloned().zip(answers).collect();
+        let mut answers = ask_seeds(&context).await?;
         if bug("found-without-all") {
             answers.retain(|_, answer| answer.is_ok());
         }
@@ -134,4 +137,20 @@ impl Driver {
         );
         self.warn(format_args!("{}", parts.join("; ")));
     }
+}
+
+/// Fails if most seeds have another secret, because waiting would not help then.
+async fn ask_seeds(context: &Context) -> Result<Answers, Error> {
+    let seeds = &context.own.seeds;
+    let answers = join_all(seeds.iter().map(|seed| context.greet(seed))).await;
+    let refusals = answers.iter().filter(|it| it.as_ref().is_err_and(CallError::is_wrong_secret));
+    if 2 * refusals.count() > seeds.len() {
+        let reason = format!(
+            "is refused by the seeds ({}): give all instances the same secret",
+            seeds.join(", ")
+        );
+        return Err(Error::Setting { field: "secret", reason });
+    }
+    let answers = answers.into_iter().map(|it| it.map_err(|error| error.to_string()));
+    Ok(seeds.iter().cloned().zip(answers).collect())
 }
