@@ -58,7 +58,8 @@ pub(super) struct Context {
 pub(super) struct Status {
     /// The cluster, from the moment when the application may use it.
     pub joined: Option<Lineage>,
-    pub has_leader: bool,
+    /// The address of the leader, if it has answered the latest heartbeat.
+    pub leader: Option<String>,
     pub voters: Vec<String>,
     /// True from before the member starts until its data is deleted.
     pub is_member: bool,

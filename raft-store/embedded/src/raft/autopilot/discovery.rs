@@ -15,8 +15,8 @@ use tokio::net::lookup_host;
 /// The most addresses that one search takes from DNS, and from referrals. Hundreds of instances that have lost their
 /// leader must not all call each other.
 const SAMPLE: usize = 12;
-/// The leader resolves the DNS name once in so many rounds.
-const DNS_ROUNDS: u64 = 10;
+/// Once it has joined, an instance looks beyond seeds and voters in one of so many rounds.
+const WIDE_ROUNDS: u64 = 5;
 
 /// The answer from an address, or why there is none.
 pub(super) type Answer = Result<Greeting, CallError>;
@@ -42,14 +42,21 @@ impl Context {
     }
 
     async fn discovery_round(&self, number: u64) {
-        let has_leader = self.status.borrow().has_leader;
+        let has_leader = self.status.borrow().leader.is_some();
         if self.leader().is_some() {
             self.greet_absent(self.own.seeds.clone()).await;
-            if number.is_multiple_of(DNS_ROUNDS) {
+            if number.is_multiple_of(WIDE_ROUNDS) {
                 self.greet_absent(self.resolve().await.unwrap_or_default()).await;
             }
         } else if !has_leader {
-            let answers = self.search().await;
+            // The next leader is almost always one of the voters, and each further address costs a connection.
+            let voters = self.status.borrow().voters.clone();
+            let answers = if voters.is_empty() || number.is_multiple_of(WIDE_ROUNDS) {
+                self.search().await
+            } else {
+                let likely: BTreeSet<_> = voters.iter().chain(&self.own.seeds).collect();
+                join_all(likely.into_iter().map(|it| self.greet(it))).await
+            };
             *self.search_failures.lock() =
                 answers.into_iter().filter_map(|it| Some(it.err()?.to_string())).collect();
         }
@@ -57,7 +64,7 @@ impl Context {
 
     /// Greets the seeds, the contacts, some addresses from DNS, and some of those that they refer to.
     pub(super) async fn search(&self) -> Vec<Answer> {
-        let mut known = self.greeting().contacts;
+        let mut known = self.contacts();
         known.extend(self.own.seeds.iter().cloned());
         let from_dns = async {
             match self.resolve().await {
@@ -104,10 +111,17 @@ impl Context {
 
     pub(super) fn greeting(&self) -> Greeting {
         let mut greeting = Greeting::new(self.state(), self.own.address.clone());
-        greeting.contacts.extend(self.sightings.lock().values().cloned());
         greeting.member = self.member().map(|it| it.id());
         greeting.is_leader = self.leader().is_some();
+        let leader = self.status.borrow().leader.clone();
+        greeting.contacts = leader.map_or_else(|| self.contacts(), |leader| [leader].into());
         greeting
+    }
+
+    fn contacts(&self) -> BTreeSet<String> {
+        let mut contacts = self.state().contacts;
+        contacts.extend(self.sightings.lock().values().cloned());
+        contacts
     }
 
     /// Passes the greeting of an instance that has a cluster to the driver.

@@ -108,8 +108,9 @@ impl Driver {
 
     async fn pause(&self) {
         let context = &self.context;
-        let interval =
-            if self.leader.is_some() { context.interval() } else { context.interval() / 4 };
+        let state = context.state();
+        let has_promised = state.lineage.is_none() && !state.seeds.is_empty();
+        let interval = if has_promised { context.interval() / 4 } else { context.interval() };
         timeout(context.clock(), interval, context.wake_driver.notified()).await;
     }
 

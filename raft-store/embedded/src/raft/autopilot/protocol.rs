@@ -24,6 +24,7 @@ pub(super) struct Greeting {
     pub as_founder: Founder,
     pub founders: Founders,
     pub lineage: Option<Lineage>,
+    /// Its leader or, if it has none, where it looks for one.
     pub contacts: BTreeSet<String>,
     /// The member that it runs.
     pub member: Option<MemberId>,

@@ -57,7 +57,7 @@ impl Driver {
 
     fn miss_leader(&mut self) {
         self.leader = None;
-        if self.context.status.send_if_modified(|status| std::mem::take(&mut status.has_leader)) {
+        if self.context.status.send_if_modified(|status| status.leader.take().is_some()) {
             self.context.wake_discovery.notify_one();
         }
         let silence = self.context.clock().now() - self.last_contact;
@@ -129,7 +129,7 @@ impl Driver {
         }
         context.status.send_modify(|status| {
             status.joined = Some(lineage);
-            status.has_leader = true;
+            status.leader = self.leader.as_ref().map(|(address, _)| address.clone());
             status.voters = voters;
         });
     }
