@@ -127,7 +127,7 @@ impl Autopilot {
     /// The first revision after the latest restore or forced cluster, if there was one.
     #[must_use]
     pub fn restored_at(&self) -> Option<Revision> {
-        self.lineage.restored_at
+        self.lineage.is_restored.then_some(self.lineage.began)
     }
 
     /// Whether this instance votes, as far as it knows.

@@ -4,7 +4,6 @@ use super::leader::Roster;
 use super::protocol::{self, CallError, Greeting, Request};
 use super::settings::split;
 use super::state::{InstanceId, Lineage, State};
-use crate::layout::io;
 use crate::raft::peer_member::PeerMember;
 use crate::{AutopilotSettings, Error, FailoverStore, MemberSettings, RunningMember};
 use quorate_member::MemberStore;
@@ -14,6 +13,7 @@ use quorate_seams::sync::Mutex;
 use quorate_store::{Error as StoreError, Store};
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
@@ -162,11 +162,15 @@ impl Context {
 
     /// Makes the state durable before anybody learns it: it may be new, or a crash may have interrupted its last write.
     pub(super) fn save(&self) -> Result<(), Error> {
-        let MemberSettings { layout, seams, .. } = &self.settings;
-        if seams.disk.exists(&layout.mirrored_instance_file().path) {
-            return seams.disk.sync_dir(layout.root()).map_err(|source| io(layout.root(), source));
+        match self.state().write(&self.settings) {
+            // A full disk must not keep an instance out of the cluster that it has.
+            Err(Error::Io { source, .. })
+                if source.kind() == ErrorKind::StorageFull && self.lineage().is_some() =>
+            {
+                Ok(())
+            }
+            written => written,
         }
-        self.state().write(&self.settings)
     }
 
     /// Changes the state on disk, and only then in memory.

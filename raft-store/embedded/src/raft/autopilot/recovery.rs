@@ -50,7 +50,7 @@ pub(super) async fn recover(
     backup: Option<&Path>,
 ) -> Result<(), Error> {
     let context = Context::open(own.clone(), settings.clone()).await?;
-    let latest = latest_restore(&context).await;
+    let latest = latest_beginning(&context).await;
     context.close().await;
     let latest = latest?;
     let address = &context.own.address;
@@ -59,10 +59,7 @@ pub(super) async fn recover(
     let backup = match backup {
         Some(backup) => backup.to_owned(),
         None => {
-            let (cluster, id) = context.stored_member()?.ok_or_else(|| Error::Layout {
-                path: settings.layout.root().into(),
-                reason: "has no copy of the store: force the new cluster on an instance that was a voter".to_owned(),
-            })?;
+            let (cluster, id) = complete_member(&context)?;
             back_up_stopped(
                 settings,
                 context.member_options(cluster, id),
@@ -82,16 +79,33 @@ pub(super) async fn recover(
         latest,
     )
     .await?;
-    let lineage = Some(Lineage { cluster, restored_at: Some(first) });
-    State { lineage, member: Some(id), has_log: true, ..context.state() }
+    let lineage = Some(Lineage { cluster, began: first, is_restored: true });
+    State { lineage, member: Some(id), has_log: true, is_incomplete: false, ..context.state() }
         .write(&staging.settings)?;
     drop(scratch);
     staging.commit()
 }
 
-/// The first revision of the latest lineage that any instance knows. Fails if a member runs: it may have a majority, or
+/// The member in the directory, unless it has never caught up, or is known to be removed or superseded.
+fn complete_member(context: &Context) -> Result<(ClusterId, MemberId), Error> {
+    let state = context.state();
+    match context.stored_member()? {
+        Some((cluster, id)) if state.member == Some(id) && !state.is_incomplete => {
+            Ok((cluster, id))
+        }
+        _ => {
+            let reason = "has no complete copy of the store: force the new cluster on an instance that was a voter";
+            Err(Error::Layout {
+                path: context.settings.layout.root().into(),
+                reason: reason.to_owned(),
+            })
+        }
+    }
+}
+
+/// The beginning of the latest lineage that any instance knows. Fails if a member runs: it may have a majority, or
 /// get one back.
-async fn latest_restore(context: &Context) -> Result<Revision, Error> {
+async fn latest_beginning(context: &Context) -> Result<Revision, Error> {
     let greetings: Vec<_> = context.search().await.into_iter().flatten().collect();
     if let Some(running) = greetings.iter().find(|it| it.member.is_some()) {
         let reason = format!(
@@ -102,5 +116,5 @@ async fn latest_restore(context: &Context) -> Result<Revision, Error> {
         return Err(Error::Refused { reason });
     }
     let lineages = greetings.iter().filter_map(|it| it.lineage).chain(context.lineage());
-    Ok(lineages.filter_map(|it| it.restored_at).max().unwrap_or_default())
+    Ok(lineages.map(|it| it.began).max().unwrap_or_default())
 }

@@ -2,6 +2,7 @@
 
 use super::AutopilotSettings;
 use crate::layout::FORMAT;
+use crate::raft::server::first_revision;
 use crate::{Error, MemberSettings};
 use quorate_seams::Seams;
 use quorate_types::{ClusterId, MemberId, Revision};
@@ -70,6 +71,8 @@ pub(super) struct State {
     pub member: Option<MemberId>,
     /// Whether that member has run, so that it must not begin again with an empty log.
     pub has_log: bool,
+    /// Whether that member was added as a learner, and has only a part of the store so far.
+    pub is_incomplete: bool,
     /// Addresses of instances that have a cluster: the voters and a few others.
     pub contacts: BTreeSet<String>,
 }
@@ -78,8 +81,16 @@ pub(super) struct State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Lineage {
     pub cluster: ClusterId,
-    /// Its first revision, unless it was founded. A later one supersedes an earlier one.
-    pub restored_at: Option<Revision>,
+    /// When it began, on the scale of [`first_revision`]. This is the first revision of a restored cluster.
+    pub began: Revision,
+    pub is_restored: bool,
+}
+
+impl Lineage {
+    /// Only a restore ends a lineage, and only one that had begun by then.
+    pub(super) fn supersedes(self, other: Self) -> bool {
+        self.is_restored && self.began > other.began
+    }
 }
 
 /// An instance's settings at its first start. They never change, so all founders derive the same first log entry.
@@ -87,6 +98,9 @@ pub(super) struct Lineage {
 pub(super) struct Founder {
     pub address: String,
     pub voters: usize,
+    pub may_vote: bool,
+    /// The time of that start, on the scale of [`first_revision`].
+    pub started: Revision,
 }
 
 /// The instances that found a cluster together.
@@ -97,13 +111,17 @@ impl Founders {
     /// The ids are random, so any other set of founders gets another cluster id.
     pub(super) fn lineage(&self) -> Lineage {
         let cluster = ClusterId(self.0.keys().fold(0, |all, id| all ^ id.0));
-        Lineage { cluster, restored_at: None }
+        let began = self.0.values().map(|it| it.started).max().unwrap_or_default();
+        Lineage { cluster, began, is_restored: false }
     }
 
     /// The first voters. Their members have the ids of their instances.
     pub(super) fn voters(&self) -> BTreeMap<MemberId, String> {
         let count = self.0.values().map(|it| it.voters).max().unwrap_or_default();
-        self.0.iter().take(count).map(|(id, it)| (MemberId(id.0), it.address.clone())).collect()
+        // If none may vote, they have to until other instances take over.
+        let any_may_vote = self.0.values().any(|it| it.may_vote);
+        let eligible = self.0.iter().filter(|(_, it)| it.may_vote || !any_may_vote);
+        eligible.take(count).map(|(id, it)| (MemberId(id.0), it.address.clone())).collect()
     }
 }
 
@@ -124,7 +142,12 @@ impl State {
             );
             return Err(Error::Layout { path: layout.root().into(), reason });
         }
-        let as_founder = Founder { address: own.address.clone(), voters: own.voters.count };
+        let as_founder = Founder {
+            address: own.address.clone(),
+            voters: own.voters.count,
+            may_vote: own.may_vote,
+            started: first_revision(Revision(0), seams.clock.wall()),
+        };
         Ok(Self { format: FORMAT, id: InstanceId(random_id(seams)), as_founder, ..Self::default() })
     }
 
@@ -145,12 +168,13 @@ impl State {
     pub(super) fn set_member(&mut self, member: Option<MemberId>) {
         self.member = member;
         self.has_log = false;
+        self.is_incomplete = false;
     }
 }
 
 impl From<Lineage> for quorate_remote::Lineage {
     fn from(lineage: Lineage) -> Self {
-        Self::new(lineage.cluster, lineage.restored_at.unwrap_or_default().0.unsigned_abs())
+        Self::new(lineage.cluster, lineage.began.0.unsigned_abs())
     }
 }
 

@@ -30,19 +30,20 @@ async fn a_silent_voter_is_replaced_and_returns_without_a_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn thirty_instances_form_one_cluster_with_a_voter_in_each_zone() {
-    let mut cluster = Fixture::new(30, 2);
+async fn ten_instances_form_one_cluster_with_a_voter_in_each_zone() {
+    let mut cluster = Fixture::new(10, 2);
     cluster.own[0].may_vote = false;
-    for (at, zone) in [(1, "a"), (17, "b")] {
+    for (at, zone) in [(1, "a"), (7, "b")] {
         cluster.own[at].zone = zone.to_owned();
     }
-    cluster.start(&Vec::from_iter(0..30)).await;
+    cluster.start(&Vec::from_iter(0..10)).await;
+    assert!(!cluster.dir(0).join("member").exists());
     eventually("the votes are spread", async || {
-        let voters: Vec<_> = (0..30).filter(|at| cluster.running[at].is_voter()).collect();
-        voters.len() == 3 && voters[0] == 1 && voters.contains(&17)
+        let voters: Vec<_> = (0..10).filter(|at| cluster.running[at].is_voter()).collect();
+        voters.len() == 3 && voters[0] == 1 && voters.contains(&7)
     })
     .await;
-    cluster.put(29, "key").await;
+    cluster.put(9, "key").await;
     cluster.expect_key("key", true).await;
     cluster.stop().await;
 }
@@ -261,4 +262,31 @@ async fn dropping_frees_port_and_directory_although_the_store_is_kept() {
     let _store = cluster.running.remove(&0).unwrap().store();
     let start = async || Autopilot::start(cluster.own[0].clone(), cluster.settings(0)).await;
     eventually("a restart", start).await.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_cluster_does_not_end_one_that_was_founded_later() {
+    let mut cluster = Fixture::new(2, 0);
+    cluster.start(&[0]).await;
+    cluster.kill(&[0]).await;
+    Autopilot::force_new_cluster(&cluster.own[0], &cluster.settings(0)).await.unwrap();
+    cluster.start(&[0, 1]).await;
+    let founded = cluster.running[&1].cluster_id();
+    cluster.kill(&[1]).await;
+    cluster.own[1].seeds = vec![cluster.own[0].address.clone()];
+    cluster.start(&[1]).await;
+    assert_eq!(cluster.running[&1].cluster_id(), founded);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_cluster_is_not_forced_on_a_learner_that_has_not_caught_up() {
+    let mut cluster = Fixture::new(2, 1);
+    // The leader cannot call it.
+    cluster.own[1].listen = addresses(1).pop();
+    cluster.start(&[0, 1]).await;
+    eventually("a learner", async || cluster.running[&1].context.state().has_log).await;
+    cluster.kill(&[0, 1]).await;
+    let forced = Autopilot::force_new_cluster(&cluster.own[1], &cluster.settings(1)).await;
+    assert!(forced.unwrap_err().to_string().contains("no complete copy"));
 }

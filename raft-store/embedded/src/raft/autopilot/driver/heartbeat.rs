@@ -22,6 +22,9 @@ impl Driver {
         }
         if let Some((address, lineage)) = self.leader.clone() {
             let heartbeat = self.heartbeat(context.lineage().unwrap_or(lineage));
+            if heartbeat.progress == Progress::Ready {
+                context.update(|state| state.is_incomplete = false)?;
+            }
             let answer = if address == context.own.address {
                 context.answer_heartbeat(heartbeat.clone()).await
             } else {
@@ -146,7 +149,10 @@ impl Driver {
             return Ok(());
         }
         self.context.dispose_of_member().await?;
-        self.context.update(|state| state.set_member(Some(id)))?;
+        self.context.update(|state| {
+            state.set_member(Some(id));
+            state.is_incomplete = true;
+        })?;
         self.start_member().await
     }
 

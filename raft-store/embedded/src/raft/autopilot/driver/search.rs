@@ -29,11 +29,11 @@ impl Driver {
                     self.start_member().await?;
                 }
                 Some(own) if own == theirs => {}
-                Some(own) if own.restored_at < theirs.restored_at => {
+                Some(own) if theirs.supersedes(own) => {
                     self.enter_lineage(theirs, &greeting.address).await?;
                 }
                 // The other instance learns of the restore from this one's greeting.
-                Some(own) if own.restored_at > theirs.restored_at => continue,
+                Some(own) if own.supersedes(theirs) => continue,
                 Some(own) => {
                     self.warn(format_args!(
                         "there are two clusters with one secret: this instance is in {}, and {} is in {}. Stop the \

@@ -4,7 +4,7 @@ use quorate_seams::{Random, SeededRandom};
 use std::collections::BTreeSet;
 
 fn instance(id: u64, address: &str) -> State {
-    let as_founder = Founder { address: address.to_owned(), voters: 3 };
+    let as_founder = Founder { address: address.to_owned(), voters: 3, ..Founder::default() };
     State { id: InstanceId(id), as_founder, ..State::default() }
 }
 
