@@ -50,6 +50,12 @@ pub trait MemberLauncher: Send + Sync + fmt::Debug {
     fn restored_at(&self) -> Option<quorate_types::Revision> {
         self.server()?.restored_at()
     }
+    /// What turns a revision since that restore into a number that follows the clock, and so is above those of all earlier
+    /// restores. It is 0 where the revisions themselves do.
+    #[cfg(feature = "raft")]
+    fn epoch_offset(&self) -> i64 {
+        0
+    }
     /// What admits other servers, if they join with a token. It exists once [`Self::settle`] has returned.
     #[cfg(feature = "raft")]
     fn server(&self) -> Option<crate::Server> {

@@ -19,6 +19,8 @@ pub struct MemberSettings {
     pub(crate) seams: Seams,
     pub(crate) machines: Machines,
     #[cfg(feature = "raft")]
+    pub(crate) has_short_lease_extension: bool,
+    #[cfg(feature = "raft")]
     pub(crate) platform: Option<std::sync::Arc<dyn quorate_member::Platform>>,
 }
 
@@ -32,6 +34,8 @@ impl MemberSettings {
             seams,
             machines: Machines::default(),
             #[cfg(feature = "raft")]
+            has_short_lease_extension: false,
+            #[cfg(feature = "raft")]
             platform: None,
         }
     }
@@ -40,6 +44,13 @@ impl MemberSettings {
     #[must_use]
     pub fn machines(self, machines: Machines) -> Self {
         Self { machines, ..self }
+    }
+
+    /// Lets leases end sooner after an election; see [`quorate_member::MemberStore::shorten_lease_extension`].
+    #[cfg(feature = "raft")]
+    #[must_use]
+    pub fn short_lease_extension(self) -> Self {
+        Self { has_short_lease_extension: true, ..self }
     }
 
     /// Runs a server in a simulation.

@@ -9,8 +9,11 @@ use crate::schema::Catalog;
 use crate::source::{Source, Writes};
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
+
+/// A command is ended by a panic after this many inserts have failed.
+const MAX_FAILED_INSERTS: usize = 1000;
 
 pub(crate) struct Draft<'a> {
     pub(crate) machine: &'a Registered,
@@ -20,6 +23,7 @@ pub(crate) struct Draft<'a> {
     time: OnceCell<Timestamp>,
     catalog: RefCell<Option<Rc<Catalog>>>,
     failure: OnceCell<Outcome>,
+    failed_inserts: Cell<usize>,
 }
 
 impl<'a> Draft<'a> {
@@ -31,6 +35,7 @@ impl<'a> Draft<'a> {
             time: OnceCell::new(),
             catalog: RefCell::new(None),
             failure: OnceCell::new(),
+            failed_inserts: Cell::new(0),
         }
     }
 
@@ -95,6 +100,16 @@ impl<'a> Draft<'a> {
     /// Fails the command if there is an error.
     pub(crate) fn check<T>(&self, result: Result<T, Outcome>) -> Option<T> {
         result.map_err(|outcome| self.fail(outcome)).ok()
+    }
+
+    /// Ends a loop that waits for an insert to take effect, which would hang the leader. The
+    /// command's outcome is still its first failure.
+    pub(crate) fn count_failed_insert(&self) {
+        self.failed_inserts.update(|count| count + 1);
+        // Where a panic aborts the process, it would do more harm than the loop.
+        if cfg!(panic = "unwind") {
+            assert!(self.failed_inserts.get() < MAX_FAILED_INSERTS, "its inserts keep failing");
+        }
     }
 
     pub(crate) fn has_failed(&self) -> bool {

@@ -46,6 +46,12 @@ impl Keys {
         }
     }
 
+    /// Whether a key is the time, the catalog, or a part of the remembered requests.
+    pub(crate) fn is_bookkeeping(&self, key: &[u8]) -> bool {
+        let relative = key.strip_prefix(self.root.as_bytes()).unwrap_or_default();
+        self.time == key || self.catalog == key || relative.starts_with(b"requests/")
+    }
+
     /// The prefix of a table's rows.
     pub(crate) fn table(&self, name: &str) -> Bytes {
         [&self.tables, name, "/"].concat().into()

@@ -48,6 +48,7 @@ mod client;
 mod draft;
 mod encode;
 mod error;
+mod growth;
 mod keys;
 mod machine;
 mod machines;

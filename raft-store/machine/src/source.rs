@@ -9,6 +9,10 @@ use std::collections::BTreeMap;
 /// The changes of a command, by key in the store; `None` deletes.
 pub(crate) type Writes = BTreeMap<Bytes, Option<Bytes>>;
 
+/// Followed by the reason, this stands for a row that a source cannot decrypt. No encoded value
+/// begins with it.
+pub(crate) const UNDECRYPTABLE: &[u8] = b"\xffundecryptable:";
+
 /// The keys of the store just before a command. If a read fails it returns nothing, and whoever
 /// made the source discards the command's effects.
 pub(crate) trait Source {
@@ -33,6 +37,11 @@ pub(crate) trait Source {
 
     /// Whether other writes may come between [`Source::revision`] and the command.
     fn revision_is_lower_bound(&self) -> bool {
+        false
+    }
+
+    /// Whether the store has reached its quota.
+    fn is_full(&self) -> bool {
         false
     }
 

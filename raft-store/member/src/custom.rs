@@ -1,7 +1,7 @@
 //! Commands defined by the application, accepted by any member.
 
 use crate::member_store::MemberStore;
-use crate::space::Writer;
+use crate::space::{WhenFull, Writer};
 use crate::store::unexpected;
 use bytes::Bytes;
 use quorate_mvcc::{Command, LeaderCommand, Reply};
@@ -40,11 +40,20 @@ impl MemberStore {
             let reason = format!("unknown machine {machine:?}: register it with every member");
             return Err(Error::Invalid { reason });
         }
-        self.inner.check_space(None, Writer::Anybody).await?;
+        let space = self.inner.check_space(None, Writer::Anybody).await;
         let reply = if on_leader {
-            let proposed = self.inner.consensus.propose(LeaderCommand::encode(machine, &body));
+            let command = match space {
+                Ok(()) => LeaderCommand::encode(machine, &body),
+                // The command may be one that makes room, which only its writes can tell.
+                Err(Error::NoSpace) if self.inner.quota.when_full == WhenFull::Recover => {
+                    LeaderCommand::encode_when_full(machine, &body)
+                }
+                Err(error) => return Err(error),
+            };
+            let proposed = self.inner.consensus.propose(command);
             self.inner.counted(&self.inner.counters.writes, proposed).await?
         } else {
+            space?;
             self.inner.propose(&Command::Custom { machine: machine.to_owned(), body }).await?
         };
         match reply {

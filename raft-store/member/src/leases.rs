@@ -3,7 +3,8 @@
 //!
 //! Invariants: only a leader whose leadership a quorum has confirmed in this term answers for
 //! leases. A new leader gives every lease the remaining time of its last checkpoint, or its full
-//! TTL if there is none, plus one election timeout. A lease expires only through an entry of the
+//! TTL if there is none, plus one election timeout (or a fifth of one, on request).
+//! A lease expires only through an entry of the
 //! term in which the leader found it expired, and only if a majority has answered since: without
 //! one, nobody could have renewed it.
 //!
@@ -45,7 +46,7 @@ pub(crate) struct Leases {
     state: Weak<Mvcc>,
     member: MemberId,
     /// Time that a new leader adds to every lease.
-    extend: Duration,
+    extend: Mutex<Duration>,
     /// How long a confirmation of leadership is good for.
     trust: Duration,
     log: RaftLog,
@@ -121,12 +122,16 @@ impl Leases {
             clock,
             state: Arc::downgrade(state),
             member: options.id,
-            extend: options.timing.election_max,
+            extend: Mutex::new(options.timing.election_max),
             trust: options.timing.election_min / 10,
             log,
             leading: Mutex::default(),
             checkpointing: tokio::sync::Mutex::default(),
         }
+    }
+
+    pub(crate) fn shorten_extension(&self) {
+        *self.extend.lock() = 2 * self.trust;
     }
 
     /// Renews a lease or returns its remaining time, if this member leads.
@@ -365,7 +370,9 @@ impl Leases {
         // Subscribed before the leases are read: a change may be seen twice, but none is missed.
         let Some(state) = self.state.upgrade() else { return Ok(()) };
         let changes = state.lease_changes();
-        let (budget, now, extend) = (state.read_budget().clone(), self.now(), self.extend);
+        let budget = state.read_budget().clone();
+        let now = self.now();
+        let extend = *self.extend.lock();
         let keeper = budget.read(0, move || {
             let mut keeper = LeaseKeeper::new();
             keeper.promote(state.leases()?, now, extend);

@@ -199,6 +199,13 @@ impl MemberStore {
         Arc::new(Service { consensus: inner.consensus.clone(), leases, contact, state })
     }
 
+    /// Whenever this member becomes the leader from now on, it adds a fifth of the shortest election
+    /// timeout to each lease, instead of a whole timeout as etcd does. No lease ends early for that,
+    /// unless another member's election timeout is more than twice as long.
+    pub fn shorten_lease_extension(&self) {
+        self.inner.leases.shorten_extension();
+    }
+
     /// The id of this member.
     #[must_use]
     pub fn id(&self) -> MemberId {

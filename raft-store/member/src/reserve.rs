@@ -1,12 +1,34 @@
-//! The store for controllers and schedulers, which may use a reserve above the quota.
+//! Who may use the reserve above the quota: controllers, schedulers, and the records of instances.
 
 use crate::member_store::MemberStore;
 use crate::space::Writer;
 use quorate_macros::async_impl;
-use quorate_store::{Error, LeaseGranted, SharedStore, Store, Txn, TxnResponse};
-use quorate_types::LeaseId;
+use quorate_store::{Error, Op, SharedStore, Store, Txn, TxnResponse};
 use std::sync::Arc;
-use std::time::Duration;
+
+/// The records without which no instance starts, no item changes its owner, and no reconciler runs.
+/// They are known by their keys, because they reach a member through any number of other stores.
+const ESSENTIAL_PREFIXES: [&str; 8] = [
+    "/quorate/encryption",
+    "/quorate/instance-versions/",
+    "/quorate/machine-reconcilers/",
+    "/quorate/machine-versions/",
+    "/quorate/placement/cluster/",
+    "/quorate/placement/control/",
+    "/quorate/placement/restored",
+    "/quorate/rewritten",
+];
+
+/// Whether a transaction may use the reserve, whoever sends it.
+pub(crate) fn is_essential(txn: &Txn) -> bool {
+    txn.ops_of_both_branches().all(|op| match op {
+        Op::Put(put) => {
+            ESSENTIAL_PREFIXES.iter().any(|prefix| put.key.starts_with(prefix.as_bytes()))
+        }
+        Op::Txn(nested) => is_essential(nested),
+        _ => true,
+    })
+}
 
 impl MemberStore {
     /// The same store for components that keep a cluster running, such as controllers and
@@ -30,9 +52,5 @@ impl quorate_store::wrapper::StoreWrapper for WithReserve {
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
         self.0.inner.txn(txn, Writer::Essential).await
-    }
-
-    async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
-        self.0.inner.lease_grant(id, ttl, Writer::Essential).await
     }
 }

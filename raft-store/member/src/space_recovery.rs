@@ -15,6 +15,7 @@
 
 use crate::maintenance::StateMaintenance;
 use crate::member_store::Inner;
+use crate::reserve::is_essential;
 use crate::space::Writer;
 use quorate_mvcc::{AlarmKind, Command, Growth, Mvcc, Reply};
 use quorate_raft::Consensus;
@@ -111,7 +112,8 @@ impl Inner {
         }
         let quota = self.quota.bytes;
         let full = self.space_recovery.is_full() || state.exceeds(quota)?;
-        if !full || by == Writer::Essential && !state.exceeds(quota.saturating_add(quota / 4))? {
+        let has_reserve = by == Writer::Essential || txn.is_some_and(is_essential);
+        if !full || has_reserve && !state.exceeds(quota.saturating_add(quota / 4))? {
             return Ok(());
         }
         if let Some(txn) = txn

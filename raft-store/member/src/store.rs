@@ -92,10 +92,10 @@ impl Inner {
         &self,
         id: LeaseId,
         ttl: Duration,
-        by: Writer,
     ) -> Result<LeaseGranted, Error> {
         let ttl_seconds = self.lease_seconds(ttl)?;
-        self.check_space(None, by).await?;
+        // Every instance needs a lease, and one without keys takes next to no room.
+        self.check_space(None, Writer::Essential).await?;
         let drawn = id == LeaseId::NONE;
         loop {
             let id = if drawn { self.draw_lease_id() } else { id };
@@ -193,7 +193,7 @@ impl Store for MemberStore {
     }
 
     async fn lease_grant(&self, id: LeaseId, ttl: Duration) -> Result<LeaseGranted, Error> {
-        self.inner.lease_grant(id, ttl, Writer::Anybody).await
+        self.inner.lease_grant(id, ttl).await
     }
 
     async fn lease_revoke(&self, id: LeaseId) -> Result<(), Error> {

@@ -83,6 +83,8 @@ impl Evaluator {
         while bytes < BATCH_BYTES
             && let Some(command) = commands.next()
         {
+            let command = LeaderCommand::decode(command);
+            let is_full = command.as_ref().is_some_and(|command| command.is_full);
             let reads = RefCell::default();
             let view = LeaderView {
                 applied: now.keyspace(),
@@ -90,11 +92,15 @@ impl Evaluator {
                 batch: &batch.writes,
                 gaps: &gaps,
                 revision: Revision(revision + batch.revisions),
+                is_full,
                 failure: OnceCell::new(),
                 reads: &reads,
             };
-            let evaluated =
-                run(state.machines(), view, command).and_then(|it| it.admit(now.meta.is_full()));
+            let evaluated = run(state.machines(), view, command).and_then(|evaluation| {
+                // While an alarm is raised, no put can be applied.
+                let refuses_puts = now.meta.is_full() || is_full && evaluation.needs_room;
+                evaluation.admit(refuses_puts)
+            });
             bytes += evaluated.as_ref().map_or(0, |it| it.written_bytes() + it.answer.len());
             if let Ok(evaluation) = &evaluated {
                 gaps.fill(&evaluation.writes);
@@ -112,8 +118,12 @@ impl Evaluator {
     }
 }
 
-fn run(machines: &Machines, view: LeaderView<'_>, command: &[u8]) -> Result<Evaluation, Refusal> {
-    let Some(LeaderCommand { machine: name, body }) = LeaderCommand::decode(command) else {
+fn run(
+    machines: &Machines,
+    view: LeaderView<'_>,
+    command: Option<LeaderCommand<'_>>,
+) -> Result<Evaluation, Refusal> {
+    let Some(LeaderCommand { machine: name, body, .. }) = command else {
         return Err(Refusal::Invalid { reason: "it is no command for a machine".to_owned() });
     };
     let Some(machine) = machines.get(name).and_then(|machine| machine.on_leader()) else {
@@ -128,7 +138,7 @@ fn run(machines: &Machines, view: LeaderView<'_>, command: &[u8]) -> Result<Eval
 
 impl Evaluation {
     /// Refuses writes that the store would not take, before later commands rest on them.
-    fn admit(self, is_full: bool) -> Result<Self, Refusal> {
+    fn admit(self, refuses_puts: bool) -> Result<Self, Refusal> {
         if self.writes.len() > MAX_TXN_OPS {
             return Err(Refusal::TooManyOps { given: self.writes.len(), limit: MAX_TXN_OPS });
         }
@@ -136,7 +146,7 @@ impl Evaluation {
         if bytes > MAX_REQUEST_BYTES {
             return Err(Refusal::TooLarge { bytes, limit: MAX_REQUEST_BYTES });
         }
-        if is_full && self.has_puts() {
+        if refuses_puts && self.has_puts() {
             return Err(Refusal::NoSpace);
         }
         Ok(self)

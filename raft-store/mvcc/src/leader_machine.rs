@@ -33,6 +33,7 @@ pub trait LeaderMachine {
 pub struct Evaluation {
     pub(crate) writes: Vec<(Bytes, Option<Bytes>)>,
     pub(crate) answer: Bytes,
+    pub(crate) needs_room: bool,
 }
 
 impl Evaluation {
@@ -40,7 +41,13 @@ impl Evaluation {
     /// have the rules and limits of a transaction.
     #[must_use]
     pub fn new(answer: Bytes, writes: Vec<(Bytes, Option<Bytes>)>) -> Self {
-        Self { writes, answer }
+        Self { writes, answer, needs_room: true }
+    }
+
+    /// States that the writes add next to nothing, so that a [full](LeaderView::is_full) store takes them.
+    #[must_use]
+    pub fn without_growth(self) -> Self {
+        Self { needs_room: false, ..self }
     }
 }
 
@@ -56,6 +63,7 @@ pub struct LeaderView<'a> {
     pub(crate) batch: &'a Writes,
     pub(crate) gaps: &'a Gaps,
     pub(crate) revision: Revision,
+    pub(crate) is_full: bool,
     pub(crate) failure: OnceCell<Refusal>,
     /// The other keys that the command has read, with the revisions of their last changes.
     pub(crate) reads: &'a RefCell<BTreeMap<Bytes, Revision>>,
@@ -107,6 +115,13 @@ impl LeaderView<'_> {
     #[must_use]
     pub fn min_revision(&self) -> Revision {
         self.revision
+    }
+
+    /// Whether the store has reached its quota. It then refuses a command that puts a key, unless
+    /// that is marked with [`Evaluation::without_growth`].
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.is_full
     }
 
     /// Reads the applied value. The command's effects are applied only if it is still the latest then.

@@ -103,7 +103,12 @@ impl Context {
         let rows = self.rows.as_ref().map_or(store, |rows| &rows.store);
         futures::future::join(
             follow(rows, keys.items.clone(), view, RowSink(keys)),
-            follow(store, keys.control.clone(), view, ControlSink(keys)),
+            follow(
+                store,
+                keys.control.clone(),
+                view,
+                ControlSink { keys, epoch_offset: self.instance.options.epoch_offset },
+            ),
         )
         .await;
     }

@@ -60,7 +60,7 @@ impl Grant {
     /// together share one.
     #[must_use]
     pub fn epoch(&self) -> u64 {
-        self.0.stored.epoch.0.cast_unsigned()
+        self.0.stored.epoch
     }
 
     /// The number of the replica, from 0.

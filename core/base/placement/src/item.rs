@@ -27,7 +27,8 @@ pub(crate) struct Row {
 pub(crate) struct StoredGrant {
     pub(crate) replica: u8,
     pub(crate) lease: LeaseId,
-    pub(crate) epoch: Revision,
+    pub(crate) revision: Revision,
+    pub(crate) epoch: u64,
     pub(crate) token: Bytes,
 }
 

@@ -10,7 +10,7 @@ pub(crate) const CLUSTER: &str = "/quorate/placement/cluster/";
 pub(crate) const INSTANCES: &str = "/quorate/placement/cluster/instances/";
 /// While it exists, nothing is granted.
 pub(crate) const HOLD: &str = "/quorate/placement/cluster/hold";
-/// Written once a restore has been dealt with.
+/// Written once a restore has been dealt with: the offset of epochs since.
 pub(crate) const RESTORED: &str = "/quorate/placement/restored";
 
 /// With both of these limits, the grants of one item fit into one transaction.

@@ -15,7 +15,7 @@
 //! only after its task has ended; the controller merely creates grants that do not exist. So a grant
 //! that an instance has not released is its own for as long as its lease lives, however outdated its
 //! view is. Each write of a grant or a move compares the revisions on which it was decided, so it is
-//! safe to repeat. A grant's epoch is the revision that wrote it.
+//! safe to repeat. A grant's epoch is the revision that wrote it, plus [`Options::epoch_offset`].
 //!
 //! ```
 //! use quorate_placement::{InstanceInfo, Options, Policy, Registration};

@@ -14,6 +14,7 @@ pub struct Options {
     pub(crate) lease: Duration,
     pub(crate) clock: SharedClock,
     pub(crate) restored_at: Revision,
+    pub(crate) epoch_offset: i64,
     pub(crate) observer: Option<Arc<dyn Observer>>,
 }
 
@@ -25,6 +26,7 @@ impl Options {
             lease: Duration::from_secs(10),
             clock: SystemClock::shared(),
             restored_at: Revision::NONE,
+            epoch_offset: 0,
             observer: None,
         }
     }
@@ -40,11 +42,17 @@ impl Options {
         Self { clock, ..self }
     }
 
-    /// The revision at which the store began after its last restore. It must be above every
-    /// revision that the store had before. The first instance to start with it voids the grants in
+    /// The revision at which the store began after its last restore. With the epoch offset, it must be
+    /// above every earlier epoch. The first instance to start with it voids the grants in
     /// the backup, and nothing is granted for one lease.
     pub fn restored_at(self, restored_at: Revision) -> Self {
         Self { restored_at, ..self }
+    }
+
+    /// What is added to the revision of a grant to get its epoch, for a store whose revisions may
+    /// repeat after a restore. The offset of the instance that voids the grants holds for all.
+    pub fn epoch_offset(self, epoch_offset: i64) -> Self {
+        Self { epoch_offset, ..self }
     }
 
     /// Reports grants to a simulation.

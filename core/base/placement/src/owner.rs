@@ -60,7 +60,7 @@ impl View {
             Some(Owner {
                 instance: self.servers.get(grant.lease)?.info.clone(),
                 replica: grant.replica.into(),
-                epoch: grant.epoch.0.cast_unsigned(),
+                epoch: grant.epoch,
             })
         });
         owners.collect()

@@ -47,10 +47,9 @@ impl Registration {
     /// # Errors
     /// The lease is out of range, or the store failed.
     #[quorate_macros::boxed]
-    pub async fn start(store: SharedStore, options: Options) -> Result<Self, Error> {
-        if options.restored_at != Revision::NONE {
-            retry(|| restore::void_grants(&store, &options)).await?;
-        }
+    pub async fn start(store: SharedStore, mut options: Options) -> Result<Self, Error> {
+        Self::finish_restore(&store, &options).await?;
+        options.epoch_offset = retry(|| restore::epoch_offset(&store)).await?;
         let lease = Lease::acquire(&store, &options).await?;
         let instance = Arc::new(Instance::new(store, options));
         let tasks = TaskSet::new();
@@ -63,6 +62,19 @@ impl Registration {
             .await
             .ok_or(quorate_store::Error::Timeout)?;
         Ok(Self(Arc::new(inner)))
+    }
+
+    /// The first step of [`Registration::start`], for an instance that may never register: voids the
+    /// grants of a restored backup, unless that has been done.
+    ///
+    /// # Errors
+    /// The store failed.
+    #[quorate_macros::boxed]
+    pub async fn finish_restore(store: &SharedStore, options: &Options) -> Result<(), Error> {
+        if options.restored_at != Revision::NONE {
+            retry(|| restore::void_grants(store, options)).await?;
+        }
+        Ok(())
     }
 
     /// Opens a placement, and returns once its items and owners are known here. All instances

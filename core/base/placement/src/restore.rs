@@ -5,7 +5,7 @@
 
 use crate::keys::{HOLD, INSTANCES, RESTORED};
 use crate::{Options, writes};
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use quorate_store::{Compare, Error, RangeRequest, SharedStore, Txn};
 use quorate_types::{LeaseId, Revision};
 
@@ -36,9 +36,16 @@ pub(crate) async fn void_grants(store: &SharedStore, options: &Options) -> Resul
     for record in &records {
         unless_expired(store.lease_revoke(record.lease).await)?;
     }
-    store.txn(Txn::put(RESTORED, Bytes::new())).await?;
+    let done = Txn::put(RESTORED, options.epoch_offset.to_be_bytes().to_vec());
+    store.txn(done.when(Compare::mod_revision(RESTORED, done_at))).await?;
     tracing::info!("the cluster was restored, so no item gets an owner for {longest:?}");
     Ok(())
+}
+
+/// The offset that [`void_grants`] has recorded for all instances.
+pub(crate) async fn epoch_offset(store: &SharedStore) -> Result<i64, Error> {
+    let recorded = store.range(RangeRequest::key(RESTORED)).await?.kvs.pop();
+    Ok(recorded.and_then(|mut kv| kv.value.try_get_i64().ok()).unwrap_or(0))
 }
 
 fn unless_expired<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {

@@ -124,7 +124,10 @@ impl Sink<View> for RowSink<'_> {
     }
 }
 
-pub(crate) struct ControlSink<'a>(pub(crate) &'a Keys);
+pub(crate) struct ControlSink<'a> {
+    pub(crate) keys: &'a Keys,
+    pub(crate) epoch_offset: i64,
+}
 
 impl Sink<View> for ControlSink<'_> {
     fn progress<'a>(&self, view: &'a mut View) -> &'a mut Progress {
@@ -142,25 +145,26 @@ impl Sink<View> for ControlSink<'_> {
     }
 
     fn apply(&self, view: &mut View, key: &[u8], kv: Option<&KeyValue>) {
-        if key == self.0.controller {
+        if key == self.keys.controller {
             view.controller = kv.map(|kv| Claim { lease: kv.lease, modified: kv.mod_revision });
-        } else if key.starts_with(&self.0.servers) {
+        } else if key.starts_with(&self.keys.servers) {
             view.servers.apply(key, kv);
             view.servers_revision = view.control.revision;
-        } else if let Some([key @ .., replica]) = key.strip_prefix(&*self.0.grants) {
+        } else if let Some([key @ .., replica]) = key.strip_prefix(&*self.keys.grants) {
             let grant = kv.map(|kv| StoredGrant {
                 replica: *replica,
                 lease: kv.lease,
-                epoch: kv.mod_revision,
+                revision: kv.mod_revision,
+                epoch: kv.mod_revision.0.saturating_add(self.epoch_offset).cast_unsigned(),
                 token: Bytes::copy_from_slice(&kv.value),
             });
             view.update(key, |item| item.set_grant(*replica, grant));
-        } else if let Some(key) = key.strip_prefix(&*self.0.moves) {
+        } else if let Some(key) = key.strip_prefix(&*self.keys.moves) {
             let moving = kv.and_then(|kv| {
                 Some(Move { lease: kv.lease, created: kv.create_revision, ..decode(kv)? })
             });
             view.update(key, |item| item.moving = moving);
-        } else if let Some(key) = key.strip_prefix(&*self.0.failures)
+        } else if let Some(key) = key.strip_prefix(&*self.keys.failures)
             && let Some((key, lease)) = keys::split_lease(key)
         {
             let failure =

@@ -9,7 +9,7 @@ use quorate_store::SharedStore;
 use std::sync::Arc;
 
 /// An instance that stops with this value, however many handles to it remain. It writes nothing
-/// to the store until a placement is used.
+/// to the store until a placement is used, except after a restore.
 #[derive(Debug)]
 pub struct HostedInstance {
     instance: Instance,
@@ -29,7 +29,11 @@ impl HostedInstance {
         profile.complete(&name, &host);
         let members = Arc::new(LocalMembers::start(launcher, &settings).await?);
         let instance = Instance::new(members.clone(), settings, profile, None);
-        Ok(Self { _stop: StopOnDrop::new(&instance), instance, members })
+        let hosted = Self { _stop: StopOnDrop::new(&instance), instance, members };
+        if let Err(error) = hosted.instance.finish_restore().await {
+            tracing::warn!(%error, "cannot void the backup's grants now; the first placement does it");
+        }
+        Ok(hosted)
     }
 
     /// A handle, which does not keep it running.

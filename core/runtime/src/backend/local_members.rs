@@ -146,6 +146,11 @@ impl Backend for LocalMembers {
         self.launcher.restored_at()
     }
 
+    #[cfg(feature = "raft")]
+    fn epoch_offset(&self) -> i64 {
+        self.launcher.epoch_offset()
+    }
+
     fn is_voter(&self) -> bool {
         let voters = self.durable_voters();
         voters.keys().any(|id| self.endpoints.contains(*id))

@@ -38,6 +38,10 @@ pub(crate) trait Backend: Send + Sync {
     fn restored_at(&self) -> Option<Revision> {
         None
     }
+    /// See [`quorate_placement::Options::epoch_offset`].
+    fn epoch_offset(&self) -> i64 {
+        0
+    }
     fn is_voter(&self) -> bool;
     /// The addresses of all voters.
     fn voters(&self) -> Vec<String>;

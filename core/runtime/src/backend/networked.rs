@@ -45,7 +45,8 @@ impl Networked {
         let clock = settings.seams.clock.clone();
         // A start that fails after it has been given a vote could cost the cluster its majority.
         own.defers_vote = true;
-        let autopilot = Autopilot::start(own, settings.member_settings(dir)).await?;
+        let autopilot =
+            Autopilot::start(own, settings.member_settings(dir).short_lease_extension()).await?;
         let joined = tokio::select! {
             biased;
             joined = retry(&*clock, || Joined::start(&autopilot, settings, lease)) => joined,

@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 
-/// Interval of the checks that the data directory still exists.
+/// Interval of the checks that the data directory still exists, and that a full store has room.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an instance drains after a signal. Kubernetes kills a pod after 30 seconds by default.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -130,7 +130,7 @@ impl Instance {
         let clock = self.clock();
         let registered = tokio::select! {
             biased;
-            registered = retry(&*clock, || self.register()) => registered,
+            registered = retry(&*clock, || self.register_unless_full()) => registered,
             failure = self.failed() => Err(failure),
         };
         if registered.is_err()
@@ -138,9 +138,36 @@ impl Instance {
         {
             tracing::warn!(%error, "the instance did not shut down cleanly");
         }
-        tasks.push(spawn(self.clone().release_on_failure(registered?)));
+        if !registered? {
+            tracing::warn!(
+                "the store is far above its quota: this instance can own no items until there is room"
+            );
+            tasks.push(spawn(self.clone().register_later()));
+        }
+        tasks.push(spawn(self.clone().release_on_failure()));
         self.with_running(|running| running.tasks = tasks)?;
         Ok(Self { owner: Some(owner), ..self })
+    }
+
+    /// Returns whether there was room. An instance must start without, so that it can vote and make some.
+    async fn register_unless_full(&self) -> Result<bool> {
+        use quorate_coordination::Error as LeaseError;
+        use quorate_placement::Error::{Lease, Store};
+        use quorate_store::Error::NoSpace;
+        match self.register().await {
+            Ok(_) => Ok(true),
+            Err(Error::Placement(Store(NoSpace) | Lease(LeaseError::Store(NoSpace)))) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn register_later(self) {
+        while self.shared.failure.get().is_none()
+            && let Err(error) = self.register().await
+        {
+            tracing::debug!(%error, "cannot register the instance yet");
+            self.clock().sleep(POLL_INTERVAL).await;
+        }
     }
 
     pub(crate) async fn stop_in_order(&self) -> Result<()> {
@@ -211,9 +238,11 @@ impl Instance {
     }
 
     /// An instance that has failed may still reach the store, and would keep its items for ever.
-    async fn release_on_failure(self, registration: Registration) {
+    async fn release_on_failure(self) {
         let error = self.failed().await;
-        if !matches!(error, Error::Stopped) {
+        if !matches!(error, Error::Stopped)
+            && let Some(registration) = self.registration()
+        {
             tracing::error!(%error, "the instance has failed, and gives up its items");
             registration.shutdown().await;
         }

@@ -90,6 +90,14 @@ impl Instance {
         Ok(registration)
     }
 
+    /// Records a restore in the store if only the restored members know of it, and not those that join later.
+    pub(crate) async fn finish_restore(&self) -> Result<()> {
+        if self.backend()?.epoch_offset() != 0 {
+            Registration::finish_restore(&self.store(), &self.placement_options()?).await?;
+        }
+        Ok(())
+    }
+
     pub(super) fn registration(&self) -> Option<Registration> {
         self.with_running(|running| running.registration.clone()).ok()?
     }
@@ -98,8 +106,9 @@ impl Instance {
         let profile = &self.shared.profile;
         let mut options =
             Options::new(profile.info.clone()).lease(profile.lease).clock(self.clock());
-        if let Some(revision) = self.backend()?.restored_at() {
-            options = options.restored_at(revision);
+        let backend = self.backend()?;
+        if let Some(revision) = backend.restored_at() {
+            options = options.restored_at(revision).epoch_offset(backend.epoch_offset());
         }
         if let Some(observer) = &profile.observer {
             options = options.observer(observer.clone());

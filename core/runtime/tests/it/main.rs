@@ -7,8 +7,12 @@ mod backup;
 #[cfg(feature = "raft")]
 mod cluster;
 #[cfg(feature = "raft")]
+mod hosted;
+#[cfg(feature = "raft")]
 mod lifecycle;
 #[cfg(feature = "raft")]
 mod loopback;
 mod memory;
 mod notes;
+#[cfg(feature = "raft")]
+mod quota;

@@ -91,6 +91,10 @@ impl MemberLauncher for EncryptingLauncher {
         self.launcher.name_and_host()
     }
 
+    fn epoch_offset(&self) -> i64 {
+        self.launcher.epoch_offset()
+    }
+
     fn restored_at(&self) -> Option<Revision> {
         self.launcher.restored_at()
     }

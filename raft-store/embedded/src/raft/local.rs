@@ -1,18 +1,17 @@
 //! Members that all run in this process, and replicate over loopback addresses.
 
 use super::member::DurableMember;
+use super::restore_record::{RestoreRecord, bump};
 use super::staging::Staging;
 use crate::layout::read_json;
 use crate::{Error, Identity, MemberLauncher, MemberSettings, RunningMember};
 use quorate_macros::async_impl;
-use quorate_member::{
-    ClusterMember, MemberOptions, PeerSockets, REVISION_BUMP, Restore, Role, restore_above,
-};
-use quorate_types::MemberId;
+use quorate_member::{ClusterMember, MemberOptions, PeerSockets, Restore, Role, restore_at};
+use quorate_types::{MemberId, Revision};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The port that etcd uses between members.
 const PEER_PORT: u16 = 2380;
@@ -23,6 +22,8 @@ pub struct LocalLauncher {
     identity: Identity,
     addresses: BTreeMap<MemberId, SocketAddr>,
     settings: MemberSettings,
+    /// Read when a member starts.
+    restore: OnceLock<RestoreRecord>,
     listens: bool,
 }
 
@@ -35,7 +36,7 @@ impl LocalLauncher {
     ) -> Self {
         let addresses = (0..=u8::MAX).map(|number| SocketAddr::from((host(number), PEER_PORT)));
         let addresses = (1..=identity.members).map(MemberId).zip(addresses).collect();
-        Self { identity, addresses, settings, listens: true }
+        Self { identity, addresses, settings, restore: OnceLock::new(), listens: true }
     }
 
     /// A single member that opens no port, so that only this process can read it.
@@ -50,6 +51,9 @@ impl LocalLauncher {
         let address = *self.addresses.get(&id).ok_or_else(unknown)?;
         let peers: BTreeMap<MemberId, String> = self.peers().collect();
         let dir = self.settings.layout.member(id);
+        if let Some(record) = RestoreRecord::read(&self.settings.seams, &dir)? {
+            self.restore.get_or_init(|| record);
+        }
         let mut options =
             MemberOptions::new(self.identity.cluster, id, dir, address).peers(peers.clone());
         // The cluster may have moved to another address range since it was formed.
@@ -65,6 +69,14 @@ impl LocalLauncher {
 
 #[async_impl]
 impl MemberLauncher for LocalLauncher {
+    fn restored_at(&self) -> Option<Revision> {
+        self.restore.get().map(|record| record.revision)
+    }
+
+    fn epoch_offset(&self) -> i64 {
+        self.restore.get().map_or(0, |record| record.epoch_offset)
+    }
+
     fn ids(&self) -> Vec<MemberId> {
         self.addresses.keys().copied().collect()
     }
@@ -97,9 +109,9 @@ impl MemberLauncher for LocalLauncher {
         for id in self.ids() {
             let voters = self.peers().map(|(id, url)| ClusterMember::new(id, url, Role::Voter));
             let to = Restore::new(self.identity.cluster, id, voters.collect());
-            let restored =
-                restore_above(backup, REVISION_BUMP, layout.member(id), to, seams.clone()).await;
-            restored.map_err(|error| Error::member(id, &error))?;
+            let restored = restore_at(backup, bump, layout.member(id), to, seams.clone()).await;
+            let first = restored.map_err(|error| Error::member(id, &error))?;
+            RestoreRecord::new(first, seams.clock.wall()).write(seams, &layout.member(id))?;
         }
         // Pods that run keep their addresses.
         let before = read_json::<Identity>(seams, &self.settings.layout.file());

@@ -91,6 +91,9 @@ impl DurableMember {
         is_released(&options.data_dir, &*seams.clock).await;
         let member = Member::start(options, seams.clone()).await;
         let member = member.map_err(|error| not_started(id, &error))?;
+        if settings.has_short_lease_extension {
+            member.core().shorten_lease_extension();
+        }
         let (core, clock) = (member.core().clone(), seams.clock.clone());
         let kept = history.kept;
         let maintenance = spawn(async move {

@@ -12,6 +12,7 @@ mod peer_launcher;
 mod peer_member;
 mod peers;
 mod recovery;
+mod restore_record;
 #[cfg(feature = "s3")]
 mod s3;
 mod salvage;

@@ -1,14 +1,13 @@
 //! Starts the one member of this process, whose peers have processes of their own.
 
 use super::peer_member::PeerMember;
+use super::restore_record::{RestoreRecord, bump};
 use super::staging::Staging;
 use super::{Peers, grow};
 use crate::{Error, MemberLauncher, MemberSettings, RunningMember};
 use quorate_macros::async_impl;
-use quorate_member::{
-    ClusterMember, MemberOptions, REVISION_BUMP, Restore, Role, owner, restore_above,
-};
-use quorate_types::{ClusterId, MemberId};
+use quorate_member::{ClusterMember, MemberOptions, Restore, Role, owner, restore_at};
+use quorate_types::{ClusterId, MemberId, Revision};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -21,6 +20,8 @@ const HEAD_BYTES: usize = 64 * 1024;
 pub struct PeerLauncher {
     peers: Peers,
     settings: MemberSettings,
+    /// Read when a member starts.
+    restore: OnceLock<RestoreRecord>,
     own: OnceLock<MemberIdentity>,
 }
 
@@ -36,7 +37,7 @@ struct MemberIdentity {
 impl PeerLauncher {
     /// The launcher of the member that `peers` name as their own.
     pub fn new(peers: Peers, settings: MemberSettings) -> Self {
-        Self { peers, settings, own: OnceLock::new() }
+        Self { peers, settings, restore: OnceLock::new(), own: OnceLock::new() }
     }
 
     fn dir(&self) -> Result<PathBuf, Error> {
@@ -111,9 +112,10 @@ impl MemberLauncher for PeerLauncher {
         let voter = |(id, addr)| ClusterMember::new(id, addr, Role::Voter);
         let members = self.peers.urls(id).into_iter().map(voter).collect();
         let to = Restore::new(cluster, id, members);
-        let restored =
-            restore_above(backup, REVISION_BUMP, dir, to, self.settings.seams.clone()).await;
-        restored.map_err(|error| Error::member(id, &error).named(&self.peers.own))?;
+        let seams = &self.settings.seams;
+        let restored = restore_at(backup, bump, &dir, to, seams.clone()).await;
+        let first = restored.map_err(|error| Error::member(id, &error).named(&self.peers.own))?;
+        RestoreRecord::new(first, seams.clock.wall()).write(seams, &dir)?;
         staging.commit()
     }
 
@@ -137,6 +139,14 @@ impl MemberLauncher for PeerLauncher {
         Ok(())
     }
 
+    fn restored_at(&self) -> Option<Revision> {
+        self.restore.get().map(|record| record.revision)
+    }
+
+    fn epoch_offset(&self) -> i64 {
+        self.restore.get().map_or(0, |record| record.epoch_offset)
+    }
+
     fn ids(&self) -> Vec<MemberId> {
         vec![self.id()]
     }
@@ -146,6 +156,9 @@ impl MemberLauncher for PeerLauncher {
         let dir = self.dir()?;
         // Found out again: by the second start the member has a directory.
         let MemberIdentity { cluster, joins, .. } = self.find_own().await?;
+        if let Some(record) = RestoreRecord::read(&self.settings.seams, &dir)? {
+            self.restore.get_or_init(|| record);
+        }
         let mut options = MemberOptions::new(cluster, id, dir, address);
         let peers = self.peers.urls(id);
         // Members may have moved to other addresses since the cluster was formed.

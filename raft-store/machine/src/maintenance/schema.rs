@@ -7,6 +7,10 @@ use crate::schema::{Catalog, DeclaredIndex, DeclaredMigration, Obstacle, Phase, 
 use crate::span::prefixed;
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
+use std::time::Duration;
+
+/// How often unfinished work is tried again while the store is full.
+const RETRY_WHEN_FULL: Duration = Duration::from_secs(5);
 
 /// Work that visits each row of a table.
 #[derive(Clone, Copy)]
@@ -18,7 +22,7 @@ enum Task<'a> {
 /// What became of a row.
 enum Visit {
     Done,
-    /// It has to wait for the next step, or for an index.
+    /// It has to wait for the next step, for an index, or for room.
     Later,
     Stuck(Obstacle),
 }
@@ -34,7 +38,9 @@ pub(super) fn advance(draft: &Draft<'_>) -> Report {
         return Report { next: Some(Timestamp::EPOCH), failures: Vec::new() };
     }
     let obstacles = stuck.iter().filter_map(|(_, progress)| progress.obstacle.as_ref());
-    Report { next: None, failures: obstacles.map(|obstacle| obstacle.reason.clone()).collect() }
+    let waits_for_room = draft.overlay.source.is_full() && !running.is_empty();
+    let next = waits_for_room.then(|| draft.time() + RETRY_WHEN_FULL);
+    Report { next, failures: obstacles.map(|obstacle| obstacle.reason.clone()).collect() }
 }
 
 /// The unfinished tasks. Migrations come first, because they may prepare the rows for an index.
@@ -127,7 +133,7 @@ impl Task<'_> {
         });
         match attempt {
             Attempt::Done => Visit::Done,
-            Attempt::Deferred => Visit::Later,
+            Attempt::Deferred | Attempt::NoSpace => Visit::Later,
             Attempt::Failed(failure) if Self::waits_for_build(step.draft, &failure) => Visit::Later,
             Attempt::Failed(failure) => Visit::Stuck(Obstacle {
                 reason: format!("{}: {}", step.describe(|| self.stuck_at(key)), reason(&failure)),

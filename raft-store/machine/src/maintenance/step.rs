@@ -2,6 +2,7 @@
 
 use crate::apply::guard;
 use crate::draft::Draft;
+use crate::growth::needs_room;
 use crate::overlay::Overlay;
 use crate::wire::{Kind, Outcome};
 use quorate_types::limits::{MAX_OBJECT_BYTES, MAX_TXN_OPS};
@@ -30,6 +31,8 @@ pub(super) enum Attempt {
     Failed(Outcome),
     /// Its writes do not fit into this step, and have been discarded.
     Deferred,
+    /// Its writes do not fit into the store, and have been discarded.
+    NoSpace,
 }
 
 impl<'a> Step<'a> {
@@ -66,6 +69,9 @@ impl<'a> Step<'a> {
             return Attempt::Failed(Outcome::refused(format!(
                 "it writes {keys} keys and {bytes} bytes; the limits are {MAX_KEYS} and {MAX_OBJECT_BYTES}"
             )));
+        }
+        if step.source.is_full() && needs_room(step, &self.draft.machine.keys, &writes) {
+            return Attempt::NoSpace;
         }
         if self.items > 1 && !fits(keys + step.written_keys(), bytes + size(step)) {
             return Attempt::Deferred;

@@ -35,6 +35,11 @@ pub(super) fn fire(draft: &Draft<'_>) -> Report {
         match attempt {
             Attempt::Done => {}
             Attempt::Deferred => break Some(Timestamp::EPOCH),
+            Attempt::NoSpace => {
+                let failure = Outcome::refused("the store is full".to_owned());
+                timer.remove(&draft.overlay, &due.key, due.deadline);
+                failures.push(postpone(&step, timer, &due, &failure));
+            }
             Attempt::Failed(failure) => {
                 timer.remove(&draft.overlay, &due.key, due.deadline);
                 if failure.kind() != Kind::Rejection {

@@ -1,9 +1,12 @@
 //! Encryption at rest on the leader: a command reads and writes plain values, and its log entry has encrypted ones.
 //!
-//! Invariant: a command that meets a value which it cannot decrypt has no effect and no answer.
+//! Invariant: a row that cannot be decrypted counts as one that cannot be decoded. A command that
+//! meets any other such value has no effect and no answer.
 
+use crate::keys::Keys;
 use crate::machines::Cipher;
-use crate::source::Writes;
+use crate::source::{UNDECRYPTABLE, Writes};
+use crate::span::join;
 use bytes::Bytes;
 use quorate_encryption::{is_sealed, seal};
 use quorate_store::Error;
@@ -12,15 +15,17 @@ use std::cell::OnceCell;
 /// Decrypts what one command reads.
 pub(super) struct Decryptor<'a> {
     cipher: Option<&'a Cipher>,
+    keys: &'a Keys,
     failure: OnceCell<String>,
 }
 
 impl<'a> Decryptor<'a> {
-    pub(super) fn new(cipher: Option<&'a Cipher>) -> Self {
-        Self { cipher, failure: OnceCell::new() }
+    pub(super) fn new(cipher: Option<&'a Cipher>, keys: &'a Keys) -> Self {
+        Self { cipher, keys, failure: OnceCell::new() }
     }
 
-    /// The plain value; `None` after a failure, which [`Decryptor::finish`] returns.
+    /// The plain value, or [`UNDECRYPTABLE`] for a row. `None` after any other failure,
+    /// which [`Decryptor::finish`] returns.
     pub(super) fn open(&self, key: &[u8], value: Bytes) -> Option<Bytes> {
         if !is_sealed(&value) {
             return Some(value);
@@ -28,8 +33,16 @@ impl<'a> Decryptor<'a> {
         let failure = match self.cipher.map(|cipher| cipher.keys.open(key, &value)) {
             Some(Ok(plain)) => return Some(plain.map_or(value, Bytes::from)),
             Some(Err(error)) => error.to_string(),
-            None => format!("{} is encrypted, and it has no encryption keys", key.escape_ascii()),
+            None => format!(
+                "{} is encrypted, and the leader has no encryption keys",
+                key.escape_ascii()
+            ),
         };
+        if key.starts_with(self.keys.tables.as_bytes())
+            || key.starts_with(self.keys.state.as_bytes())
+        {
+            return Some(join(UNDECRYPTABLE, failure.as_bytes()));
+        }
         self.failure.get_or_init(|| failure);
         None
     }

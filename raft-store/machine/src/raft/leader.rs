@@ -3,6 +3,8 @@
 use super::Installed;
 use super::encryption::{Decryptor, encrypt};
 use crate::apply::Unsupported;
+use crate::growth::needs_room;
+use crate::maintenance::Maintenance;
 use crate::source::Source;
 use crate::span::{Direction, Span};
 use bytes::Bytes;
@@ -13,10 +15,9 @@ use quorate_types::Revision;
 
 impl LeaderMachine for Installed {
     fn evaluate(&self, state: &LeaderView<'_>, command: &[u8]) -> Result<Evaluation, Error> {
-        let decryptor = Decryptor::new(self.cipher.as_ref());
+        let decryptor = Decryptor::new(self.cipher.as_ref(), &self.machine.keys);
         let source = LeaderSource { view: state, clock: &*self.clock, decryptor };
         let applied = self.machine.apply(&source, command);
-        source.decryptor.finish()?;
         let mut effects = applied.map_err(|Unsupported(needed)| {
             Error::unavailable(format!(
                 "the command needs version {needed} of the machine {:?}, but the leader has \
@@ -24,10 +25,16 @@ impl LeaderMachine for Installed {
                 self.machine.name, self.machine.version
             ))
         })?;
+        // A step of maintenance has already left out whatever needs room.
+        let is_maintenance = Maintenance::decode(command).is_some();
+        let fits_full_store = state.is_full()
+            && (is_maintenance || !needs_room(&source, &self.machine.keys, &effects.writes));
+        source.decryptor.finish()?;
         if let Some(cipher) = &self.cipher {
             encrypt(cipher, &mut effects.writes);
         }
-        Ok(Evaluation::new(effects.outcome.0, effects.writes.into_iter().collect()))
+        let evaluation = Evaluation::new(effects.outcome.0, effects.writes.into_iter().collect());
+        Ok(if fits_full_store { evaluation.without_growth() } else { evaluation })
     }
 }
 
@@ -58,6 +65,10 @@ impl Source for LeaderSource<'_, '_> {
 
     fn revision(&self) -> Revision {
         self.view.min_revision()
+    }
+
+    fn is_full(&self) -> bool {
+        self.view.is_full()
     }
 
     fn revision_is_lower_bound(&self) -> bool {

@@ -126,14 +126,18 @@ impl Catalog {
         check(self.migrations.get(name), format_args!("the migration {name:?}"))
     }
 
-    /// Fails while commands and queries have to wait for a migration.
+    /// Fails while commands and queries have to wait for a migration. The failure names the one
+    /// that runs, which may be an earlier, online one.
     pub(crate) fn check_blocking_migrations(
         &self,
         schema: &Declared,
         version: u32,
     ) -> Result<(), Outcome> {
         let mut blocking = schema.migrations_at(version).filter(|migration| !migration.is_online);
-        blocking.try_for_each(|migration| self.check_migration(migration))
+        if blocking.all(|migration| self.check_migration(migration).is_ok()) {
+            return Ok(());
+        }
+        schema.migrations_at(version).try_for_each(|migration| self.check_migration(migration))
     }
 
     /// Fails unless all migrations and builds of a version have finished.

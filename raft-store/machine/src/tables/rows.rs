@@ -6,6 +6,7 @@ use crate::schema::DeclaredIndex;
 use crate::source::Source;
 use crate::span::{Direction, Span};
 use crate::wire::Outcome;
+use bytes::Bytes;
 use quorate_codec::Key;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -35,17 +36,23 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> Rows<'a, K, V> {
         Self { table, index, scan: draft.overlay.range(draft.check(span).unwrap_or_default()) }
     }
 
+    /// A row that cannot be read fails the command, and is left out.
     fn advance(&mut self, direction: Direction) -> Option<(K, V)> {
-        let TableHandle { draft, table, keyspace } = &self.table;
-        if draft.has_failed() {
-            return None;
+        loop {
+            let (key, value) = self.scan.advance(direction)?;
+            if let Some(row) = self.table.draft.check(self.read(key, value)) {
+                return Some(row);
+            }
         }
-        let (mut key, mut value) = self.scan.advance(direction)?;
+    }
+
+    fn read(&self, mut key: Bytes, mut value: Bytes) -> Result<(K, V), Outcome> {
+        let TableHandle { draft, table, keyspace } = &self.table;
         if let Some(index) = self.index {
             key = index.row_key(&value);
-            value = draft.check(draft.overlay.get(&key).ok_or_else(|| index.dangling(&key)))?;
+            value = draft.overlay.get(&key).ok_or_else(|| index.dangling(&key))?;
         }
-        draft.check(table.decode_row(keyspace, &key, &value))
+        table.decode_row(keyspace, &key, &value)
     }
 }
 

@@ -3,7 +3,7 @@
 use super::Keyspace;
 use crate::encode;
 use crate::keys::{Keys, assert_name};
-use crate::source::Source;
+use crate::source::{Source, UNDECRYPTABLE};
 use crate::wire::Outcome;
 use bytes::Bytes;
 use quorate_codec::Key;
@@ -78,6 +78,9 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
     }
 
     pub(crate) fn decode(self, row: &[u8]) -> serde_json::Result<V> {
+        if let Some(reason) = row.strip_prefix(UNDECRYPTABLE) {
+            return Err(serde::de::Error::custom(String::from_utf8_lossy(reason)));
+        }
         if self.is_map() {
             quorate_codec::tagged::from_slice(row)
         } else {

@@ -40,6 +40,8 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
             && let Some(row) = self.check(&key, self.table.encode(&self.draft.overlay, row))
         {
             self.draft.write_row(self.table.name(), key, Some(row));
+        } else {
+            self.draft.count_failed_insert();
         }
     }
 
@@ -50,7 +52,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
         Some(row)
     }
 
-    /// Removes a row, if it exists. It is decoded only if an index has it.
+    /// Removes a row, if it exists. This also works for one that cannot be decoded.
     pub fn delete(&self, key: &(impl AsKey<K> + ?Sized)) {
         if let Some(key) = self.locate(key) {
             self.draft.write_row(self.table.name(), key, None);
@@ -75,11 +77,8 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
         Rows::new(self.clone(), None, self.keyspace.beginning_with(prefix))
     }
 
-    /// The store's key of a row, unless the command has failed.
+    /// The store's key of a row.
     fn locate(&self, key: &(impl Serialize + ?Sized)) -> Option<Bytes> {
-        if self.draft.has_failed() {
-            return None;
-        }
         self.draft.check(self.keyspace.encode(key))
     }
 

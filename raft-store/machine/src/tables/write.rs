@@ -9,6 +9,7 @@ use crate::source::Source;
 use crate::wire::{Kind, Outcome};
 use bytes::Bytes;
 use std::cell::LazyCell;
+use std::collections::BTreeSet;
 
 impl<'a> Draft<'a> {
     /// An index, if it is complete.
@@ -45,11 +46,8 @@ impl<'a> Draft<'a> {
         old: Option<&[u8]>,
         new: Option<&[u8]>,
     ) -> Option<Bytes> {
-        let entries = |row: Option<&[u8]>| {
-            row.and_then(|row| self.check(index.entry_keys(key, row))).unwrap_or_default()
-        };
-        let old = entries(old);
-        let new = entries(new);
+        let old = old.map(|row| self.stored_entries(index, key, row)).unwrap_or_default();
+        let new = new.and_then(|row| self.check(index.entry_keys(key, row))).unwrap_or_default();
         for entry in old.difference(&new) {
             self.overlay.write(entry.clone(), None);
         }
@@ -62,5 +60,14 @@ impl<'a> Draft<'a> {
             self.overlay.write(entry.clone(), Some(index.entry_value(key)));
         }
         None
+    }
+
+    /// The entries of a stored row. If it cannot be decoded, finding them takes a scan of the index.
+    fn stored_entries(&self, index: &DeclaredIndex, key: &[u8], row: &[u8]) -> BTreeSet<Bytes> {
+        index.entry_keys(key, row).unwrap_or_else(|_| {
+            let wanted = index.entry_value(key);
+            let entries = self.overlay.range(index.entries.all());
+            entries.filter(|(_, value)| *value == wanted).map(|(entry, _)| entry).collect()
+        })
     }
 }

@@ -13,10 +13,12 @@ const HEAD_BYTES: usize = 12;
 
 /// A command for a [`crate::LeaderMachine`]. It never enters the log.
 ///
-/// It is encoded as the version, the machine's name as a field, and then the body.
+/// It is encoded as the version, the machine's name as a field, a byte that is 1 if the sender's
+/// state is full, and then the body.
 #[derive(Debug)]
 pub struct LeaderCommand<'a> {
     pub(crate) machine: &'a str,
+    pub(crate) is_full: bool,
     pub(crate) body: &'a [u8],
 }
 
@@ -24,10 +26,22 @@ impl<'a> LeaderCommand<'a> {
     /// Encodes a command, to be proposed like a [`crate::Command`].
     #[must_use]
     pub fn encode(machine: &str, body: &[u8]) -> Bytes {
+        LeaderCommand { machine, is_full: false, body }.to_bytes()
+    }
+
+    /// As [`Self::encode`], on a member that has reached its quota; see [`crate::LeaderView::is_full`].
+    #[must_use]
+    pub fn encode_when_full(machine: &str, body: &[u8]) -> Bytes {
+        LeaderCommand { machine, is_full: true, body }.to_bytes()
+    }
+
+    fn to_bytes(&self) -> Bytes {
+        let Self { machine, is_full, body } = *self;
         let mut bytes = BytesMut::with_capacity(HEAD_BYTES + machine.len() + body.len());
         bytes.put_u8(EFFECTS);
         put_field(&mut bytes, CUSTOM_TAG, machine.len());
         bytes.put_slice(machine.as_bytes());
+        bytes.put_u8(is_full.into());
         bytes.put_slice(body);
         bytes.freeze()
     }
@@ -37,8 +51,9 @@ impl<'a> LeaderCommand<'a> {
     pub fn decode(proposal: &'a [u8]) -> Option<Self> {
         let mut rest = proposal.strip_prefix(&[EFFECTS, CUSTOM_TAG << 3 | LENGTH_DELIMITED])?;
         let length = prost::decode_length_delimiter(&mut rest).ok()?;
-        let (machine, body) = rest.split_at_checked(length)?;
-        Some(Self { machine: str::from_utf8(machine).ok()?, body })
+        let (machine, rest) = rest.split_at_checked(length)?;
+        let (is_full, body) = rest.split_first()?;
+        Some(Self { machine: str::from_utf8(machine).ok()?, is_full: *is_full == 1, body })
     }
 }
 

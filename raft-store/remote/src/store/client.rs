@@ -12,8 +12,8 @@ use quorate_macros::async_impl;
 use quorate_mvcc::{Command, Outcome, Reply};
 use quorate_seams::{Seams, Task, spawn};
 use quorate_store::{
-    Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, Status, Store, Txn,
-    TxnResponse, WatchRequest, WatchStream,
+    Consistency, Error, LeaseGranted, LeaseTimeToLive, Op, RangeRequest, RangeResponse, Status,
+    Store, Txn, TxnResponse, WatchRequest, WatchStream,
 };
 use quorate_types::limits::MAX_TXN_OPS;
 use quorate_types::{LeaseId, Revision};
@@ -31,7 +31,7 @@ const MIN_SILENCE: Duration = Duration::from_millis(100);
 ///
 /// Requests go to the leader or, if that cannot be reached, to a voter that hears from it. Each is sent once, and a
 /// watch ends with its voter; `FailoverStore` of `quorate-embedded` adds retries and resumes watches. No read sees an
-/// older state than an earlier answer has shown.
+/// older state than an earlier answer has shown, except for a serializable one while no voter has a leader.
 ///
 /// In its [`Status`], the member is 0, and there is no leader while no voter with one answers.
 #[derive(Debug)]
@@ -107,15 +107,24 @@ impl RemoteStore {
         Ok(answer)
     }
 
+    /// Sends a read. `serializable_at` is the revision that it needs, if it needs no leader.
+    async fn read(&self, call: Call, serializable_at: Option<Revision>) -> Result<Answer, Error> {
+        let Some(revision) = serializable_at else { return self.ask(call, Repeat::Safe).await };
+        let _permit = self.requests.acquire().await;
+        let route = self.voters.borrow().route_serializable(revision)?;
+        let (answer, _) = self.link.call(&route, call, Repeat::Safe).await?;
+        Ok(answer)
+    }
+
     async fn execute(&self, command: Command) -> Outcome {
-        let repeat = match &command {
-            Command::Txn(txn) if txn.is_read_only() => Repeat::Safe,
-            _ => Repeat::Never,
+        let call = Call::Command(command.encode().map_err(invalid)?);
+        let answer = match &command {
+            Command::Txn(txn) if txn.is_read_only() => {
+                self.read(call, all_serializable_at(txn)).await?
+            }
+            _ => self.ask(call, Repeat::Never).await?,
         };
-        let reply = self
-            .ask(Call::Command(command.encode().map_err(invalid)?), repeat)
-            .await?
-            .into_outcome()?;
+        let reply = answer.into_outcome()?;
         // A follower may pass on the leader's reply before it has applied the command itself.
         if let Reply::Txn(TxnResponse { revision, .. }) | Reply::Custom { revision, .. } = &reply {
             self.link.observe(*revision);
@@ -134,11 +143,13 @@ impl RemoteStore {
 #[async_impl]
 impl Store for RemoteStore {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        self.ask(Call::Range(encode_range(request)?), Repeat::Safe).await?.into_range()
+        let revision = serializable_at(&request);
+        self.read(Call::Range(encode_range(request)?), revision).await?.into_range()
     }
 
     async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        self.ask(Call::Page(encode_range(request)?), Repeat::Safe).await?.into_range()
+        let revision = serializable_at(&request);
+        self.read(Call::Page(encode_range(request)?), revision).await?.into_range()
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
@@ -213,4 +224,23 @@ impl Proposer for RemoteStore {
             _ => Err(unexpected()),
         }
     }
+}
+
+/// The revision that a read asks for, if it is serializable.
+fn serializable_at(request: &RangeRequest) -> Option<Revision> {
+    (request.consistency == Consistency::Serializable).then_some(request.revision)
+}
+
+/// The newest revision that a transaction asks for, if it consists of serializable reads.
+fn all_serializable_at(txn: &Txn) -> Option<Revision> {
+    let mut newest = None;
+    for op in txn.ops_of_both_branches() {
+        let revision = match op {
+            Op::Range(request) => serializable_at(request)?,
+            Op::Txn(nested) => all_serializable_at(nested)?,
+            _ => return None,
+        };
+        newest = newest.max(Some(revision));
+    }
+    newest
 }

@@ -69,7 +69,10 @@ impl Link {
         call: Call,
         repeat: Repeat,
     ) -> Result<(Answer, Replies), Error> {
-        let request = self.encode(call);
+        let request = match route.min_revision {
+            Some(Revision(seen)) => self.encode_seen(call, seen),
+            None => self.encode(call),
+        };
         if request.len() > MAX_REQUEST_BYTES {
             return Err(Error::TooLarge { bytes: request.len(), limit: MAX_REQUEST_BYTES });
         }
@@ -105,7 +108,10 @@ impl Link {
     }
 
     pub(super) fn encode(&self, call: Call) -> Bytes {
-        let seen = self.revision.load(Ordering::Relaxed);
+        self.encode_seen(call, self.revision.load(Ordering::Relaxed))
+    }
+
+    fn encode_seen(&self, call: Call, seen: i64) -> Bytes {
         Request { lineage: self.lineage.into(), seen, call: Some(call) }.encode_to_vec().into()
     }
 

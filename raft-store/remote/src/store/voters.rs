@@ -1,10 +1,11 @@
 //! What an instance knows of the voters, and which of them it uses. Pure.
 //!
-//! Invariant: once a leader has been reported, no member of an earlier term is used.
+//! Invariant: once a leader has been reported, no member of an earlier term is used, except for serializable reads.
 
 use super::Lineage;
 use super::wire::Report;
 use quorate_store::Error;
+use quorate_types::Revision;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How many seeds are polled at a time, of the hundreds that a DNS name may stand for.
@@ -40,6 +41,8 @@ pub(super) enum Contact {
 pub(super) struct Route {
     pub(super) address: String,
     term: u64,
+    /// A member without a leader cannot catch up, so it is asked for no more than this revision.
+    pub(super) min_revision: Option<Revision>,
 }
 
 /// Whether a call can be sent again without harm.
@@ -80,11 +83,25 @@ impl Voters {
     /// Where the next call goes.
     pub(super) fn route(&self) -> Result<Route, Error> {
         if let Some((address, _)) = self.best() {
-            return Ok(Route { address: address.clone(), term: self.term });
+            return Ok(Route { address: address.clone(), term: self.term, min_revision: None });
         }
         let mut reasons = vec!["this instance reaches no voter that has a leader".to_owned()];
         reasons.extend(self.contacts.iter().map(|(address, contact)| contact.describe(address)));
         Err(Error::unavailable(reasons.join("; ")))
+    }
+
+    /// Where a serializable read of this revision goes: without a leader, to any voter that answers.
+    pub(super) fn route_serializable(&self, revision: Revision) -> Result<Route, Error> {
+        self.route().or_else(|error| {
+            let voters = self.contacts.iter().filter_map(|(address, contact)| match contact {
+                Contact::Member(report) if report.voters.contains(address) => {
+                    Some((report.term, address))
+                }
+                _ => None,
+            });
+            let (_, address) = voters.max().ok_or(error)?;
+            Ok(Route { address: address.clone(), term: self.term, min_revision: Some(revision) })
+        })
     }
 
     /// Whether a call should stop waiting. Giving up a write leaves its outcome unknown, so that takes more.

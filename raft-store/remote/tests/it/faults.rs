@@ -7,7 +7,7 @@ use quorate_embedded::CloseOnDrop;
 use quorate_remote::Lineage;
 use quorate_seams::spawn;
 use quorate_store::{Certainty, Error, KeyRange, Op, RangeRequest, Store, Txn, WatchRequest};
-use quorate_types::{ClusterId, MemberId};
+use quorate_types::{ClusterId, LeaseId, MemberId};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -86,6 +86,28 @@ fn a_read_at_a_lagging_voter_does_not_go_back_in_time() {
         cluster.sleep(3).await;
         cluster.heal();
         assert_eq!(read.join().await.unwrap().unwrap().kvs.len(), 1);
+    });
+}
+
+#[test]
+fn serializable_reads_work_at_a_lagging_voter_without_a_majority() {
+    simulate(4, async |cluster| {
+        let (store, leader) = cluster.connect().await;
+        store.txn(Txn::put("key", "")).await.unwrap();
+        cluster.sleep(1).await;
+        let survivor = leader % 3 + 1;
+        let third = survivor % 3 + 1;
+        cluster.cut(survivor, leader);
+        cluster.cut(survivor, third);
+        store.txn(Txn::put("missed", "")).await.unwrap();
+        cluster.cut(OWN, leader);
+        cluster.cut(OWN, third);
+        cluster.sleep(20).await;
+        let read = RangeRequest::key("key").serializable();
+        assert_eq!(store.range(read.clone()).await.unwrap().kvs.len(), 1);
+        store.page(read.clone()).await.unwrap();
+        store.txn(Txn::ops([Op::Range(read)])).await.unwrap();
+        store.range(RangeRequest::key("key")).await.unwrap_err();
     });
 }
 
@@ -224,4 +246,23 @@ async fn partitions(cluster: &Arc<Cluster>) {
 fn outcomes_and_watches_agree_under_partitions_and_a_seed_replays() {
     let hashes: Vec<_> = (0..3).map(|seed| simulate(seed, partitions)).collect();
     assert_eq!(simulate(0, partitions), hashes[0]);
+}
+
+#[test]
+fn a_short_extension_ends_a_lease_soon_after_its_ttl_from_the_election() {
+    simulate(6, async |cluster| {
+        let (store, leader) = cluster.connect().await;
+        (1..=3).for_each(|id| cluster.member(id).shorten_lease_extension());
+        let ttl = Duration::from_secs(10);
+        store.lease_grant(LeaseId::NONE, ttl).await.unwrap();
+        cluster.isolate(leader);
+        let survivor = cluster.member(leader % 3 + 1);
+        let mut status = survivor.status_watch();
+        status.wait_for(|status| status.leader.is_some_and(|id| id.0 != leader)).await.unwrap();
+        let election = quorate_member::Timing::default().election_min;
+        cluster.seams.clock.sleep(ttl + election / 10).await;
+        assert_eq!(survivor.leases().await.unwrap().len(), 1);
+        cluster.seams.clock.sleep(election / 4).await;
+        assert_eq!(survivor.leases().await.unwrap(), []);
+    });
 }

@@ -83,7 +83,7 @@ impl Step {
     /// The transaction, which fails if the item has got another grant or move meanwhile, or if a
     /// destination has changed its record or has failed.
     pub(super) fn txn(&self, key: &[u8], item: &Item, servers: &Servers, keys: &Keys) -> Txn {
-        let newest = item.grants.iter().map(|grant| grant.epoch).max().unwrap_or_default();
+        let newest = item.grants.iter().map(|grant| grant.revision).max().unwrap_or_default();
         let moving = item.moving.map_or(Revision::NONE, |moving| moving.created);
         let mut compares = vec![
             Compare::present(keys.item(key)),

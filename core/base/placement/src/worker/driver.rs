@@ -143,7 +143,9 @@ impl Driver {
             return Err(format!("it did not call `acquire` within {limit:?} (`prepare_timeout`)"));
         }
         let grant = Box::pin(self.ask_for_grant(task.channels.replica)).await;
-        let Some(modified) = Box::pin(self.row_revision(grant.epoch)).await else { return Ok(()) };
+        let Some(modified) = Box::pin(self.row_revision(grant.revision)).await else {
+            return Ok(());
+        };
         until(delivered, |row| row.modified >= modified).await;
         task.give(grant);
         std::future::pending().await
@@ -165,15 +167,15 @@ impl Driver {
         self.find(granted).await
     }
 
-    /// When the row was last changed, as of the epoch or later. `None` if it was removed.
-    async fn row_revision(&self, epoch: Revision) -> Option<Revision> {
+    /// When the row was last changed, as of the grant or later. `None` if it was removed.
+    async fn row_revision(&self, granted: Revision) -> Option<Revision> {
         // The member that has reported the grant can answer without asking the leader.
         let mut found = self.worker.read(self.row_request().serializable()).await;
-        if found.revision < epoch {
+        if found.revision < granted {
             found = self.worker.read(self.row_request()).await;
         }
         // A row that was inserted again needs a grant with a new epoch.
-        found.kvs.first().filter(|row| row.create_revision < epoch).map(|row| row.mod_revision)
+        found.kvs.first().filter(|row| row.create_revision < granted).map(|row| row.mod_revision)
     }
 
     /// Gives up this instance's grant and move, and records the task's error with that.
@@ -209,7 +211,7 @@ impl Driver {
             ]);
             op = Op::Txn(pass.when(self.exists(moving)).otherwise([op]));
         }
-        Txn::ops([op]).when(Compare::mod_revision(key, grant.epoch))
+        Txn::ops([op]).when(Compare::mod_revision(key, grant.revision))
     }
 
     fn record_failure(&self, mut message: String) -> Op {

@@ -1,5 +1,6 @@
 //! Tables, indexes, timers and migrations.
 
+mod failures;
 mod jobs;
 mod members;
 mod model;
