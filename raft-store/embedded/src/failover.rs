@@ -52,6 +52,8 @@ struct Members {
     remote: Option<SharedStore>,
     /// How often a remote store has been set.
     generation: u64,
+    /// The revision that the member had which was removed last. The remote store may not know of it yet.
+    revision_at_removal: Revision,
     /// Whether no member will run again.
     is_closed: bool,
 }
@@ -111,6 +113,7 @@ impl FailoverStore {
         members.remote = Some(store);
         members.proposers.insert(REMOTE, proposer);
         members.generation += 1;
+        members.revision_at_removal = Revision::NONE;
         drop(members);
         self.status.send_modify(|_| {});
     }
@@ -127,7 +130,9 @@ impl FailoverStore {
     /// Removes a member.
     pub fn remove(&self, id: MemberId) {
         let mut members = self.members.lock();
-        members.stores.remove(&id);
+        if let Some(store) = members.stores.remove(&id) {
+            members.revision_at_removal = store.status().revision;
+        }
         members.proposers.remove(&id);
         #[cfg(feature = "raft")]
         members.replicated.remove(&id);

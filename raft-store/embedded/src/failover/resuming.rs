@@ -59,7 +59,7 @@ async fn open(
             if current == Revision::NONE {
                 return Err(Error::unavailable("no voter has answered yet"));
             }
-            request.from = current.next();
+            request.from = current.max(store.members.lock().revision_at_removal).next();
         }
         Ok((request.clone(), member.watch(request).await?))
     };
