@@ -20,26 +20,19 @@ pub fn plan<T: 'static>(
 pub struct Item<'a, T> {
     pub(crate) value: &'a T,
     pub(crate) owners: &'a [Option<usize>],
-    pub(crate) avoided: &'a [usize],
 }
 
 impl<'a, T> Item<'a, T> {
     /// An item that has no owner.
     #[must_use]
     pub fn new(value: &'a T) -> Self {
-        Self { value, owners: &[], avoided: &[] }
+        Self { value, owners: &[] }
     }
 
     /// Gives the position of each replica's instance. Replicas beyond those of the policy are ignored.
     #[must_use]
     pub fn owned_by(self, owners: &'a [Option<usize>]) -> Self {
         Self { owners, ..self }
-    }
-
-    /// Names instances on which the item has failed. They get it only if no other can take it.
-    #[must_use]
-    pub fn avoiding(self, avoided: &'a [usize]) -> Self {
-        Self { avoided, ..self }
     }
 }
 

@@ -18,7 +18,6 @@ pub struct Planner<T> {
 /// One replica of an item. The loads include it and its siblings, where they have owners.
 pub(crate) struct Replica<'a, T> {
     pub(crate) item: &'a T,
-    pub(crate) avoided: &'a [usize],
     pub(crate) demand: Demand,
     pub(crate) owners: &'a [Option<usize>],
     pub(crate) owner: Option<usize>,
@@ -27,7 +26,6 @@ pub(crate) struct Replica<'a, T> {
 /// How well an instance suits a replica, apart from its load. Less is better.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    is_avoided: bool,
     siblings_in_zone: usize,
     group_in_zone: usize,
     missed_score: i64,
@@ -46,37 +44,17 @@ impl<T: 'static> Planner<T> {
     /// # Errors
     /// Why a replica has no owner, or cannot leave one that it should. The others are placed.
     pub fn place(&mut self, item: &T, owners: &mut Vec<Option<usize>>) -> Result<(), Unplaced> {
-        self.place_avoiding(item, owners, &[])
-    }
-
-    /// As [`Planner::place`], with the instances of [`crate::Item::avoiding`].
-    ///
-    /// # Errors
-    /// As [`Planner::place`].
-    pub fn place_avoiding(
-        &mut self,
-        item: &T,
-        owners: &mut Vec<Option<usize>>,
-        avoided: &[usize],
-    ) -> Result<(), Unplaced> {
         *owners = self.known_owners(owners).collect();
         let demand = self.add(item, owners)?;
         let mut result = Ok(());
         for at in 0..owners.len() {
-            match self.better_owner(&Replica { item, avoided, demand, owners, owner: owners[at] }) {
+            match self.better_owner(&Replica { item, demand, owners, owner: owners[at] }) {
                 Ok(Some((to, _))) => self.assign(demand, &mut owners[at], to),
                 Ok(None) => {}
                 Err(unplaced) => result = Err(unplaced),
             }
         }
         result
-    }
-
-    /// Adds an item to the loads of the owners that it has, and moves nothing.
-    pub fn assume(&mut self, item: &T, owners: &[Option<usize>]) {
-        let owners: Vec<_> = self.known_owners(owners).collect();
-        // An item whose policy panics carries no load, here as in `remove`.
-        self.add(item, &owners).ok();
     }
 
     /// Takes an item out of the loads. It must have the value and the owners that it was placed with.
@@ -186,8 +164,7 @@ impl<T: 'static> Planner<T> {
 
     fn rank(&self, replica: &Replica<'_, T>, instance: usize) -> Rank {
         let missed_score = self.policy.missed_score(replica.item, &self.instances[instance]);
-        let is_avoided = replica.owner != Some(instance) && replica.avoided.contains(&instance);
-        Rank { is_avoided, missed_score, ..self.spread(replica, self.loads.zone(instance)) }
+        Rank { missed_score, ..self.spread(replica, self.loads.zone(instance)) }
     }
 
     /// The rank of an instance in this zone that has the best score.
@@ -199,7 +176,7 @@ impl<T: 'static> Planner<T> {
         Rank {
             siblings_in_zone: replicas - itself,
             group_in_zone: group.map_or(0, |count| count - itself),
-            ..Rank::default()
+            missed_score: 0,
         }
     }
 

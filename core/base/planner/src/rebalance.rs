@@ -163,8 +163,7 @@ impl<'a, T: 'static> Draft<'a, T> {
     fn replica(&self, slot: usize, demand: Demand) -> Replica<'_, T> {
         let item = slot / self.replicas;
         let owners = &self.owners[item * self.replicas..][..self.replicas];
-        let Item { value, avoided, .. } = self.items[item];
-        Replica { item: value, avoided, demand, owners, owner: self.owners[slot] }
+        Replica { item: self.items[item].value, demand, owners, owner: self.owners[slot] }
     }
 
     fn assign(&mut self, slot: usize, demand: Demand, to: usize, reason: Reason) {

@@ -161,12 +161,12 @@ fn a_panic_of_the_policy_concerns_one_item() {
 }
 
 #[test]
-fn an_instance_on_which_an_item_failed_is_the_last_resort() {
+fn single_items_are_placed_on_the_loads_so_far() {
     let instances = ["a", "b"].map(|name| InstanceInfo::new(name).with_capacity(1));
     let mut planner = Planner::new(&Policy::new(), &instances);
-    for expected in [1, 0] {
+    for expected in [0, 1] {
         let mut owners = Vec::new();
-        planner.place_avoiding(&(), &mut owners, &[0]).unwrap();
+        planner.place(&(), &mut owners).unwrap();
         assert_eq!(owners, [Some(expected)]);
     }
     planner.place(&(), &mut Vec::new()).unwrap_err();
