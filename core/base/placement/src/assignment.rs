@@ -19,6 +19,9 @@ pub type TaskError = Box<dyn std::error::Error + Send + Sync>;
 /// Creates the task of an item.
 pub(crate) type TaskFn =
     dyn Fn(Arc<Channels>) -> BoxFuture<'static, Result<(), TaskError>> + Send + Sync;
+/// Creates the task of the primary's role.
+pub(crate) type PrimaryFn =
+    dyn Fn(Grant) -> BoxFuture<'static, Result<(), TaskError>> + Send + Sync;
 /// [`Serving`] owns the function, which may itself own a handle of the placement.
 pub(crate) type Handler = Weak<TaskFn>;
 
@@ -35,9 +38,26 @@ pub struct Assignment<K, T> {
 pub(crate) struct Channels {
     pub(crate) key: Bytes,
     pub(crate) replica: u8,
+    /// Whether this is the task of the primary's role, which runs beside that of the replica.
+    pub(crate) is_primary: bool,
     pub(crate) value: watch::Sender<Value>,
     pub(crate) is_prepared: watch::Sender<bool>,
     pub(crate) grant: watch::Sender<Option<Grant>>,
+    pub(crate) on_primary: watch::Sender<Option<Arc<PrimaryFn>>>,
+}
+
+impl Channels {
+    pub(crate) fn new(key: Bytes, replica: u8, value: Value) -> Self {
+        Self {
+            key,
+            replica,
+            is_primary: false,
+            value: watch::Sender::new(value),
+            is_prepared: watch::Sender::new(false),
+            grant: watch::Sender::new(None),
+            on_primary: watch::Sender::new(None),
+        }
+    }
 }
 
 impl<K: Key, T: Send + Sync + 'static> Assignment<K, T> {
@@ -80,6 +100,19 @@ impl<K: Key, T: Send + Sync + 'static> Assignment<K, T> {
     pub async fn acquire(&self) -> Grant {
         self.channels.is_prepared.send_replace(true);
         find(&self.channels.grant, Clone::clone).await
+    }
+
+    /// Runs `task` beside this one each time that this replica becomes the item's primary, with the
+    /// grant of that role. It needs [`crate::Policy::primary`].
+    ///
+    /// The rules of [`crate::Placement::serve`] apply: it is dropped before the next primary's task
+    /// starts, and if it fails, the replica does.
+    pub fn on_primary<F, Fut>(&self, task: F)
+    where
+        F: Fn(Grant) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(), TaskError>> + Send + 'static,
+    {
+        self.channels.on_primary.send_replace(Some(Arc::new(move |role| Box::pin(task(role)))));
     }
 
     fn mark_seen(&self, value: Value) -> Arc<T> {

@@ -28,6 +28,8 @@ pub(crate) struct Context {
     pub(crate) view: watch::Sender<View>,
     /// The grants that this instance's tasks have acquired, by item.
     pub(crate) acquired: RwLock<BTreeMap<Bytes, Grant>>,
+    /// Likewise for the primary's role.
+    pub(crate) primaries: RwLock<BTreeMap<Bytes, Grant>>,
     pub(crate) counters: Counters,
     pub(crate) reasons: ReasonCache,
 }
@@ -53,6 +55,7 @@ impl Context {
             rows,
             view: watch::Sender::default(),
             acquired: RwLock::new(BTreeMap::new()),
+            primaries: RwLock::new(BTreeMap::new()),
             counters: Counters::default(),
             reasons: ReasonCache::default(),
         }

@@ -14,9 +14,11 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Context {
     pub(crate) async fn drained(&self, lease: LeaseId) -> Result<(), Error> {
-        // Once the record says so, the controller can give this instance nothing new.
+        let is_own = self.instance.state.borrow().registered()?.id == lease;
+        // Once the record says so, the controller can give the instance nothing new.
         until(&self.view, |view| {
-            view.servers.get(lease).map_or(view.handler.is_none(), |own| own.info.draining)
+            let expects_record = is_own && view.handler.is_some();
+            view.servers.get(lease).map_or(!expects_record, |server| server.info.draining)
         })
         .await;
         let mut view = self.view.subscribe();
@@ -48,7 +50,7 @@ impl Context {
         if left.iter().any(|key| self.view.borrow().item(key).moving.is_some()) {
             return Ok(());
         }
-        let unplaced = self.unplaced().await?;
+        let unplaced = &self.problems().await?.unplaced;
         if !left.iter().all(|key| unplaced.contains_key(key)) {
             return Ok(());
         }

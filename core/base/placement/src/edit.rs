@@ -4,8 +4,8 @@ use crate::context::Context;
 use crate::keys::MAX_KEY_BYTES;
 use crate::{Error, writes};
 use bytes::Bytes;
-use quorate_coordination::retry::commit;
-use quorate_store::{Compare, CompareOp, Error as StoreError, Txn};
+use quorate_coordination::retry::{back_off, commit, retry};
+use quorate_store::{Compare, CompareOp, Error as StoreError, KeyValue, RangeRequest, Txn};
 use quorate_types::Revision;
 use std::collections::BTreeMap;
 
@@ -21,6 +21,29 @@ impl Context {
     pub(crate) async fn remove(&self, key: &[u8]) -> Result<(), Error> {
         let key = self.keys.item(key);
         self.edit(&[Txn::delete(key.clone()).when(Compare::present(key))]).await
+    }
+
+    /// Asks the store, since the view may not have seen the item's last grant yet.
+    pub(crate) async fn wait_for_release(&self, key: &[u8]) -> Result<(), Error> {
+        let mut attempts = 0_u32;
+        loop {
+            let row = self.read_keys(RangeRequest::key(self.keys.item(key))).await?.pop();
+            // A move turns into a grant, so it is read first.
+            let mut held = self.read_keys(RangeRequest::key(self.keys.move_of(key))).await?;
+            held.extend(self.read_keys(RangeRequest::prefix(self.keys.grants_of(key))).await?);
+            let is_of_row = |kv: &KeyValue| {
+                row.as_ref().is_some_and(|row| row.create_revision < kv.mod_revision)
+            };
+            if held.iter().all(is_of_row) {
+                return Ok(());
+            }
+            attempts = attempts.saturating_add(1);
+            back_off(attempts).await;
+        }
+    }
+
+    async fn read_keys(&self, request: RangeRequest) -> Result<Vec<KeyValue>, Error> {
+        Ok(retry(|| self.instance.store.range(request.clone().keys_only())).await?.kvs)
     }
 
     fn insertion(&self, key: &[u8], value: Bytes) -> Result<Txn, Error> {

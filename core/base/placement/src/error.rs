@@ -31,7 +31,7 @@ pub enum Error {
         /// The failure of a watch; `None` if the lease is lost.
         source: Option<quorate_store::Error>,
     },
-    /// No other instance can take the items that are left. This one keeps them, and stays draining.
+    /// No other instance can take the items that are left. The draining one keeps them.
     #[error(
         "cannot drain: no other instance can take {items} item(s) of placement {placement}, such \
          as {key}: {reason}"
@@ -50,6 +50,17 @@ pub enum Error {
     /// `undrain` was called before the drain had finished.
     #[error("the drain was cancelled by `undrain`")]
     DrainCancelled,
+    /// A running instance has the name with which this one was to start.
+    #[error(
+        "an instance named {name} is already running at {address:?}: stop it, or choose another name"
+    )]
+    #[non_exhaustive]
+    DuplicateName {
+        /// The name of both.
+        name: String,
+        /// The address of the running one.
+        address: String,
+    },
     /// The call can never succeed as it is.
     #[error("{reason}")]
     #[non_exhaustive]

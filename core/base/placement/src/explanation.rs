@@ -1,12 +1,11 @@
 //! Says where an item is, and why. Nothing is stored for that: the planner runs on the local view.
 
 use crate::context::Context;
-use crate::controller::{Snapshot, Targets};
+use crate::controller::{Problems, Snapshot, Targets};
 use crate::follow::until;
 use crate::item::Item;
 use crate::view::View;
 use crate::{Error, Owner};
-use bytes::Bytes;
 use quorate_types::Revision;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,14 +15,20 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Explanation {
-    /// Its owners, sorted by replica.
+    /// Its owners, in the order of [`crate::Placement::owners`].
     pub owners: Vec<Owner>,
     /// The name of the instance that is preparing to take over a replica.
     pub moving_to: Option<String>,
     /// Why a replica has no owner, or stays with one that it should leave.
     pub unplaced: Option<String>,
+    /// What is wrong with the owners that have it only for want of better ones, by their names.
+    pub misplaced: BTreeMap<String, String>,
+    /// The names that were given to [`crate::Placement::pin`].
+    pub pinned_to: Vec<String>,
     /// The errors of its tasks, by the names of the instances that are backing off from it.
     pub failures: BTreeMap<String, String>,
+    /// How often it has failed lately on those instances.
+    pub failure_count: u32,
 }
 
 impl fmt::Display for Explanation {
@@ -34,10 +39,19 @@ impl fmt::Display for Explanation {
         let mut separator = "owned by ";
         for owner in &self.owners {
             write!(f, "{separator}{} (epoch {})", owner.name(), owner.epoch())?;
+            if owner.is_primary() {
+                f.write_str(" as primary")?;
+            }
             separator = ", ";
         }
         if let Some(successor) = &self.moving_to {
             write!(f, "; moving to {successor}")?;
+        }
+        if !self.pinned_to.is_empty() {
+            write!(f, "; pinned to {}", self.pinned_to.join(", "))?;
+        }
+        for (instance, reason) in &self.misplaced {
+            write!(f, "; misplaced on {instance}, which {reason}")?;
         }
         for (instance, message) in &self.failures {
             write!(f, "; failed on {instance}: {message}")?;
@@ -53,7 +67,7 @@ pub(crate) struct ReasonCache(tokio::sync::Mutex<Reasons>);
 #[derive(Default)]
 struct Reasons {
     revisions: [Revision; 2],
-    by_item: Arc<BTreeMap<Bytes, String>>,
+    by_item: Arc<Problems>,
 }
 
 impl Context {
@@ -69,25 +83,27 @@ impl Context {
             () = lease.lost() => {}
             () = until(&self.view, |view| !is_pending(view)) => {}
         }
+        let problems = self.problems().await?;
+        let misplaced = problems.misplaced.get(key).cloned().unwrap_or_default();
         let unplaced = if self.instance.state.borrow().is_on_hold {
             Some("the cluster was restored, and grants nothing for one lease".to_owned())
         } else if self.view.borrow().servers.iter().next().is_none() {
             Some("no instance serves this placement: call `serve`".to_owned())
         } else {
-            self.unplaced().await?.get(key).cloned()
+            problems.unplaced.get(key).cloned()
         };
         let view = self.current()?;
-        Ok(Explanation { unplaced, ..describe(&view, &view.item(key)) })
+        Ok(Explanation { unplaced, misplaced, ..describe(&view, &view.item(key)) })
     }
 
     /// The items that cannot go where they should, with the reasons.
-    pub(crate) async fn unplaced(&self) -> Result<Arc<BTreeMap<Bytes, String>>, Error> {
+    pub(crate) async fn problems(&self) -> Result<Arc<Problems>, Error> {
         let mut reasons = self.reasons.0.lock().await;
         let revisions = self.view.borrow().progress().map(|progress| progress.revision);
         if reasons.revisions != revisions {
             let snapshot = Snapshot::of(&self.view.borrow());
             let item_type = self.item_type.clone();
-            let plan = move || Targets::plan(item_type, snapshot).into_unplaced();
+            let plan = move || Targets::plan(item_type, snapshot).into_problems();
             let by_item = quorate_seams::spawn_blocking(plan).await.ok_or(Error::Stopped)?;
             *reasons = Reasons { revisions, by_item: Arc::new(by_item) };
         }
@@ -105,7 +121,13 @@ impl Context {
         for (key, item) in &view.items {
             let wanted = if item.row.is_some() { self.item_type.policy.get_replicas() } else { 0 };
             let is_preparing = item.grant_of(lease).is_some() && !acquired.contains_key(key);
-            if view.owners(item).len() != wanted || item.moving.is_some() || is_preparing {
+            let lacks_primary =
+                wanted > 0 && self.item_type.policy.has_primary() && item.primary.is_none();
+            if view.owners(item).len() != wanted
+                || lacks_primary
+                || item.moving.is_some()
+                || is_preparing
+            {
                 let key = self.item_type.describe(key);
                 unsettled.push(format!("{} {key}: {}", self.name, describe(&view, item)));
             }
@@ -122,6 +144,9 @@ fn describe(view: &View, item: &Item) -> Explanation {
         owners: view.owners(item),
         moving_to: successor.map(|server| server.info.name.clone()),
         unplaced: None,
+        misplaced: BTreeMap::new(),
+        pinned_to: item.pinned_to().to_vec(),
+        failure_count: item.failures.iter().map(|it| it.count).fold(0, u32::saturating_add),
         failures: failures.collect(),
     }
 }

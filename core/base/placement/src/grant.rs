@@ -14,7 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// This instance's ownership of one replica of an item. Keeping a clone does not prolong it.
+/// This instance's ownership of one replica of an item, or of its primary's role. Keeping a
+/// clone does not prolong it.
 #[derive(Clone)]
 pub struct Grant(Arc<Inner>);
 

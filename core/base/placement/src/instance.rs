@@ -5,10 +5,12 @@ use crate::lease::Lease;
 use crate::records::Records;
 use crate::writes::persist;
 use crate::{Error, InstanceInfo, Options, keys};
-use quorate_coordination::retry::back_off;
+use bytes::Bytes;
+use quorate_coordination::retry::{back_off, commit};
 use quorate_seams::Clock;
 use quorate_store::{KeyValue, SharedStore, Txn, TxnResponse};
-use quorate_types::LeaseId;
+use quorate_types::{LeaseId, Revision};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -27,12 +29,32 @@ pub(crate) struct State {
     pub(crate) leases_lost: u64,
     pub(crate) is_stopped: bool,
     pub(crate) instances: Records,
+    /// Whether this process has asked to be drained.
+    wants_drain: bool,
+    /// The keys below [`keys::DRAINS`].
+    drains: BTreeSet<Bytes>,
+    /// The instances to whose names another has objected.
+    pub(crate) duplicates: BTreeSet<LeaseId>,
     /// Whether grants have to wait, after a restore.
     pub(crate) is_on_hold: bool,
     pub(crate) progress: Progress,
 }
 
 impl State {
+    pub(crate) fn set_wants_drain(&mut self, wants_drain: bool) {
+        self.wants_drain = wants_drain;
+        self.update_draining();
+    }
+
+    /// Whether the store says that an instance is to stay drained.
+    pub(crate) fn has_drain(&self, name: &str) -> bool {
+        self.drains.contains(&keys::drain(name))
+    }
+
+    fn update_draining(&mut self) {
+        self.info.draining = self.wants_drain || self.has_drain(&self.info.name);
+    }
+
     /// The lease, if it is valid and has a record, by which a restore would find it.
     pub(crate) fn registered(&self) -> Result<&Arc<Lease>, Error> {
         if self.is_stopped {
@@ -47,7 +69,11 @@ impl State {
 
 impl Instance {
     pub(crate) fn new(store: SharedStore, options: Options) -> Self {
-        let state = State { info: options.info.clone(), ..State::default() };
+        let state = State {
+            info: options.info.clone(),
+            wants_drain: options.info.draining,
+            ..State::default()
+        };
         Self { store, options, state: watch::Sender::new(state) }
     }
 
@@ -58,6 +84,16 @@ impl Instance {
     /// Commits a transaction that is safe to repeat.
     pub(crate) async fn write(&self, txn: Txn) -> TxnResponse {
         persist(|| self.store.txn(txn.clone())).await
+    }
+
+    /// Commits a transaction for a caller of the API, at most once, and returns its revision.
+    pub(crate) async fn commit(&self, txn: Txn) -> Result<Revision, Error> {
+        self.state.borrow().registered()?;
+        match commit(&self.store, txn).await {
+            Ok(TxnResponse { revision, .. })
+            | Err(quorate_store::Error::AlreadyApplied { revision }) => Ok(revision),
+            Err(error) => Err(error.into()),
+        }
     }
 
     pub(crate) async fn follow_cluster(self: Arc<Self>) {
@@ -73,6 +109,7 @@ impl Instance {
                 biased;
                 () = lease.lost() => {}
                 () = self.publish_record(lease.id) => {}
+                () = self.defend_name(lease.id) => {}
             }
             tracing::warn!("this instance has lost its lease, and with it all items that it owned");
             self.state.send_modify(|state| state.leases_lost += 1);
@@ -120,6 +157,9 @@ impl Sink<State> for ClusterSink {
     fn clear(&self, state: &mut State) {
         state.instances = Records::default();
         state.is_on_hold = false;
+        state.duplicates.clear();
+        state.drains.clear();
+        state.update_draining();
     }
 
     fn apply(&self, state: &mut State, key: &[u8], kv: Option<&KeyValue>) {
@@ -127,6 +167,21 @@ impl Sink<State> for ClusterSink {
             state.is_on_hold = kv.is_some();
         } else if key.starts_with(keys::INSTANCES.as_bytes()) {
             state.instances.apply(key, kv);
+        } else if key.starts_with(keys::DRAINS.as_bytes()) {
+            if kv.is_some() {
+                state.drains.insert(Bytes::copy_from_slice(key));
+            } else {
+                state.drains.remove(key);
+            }
+            state.update_draining();
+        } else if key.starts_with(keys::DUPLICATES.as_bytes())
+            && let Some((_, lease)) = keys::split_lease(key)
+        {
+            if kv.is_some() {
+                state.duplicates.insert(lease);
+            } else {
+                state.duplicates.remove(&lease);
+            }
         }
     }
 }

@@ -1,6 +1,9 @@
 //! What the store says about one item.
 
+use crate::keys::PRIMARY;
+use crate::pin::Pin;
 use bytes::Bytes;
+use quorate_seams::Moment;
 use quorate_types::{LeaseId, Revision};
 use serde::{Deserialize, Serialize};
 
@@ -11,9 +14,14 @@ pub(crate) struct Item {
     pub(crate) row: Option<Row>,
     /// Sorted by replica.
     pub(crate) grants: Vec<StoredGrant>,
+    /// The grant of the primary's role. Its owner also has one of `grants`.
+    pub(crate) primary: Option<Box<StoredGrant>>,
     /// One replica of an item moves at a time.
     pub(crate) moving: Option<Move>,
     pub(crate) failures: Vec<Failure>,
+    /// When this instance last saw a failure begin or end.
+    pub(crate) failed_at: Option<Moment>,
+    pub(crate) pin: Option<Box<Pin>>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -50,7 +58,7 @@ pub(crate) enum Phase {
     Preparing,
     /// The owner is to hand over.
     Ready,
-    /// The owner is to release a replica that the policy no longer has.
+    /// The owner is to release a replica that the policy no longer has, or forbids there.
     Evicting,
 }
 
@@ -73,19 +81,40 @@ impl Item {
             && self.grants.is_empty()
             && self.moving.is_none()
             && self.failures.is_empty()
+            && self.primary.is_none()
+            && self.pin.is_none()
     }
 
     pub(crate) fn grant(&self, replica: u8) -> Option<&StoredGrant> {
+        if replica == PRIMARY {
+            return self.primary.as_deref();
+        }
         self.grants.iter().find(|grant| grant.replica == replica)
     }
 
     /// Replaces or deletes the grant of a replica.
     pub(crate) fn set_grant(&mut self, replica: u8, grant: Option<StoredGrant>) {
+        if replica == PRIMARY {
+            self.primary = grant.map(Box::new);
+            return;
+        }
         self.grants.retain(|grant| grant.replica != replica);
         if let Some(grant) = grant {
             self.grants.reserve_exact(1);
             self.grants.push(grant);
             self.grants.sort_by_key(|grant| grant.replica);
+        }
+    }
+
+    pub(crate) fn is_primary(&self, lease: LeaseId) -> bool {
+        self.grant(PRIMARY).is_some_and(|role| role.lease == lease)
+    }
+
+    /// The names of the instances to which it is pinned. A pin from before its row does not count.
+    pub(crate) fn pinned_to(&self) -> &[String] {
+        match (&self.pin, &self.row) {
+            (Some(pin), Some(row)) if row.created < pin.modified => &pin.instances,
+            _ => &[],
         }
     }
 

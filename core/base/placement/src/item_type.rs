@@ -1,10 +1,12 @@
 //! Erases the application's types, so that the rest of the crate is compiled only once.
 
+use crate::item::Item;
 use crate::keys::MAX_KEY_BYTES;
 use crate::{InstanceInfo, Policy};
 use quorate_codec::{Key, key};
 use quorate_guard::Call;
 use quorate_planner::Refusal;
+use quorate_seams::Moment;
 use serde::de::DeserializeOwned;
 use std::any::{Any, TypeId};
 use std::sync::Arc;
@@ -13,6 +15,9 @@ use std::time::Duration;
 /// Longer timeouts, such as `Duration::MAX`, would overflow a clock.
 const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
+/// For how long after its last back-off an item is expected to fail again.
+const UNSTABLE_FOR: Duration = Duration::from_secs(60);
+
 /// The decoded value of an item.
 pub(crate) type Value = Arc<dyn Any + Send + Sync>;
 
@@ -20,7 +25,10 @@ pub(crate) type Value = Arc<dyn Any + Send + Sync>;
 pub(crate) struct Candidate {
     pub(crate) value: Value,
     /// The names of the instances on which its task has recently failed.
-    pub(crate) failed_on: Vec<String>,
+    failed_on: Vec<String>,
+    pinned_to: Vec<String>,
+    /// Whether it has failed lately, so that no other item should make way for it.
+    pub(crate) is_unstable: bool,
 }
 
 #[derive(Clone)]
@@ -35,9 +43,13 @@ impl ItemType {
     pub(crate) fn of<K: Key, T: DeserializeOwned + Send + Sync + 'static>(
         policy: Policy<T>,
     ) -> Self {
-        let policy = policy.adapt(|candidate: &Candidate| {
-            candidate.value.downcast_ref::<T>().expect("`decode` has made it")
-        });
+        let policy = policy.adapt(
+            |candidate: &Candidate| {
+                candidate.value.downcast_ref::<T>().expect("`decode` has made it")
+            },
+            |candidate| &candidate.pinned_to,
+            |candidate| candidate.is_unstable,
+        );
         Self {
             id: TypeId::of::<(K, T)>(),
             policy: policy.filter(has_not_failed),
@@ -57,6 +69,17 @@ impl ItemType {
         let decoded = guard("decode").run(|| (self.decode)(key, value));
         let decoded = decoded.map_err(|panicked| panicked.to_string())?;
         decoded.map_err(|error| format!("it cannot be decoded: {error}"))
+    }
+
+    /// `None` if the item is removed.
+    pub(crate) fn candidate(&self, key: &[u8], item: &Item) -> Result<Option<Candidate>, String> {
+        let Some(row) = &item.row else { return Ok(None) };
+        Ok(Some(Candidate {
+            value: self.decode(key, &row.value)?,
+            failed_on: item.failures.iter().map(|failure| failure.instance.clone()).collect(),
+            pinned_to: item.pinned_to().to_vec(),
+            is_unstable: item.failed_at.is_some_and(|at| Moment::now() < at + UNSTABLE_FOR),
+        }))
     }
 
     /// A key as it appears in messages.

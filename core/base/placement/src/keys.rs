@@ -5,9 +5,13 @@
 use bytes::Bytes;
 use quorate_types::LeaseId;
 
-/// What every instance follows: [`INSTANCES`] and [`HOLD`].
+/// What every instance follows: [`INSTANCES`], [`DRAINS`], [`DUPLICATES`] and [`HOLD`].
 pub(crate) const CLUSTER: &str = "/quorate/placement/cluster/";
 pub(crate) const INSTANCES: &str = "/quorate/placement/cluster/instances/";
+/// The names of the instances that are to stay drained.
+pub(crate) const DRAINS: &str = "/quorate/placement/cluster/drains/";
+/// The leases of the instances that have taken the name of a running one.
+pub(crate) const DUPLICATES: &str = "/quorate/placement/cluster/duplicates/";
 /// While it exists, nothing is granted.
 pub(crate) const HOLD: &str = "/quorate/placement/cluster/hold";
 /// Written once a restore has been dealt with: the offset of epochs since.
@@ -16,6 +20,8 @@ pub(crate) const RESTORED: &str = "/quorate/placement/restored";
 /// With both of these limits, the grants of one item fit into one transaction.
 pub(crate) const MAX_KEY_BYTES: usize = 4096;
 pub(crate) const MAX_REPLICAS: usize = 64;
+/// The primary's role is granted and moved like a replica with this number.
+pub(crate) const PRIMARY: u8 = u8::MAX;
 
 /// The length of a lease in a key.
 const LEASE_DIGITS: usize = 16;
@@ -30,6 +36,7 @@ pub(crate) struct Keys {
     pub(crate) grants: Bytes,
     pub(crate) moves: Bytes,
     pub(crate) failures: Bytes,
+    pub(crate) pins: Bytes,
 }
 
 impl Keys {
@@ -44,6 +51,7 @@ impl Keys {
             grants: control("grants/"),
             moves: control("moves/"),
             failures: control("failures/"),
+            pins: control("pins/"),
         }
     }
 
@@ -63,6 +71,10 @@ impl Keys {
         with_lease(&self.servers, lease)
     }
 
+    pub(crate) fn pin(&self, item: &[u8]) -> Bytes {
+        join(&self.pins, item)
+    }
+
     pub(crate) fn move_of(&self, item: &[u8]) -> Bytes {
         join(&self.moves, item)
     }
@@ -74,6 +86,14 @@ impl Keys {
 
 pub(crate) fn instance(lease: LeaseId) -> Bytes {
     with_lease(INSTANCES.as_bytes(), lease)
+}
+
+pub(crate) fn duplicate(lease: LeaseId) -> Bytes {
+    with_lease(DUPLICATES.as_bytes(), lease)
+}
+
+pub(crate) fn drain(name: &str) -> Bytes {
+    join(DRAINS.as_bytes(), name.as_bytes())
 }
 
 /// Splits off the lease with which a key ends.

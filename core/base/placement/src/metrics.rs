@@ -12,6 +12,8 @@ pub(crate) struct Counters {
     pub(crate) grants: AtomicUsize,
     pub(crate) failures: AtomicUsize,
     pub(crate) plans: AtomicUsize,
+    /// As of this instance's last plan as controller.
+    pub(crate) misplaced: AtomicUsize,
 }
 
 pub(crate) fn write(page: &mut Page, instance: &Instance, placements: &[Arc<Context>]) {
@@ -19,6 +21,8 @@ pub(crate) fn write(page: &mut Page, instance: &Instance, placements: &[Arc<Cont
     let help = "Times that this instance has lost its lease.";
     page.one("quorate_placement_leases_lost_total", Type::Counter, help, lost);
     let lease = instance.state.borrow().registered().ok().map(|lease| lease.id);
+    let is_controller =
+        |it: &Context| lease.is_some_and(|lease| it.view.borrow().is_controller(lease));
 
     let mut metric = |name: &str, help: &str, value: &dyn Fn(&Context) -> usize| {
         let kind = if name.ends_with("_total") { Type::Counter } else { Type::Gauge };
@@ -31,6 +35,9 @@ pub(crate) fn write(page: &mut Page, instance: &Instance, placements: &[Arc<Cont
     metric("quorate_placement_unowned_replicas", "Replicas without an owner.", &|it| {
         sum(it, |item| it.item_type.policy.get_replicas().saturating_sub(item.grants.len()))
     });
+    metric("quorate_placement_misplaced_replicas", "Replicas that lack a suitable owner.", &|it| {
+        if is_controller(it) { it.counters.misplaced.load(Relaxed) } else { 0 }
+    });
     metric("quorate_placement_moves", "Planned moves in flight.", &|it| {
         sum(it, |item| item.moving.is_some().into())
     });
@@ -41,7 +48,7 @@ pub(crate) fn write(page: &mut Page, instance: &Instance, placements: &[Arc<Cont
         it.current().is_err().into()
     });
     metric("quorate_placement_is_controller", "Whether this instance is the controller.", &|it| {
-        lease.is_some_and(|lease| it.view.borrow().is_controller(lease)).into()
+        is_controller(it).into()
     });
     metric("quorate_placement_grants_total", "Grants that this instance has acquired.", &|it| {
         it.counters.grants.load(Relaxed)

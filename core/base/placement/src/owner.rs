@@ -12,6 +12,7 @@ pub struct Owner {
     instance: Arc<InstanceInfo>,
     replica: usize,
     epoch: u64,
+    is_primary: bool,
 }
 
 impl Owner {
@@ -46,7 +47,13 @@ impl Owner {
         self.replica
     }
 
-    /// The epoch of its grant.
+    /// Whether it is the item's primary; see [`crate::Policy::primary`].
+    #[must_use]
+    pub fn is_primary(&self) -> bool {
+        self.is_primary
+    }
+
+    /// The epoch of its grant for the replica.
     #[must_use]
     pub fn epoch(&self) -> u64 {
         self.epoch
@@ -61,21 +68,31 @@ impl View {
                 instance: self.servers.get(grant.lease)?.info.clone(),
                 replica: grant.replica.into(),
                 epoch: grant.epoch,
+                is_primary: item.is_primary(grant.lease),
             })
         });
-        owners.collect()
+        let mut owners: Vec<Owner> = owners.collect();
+        owners.sort_by_key(|owner| {
+            let pin = item.pinned_to().iter().position(|name| name == owner.name());
+            (!owner.is_primary, pin.unwrap_or(usize::MAX))
+        });
+        owners
     }
 }
 
 impl Context {
     pub(crate) fn owners(&self, key: &[u8]) -> Result<Vec<Owner>, Error> {
-        let view = self.current()?;
+        self.owners_in(&*self.current()?, key)
+    }
+
+    pub(crate) fn owners_in(&self, view: &View, key: &[u8]) -> Result<Vec<Owner>, Error> {
         let item = view.items.get(key).filter(|item| item.row.is_some());
         Ok(view.owners(item.ok_or_else(|| self.not_found(key))?))
     }
 
     pub(crate) fn owner(&self, key: &[u8]) -> Result<Owner, Error> {
-        self.owners(key)?.into_iter().next().ok_or_else(|| Error::NoOwner {
+        let is_wanted = |owner: &Owner| owner.is_primary || !self.item_type.policy.has_primary();
+        self.owners(key)?.into_iter().find(is_wanted).ok_or_else(|| Error::NoOwner {
             placement: self.name.to_string(),
             key: self.item_type.describe(key),
         })

@@ -2,11 +2,12 @@
 
 use crate::assignment::TaskFn;
 use crate::context::Context;
-use crate::{Assignment, Error, Explanation, Grant, Owner, Serving, TaskError};
+use crate::{Assignment, Error, Explanation, Grant, Load, Owner, Serving, TaskError};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate_codec::{Key, key};
+use quorate_store::Txn;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -58,12 +59,50 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
         Box::pin(async move { self.context.insert(items?).await })
     }
 
-    /// Removes an item, if it exists. Its grants are revoked; this does not wait for its tasks.
+    /// Removes an item, if it exists. Its grants are revoked; [`Placement::wait_for_release`] waits
+    /// for its tasks.
     ///
     /// # Errors
     /// The items are a table's rows, or the store failed.
     pub async fn remove(&self, key: &K) -> Result<(), Error> {
         self.context.remove(&key::to_vec(key)?).await
+    }
+
+    /// Call it after removing an item or its row: waits until the tasks of the removed item have
+    /// ended and their fenced writes are refused. It does not wait for those of an item that exists.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn wait_for_release(&self, key: &K) -> Result<(), Error> {
+        self.context.wait_for_release(&key::to_vec(key)?).await
+    }
+
+    /// Keeps an item on the named instances whenever they can take it, until it is unpinned or
+    /// removed. The first of them is its primary. This does not wait for the moves.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`]; there are more names than replicas, or one is not that of an instance
+    /// that serves the placement; or the store failed.
+    pub async fn pin(&self, key: &K, instances: &[impl AsRef<str>]) -> Result<(), Error> {
+        let instances = instances.iter().map(|name| name.as_ref().to_owned()).collect();
+        self.context.pin(&key::to_vec(key)?, instances).await
+    }
+
+    /// Leaves an item to the policy again.
+    ///
+    /// # Errors
+    /// [`Error::Stale`], or the store failed.
+    pub async fn unpin(&self, key: &K) -> Result<(), Error> {
+        let pin = self.context.keys.pin(&key::to_vec(key)?);
+        self.context.instance.commit(Txn::delete(pin)).await.map(drop)
+    }
+
+    /// What each serving instance owns, sorted by name. It decodes all items.
+    ///
+    /// # Errors
+    /// [`Error::Stale`], or a key cannot be decoded.
+    pub fn loads(&self) -> Result<Vec<Load<K>>, Error> {
+        self.context.loads()
     }
 
     /// The value of an item.
@@ -107,7 +146,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
         Serving::start(self.context.clone(), task)
     }
 
-    /// Where to send a request for an item: the owner of its first replica that has one. That
+    /// Where to send a request for an item: its primary if the policy has one, else its first owner. That
     /// instance must check [`Placement::grant`], as it may still be preparing or have just handed over.
     ///
     /// # Errors
@@ -116,12 +155,23 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
         self.context.owner(&key::to_vec(key)?)
     }
 
-    /// The owners of an item's replicas, in their order; those without one are left out.
+    /// The owners of an item's replicas: the primary, then the pinned ones in their order, then the
+    /// others by replica.
     ///
     /// # Errors
     /// [`Error::NotFound`] or [`Error::Stale`].
     pub fn owners(&self, key: &K) -> Result<Vec<Owner>, Error> {
         self.context.owners(&key::to_vec(key)?)
+    }
+
+    /// As [`Placement::owners`], but it also answers while this instance is cut off, however old its
+    /// copy is.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`].
+    pub fn last_known_owners(&self, key: &K) -> Result<Vec<Owner>, Error> {
+        let key = key::to_vec(key)?;
+        self.context.owners_in(&self.context.view.borrow(), &key)
     }
 
     /// As [`Placement::owner`], but waits while there is none or this instance is cut off. It has no
@@ -138,6 +188,13 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     pub fn grant(&self, key: &K) -> Option<Grant> {
         let key = key::to_vec(key).ok()?;
         self.context.acquired.read().get(&key[..]).filter(|grant| grant.is_held()).cloned()
+    }
+
+    /// The grant of the primary's role, while this instance has it. It has its own epoch and fence.
+    #[must_use]
+    pub fn primary_grant(&self, key: &K) -> Option<Grant> {
+        let key = key::to_vec(key).ok()?;
+        self.context.primaries.read().get(&key[..]).filter(|grant| grant.is_held()).cloned()
     }
 
     /// As [`Placement::grant`], with the state that the task has given to [`Grant::attach`]. `None`

@@ -44,6 +44,10 @@ impl Records {
         self.0.values()
     }
 
+    pub(crate) fn named(&self, name: &str) -> impl Iterator<Item = &Record> {
+        self.iter().filter(move |record| record.info.name == name)
+    }
+
     /// The newest record of each name.
     pub(crate) fn by_name(&self) -> BTreeMap<&str, &Record> {
         let mut newest = BTreeMap::new();

@@ -1,10 +1,10 @@
 //! An instance's part in placement, from its start to its shutdown.
 
 use crate::context::{Context, Rows};
-use crate::follow::until;
+use crate::follow::{find, until};
 use crate::instance::Instance;
 use crate::item_type::ItemType;
-use crate::keys::MAX_REPLICAS;
+use crate::keys::{self, MAX_REPLICAS};
 use crate::lease::Lease;
 use crate::{Error, InstanceInfo, Options, Placement, Policy, metrics, restore};
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use quorate_coordination::retry::retry;
 use quorate_metrics::Page;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{TaskSet, timeout};
-use quorate_store::SharedStore;
+use quorate_store::{SharedStore, Txn};
 use quorate_types::Revision;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -45,7 +45,7 @@ impl Registration {
     /// Takes a lease and writes the instance's record. Both are renewed whenever they are lost.
     ///
     /// # Errors
-    /// The lease is out of range, or the store failed.
+    /// [`Error::DuplicateName`], the lease is out of range, or the store failed.
     #[quorate_macros::boxed]
     pub async fn start(store: SharedStore, mut options: Options) -> Result<Self, Error> {
         Self::finish_restore(&store, &options).await?;
@@ -57,11 +57,16 @@ impl Registration {
         tasks.spawn(instance.clone().stay_registered(lease));
         let inner =
             Inner { instance, placements: Mutex::default(), tasks: Mutex::new(Some(tasks)) };
-        let registered = until(&inner.instance.state, |state| state.registered().is_ok());
-        timeout(inner.instance.clock(), REGISTER_TIMEOUT, registered)
+        let registered = find(&inner.instance.state, |state| Some(state.registered().ok()?.id));
+        let lease = timeout(inner.instance.clock(), REGISTER_TIMEOUT, registered)
             .await
             .ok_or(quorate_store::Error::Timeout)?;
-        Ok(Self(Arc::new(inner)))
+        let registration = Self(Arc::new(inner));
+        if let Err(error) = registration.0.instance.check_name(lease).await {
+            registration.shutdown().await;
+            return Err(error);
+        }
+        Ok(registration)
     }
 
     /// The first step of [`Registration::start`], for an instance that may never register: voids the
@@ -127,7 +132,7 @@ impl Registration {
     #[quorate_macros::boxed]
     pub async fn drain(&self) -> Result<(), Error> {
         let state = &self.0.instance.state;
-        state.send_modify(|state| state.info.draining = true);
+        state.send_modify(|state| state.set_wants_drain(true));
         let lease = state.borrow().registered()?.clone();
         let placements = self.placements();
         let drained = async {
@@ -143,9 +148,56 @@ impl Registration {
         }
     }
 
-    /// Lets the instance take items again.
+    /// Ends the effect of [`Registration::drain`].
     pub fn undrain(&self) {
-        self.0.instance.state.send_modify(|state| state.info.draining = false);
+        self.0.instance.state.send_modify(|state| state.set_wants_drain(false));
+    }
+
+    /// Drains any instance until [`Registration::undrain_instance`], across its restarts, even if this
+    /// call is cancelled or blocked. Returns when it owns nothing in the placements that are open here.
+    ///
+    /// # Errors
+    /// No instance has this name, the store failed, or as [`Registration::drain`].
+    #[quorate_macros::boxed]
+    pub async fn drain_instance(&self, name: &str) -> Result<(), Error> {
+        let state = &self.0.instance.state;
+        let lease = state.borrow().registered()?.clone();
+        let is_live = state.borrow().instances.named(name).next().is_some();
+        if !is_live && !state.borrow().has_drain(name) {
+            return Err(Error::invalid(format!(
+                "cannot drain {name:?}: no instance has this name"
+            )));
+        }
+        let written = self.0.instance.commit(Txn::put(keys::drain(name), Bytes::new())).await?;
+        let cancelled = until(state, |it| it.progress.revision >= written && !it.has_drain(name));
+        let placements = self.placements();
+        let drained = async {
+            until(state, |it| {
+                it.progress.revision >= written
+                    && it.instances.named(name).all(|it| it.info.draining)
+            })
+            .await;
+            let leases: Vec<_> = state.borrow().instances.named(name).map(|it| it.lease).collect();
+            let mut results = Vec::new();
+            for lease in leases {
+                results.extend(join_all(placements.iter().map(|it| it.drained(lease))).await);
+            }
+            results
+        };
+        tokio::select! {
+            biased;
+            () = lease.lost() => Err(Error::Stale { source: None }),
+            () = cancelled => Err(Error::DrainCancelled),
+            results = drained => results.into_iter().collect(),
+        }
+    }
+
+    /// Ends the effect of [`Registration::drain_instance`].
+    ///
+    /// # Errors
+    /// [`Error::Stale`], or the store failed.
+    pub async fn undrain_instance(&self, name: &str) -> Result<(), Error> {
+        self.0.instance.commit(Txn::delete(keys::drain(name))).await.map(drop)
     }
 
     /// Revokes all grants, lets their tasks finish, and ends the lease, so that others take over at

@@ -6,8 +6,10 @@ use crate::assignment::Handler;
 use crate::follow::{Progress, Sink};
 use crate::item::{Failure, Item, Move, Row, StoredGrant};
 use crate::keys::{self, Keys};
+use crate::pin::Pin;
 use crate::records::{Records, decode};
 use bytes::Bytes;
+use quorate_seams::Moment;
 use quorate_seams::sync::Mutex;
 use quorate_store::KeyValue;
 use quorate_types::{LeaseId, Revision};
@@ -139,6 +141,8 @@ impl Sink<View> for ControlSink<'_> {
         view.controller = None;
         view.update_all(|item| {
             item.grants.clear();
+            item.primary = None;
+            item.pin = None;
             item.moving = None;
             item.failures.clear();
         });
@@ -164,6 +168,9 @@ impl Sink<View> for ControlSink<'_> {
                 Some(Move { lease: kv.lease, created: kv.create_revision, ..decode(kv)? })
             });
             view.update(key, |item| item.moving = moving);
+        } else if let Some(key) = key.strip_prefix(&*self.keys.pins) {
+            let pin = kv.and_then(|kv| Some(Pin { modified: kv.mod_revision, ..decode(kv)? }));
+            view.update(key, |item| item.pin = pin.map(Box::new));
         } else if let Some(key) = key.strip_prefix(&*self.keys.failures)
             && let Some((key, lease)) = keys::split_lease(key)
         {
@@ -172,6 +179,7 @@ impl Sink<View> for ControlSink<'_> {
             view.update(key, |item| {
                 item.failures.retain(|failure| failure.lease != lease);
                 item.failures.extend(failure);
+                item.failed_at = Some(Moment::now());
             });
         }
     }

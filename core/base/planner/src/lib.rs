@@ -5,8 +5,8 @@
 //! passes every [`Filter`]. Among those it prefers, in this order: a zone with fewer replicas of the
 //! item, a zone with fewer items of its group, a higher [`Score`], and a lower load.
 //!
-//! Invariants: a replica leaves a live owner only for another one; every move improves on the
-//! order above, so nothing moves back and forth.
+//! Invariants: a replica leaves a live owner only for another one, unless it breaks a strict rule;
+//! every move improves on the order above, so nothing moves back and forth.
 //!
 //! ```
 //! use quorate_planner::{InstanceInfo, Item, Policy, plan};

@@ -22,6 +22,8 @@ pub(crate) struct Loads {
 struct Load {
     zone: usize,
     weight: u128,
+    /// The part of `weight` that belongs to unstable items.
+    unstable: u128,
     capacity: u128,
     share: f64,
 }
@@ -53,6 +55,7 @@ impl Loads {
             let load = Load {
                 zone: instance.zone.as_ref().map_or(at, |zone| *zones.entry(zone).or_insert(at)),
                 weight: 0,
+                unstable: 0,
                 capacity: instance.capacity.map_or(u128::MAX, u128::from),
                 share: instance.capacity.or(largest).unwrap_or(1).max(1) as f64,
             };
@@ -66,6 +69,9 @@ impl Loads {
     }
 
     pub(crate) fn add(&mut self, instance: usize, demand: Demand) {
+        if demand.is_unstable {
+            self.instances[instance].unstable += u128::from(demand.weight);
+        }
         self.set_weight(instance, self.instances[instance].weight + u128::from(demand.weight));
         if let Some(group) = demand.group {
             let zone = self.zone(instance);
@@ -74,6 +80,10 @@ impl Loads {
     }
 
     pub(crate) fn remove(&mut self, instance: usize, demand: Demand) {
+        if demand.is_unstable {
+            let load = &mut self.instances[instance];
+            load.unstable = load.unstable.saturating_sub(demand.weight.into());
+        }
         let remaining = self.instances[instance].weight.saturating_sub(demand.weight.into());
         self.set_weight(instance, remaining);
         let zone = self.zone(instance);
@@ -121,6 +131,13 @@ impl Loads {
 
     pub(crate) fn cost_of_adding(&self, instance: usize, weight: u64) -> f64 {
         self.instances[instance].marginal_cost(weight as f64)
+    }
+
+    /// The gain that is left if the instance's unstable items go away.
+    pub(crate) fn lasting_gain_of_removing(&self, instance: usize, weight: u64) -> f64 {
+        let load = &self.instances[instance];
+        Load { weight: load.weight.saturating_sub(load.unstable), ..*load }
+            .marginal_cost(-(weight as f64))
     }
 
     pub(crate) fn gain_of_removing(&self, instance: usize, weight: u64) -> f64 {

@@ -58,7 +58,8 @@ impl<T> Plan<T> {
     }
 
     /// At most one move for each replica, in the order in which they were decided. A later move may
-    /// need the room that an earlier one makes.
+    /// need the room that an earlier one makes. A replica that a strict rule leaves without an
+    /// owner has no move.
     #[must_use]
     pub fn moves(&self) -> &[Move] {
         &self.moves

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+const SHARED_ZONE: &str = "had another replica in the same zone";
+
 /// The loads that a [`crate::Plan`] leads to. It places further items without looking at the others.
 pub struct Planner<T> {
     policy: Policy<T>,
@@ -26,6 +28,7 @@ pub(crate) struct Replica<'a, T> {
 /// How well an instance suits a replica, apart from its load. Less is better.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
+    misses_pin: bool,
     siblings_in_zone: usize,
     group_in_zone: usize,
     missed_score: i64,
@@ -48,10 +51,16 @@ impl<T: 'static> Planner<T> {
         let demand = self.add(item, owners)?;
         let mut result = Ok(());
         for at in 0..owners.len() {
-            match self.better_owner(&Replica { item, demand, owners, owner: owners[at] }) {
+            let replica = Replica { item, demand, owners, owner: owners[at] };
+            match self.better_owner(&replica) {
                 Ok(Some((to, _))) => self.assign(demand, &mut owners[at], to),
                 Ok(None) => {}
-                Err(unplaced) => result = Err(unplaced),
+                Err(unplaced) => {
+                    result = Err(unplaced);
+                    if self.must_leave(&replica) {
+                        self.evict(demand, &mut owners[at]);
+                    }
+                }
             }
         }
         result
@@ -63,6 +72,32 @@ impl<T: 'static> Planner<T> {
         for owner in self.known_owners(owners).flatten() {
             self.loads.remove(owner, demand);
         }
+    }
+
+    /// The owners of a placed item that have it only for want of a better instance, with the reasons.
+    #[must_use]
+    pub fn misplaced(&self, item: &T, owners: &[Option<usize>]) -> Vec<(usize, Refusal)> {
+        let owners = || self.known_owners(owners).flatten();
+        let pins = (self.policy.pins)(item);
+        let is_pinned = |owner: usize| pins.contains(&self.instances[owner].name);
+        let is_pin_met = owners().filter(|owner| is_pinned(*owner)).count() >= pins.len();
+        let check = |at: usize, owner: usize| {
+            let zone = self.loads.zone(owner);
+            if self.instances[owner].draining {
+                Err("had begun to drain".into())
+            } else if !self.loads.has_room(owner, 0) {
+                Err("had too little capacity".into())
+            } else if !is_pin_met && !is_pinned(owner) {
+                Err("stood in for a pinned instance".into())
+            } else if owners().take(at).any(|other| self.loads.zone(other) == zone) {
+                Err(SHARED_ZONE.into())
+            } else {
+                self.policy.run_filters(item, &self.instances[owner])
+            }
+        };
+        let misplaced =
+            owners().enumerate().filter_map(|(at, owner)| Some((owner, check(at, owner).err()?)));
+        self.guarded(|| misplaced.collect()).unwrap_or_default()
     }
 
     /// One entry for each replica, without owners that do not exist.
@@ -91,6 +126,20 @@ impl<T: 'static> Planner<T> {
         self.loads.add(to, demand);
     }
 
+    pub(crate) fn evict(&mut self, demand: Demand, owner: &mut Option<usize>) {
+        if let Some(from) = owner.take() {
+            self.loads.remove(from, demand);
+        }
+    }
+
+    /// Whether a replica breaks a strict rule where it is.
+    pub(crate) fn must_leave(&self, replica: &Replica<'_, T>) -> bool {
+        let Some(owner) = replica.owner else { return false };
+        let is_refused = || self.policy.run_filters(replica.item, &self.instances[owner]).is_err();
+        self.is_zone_taken(replica, owner)
+            || (self.policy.has_strict_filters && self.guarded(is_refused).unwrap_or(false))
+    }
+
     /// Where a replica should go for any reason but balance; `None` if it should stay.
     pub(crate) fn better_owner(
         &self,
@@ -115,7 +164,12 @@ impl<T: 'static> Planner<T> {
     pub(crate) fn less_loaded_owner(&self, replica: &Replica<'_, T>) -> Option<usize> {
         let owner = replica.owner?;
         let weight = replica.demand.weight;
-        let gain = self.loads.gain_of_removing(owner, weight) / self.policy.tolerated_ratio();
+        let gain = if replica.demand.is_unstable {
+            self.loads.gain_of_removing(owner, weight)
+        } else {
+            self.loads.lasting_gain_of_removing(owner, weight)
+        };
+        let gain = gain / self.policy.tolerated_ratio();
         let mut candidates = self
             .loads
             .ascending()
@@ -164,31 +218,41 @@ impl<T: 'static> Planner<T> {
 
     fn rank(&self, replica: &Replica<'_, T>, instance: usize) -> Rank {
         let missed_score = self.policy.missed_score(replica.item, &self.instances[instance]);
-        Rank { missed_score, ..self.spread(replica, self.loads.zone(instance)) }
+        let pins = (self.policy.pins)(replica.item);
+        let misses_pin = !pins.is_empty() && !pins.contains(&self.instances[instance].name);
+        Rank { misses_pin, missed_score, ..self.spread(replica, self.loads.zone(instance)) }
     }
 
-    /// The rank of an instance in this zone that has the best score.
+    /// The best rank that an instance in this zone can have.
     fn spread(&self, replica: &Replica<'_, T>, zone: usize) -> Rank {
         let is_in_zone = |owner: &&usize| self.loads.zone(**owner) == zone;
         let itself = replica.owner.iter().filter(is_in_zone).count();
         let replicas = replica.owners.iter().flatten().filter(is_in_zone).count();
         let group = self.loads.zones_of(replica.demand.group).and_then(|zones| zones.get(&zone));
         Rank {
+            misses_pin: false,
             siblings_in_zone: replicas - itself,
             group_in_zone: group.map_or(0, |count| count - itself),
             missed_score: 0,
         }
     }
 
+    fn is_zone_taken(&self, replica: &Replica<'_, T>, instance: usize) -> bool {
+        self.policy.has_strict_zones
+            && self.spread(replica, self.loads.zone(instance)).siblings_in_zone > 0
+    }
+
     fn can_stay(&self, replica: &Replica<'_, T>, owner: usize) -> bool {
         self.loads.has_room(owner, 0)
             && replica.owners.iter().filter(|other| **other == Some(owner)).count() == 1
+            && !self.is_zone_taken(replica, owner)
             && self.policy.run_filters(replica.item, &self.instances[owner]).is_ok()
     }
 
     fn can_take(&self, replica: &Replica<'_, T>, instance: usize) -> bool {
         self.loads.has_room(instance, replica.demand.weight)
             && !replica.owners.contains(&Some(instance))
+            && !self.is_zone_taken(replica, instance)
             && self.policy.run_filters(replica.item, &self.instances[instance]).is_ok()
     }
 
@@ -197,6 +261,7 @@ impl<T: 'static> Planner<T> {
         let mut reasons = BTreeMap::new();
         let mut draining = 0;
         let mut siblings = 0;
+        let mut same_zone = 0;
         let mut full = 0;
         for (at, instance) in self.instances.iter().enumerate() {
             if instance.draining {
@@ -205,6 +270,8 @@ impl<T: 'static> Planner<T> {
                 *reasons.entry(refusal).or_default() += 1;
             } else if replica.owner != Some(at) && replica.owners.contains(&Some(at)) {
                 siblings += 1;
+            } else if self.is_zone_taken(replica, at) {
+                same_zone += 1;
             } else {
                 full += 1;
             }
@@ -212,6 +279,7 @@ impl<T: 'static> Planner<T> {
         for (reason, count) in [
             ("had begun to drain", draining),
             ("had another replica", siblings),
+            (SHARED_ZONE, same_zone),
             ("had too little capacity", full),
         ] {
             if count > 0 {

@@ -16,6 +16,13 @@ pub struct Policy<T> {
     prepare_timeout: Duration,
     grace_period: Duration,
     tolerance: Option<u32>,
+    has_primary: bool,
+    restarts_on_change: bool,
+    pub(crate) has_strict_zones: bool,
+    pub(crate) has_strict_filters: bool,
+    /// The names of the instances to which an item is pinned.
+    pub(crate) pins: fn(&T) -> &[String],
+    is_unstable: fn(&T) -> bool,
     weight: Option<Property<T>>,
     group: Option<Property<T>>,
     filters: Vec<Arc<dyn Filter<T>>>,
@@ -28,6 +35,8 @@ pub(crate) struct Demand {
     pub(crate) weight: u64,
     /// The hash of its group.
     pub(crate) group: Option<u64>,
+    /// Whether it may soon leave its owner, so that others should not make way for it.
+    pub(crate) is_unstable: bool,
 }
 
 impl<T: 'static> Policy<T> {
@@ -39,6 +48,12 @@ impl<T: 'static> Policy<T> {
             prepare_timeout: Duration::from_secs(300),
             grace_period: Duration::from_secs(10),
             tolerance: None,
+            has_primary: false,
+            restarts_on_change: false,
+            has_strict_zones: false,
+            has_strict_filters: false,
+            pins: |_| &[],
+            is_unstable: |_| false,
             weight: None,
             group: None,
             filters: Vec::new(),
@@ -50,6 +65,26 @@ impl<T: 'static> Policy<T> {
     /// zones as far as possible.
     pub fn replicas(self, replicas: usize) -> Self {
         Self { replicas: replicas.max(1), ..self }
+    }
+
+    /// Makes one replica of each item its primary. If that is lost, a prepared replica is promoted.
+    pub fn primary(self) -> Self {
+        Self { has_primary: true, ..self }
+    }
+
+    /// Leaves a replica without an owner rather than in the zone of another replica of its item.
+    pub fn strict_zones(self) -> Self {
+        Self { has_strict_zones: true, ..self }
+    }
+
+    /// Takes a replica from an owner that no longer passes a filter, even if no other can take it.
+    pub fn strict_filters(self) -> Self {
+        Self { has_strict_filters: true, ..self }
+    }
+
+    /// Revokes an item's grants when its value changes, so that its tasks start again with new epochs.
+    pub fn restart_on_change(self) -> Self {
+        Self { restarts_on_change: true, ..self }
     }
 
     /// How much of an instance's capacity a replica takes. It is at least 1, which is the default.
@@ -103,6 +138,18 @@ impl<T: 'static> Policy<T> {
         self.replicas
     }
 
+    /// Whether [`Policy::primary`] is set.
+    #[must_use]
+    pub fn has_primary(&self) -> bool {
+        self.has_primary
+    }
+
+    /// Whether [`Policy::restart_on_change`] is set.
+    #[must_use]
+    pub fn restarts_on_change(&self) -> bool {
+        self.restarts_on_change
+    }
+
     /// The value of [`Policy::max_moves`].
     #[must_use]
     pub fn get_max_moves(&self) -> usize {
@@ -127,9 +174,14 @@ impl<T: 'static> Policy<T> {
         self.weight.as_ref().map_or(1, |weight| weight(item).max(1))
     }
 
-    /// The same policy for a type that contains the item.
+    /// The same policy for a type that contains the item, its pins, and whether it has failed lately.
     #[doc(hidden)]
-    pub fn adapt<U: 'static>(self, item: fn(&U) -> &T) -> Policy<U> {
+    pub fn adapt<U: 'static>(
+        self,
+        item: fn(&U) -> &T,
+        pins: fn(&U) -> &[String],
+        is_unstable: fn(&U) -> bool,
+    ) -> Policy<U> {
         let property = |of: Property<T>| -> Property<U> { Arc::new(move |outer| of(item(outer))) };
         let filters = self.filters.into_iter().map(|filter| -> Arc<dyn Filter<U>> {
             Arc::new(move |outer: &U, on: &InstanceInfo| filter.filter(item(outer), on))
@@ -143,6 +195,12 @@ impl<T: 'static> Policy<T> {
             prepare_timeout: self.prepare_timeout,
             grace_period: self.grace_period,
             tolerance: self.tolerance,
+            has_primary: self.has_primary,
+            restarts_on_change: self.restarts_on_change,
+            has_strict_zones: self.has_strict_zones,
+            has_strict_filters: self.has_strict_filters,
+            pins,
+            is_unstable,
             weight: self.weight.map(property),
             group: self.group.map(property),
             filters: filters.collect(),
@@ -164,7 +222,11 @@ impl<T: 'static> Policy<T> {
     }
 
     pub(crate) fn demand(&self, item: &T) -> Demand {
-        Demand { weight: self.weight_of(item), group: self.group.as_ref().map(|group| group(item)) }
+        Demand {
+            weight: self.weight_of(item),
+            group: self.group.as_ref().map(|group| group(item)),
+            is_unstable: (self.is_unstable)(item),
+        }
     }
 
     pub(crate) fn run_filters(&self, item: &T, instance: &InstanceInfo) -> Result<(), Refusal> {

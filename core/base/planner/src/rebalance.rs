@@ -79,7 +79,13 @@ impl<'a, T: 'static> Draft<'a, T> {
             match self.planner.better_owner(&self.replica(slot, demand)) {
                 Ok(Some((to, reason))) => self.assign(slot, demand, to, reason),
                 Ok(None) => {}
-                Err(why) => drop(unplaced.insert(slot / self.replicas, why)),
+                Err(why) => {
+                    unplaced.insert(slot / self.replicas, why);
+                    if self.planner.must_leave(&self.replica(slot, demand)) {
+                        self.planner.evict(demand, &mut self.owners[slot]);
+                        self.steps.push((slot, Reason::Unfit));
+                    }
+                }
             }
         }
         unplaced

@@ -75,6 +75,26 @@ impl Instance {
         Ok(())
     }
 
+    /// Drains the instance of this name until [`undrain_instance`](Self::undrain_instance), across
+    /// its restarts. Returns when it owns nothing in the placements that are open on this instance;
+    /// [`Placement::loads`] shows the progress. The drain goes on if the call is cancelled.
+    ///
+    /// # Errors
+    /// No instance has this name, or as for [`drain`](Self::drain).
+    #[quorate_macros::boxed]
+    pub async fn drain_instance(&self, name: &str) -> Result<()> {
+        Ok(self.register().await?.drain_instance(name).await?)
+    }
+
+    /// Ends the effect of [`drain_instance`](Self::drain_instance).
+    ///
+    /// # Errors
+    /// The store does not answer.
+    #[quorate_macros::boxed]
+    pub async fn undrain_instance(&self, name: &str) -> Result<()> {
+        Ok(self.register().await?.undrain_instance(name).await?)
+    }
+
     /// Writes this instance's record and takes its lease, unless that has been done.
     #[quorate_macros::boxed]
     pub(super) async fn register(&self) -> Result<Registration> {

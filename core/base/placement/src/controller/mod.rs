@@ -7,10 +7,11 @@
 //! controller, can give a replica two owners.
 
 mod election;
+mod primaries;
 mod run;
 mod servers;
 mod step;
 mod targets;
 
 pub(crate) use election::campaign;
-pub(crate) use targets::{Snapshot, Targets};
+pub(crate) use targets::{Problems, Snapshot, Targets};

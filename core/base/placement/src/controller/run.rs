@@ -73,6 +73,7 @@ impl Controller<'_> {
     async fn plan(&mut self, previous: Option<Targets>) -> Option<Targets> {
         let work = self.planning(previous);
         let targets = spawn_blocking(work).await?;
+        self.context.counters.misplaced.store(targets.misplaced, Ordering::Relaxed);
         if targets.is_outdated {
             let items = u32::try_from(targets.len()).unwrap_or(u32::MAX);
             let delay = REBALANCE_DELAY.max(REBALANCE_DELAY_PER_ITEM * items);

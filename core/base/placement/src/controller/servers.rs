@@ -36,11 +36,12 @@ impl Servers {
 
     /// Where the replicas of an item are once its move is done.
     pub(super) fn owners(&self, item: &Item, replicas: usize) -> Vec<Option<usize>> {
-        let owner = |replica| {
-            let successor = item.successor(replica).and_then(|moving| self.position(moving.lease));
-            successor.or_else(|| self.position(item.grant(replica)?.lease))
-        };
-        (0..).take(replicas).map(owner).collect()
+        (0..).take(replicas).map(|replica| self.owner(item, replica)).collect()
+    }
+
+    pub(super) fn owner(&self, item: &Item, replica: u8) -> Option<usize> {
+        let successor = item.successor(replica).and_then(|moving| self.position(moving.lease));
+        successor.or_else(|| self.position(item.grant(replica)?.lease))
     }
 
     pub(super) fn add_load(&mut self, item: &Item, weight: u64) {

@@ -2,7 +2,7 @@
 
 use super::servers::Servers;
 use crate::item::{Item, Move, Phase};
-use crate::keys::Keys;
+use crate::keys::{Keys, PRIMARY};
 use crate::records::encode;
 use crate::writes;
 use quorate_store::{Compare, CompareTarget, Op, Txn};
@@ -18,6 +18,8 @@ pub(super) enum Step {
         replica: u8,
         owner: LeaseId,
     },
+    /// Deletes the pin, with this revision, that a removed item has left behind.
+    Unpin(Revision),
 }
 
 #[derive(Clone, Copy)]
@@ -30,8 +32,14 @@ pub(super) struct Destination {
 impl Step {
     /// What a replica without an owner needs. It does not wait for other moves.
     pub(super) fn grant(item: &Item, planned: &[Option<usize>], servers: &Servers) -> Option<Self> {
+        if let Some(pin) = &item.pin
+            && item.pinned_to().is_empty()
+        {
+            return Some(Self::Unpin(pin.modified));
+        }
         item.row.as_ref()?;
         if let Some(moving) = item.moving.filter(|moving| moving.phase != Phase::Evicting)
+            && moving.replica != PRIMARY
             && item.grant(moving.replica).is_none()
         {
             return Some(Self::Promote(moving));
@@ -42,25 +50,44 @@ impl Step {
         (!vacant.is_empty()).then_some(Self::Grant(vacant))
     }
 
+    /// Grants the primary's role along with an item's first replicas. Later, the owners claim it.
+    pub(super) fn with_primary(mut self, item: &Item, primary: Option<usize>) -> Self {
+        if let Self::Grant(vacant) = &mut self
+            && item.grants.is_empty()
+            && item.moving.is_none()
+            && let Some(&to) = vacant.iter().find(|to| Some(to.server) == primary)
+        {
+            vacant.push(Destination { replica: PRIMARY, ..to });
+        }
+        self
+    }
+
     /// What a replica with the wrong owner needs. It counts against `max_moves`.
     pub(super) fn relocate(
         item: &Item,
         planned: &[Option<usize>],
+        primary: Option<usize>,
         servers: &Servers,
     ) -> Option<Self> {
         if item.moving.is_some() || planned.is_empty() {
             return None;
         }
-        if let Some(last) = item.grants.last()
-            && usize::from(last.replica) >= planned.len()
-        {
+        let unwanted = item.grants.iter().rfind(|grant| {
+            let owner = planned.get(usize::from(grant.replica)).copied().flatten();
+            owner.is_none() && servers.position(grant.lease).is_some()
+        });
+        if let Some(last) = unwanted {
             return Some(Self::Evict { replica: last.replica, owner: last.lease });
         }
         // An owner that has stopped serving releases its grant by itself.
         let has_serving_owner = |to: &Destination| {
             item.grant(to.replica).is_some_and(|grant| servers.position(grant.lease).is_some())
         };
-        destinations(item, planned, servers).find(has_serving_owner).map(Self::Move)
+        let role = primary.map(|server| Destination { replica: PRIMARY, server }).filter(|to| {
+            let lease = servers.records[to.server].lease;
+            item.grant_of(lease).is_some() && !item.is_primary(lease)
+        });
+        destinations(item, planned, servers).chain(role).find(has_serving_owner).map(Self::Move)
     }
 
     /// Takes the room that it needs, and returns as much of it as fits.
@@ -75,15 +102,16 @@ impl Step {
                 vacant.retain(fits);
                 (!vacant.is_empty()).then_some(Self::Grant(vacant))
             }
-            Self::Move(to) => fits(&to).then_some(self),
-            Self::Promote(_) | Self::Evict { .. } => Some(self),
+            Self::Move(to) => (to.replica == PRIMARY || fits(&to)).then_some(self),
+            Self::Promote(_) | Self::Evict { .. } | Self::Unpin(_) => Some(self),
         }
     }
 
     /// The transaction, which fails if the item has got another grant or move meanwhile, or if a
     /// destination has changed its record or has failed.
     pub(super) fn txn(&self, key: &[u8], item: &Item, servers: &Servers, keys: &Keys) -> Txn {
-        let newest = item.grants.iter().map(|grant| grant.revision).max().unwrap_or_default();
+        let grants = item.grants.iter().chain(item.grant(PRIMARY));
+        let newest = grants.map(|grant| grant.revision).max().unwrap_or_default();
         let moving = item.moving.map_or(Revision::NONE, |moving| moving.created);
         let mut compares = vec![
             Compare::present(keys.item(key)),
@@ -102,6 +130,12 @@ impl Step {
             writes::put(keys.move_of(key), encode(&moving), lease)
         };
         let success = match self {
+            Self::Unpin(modified) => {
+                let created = item.row.as_ref().map_or(Revision::NONE, |row| row.created);
+                return Txn::delete(keys.pin(key))
+                    .when(Compare::mod_revision(keys.pin(key), *modified))
+                    .when(writes::has(keys.item(key), CompareTarget::CreateRevision(created)));
+            }
             Self::Grant(all) => {
                 all.iter().map(|to| put_grant(to.replica, checked_lease(to))).collect()
             }

@@ -1,14 +1,15 @@
 //! The planned owners of all items, and which items are not with them yet. Pure.
 
+use super::primaries::Primaries;
 use super::servers::Servers;
 use super::step::Step;
 use crate::item::Item;
 use crate::item_type::{Candidate, ItemType};
-use crate::keys::Keys;
+use crate::keys::{Keys, PRIMARY};
 use crate::records::Records;
 use crate::view::View;
 use bytes::Bytes;
-use quorate_planner::{Planner, Reason, plan};
+use quorate_planner::{Planner, Reason, Refusal, plan};
 use quorate_store::Txn;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,16 +27,27 @@ impl Snapshot {
     }
 }
 
+/// What a plan cannot mend, by item.
+#[derive(Default)]
+pub(crate) struct Problems {
+    pub(crate) unplaced: BTreeMap<Bytes, String>,
+    /// The reasons, by the names of the owners.
+    pub(crate) misplaced: BTreeMap<Bytes, BTreeMap<String, String>>,
+}
+
 pub(crate) struct Targets {
     item_type: ItemType,
     servers: Servers,
     planner: Planner<Candidate>,
+    primaries: Primaries,
     targets: BTreeMap<Bytes, Target>,
     /// The items with a replica that can be granted.
     to_grant: BTreeSet<Bytes>,
     /// The items with a replica that can begin to move, by [`Target::priority`].
     to_move: BTreeSet<(Priority, Bytes)>,
     moves_in_flight: usize,
+    /// The number of replicas that have their planned owners for want of better ones.
+    pub(super) misplaced: usize,
     /// Whether the planned loads have changed, so that a new plan may be a better one.
     pub(super) is_outdated: bool,
 }
@@ -51,6 +63,8 @@ struct Target {
     weight: u64,
     owners: Vec<Option<usize>>,
     unplaced: Option<String>,
+    misplaced: Vec<(usize, Refusal)>,
+    primary: Option<usize>,
     priority: Priority,
 }
 
@@ -78,6 +92,8 @@ impl Targets {
         }
         let mut this = Self {
             item_type,
+            primaries: Primaries::new(&servers),
+            misplaced: 0,
             servers,
             planner: plan.into_planner(),
             targets: BTreeMap::new(),
@@ -86,14 +102,51 @@ impl Targets {
             moves_in_flight: 0,
             is_outdated: false,
         };
-        for (key, target) in &targets {
+        if this.item_type.policy.has_primary() {
+            this.plan_primaries(&mut planned);
+        }
+        for (key, target) in &mut targets {
+            if let Some(candidate) = &target.candidate {
+                target.misplaced = this.planner.misplaced(candidate, &target.owners);
+                // Other items may move once this one has proved stable.
+                this.is_outdated |= candidate.is_unstable;
+            }
             this.track(key, target);
         }
         Self { targets: targets.into_iter().collect(), ..this }
     }
 
-    pub(crate) fn into_unplaced(self) -> BTreeMap<Bytes, String> {
-        self.targets.into_iter().filter_map(|(key, target)| Some((key, target.unplaced?))).collect()
+    /// After the first round, each change evens out the numbers of primaries, so the rounds end.
+    fn plan_primaries(&mut self, targets: &mut [&mut Target]) {
+        for target in &mut *targets {
+            let present = self.servers.owner(&target.item, PRIMARY);
+            target.primary = present.filter(|server| target.owners.contains(&Some(*server)));
+            self.primaries.add(target.primary);
+        }
+        // Roles that have to move anyway fill the gaps first.
+        targets.sort_by_key(|target| target.primary.is_some());
+        let mut has_changed = true;
+        while std::mem::take(&mut has_changed) {
+            for target in &mut *targets {
+                let before = target.primary;
+                self.primaries.remove(before);
+                target.primary =
+                    self.primaries.choose(&target.item, &target.owners, before, &self.servers);
+                has_changed |= target.primary != before;
+            }
+        }
+    }
+
+    pub(crate) fn into_problems(self) -> Problems {
+        let mut problems = Problems::default();
+        for (key, target) in self.targets {
+            for (server, reason) in target.misplaced {
+                let name = self.servers.infos[server].name.clone();
+                problems.misplaced.entry(key.clone()).or_default().insert(name, reason.0);
+            }
+            problems.unplaced.extend(target.unplaced.map(|reason| (key, reason)));
+        }
+        problems
     }
 
     /// Takes from the previous plan the weights of removed items whose tasks still run.
@@ -116,13 +169,23 @@ impl Targets {
     pub(super) fn update(&mut self, key: Bytes, item: Arc<Item>) {
         let old = self.targets.remove(&key).unwrap_or_default();
         self.untrack(&key, &old);
-        let new = if self.has_left_plan(&old, &item) {
+        let planned_primary = old.primary;
+        let mut new = if self.has_left_plan(&old, &item) {
             self.place(&key, item, &old, None)
-        } else if item.row != old.item.row || item.failures != old.item.failures {
+        } else if item.row != old.item.row
+            || item.failures != old.item.failures
+            || item.pin != old.item.pin
+        {
             self.place(&key, item, &old, Some(&old.owners))
         } else {
             Target { item, ..old }
         };
+        if self.item_type.policy.has_primary() {
+            self.primaries.remove(planned_primary);
+            let present = self.servers.owner(&new.item, PRIMARY).or(planned_primary);
+            new.primary = self.primaries.choose(&new.item, &new.owners, present, &self.servers);
+            self.is_outdated |= new.primary != planned_primary;
+        }
         if !new.item.is_empty() {
             self.track(&key, &new);
             self.targets.insert(key, new);
@@ -133,9 +196,9 @@ impl Targets {
     pub(super) fn grants(&self, keys: &Keys, limit: usize) -> Vec<Txn> {
         let mut room = self.servers.room();
         let txns = self.to_grant.iter().filter_map(|key| {
-            let Target { item, owners, weight, .. } = &self.targets[key];
+            let Target { item, owners, primary, weight, .. } = &self.targets[key];
             let step = Step::grant(item, owners, &self.servers)?.reserve(&mut room, *weight)?;
-            Some(step.txn(key, item, &self.servers, keys))
+            Some(step.with_primary(item, *primary).txn(key, item, &self.servers, keys))
         });
         txns.take(limit).collect()
     }
@@ -153,8 +216,9 @@ impl Targets {
 
     fn moves_within(&self, mut room: Vec<u128>, keys: &Keys, limit: usize) -> Vec<Txn> {
         let txns = self.to_move.iter().filter_map(|(_, key)| {
-            let Target { item, owners, weight, .. } = &self.targets[key];
-            let step = Step::relocate(item, owners, &self.servers)?.reserve(&mut room, *weight)?;
+            let Target { item, owners, primary, weight, .. } = &self.targets[key];
+            let step = Step::relocate(item, owners, *primary, &self.servers)?
+                .reserve(&mut room, *weight)?;
             Some(step.txn(key, item, &self.servers, keys))
         });
         txns.take(limit).collect()
@@ -196,7 +260,9 @@ impl Targets {
         } else if let Err(unplaced) = self.planner.place(candidate, &mut new.owners) {
             new.unplaced = Some(unplaced.to_string());
         }
+        new.misplaced = self.planner.misplaced(candidate, &new.owners);
         self.is_outdated |= new.weight != old.weight
+            || new.item.pin != old.item.pin
             || new.owners != old.owners
             || new.item.failures != old.item.failures;
         new
@@ -216,19 +282,21 @@ impl Targets {
     }
 
     fn track(&mut self, key: &Bytes, target: &Target) {
-        let Target { item, owners, .. } = target;
+        let Target { item, owners, primary, .. } = target;
         self.servers.add_load(item, target.weight);
+        self.misplaced += target.misplaced.len();
         self.moves_in_flight += usize::from(item.moving.is_some());
         if Step::grant(item, owners, &self.servers).is_some() {
             self.to_grant.insert(key.clone());
         }
-        if Step::relocate(item, owners, &self.servers).is_some() {
+        if Step::relocate(item, owners, *primary, &self.servers).is_some() {
             self.to_move.insert((target.priority, key.clone()));
         }
     }
 
     fn untrack(&mut self, key: &Bytes, target: &Target) {
         self.servers.remove_load(&target.item, target.weight);
+        self.misplaced -= target.misplaced.len();
         self.moves_in_flight -= usize::from(target.item.moving.is_some());
         self.to_grant.remove(key);
         self.to_move.remove(&(target.priority, key.clone()));
@@ -238,19 +306,19 @@ impl Targets {
 impl Target {
     /// An item with its present owners.
     fn new(key: &[u8], item: Arc<Item>, item_type: &ItemType, servers: &Servers) -> Self {
-        let Some(row) = &item.row else { return Self { item, ..Self::default() } };
-        let value = match item_type.decode(key, &row.value) {
-            Ok(value) => value,
+        let candidate = match item_type.candidate(key, &item) {
+            Ok(Some(candidate)) => candidate,
+            Ok(None) => return Self { item, ..Self::default() },
             Err(reason) => return Self { item, unplaced: Some(reason), ..Self::default() },
         };
-        let failed_on = item.failures.iter().map(|failure| failure.instance.clone()).collect();
-        let candidate = Candidate { value, failed_on };
         Self {
             weight: item_type.weight(&candidate),
             candidate: Some(candidate),
             owners: servers.owners(&item, item_type.policy.get_replicas()),
             item,
             unplaced: None,
+            misplaced: Vec::new(),
+            primary: None,
             priority: None,
         }
     }

@@ -10,9 +10,11 @@ use crate::assignment::{Channels, Handler};
 use crate::context::Context;
 use crate::follow::{find, until};
 use crate::item::{Failure, Item, Move, Phase, Row, StoredGrant};
+use crate::keys::PRIMARY;
 use crate::records::encode;
 use crate::writes;
 use bytes::Bytes;
+use futures::future::join;
 use quorate_seams::{entropy, timeout};
 use quorate_store::{Compare, CompareTarget, Op, RangeRequest, Txn};
 use quorate_types::{LeaseId, Revision};
@@ -24,12 +26,12 @@ use tokio::sync::watch;
 const MAX_MESSAGE_BYTES: usize = 512;
 
 pub(super) struct Driver {
-    worker: Arc<Worker>,
-    context: Arc<Context>,
-    lease: LeaseId,
-    key: Bytes,
+    pub(super) worker: Arc<Worker>,
+    pub(super) context: Arc<Context>,
+    pub(super) lease: LeaseId,
+    pub(super) key: Bytes,
     /// Signals a change of the item, of the handler, or of whether the instance drains.
-    changed: watch::Sender<()>,
+    pub(super) changed: watch::Sender<()>,
 }
 
 impl Driver {
@@ -61,33 +63,44 @@ impl Driver {
         if has_to_end(&self.item()) {
             return Ok(());
         }
-        let channels = Channels {
-            key: self.key.clone(),
-            replica,
-            value: watch::Sender::new(self.context.item_type.decode(&self.key, &row.value)?),
-            is_prepared: watch::Sender::new(false),
-            grant: watch::Sender::new(None),
-        };
+        let value = self.context.item_type.decode(&self.key, &row.value)?;
+        let channels = Channels::new(self.key.clone(), replica, value);
         let task = RunningTask::start(&self.worker, create, channels);
         let delivered = watch::Sender::new(row.clone());
         // It happens only if somebody else revokes the lease or deletes the key.
         let is_taken = |item: &Item| {
             task.grant().is_some_and(|grant| item.grant(replica) != Some(grant.stored()))
         };
-        let outcome = tokio::select! {
-            biased;
-            error = task.failed() => Err(error),
-            () = self.until(|item| has_to_end(item) || is_taken(item)) => Ok(()),
-            error = self.deliver_values(&task, &delivered) => Err(error),
-            outcome = self.take_over(&task, &delivered) => outcome,
+        // A last write of the task would reach another item with the same key.
+        let is_replaced =
+            |item: &Item| item.row.as_ref().is_some_and(|new| new.created != row.created);
+        let is_ending = watch::Sender::new(false);
+        let as_replica = async {
+            let outcome = tokio::select! {
+                biased;
+                error = task.failed() => Err(error),
+                () = until(&is_ending, |is_ending| *is_ending) => Ok(()),
+                () = self.until(|item| has_to_end(item) || is_taken(item)) => Ok(()),
+                error = self.deliver_values(&task, &delivered) => Err(error),
+                outcome = self.take_over(&task, &delivered) => outcome,
+            };
+            is_ending.send_replace(true);
+            self.revoke(&task, |item| is_taken(item) || is_replaced(item)).await;
+            outcome
         };
+        let as_primary = self.serve_as_primary(&task, &delivered, &is_ending);
+        let (as_replica, as_primary) = join(as_replica, as_primary).await;
+        task.stop().await;
+        as_replica.and(as_primary)
+    }
+
+    /// Gives a task its grace period, which ends early once `is_void` holds.
+    pub(super) async fn revoke(&self, task: &RunningTask, is_void: impl Fn(&Item) -> bool) {
         tokio::select! {
             biased;
-            () = self.until(is_taken) => {}
             () = task.revoke() => {}
+            () = self.until(is_void) => {}
         }
-        task.stop().await;
-        outcome
     }
 
     fn has_to_end(&self, item: &Item, replica: u8, row: &Row, handler: &Handler) -> bool {
@@ -96,9 +109,13 @@ impl Driver {
         let is_evicted = item.move_of(self.lease).is_some_and(|it| it.phase == Phase::Evicting);
         let is_leaving = match item.grant_of(self.lease) {
             Some(grant) => item.ready_successor(grant).is_some(),
-            None => !view.accepts_items(self.lease),
+            // The role may have been offered just as the replica was released.
+            None => replica == PRIMARY || !view.accepts_items(self.lease),
         };
+        let has_to_restart = self.context.item_type.policy.restarts_on_change()
+            && item.row.as_ref().is_some_and(|current| current.value != row.value);
         is_removed
+            || has_to_restart
             || is_evicted
             || is_leaving
             || item.replica_of(self.lease) != Some(replica)
@@ -155,20 +172,18 @@ impl Driver {
         let granted =
             |item: &Item| item.grant(replica).filter(|it| it.lease == self.lease).cloned();
         if let Some(moving) = self.item().successor(replica).filter(|it| it.lease == self.lease) {
-            let ready = encode(&Move { phase: Phase::Ready, ..moving });
-            let put = writes::put(self.context.keys.move_of(&self.key), ready, self.lease);
             // The owner may hand over although the answer to this write is lost.
             tokio::select! {
                 biased;
                 grant = self.find(granted) => return grant,
-                _ = self.worker.write(Txn::ops([put]).when(self.exists(moving))) => {}
+                _ = self.worker.write(self.readiness(moving)) => {}
             }
         }
         self.find(granted).await
     }
 
     /// When the row was last changed, as of the grant or later. `None` if it was removed.
-    async fn row_revision(&self, granted: Revision) -> Option<Revision> {
+    pub(super) async fn row_revision(&self, granted: Revision) -> Option<Revision> {
         // The member that has reported the grant can answer without asking the leader.
         let mut found = self.worker.read(self.row_request().serializable()).await;
         if found.revision < granted {
@@ -201,7 +216,7 @@ impl Driver {
     }
 
     /// Passes a grant to the successor if that still waits for it, and otherwise deletes it.
-    fn hand_over(&self, grant: &StoredGrant, successor: Option<Move>) -> Txn {
+    pub(super) fn hand_over(&self, grant: &StoredGrant, successor: Option<Move>) -> Txn {
         let key = self.context.keys.grant(&self.key, grant.replica);
         let mut op = Op::delete(key.clone());
         if let Some(moving) = successor {
@@ -211,7 +226,12 @@ impl Driver {
             ]);
             op = Op::Txn(pass.when(self.exists(moving)).otherwise([op]));
         }
-        Txn::ops([op]).when(Compare::mod_revision(key, grant.revision))
+        let mut ops = vec![op];
+        if grant.replica != PRIMARY {
+            // The role ends with the replica, even if the view does not show it yet.
+            ops.push(self.delete_own(self.context.keys.grant(&self.key, PRIMARY)));
+        }
+        Txn::ops(ops).when(Compare::mod_revision(key, grant.revision))
     }
 
     fn record_failure(&self, mut message: String) -> Op {
@@ -263,19 +283,30 @@ impl Driver {
         writes::has(key, CompareTarget::CreateRevision(moving.created))
     }
 
+    pub(super) fn readiness(&self, moving: Move) -> Txn {
+        let ready = encode(&Move { phase: Phase::Ready, ..moving });
+        let put = writes::put(self.context.keys.move_of(&self.key), ready, self.lease);
+        Txn::ops([put]).when(self.exists(moving))
+    }
+
+    /// Deletes a key if it is attached to this instance's lease.
+    pub(super) fn delete_own(&self, key: Bytes) -> Op {
+        Op::Txn(Txn::delete(key.clone()).when(writes::has(key, CompareTarget::Lease(self.lease))))
+    }
+
     fn deletion(&self, moving: Move) -> Txn {
         Txn::delete(self.context.keys.move_of(&self.key)).when(self.exists(moving))
     }
 
-    fn item(&self) -> Arc<Item> {
+    pub(super) fn item(&self) -> Arc<Item> {
         self.context.view.borrow().item(&self.key)
     }
 
-    async fn find<T>(&self, look: impl Fn(&Item) -> Option<T>) -> T {
+    pub(super) async fn find<T>(&self, look: impl Fn(&Item) -> Option<T>) -> T {
         find(&self.changed, move |()| look(&self.item())).await
     }
 
-    async fn until(&self, condition: impl Fn(&Item) -> bool) {
+    pub(super) async fn until(&self, condition: impl Fn(&Item) -> bool) {
         self.find(move |item| condition(item).then_some(())).await;
     }
 }

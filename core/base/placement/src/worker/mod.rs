@@ -6,6 +6,7 @@
 mod dispatch;
 mod driver;
 mod failures;
+mod primary;
 mod task;
 
 pub(crate) use dispatch::run;

@@ -5,9 +5,12 @@ use crate::assignment::{Channels, TaskError, TaskFn};
 use crate::follow::find;
 use crate::grant::Grant;
 use crate::item::StoredGrant;
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_guard::Call;
+use quorate_seams::sync::RwLock;
 use quorate_seams::{Task, spawn, timeout};
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -70,6 +73,7 @@ impl RunningTask {
     pub(super) fn give(&self, stored: StoredGrant) {
         let Worker { context, lease, .. } = &*self.ownership.worker;
         let key = context.keys.grant(&self.channels.key, stored.replica);
+        let stored = StoredGrant { replica: self.channels.replica, ..stored };
         let grant = Grant::new(context.name.clone(), key, stored, lease.clone());
         if !grant.is_valid() {
             return;
@@ -79,7 +83,7 @@ impl RunningTask {
         if let Some(observer) = &context.instance.options.observer {
             observer.began(&grant);
         }
-        context.acquired.write().insert(self.channels.key.clone(), grant.clone());
+        self.ownership.acquired().write().insert(self.channels.key.clone(), grant.clone());
         self.channels.grant.send_replace(Some(grant));
     }
 
@@ -143,6 +147,14 @@ impl Future for WhileLeased {
     }
 }
 
+impl Ownership {
+    /// Where request handlers find the grant.
+    fn acquired(&self) -> &RwLock<BTreeMap<Bytes, Grant>> {
+        let context = &self.worker.context;
+        if self.channels.is_primary { &context.primaries } else { &context.acquired }
+    }
+}
+
 impl Drop for Ownership {
     fn drop(&mut self) {
         let Worker { context, lease, .. } = &*self.worker;
@@ -152,11 +164,16 @@ impl Drop for Ownership {
             if let Some(observer) = &context.instance.options.observer {
                 observer.ended(grant);
             }
-            let mut acquired = context.acquired.write();
+            let mut acquired = self.acquired().write();
             // The item may already be back, under the next lease.
             if acquired.get(key).is_some_and(|current| current.epoch() == grant.epoch()) {
                 acquired.remove(key);
             }
+        }
+        // The function may own the assignment, and thereby itself. The guard logs a panic.
+        if let Some(on_primary) = self.channels.on_primary.send_replace(None) {
+            let call = Call::new("placement", &context.name, "drop").stuck_after(Duration::MAX);
+            let _ = call.run(|| drop(on_primary));
         }
         lease.tasks.send_modify(|tasks| *tasks -= 1);
     }

@@ -15,6 +15,8 @@ use std::time::Duration;
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 pub(crate) const LEASE: Duration = Duration::from_secs(6);
+/// The ledger's number for the primary's role.
+const PRIMARY: usize = usize::MAX;
 
 /// Returns the hash of all that has happened.
 pub(crate) fn simulate(seed: u64, test: impl AsyncFnOnce(&mut Cluster)) -> u64 {
@@ -61,7 +63,10 @@ pub(crate) struct Node {
 
 impl Cluster {
     /// An instance that does not serve yet.
-    pub(crate) async fn open(&mut self, info: InstanceInfo) -> Node {
+    pub(crate) async fn open(&mut self, mut info: InstanceInfo) -> Node {
+        if info.address.is_empty() {
+            info.address.clone_from(&info.name);
+        }
         self.hosts += 1;
         let host = Host(self.hosts);
         let control = self.control.clone();
@@ -150,8 +155,17 @@ impl Node {
     }
 
     pub(crate) fn owned(&self) -> usize {
+        self.count(|replica| replica != PRIMARY)
+    }
+
+    pub(crate) fn primaries(&self) -> usize {
+        self.count(|replica| replica == PRIMARY)
+    }
+
+    fn count(&self, is_counted: fn(usize) -> bool) -> usize {
         let ledger = self.witness.ledger.lock();
-        ledger.slots.values().filter(|slot| slot.host == self.host && slot.ended.is_none()).count()
+        let slots = ledger.slots.iter().filter(|((_, replica), _)| is_counted(*replica));
+        slots.filter(|(_, slot)| slot.host == self.host && slot.ended.is_none()).count()
     }
 
     pub(crate) fn metric(&self, name: &str) -> usize {
@@ -202,8 +216,24 @@ pub(crate) struct Owning {
 impl Shard {
     pub(crate) async fn acquire(&self) -> Owning {
         let grant = self.assignment.acquire().await;
-        let slot = (*self.assignment.key(), grant.replica());
-        let Witness { host, control, ledger } = &self.witness;
+        let key = *self.assignment.key();
+        let witness = self.witness.clone();
+        self.assignment.on_primary(move |role| {
+            let owning = witness.begin((key, PRIMARY), role);
+            async move {
+                owning.grant.revoked().await;
+                sleep(SECOND / 4).await;
+                owning.work();
+                Ok(())
+            }
+        });
+        self.witness.begin((key, grant.replica()), grant)
+    }
+}
+
+impl Witness {
+    fn begin(&self, slot: (u32, usize), grant: Grant) -> Owning {
+        let Self { host, control, ledger } = self;
         let mut ledger = ledger.lock();
         let new = Slot { host: *host, grant: grant.clone(), ended: None };
         if let Some(old) = ledger.slots.insert(slot, new) {
@@ -213,7 +243,7 @@ impl Shard {
             }
             ledger.gaps.extend(old.ended.map(|ended| control.now() - ended));
         }
-        Owning { grant, slot, witness: self.witness.clone() }
+        Owning { grant, slot, witness: self.clone() }
     }
 }
 

@@ -65,7 +65,7 @@ async fn disturb(cluster: &mut Cluster, nodes: &mut [Node], client: &Node) {
     let number = below(NODES);
     let node = &mut nodes[number as usize];
     let instance = node.instance.clone();
-    match below(18) {
+    match below(20) {
         0 => {
             cluster.control.crash(node.host);
             *node = start(cluster, number).await;
@@ -82,6 +82,7 @@ async fn disturb(cluster: &mut Cluster, nodes: &mut [Node], client: &Node) {
         7 => drop(cluster.store.compact(cluster.store.status().revision).await),
         8 => client.shards.remove(&below(ITEMS)).await.unwrap(),
         9..12 => client.shards.insert(&below(ITEMS), &(1 + below(3)).into()).await.unwrap(),
+        12 => drop(client.shards.pin(&below(ITEMS), &[number.to_string()]).await),
         _ => mend(cluster, node).await,
     }
 }
@@ -94,6 +95,10 @@ fn run(seed: u64) -> u64 {
             .weight(|weight| *weight)
             .max_moves(MAX_MOVES.into())
             .grace_period(2 * SECOND);
+        let has_primary = seed % 2 == 1;
+        if has_primary {
+            cluster.policy = cluster.policy.clone().primary();
+        }
         let client = cluster.open(InstanceInfo::new("client")).await;
         client.insert(ITEMS).await;
         let mut nodes = Vec::new();
@@ -107,14 +112,24 @@ fn run(seed: u64) -> u64 {
         }
 
         client.insert(ITEMS).await;
+        for key in 0..ITEMS {
+            client.shards.unpin(&key).await.unwrap();
+        }
         for node in &mut nodes {
             node.link.is_flaky.store(false, Relaxed);
             mend(cluster, node).await;
         }
-        sleep(10 * LEASE).await;
+        sleep(20 * LEASE).await;
         let revision = cluster.store.status().revision;
         sleep(LEASE).await;
         assert_eq!(cluster.store.status().revision, revision, "seed {seed} does not come to rest");
+        if has_primary {
+            assert_eq!(
+                nodes.iter().map(Node::primaries).sum::<usize>(),
+                ITEMS as usize,
+                "seed {seed}"
+            );
+        }
         for node in &nodes {
             assert_eq!(node.instance.unsettled(), [""; 0], "seed {seed}");
             assert_eq!(node.owned(), (ITEMS / NODES) as usize * replicas, "seed {seed}");

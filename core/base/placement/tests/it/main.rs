@@ -8,6 +8,8 @@ mod faults;
 mod items;
 mod link;
 mod moves;
+mod operations;
+mod primary;
 mod restore;
 mod scale;
 mod tasks;

@@ -3,6 +3,7 @@
 use crate::{Cluster, Owners};
 use quorate_planner::{InstanceInfo, Plan, Policy};
 use quorate_seams::{Random, SeededRandom};
+use std::collections::BTreeSet;
 
 fn weight(item: &u64) -> u64 {
     1 + item % 7
@@ -93,5 +94,30 @@ fn plans_keep_their_constraints_and_are_final() {
             check(&cluster, before, &plan);
             assert_eq!(cluster.plan().moves(), [], "a plan is a fixed point");
         }
+    }
+}
+
+#[test]
+fn strict_rules_hold_from_any_start() {
+    for seed in 0..240 {
+        let random = SeededRandom::new(seed);
+        let below = |end| usize::try_from(random.next_u64() % end).unwrap();
+        let policy = policy(seed).strict_zones().strict_filters();
+        let mut cluster = Cluster::new(policy, 6, 20).in_zones(1 + below(4));
+        for instance in &mut cluster.instances {
+            instance.labels.insert("kind".into(), below(3).to_string());
+            instance.draining = below(5) == 0;
+        }
+        cluster.owners = (0..20).map(|_| [0, 2, 4].map(|at| Some(at + below(2))).into()).collect();
+        cluster.plan();
+        for (item, owners) in cluster.items.iter().zip(&cluster.owners) {
+            let mut zones = BTreeSet::new();
+            for instance in owners.iter().flatten().map(|owner| &cluster.instances[*owner]) {
+                assert!(is_allowed(*item, instance) && zones.insert(&instance.zone), "seed {seed}");
+            }
+        }
+        let before = cluster.owners.clone();
+        cluster.plan();
+        assert_eq!(cluster.owners, before, "seed {seed}");
     }
 }
