@@ -88,6 +88,22 @@ impl Error {
         }
     }
 
+    /// Whether the request itself is at fault, as with HTTP's status 400: it is too large, or
+    /// [invalid for a machine](quorate_machine::Error::is_invalid_input).
+    #[must_use]
+    pub fn is_invalid_input(&self) -> bool {
+        use quorate_store::Error::{TooLarge, TooManyOps};
+        match self {
+            Self::Machine(error) => error.is_invalid_input(),
+            Self::Store(error)
+            | Self::Placement(quorate_placement::Error::Store(error))
+            | Self::Coordination(quorate_coordination::Error::Store(error)) => {
+                matches!(error, TooLarge { .. } | TooManyOps { .. })
+            }
+            _ => false,
+        }
+    }
+
     pub(crate) fn setting(field: &'static str, reason: impl Into<String>) -> Self {
         Self::Setting { field, reason: reason.into() }
     }

@@ -47,7 +47,7 @@ mod manual;
 
 pub use builder::InstanceBuilder;
 pub use error::{Error, Result};
-pub use instance::Instance;
+pub use instance::{Instance, StopGuard};
 pub use maintenance::{Maintenance, StoreSize};
 pub use quorate_codec::{Descending, Key};
 pub use quorate_coordination::{Fence, Map, Session};
@@ -55,8 +55,8 @@ pub use quorate_embedded::MemberTiming;
 #[cfg(feature = "s3")]
 pub use quorate_embedded::S3Options;
 pub use quorate_machine::{
-    Client, Context, Cursor, Index, Migration, Mirror, Next, Page, ReconcileError, Schema,
-    Snapshot, Stale, State, StateMachine, Table, TableClient, Timer,
+    Client, Context, Cursor, Index, IndexSnapshot, Migration, Mirror, Next, Page, ReconcileError,
+    Schema, Snapshot, Stale, State, StateMachine, Table, TableClient, Timer,
 };
 pub use quorate_placement::{Assignment, Grant, Owner, Placement, Serving, TaskError};
 pub use quorate_planner::{Filter, InstanceInfo, Policy, Refusal, Score};
@@ -66,6 +66,7 @@ pub use quorate_types::{ClusterId, Revision, Term};
 pub use {
     quorate_embedded::{BackupSchedule, InstanceId},
     quorate_encryption::{EncryptionKey, Keyring},
+    quorate_member::LOG_DIRECTIVES,
     quorate_remote::{Secret, SecretError},
 };
 

@@ -8,6 +8,7 @@ use crate::maintenance::Maintenance;
 use crate::requests::Requests;
 use crate::schema::Declared;
 use crate::source::{Source, Writes};
+use crate::tables::TableTypes;
 use crate::wire::{Envelope, Kind, Outcome};
 use crate::{Schema, State, StateMachine, encode, versions};
 use bytes::Bytes;
@@ -28,6 +29,7 @@ pub(crate) struct Registered {
     pub(crate) type_id: TypeId,
     pub(crate) keys: Keys,
     pub(crate) schema: Declared,
+    pub(crate) table_types: TableTypes,
     run: Box<Run>,
 }
 
@@ -54,6 +56,7 @@ impl Registered {
             type_id: TypeId::of::<M>(),
             keys: Keys::of(M::NAME),
             schema: Schema::collect(Arc::clone(&machine)),
+            table_types: TableTypes::default(),
             run: Box::new(move |draft, body| run(&*machine, draft, body)),
         }
     }

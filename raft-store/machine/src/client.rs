@@ -4,7 +4,7 @@ use crate::apply::Registered;
 use crate::readiness::Retry;
 use crate::versions::{self, Versions};
 use crate::wire::{self, Envelope, Kind, Outcome};
-use crate::{Error, Event, Fence, Proposer, RequestId, RuntimeMetrics, StateMachine};
+use crate::{Error, Event, Fence, Proposer, RequestId, RuntimeMetrics, StateMachine, outdated};
 use bytes::{Buf, Bytes};
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use quorate_coordination::Map;
@@ -47,6 +47,7 @@ struct Inner {
 
 impl<M: StateMachine> Client<M> {
     /// Applies a command atomically, at most once, and returns the machine's response or rejection.
+    /// Dropping the future does not take the command back: it may still be applied, even after later ones.
     ///
     /// # Errors
     /// [`Error::Encode`], [`Error::Fenced`], [`Error::Inactive`], [`Error::Panicked`], [`Error::Refused`], or the store failed.
@@ -83,8 +84,9 @@ impl<M: StateMachine> Client<M> {
     /// command once and get the same answer. It retries by itself for up to 15 seconds, which
     /// covers the election of a leader.
     ///
-    /// A machine remembers the last 65,536 ids, with answers of up to 4 KiB. That costs three more
-    /// puts in the command's transaction.
+    /// A machine remembers the last 65,536 ids with their responses or rejections, at three more puts
+    /// in the command's transaction. Of the answers above 4 KiB it keeps the last 32 MiB, and only
+    /// those that fit into the transaction beside the command's writes.
     ///
     /// # Errors
     /// As [`Client::execute`], and [`Error::Forgotten`].
@@ -264,7 +266,7 @@ impl<M: StateMachine> Client<M> {
                 outcome = Outcome::new(Kind::NotReady, outcome.body());
             }
             if !retry.pause_after(&outcome).await {
-                return Ok(outcome);
+                return Ok(outdated::explain(&**self.store(), self.machine(), outcome).await);
             }
         }
     }
@@ -295,6 +297,9 @@ impl Inner {
             if active < needed {
                 let now = self.seams.clock.now();
                 if now >= deadline {
+                    if let Some(outdated) = outdated::describe(store, &self.machine).await {
+                        tracing::warn!(machine, "a command is refused, because {outdated}");
+                    }
                     return Err(Error::Inactive { machine, needed, active });
                 }
                 // If the watch has failed, the next read reports why.

@@ -26,9 +26,9 @@ pub enum Error {
     },
     /// The cluster uses a machine, or a version of it, that this program does not have.
     #[error(
-        "the cluster uses version {active} of the machine {machine:?}, but this program {}: run a \
-         release that supports it",
-        has(*supported)
+        "the cluster uses version {active} of the machine {machine:?}, but this program {}: {}",
+        has(*supported),
+        remedy(*supported)
     )]
     Unsupported {
         /// The machine's name.
@@ -140,6 +140,15 @@ pub enum Error {
         /// What is wrong.
         reason: String,
     },
+    /// A key is too long, or the limit of a query is 0. The request had no effect.
+    #[error("invalid request to the machine {machine:?}: {reason}")]
+    #[non_exhaustive]
+    InvalidInput {
+        /// The machine's name.
+        machine: &'static str,
+        /// What is wrong.
+        reason: String,
+    },
     /// A cursor does not come from a page of this table or index.
     #[error("the cursor is damaged, or belongs to another table or index: start at the first page")]
     InvalidCursor,
@@ -178,6 +187,21 @@ impl Error {
         }
     }
 
+    /// Whether the request itself is at fault, as with HTTP's status 400: it is too large or cannot
+    /// be encoded, a key is too long or violates a unique index, or a cursor or limit is invalid.
+    #[must_use]
+    pub fn is_invalid_input(&self) -> bool {
+        use quorate_store::Error::{TooLarge, TooManyOps};
+        matches!(
+            self,
+            Self::Store(TooLarge { .. } | TooManyOps { .. })
+                | Self::Encode { .. }
+                | Self::Duplicate { .. }
+                | Self::InvalidInput { .. }
+                | Self::InvalidCursor
+        )
+    }
+
     /// Whether the same request may succeed later without being changed.
     #[must_use]
     pub fn is_transient(&self) -> bool {
@@ -203,5 +227,12 @@ fn has(version: u32) -> String {
     match version {
         0 => "does not have the machine".to_owned(),
         _ => format!("has version {version}"),
+    }
+}
+
+fn remedy(supported: u32) -> &'static str {
+    match supported {
+        0 => "add it with the builder's `machine`, or run a release that supports it",
+        _ => "run a release that supports it",
     }
 }

@@ -6,6 +6,7 @@
 //! Invariant: a request is never applied twice. One that is older than the newest forgotten request
 //! may have been forgotten itself, and is refused.
 
+use crate::large_answers;
 use crate::source::{Source, Writes};
 use crate::wire::{Kind, Outcome};
 use bytes::Bytes;
@@ -89,6 +90,14 @@ impl<'a> Requests<'a> {
         writes.insert(slot.into(), Some(entry.into()));
         writes.insert(format!("{}requests/ring", self.root).into(), Some(ring.into()));
         writes.insert(self.by_id(id), Some(remembered(outcome)));
+        // A command that runs on every member must write what earlier releases write.
+        if matches!(outcome.kind(), Kind::Response | Kind::Rejection)
+            && outcome.0.len() > limits::MAX_REMEMBERED_OUTCOME
+            && self.source.runs_on_leader()
+            && !self.source.is_full()
+        {
+            large_answers::keep(self.source, self.root, self.by_id(id), outcome.0.clone(), writes);
+        }
     }
 
     fn by_id(&self, id: RequestId) -> Bytes {
@@ -185,10 +194,23 @@ mod tests {
     }
 
     #[test]
-    fn a_large_answer_is_not_kept() {
-        let mut replica = Replica::default();
-        let id = id(1, &replica);
-        remember(&mut replica, id, &Outcome::new(Kind::Response, vec![b'1'; 5000]));
-        assert_eq!(Requests::read(&replica, "/").outcome(id).unwrap().kind(), Kind::Forgotten);
+    fn large_answers_are_kept_within_a_budget_and_leave_nothing_behind() {
+        let large = Outcome::new(Kind::Response, vec![b'1'; 1 << 20]);
+        for window in [4_usize, 32, 36] {
+            let mut replica = Replica::default();
+            let mut ids = Vec::new();
+            for random in 0..40 {
+                let id = id(random, &replica);
+                let mut writes = Writes::new();
+                Requests::read(&replica, "/").remember(id, &large, window as u64, &mut writes);
+                replica.write(writes, replica.revision.next());
+                ids.push(id);
+            }
+            for (age, id) in ids.into_iter().rev().enumerate() {
+                let expected = if age < window.min(32) { Kind::Response } else { Kind::Forgotten };
+                assert_eq!(Requests::read(&replica, "/").outcome(id).unwrap().kind(), expected);
+            }
+            assert_eq!(replica.keys.len(), 2 * window + 1 + 32);
+        }
     }
 }

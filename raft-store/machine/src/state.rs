@@ -17,7 +17,7 @@ use std::time::SystemTime;
 /// command returns a response.
 ///
 /// No method returns an error. If one fails, for example because a value cannot be decoded or a
-/// unique index has the key already, reads find nothing from then on. The command has no effect, and
+/// unique index has the key already, the command has no effect, and
 /// its caller gets the error, whatever the command returns.
 pub struct State<'a, V = ()> {
     draft: &'a Draft<'a>,
@@ -42,6 +42,7 @@ impl<'a, V: Serialize + DeserializeOwned> State<'a, V> {
     /// Opens a table. Any number may be open at once.
     #[must_use]
     pub fn table<K, R>(&self, table: Table<K, R>) -> TableHandle<'a, K, R> {
+        self.draft.check(self.draft.machine.table_types.record(table));
         TableHandle::new(self.draft, table)
     }
 

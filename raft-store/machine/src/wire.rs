@@ -129,6 +129,7 @@ pub(crate) enum Kind {
     Duplicate = 16,
     NotReady = 17,
     Stuck = 18,
+    InvalidInput = 19,
 }
 
 /// An encoded outcome.
@@ -167,6 +168,7 @@ impl Outcome {
             Some(16) => Kind::Duplicate,
             Some(17) => Kind::NotReady,
             Some(18) => Kind::Stuck,
+            Some(19) => Kind::InvalidInput,
             _ => Kind::Forgotten,
         }
     }
@@ -199,6 +201,7 @@ impl Outcome {
             }
             Kind::Fenced => Error::Fenced { machine, key: reason },
             Kind::NotReady | Kind::TooNew => Error::NotReady { machine, reason },
+            Kind::InvalidInput => Error::InvalidInput { machine, reason },
             Kind::Stuck => Error::Stuck { machine, reason },
             Kind::Refused | Kind::Response | Kind::Rejection => Error::Refused { machine, reason },
         }

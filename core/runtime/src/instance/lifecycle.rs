@@ -7,6 +7,7 @@ use super::Instance;
 use crate::backend::{Backend, retry};
 use crate::{Error, Result};
 use futures::FutureExt;
+use futures::future::join;
 use quorate_embedded::{CloseOnDrop, MemberLauncher};
 use quorate_placement::Registration;
 use quorate_seams::{Task, spawn, timeout};
@@ -24,7 +25,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// # Stopping
 impl Instance {
     /// Runs until the process receives SIGINT (Ctrl-C) or SIGTERM, [`drain`](Self::drain)s for up
-    /// to 20 seconds, and shuts down. A second signal cuts the drain short.
+    /// to 20 seconds, and shuts down. The drain includes tasks with a [`stop_guard`](Self::stop_guard).
+    /// A second signal cuts it short.
     ///
     /// # Errors
     /// The instance has [`failed`](Self::failed), or as for [`shutdown`](Self::shutdown).
@@ -187,6 +189,7 @@ impl Instance {
 
     fn abort(&self) {
         let Some(running) = self.shared.running.lock().take() else { return };
+        self.shared.is_stop_requested.send_replace(true);
         self.shared.is_stopping.send_replace(true);
         if let Some(registration) = &running.registration {
             registration.kill();
@@ -230,10 +233,11 @@ impl Instance {
     }
 
     async fn drain_if_possible(&self) {
-        match timeout(&*self.clock(), DRAIN_TIMEOUT, self.drain()).await {
-            Some(Ok(())) => {}
-            Some(Err(error)) => tracing::warn!(%error, "stopping without a complete drain"),
-            None => tracing::warn!("stopping: the drain has taken more than {DRAIN_TIMEOUT:?}"),
+        let drain = join(self.finish_guarded_tasks(), self.drain());
+        match timeout(&*self.clock(), DRAIN_TIMEOUT, drain).await {
+            Some(((), Ok(()))) => {}
+            Some(((), Err(error))) => tracing::warn!(%error, "stopping without a complete drain"),
+            None => tracing::warn!("stopping: items or stop guards remain after {DRAIN_TIMEOUT:?}"),
         }
     }
 

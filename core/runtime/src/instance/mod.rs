@@ -5,9 +5,11 @@ mod metrics;
 mod placement;
 mod profile;
 mod state;
+mod stop_guard;
 
 pub(crate) use lifecycle::StopOnDrop;
 pub use profile::Profile;
+pub use stop_guard::StopGuard;
 
 use crate::assembly::StoreSettings;
 use crate::backend::Backend;
@@ -56,6 +58,8 @@ pub(crate) struct Shared {
     /// `None` once the instance has stopped.
     running: Mutex<Option<Running>>,
     is_stopping: watch::Sender<bool>,
+    /// Its receivers are the [`StopGuard`]s.
+    is_stop_requested: watch::Sender<bool>,
     /// A failure is reported once, but many may wait for it.
     failure: OnceCell<Arc<Error>>,
     /// Held while the instance registers for placement, and while it shuts down.
@@ -145,6 +149,7 @@ impl Instance {
             memory,
             running: Mutex::new(Some(Running::new(backend))),
             is_stopping: watch::Sender::new(false),
+            is_stop_requested: watch::Sender::new(false),
             failure: OnceCell::new(),
             transition: tokio::sync::Mutex::default(),
             before_backup: OnceLock::new(),

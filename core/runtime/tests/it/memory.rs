@@ -17,6 +17,35 @@ async fn pair() -> (Instance, Instance) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_guarded_task_finishes_before_the_shutdown_but_cannot_prevent_it() {
+    let instance = builder("a").start().await.unwrap();
+    let stop = instance.stop_guard();
+    let _never_dropped = stop.clone();
+    let worker = async {
+        stop.requested().await;
+        instance.clock().sleep(Duration::from_secs(10)).await;
+        write(&instance, 0, "finished").await;
+        drop(stop);
+    };
+    let (stopped, ()) = tokio::join!(instance.run_until(async { Ok::<_, Error>(()) }), worker);
+    stopped.unwrap();
+
+    let killed = builder("b").start().await.unwrap();
+    killed.kill().await;
+    killed.stop_guard().requested().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_callers_mistake_is_told_from_other_errors() {
+    let instance = builder("a").start().await.unwrap();
+    let too_large = instance.map("/texts/").put("a", &"a".repeat(2 << 20)).await.unwrap_err();
+    assert!(Error::from(too_large).is_invalid_input());
+    let no_rows = client(&instance).table(NOTES).all().limit(0).await.map(drop).unwrap_err();
+    assert!(Error::from(no_rows).is_invalid_input());
+    assert!(!Error::Stopped.is_invalid_input());
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_leader_reconciles_and_another_instance_takes_over() {
     let (a, b) = pair().await;
     let _tasks = [&b, &a].map(answer_questions);

@@ -38,7 +38,7 @@ struct Shared<S: View> {
 }
 
 impl<M: StateMachine> Client<M> {
-    /// Loads a table, or a tuple of tables, into memory and keeps it up to date. Each call makes a copy of its own, so clone
+    /// Loads a table, an index, or a tuple of them into memory and keeps it up to date. Each call makes a copy of its own, so clone
     /// the mirror to share it. For the machine's map, pass [`crate::Table::map`].
     ///
     /// # Errors

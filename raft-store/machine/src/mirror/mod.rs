@@ -4,6 +4,7 @@
 
 mod feed;
 mod handle;
+mod index;
 mod snapshot;
 mod stale;
 mod tables;
@@ -11,6 +12,7 @@ mod updates;
 pub(crate) mod view;
 
 pub use handle::Mirror;
+pub use index::IndexSnapshot;
 pub use snapshot::{Change, Snapshot};
 pub use stale::Stale;
 pub use tables::Tables;

@@ -10,9 +10,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
-/// A [`Table`], or a tuple of up to six. Snapshots and changes have the same shape.
+/// A [`Table`], an [`Index`](crate::Index), or a tuple of up to six. Snapshots and changes have the same shape.
 pub trait Tables {
-    /// A [`Snapshot`], or a tuple of them.
+    /// A [`Snapshot`], an [`IndexSnapshot`](super::IndexSnapshot), or a tuple of them.
     type Snapshot: View;
 
     /// The snapshot without rows, for the machine with this name.
@@ -26,6 +26,17 @@ impl<K: Key, V: Serialize + DeserializeOwned + Send + Sync + 'static> Tables for
     fn empty(&self, machine: &'static str) -> Snapshot<K, V> {
         Snapshot::empty(machine, *self)
     }
+}
+
+/// Indexes of one table have the same range, which must be loaded only once.
+fn distinct(ranges: Vec<KeyRange>) -> Vec<KeyRange> {
+    let mut distinct = Vec::new();
+    for range in ranges {
+        if !distinct.contains(&range) {
+            distinct.push(range);
+        }
+    }
+    distinct
 }
 
 macro_rules! tuple {
@@ -42,7 +53,7 @@ macro_rules! tuple {
             type Changes = ($($part::Changes,)*);
 
             fn ranges(&self) -> Vec<KeyRange> {
-                [$(self.$at.ranges()),*].concat()
+                distinct([$(self.$at.ranges()),*].concat())
             }
 
             fn apply(&mut self, changes: &Changes) -> Self::Changes {

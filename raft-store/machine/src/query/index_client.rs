@@ -21,7 +21,7 @@ impl<M: StateMachine> Client<M> {
     /// Reads a table of the machine by an index that its [schema](crate::Schema) declares.
     #[must_use]
     pub fn index<K, V, I>(&self, index: Index<K, V, I>) -> IndexClient<K, V, I> {
-        let entries = Keyspace::typed(self.machine().keys.index(&index.id().path()));
+        let entries = Keyspace::index(self.machine().keys.index(&index.id().path()));
         IndexClient { reader: Reader::new(self, entries, Some(index.id())), index }
     }
 }

@@ -38,7 +38,8 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
         self
     }
 
-    /// Returns at most this many rows. With 0, the page has neither rows nor a cursor.
+    /// Returns at most this many rows. With 0 the query fails with [`Error::InvalidInput`], because
+    /// its pages would never advance.
     pub fn limit(mut self, rows: usize) -> Self {
         self.limit = rows;
         self
@@ -50,6 +51,23 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     /// See [`Query`].
     pub async fn first(self) -> Result<Option<(K, V)>, Error> {
         Ok(self.limit(1).await?.rows.pop())
+    }
+
+    /// Waits until there is a row, and returns the first. It watches the range, so it costs nothing
+    /// meanwhile. It has no time limit, and is cancel-safe.
+    ///
+    /// All who wait get the same row. To have it for yourself, claim it with a command.
+    ///
+    /// # Errors
+    /// See [`Query`].
+    pub async fn wait_for_first(self) -> Result<(K, V), Error> {
+        let selection = Selection { limit: 1, ..self.selection()? };
+        loop {
+            if let Some(row) = self.page(&selection).await?.rows.pop() {
+                return Ok(row);
+            }
+            self.reader.wait_for_key(&selection.span).await?;
+        }
     }
 
     /// The number of rows, regardless of the limit. They are not read.
@@ -71,6 +89,13 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
         }
     }
 
+    async fn page(&self, selection: &Selection) -> Result<Page<K, V>, Error> {
+        let Page { rows, next } = self.reader.page(selection).await?;
+        let keyspace = self.table.keyspace(&self.reader.machine.keys);
+        let rows = rows.iter().map(|(key, row)| self.table.decode_row(&keyspace, key, row));
+        Ok(Page { rows: self.reader.check(rows.collect())?, next })
+    }
+
     fn selection(&self) -> Result<Selection, Error> {
         let mut span = self.reader.check(self.span.clone())?;
         if let Some(cursor) = &self.after {
@@ -85,12 +110,7 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> IntoFuture for Query<K, 
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move {
-            let Page { rows, next } = self.reader.page(&self.selection()?).await?;
-            let keyspace = self.table.keyspace(&self.reader.machine.keys);
-            let rows = rows.iter().map(|(key, row)| self.table.decode_row(&keyspace, key, row));
-            Ok(Page { rows: self.reader.check(rows.collect())?, next })
-        })
+        Box::pin(async move { self.page(&self.selection()?).await })
     }
 }
 

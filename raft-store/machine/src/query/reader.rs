@@ -9,11 +9,13 @@ use crate::schema::DeclaredIndex;
 use crate::span::{Direction, Span};
 use crate::tables::{IndexId, Keyspace};
 use crate::wire::{Kind, Outcome};
-use crate::{Client, Cursor, Error, Page, StateMachine};
+use crate::{Client, Cursor, Error, Page, StateMachine, outdated};
 use bytes::Bytes;
+use futures::StreamExt;
 use quorate_seams::SharedClock;
 use quorate_store::{
     Consistency, Error as StoreError, KeyValue, RangeRequest, RangeResponse, SharedStore,
+    WatchRequest,
 };
 use quorate_types::Revision;
 use std::sync::Arc;
@@ -77,7 +79,33 @@ impl Reader {
     }
 
     pub(super) async fn page(&self, selection: &Selection) -> Result<Page<Bytes, Bytes>, Error> {
+        if selection.limit == 0 {
+            let reason = "the limit of a page must be at least 1".to_owned();
+            return Err(Error::InvalidInput { machine: self.machine.name, reason });
+        }
         self.at_one_revision(|revision| self.page_at(selection.clone(), revision)).await
+    }
+
+    /// Waits until a span may have a key.
+    pub(super) async fn wait_for_key(&self, span: &Span) -> Result<(), Error> {
+        if span.is_empty() {
+            return std::future::pending().await;
+        }
+        // Not pinned, so that the revision of the answer is the one that was read.
+        let request = self.pin(Direction::Ascending.request(span).count_only(), None);
+        let watch = WatchRequest::new(request.range.clone());
+        let found = self.store.range(request).await?;
+        if found.count > 0 {
+            return Ok(());
+        }
+        let changed = async {
+            let mut batches = self.store.watch(watch.from(found.revision.next())).await?;
+            batches.next().await.ok_or_else(|| StoreError::unavailable("the watch has ended"))?
+        };
+        match changed.await {
+            Ok(_) | Err(StoreError::Compacted { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     pub(super) fn check<T>(&self, result: Result<T, Outcome>) -> Result<T, Error> {
@@ -128,9 +156,10 @@ impl Reader {
             let verdict = catalog
                 .check_blocking_migrations(schema, version)
                 .and_then(|()| index.map_or(Ok(()), |index| catalog.check_index(index, version)));
-            match verdict {
-                Err(failure) if retry.pause_after(&failure).await => {}
-                verdict => return self.check(verdict.map(|()| Some(revision))),
+            let Err(failure) = verdict else { return Ok(Some(revision)) };
+            if !retry.pause_after(&failure).await {
+                let failure = outdated::explain(&*self.store, &self.machine, failure).await;
+                return self.check(Err(failure));
             }
         }
     }

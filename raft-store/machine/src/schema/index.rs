@@ -43,7 +43,7 @@ impl DeclaredIndex {
             is_unique: index.is_unique,
             versions,
             rows: table.keyspace(keys),
-            entries: Keyspace::typed(keys.index(&path)),
+            entries: Keyspace::index(keys.index(&path)),
             path,
             describe: Keyspace::describe::<K>,
             // From the stored bytes, so that a field which is not stored cannot leave entries behind.

@@ -5,8 +5,10 @@ mod index_handle;
 mod key;
 mod keyspace;
 mod rows;
+mod sequence;
 mod table;
 mod table_handle;
+mod types;
 mod write;
 
 pub use index::Index;
@@ -17,3 +19,4 @@ pub(crate) use keyspace::Keyspace;
 pub use rows::Rows;
 pub use table::Table;
 pub use table_handle::TableHandle;
+pub(crate) use types::TableTypes;

@@ -34,7 +34,7 @@ pub struct Harness<M> {
 impl<M: StateMachine> Harness<M> {
     /// A machine with an empty state, at its newest version.
     pub fn new(machine: M) -> Self {
-        let machine = Registered::new(machine);
+        let machine = register(machine);
         let replica = empty(&machine, M::VERSION);
         Self { machine, replica, types: PhantomData }
     }
@@ -46,7 +46,7 @@ impl<M: StateMachine> Harness<M> {
     /// The machines have different names.
     pub fn upgrade<N: StateMachine>(self, machine: N) -> Harness<N> {
         assert_eq!(M::NAME, N::NAME, "the releases of a machine have the same name");
-        Harness { machine: Registered::new(machine), replica: self.replica, types: PhantomData }
+        Harness { machine: register(machine), replica: self.replica, types: PhantomData }
     }
 
     /// Sets the active version for the following commands.
@@ -231,4 +231,10 @@ pub(super) fn step(
     let effects = machine.apply(replica, command)?;
     replica.write(effects.writes.clone(), replica.revision.next());
     Ok(effects)
+}
+
+fn register(machine: impl StateMachine) -> Registered {
+    let mut machine = Registered::new(machine);
+    machine.table_types.is_strict = true;
+    machine
 }

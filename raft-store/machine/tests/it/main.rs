@@ -10,6 +10,7 @@ mod divergence;
 mod encoding;
 mod encryption;
 mod fences;
+mod inbox;
 mod leader;
 mod mirrors;
 mod reconcilers;

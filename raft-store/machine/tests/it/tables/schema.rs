@@ -27,11 +27,24 @@ fn a_loop_that_moves_rows_ahead_in_its_index_visits_each_once() {
 }
 
 #[test]
-fn an_undeclared_index_and_a_long_key_are_refused_with_the_cause() {
+fn an_undeclared_index_is_refused_with_the_cause() {
     let error = with::<BARE>([]).execute(take()).unwrap_err().to_string();
     assert!(error.contains(r#"the index "queue" of the table "jobs" is not declared"#), "{error}");
-    let error = with::<INDEXED>([]).execute(insert([1], &named(&"n".repeat(5000)))).unwrap_err();
-    assert!(error.to_string().contains("the limit is 4096"), "{error}");
+}
+
+#[test]
+fn long_index_keys_do_not_stop_a_build_and_stay_distinct() {
+    let long = |end| "n".repeat(5000) + end;
+    let rows = [insert([1], &named(&long("a"))), insert([2], &named(&long("b")))];
+    let mut jobs = with::<BARE>(rows).upgrade(Jobs::<INDEXED>);
+    jobs.settle().unwrap();
+    for (end, id) in [("a", Some(1)), ("b", Some(2)), ("c", None)] {
+        assert_eq!(jobs.read(|state| state.index(BY_NAME).get(&long(end))).map(|row| row.0), id);
+    }
+    assert!(matches!(jobs.execute(insert([3], &named(&long("a")))), Err(Error::Duplicate { .. })));
+    assert!(jobs.execute(Command::Take(long("a"))).unwrap_err().is_invalid_input());
+    jobs.execute(remove(1)).unwrap().unwrap();
+    assert_eq!(jobs.read(|state| state.index(BY_NAME).prefix("nn").count()), 1);
 }
 
 #[test]
