@@ -69,6 +69,7 @@ async fn supervise(world: &World, cluster: &Arc<Cluster>) {
     loop {
         cluster.control.set_budget(world.polls() + MAX_POLLS);
         cluster.clock.sleep(SUPERVISION_INTERVAL).await;
+        tracing::debug!("the time is {:.1?}", world.now());
         cluster.journal.collect_panics();
         host::restart_exited(cluster);
     }

@@ -39,6 +39,9 @@ pub(super) async fn upgrade(cluster: &Arc<Cluster>) {
         let mut hosts = cluster.hosts();
         hosts.sort_by_cached_key(|_| cluster.random.next_u64());
         for host in hosts {
+            if cluster.state(host, |state| state.is_removed) {
+                continue;
+            }
             cluster.state(host, |state| state.release = release);
             restart_gracefully(cluster, host).await;
             // Other faults may keep it from starting.
