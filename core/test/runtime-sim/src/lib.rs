@@ -13,7 +13,10 @@ use std::time::Duration;
 
 /// Two releases of the application, with restores.
 pub fn simulation() -> Simulation {
-    Simulation::new(Both::default).releases(2).with(Fault::Restore)
+    Simulation::new(Both::default)
+        .releases(2)
+        .with(Fault::Restore)
+        .duration(Duration::from_secs(20))
 }
 
 #[derive(Default)]
@@ -38,6 +41,8 @@ impl Application for Both {
     }
 
     async fn request(&self, (messages, jobs): &Self::Service, process: &Process) -> Result<()> {
+        // Fewer requests leave time for more seeds.
+        process.sleep(Duration::from_millis(process.random(1000))).await;
         if process.random(10) == 0 {
             self.jobs.request(jobs, process).await
         } else {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The longest pause between two faults of one group.
-const MAX_GAP: Duration = Duration::from_secs(8);
+const MAX_GAP: Duration = Duration::from_secs(6);
 
 /// Returns when all faults have ended, and every host has a process of the last release.
 pub(crate) async fn run(cluster: &Arc<Cluster>) {

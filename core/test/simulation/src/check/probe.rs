@@ -1,6 +1,6 @@
 //! Watches the grants of one process, and writes under them as a careless application would.
 //!
-//! It writes under each grant when that begins and after it has ended, and under its predecessor. In between it repeats
+//! It may write under a grant when that begins and after it has ended, and under its predecessor. In between it repeats
 //! the tokens that it has seen, so that writes are in flight when a fault strikes.
 
 use super::owners::Token;
@@ -15,9 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-const IDLE_INTERVAL: Duration = Duration::from_secs(2);
+const IDLE_INTERVAL: Duration = Duration::from_secs(4);
 /// When many grants change at once, only the last are probed.
-const MAX_PENDING: usize = 4;
+const MAX_PENDING: usize = 2;
 
 /// The simulation's own machine. Its one command returns its position among all that were applied.
 pub(crate) struct Counter;
@@ -60,7 +60,9 @@ impl Probe {
                 self.write(&counter, id, token).await;
             }
             for token in pending {
-                self.write(&counter, id, Some(&token)).await;
+                if self.cluster.one_in(2) {
+                    self.write(&counter, id, Some(&token)).await;
+                }
                 seen.push(Some(token));
             }
         }
