@@ -3,15 +3,15 @@
 use crate::Error;
 use crate::retry::retry;
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock, SystemClock, spawn_detached, timeout};
 use quorate_store::{Error as StoreError, SharedStore};
 use quorate_types::LeaseId;
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::{Arc, Weak};
+use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
@@ -169,14 +169,14 @@ impl Lease {
     async fn keep_alive(&self) {
         let interval = self.ttl / 3;
         // A renewal that is late still counts, so it goes on beside the next one.
-        let mut renewals = FuturesUnordered::<BoxFuture<'_, Renewal>>::new();
+        let mut renewals = Vec::<BoxFuture<'_, Renewal>>::new();
         let mut earliest = self.clock.boot_time() + interval / 10;
         while let Some(remaining) = self.remaining() {
             let now = self.clock.boot_time();
             let pause = remaining.saturating_sub(self.ttl - interval).max(earliest.max(now) - now);
             tokio::select! {
                 biased;
-                Some((sent, outcome)) = renewals.next() => {
+                (sent, outcome) = poll_fn(|cx| poll_renewals(&mut renewals, cx)) => {
                     match outcome {
                         Some(Ok(ttl)) => self.extend(sent + ttl),
                         Some(Err(StoreError::LeaseNotFound(_))) => return,
@@ -230,4 +230,19 @@ impl Lease {
         })
         .await
     }
+}
+
+/// Removes a renewal that has ended. It polls the oldest first: `FuturesUnordered` goes by the order of
+/// waking, which a simulation cannot replay.
+fn poll_renewals(
+    renewals: &mut Vec<BoxFuture<'_, Renewal>>,
+    cx: &mut Context<'_>,
+) -> Poll<Renewal> {
+    for position in 0..renewals.len() {
+        if let Poll::Ready(renewal) = renewals[position].as_mut().poll(cx) {
+            drop(renewals.remove(position));
+            return Poll::Ready(renewal);
+        }
+    }
+    Poll::Pending
 }

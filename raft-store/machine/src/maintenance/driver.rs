@@ -8,7 +8,7 @@ use crate::versions::Versions;
 use crate::wire::Outcome;
 use crate::{Error, Machines, Proposer};
 use futures::future::{BoxFuture, join_all};
-use futures::stream::{SelectAll, StreamExt};
+use futures::stream::{self, StreamExt};
 use quorate_seams::SharedClock;
 use quorate_store::{
     Error as StoreError, EventKind, KeyRange, RangeRequest, SharedStore, WatchRequest, WatchStream,
@@ -139,17 +139,18 @@ impl Driver {
         }
     }
 
-    async fn watch(&self, from: Revision) -> Result<SelectAll<WatchStream>, StoreError> {
+    async fn watch(&self, from: Revision) -> Result<WatchStream, StoreError> {
         let keys = &self.machine.keys;
         let mut ranges =
             vec![KeyRange::Key(keys.catalog.clone()), KeyRange::Key(keys.active.clone().into())];
         if self.command == Maintenance::Timers {
             ranges.push(KeyRange::prefix(keys.timer_queues.clone()));
         }
-        let mut watches = SelectAll::new();
+        // `SelectAll` polls in the order of waking, which a simulation cannot replay.
+        let mut watches = stream::empty().boxed();
         for range in ranges {
             let request = WatchRequest::new(range).from(from).without(EventKind::Delete);
-            watches.push(self.store.watch(request).await?);
+            watches = stream::select(watches, self.store.watch(request).await?).boxed();
         }
         Ok(watches)
     }
