@@ -50,6 +50,10 @@ where
                 _ = status.wait_for(|it| !leads(it) || it.term != term) => {}
                 () = work => {}
             }
+            // The last status of a store that is gone may say for ever that it leads.
+            if status.has_changed().is_err() {
+                return;
+            }
         }
     })
 }
