@@ -2,9 +2,11 @@
 
 use crate::support::{Faulty, settle, soon};
 use quorate_coordination::while_leading;
-use quorate_store::MemoryStore;
+use quorate_store::wrapper::StoreWrapper;
+use quorate_store::{MemoryStore, SharedStore, Status, Store};
 use quorate_types::Term;
-use tokio::sync::{mpsc, oneshot};
+use std::sync::Arc;
+use tokio::sync::{mpsc, oneshot, watch};
 
 #[tokio::test]
 async fn work_is_cancelled_with_its_term_and_starts_again_in_the_next() {
@@ -54,4 +56,24 @@ async fn work_that_panics_starts_again_in_the_same_term() {
             assert_eq!(soon(starts.recv()).await, Some(Term(1)));
         }
     }
+}
+
+/// A store that has ended while it led.
+#[derive(Debug)]
+struct Gone(SharedStore);
+
+impl StoreWrapper for Gone {
+    fn inner(&self) -> &dyn Store {
+        &*self.0
+    }
+
+    fn status_watch(&self) -> watch::Receiver<Status> {
+        watch::channel(Store::status(&*self.0)).1
+    }
+}
+
+#[tokio::test]
+async fn the_task_ends_when_a_leading_store_is_gone() {
+    let store = Arc::new(Gone(Faulty::new().shared()));
+    assert_eq!(soon(while_leading(store, |_| async {}).join()).await, Some(()));
 }
