@@ -150,6 +150,9 @@ impl Program {
 
     /// No fault may make an instance fail, unless the cluster has gone on to a later release in its absence.
     fn judge(&self, failure: &Error) {
+        if let Error::Failed(cause) = failure {
+            return self.judge(cause);
+        }
         let is_outdated = self.process.release < self.cluster.release.load(Ordering::Relaxed);
         if !(is_outdated && matches!(failure, Error::Machine(_))) {
             let message = format!("the instance of host {} failed: {failure}", self.process.host.0);
