@@ -183,10 +183,10 @@ fn log_rejection(caller: &Caller, error: &io::Error) {
     match tls_error(error) {
         // Port checks hang up, and members also call instances that are none at the moment.
         None | Some(Error::NoApplicationProtocol) => {
-            tracing::debug!(%remote, %error, "a TLS handshake was not completed")
+            tracing::debug!(%remote, %error, "a TLS handshake was not completed");
         }
         Some(Error::AlertReceived(AlertDescription::UnknownCA)) => {
-            tracing::warn!(%remote, "rejected connection: the caller has another secret")
+            tracing::warn!(%remote, "rejected connection: the caller has another secret");
         }
         Some(_) => tracing::warn!(%remote, error = %error_text(error), "rejected connection"),
     }
