@@ -44,7 +44,7 @@ impl PeerAuthority {
     /// # Errors
     /// The system provides no random numbers.
     pub fn generate() -> Result<Self, TlsError> {
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)?;
         let certificate = authority().self_signed(&key).map_err(failed)?.pem();
         Ok(Self { certificate, key: key.serialize_pem() })
     }
@@ -86,7 +86,7 @@ pub(super) fn mutual_tls(
     params.not_after = (SystemTime::UNIX_EPOCH + expires.0).into();
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let key = KeyPair::generate().map_err(failed)?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)?;
     let mut chain = vec![params.signed_by(&key, issuer).map_err(failed)?.der().clone()];
     chain.extend(intermediates);
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));

@@ -22,7 +22,7 @@ async fn a_service_account_finds_the_key_of_its_token() {
     let objects = objects(Seams::system()).await;
     let account = json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": { "name": "a", "namespace": "default" } });
     create(&objects, account).await;
-    let key = rcgen::KeyPair::generate().unwrap().serialize_pem();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem();
     let accounts = Arc::new(AccountTokens::new(objects.clone(), key.as_bytes(), ISSUER).unwrap());
     let token =
         accounts.create(&ObjectKey::namespaced("default", "a"), Default::default()).await.unwrap();

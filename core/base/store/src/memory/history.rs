@@ -94,6 +94,18 @@ impl History {
         RangeResponse { revision: now, kvs, count, more }
     }
 
+    /// As [`Self::read`] for a request with a limit, but visits and counts only the first keys.
+    pub(super) fn page(&self, request: &RangeRequest) -> RangeResponse {
+        let at = if request.revision > Revision::NONE { request.revision } else { self.current };
+        let mut found = self.at(&request.range, at);
+        let mut kvs: Vec<KeyValue> = found.by_ref().take(request.limit).cloned().collect();
+        if request.keys_only {
+            kvs.iter_mut().for_each(|kv| kv.value.clear());
+        }
+        let more = found.next().is_some();
+        RangeResponse { revision: self.current, count: kvs.len() as u64, kvs, more }
+    }
+
     /// Records a put at the next revision; returns the key as it was.
     pub(super) fn put(&mut self, key: &Bytes, value: &Bytes, lease: LeaseId) -> Option<KeyValue> {
         let revision = self.current.next();

@@ -57,6 +57,15 @@ impl MemoryState {
         Ok(self.history.read(request, self.history.current()))
     }
 
+    pub(super) fn page(&self, request: &RangeRequest) -> Result<RangeResponse, Error> {
+        if request.limit == 0 || request.count_only {
+            return self.range(request);
+        }
+        request.range.check()?;
+        self.history.check_readable(request.revision)?;
+        Ok(self.history.page(request))
+    }
+
     pub(super) fn txn(&mut self, request: &Txn, term: Term) -> Result<TxnResponse, Error> {
         match self.ordered_failures.pop_front() {
             Some(failure) if failure.applied => {

@@ -119,6 +119,10 @@ impl Store for MemoryStore {
         self.shared.with(|state, _| state.range(&request))
     }
 
+    async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+        self.shared.with(|state, _| state.page(&request))
+    }
+
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
         self.shared.with(|state, _| state.txn(&txn, self.term()))
     }

@@ -49,7 +49,8 @@ impl Chain {
         let names = specs.iter().flat_map(|spec| [spec.key(), spec.signer()]).chain(["root"]);
         let mut keys = BTreeMap::new();
         for name in names {
-            keys.entry(name).or_insert_with(|| KeyPair::generate().unwrap());
+            keys.entry(name)
+                .or_insert_with(|| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
         }
         let mut chain = Self { key: keys[specs[0].key()].serialize_der(), ..Self::default() };
         let mut revoked = Vec::new();
