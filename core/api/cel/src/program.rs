@@ -65,9 +65,9 @@ impl Environment {
     /// The mistakes in its syntax, its types or its literals.
     pub fn compile(&self, source: &str) -> Result<Program, CompileError> {
         let mut program = Program::parse(source)?;
-        let mut issues = check::check(&mut program.tree, self);
+        let mut issues = with_stack(|| check::check(&mut program.tree, self));
         if issues.is_empty() {
-            issues = literals::check(&program.tree);
+            issues = with_stack(|| literals::check(&program.tree));
         }
         if issues.is_empty() { Ok(program) } else { Err(CompileError::new(source, issues)) }
     }
@@ -91,7 +91,8 @@ impl Program {
     /// # Errors
     /// A mistake in its syntax.
     pub fn parse(source: &str) -> Result<Self, CompileError> {
-        let tree = parser::parse(source).map_err(|issue| CompileError::new(source, vec![issue]))?;
+        let tree = with_stack(|| parser::parse(source))
+            .map_err(|issue| CompileError::new(source, vec![issue]))?;
         Ok(Self { source: source.to_owned(), tree })
     }
 
@@ -110,7 +111,7 @@ impl Program {
     /// The most that a compiled expression may cost, by Kubernetes' estimate, if all its variables have this schema.
     #[must_use]
     pub fn estimated_cost(&self, schema: &Schema) -> u64 {
-        estimate::cost(&self.tree, schema)
+        with_stack(|| estimate::cost(&self.tree, schema))
     }
 
     /// Evaluates it, and takes its cost from the budget.
@@ -118,8 +119,15 @@ impl Program {
     /// # Errors
     /// An operation failed, it cost too much, or it needs a decision of the authorizer.
     pub fn evaluate(&self, activation: &Activation, budget: &mut Budget) -> Result<Value, Error> {
-        interpret::evaluate(&self.tree, activation, budget)
+        with_stack(|| interpret::evaluate(&self.tree, activation, budget))
     }
+}
+
+/// Runs a pass over an expression, on a new stack if this one is short. Without optimization, the deepest expression takes
+/// almost 1 MiB.
+fn with_stack<T>(pass: impl FnOnce() -> T) -> T {
+    const NEEDED: usize = 1536 << 10;
+    stacker::maybe_grow(NEEDED, 2 * NEEDED, pass)
 }
 
 impl fmt::Display for Program {

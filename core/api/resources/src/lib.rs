@@ -6,6 +6,7 @@
 //!
 //! | part | job |
 //! |---|---|
+//! | `stack` | gives deep recursion a larger stack |
 //! | `confusable`, `field` | say what is wrong with a field |
 //! | `timestamp`, `expression` | read times and CEL expressions |
 //! | `incarnation` | keeps a client from servers from before a restore |
@@ -71,6 +72,7 @@ pub mod patch;
 pub mod pod;
 pub mod policy;
 pub mod schema;
+mod stack;
 #[cfg(test)]
 mod tests;
 pub mod timestamp;

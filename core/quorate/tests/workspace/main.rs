@@ -3,6 +3,7 @@
 mod builds;
 mod durability;
 mod layering;
+mod manifests;
 mod modules;
 mod packages;
 mod security;

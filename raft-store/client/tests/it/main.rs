@@ -7,6 +7,7 @@ mod conformance;
 mod coordination;
 mod jobs;
 mod leader;
+mod nesting;
 mod servers;
 mod watching;
 

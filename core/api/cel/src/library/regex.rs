@@ -14,6 +14,8 @@ pub(crate) const LITERAL_BYTES: usize = 16 << 20;
 pub(crate) const COMPUTED_BYTES: usize = 1 << 20;
 /// How many computed patterns an evaluation keeps.
 pub(crate) const MAX_CACHED: usize = 64;
+/// The stack for compiling. Without optimization, the 250 levels that `regex` accepts take more than 2 MiB.
+const STACK_BYTES: usize = 8 << 20;
 
 #[rustfmt::skip]
 pub(super) const TABLE: Table = &[
@@ -53,7 +55,9 @@ pub(crate) fn check(pattern: &str) -> Result<()> {
 }
 
 fn build(pattern: &str, max_bytes: usize) -> Result<Regex, regex::Error> {
-    RegexBuilder::new(pattern).octal(true).size_limit(max_bytes).build()
+    stacker::grow(STACK_BYTES, || {
+        RegexBuilder::new(pattern).octal(true).size_limit(max_bytes).build()
+    })
 }
 
 fn invalid(reason: &str) -> Error {

@@ -2,6 +2,7 @@
 
 use super::split::{Chunk, split};
 use super::{Fault, ManifestError};
+use crate::stack::on_large_stack;
 use crate::{FieldError, Object, confusable};
 use quorate_types::limits::MAX_MANIFEST_BYTES;
 use serde_json::Value;
@@ -160,7 +161,8 @@ fn yaml(chunk: Chunk<'_>, duplicates: DuplicateKeyPolicy) -> Result<Value, (usiz
         legacy_octal_numbers: true,
         with_snippet: false,
     };
-    let parsed = serde_saphyr::from_str_with_options(chunk.text, options).map_err(|error| {
+    let parsed = on_large_stack(|| serde_saphyr::from_str_with_options(chunk.text, options));
+    let parsed = parsed.map_err(|error| {
         let within = error.location().and_then(|at| usize::try_from(at.line()).ok());
         let line = chunk.line + within.filter(|line| *line > 0).map_or(0, |line| line - 1);
         if let serde_saphyr::Error::DuplicateMappingKey { key, .. } = &error {

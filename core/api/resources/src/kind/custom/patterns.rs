@@ -1,5 +1,6 @@
 //! The regular expressions of a schema, each compiled when it is first needed.
 
+use crate::stack::on_large_stack;
 use quorate_seams::sync::Mutex;
 use quorate_types::re2::translate;
 use regex::Regex;
@@ -34,7 +35,7 @@ pub(super) fn fault(pattern: &str) -> Option<String> {
 
 fn compile(pattern: &str) -> Result<Regex, regex::Error> {
     let pattern = translate(pattern, false).map_err(|why| regex::Error::Syntax(why.to_owned()))?;
-    regex::RegexBuilder::new(&pattern).octal(true).size_limit(SIZE).build()
+    on_large_stack(|| regex::RegexBuilder::new(&pattern).octal(true).size_limit(SIZE).build())
 }
 
 #[cfg(test)]

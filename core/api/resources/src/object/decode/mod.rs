@@ -12,6 +12,7 @@ pub(crate) use value::Fields;
 
 use crate::field::Path;
 use crate::ownership::ManagedFields;
+use crate::stack::on_large_stack;
 use crate::{FieldError, Metadata, Object};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -53,8 +54,11 @@ fn from_parts<T: DeserializeOwned>(
     metadata: &Value,
     fields: Fields,
 ) -> Result<T, FieldError> {
-    T::deserialize(source::ObjectSource { object, metadata, fields })
-        .map_err(DecodeError::into_field_error)
+    let decode = || T::deserialize(source::ObjectSource { object, metadata, fields });
+    // A schema is the only recursive type of Kubernetes.
+    let has_schema = object.kind == "CustomResourceDefinition";
+    let decoded = if has_schema { on_large_stack(decode) } else { decode() };
+    decoded.map_err(DecodeError::into_field_error)
 }
 
 #[cfg(test)]
