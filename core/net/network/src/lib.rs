@@ -34,7 +34,7 @@
 //! Policies, the table and the proxy need Linux. The assignment of addresses also compiles on macOS, for control planes in tests.
 #![cfg_attr(
     not(target_os = "linux"),
-    allow(dead_code, reason = "only the proxy uses some helpers")
+    allow(dead_code, unreachable_pub, reason = "only the proxy uses some helpers")
 )]
 
 mod error;

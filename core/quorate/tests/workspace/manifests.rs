@@ -12,6 +12,7 @@ const WITHOUT_TESTS: &[(&str, &[&str])] = &[
     ("mini-kube", &["wasm"]),
     ("quorate", &["dashboard", "docker", "kube", "oci", "plugins", "s3", "wasm"]),
     ("quorate-client", &["tls"]),
+    ("quorate-runtime", &["s3"]),
 ];
 
 fn text(value: &Value) -> &str {

@@ -15,6 +15,7 @@ use quorate_seams::{Seams, timeout};
 use quorate_tls::Verifier;
 use rustls::ClientConfig;
 use rusty_s3::{Bucket, Credentials, Method, S3Action};
+#[cfg(target_os = "linux")]
 use socket2::SockRef;
 use std::convert::Infallible;
 use std::fmt::Display;
@@ -34,6 +35,7 @@ const MAX_TEXT_BYTES: usize = 8 << 20;
 /// A body is handed to the connection in pieces of this size, each of which counts as progress.
 const CHUNK_BYTES: usize = 8 << 10;
 /// How much the kernel may hold that it has not sent yet. By default, megabytes would seem to have left at once.
+#[cfg(target_os = "linux")]
 const UNSENT_BYTES: u32 = 128 << 10;
 /// The only namespace that `rusty-s3` reads.
 const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
