@@ -7,6 +7,10 @@
 //!
 //! The program only parses arguments. The crate `quorate` does everything else.
 //! `mini-kube --help` lists the commands.
+//!
+//! # Features
+//!
+//! - `wasm`: Also runs WebAssembly pods.
 
 mod agent;
 mod allocator;

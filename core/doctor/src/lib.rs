@@ -13,6 +13,11 @@
 //! assert!(report.is_ok(), "{report}");
 //! # }
 //! ```
+//!
+//! # Features
+//!
+//! - `docker`: Checks a container engine.
+//! - `process`: Checks the control groups, which limit process pods.
 
 mod clock;
 mod disk;

@@ -26,6 +26,24 @@
 //!
 //! There is no global state: several clusters can run in one process. Everything that a cluster starts stops with it,
 //! except pods: they keep running, and the next start adopts them.
+//!
+//! # Features
+//!
+//! - `raft` (default): Replicated store: openraft, RocksDB and gRPC.
+//! - `ring`: TLS by rustls' provider for *ring*.
+//! - `aws-lc-rs`: TLS by rustls' provider for AWS-LC. It wins over `ring`.
+//! - `s3`: Backups to S3, and restores from there.
+//! - `process` (default): Pods as plain processes.
+//! - `wasm`: Pods as WebAssembly: wasmtime.
+//! - `oci`: Pods as containers without a daemon, by crun or runc.
+//! - `plugins`: Stock CSI drivers and device plugins, at the sockets of a kubelet.
+//! - `docker`: Pods as containers of a Docker Engine.
+//! - `server`: The Kubernetes API over HTTP, for kubectl: TLS, certificates, service accounts and roles; Ingresses;
+//!   servers and nodes that join with a token.
+//! - `dashboard`: A page at /dashboard/ of the API: nodes, workloads, logs, terminals, and why a pod does not run.
+//! - `kube`: A client of kube-rs for the cluster, without a network.
+//! - `simulated`: Simulated nodes, thousands if need be, which exist only as objects.
+//! - `worker`: A node with a process of its own, which is a client of the HTTP API.
 
 mod addon;
 #[cfg(feature = "server")]

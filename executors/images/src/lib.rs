@@ -16,6 +16,10 @@
 //! - The same content is never fetched twice at the same time, and never if it is already on disk.
 //! - A login is sent only to its registry or to the token server that the registry names, and
 //!   only over TLS or loopback.
+//!
+//! # Features
+//!
+//! - `layers`: Container images, unpacked for overlayfs or searched for a WebAssembly module.
 
 mod blobs;
 mod digest;

@@ -28,6 +28,10 @@
 //! assert_eq!((key, value), (&b"apple"[..], &b"green"[..]));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! # Features
+//!
+//! - `fuzzing`: Entry points for Quorate's fuzz targets.
 
 mod database;
 mod error;

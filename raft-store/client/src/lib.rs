@@ -29,6 +29,10 @@
 //! ```
 //!
 //! [`Store`]: quorate_store::Store
+//!
+//! # Features
+//!
+//! - `tls`: TLS towards the servers, with the roots of the caller.
 
 mod errors;
 mod keyspace;

@@ -4,6 +4,11 @@
 //! A [`MemberLauncher`] starts members in a data directory with a [`Layout`], and a
 //! [`FailoverStore`] sends requests to any of them that answers. An `Autopilot` finds or founds a cluster from seeds, and runs
 //! a member only while that cluster needs its vote. Nothing here knows objects or nodes.
+//!
+//! # Features
+//!
+//! - `raft`: Members on disk, replicated with Raft.
+//! - `s3`: Backups in S3.
 
 // The future that starts a member contains the futures of every layer below it.
 #![recursion_limit = "256"]

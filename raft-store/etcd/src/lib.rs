@@ -43,6 +43,12 @@
 //! member.shutdown().await?;
 //! # Ok(()) }
 //! ```
+//!
+//! # Features
+//!
+//! - `ring`: TLS by rustls' provider for *ring*.
+//! - `aws-lc-rs`: TLS by rustls' provider for AWS-LC. It wins over `ring`.
+//! - `programs` (default): The programs `quorate-etcd` and `quorate-etcdutl`.
 
 mod calls;
 mod codec;

@@ -36,6 +36,10 @@
 //! assert_eq!(log.state().last, Some(id));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! # Features
+//!
+//! - `fuzzing`: Entry points for Quorate's fuzz targets.
 
 mod error;
 pub mod format;

@@ -41,6 +41,10 @@
 //! assert_eq!(tickets.execute("builds".to_owned()).await?, Ok(1));
 //! # Ok(()) }
 //! ```
+//!
+//! # Features
+//!
+//! - `raft`: Machines on the members of the replicated store.
 
 mod announcement;
 mod apply;

@@ -27,6 +27,10 @@
 //! member.shutdown().await?;
 //! # Ok(()) }
 //! ```
+//!
+//! # Features
+//!
+//! - `node` (default): A member as a process runs it: data directory, RocksDB, gRPC between members.
 
 mod authorized;
 #[cfg(feature = "node")]

@@ -59,6 +59,11 @@
 //! assert_eq!(found.kvs[0].value, "hello");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! # Features
+//!
+//! - `rocks` (default): The state database in production. Without it there is only the one in memory.
+//! - `fuzzing`: Entry points for Quorate's fuzz targets.
 
 mod apply;
 mod auth;

@@ -39,6 +39,10 @@
 //! | only committed entries are applied, and none is left out | `Applier::apply` |
 //!
 //! Log and state check their own invariants, see [`quorate_log`] and [`quorate_mvcc`].
+//!
+//! # Features
+//!
+//! - `fuzzing`: Entry points for Quorate's fuzz targets.
 
 // The future that starts consensus contains openraft's futures, which nest deeply.
 #![recursion_limit = "256"]

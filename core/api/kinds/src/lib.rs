@@ -34,6 +34,10 @@
 //! assert_eq!(typed.spec.unwrap().restart_policy.as_deref(), Some("Always"));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! # Features
+//!
+//! - `schemas`: The OpenAPI schemas of the built-in kinds, for servers: texts of several megabytes.
 
 mod address;
 mod amounts;

@@ -51,6 +51,11 @@
 //! assert_eq!(created.decode::<Site>()?.spec.domain, "example.com");
 //! # Ok::<(), quorate_resources::Error>(()) }).unwrap();
 //! ```
+//!
+//! # Features
+//!
+//! - `kubernetes`: Implements `Kind` for the types of `k8s-openapi`.
+//! - `rules`: Evaluates the CEL rules of kinds that are defined at run time; without it they are ignored.
 
 pub mod canonical;
 pub mod confusable;

@@ -36,6 +36,12 @@
 //! server.stop().await;
 //! # Ok::<(), std::io::Error>(()) }).unwrap();
 //! ```
+//!
+//! # Features
+//!
+//! - `dashboard`: A page at /dashboard/ that shows the cluster, and why pods do not run.
+//! - `fuzzing`: Entry points for Quorate's fuzz targets.
+//! - `kube`: A client of kube-rs on the API, without a network.
 
 pub mod access;
 mod api;

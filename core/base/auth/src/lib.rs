@@ -29,6 +29,12 @@
 //! assert!(state.check_write(&alice, &KeyRange::Key("app/config".into())).is_err());
 //! # Ok::<(), quorate_store::AuthError>(())
 //! ```
+//!
+//! # Features
+//!
+//! - `passwords`: Hashing and comparing passwords as etcd stores them.
+//! - `encryption`: Sealing of values that are stored.
+//! - `jwt`: Signed tokens, and requests for certificates.
 
 mod caller;
 pub mod certificate;

@@ -14,6 +14,10 @@
 //! page.histogram("job_seconds", "How long they took.", &took.read());
 //! assert!(page.into_text().contains("job_seconds_bucket{le=\"0.01\"} 1\n"));
 //! ```
+//!
+//! # Features
+//!
+//! - `terminal`: `draw_progress`, which shows progress on a terminal.
 
 mod histogram;
 mod legacy;

@@ -14,6 +14,10 @@
 //! clock.advance(Duration::from_secs(3600));
 //! assert_eq!(clock.now() - before, Duration::from_secs(3600));
 //! ```
+//!
+//! # Features
+//!
+//! - `mutants`: Switches for deliberate bugs, which the simulations must find. Never turn it on in production.
 
 mod backoff;
 mod clock;

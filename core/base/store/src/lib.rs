@@ -17,6 +17,10 @@
 //! assert_eq!(found.kvs[0].value, "hello");
 //! # Ok::<(), quorate_store::Error>(()) }).unwrap();
 //! ```
+//!
+//! # Features
+//!
+//! - `conformance`: The conformance suite, for authors of stores.
 
 mod auth;
 mod auto_compaction;

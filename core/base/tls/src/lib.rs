@@ -1,5 +1,10 @@
 //! What all TLS connections of Quorate share: the crypto provider, the configurations built on it, and the
 //! [`Verifier`], which judges certificates as Go does.
+//!
+//! # Features
+//!
+//! - `ring`: TLS by rustls' provider for *ring*.
+//! - `aws-lc-rs`: TLS by rustls' provider for AWS-LC. It wins over `ring`.
 
 mod certificate;
 mod cluster;

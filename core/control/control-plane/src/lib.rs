@@ -4,6 +4,10 @@
 //!
 //! Invariant: every member has a control plane, but only the one beside the leader is active. A write of a deposed one
 //! carries the old term, and the store rejects it.
+//!
+//! # Features
+//!
+//! - `metrics-server`: Metrics for autoscalers from a server of the custom and external metrics APIs.
 
 mod application;
 mod control_plane;

@@ -29,6 +29,10 @@
 //! let names: Vec<_> = all(ControllerOptions::default()).iter().map(|one| one.name()).collect();
 //! assert!(names.contains(&"deployment") && names.contains(&"garbage"));
 //! ```
+//!
+//! # Features
+//!
+//! - `policies`: Checking the types in ValidatingAdmissionPolicies; it needs CEL and the schemas of all kinds.
 
 mod admission;
 mod admissionpolicy;

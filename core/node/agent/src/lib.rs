@@ -45,6 +45,12 @@
 //! let seconds: Vec<u64> = (0..4).map(|ends| back_off.delay(ends).as_secs()).collect();
 //! assert_eq!(seconds, [1, 2, 4, 8]);
 //! ```
+//!
+//! # Features
+//!
+//! - `fuzzing`: Entry points for Quorate's fuzz targets.
+//! - `plugins`: The sockets at which CSI drivers and device plugins register with a kubelet.
+//! - `rcgen`: Generated certificates, for the network backend `tls`.
 
 mod agent;
 mod base;

@@ -3,6 +3,10 @@
 //!
 //! A node with a process of its own runs a [`NodeServer`], and API servers call it with
 //! a [`NodeClient`]: directly, or through the [`Tunnels`] that nodes open to them.
+//!
+//! # Features
+//!
+//! - `server`: Answers an API server's requests about pods, wherever they run.
 
 mod authentication;
 mod client;

@@ -32,6 +32,10 @@
 //! assert_eq!(status.ready_replicas, Some(3));
 //! # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 //! ```
+//!
+//! # Features
+//!
+//! - `cluster`: `ControlPlane::from_cluster`, for applications that link `quorate`.
 
 mod builder;
 #[cfg(feature = "cluster")]
