@@ -23,11 +23,11 @@ fn output(command: &mut Command) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Cargo as a user runs it, without the feature unification of this build. It is offline: the build has downloaded the
-/// dependencies for this platform, and no others.
+/// Cargo as a user runs it, without the feature unification of this build. After a build of this package alone, it
+/// downloads the dependencies of the others.
 fn cargo(command: &str) -> Command {
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.args([command, "--offline"]).current_dir(here("."));
+    cargo.arg(command).current_dir(here("."));
     cargo.env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION");
     cargo
 }

@@ -1,6 +1,7 @@
 //! What users install without a checkout: published packages, and programs that `cargo install` builds.
 
 use crate::{cargo, here, metadata, output};
+use quorate_test_support::on_path;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -85,6 +86,9 @@ fn included(dir: &Path) -> Vec<PathBuf> {
 /// other. `.ci/outside packages` also compiles and runs a program from them.
 #[test]
 fn published_crates_are_packages_that_fit_together() {
+    let Some(()) = on_path(&["python3"]) else { return };
+    // This downloads all dependencies, so that the program can be resolved offline.
+    metadata(&[]);
     let dir = tempfile::tempdir().expect("a directory");
     let (crates, program) = (dir.path().join("crates"), dir.path().join("program"));
     output(Command::new(here("../../.ci/packages")).arg(&crates));
@@ -98,6 +102,7 @@ fn published_crates_are_packages_that_fit_together() {
     fs::copy(here("../../Cargo.lock"), program.join("Cargo.lock")).expect("versions");
 
     let mut cargo = cargo("metadata");
+    cargo.arg("--offline");
     cargo.args(["--format-version", "1", "--filter-platform", &crate::host(), "--config"]);
     let found = output(cargo.arg(crates.join("config.toml")).current_dir(&program));
     let found: Value = serde_json::from_str(&found).expect("cargo metadata prints JSON");
