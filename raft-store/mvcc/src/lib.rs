@@ -16,7 +16,7 @@
 //! | `layout`, `codec` | encode what is stored, and what is sent |
 //! | `db`, `overlay`, `index` | store the history, and find keys in it |
 //! | `read`, `page`, `hash`, `auth` | read ranges, checksums, users and roles |
-//! | `leader_machine`, `machine`, `digest`, `digest_log`, `options` | the application's commands, and options |
+//! | `gaps`, `leader_machine`, `machine`, `digest`, `digest_log`, `options` | the application's commands, and options |
 //! | `apply` | turns entries into one batch of writes |
 //! | `cache`, `published` | what readers see |
 //! | `watch` | delivers events |

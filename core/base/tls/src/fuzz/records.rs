@@ -10,7 +10,7 @@ use rustls::{ClientConfig, ClientConnection, Connection, Error, ServerConfig, Se
 use std::io::{Read, Write};
 use std::sync::Arc;
 
-const CHAIN: &[u8] = include_bytes!("../../../../../fuzz/corpus/chain/valid");
+const CHAIN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../fuzz/corpus/chain/valid");
 
 /// The first four bytes choose a cipher suite, a key exchange, a byte of the records and the bits to
 /// flip in it. The rest is the data.
@@ -38,7 +38,7 @@ pub(super) fn compare(input: &[u8]) {
 }
 
 fn connect(client: CryptoProvider, server: CryptoProvider) -> (Connection, Connection) {
-    let [.., certificate] = chain::signed(CHAIN).unwrap();
+    let [.., certificate] = chain::signed(&std::fs::read(CHAIN).unwrap()).unwrap();
     let server = ServerConfig::builder_with_provider(server.into())
         .with_safe_default_protocol_versions()
         .unwrap()
