@@ -152,8 +152,8 @@ impl Link {
             let member = self.node.label(self.target);
             let what = if lane == Lane::Snapshot { "snapshots for" } else { "calls to" };
             tracing::warn!(
-                "{what} member {member} have failed for {} s: {error}; if its data is lost, \
-                 remove it (`member remove`) and let it join again",
+                "{what} member {member} have failed for {} s: {error}; if its data is lost and \
+                 the cluster does not replace voters by itself, remove it and let it join again",
                 lasted.as_secs()
             );
         }
