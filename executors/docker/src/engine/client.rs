@@ -103,25 +103,23 @@ impl Client {
         Ok(found.await?.log_path.and_then(|path| LogReader::open(path.into()).ok()))
     }
 
-    /// bollard drops the version from its requests, for which an engine answers with its newest API.
     fn connect(&self, version: &ClientVersion) -> EngineResult<Docker> {
-        let prefix = format!("/v{}.{}", version.major_version, version.minor_version);
-        Ok(self.connect_unversioned()?.with_request_modifier(move |mut request| {
+        let lost = || EngineError::Lost(format!("{} is not UTF-8", self.socket.display()));
+        let path = self.socket.to_str().ok_or_else(lost)?;
+        Docker::connect_with_unix(path, RESPONSE_TIMEOUT_SECS, version).map_err(fault)
+    }
+
+    /// An engine refuses a request with a version that it does not know, even the one for its version.
+    fn connect_unversioned(&self) -> EngineResult<Docker> {
+        Ok(self.connect(API_DEFAULT_VERSION)?.with_request_modifier(|mut request| {
             let mut parts = request.uri().clone().into_parts();
-            let versioned =
-                parts.path_and_query.map(|path| format!("{prefix}{}", unversioned(path.as_str())));
-            parts.path_and_query = versioned.and_then(|path| path.parse().ok());
+            parts.path_and_query =
+                parts.path_and_query.and_then(|path| unversioned(path.as_str()).parse().ok());
             if let Ok(uri) = parts.try_into() {
                 *request.uri_mut() = uri;
             }
             request
         }))
-    }
-
-    fn connect_unversioned(&self) -> EngineResult<Docker> {
-        let lost = || EngineError::Lost(format!("{} is not UTF-8", self.socket.display()));
-        let path = self.socket.to_str().ok_or_else(lost)?;
-        Docker::connect_with_unix(path, RESPONSE_TIMEOUT_SECS, API_DEFAULT_VERSION).map_err(fault)
     }
 }
 

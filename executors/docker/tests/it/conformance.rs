@@ -15,6 +15,7 @@ use std::sync::Arc;
 /// An archive of an image, as the engine writes it.
 async fn archive(image: &str) -> Bytes {
     let docker = Docker::connect_with_unix(&socket(), 120, API_DEFAULT_VERSION).unwrap();
+    let docker = docker.negotiate_version().await.unwrap();
     let pieces: Vec<Bytes> = docker
         .export_image(image, None::<ExportImageOptions>)
         .map(|piece| piece.unwrap())
