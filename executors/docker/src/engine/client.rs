@@ -14,9 +14,9 @@ use bollard::container::LogOutput;
 use bollard::exec::{CreateExecOptions, ResizeExecOptions, StartExecOptions, StartExecResults};
 use bollard::query_parameters::{
     AttachContainerOptions, CreateContainerOptions, CreateImageOptions, EventsOptions,
-    ImportImageOptions, InspectContainerOptions, InspectImageOptions, KillContainerOptions,
-    ListContainersOptions, ListImagesOptions, LogsOptions, RemoveContainerOptions,
-    RemoveImageOptions, ResizeContainerTTYOptions, StartContainerOptions, StatsOptions,
+    ImportImageOptions, InspectContainerOptions, KillContainerOptions, ListContainersOptions,
+    ListImagesOptions, LogsOptions, RemoveContainerOptions, RemoveImageOptions,
+    ResizeContainerTTYOptions, StartContainerOptions, StatsOptions,
 };
 use bollard::{API_DEFAULT_VERSION, ClientVersion, Docker, body_full};
 use bytes::Bytes;
@@ -103,23 +103,25 @@ impl Client {
         Ok(found.await?.log_path.and_then(|path| LogReader::open(path.into()).ok()))
     }
 
+    /// bollard drops the version from its requests, for which an engine answers with its newest API.
     fn connect(&self, version: &ClientVersion) -> EngineResult<Docker> {
-        let lost = || EngineError::Lost(format!("{} is not UTF-8", self.socket.display()));
-        let path = self.socket.to_str().ok_or_else(lost)?;
-        Docker::connect_with_unix(path, RESPONSE_TIMEOUT_SECS, version).map_err(fault)
-    }
-
-    /// An engine refuses a request with a version that it does not know, even the one for its version.
-    fn connect_unversioned(&self) -> EngineResult<Docker> {
-        Ok(self.connect(API_DEFAULT_VERSION)?.with_request_modifier(|mut request| {
+        let prefix = format!("/v{}.{}", version.major_version, version.minor_version);
+        Ok(self.connect_unversioned()?.with_request_modifier(move |mut request| {
             let mut parts = request.uri().clone().into_parts();
-            parts.path_and_query =
-                parts.path_and_query.and_then(|path| unversioned(path.as_str()).parse().ok());
+            let versioned =
+                parts.path_and_query.map(|path| format!("{prefix}{}", unversioned(path.as_str())));
+            parts.path_and_query = versioned.and_then(|path| path.parse().ok());
             if let Ok(uri) = parts.try_into() {
                 *request.uri_mut() = uri;
             }
             request
         }))
+    }
+
+    fn connect_unversioned(&self) -> EngineResult<Docker> {
+        let lost = || EngineError::Lost(format!("{} is not UTF-8", self.socket.display()));
+        let path = self.socket.to_str().ok_or_else(lost)?;
+        Docker::connect_with_unix(path, RESPONSE_TIMEOUT_SECS, API_DEFAULT_VERSION).map_err(fault)
     }
 }
 
@@ -156,12 +158,7 @@ impl Engine for Client {
     }
 
     async fn image(&self, image: &str) -> EngineResult<Option<Image>> {
-        let found = self
-            .docker()
-            .await?
-            .inspect_image(image, None::<InspectImageOptions>)
-            .await
-            .map_err(fault);
+        let found = self.docker().await?.inspect_image(image).await.map_err(fault);
         let Some(found) = unless_missing(found)? else { return Ok(None) };
         let user = found.config.and_then(|config| config.user).unwrap_or_default();
         let bytes = found.size.and_then(|size| u64::try_from(size).ok()).unwrap_or_default();
@@ -244,7 +241,7 @@ impl Engine for Client {
             {
                 Err(EngineError::Refused(reason))
             }
-            started => started.map(drop),
+            started => started,
         }
     }
 

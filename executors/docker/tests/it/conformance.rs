@@ -1,7 +1,6 @@
 //! The conformance suite for executors.
 
 use crate::bench::{Bench, clear, socket};
-use bollard::query_parameters::ExportImageOptions;
 use bollard::{API_DEFAULT_VERSION, Docker};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -15,12 +14,7 @@ use std::sync::Arc;
 /// An archive of an image, as the engine writes it.
 async fn archive(image: &str) -> Bytes {
     let docker = Docker::connect_with_unix(&socket(), 120, API_DEFAULT_VERSION).unwrap();
-    let docker = docker.negotiate_version().await.unwrap();
-    let pieces: Vec<Bytes> = docker
-        .export_image(image, None::<ExportImageOptions>)
-        .map(|piece| piece.unwrap())
-        .collect()
-        .await;
+    let pieces: Vec<Bytes> = docker.export_image(image).map(|piece| piece.unwrap()).collect().await;
     pieces.concat().into()
 }
 

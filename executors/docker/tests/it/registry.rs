@@ -1,7 +1,6 @@
 //! Pulls from a registry on loopback that requires a login.
 
 use crate::bench::Bench;
-use bollard::query_parameters::InspectImageOptions;
 use bollard::{API_DEFAULT_VERSION, Docker};
 use quorate_conformance::Probe;
 use quorate_docker::{DockerExecutor, DockerOptions};
@@ -113,10 +112,10 @@ pub(crate) async fn former_images_are_removed(bench: &Bench, dir: &Path, port: u
     let first = registry.push(dir, "first");
     executor.pull(image, &Pull::default()).await.unwrap_err();
     executor.pull(image, &login).await.unwrap();
-    let had = docker.inspect_image(&first, None::<InspectImageOptions>).await.is_ok();
+    let had = docker.inspect_image(&first).await.is_ok();
     registry.push(dir, "second");
     executor.pull(image, &login).await.unwrap();
-    let has = docker.inspect_image(&first, None::<InspectImageOptions>).await.is_ok();
+    let has = docker.inspect_image(&first).await.is_ok();
     let repo = image.strip_suffix(":latest").map(str::to_owned);
     let tag = bollard::query_parameters::TagImageOptions { repo, tag: Some("mine".to_owned()) };
     docker.tag_image(image, Some(tag)).await.unwrap();
