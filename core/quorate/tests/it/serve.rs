@@ -9,7 +9,7 @@ use quorate::agent::csi::{
 };
 use quorate::types::{GroupKind, ObjectKey};
 use quorate::{Cluster, ServeOptions, TlsFiles, Worker, async_trait};
-use quorate_test_support::built;
+use quorate_test_support::{built, eventually};
 use quorate_tls::{AnyServer, client_builder};
 use rustls::client::WantsClientCert;
 use rustls::pki_types::pem::PemObject;
@@ -88,7 +88,9 @@ async fn an_address_is_enough_for_get_logs_and_exec() {
     let address = cluster.api_address().unwrap();
     let pods = get(address, "/api/v1/namespaces/default/pods").await;
     assert!(pods.starts_with("HTTP/1.1 200 OK") && pods.contains(r#""name":"web""#), "{pods}");
-    says(get(address, "/api/v1/namespaces/default/pods/web/log").await, "ready to serve");
+    let path = "/api/v1/namespaces/default/pods/web/log";
+    eventually("the pod has printed", async || get(address, path).await.contains("ready to serve"))
+        .await;
     exec(address, "web", "command=/bin/echo&command=hello", "hello\n").await;
     let metrics = get(address, "/metrics").await;
     assert!(metrics.contains("\nquorate_cluster_version{member="), "{metrics}");
@@ -218,7 +220,10 @@ async fn tls_admits_only_the_administrator_and_joined_nodes() {
     let worker = worker.join([cluster.api_url().unwrap()], &token).await.unwrap();
     cluster.apply("web.yaml", &pod("web", "far")).await.unwrap();
     runs(&cluster, "web").await;
-    let log = ask_as(true, "/api/v1/namespaces/default/pods/web/log").await;
+    let path = "/api/v1/namespaces/default/pods/web/log";
+    eventually("the pod has printed", async || ask_as(true, path).await.contains("ready to serve"))
+        .await;
+    let log = ask_as(true, path).await;
     assert!(log.contains("ready to serve") && log.ends_with("0\r\n\r\n"), "{log}");
     // The node has given this log to the server, but gives it to nobody else. Its own certificate is signed by the
     // cluster's authority, but not for a server.
