@@ -115,6 +115,7 @@ pub(crate) fn wipe(cluster: &Cluster, host: Host) {
     drop_process(cluster, host);
     remove_dir(&data_dir(cluster, host)).expect("temporary files can be removed");
     cluster.state(host, |state| state.has_joined = false);
+    cluster.history.lock().lose_disk(host);
 }
 
 /// Takes a host away for good.

@@ -4,11 +4,14 @@
 //! a value twice, or go back.
 
 use quorate_runtime::ClusterId;
+use quorate_seams::Host;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub(crate) struct History {
     current: Option<ClusterId>,
+    /// The hosts that have run a member, and still have their disks.
+    hosts: BTreeSet<Host>,
     /// The clusters that a restore has replaced.
     superseded: BTreeSet<ClusterId>,
     /// The values that each cluster's counter has returned.
@@ -16,7 +19,8 @@ pub(crate) struct History {
 }
 
 impl History {
-    pub(crate) fn add_cluster(&mut self, id: ClusterId) -> Result<(), String> {
+    pub(crate) fn add_member(&mut self, host: Host, id: ClusterId) -> Result<(), String> {
+        self.hosts.insert(host);
         if self.is_superseded(id) {
             return Ok(());
         }
@@ -25,6 +29,15 @@ impl History {
             return Err(format!("there are two clusters, {first} and {id}"));
         }
         Ok(())
+    }
+
+    /// If the only founder that has entered loses its disk before the cluster has answered anybody, nothing is left of that
+    /// founding, and the seeds may begin again.
+    pub(crate) fn lose_disk(&mut self, host: Host) {
+        self.hosts.remove(&host);
+        if self.hosts.is_empty() && self.counted.values().all(BTreeSet::is_empty) {
+            self.current = None;
+        }
     }
 
     pub(crate) fn supersede(&mut self) {

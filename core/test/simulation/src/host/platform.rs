@@ -58,7 +58,7 @@ impl Platform for SimPlatform {
         // A restore starts members at a port that nobody knows.
         if options.listen.port() != 0 {
             journal.log(self.host, format_args!("runs member {member}"));
-            if let Err(message) = history.lock().add_cluster(cluster) {
+            if let Err(message) = history.lock().add_member(self.host, cluster) {
                 journal.violation(Invariant::OneCluster, message);
             }
             net.connect(self.host, Listener { cluster, member, addr: address(self.host), inbound });
