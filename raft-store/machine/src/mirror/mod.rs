@@ -17,3 +17,4 @@ pub use snapshot::{Change, Snapshot};
 pub use stale::Stale;
 pub use tables::Tables;
 pub use updates::{Update, Updates};
+pub use view::View;
