@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn a_key_is_delayed_by_its_compute_time() {
-        let (mut pace, key) = (Pace::new(), "a");
+        let mut pace = Pace::new();
+        let key = "a";
         for (spent, rest) in [(0, 0), (1, 0), (40, 40), (9_000, 1_000)] {
             let spent = Duration::from_millis(spent);
             assert_eq!(pace.rest(&key, at(0), spent).time, Duration::from_millis(rest));
@@ -74,7 +75,8 @@ mod tests {
 
     #[test]
     fn only_the_key_that_loops_is_slowed_down_until_it_stops() {
-        let (mut pace, busy) = (Pace::new(), "busy");
+        let mut pace = Pace::new();
+        let busy = "busy";
         let rests: Vec<Rest> =
             (0..=HOT_LOOP_CALLS + 1).map(|_| pace.rest(&busy, at(5), Duration::ZERO)).collect();
         assert_eq!(rests.iter().filter(|rest| rest.loops).count(), 1, "it is told once");

@@ -16,7 +16,8 @@ impl ClusterBuilder {
         launcher: &dyn MemberLauncher,
         seams: &Seams,
     ) -> Result<PendingServer, Error> {
-        let (dir, shared) = (self.store.data_dir.clone(), self.peer_launcher.is_some());
+        let dir = self.store.data_dir.clone();
+        let shared = self.peer_launcher.is_some();
         if launcher.name_and_host().is_some() && self.agents > 0 {
             // These nodes are clients of the API, with certificates.
             if !self.serve.get_or_insert_with(|| ServeOptions::new("127.0.0.1:0").tls()).has_tls() {

@@ -54,7 +54,8 @@ impl Maintainer for StoreHandle {
 }
 
 async fn members(maintenance: &Maintenance<'_>) -> Value {
-    let (leader, running) = (maintenance.leader(), maintenance.any().ok());
+    let leader = maintenance.leader();
+    let running = maintenance.any().ok();
     let Some(own) = running.as_ref().and_then(|running| running.durable()) else {
         return json!([]);
     };

@@ -97,7 +97,8 @@ fn host_at(url: &str) -> Host {
 pub(crate) fn launcher(cluster: &Arc<Cluster>, host: Host) -> ServerLauncher {
     cluster.wan.reset(host);
     let (dir, mut state) = (data_dir(cluster, host), cluster.state());
-    let (disk, joins) = (Arc::new(MemberDisk::new(dir.join("member"))), state.server(host).joins);
+    let disk = Arc::new(MemberDisk::new(dir.join("member")));
+    let joins = state.server(host).joins;
     state.server(host).disk = Some(disk.clone());
     let join = joins.map(|other| advertised(other).api_url()).into_iter().collect();
     let platform =
