@@ -138,10 +138,20 @@ pub(crate) fn encode_kv(kv: KeyValue) -> Bytes {
 /// The user key and the metadata of a change in the history. Copies nothing.
 pub(crate) fn decode_head<'a>(
     rev_key: &[u8],
-    mut message: &'a [u8],
+    message: &'a [u8],
 ) -> Result<(&'a [u8], Head), Error> {
+    decode_change(rev_key, message).map(|(key, head, _)| (key, head))
+}
+
+/// As [`decode_head`], with the value.
+pub(crate) fn decode_change<'a>(
+    rev_key: &[u8],
+    mut message: &'a [u8],
+) -> Result<(&'a [u8], Head, &'a [u8]), Error> {
     let (change, tombstone) = parse_rev_key(rev_key)?;
-    let (mut key, mut head) = (&message[..0], Head { change, tombstone, ..Head::default() });
+    let mut head = Head { change, tombstone, ..Head::default() };
+    let mut key = &message[..0];
+    let mut value = key;
     let number = |rest: &mut &[u8]| decode_varint(rest).ok().map(u64::cast_signed);
     let bytes = |rest: &mut &'a [u8]| {
         let length = usize::try_from(number(rest)?).ok()?;
@@ -153,7 +163,8 @@ pub(crate) fn decode_head<'a>(
             (2, WireType::Varint) => head.created = Revision(number(rest)?),
             (4, WireType::Varint) => head.version = number(rest)?,
             (5, WireType::LengthDelimited) => {
-                head.value_bytes = bytes(rest)?.len().try_into().ok()?;
+                value = bytes(rest)?;
+                head.value_bytes = value.len().try_into().ok()?;
             }
             (6, WireType::Varint) => head.lease = LeaseId(number(rest)?),
             (tag, kind) => skip_field(kind, tag, rest, DecodeContext::default()).ok()?,
@@ -163,7 +174,7 @@ pub(crate) fn decode_head<'a>(
     while !message.is_empty() {
         field(&mut message).ok_or_else(|| damaged("a key-value pair", rev_key))?;
     }
-    Ok((key, head))
+    Ok((key, head, value))
 }
 
 /// Key of a lease in the family `lease`.

@@ -88,7 +88,7 @@ impl LeaderView<'_> {
                 return Ok(written.clone());
             }
             let Some(head) = self.applied.index.get(key) else { return Ok(None) };
-            Ok(Some(self.applied.key_value(head)?.value))
+            self.applied.value(key, head).map(Some)
         })
     }
 
@@ -128,8 +128,8 @@ impl LeaderView<'_> {
     fn get_other(&self, key: &[u8]) -> Option<Bytes> {
         let head = self.applied.index.get(key);
         self.reads.borrow_mut().insert(Bytes::copy_from_slice(key), modified(head));
-        let found = self.applied.key_value(head?);
-        self.or_fail(found.map(|kv| Some(kv.value)).map_err(Refusal::from))
+        let found = self.applied.value(key, head?);
+        self.or_fail(found.map(Some).map_err(Refusal::from))
     }
 
     fn scan(
@@ -152,7 +152,10 @@ impl LeaderView<'_> {
                 range.start.clone()..successor(&key)
             };
             match slot {
-                Slot::Applied(head) => found.push((key, self.applied.key_value(head)?.value)),
+                Slot::Applied(head) => {
+                    let value = self.applied.value(&key, head)?;
+                    found.push((key, value));
+                }
                 Slot::Pending(Some(value)) => found.push((key, value.clone())),
                 Slot::Pending(None) => passed = self.gaps.add(passed),
             }

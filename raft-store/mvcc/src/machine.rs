@@ -138,7 +138,7 @@ impl MachineView<'_> {
     /// The database failed.
     pub fn get(&self, key: &[u8]) -> Result<Option<KeyValue>, MachineError> {
         let head = self.keyspace.index.get(key);
-        self.reading(|| head.map(|head| self.keyspace.key_value(head)).transpose())
+        self.reading(|| head.map(|head| self.keyspace.key_value(key, head)).transpose())
     }
 
     /// Reads a range, now or at an old revision. [`RangeRequest::consistency`] is ignored, because

@@ -36,7 +36,9 @@ impl Published {
             return Ok(None);
         }
         let before = self.index.at(&kv.key, change.main.prev());
-        before.map(|head| Keyspace { view, index: &self.index }.key_value(head)).transpose()
+        before
+            .map(|head| Keyspace { view, index: &self.index }.key_value(&kv.key, head))
+            .transpose()
     }
 
     /// The first revision from `from` on that put or deleted a key.

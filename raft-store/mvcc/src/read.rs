@@ -77,7 +77,24 @@ impl Keyspace<'_> {
     }
 
     /// The key-value pair that a put has written.
-    pub(crate) fn key_value(self, head: Head) -> Result<KeyValue, Error> {
+    pub(crate) fn key_value(self, key: &[u8], head: Head) -> Result<KeyValue, Error> {
+        self.in_index(key, head).map_or_else(|| self.in_history(head), Ok)
+    }
+
+    /// The value that a put has written.
+    pub(crate) fn value(self, key: &[u8], head: Head) -> Result<Bytes, Error> {
+        match self.index.value(key, head) {
+            Some(value) => Ok(Bytes::copy_from_slice(value)),
+            None => Ok(self.in_history(head)?.value),
+        }
+    }
+
+    fn in_index(self, key: &[u8], head: Head) -> Option<KeyValue> {
+        let value = self.index.value(key, head)?;
+        Some(head.key_value(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)))
+    }
+
+    fn in_history(self, head: Head) -> Result<KeyValue, Error> {
         let key = put_key(head.change);
         decode(&key, self.view.value(Family::Rev, &key)?)
     }
@@ -93,8 +110,11 @@ impl Keyspace<'_> {
                 |(key, head): &Found<'_>| head.key_value(Bytes::copy_from_slice(key), Bytes::new());
             return Ok(found.iter().map(alone).collect());
         }
-        if let [(_, head)] = found {
-            return Ok(vec![self.key_value(*head)?]);
+        if let [(key, head)] = found {
+            return Ok(vec![self.key_value(key, *head)?]);
+        }
+        if let Some(kvs) = found.iter().map(|(key, head)| self.in_index(key, *head)).collect() {
+            return Ok(kvs);
         }
         let keys: Vec<_> = found.iter().map(|(_, head)| put_key(head.change)).collect();
         let keys: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();

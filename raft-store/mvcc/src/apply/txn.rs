@@ -221,19 +221,21 @@ fn unknown(op: &Op) -> Error {
 
 fn holds(state: Keyspace<'_>, compare: &Compare) -> Result<bool, Error> {
     let (decisive, mut last) = (bug("mvcc-compares-any-instead-of-all"), None);
-    state.index.scan(&compare.range, LATEST).visit(|_, head| {
-        last.insert(matches(state, head, compare)).as_ref().is_ok_and(|holds| *holds != decisive)
+    state.index.scan(&compare.range, LATEST).visit(|key, head| {
+        last.insert(matches(state, key, head, compare))
+            .as_ref()
+            .is_ok_and(|holds| *holds != decisive)
     });
     let by_value = matches!(compare.target, CompareTarget::Value(_));
-    last.unwrap_or_else(|| Ok(!by_value && matches(state, Head::default(), compare)?))
+    last.unwrap_or_else(|| Ok(!by_value && matches(state, b"", Head::default(), compare)?))
 }
 
-fn matches(state: Keyspace<'_>, head: Head, compare: &Compare) -> Result<bool, Error> {
+fn matches(state: Keyspace<'_>, key: &[u8], head: Head, compare: &Compare) -> Result<bool, Error> {
     let order = match &compare.target {
         CompareTarget::Version(version) => head.version.cmp(version),
         CompareTarget::CreateRevision(revision) => head.created.cmp(revision),
         CompareTarget::ModRevision(revision) => head.change.main.cmp(revision),
-        CompareTarget::Value(value) => state.key_value(head)?.value.cmp(value),
+        CompareTarget::Value(value) => state.value(key, head)?.cmp(value),
         CompareTarget::Lease(lease) => head.lease.cmp(lease),
     };
     Ok(match compare.op {

@@ -50,7 +50,7 @@ impl<'m, 'a> Writer<'m, 'a> {
         self.outdate(before.map_or(0, |before| before.size(&key)));
         let watched = self.machine.watched;
         let needed = before.filter(|_| watched || asked || ignore_value);
-        let prev_kv = needed.map(|before| self.keyspace().key_value(before)).transpose()?;
+        let prev_kv = needed.map(|before| self.keyspace().key_value(&key, before)).transpose()?;
         if let (true, Some(prev_kv)) = (ignore_value, &prev_kv) {
             value = prev_kv.value.clone();
         }
@@ -68,7 +68,7 @@ impl<'m, 'a> Writer<'m, 'a> {
             value_bytes: u32::try_from(value.len()).unwrap_or(u32::MAX),
             tombstone: false,
         };
-        let stored = encode_kv(head.key_value(key.clone(), value));
+        let stored = encode_kv(head.key_value(key.clone(), value.clone()));
         if watched {
             // The event refers to these bytes. A reference to the command's bytes would keep the
             // whole log entry in memory as long as the event.
@@ -82,7 +82,7 @@ impl<'m, 'a> Writer<'m, 'a> {
                 self.machine.state.put(Family::Lease, attachment, Bytes::new());
             }
         }
-        self.record(key, before, head, stored);
+        self.record(key, before, head, &value, stored);
         Ok(prev_kv.filter(|_| asked))
     }
 
@@ -107,7 +107,7 @@ impl<'m, 'a> Writer<'m, 'a> {
             self.detach(before.lease, &key);
             let head = Head { change: self.next_change(), tombstone: true, ..Head::default() };
             let stored = encode_tombstone(&key);
-            self.record(key, Some(before), head, stored);
+            self.record(key, Some(before), head, &[], stored);
         }
         Ok(if asked { prev_kvs } else { Vec::new() })
     }
@@ -140,7 +140,14 @@ impl<'m, 'a> Writer<'m, 'a> {
     }
 
     /// Adds a change to the history and its index.
-    fn record(&mut self, key: Bytes, before: Option<Head>, head: Head, stored: Bytes) {
+    fn record(
+        &mut self,
+        key: Bytes,
+        before: Option<Head>,
+        head: Head,
+        value: &[u8],
+        stored: Bytes,
+    ) {
         let Machine { state, index, written, meta, digest, .. } = &mut *self.machine;
         let rev = rev_key(head.change, head.tombstone);
         if let Some(Digest { checksum, .. }) = digest {
@@ -153,7 +160,7 @@ impl<'m, 'a> Writer<'m, 'a> {
             legacy::record(&mut state.batch, &key, (before, head), &stored);
         }
         state.batch.append(Family::Rev, rev, Some(stored));
-        index.push(&key, head);
+        index.push(&key, head, value);
         written.push(Written { key, head, before: before.map(|before| before.change) });
         self.changes += 1;
     }

@@ -123,7 +123,7 @@ impl Loader<'_> {
             legacy::record(&mut self.pending, &kv.key, (before, head), value);
         }
         self.pending.append(Family::Rev, key.to_vec(), Some(stored));
-        self.index.push(&kv.key, head);
+        self.index.push(&kv.key, head, &kv.value);
         self.loaded.changes += 1;
         if self.pending.bytes() >= CHUNK_BYTES { self.write() } else { Ok(()) }
     }

@@ -1,17 +1,20 @@
 //! The key index: every key in order, with the metadata of each of its changes that the history
 //! holds. As in etcd, it lives in memory and is built from the history when the state is opened.
 //!
-//! It answers everything that needs no value. A clone is a snapshot that shares all it can with the
-//! original, so readers and apply do not wait for each other.
+//! It answers everything that needs no value, and has the small [`values`] of state machines too. A
+//! clone is a snapshot that shares all it can with the original, so readers and apply do not wait for
+//! each other.
 //!
 //! Invariant: it lists exactly the changes in the family `rev` of the view that it belongs to.
 
 mod keys;
+mod packed;
 mod scan;
 #[cfg(test)]
 mod tests;
 mod totals;
 mod tree;
+mod values;
 mod versions;
 
 pub(crate) use scan::Scan;
@@ -19,7 +22,7 @@ pub(crate) use scan::Scan;
 use crate::Error;
 use crate::db::meta::IndexRecord;
 use crate::db::{Family, Step, View};
-use crate::layout::{Head, decode_head};
+use crate::layout::{Head, decode_change};
 use quorate_store::KeyRange;
 use quorate_types::Revision;
 use totals::Totals;
@@ -32,15 +35,17 @@ pub(crate) const LATEST: Revision = Revision(i64::MAX);
 pub(crate) struct Index {
     tree: Tree,
     totals: Totals,
+    /// Bytes of the [`values`]. Like the caches, they have a limit of their own beside the quota.
+    value_bytes: usize,
 }
 
 impl Index {
     /// Reads the whole history.
     pub(crate) fn load(view: &dyn View) -> Result<Self, Error> {
         let mut index = Self::default();
-        view.scan_once(Family::Rev, &[], None, &mut |bytes, value| {
-            let (key, head) = decode_head(bytes, value)?;
-            index.push(key, head);
+        view.scan_once(Family::Rev, &[], None, &mut |position, stored| {
+            let (key, head, value) = decode_change(position, stored)?;
+            index.push(key, head, value);
             Ok(Step::Next)
         })?;
         index.exempt(IndexRecord::load(view)?);
@@ -65,10 +70,20 @@ impl Index {
         IndexRecord { keys: self.tree.summary.live, checksum, exempt_bytes }
     }
 
-    /// Adds a change, which must be later than all others of its key.
-    pub(crate) fn push(&mut self, key: &[u8], head: Head) {
-        let before = self.tree.push(key, head);
+    /// Adds a change, which must be later than all others of its key. `value` may be left empty.
+    pub(crate) fn push(&mut self, key: &[u8], head: Head, value: &[u8]) {
+        let kept = if values::is_kept(key, head) && !head.tombstone { value } else { &[] };
+        let before = self.tree.push(key, head, kept, &mut self.value_bytes);
         self.totals.add(key, before, head);
+    }
+
+    /// The value that a put has written, unless only the database has it.
+    pub(crate) fn value(&self, key: &[u8], head: Head) -> Option<&[u8]> {
+        if !values::is_kept(key, head) {
+            return None;
+        }
+        let (versions, value) = self.tree.find_with_value(key)?;
+        (versions.last() == head && value.len() == head.value_bytes as usize).then_some(value)
     }
 
     /// The last change of a key, if the key exists.

@@ -36,7 +36,7 @@ impl<'a> Bounds<'a> {
     /// The items of a node that reach into the range.
     fn items(self, Node { keys, items }: &Node) -> Range<usize> {
         let start = self.start.map_or(0, |start| match items {
-            Items::Leaf(_) => keys.ceiling(start),
+            Items::Leaf(..) => keys.ceiling(start),
             Items::Inner(_) => keys.floor(start),
         });
         start..self.end.map_or(keys.len(), |end| keys.ceiling(end))
@@ -108,7 +108,7 @@ impl<'a> Scan<'a> {
         let items = bounds.items(&tree.node);
         let count = |at: usize| match &tree.node.items {
             Items::Inner(children) => self.count_in(&children[at], bounds.of_child(at, &items)),
-            Items::Leaf(versions) => {
+            Items::Leaf(versions, _) => {
                 let searched = || u64::from(self.step() && versions[at].at(self.at).is_some());
                 versions[at].summary().count(self.at).unwrap_or_else(searched)
             }
@@ -132,7 +132,7 @@ impl<'a> Scan<'a> {
             Items::Inner(children) => {
                 self.visit_in(&children[at], bounds.of_child(at, &items), visit)
             }
-            Items::Leaf(versions) => {
+            Items::Leaf(versions, _) => {
                 let head = versions[at].at(self.at);
                 self.step() && head.is_none_or(|head| visit(node.keys.get(at), head))
             }

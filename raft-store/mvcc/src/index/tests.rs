@@ -1,7 +1,9 @@
 //! The index against a plain map, with nodes so small that the tree is deep.
 
+use super::values::MAX_TOTAL_BYTES;
 use super::{Index, LATEST};
 use crate::layout::{Change, Head};
+use crate::write_id::MACHINE_PREFIX;
 use quorate_seams::{Random, SeededRandom};
 use quorate_store::KeyRange;
 use quorate_types::Revision;
@@ -18,7 +20,15 @@ struct Both {
 fn key(random: &SeededRandom) -> Vec<u8> {
     // Low numbers get many changes, and some keys are too long to share a node.
     let number = random.below(1 + random.below(120));
-    number.to_string().repeat(if number % 17 == 16 { 4000 } else { 1 }).into_bytes()
+    let name = number.to_string().repeat(if number % 17 == 16 { 4000 } else { 1 });
+    let prefix = if number.is_multiple_of(4) { "" } else { MACHINE_PREFIX };
+    [prefix, &name].concat().into_bytes()
+}
+
+/// Some are empty, some too large for the index, and together they exceed its limit.
+fn value(Change { main, sub }: Change) -> Vec<u8> {
+    let times = [0, 1, 90, 90, 90, 200][usize::try_from(main.0 % 6).unwrap()];
+    format!("{:04}-{sub:03}", main.0).repeat(times).into_bytes()
 }
 
 fn live(heads: &[Head], at: Revision) -> Option<Head> {
@@ -37,9 +47,12 @@ impl Both {
             let heads = self.model.entry(key.clone()).or_default();
             let created = live(heads, LATEST).map_or(self.revision, |head| head.created);
             let change = Change { main: self.revision, sub };
-            let head = Head { change, created, tombstone: deletes(), ..Head::default() };
+            let value = value(change);
+            let value_bytes = value.len().try_into().unwrap();
+            let head =
+                Head { change, created, value_bytes, tombstone: deletes(), ..Head::default() };
             heads.push(head);
-            self.index.push(&key, head);
+            self.index.push(&key, head, &value);
         }
     }
 
@@ -55,6 +68,13 @@ impl Both {
         assert_eq!(self.index.is_swept(self.compacted), expected.is_empty());
         self.index.sweep(self.compacted, most, &mut |key, head| removed.push((key.to_vec(), head)));
         assert!(removed == expected);
+    }
+
+    /// Splits, merges and sweeps must lose no value that was admitted.
+    fn check_value_bytes(&self) {
+        let kept = self.model.keys().filter_map(|key| self.index.value(key, self.index.get(key)?));
+        assert_eq!(kept.map(<[u8]>::len).sum::<usize>(), self.index.value_bytes);
+        assert!(self.index.value_bytes <= MAX_TOTAL_BYTES);
     }
 
     fn check(&self, random: &SeededRandom) {
@@ -73,6 +93,9 @@ impl Both {
         let mut scan = self.index.scan(&range, at);
         assert_eq!(scan.count(), expected.len() as u64);
         assert!(scan.first(usize::MAX) == expected);
+        for (key, head) in &expected {
+            assert!(self.index.value(key, *head).is_none_or(|kept| kept == value(head.change)));
+        }
         (scan.descending, scan.changed_from) = (true, self.readable(random));
         let mut found = scan.first(usize::MAX);
         found.reverse();
@@ -85,6 +108,7 @@ impl Both {
 
 #[test]
 fn the_index_and_its_clones_answer_as_a_map_does() {
+    let mut most_value_bytes = 0;
     for seed in 0..20 {
         let random = SeededRandom::new(seed);
         let (mut both, mut clone) = (Both::default(), Both::default());
@@ -99,11 +123,17 @@ fn the_index_and_its_clones_answer_as_a_map_does() {
             }
             both.check(&random);
             clone.check(&random);
+            if random.below(20) == 0 {
+                both.check_value_bytes();
+            }
+            most_value_bytes = both.index.value_bytes.max(most_value_bytes);
         }
         both.write(both.model.keys().cloned().collect(), || true);
         both.compacted = both.revision.next();
         both.sweep(usize::MAX);
         assert_eq!(both.index.tree.node.keys.len(), 0, "no node is left");
         assert_eq!((both.index.totals.bytes, both.index.totals.checksum), (0, 0));
+        assert_eq!(both.index.value_bytes, 0);
     }
+    assert!(most_value_bytes > MAX_TOTAL_BYTES - 1024, "the limit was reached");
 }

@@ -6,13 +6,14 @@
 
 use super::LATEST;
 use super::keys::Keys;
+use super::values::Values;
 use super::versions::Versions;
 use crate::layout::Head;
 use quorate_types::Revision;
 use std::sync::Arc;
 
 /// Most keys of a node. A batch copies every node on its way, so they are small.
-const MAX_KEYS: usize = if cfg!(test) { 4 } else { 24 };
+pub(super) const MAX_KEYS: usize = if cfg!(test) { 4 } else { 24 };
 /// Most bytes of the keys of a node that has enough of them to be split.
 const MAX_KEY_BYTES: usize = 16 * 1024;
 
@@ -69,7 +70,7 @@ pub(super) struct Node {
 
 #[derive(Clone)]
 pub(super) enum Items {
-    Leaf(Vec<Versions>),
+    Leaf(Vec<Versions>, Values),
     Inner(Vec<Tree>),
 }
 
@@ -77,7 +78,7 @@ impl Items {
     fn summary(&self) -> Summary {
         let none = Summary::default();
         match self {
-            Self::Leaf(keys) => keys.iter().map(Versions::summary).fold(none, Summary::and),
+            Self::Leaf(keys, _) => keys.iter().map(Versions::summary).fold(none, Summary::and),
             Self::Inner(children) => children.iter().map(|it| it.summary).fold(none, Summary::and),
         }
     }
@@ -85,7 +86,7 @@ impl Items {
 
 impl Default for Tree {
     fn default() -> Self {
-        Self::new(Keys::default(), Items::Leaf(Vec::new()))
+        Self::new(Keys::default(), Items::Leaf(Vec::new(), Values::default()))
     }
 }
 
@@ -95,16 +96,29 @@ impl Tree {
     }
 
     pub(super) fn find(&self, key: &[u8]) -> Option<&Versions> {
+        self.find_with_value(key).map(|(versions, _)| versions)
+    }
+
+    /// The changes of a key, and the content of its slot in [`Values`].
+    pub(super) fn find_with_value(&self, key: &[u8]) -> Option<(&Versions, &[u8])> {
         let Node { keys, items } = &*self.node;
         match items {
-            Items::Leaf(versions) => keys.search(key).ok().map(|at| &versions[at]),
-            Items::Inner(children) => children[keys.floor(key)].find(key),
+            Items::Leaf(versions, values) => {
+                keys.search(key).ok().map(|at| (&versions[at], values.get(at)))
+            }
+            Items::Inner(children) => children[keys.floor(key)].find_with_value(key),
         }
     }
 
-    /// Adds a change, and returns the previous one of its key.
-    pub(super) fn push(&mut self, key: &[u8], head: Head) -> Option<Head> {
-        let (before, _) = self.push_below(key, head);
+    /// Adds a change, and returns the previous one of its key. `value_bytes` counts the bytes of all values.
+    pub(super) fn push(
+        &mut self,
+        key: &[u8],
+        head: Head,
+        value: &[u8],
+        value_bytes: &mut usize,
+    ) -> Option<Head> {
+        let (before, _) = self.push_below(key, head, value, value_bytes);
         if let Some(right) = self.split() {
             let children = vec![std::mem::take(self), right];
             *self = Self::new(first_keys(&children), Items::Inner(children));
@@ -113,28 +127,36 @@ impl Tree {
     }
 
     /// Returns the previous change of the key, and its new summary.
-    fn push_below(&mut self, key: &[u8], head: Head) -> (Option<Head>, Summary) {
+    fn push_below(
+        &mut self,
+        key: &[u8],
+        head: Head,
+        value: &[u8],
+        value_bytes: &mut usize,
+    ) -> (Option<Head>, Summary) {
         let Node { keys, items } = Arc::make_mut(&mut self.node);
         let (before, summary) = match (items, keys.search(key)) {
-            (Items::Leaf(versions), Ok(at)) => {
+            (Items::Leaf(versions, values), Ok(at)) => {
+                values.replace(at, value, value_bytes);
                 let before = versions[at].last();
                 versions[at].push(head);
                 (Some(before), versions[at].summary())
             }
-            (Items::Leaf(versions), Err(at)) => {
+            (Items::Leaf(versions, values), Err(at)) => {
+                values.insert(at, value, value_bytes);
                 *keys = Arc::new(keys.with(at, key));
                 insert(versions, at, Versions::new(head));
                 (None, versions[at].summary())
             }
             (Items::Inner(children), found) => {
                 let at = found.unwrap_or_else(|after| after.saturating_sub(1));
-                let pushed = children[at].push_below(key, head);
+                let pushed = children[at].push_below(key, head, value, value_bytes);
+                if found == Err(0) {
+                    *keys = Arc::new(first_keys(children));
+                }
                 if let Some(right) = children[at].split() {
                     *keys = Arc::new(keys.with(at + 1, right.node.keys.get(0)));
                     insert(children, at + 1, right);
-                }
-                if found == Err(0) {
-                    *keys = Arc::new(first_keys(children));
                 }
                 pushed
             }
@@ -152,7 +174,11 @@ impl Tree {
         let Node { keys, items } = Arc::make_mut(&mut self.node);
         let half = keys.len() / 2;
         let upper = match items {
-            Items::Leaf(versions) => Items::Leaf(split_off(versions, half)),
+            Items::Leaf(versions, values) => {
+                let upper = Values::of((half..keys.len()).map(|at| values.get(at)));
+                *values = Values::of((0..half).map(|at| values.get(at)));
+                Items::Leaf(split_off(versions, half), upper)
+            }
             Items::Inner(children) => Items::Inner(split_off(children, half)),
         };
         let right = Self::new(Keys::of(keys.iter().skip(half)), upper);
@@ -189,19 +215,21 @@ impl Tree {
         let Node { keys, items } = Arc::make_mut(&mut self.node);
         let mut has_shrunk = false;
         match items {
-            Items::Leaf(versions) => {
-                let (mut at, mut kept) = (0, Vec::with_capacity(keys.len()));
+            Items::Leaf(versions, values) => {
+                let mut at = 0;
+                let mut kept = Vec::with_capacity(keys.len());
                 versions.retain_mut(|versions| {
                     let key = keys.get(at);
-                    at += 1;
                     let stays = versions.sweep(compacted, budget, |head| removed(key, head));
-                    kept.extend(stays.then_some(key));
+                    kept.extend(stays.then_some(at));
+                    at += 1;
                     has_shrunk |= !stays;
                     stays
                 });
                 if has_shrunk {
                     versions.shrink_to_fit();
-                    *keys = Arc::new(Keys::of(kept.iter().copied()));
+                    *keys = Arc::new(Keys::of(kept.iter().map(|at| keys.get(*at))));
+                    *values = Values::of(kept.iter().map(|at| values.get(*at)));
                 }
             }
             Items::Inner(children) => {
@@ -226,7 +254,11 @@ impl Tree {
             return false;
         }
         let items = match (&left.items, &right.items) {
-            (Items::Leaf(left), Items::Leaf(right)) => Items::Leaf([&left[..], right].concat()),
+            (Items::Leaf(left, lower), Items::Leaf(right, upper)) => {
+                let lower = (0..left.len()).map(|at| lower.get(at));
+                let upper = (0..right.len()).map(|at| upper.get(at));
+                Items::Leaf([&left[..], right].concat(), Values::of(lower.chain(upper)))
+            }
             (Items::Inner(left), Items::Inner(right)) => Items::Inner([&left[..], right].concat()),
             _ => return false,
         };

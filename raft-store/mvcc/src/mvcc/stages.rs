@@ -52,7 +52,9 @@ impl PendingBatch {
         }
         let mut index = now.index.clone();
         if now.meta.revision < self.meta.revision {
-            self.written.iter().for_each(|written| index.push(&written.key, written.head));
+            for Written { key, head, .. } in &self.written {
+                index.push(key, *head, self.index.value(key, *head).unwrap_or_default());
+            }
         }
         index
     }
@@ -190,7 +192,7 @@ impl Mvcc {
         self.auth.publish(auth);
         self.db.write(&ahead.batch)?;
         let view = Arc::new(now.view.after(&ahead.batch, self.db.view()));
-        view.refresh(&ahead.batch, &ahead.written, announcement.whole);
+        view.refresh(&ahead.batch, &ahead.written, &ahead.index, announcement.whole);
         let (index, meta) = (ahead.index_over(&now), ahead.meta.clone());
         let indexed = index.counted_bytes().saturating_sub(now.index.counted_bytes());
         self.publish(Published { view, index, meta, epoch: now.epoch });
