@@ -22,6 +22,7 @@
 
 mod instance;
 mod loads;
+mod order;
 mod plan;
 mod planner;
 mod plugin;

@@ -4,16 +4,15 @@
 //! must lower that sum, which is why moves come to an end.
 
 use crate::InstanceInfo;
+use crate::order::{Entry, LoadOrder};
 use crate::policy::Demand;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Loads {
     instances: Vec<Load>,
-    /// The instances that are not draining, by [`Load::sort_key`].
-    by_load: BTreeSet<(u64, usize)>,
-    /// The zones that have such an instance.
-    open_zones: BTreeSet<usize>,
+    /// The instances that are not draining.
+    order: LoadOrder,
     /// The number of replicas, by group and zone.
     groups: BTreeMap<u64, BTreeMap<usize, usize>>,
 }
@@ -34,21 +33,16 @@ impl Load {
         (2.0 * self.weight as f64 + weight) / self.share
     }
 
-    /// The bits of positive floats sort as their values do.
-    fn sort_key(&self) -> u64 {
-        self.marginal_cost(1.0).to_bits()
+    fn entry(&self, instance: usize) -> Entry {
+        Entry::new(self.marginal_cost(1.0), instance)
     }
 }
 
 impl Loads {
     pub(crate) fn new(instances: &[InstanceInfo]) -> Self {
         let largest = instances.iter().filter_map(|instance| instance.capacity).max();
-        let mut loads = Self {
-            instances: Vec::with_capacity(instances.len()),
-            by_load: BTreeSet::new(),
-            open_zones: BTreeSet::new(),
-            groups: BTreeMap::new(),
-        };
+        let mut loads = Vec::with_capacity(instances.len());
+        let mut open = vec![Vec::new(); instances.len()];
         // A zone has the number of its first instance.
         let mut zones = BTreeMap::new();
         for (at, instance) in instances.iter().enumerate() {
@@ -60,12 +54,11 @@ impl Loads {
                 share: instance.capacity.or(largest).unwrap_or(1).max(1) as f64,
             };
             if !instance.draining {
-                loads.by_load.insert((load.sort_key(), at));
-                loads.open_zones.insert(load.zone);
+                open[load.zone].push(load.entry(at));
             }
-            loads.instances.push(load);
+            loads.push(load);
         }
-        loads
+        Self { instances: loads, order: LoadOrder::new(open), groups: BTreeMap::new() }
     }
 
     pub(crate) fn add(&mut self, instance: usize, demand: Demand) {
@@ -99,24 +92,18 @@ impl Loads {
 
     fn set_weight(&mut self, instance: usize, weight: u128) {
         let load = &mut self.instances[instance];
-        let is_open = self.by_load.remove(&(load.sort_key(), instance));
+        let old = load.entry(instance);
         load.weight = weight;
-        if is_open {
-            self.by_load.insert((load.sort_key(), instance));
-        }
+        self.order.update(load.zone, old, load.entry(instance));
     }
 
-    /// The instances that are not draining, the least loaded first.
-    pub(crate) fn ascending(&self) -> impl Iterator<Item = usize> {
-        self.by_load.iter().map(|(_, instance)| *instance)
+    /// The instances that are not draining, by the cost of adding a weight of 1.
+    pub(crate) fn order(&self) -> &LoadOrder {
+        &self.order
     }
 
     pub(crate) fn zone(&self, instance: usize) -> usize {
         self.instances[instance].zone
-    }
-
-    pub(crate) fn open_zones(&self) -> impl Iterator<Item = usize> {
-        self.open_zones.iter().copied()
     }
 
     /// How many replicas of a group each zone has.

@@ -1,6 +1,7 @@
 //! Finds the instance for one replica at a time.
 
 use crate::loads::Loads;
+use crate::order::Entry;
 use crate::policy::Demand;
 use crate::{InstanceInfo, Policy, Reason, Refusal, Unplaced};
 use quorate_guard::Call;
@@ -32,6 +33,12 @@ struct Rank {
     siblings_in_zone: usize,
     group_in_zone: usize,
     missed_score: i64,
+}
+
+impl Rank {
+    /// Worse than the rank of any instance.
+    const UNPLACED: Self =
+        Self { misses_pin: true, siblings_in_zone: usize::MAX, group_in_zone: 0, missed_score: 0 };
 }
 
 impl<T: 'static> Planner<T> {
@@ -151,11 +158,11 @@ impl<T: 'static> Planner<T> {
                 Some(owner) if self.instances[owner].draining => Reason::Drain,
                 Some(owner) if !self.can_stay(replica, owner) => Reason::Unfit,
                 Some(owner) => {
-                    let better = self.best(replica, Some(self.rank(replica, owner)));
+                    let better = self.best(replica, self.present_rank(replica, owner));
                     return Ok(better.map(|to| (to, Reason::Preference)));
                 }
             };
-            let to = self.best(replica, None).ok_or_else(|| self.explain(replica))?;
+            let to = self.best(replica, Rank::UNPLACED).ok_or_else(|| self.explain(replica))?;
             Ok(Some((to, reason)))
         })?
     }
@@ -170,57 +177,66 @@ impl<T: 'static> Planner<T> {
             self.loads.lasting_gain_of_removing(owner, weight)
         };
         let gain = gain / self.policy.tolerated_ratio();
-        let mut candidates = self
-            .loads
-            .ascending()
-            .take_while(|to| self.loads.cost_of_adding(*to, 1) < gain)
-            .filter(|to| self.loads.cost_of_adding(*to, weight) < gain)
-            .peekable();
-        candidates.peek()?;
+        let bound = Entry::bound(gain);
+        if !self.loads.order().has_any_below(bound) {
+            return None;
+        }
         let found = self.guarded(|| {
-            let present = self.rank(replica, owner);
-            candidates.find(|to| {
-                self.spread(replica, self.loads.zone(*to)) <= present
-                    && self.can_take(replica, *to)
-                    && self.rank(replica, *to) <= present
+            let present = self.present_rank(replica, owner);
+            self.loads.order().first(bound, |zone| {
+                let spread =
+                    self.allowed_spread(replica, zone).filter(|spread| *spread <= present)?;
+                Some(move |to| {
+                    self.loads.cost_of_adding(to, weight) < gain
+                        && self.can_take(replica, to)
+                        && self.rank(replica, to, spread) <= present
+                })
             })
         });
         found.ok()?
     }
 
     /// The least loaded of the instances with the best rank, if that is better than `to_beat`.
-    fn best(&self, replica: &Replica<'_, T>, mut to_beat: Option<Rank>) -> Option<usize> {
-        let ideal = self.ideal_rank(replica)?;
-        let mut best = None;
-        for instance in self.loads.ascending() {
-            let is_better = |rank| to_beat.is_none_or(|to_beat| rank < to_beat);
-            if !is_better(ideal) {
-                break;
-            }
-            let spread = self.spread(replica, self.loads.zone(instance));
-            if !is_better(spread) || !self.can_take(replica, instance) {
-                continue;
-            }
-            let rank = self.rank(replica, instance);
-            if is_better(rank) {
-                to_beat = Some(rank);
-                best = Some(instance);
-            }
+    fn best(&self, replica: &Replica<'_, T>, to_beat: Rank) -> Option<usize> {
+        if to_beat == Rank::default() {
+            return None;
         }
-        best
+        self.loads.order().best(
+            self.ideal_rank(replica),
+            to_beat,
+            |zone| self.allowed_spread(replica, zone),
+            |to, spread| self.can_take(replica, to).then(|| self.rank(replica, to, spread)),
+        )
     }
 
     /// A rank that no instance can beat, so that a search can end when it finds it.
-    fn ideal_rank(&self, replica: &Replica<'_, T>) -> Option<Rank> {
-        let ranks = || self.loads.open_zones().map(|zone| self.spread(replica, zone));
-        ranks().find(|rank| *rank == Rank::default()).or_else(|| ranks().min())
+    fn ideal_rank(&self, replica: &Replica<'_, T>) -> Rank {
+        let mut ideal = Rank::UNPLACED;
+        for zone in self.loads.order().zones() {
+            ideal = ideal.min(self.spread(replica, zone));
+            if ideal == Rank::default() {
+                break;
+            }
+        }
+        ideal
     }
 
-    fn rank(&self, replica: &Replica<'_, T>, instance: usize) -> Rank {
+    fn present_rank(&self, replica: &Replica<'_, T>, owner: usize) -> Rank {
+        self.rank(replica, owner, self.spread(replica, self.loads.zone(owner)))
+    }
+
+    /// The rank of an instance, given the [`Self::spread`] of its zone.
+    fn rank(&self, replica: &Replica<'_, T>, instance: usize, spread: Rank) -> Rank {
         let missed_score = self.policy.missed_score(replica.item, &self.instances[instance]);
         let pins = (self.policy.pins)(replica.item);
         let misses_pin = !pins.is_empty() && !pins.contains(&self.instances[instance].name);
-        Rank { misses_pin, missed_score, ..self.spread(replica, self.loads.zone(instance)) }
+        Rank { misses_pin, missed_score, ..spread }
+    }
+
+    /// The [`Self::spread`] of a zone, unless strict zones keep the replica out of it.
+    fn allowed_spread(&self, replica: &Replica<'_, T>, zone: usize) -> Option<Rank> {
+        let spread = self.spread(replica, zone);
+        (!self.policy.has_strict_zones || spread.siblings_in_zone == 0).then_some(spread)
     }
 
     /// The best rank that an instance in this zone can have.
@@ -249,10 +265,10 @@ impl<T: 'static> Planner<T> {
             && self.policy.run_filters(replica.item, &self.instances[owner]).is_ok()
     }
 
+    /// Whether an instance can take a replica that is allowed in its zone.
     fn can_take(&self, replica: &Replica<'_, T>, instance: usize) -> bool {
         self.loads.has_room(instance, replica.demand.weight)
             && !replica.owners.contains(&Some(instance))
-            && !self.is_zone_taken(replica, instance)
             && self.policy.run_filters(replica.item, &self.instances[instance]).is_ok()
     }
 

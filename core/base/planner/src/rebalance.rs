@@ -52,10 +52,14 @@ impl<'a, T: 'static> Draft<'a, T> {
 
     pub(crate) fn settle(mut self) -> Plan<T> {
         let mut unplaced = BTreeMap::new();
+        let mut is_balanced = false;
         for _ in 0..MAX_ROUNDS {
             let steps = self.steps.len();
             unplaced = self.find_better_owners();
-            self.balance();
+            if is_balanced && self.steps.len() == steps {
+                break;
+            }
+            is_balanced = !self.balance();
             if self.steps.len() == steps {
                 break;
             }
@@ -108,7 +112,9 @@ impl<'a, T: 'static> Draft<'a, T> {
     }
 
     /// Offers each replica once to less loaded instances, always from the most loaded one.
-    fn balance(&mut self) {
+    /// Returns whether any has moved.
+    fn balance(&mut self) -> bool {
+        let steps = self.steps.len();
         let mut offers = vec![Vec::new(); self.planner.instances.len()];
         for &(slot, demand) in self.slots.iter().rev() {
             if let Some(owner) = self.owners[slot] {
@@ -129,6 +135,7 @@ impl<'a, T: 'static> Draft<'a, T> {
                 }
             }
         }
+        self.steps.len() > steps
     }
 
     /// An instance after a key that sorts by load.
