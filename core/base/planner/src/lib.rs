@@ -20,6 +20,7 @@
 //! assert_eq!(reason, "0/2 instances are available: 2 had too little capacity.");
 //! ```
 
+mod group;
 mod instance;
 mod loads;
 mod order;
@@ -29,6 +30,7 @@ mod plugin;
 mod policy;
 mod rebalance;
 mod refusal;
+mod replica;
 
 pub use instance::InstanceInfo;
 pub use plan::{Item, Move, Plan, Reason, plan};

@@ -4,6 +4,7 @@
 //! must lower that sum, which is why moves come to an end.
 
 use crate::InstanceInfo;
+use crate::group::Group;
 use crate::order::{Entry, LoadOrder};
 use crate::policy::Demand;
 use std::collections::BTreeMap;
@@ -13,8 +14,7 @@ pub(crate) struct Loads {
     instances: Vec<Load>,
     /// The instances that are not draining.
     order: LoadOrder,
-    /// The number of replicas, by group and zone.
-    groups: BTreeMap<u64, BTreeMap<usize, usize>>,
+    groups: BTreeMap<u64, Group>,
 }
 
 #[derive(Clone, Debug)]
@@ -68,7 +68,8 @@ impl Loads {
         self.set_weight(instance, self.instances[instance].weight + u128::from(demand.weight));
         if let Some(group) = demand.group {
             let zone = self.zone(instance);
-            *self.groups.entry(group).or_default().entry(zone).or_default() += 1;
+            let group = self.groups.entry(group).or_insert_with(|| Group::new(&self.order));
+            group.add(zone, &self.order);
         }
     }
 
@@ -80,13 +81,11 @@ impl Loads {
         let remaining = self.instances[instance].weight.saturating_sub(demand.weight.into());
         self.set_weight(instance, remaining);
         let zone = self.zone(instance);
-        let Some(group) = demand.group else { return };
-        let Some(zones) = self.groups.get_mut(&group) else { return };
-        if let Some(count @ 2..) = zones.remove(&zone) {
-            zones.insert(zone, count - 1);
-        }
-        if zones.is_empty() {
-            self.groups.remove(&group);
+        let Some(key) = demand.group else { return };
+        let Some(group) = self.groups.get_mut(&key) else { return };
+        group.remove(zone, &self.order);
+        if group.is_empty() {
+            self.groups.remove(&key);
         }
     }
 
@@ -102,20 +101,23 @@ impl Loads {
         &self.order
     }
 
+    #[inline]
     pub(crate) fn zone(&self, instance: usize) -> usize {
         self.instances[instance].zone
     }
 
-    /// How many replicas of a group each zone has.
-    pub(crate) fn zones_of(&self, group: Option<u64>) -> Option<&BTreeMap<usize, usize>> {
+    /// A group, if it has a replica with an owner.
+    pub(crate) fn group(&self, group: Option<u64>) -> Option<&Group> {
         self.groups.get(&group?)
     }
 
+    #[inline]
     pub(crate) fn has_room(&self, instance: usize, weight: u64) -> bool {
         let load = &self.instances[instance];
         load.weight + u128::from(weight) <= load.capacity
     }
 
+    #[inline]
     pub(crate) fn cost_of_adding(&self, instance: usize, weight: u64) -> f64 {
         self.instances[instance].marginal_cost(weight as f64)
     }

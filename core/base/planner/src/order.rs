@@ -59,8 +59,16 @@ impl LoadOrder {
     }
 
     /// The zones that have an instance.
-    pub(crate) fn zones(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn zones(&self) -> impl ExactSizeIterator<Item = usize> {
         self.heads.iter().map(|(_, zone)| *zone)
+    }
+
+    pub(crate) fn has_zone(&self, zone: usize) -> bool {
+        !self.zones[zone].is_empty()
+    }
+
+    pub(crate) fn instances_in(&self, zone: usize) -> impl ExactSizeIterator<Item = usize> {
+        self.zones[zone].iter().map(|entry| entry.instance)
     }
 
     pub(crate) fn has_any_below(&self, bound: Entry) -> bool {
@@ -97,6 +105,9 @@ impl LoadOrder {
     ///
     /// No zone may rank below `ideal`, and no instance below its zone, whose rank `rank_instance`
     /// is given. A zone or an instance without a rank is left out.
+    ///
+    /// The zones take turns of growing length, so a good instance early in one of them cuts short
+    /// the search of the others.
     pub(crate) fn best<R: Copy + Ord>(
         &self,
         ideal: R,
@@ -106,24 +117,33 @@ impl LoadOrder {
     ) -> Option<usize> {
         let mut bound = (to_beat, Entry::bound(0.0));
         let mut best = None;
-        for &(head, zone) in &self.heads {
-            if (ideal, head) >= bound {
-                break;
-            }
-            let Some(zone_rank) = rank_zone(zone) else { continue };
-            for &entry in &self.zones[zone] {
-                if (zone_rank, entry) >= bound {
+        let mut turn = 0..4;
+        loop {
+            let mut is_done = true;
+            'zones: for &(head, zone) in &self.heads {
+                if (ideal, head) >= bound {
                     break;
                 }
-                if let Some(rank) = rank_instance(entry.instance, zone_rank)
-                    && (rank, entry) < bound
-                {
-                    bound = (rank, entry);
-                    best = Some(entry.instance);
+                let Some(zone_rank) = rank_zone(zone) else { continue };
+                for at in turn.clone() {
+                    let Some(&entry) = self.zones[zone].get(at) else { continue 'zones };
+                    if (zone_rank, entry) >= bound {
+                        continue 'zones;
+                    }
+                    if let Some(rank) = rank_instance(entry.instance, zone_rank)
+                        && (rank, entry) < bound
+                    {
+                        bound = (rank, entry);
+                        best = Some(entry.instance);
+                    }
                 }
+                is_done = false;
             }
+            if is_done {
+                return best;
+            }
+            turn = turn.end..turn.end * 4;
         }
-        best
     }
 }
 
@@ -132,5 +152,48 @@ fn replace<V: Copy + Ord>(sorted: &mut VecDeque<V>, old: V, new: V) {
     if let Ok(at) = sorted.binary_search(&old) {
         sorted.remove(at);
         sorted.insert(sorted.partition_point(|other| *other < new), new);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    /// Three zones of 1,000 instances with the same load.
+    fn order(zone_of: fn(usize) -> usize) -> LoadOrder {
+        let mut zones = vec![Vec::new(); 3];
+        for instance in 0..3000 {
+            zones[zone_of(instance)].push(Entry::new(1.0, instance));
+        }
+        LoadOrder::new(zones)
+    }
+
+    fn counted<V>(steps: &Cell<usize>, value: V) -> V {
+        steps.set(steps.get() + 1);
+        value
+    }
+
+    #[test]
+    fn a_search_passes_over_a_worse_zone_in_one_step() {
+        let order = order(|instance| instance / 1000);
+        let steps = &Cell::new(0);
+        let rank_zone = |zone| counted(steps, Some(u8::from(zone != 2)));
+        assert_eq!(order.best(0, 1, rank_zone, |_, rank| counted(steps, Some(rank))), Some(2000));
+        assert_eq!(steps.take(), 4);
+        let test_in = |zone| counted(steps, zone == 2).then_some(|_| counted(steps, true));
+        assert_eq!(order.first(Entry::bound(2.0), test_in), Some(2000));
+        assert_eq!(steps.take(), 4);
+    }
+
+    #[test]
+    fn a_good_instance_cuts_short_the_search_of_other_zones() {
+        let order = order(|instance| instance % 3);
+        for good in 0..100 {
+            let steps = &Cell::new(0);
+            let rank = |instance, _| counted(steps, Some(u8::from(instance != good)));
+            assert_eq!(order.best(0, 2, |_| Some(0), rank), Some(good));
+            assert!(steps.get() <= 4 * (good + 1), "{steps:?} for {good}");
+        }
     }
 }

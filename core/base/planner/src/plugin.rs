@@ -24,6 +24,9 @@ where
 }
 
 /// Ranks the instances that can take an item. A function with the same arguments is a score too.
+///
+/// Give the best instances [`MAX_SCORE`], which ends the search. If none has it, every plan scores
+/// every instance that the item could go to.
 pub trait Score<T>: Send + Sync + 'static {
     /// From 0 (worst) to 100 (best); other values are clamped. The result must depend only on the arguments.
     fn score(&self, item: &T, instance: &InstanceInfo) -> i64;

@@ -217,7 +217,7 @@ impl<T: 'static> Policy<T> {
     pub(crate) fn calls_application(&self) -> bool {
         self.weight.is_some()
             || self.group.is_some()
-            || !self.filters.is_empty()
+            || self.has_filters()
             || !self.scores.is_empty()
     }
 
@@ -229,11 +229,17 @@ impl<T: 'static> Policy<T> {
         }
     }
 
+    pub(crate) fn has_filters(&self) -> bool {
+        !self.filters.is_empty()
+    }
+
+    #[inline]
     pub(crate) fn run_filters(&self, item: &T, instance: &InstanceInfo) -> Result<(), Refusal> {
         self.filters.iter().try_for_each(|filter| filter.filter(item, instance))
     }
 
     /// How far the weighted sum of the scores is below the best possible one.
+    #[inline]
     pub(crate) fn missed_score(&self, item: &T, instance: &InstanceInfo) -> i64 {
         let missed = self.scores.iter().map(|(weight, score)| {
             weight * (MAX_SCORE - score.score(item, instance).clamp(0, MAX_SCORE))

@@ -1,7 +1,7 @@
 //! Improves an assignment by single moves until none is left that helps.
 
-use crate::planner::Replica;
 use crate::policy::Demand;
+use crate::replica::Replica;
 use crate::{InstanceInfo, Item, Move, Plan, Planner, Policy, Reason, Unplaced};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -80,12 +80,12 @@ impl<'a, T: 'static> Draft<'a, T> {
     fn find_better_owners(&mut self) -> BTreeMap<usize, Unplaced> {
         let mut unplaced = BTreeMap::new();
         for (slot, demand) in self.by_urgency() {
-            match self.planner.better_owner(&self.replica(slot, demand)) {
+            match self.replica(slot, demand).better_owner() {
                 Ok(Some((to, reason))) => self.assign(slot, demand, to, reason),
                 Ok(None) => {}
                 Err(why) => {
                     unplaced.insert(slot / self.replicas, why);
-                    if self.planner.must_leave(&self.replica(slot, demand)) {
+                    if self.replica(slot, demand).must_leave() {
                         self.planner.evict(demand, &mut self.owners[slot]);
                         self.steps.push((slot, Reason::Unfit));
                     }
@@ -99,12 +99,12 @@ impl<'a, T: 'static> Draft<'a, T> {
     /// them one replica of every item before the second of any; then those of draining instances.
     fn by_urgency(&self) -> Vec<(usize, Demand)> {
         let mut slots = self.slots.clone();
-        slots.sort_by_cached_key(|&(slot, demand)| match self.owners[slot] {
+        slots.sort_by_cached_key(|&(slot, _)| match self.owners[slot] {
             Some(owner) if self.planner.instances[owner].draining => self.replicas,
             Some(_) => self.replicas + 1,
             None => {
                 let number = slot % self.replicas;
-                let later = &self.replica(slot, demand).owners[number..];
+                let later = &self.owners[slot..][..self.replicas - number];
                 number + later.iter().flatten().count()
             }
         });
@@ -116,19 +116,23 @@ impl<'a, T: 'static> Draft<'a, T> {
     fn balance(&mut self) -> bool {
         let steps = self.steps.len();
         let mut offers = vec![Vec::new(); self.planner.instances.len()];
-        for &(slot, demand) in self.slots.iter().rev() {
-            if let Some(owner) = self.owners[slot] {
-                offers[owner].push((slot, demand));
+        // They are taken from the end. Redirecting a replica that moves anyway costs nothing.
+        for is_moving in [false, true] {
+            for &(slot, demand) in self.slots.iter().rev() {
+                if let Some(owner) = self.owners[slot]
+                    && is_moving == (self.before[slot] != Some(owner))
+                {
+                    offers[owner].push((slot, demand));
+                }
             }
-        }
-        for slots in &mut offers {
-            // They are taken from the end. Redirecting a replica that moves anyway costs nothing.
-            slots.sort_by_key(|(slot, _)| self.owners[*slot] != self.before[*slot]);
         }
         let mut sources: BinaryHeap<_> = (0..offers.len()).map(|at| self.source(at)).collect();
         while let Some((_, source)) = sources.pop() {
+            if !self.planner.has_excess_load(source) {
+                continue;
+            }
             while let Some((slot, demand)) = offers[source].pop() {
-                if let Some(to) = self.planner.less_loaded_owner(&self.replica(slot, demand)) {
+                if let Some(to) = self.replica(slot, demand).less_loaded_owner() {
                     self.assign(slot, demand, to, Reason::Balance);
                     sources.push(self.source(source));
                     break;
@@ -176,7 +180,7 @@ impl<'a, T: 'static> Draft<'a, T> {
     fn replica(&self, slot: usize, demand: Demand) -> Replica<'_, T> {
         let item = slot / self.replicas;
         let owners = &self.owners[item * self.replicas..][..self.replicas];
-        Replica { item: self.items[item].value, demand, owners, owner: self.owners[slot] }
+        Replica::new(&self.planner, self.items[item].value, demand, owners, slot % self.replicas)
     }
 
     fn assign(&mut self, slot: usize, demand: Demand, to: usize, reason: Reason) {

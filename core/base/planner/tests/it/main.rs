@@ -173,3 +173,19 @@ fn single_items_are_placed_on_the_loads_so_far() {
     planner.remove(&(), &[Some(1)]);
     planner.place(&(), &mut Vec::new()).unwrap();
 }
+
+#[test]
+fn each_instance_counts_for_one_reason() {
+    let filter = |_: &u64, instance: &InstanceInfo| {
+        if instance.name == "3" { Err("had no SSD".into()) } else { Ok(()) }
+    };
+    let policy = Policy::new().replicas(3).strict_zones().filter(filter);
+    let mut cluster = Cluster::new(policy, 6, 1).in_zones(3);
+    cluster.instances[2].capacity = Some(0);
+    cluster.instances[5].draining = true;
+    assert_eq!(
+        cluster.plan().unplaced(0).unwrap().to_string(),
+        "0/6 instances are available: 2 had another replica, 1 had another replica in the same \
+         zone, 1 had begun to drain, 1 had no SSD, 1 had too little capacity."
+    );
+}

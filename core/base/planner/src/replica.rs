@@ -1,0 +1,241 @@
+//! Finds the instance for one replica.
+
+use crate::group::Group;
+use crate::order::Entry;
+use crate::policy::Demand;
+use crate::{Planner, Reason, Refusal, Unplaced};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) const SHARED_ZONE: &str = "had another replica in the same zone";
+
+/// One replica of an item. The loads include it and its siblings, where they have owners.
+pub(crate) struct Replica<'a, T> {
+    planner: &'a Planner<T>,
+    item: &'a T,
+    demand: Demand,
+    pins: &'a [String],
+    group: Option<&'a Group>,
+    owners: &'a [Option<usize>],
+    owner: Option<usize>,
+}
+
+/// How well an instance suits a replica, apart from its load. Less is better.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    misses_pin: bool,
+    siblings_in_zone: usize,
+    group_in_zone: usize,
+    missed_score: i64,
+}
+
+impl Rank {
+    /// Worse than the rank of any instance.
+    const UNPLACED: Self =
+        Self { misses_pin: true, siblings_in_zone: usize::MAX, group_in_zone: 0, missed_score: 0 };
+}
+
+impl<'a, T: 'static> Replica<'a, T> {
+    /// The replica whose owner is `owners[number]`.
+    pub(crate) fn new(
+        planner: &'a Planner<T>,
+        item: &'a T,
+        demand: Demand,
+        owners: &'a [Option<usize>],
+        number: usize,
+    ) -> Self {
+        let pins = (planner.policy.pins)(item);
+        let group = planner.loads.group(demand.group);
+        Self { planner, item, demand, pins, group, owners, owner: owners[number] }
+    }
+
+    /// Whether the replica breaks a strict rule where it is.
+    pub(crate) fn must_leave(&self) -> bool {
+        let Some(owner) = self.owner else { return false };
+        let is_refused = || self.run_filters(owner).is_err();
+        self.is_zone_taken(self.planner.loads.zone(owner))
+            || (self.planner.policy.has_strict_filters
+                && self.planner.guarded(is_refused).unwrap_or(false))
+    }
+
+    /// Where the replica should go for any reason but balance; `None` if it should stay.
+    pub(crate) fn better_owner(&self) -> Result<Option<(usize, Reason)>, Unplaced> {
+        self.planner.guarded(|| {
+            let reason = match self.owner {
+                None => Reason::NoOwner,
+                Some(owner) if self.planner.instances[owner].draining => Reason::Drain,
+                Some(owner) if !self.can_stay(owner) => Reason::Unfit,
+                Some(owner) => {
+                    let better = self.best(self.present_rank(owner));
+                    return Ok(better.map(|to| (to, Reason::Preference)));
+                }
+            };
+            let to = self.best(Rank::UNPLACED).ok_or_else(|| self.explain())?;
+            Ok(Some((to, reason)))
+        })?
+    }
+
+    /// An instance that suits the replica as well as its owner, and evens out the load by taking it.
+    pub(crate) fn less_loaded_owner(&self) -> Option<usize> {
+        let owner = self.owner?;
+        let weight = self.demand.weight;
+        let gain = if self.demand.is_unstable {
+            self.planner.loads.gain_of_removing(owner, weight)
+        } else {
+            self.planner.loads.lasting_gain_of_removing(owner, weight)
+        };
+        let gain = gain / self.planner.policy.tolerated_ratio();
+        let bound = Entry::bound(gain);
+        if !self.planner.loads.order().has_any_below(bound) {
+            return None;
+        }
+        let found = self.planner.guarded(|| {
+            let present = self.present_rank(owner);
+            self.planner.loads.order().first(bound, |zone| {
+                let spread = self.allowed_spread(zone).filter(|spread| *spread <= present)?;
+                Some(move |to| {
+                    // For a weight of 1, the bound has checked the cost.
+                    (weight == 1 || self.planner.loads.cost_of_adding(to, weight) < gain)
+                        && self.can_take(to)
+                        && self.rank(to, spread) <= present
+                })
+            })
+        });
+        found.ok()?
+    }
+
+    /// The least loaded of the instances with the best rank, if that is better than `to_beat`.
+    fn best(&self, to_beat: Rank) -> Option<usize> {
+        let floor = self.floor();
+        if to_beat <= floor {
+            return None;
+        }
+        self.planner.loads.order().best(
+            self.ideal_rank(floor),
+            to_beat,
+            |zone| self.allowed_spread(zone),
+            |to, spread| self.can_take(to).then(|| self.rank(to, spread)),
+        )
+    }
+
+    /// A rank that no instance can beat, found without a look at the other zones.
+    fn floor(&self) -> Rank {
+        let Some(group) = self.group else { return Rank::default() };
+        let elsewhere = Rank { group_in_zone: group.least(), ..Rank::default() };
+        self.owner
+            .map_or(elsewhere, |owner| elsewhere.min(self.spread(self.planner.loads.zone(owner))))
+    }
+
+    /// The best [`Self::spread`] of any zone. A search can end at an instance with this rank.
+    fn ideal_rank(&self, floor: Rank) -> Rank {
+        let mut ideal = Rank::UNPLACED;
+        for zone in self.planner.loads.order().zones() {
+            ideal = ideal.min(self.spread(zone));
+            if ideal == floor {
+                break;
+            }
+        }
+        ideal
+    }
+
+    fn present_rank(&self, owner: usize) -> Rank {
+        self.rank(owner, self.spread(self.planner.loads.zone(owner)))
+    }
+
+    /// The rank of an instance, given the [`Self::spread`] of its zone.
+    #[inline]
+    fn rank(&self, instance: usize, spread: Rank) -> Rank {
+        let instance = &self.planner.instances[instance];
+        let missed_score = self.planner.policy.missed_score(self.item, instance);
+        let misses_pin = !self.pins.is_empty() && !self.pins.contains(&instance.name);
+        Rank { misses_pin, missed_score, ..spread }
+    }
+
+    /// The [`Self::spread`] of a zone, unless strict zones keep the replica out of it.
+    fn allowed_spread(&self, zone: usize) -> Option<Rank> {
+        (!self.is_zone_taken(zone)).then(|| self.spread(zone))
+    }
+
+    /// The best rank that an instance in this zone can have.
+    fn spread(&self, zone: usize) -> Rank {
+        let is_in_zone = |owner: &&usize| self.planner.loads.zone(**owner) == zone;
+        let itself = self.owner.iter().filter(is_in_zone).count();
+        let replicas = self.owners.iter().flatten().filter(is_in_zone).count();
+        Rank {
+            misses_pin: false,
+            siblings_in_zone: replicas - itself,
+            group_in_zone: self.group.map_or(0, |group| group.count(zone).saturating_sub(itself)),
+            missed_score: 0,
+        }
+    }
+
+    fn is_zone_taken(&self, zone: usize) -> bool {
+        self.planner.policy.has_strict_zones && self.spread(zone).siblings_in_zone > 0
+    }
+
+    fn can_stay(&self, owner: usize) -> bool {
+        self.planner.loads.has_room(owner, 0)
+            && self.owners.iter().filter(|other| **other == Some(owner)).count() == 1
+            && !self.is_zone_taken(self.planner.loads.zone(owner))
+            && self.run_filters(owner).is_ok()
+    }
+
+    /// Whether an instance can take the replica, provided that its zone is not taken.
+    #[inline]
+    fn can_take(&self, instance: usize) -> bool {
+        self.planner.loads.has_room(instance, self.demand.weight)
+            && !self.owners.contains(&Some(instance))
+            && self.run_filters(instance).is_ok()
+    }
+
+    #[inline]
+    fn run_filters(&self, instance: usize) -> Result<(), Refusal> {
+        self.planner.policy.run_filters(self.item, &self.planner.instances[instance])
+    }
+
+    /// The owners of the other replicas that are not draining and pass the filters.
+    fn count_fit_siblings(&self) -> usize {
+        let mut siblings: BTreeSet<_> = self.owners.iter().flatten().copied().collect();
+        siblings.retain(|&at| {
+            self.owner != Some(at)
+                && !self.planner.instances[at].draining
+                && self.run_filters(at).is_ok()
+        });
+        siblings.len()
+    }
+
+    /// Counts the reasons for which no instance can take the replica.
+    fn explain(&self) -> Unplaced {
+        let Planner { policy, instances, loads } = self.planner;
+        let mut reasons = BTreeMap::new();
+        let mut draining = instances.len();
+        let mut same_zone = 0;
+        let mut full = 0;
+        for zone in loads.order().zones() {
+            let open = loads.order().instances_in(zone);
+            draining -= open.len();
+            let count = if self.is_zone_taken(zone) { &mut same_zone } else { &mut full };
+            *count += open.len();
+            if policy.has_filters() {
+                for refusal in open.filter_map(|at| self.run_filters(at).err()) {
+                    *reasons.entry(refusal).or_default() += 1;
+                    *count -= 1;
+                }
+            }
+        }
+        // The siblings were counted with their zones, but have a reason of their own.
+        let siblings = self.count_fit_siblings();
+        let count = if policy.has_strict_zones { &mut same_zone } else { &mut full };
+        *count = count.saturating_sub(siblings);
+        for (reason, count) in [
+            ("had begun to drain", draining),
+            ("had another replica", siblings),
+            (SHARED_ZONE, same_zone),
+            ("had too little capacity", full),
+        ] {
+            if count > 0 {
+                *reasons.entry(Refusal::from(reason)).or_default() += count;
+            }
+        }
+        Unplaced { instances: instances.len(), reasons }
+    }
+}
