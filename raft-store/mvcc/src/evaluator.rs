@@ -86,6 +86,7 @@ impl Evaluator {
             let command = LeaderCommand::decode(command);
             let is_full = command.as_ref().is_some_and(|command| command.is_full);
             let reads = RefCell::default();
+            let creations = RefCell::default();
             let view = LeaderView {
                 applied: now.keyspace(),
                 in_flight: &in_flight,
@@ -95,6 +96,7 @@ impl Evaluator {
                 is_full,
                 failure: OnceCell::new(),
                 reads: &reads,
+                creations: &creations,
             };
             let evaluated = run(state.machines(), view, command).and_then(|evaluation| {
                 // While an alarm is raised, no put can be applied.
@@ -105,9 +107,12 @@ impl Evaluator {
             if let Ok(evaluation) = &evaluated {
                 gaps.fill(&evaluation.writes);
             }
-            for (key, Revision(modified)) in reads.into_inner() {
-                bytes += key.len();
-                effects.reads.push(ReadMessage { command: batch.commands() as u64, key, modified });
+            let command = batch.commands() as u64;
+            for (keys, is_creation) in [(reads, false), (creations, true)] {
+                for (key, Revision(revision)) in keys.into_inner() {
+                    bytes += key.len();
+                    effects.reads.push(ReadMessage { command, key, revision, is_creation });
+                }
             }
             batch.push(evaluated, &mut effects);
         }

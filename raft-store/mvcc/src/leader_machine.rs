@@ -67,6 +67,8 @@ pub struct LeaderView<'a> {
     pub(crate) failure: OnceCell<Refusal>,
     /// The other keys that the command has read, with the revisions of their last changes.
     pub(crate) reads: &'a RefCell<BTreeMap<Bytes, Revision>>,
+    /// The create revisions that the command has read.
+    pub(crate) creations: &'a RefCell<BTreeMap<Bytes, Revision>>,
 }
 
 /// Where the newest value of a key is.
@@ -109,6 +111,15 @@ impl LeaderView<'_> {
     #[must_use]
     pub fn last_in(&self, range: Range<Bytes>, limit: usize) -> Vec<(Bytes, Bytes)> {
         self.read(&range.start.clone(), || self.scan(range, true, limit))
+    }
+
+    /// The create revision of any key in the applied state, or [`Revision::NONE`]. If the key is
+    /// deleted or created before the command's effects are applied, the command runs again.
+    #[must_use]
+    pub fn create_revision(&self, key: &[u8]) -> Revision {
+        let revision = created(self.applied.index.get(key));
+        self.creations.borrow_mut().insert(Bytes::copy_from_slice(key), revision);
+        revision
     }
 
     /// A revision that the store will have reached before the command's effects are applied.
@@ -212,6 +223,11 @@ impl LeaderView<'_> {
 /// The revision of the last change of a key that may not exist.
 pub(crate) fn modified(head: Option<Head>) -> Revision {
     head.map_or(Revision::NONE, |head| head.change.main)
+}
+
+/// The create revision of a key that may not exist.
+pub(crate) fn created(head: Option<Head>) -> Revision {
+    head.map_or(Revision::NONE, |head| head.created)
 }
 
 impl fmt::Debug for LeaderView<'_> {

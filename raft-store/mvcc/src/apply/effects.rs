@@ -2,7 +2,7 @@
 
 use super::Machine;
 use crate::codec::{EffectsMessage, WriteMessage};
-use crate::leader_machine::modified;
+use crate::leader_machine::{created, modified};
 use crate::{Error, Outcome, Reply};
 use bytes::Bytes;
 use quorate_seams::bug;
@@ -20,7 +20,9 @@ impl Machine<'_> {
         let mut reads = effects.reads.into_iter().peekable();
         for (position, count) in (0..).zip(effects.counts) {
             while let Some(read) = reads.next_if(|read| read.command <= position) {
-                if modified(self.keyspace().index.get(&read.key)).0 != read.modified {
+                let head = self.keyspace().index.get(&read.key);
+                let found = if read.is_creation { created(head) } else { modified(head) };
+                if found.0 != read.revision {
                     return Ok(outcomes);
                 }
             }

@@ -83,9 +83,12 @@ pub(crate) struct ReadMessage {
     pub(crate) command: u64,
     #[prost(bytes = "bytes", tag = "2")]
     pub(crate) key: Bytes,
-    /// The revision of its last change; 0 if it did not exist.
+    /// The revision of its last change or its creation; 0 if it did not exist.
     #[prost(int64, tag = "3")]
-    pub(crate) modified: i64,
+    pub(crate) revision: i64,
+    /// Whether only its create revision was read.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_creation: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

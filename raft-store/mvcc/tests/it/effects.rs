@@ -33,6 +33,7 @@ impl LeaderMachine for Set {
             b'M' => Some(vec![0; 1 << 20].into()),
             b'G' => Some(vec![0; 2 << 20].into()),
             b'/' => state.first(b"/elsewhere", 1).pop().map(|(_, value)| value),
+            b'^' => Some(state.create_revision(&key).0.to_string().into()),
             b'=' => state.get(b"/grant"),
             _ => return Ok(Evaluation::new(answer, Vec::new())),
         };
@@ -151,6 +152,16 @@ fn a_change_of_another_key_stops_only_effects_that_rest_on_it() {
     apply(&leader.state, &[put("/another-grant", "")]);
     leader.commit(&batch);
     assert_eq!(leader.letters(), b"ab");
+}
+
+#[test]
+fn effects_that_rest_on_a_create_revision_outlast_a_change_but_not_a_deletion() {
+    let mut leader = Leader::new();
+    apply(&leader.state, &[put("/quorate/machines/set/a", "")]);
+    let batch = leader.evaluate(&["+a", "^a", "-a", "+a", "^a"]);
+    assert_eq!(leader.commit(&batch).len(), 4);
+    let again = leader.evaluate(&["^a"]);
+    assert_eq!(leader.commit(&again).len(), 1);
 }
 
 #[test]
