@@ -101,6 +101,11 @@ impl Registered {
                 return Ok(Effects::none(Kind::Fenced, key.escape_ascii().to_string()));
             }
         }
+        for &(key, created) in &command.subjects {
+            if source.create_revision(key) != created && !bug("ignore-fence") {
+                return Ok(Effects::none(Kind::Fenced, key.escape_ascii().to_string()));
+            }
+        }
         if command.since > active {
             let reason = format!("it needs version {}, which is not active", command.since);
             return Ok(Effects::none(Kind::Refused, reason));

@@ -66,6 +66,8 @@ pub(crate) struct Replica {
     pub(crate) keys: BTreeMap<Bytes, Bytes>,
     /// The keys of the current command's fences, which are not the machine's own.
     pub(crate) fences: BTreeMap<Bytes, Bytes>,
+    /// The create revisions of their subjects.
+    pub(crate) subjects: BTreeMap<Bytes, Revision>,
     pub(crate) time: WallTime,
     pub(crate) revision: Revision,
 }
@@ -91,6 +93,10 @@ impl Source for Replica {
         let mut within = self.keys.range(span.clone());
         let found = std::iter::from_fn(|| direction.next(&mut within)).take(limit);
         found.map(|(key, value)| (key.clone(), value.clone())).collect()
+    }
+
+    fn create_revision(&self, key: &[u8]) -> Revision {
+        self.subjects.get(key).copied().unwrap_or(Revision::NONE)
     }
 
     fn wall_time(&self) -> Option<WallTime> {
@@ -176,14 +182,30 @@ impl InMemory {
     ) -> Result<Vec<Compare>, StoreError> {
         let mut unchanged = Vec::new();
         replica.fences.clear();
-        for (key, _) in Envelope::decode(command).map(|it| it.fences).unwrap_or_default() {
-            let key = Bytes::copy_from_slice(key);
-            let found = self.store.range(RangeRequest::key(key.clone())).await?.kvs.pop();
-            let revision = found.as_ref().map_or(Revision::NONE, |kv| kv.mod_revision);
-            unchanged.push(Compare::mod_revision(key, revision));
+        replica.subjects.clear();
+        let Some(command) = Envelope::decode(command) else { return Ok(unchanged) };
+        for (key, _) in command.fences {
+            let found = self.read(key, &mut unchanged).await?;
             replica.fences.extend(found.map(entry));
         }
+        for (key, _) in command.subjects {
+            let found = self.read(key, &mut unchanged).await?;
+            replica.subjects.extend(found.map(|kv| (kv.key, kv.create_revision)));
+        }
         Ok(unchanged)
+    }
+
+    /// Reads a key, and adds the condition that it has not changed since.
+    async fn read(
+        &self,
+        key: &[u8],
+        unchanged: &mut Vec<Compare>,
+    ) -> Result<Option<KeyValue>, StoreError> {
+        let key = Bytes::copy_from_slice(key);
+        let found = self.store.range(RangeRequest::key(key.clone())).await?.kvs.pop();
+        let revision = found.as_ref().map_or(Revision::NONE, |kv| kv.mod_revision);
+        unchanged.push(Compare::mod_revision(key, revision));
+        Ok(found)
     }
 
     async fn load(&self, machine: &Registered, marker: &str) -> Result<Cached, StoreError> {
@@ -203,6 +225,7 @@ impl InMemory {
         let replica = Replica {
             keys: kvs.into_iter().map(entry).collect(),
             fences: BTreeMap::new(),
+            subjects: BTreeMap::new(),
             time: self.clock.wall(),
             revision: done.revision,
         };

@@ -26,6 +26,11 @@ pub(crate) trait Source {
         self.scan(&prefixed(prefix.to_owned().into()), Direction::Ascending, limit)
     }
 
+    /// The create revision of a fence's subject; [`Revision::NONE`] if the source does not have it.
+    fn create_revision(&self, _key: &[u8]) -> Revision {
+        Revision::NONE
+    }
+
     /// The leader's time; `None` if the command runs on every member.
     fn wall_time(&self) -> Option<WallTime>;
 

@@ -6,6 +6,7 @@
 //! | the version that it needs, and that of its sender | 4 each |
 //! | the request id, if any | 16 random ones, and 8 for a revision |
 //! | the fences, if any | their number, then each key and value after its length; 8 for each number |
+//! | with fences, their subjects | their number, then each key after its length, and its create revision; 8 for each number |
 //! | the body | the rest, see [`crate::encode`] |
 //!
 //! Numbers are big-endian. An outcome is an encoded answer or text, followed by a byte for its [`Kind`].
@@ -30,6 +31,8 @@ pub(crate) struct Envelope<'a> {
     pub(crate) id: Option<RequestId>,
     /// Keys, and the values that they must have.
     pub(crate) fences: Vec<(&'a [u8], &'a [u8])>,
+    /// The fences' subjects: keys, and the create revisions that they must have.
+    pub(crate) subjects: Vec<(&'a [u8], Revision)>,
     pub(crate) body: &'a [u8],
 }
 
@@ -41,9 +44,10 @@ impl<'a> Envelope<'a> {
     ) -> Result<Bytes, Error> {
         let body = encode::command::<M>(command)
             .map_err(|source| Error::Encode { machine: M::NAME, source })?;
+        let subjects = fences.iter().filter_map(Fence::subject).collect();
         let fences = fences.iter().map(|fence| (&fence.key()[..], &fence.value()[..])).collect();
-        Ok(Envelope { since: since::<M>(command), sender: M::VERSION, id, fences, body: &body }
-            .to_bytes())
+        let since = since::<M>(command);
+        Ok(Envelope { since, sender: M::VERSION, id, fences, subjects, body: &body }.to_bytes())
     }
 
     pub(crate) fn decode(mut bytes: &'a [u8]) -> Option<Self> {
@@ -59,12 +63,16 @@ impl<'a> Envelope<'a> {
             id = Some(RequestId { random, created: Revision(bytes.try_get_i64().ok()?) });
         }
         let mut fences = Vec::new();
+        let mut subjects = Vec::new();
         if flags & HAS_FENCES != 0 {
             for _ in 0..bytes.try_get_u64().ok()? {
                 fences.push((take_sized(&mut bytes)?, take_sized(&mut bytes)?));
             }
+            for _ in 0..bytes.try_get_u64().ok()? {
+                subjects.push((take_sized(&mut bytes)?, Revision(bytes.try_get_i64().ok()?)));
+            }
         }
-        Some(Self { since, sender, id, fences, body: bytes })
+        Some(Self { since, sender, id, fences, subjects, body: bytes })
     }
 
     /// Whether members of releases up to 0.3 can read it.
@@ -96,13 +104,22 @@ impl<'a> Envelope<'a> {
             bytes[0] |= HAS_FENCES;
             bytes.put_u64(self.fences.len() as u64);
             for part in self.fences.iter().flat_map(|&(key, value)| [key, value]) {
-                bytes.put_u64(part.len() as u64);
-                bytes.put_slice(part);
+                put_sized(&mut bytes, part);
+            }
+            bytes.put_u64(self.subjects.len() as u64);
+            for &(key, created) in &self.subjects {
+                put_sized(&mut bytes, key);
+                bytes.put_i64(created.0);
             }
         }
         bytes.put_slice(self.body);
         bytes.into()
     }
+}
+
+fn put_sized(bytes: &mut Vec<u8>, part: &[u8]) {
+    bytes.put_u64(part.len() as u64);
+    bytes.put_slice(part);
 }
 
 fn take_sized<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {

@@ -3,7 +3,6 @@
 use crate::follow::until;
 use crate::item::StoredGrant;
 use crate::lease::Lease;
-use bytes::Bytes;
 use quorate_coordination::Fence;
 use quorate_guard::Call;
 use quorate_seams::sync::Mutex;
@@ -21,7 +20,7 @@ pub struct Grant(Arc<Inner>);
 
 struct Inner {
     placement: Arc<str>,
-    key: Bytes,
+    fence: Fence,
     stored: StoredGrant,
     lease: Arc<Lease>,
     state: watch::Sender<GrantState>,
@@ -40,14 +39,14 @@ enum GrantState {
 impl Grant {
     pub(crate) fn new(
         placement: Arc<str>,
-        key: Bytes,
+        fence: Fence,
         stored: StoredGrant,
         lease: Arc<Lease>,
     ) -> Self {
         let state = watch::Sender::new(GrantState::Held);
         Self(Arc::new(Inner {
             placement,
-            key,
+            fence,
             stored,
             lease,
             state,
@@ -91,10 +90,11 @@ impl Grant {
         until(&self.0.state, |state| *state != GrantState::Held).await;
     }
 
-    /// The condition under which the store accepts a write only from this owner.
+    /// The condition under which the store accepts a write only from this owner. It ends with the
+    /// grant, or as soon as the item is removed.
     #[must_use]
     pub fn fence(&self) -> Fence {
-        Fence::new(self.0.key.clone(), self.0.stored.token.clone())
+        self.0.fence.clone()
     }
 
     /// Shares the item's in-memory state with request handlers, which get it from

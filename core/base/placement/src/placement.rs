@@ -59,8 +59,8 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
         Box::pin(async move { self.context.insert(items?).await })
     }
 
-    /// Removes an item, if it exists. Its grants are revoked; [`Placement::wait_for_release`] waits
-    /// for its tasks.
+    /// Removes an item, if it exists. Its fences end at once and its grants are revoked;
+    /// [`Placement::wait_for_release`] waits for its tasks.
     ///
     /// # Errors
     /// The items are a table's rows, or the store failed.
@@ -69,7 +69,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     }
 
     /// Call it after removing an item or its row: waits until the tasks of the removed item have
-    /// ended and their fenced writes are refused. It does not wait for those of an item that exists.
+    /// ended. It does not wait for those of an item that exists.
     ///
     /// # Errors
     /// The store failed.

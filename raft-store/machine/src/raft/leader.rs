@@ -59,6 +59,10 @@ impl Source for LeaderSource<'_, '_> {
         found.into_iter().map_while(open).collect()
     }
 
+    fn create_revision(&self, key: &[u8]) -> Revision {
+        self.view.create_revision(key)
+    }
+
     fn wall_time(&self) -> Option<WallTime> {
         Some(self.clock.wall())
     }

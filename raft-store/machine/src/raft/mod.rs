@@ -130,6 +130,10 @@ impl Source for MemberSource<'_, '_> {
         self.check(found.map(|found| found.kvs)).into_iter().map(entry).collect()
     }
 
+    fn create_revision(&self, key: &[u8]) -> Revision {
+        self.check(self.view.get(key)).map_or(Revision::NONE, |kv| kv.create_revision)
+    }
+
     fn wall_time(&self) -> Option<WallTime> {
         None
     }

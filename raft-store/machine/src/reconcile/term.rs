@@ -15,6 +15,6 @@ pub(super) fn fence(term: Term) -> Fence {
 pub(super) async fn claim(store: &dyn Store, term: Term) -> Result<(), Error> {
     let fence = fence(term);
     let put = Op::put(KEY, fence.value().clone());
-    store.txn(Txn::ops([]).when(fence.compare()).otherwise([put]).fenced(Some(term))).await?;
+    store.txn(fence.guard(Txn::ops([])).otherwise([put]).fenced(Some(term))).await?;
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Commands of an owner that may have been replaced.
 
-use crate::shop::{ORDERS, on_both, order};
+use crate::shop::{ORDERS, Write, on_both, order, write};
 use quorate_machine::{Error, Fence};
 use quorate_seams::spawn;
 use quorate_store::{Certainty, RangeRequest, SharedStore, Txn};
@@ -63,6 +63,26 @@ async fn no_command_in_flight_is_applied_after_its_fence_has_ended() {
         let rows =
             store.range(RangeRequest::prefix("/quorate/machines/shop/tables/")).await.unwrap();
         assert!(rows.kvs.iter().all(|row| row.mod_revision < ended), "{rows:?}");
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fence_outlasts_changes_of_its_subject_and_ends_for_good_with_it() {
+    on_both(async |shop, store| {
+        write(&shop, [order(1, "tea")]).await;
+        let rows = RangeRequest::prefix("/quorate/machines/shop/tables/");
+        let row = store.range(rows).await.unwrap().kvs.remove(0);
+        let owner =
+            shop.fenced(grant(&store, "1").await.with_subject(row.key, row.create_revision));
+        write(&owner, [order(1, "green tea")]).await;
+        write(&owner, [order(1, "black tea")]).await;
+        for change in [Write::Cancel(1), order(1, "rice")] {
+            write(&shop, [change]).await;
+            let late = owner.execute(vec![order(1, "late")]).await;
+            assert!(matches!(late, Err(Error::Fenced { .. })), "{late:?}");
+        }
+        assert_eq!(shop.execute(Vec::new()).await.unwrap().unwrap(), ["rice"]);
     })
     .await;
 }

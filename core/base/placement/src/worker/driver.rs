@@ -71,7 +71,7 @@ impl Driver {
         let is_taken = |item: &Item| {
             task.grant().is_some_and(|grant| item.grant(replica) != Some(grant.stored()))
         };
-        // A last write of the task would reach another item with the same key.
+        // A new item with the same key does not wait for the grace period.
         let is_replaced =
             |item: &Item| item.row.as_ref().is_some_and(|new| new.created != row.created);
         let is_ending = watch::Sender::new(false);
@@ -160,11 +160,16 @@ impl Driver {
             return Err(format!("it did not call `acquire` within {limit:?} (`prepare_timeout`)"));
         }
         let grant = Box::pin(self.ask_for_grant(task.channels.replica)).await;
+        let created = delivered.borrow().created;
+        // The grant was made for an earlier row with this key.
+        if created > grant.revision {
+            return Ok(());
+        }
         let Some(modified) = Box::pin(self.row_revision(grant.revision)).await else {
             return Ok(());
         };
         until(delivered, |row| row.modified >= modified).await;
-        task.give(grant);
+        task.give(grant, created);
         std::future::pending().await
     }
 

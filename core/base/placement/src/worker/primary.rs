@@ -14,6 +14,7 @@ use crate::item::{Item, Phase, Row, StoredGrant};
 use crate::keys::PRIMARY;
 use crate::writes;
 use quorate_store::{Compare, Txn};
+use quorate_types::Revision;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -32,7 +33,8 @@ impl Driver {
                 () = until(is_ending, |is_ending| *is_ending) => return Ok(()),
                 role = self.acquire_role(replica, delivered) => role,
             };
-            Box::pin(self.hold_role(replica, &role, is_ending)).await?;
+            let created = delivered.borrow().created;
+            Box::pin(self.hold_role(replica, &role, created, is_ending)).await?;
         }
     }
 
@@ -91,10 +93,11 @@ impl Driver {
         &self,
         replica: &RunningTask,
         role: &StoredGrant,
+        created: Revision,
         is_ending: &watch::Sender<bool>,
     ) -> Result<(), String> {
         let task = self.start_role(&replica.channels);
-        task.give(role.clone());
+        task.give(role.clone(), created);
         let is_gone = |item: &Item| item.grant(PRIMARY) != Some(role);
         let outcome = tokio::select! {
             biased;

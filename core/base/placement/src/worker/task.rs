@@ -7,9 +7,11 @@ use crate::grant::Grant;
 use crate::item::StoredGrant;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use quorate_coordination::Fence;
 use quorate_guard::Call;
 use quorate_seams::sync::RwLock;
 use quorate_seams::{Task, spawn, timeout};
+use quorate_types::Revision;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::pin::Pin;
@@ -69,12 +71,14 @@ impl RunningTask {
         self.channels.grant.borrow().clone()
     }
 
-    /// Lets `acquire` return, unless the lease is lost.
-    pub(super) fn give(&self, stored: StoredGrant) {
+    /// Lets `acquire` return, unless the lease is lost. `created` is the create revision of the task's row.
+    pub(super) fn give(&self, stored: StoredGrant, created: Revision) {
         let Worker { context, lease, .. } = &*self.ownership.worker;
         let key = context.keys.grant(&self.channels.key, stored.replica);
+        let row = context.keys.item(&self.channels.key);
+        let fence = Fence::new(key, stored.token.clone()).with_subject(row, created);
         let stored = StoredGrant { replica: self.channels.replica, ..stored };
-        let grant = Grant::new(context.name.clone(), key, stored, lease.clone());
+        let grant = Grant::new(context.name.clone(), fence, stored, lease.clone());
         if !grant.is_valid() {
             return;
         }

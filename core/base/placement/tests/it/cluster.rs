@@ -114,7 +114,7 @@ impl Cluster {
     }
 
     pub(crate) async fn accepts(&self, grant: &Grant) -> bool {
-        let write = Txn::put("/data", "").when(grant.fence().compare());
+        let write = grant.fence().guard(Txn::put("/data", ""));
         self.store.txn(write).await.unwrap().succeeded
     }
 

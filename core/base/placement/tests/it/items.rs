@@ -46,6 +46,35 @@ fn an_item_that_is_inserted_again_gets_a_higher_epoch() {
 }
 
 #[test]
+fn the_fences_of_a_removed_item_end_before_its_owner_knows_and_a_namesake_gets_new_ones() {
+    simulate(1, async |cluster| {
+        cluster.policy = Policy::new().primary();
+        let a = cluster.join("a").await;
+        let client = cluster.open(InstanceInfo::new("client")).await;
+        let grants = || Some([a.shards.grant(&0)?, a.shards.primary_grant(&0)?]);
+        client.insert(1).await;
+        cluster.until(|| grants().is_some()).await;
+        let former = grants().unwrap();
+        a.link.is_cut.send_replace(true);
+
+        client.shards.insert(&0, &2).await.unwrap();
+        assert!(cluster.accepts(&former[0]).await && cluster.accepts(&former[1]).await);
+        client.shards.remove(&0).await.unwrap();
+        assert!(!cluster.accepts(&former[0]).await);
+        client.insert(1).await;
+        for grant in &former {
+            assert!(grant.is_valid() && !cluster.accepts(grant).await);
+        }
+
+        a.link.is_cut.send_replace(false);
+        cluster.until(|| grants().is_some_and(|new| new[0].epoch() > former[0].epoch())).await;
+        for (new, old) in grants().unwrap().iter().zip(&former) {
+            assert!(new.epoch() > old.epoch() && cluster.accepts(new).await);
+        }
+    });
+}
+
+#[test]
 fn a_changed_value_moves_an_item_that_no_longer_fits() {
     simulate(1, async |cluster| {
         cluster.policy = Policy::new().filter(|value: &u64, on: &InstanceInfo| {
