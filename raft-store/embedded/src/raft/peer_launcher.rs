@@ -1,7 +1,7 @@
 //! Starts the one member of this process, whose peers have processes of their own.
 
 use super::peer_member::PeerMember;
-use super::restore_record::{RestoreRecord, bump};
+use super::restore_record::{RestoreRecord, bump, force_in_place};
 use super::staging::Staging;
 use super::{Peers, grow};
 use crate::{Error, MemberLauncher, MemberSettings, RunningMember};
@@ -124,9 +124,8 @@ impl MemberLauncher for PeerLauncher {
         let MemberIdentity { cluster, id, .. } = self.find_own().await?;
         let options = MemberOptions::new(cluster, id, dir, address);
         let url = self.peers.url(address);
-        let forced =
-            quorate_member::force_new_cluster(options, url, self.settings.seams.clone()).await;
-        forced.map_err(|error| Error::member(id, &error).named(&self.peers.own))
+        let forced = force_in_place(options, url, &self.settings.seams).await;
+        forced.map_err(|error| error.named(&self.peers.own))
     }
 
     async fn settle(&self) -> Result<(), Error> {
@@ -156,9 +155,6 @@ impl MemberLauncher for PeerLauncher {
         let dir = self.dir()?;
         // Found out again: by the second start the member has a directory.
         let MemberIdentity { cluster, joins, .. } = self.find_own().await?;
-        if let Some(record) = RestoreRecord::read(&self.settings.seams, &dir)? {
-            self.restore.get_or_init(|| record);
-        }
         let mut options = MemberOptions::new(cluster, id, dir, address);
         let peers = self.peers.urls(id);
         // Members may have moved to other addresses since the cluster was formed.
@@ -169,6 +165,9 @@ impl MemberLauncher for PeerLauncher {
         let is_callable = !address.ip().is_unspecified() && address.port() != 0;
         let url = is_callable.then(|| self.peers.url(address));
         let member = PeerMember::start(&self.peers.own, url, options, &self.settings).await?;
+        if let Some(record) = RestoreRecord::of_started(&member, &self.settings).await? {
+            self.restore.get_or_init(|| record);
+        }
         Ok(Arc::new(member.asking_for_vote()))
     }
 }

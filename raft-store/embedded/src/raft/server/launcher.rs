@@ -6,13 +6,14 @@ use super::incarnation::{ServerClient, Survey};
 use super::{AdvertisedAddress, Inner, Server, founding};
 use crate::raft::grow;
 use crate::raft::peer_member::PeerMember;
+use crate::raft::restore_record::RestoreRecord;
 use crate::{Error, MemberLauncher, MemberSettings, Peers, RunningMember, VoterPolicy};
 use async_trait::async_trait;
 use quorate_member::{MemberOptions, owner};
 use quorate_seams::sync::Mutex;
 use quorate_seams::timeout;
 use quorate_types::name::check_dns_subdomain;
-use quorate_types::{ClusterId, MemberId};
+use quorate_types::{ClusterId, MemberId, Revision};
 use serde_json::{Value, json};
 use std::fmt;
 use std::path::Path;
@@ -74,6 +75,8 @@ pub struct ServerLauncher {
     pub(super) own: ServerSettings,
     pub(super) settings: MemberSettings,
     server: OnceLock<Server>,
+    /// Read when the member starts. It is later than the incarnation, which begins with a new directory.
+    restore: OnceLock<RestoreRecord>,
 }
 
 impl ServerLauncher {
@@ -97,7 +100,7 @@ impl ServerLauncher {
                 |error| Error::Setting { field: "name", reason: format!("{name:?}: {error}") };
             check_dns_subdomain(name).map_err(invalid)?;
         }
-        Ok(Self { own, settings, server: OnceLock::new() })
+        Ok(Self { own, settings, server: OnceLock::new(), restore: OnceLock::new() })
     }
 
     pub(super) fn unusable<T>(&self, reason: impl Into<String>) -> Result<T, Error> {
@@ -342,7 +345,12 @@ impl MemberLauncher for ServerLauncher {
         if checked.is_err() {
             member.kill().await;
         }
-        checked.map(|()| Arc::new(member.of_server(server)) as _)
+        checked?;
+        let member = member.of_server(server);
+        if let Some(record) = RestoreRecord::of_started(&member, &self.settings).await? {
+            self.restore.get_or_init(|| record);
+        }
+        Ok(Arc::new(member))
     }
 
     async fn restore(&self, backup: &Path) -> Result<(), Error> {
@@ -364,6 +372,15 @@ impl MemberLauncher for ServerLauncher {
 
     fn name_and_host(&self) -> Option<(String, String)> {
         Some((self.server.get()?.0.name.clone(), self.own.address.host().to_owned()))
+    }
+
+    fn restored_at(&self) -> Option<Revision> {
+        let recorded = self.restore.get().map(|record| record.revision);
+        recorded.or_else(|| self.server.get()?.restored_at())
+    }
+
+    fn epoch_offset(&self) -> i64 {
+        self.restore.get().map_or(0, |record| record.epoch_offset)
     }
 
     fn server(&self) -> Option<Server> {

@@ -8,8 +8,8 @@ use super::launcher::ServerLauncher;
 use super::registry::refused;
 use crate::Error;
 use crate::raft::recovery::{back_up_stopped, restore_alone};
+use crate::raft::restore_record::force_in_place;
 use crate::raft::staging::{Staging, on_other_disk};
-use quorate_member::{MemberOptions, force_new_cluster};
 use std::path::Path;
 
 impl ServerLauncher {
@@ -23,17 +23,17 @@ impl ServerLauncher {
     pub(super) async fn begin_from_member(&self) -> Result<(), Error> {
         let Some((cluster, id)) = self.owner()? else { return self.unusable("contains no member") };
         let former = self.former_identity().await?;
+        let url = self.own.address.peer_url();
         if let Some(path) = on_other_disk(&self.settings.layout) {
             tracing::warn!(
                 "{} is a link or a mount point, and is changed in place. The store refuses the lost servers, but \
                  nodes cannot tell them from this one: never start them with their old directories",
                 path.display()
             );
-            return self.force(self.options(cluster, id)).await;
+            return force_in_place(self.options(cluster, id), url, &self.settings.seams).await;
         }
         let staging = Staging::begin(&self.settings).await?;
         let scratch = staging.scratch()?;
-        let url = self.own.address.peer_url();
         let backup =
             back_up_stopped(&self.settings, self.options(cluster, id), url, &scratch).await?;
         self.fill(&staging, former, &backup).await?;
@@ -61,12 +61,6 @@ impl ServerLauncher {
             }
             joined => joined.and_then(|()| staging.commit()).map(|()| identity),
         }
-    }
-
-    async fn force(&self, options: MemberOptions) -> Result<(), Error> {
-        let (id, url) = (options.id, self.own.address.peer_url());
-        let forced = force_new_cluster(options, url, self.settings.seams.clone()).await;
-        forced.map_err(|error| Error::member(id, &error))
     }
 
     /// What the directory says of this server, unless that is lost as well. Fails if its cluster still works.
