@@ -3,15 +3,16 @@
 use super::ClusterBuilder;
 use crate::Error;
 use quorate_embedded::{AutopilotSettings, SeedLauncher, VoterPolicy};
-use quorate_runtime::Secret;
+use quorate_runtime::{InstanceId, Secret};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Both are taken when the launcher is chosen.
+/// All are taken when the launcher is chosen.
 #[derive(Default)]
 pub(super) struct VotingSettings {
     pub(super) policy: Option<VoterPolicy>,
     seeded: Option<AutopilotSettings>,
+    founder: Option<InstanceId>,
 }
 
 impl ClusterBuilder {
@@ -41,6 +42,14 @@ impl ClusterBuilder {
         self
     }
 
+    /// Lets only the server with this id, from its `instance.json`, found the cluster. Set it on all [`Self::seeds`] once
+    /// the cluster exists: they then found no second one, even if all of them lose their disks.
+    #[must_use]
+    pub fn founder(mut self, id: InstanceId) -> Self {
+        self.voting.founder = Some(id);
+        self
+    }
+
     /// How many servers vote: an odd number, the same on all servers. The others are learners, and one of them takes
     /// over the vote of a server that stays silent. Without this or [`Self::replace_voter_after`], every server that joins
     /// with a token votes until it is removed.
@@ -65,6 +74,9 @@ impl ClusterBuilder {
             if self.voting.policy.is_some() {
                 return fail("voters", "require `seeds`, or servers that join with a token");
             }
+            if self.voting.founder.is_some() {
+                return fail("founder", "requires `seeds`");
+            }
             return Ok(());
         };
         if self.peer_launcher.is_some() {
@@ -80,6 +92,7 @@ impl ClusterBuilder {
             return fail("seeds", "must list the founders, which may be this server alone");
         }
         self.profile.describe(&mut own);
+        own.founder = self.voting.founder.take();
         own.voters = self.voting.policy.take().unwrap_or_default();
         self.peer_launcher =
             Some(Arc::new(move |settings| Ok(Arc::new(SeedLauncher::new(own.clone(), settings)))));

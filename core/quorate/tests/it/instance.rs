@@ -2,7 +2,7 @@
 
 use futures::future::try_join_all;
 use quorate::Cluster;
-use quorate::runtime::{Next, Policy, Secret, State, StateMachine, Table};
+use quorate::runtime::{Instance, Next, Policy, Secret, State, StateMachine, Table};
 use quorate::store::RangeRequest;
 use quorate_test_support::eventually;
 use std::time::Duration;
@@ -97,4 +97,22 @@ async fn servers_form_by_seeds_and_a_standby_replaces_a_silent_voter() {
 
     let error = Cluster::builder().voters(3).start().await.unwrap_err();
     assert!(matches!(error, quorate::Error::Builder { field: "voters", .. }), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_seed_with_an_empty_disk_founds_nothing_once_the_founder_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let address = quorate_seams::unused_loopback(1).unwrap()[0].to_string();
+    let secret = Secret::generate();
+    let lost = "00000000000000aa".parse().unwrap();
+    let builder = Cluster::builder().data_dir(dir.path()).bare().founder(lost);
+    let refusal = eventually("a refusal", async || {
+        let error = Instance::found(address.as_str(), &secret).await.unwrap_err();
+        error.to_string().contains("only the instance 00000000000000aa")
+    });
+    tokio::select! {
+        biased;
+        started = builder.seeds(&address, [&address], secret.clone()).start() => panic!("{started:?}"),
+        () = refusal => {}
+    }
 }

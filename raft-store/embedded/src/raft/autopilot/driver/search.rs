@@ -110,6 +110,12 @@ impl Driver {
                 context.wake_driver.notify_one();
                 if let Some(lineage) = context.lineage() {
                     tracing::info!(cluster = %lineage.cluster, "founded the cluster");
+                    if context.own.founder.is_none() && !context.own.seeds.is_empty() {
+                        tracing::info!(
+                            "set `founder` to {} on all seeds, so that they found no second cluster if all lose their disks",
+                            context.id
+                        );
+                    }
                 }
                 self.start_member().await?;
             }
