@@ -187,6 +187,12 @@ mod tests {
     use quorate_seams::Seams;
     use quorate_types::ClusterId;
 
+    #[test]
+    fn the_latest_election_and_a_short_extension_add_less_than_two_seconds_to_a_lease() {
+        let Timing { election_min, election_max, .. } = raft_timing(MemberTiming::default());
+        assert_eq!(2 * election_max + election_min / 5, Duration::from_millis(1880));
+    }
+
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn all_members_support_the_cluster_version_and_no_later_one() {
         let dir = tempfile::tempdir().unwrap();

@@ -47,6 +47,7 @@ impl SeedLauncher {
     pub fn new(own: AutopilotSettings, settings: MemberSettings) -> Self {
         let own =
             AutopilotSettings { keeps_standbys: true, may_vote: true, defers_vote: false, ..own };
+        let settings = settings.short_lease_extension();
         Self { own, settings, identity: OnceLock::new(), settled: Mutex::default() }
     }
 
