@@ -115,9 +115,10 @@ async fn each_forced_server_with_its_member_on_another_disk_holds_grants_back_an
     let dir = tempfile::tempdir().unwrap();
     let disk = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink(disk.path(), dir.path().join("member")).unwrap();
-    let socket = unused_loopback(1).unwrap()[0];
-    let mut own = ServerSettings::new(AdvertisedAddress::parse(&socket.to_string(), 0).unwrap());
-    own.address.peer_port = socket.port();
+    let peer = unused_loopback(1).unwrap()[0];
+    // The member listens two ports above the API, which does not run here.
+    let address = AdvertisedAddress::parse(&peer.ip().to_string(), peer.port() - 2).unwrap();
+    let own = ServerSettings::new(address);
     force_twice(dir.path(), |settings| {
         Arc::new(ServerLauncher::new(own.clone(), settings).unwrap())
     })
