@@ -1,5 +1,5 @@
 //! Starts three nodes of hiqlite in this process, inserts rows with one index on the leader, and
-//! prints how many it inserted per second.
+//! prints how many it inserted per second, and the microseconds of CPU for each.
 //!
 //! The settings are hiqlite's defaults, except that the log is synced before a write is acknowledged,
 //! as Quorate's is.
@@ -40,8 +40,12 @@ async fn main() -> Outcome<()> {
         leader.execute(statement, Vec::new()).await?;
     }
     // The first run warms up.
-    rate(leader, writers, duration / 2).await?;
-    println!("{}", rate(leader, writers, duration).await?);
+    insert(leader, writers, duration / 2).await?;
+    let begin = Instant::now();
+    let cpu_before = cpu_time()?;
+    let inserted = insert(leader, writers, duration).await? as f64;
+    let cpu_us = (cpu_time()? - cpu_before).as_secs_f64() * 1e6;
+    println!("{} {}", inserted / begin.elapsed().as_secs_f64(), cpu_us / inserted);
     // The data is thrown away, so there is no need to wait for an orderly shutdown.
     std::process::exit(0)
 }
@@ -93,13 +97,19 @@ async fn leader(nodes: &[Client]) -> Outcome<&Client> {
     }
 }
 
-/// Each writer has one insert in flight.
-async fn rate(leader: &Client, writers: usize, duration: Duration) -> Outcome<f64> {
+/// User and system time of this process: fields 14 and 15 of its `stat`, in hundredths of a second.
+fn cpu_time() -> Outcome<Duration> {
+    let stat = std::fs::read_to_string("/proc/self/stat")?;
+    let ticks = stat.split_whitespace().skip(13).take(2).map(str::parse::<u64>);
+    Ok(Duration::from_millis(10 * ticks.sum::<Result<u64, _>>()?))
+}
+
+/// Returns the number of rows. Each writer has one insert in flight.
+async fn insert(leader: &Client, writers: usize, duration: Duration) -> Outcome<usize> {
     let begin = Instant::now();
     let running: JoinSet<_> =
         (0..writers).map(|_| write(leader.clone(), begin + duration)).collect();
-    let inserted = running.join_all().await.into_iter().sum::<Outcome<usize>>()?;
-    Ok(inserted as f64 / begin.elapsed().as_secs_f64())
+    running.join_all().await.into_iter().sum()
 }
 
 async fn write(leader: Client, end: Instant) -> Outcome<usize> {

@@ -11,7 +11,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::process::Command;
 
-const SECONDS: u64 = 4;
+const SECONDS: u64 = 2;
+
+/// One round of one side.
+struct Round {
+    per_second: f64,
+    cpu_us: f64,
+}
 
 pub(super) async fn run(options: &Options) -> Outcome<()> {
     for writers in [1, 16, 256] {
@@ -23,16 +29,23 @@ pub(super) async fn run(options: &Options) -> Outcome<()> {
                 theirs.push(hiqlite(program, &options.dir, writers).await?);
             }
         }
-        let ratios: Vec<_> = ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs).collect();
+        let ratios: Vec<_> = ours
+            .iter()
+            .zip(&theirs)
+            .map(|(ours, theirs)| ours.per_second / theirs.per_second)
+            .collect();
         let name = format!("insert with one index, {writers} writer(s)");
-        print(format!("{name}: rate"), "/s", ours);
-        print(format!("{name}: hiqlite's rate"), "/s", theirs);
+        for (side, rounds) in [("", ours), ("hiqlite's ", theirs)] {
+            let each = |figure: fn(&Round) -> f64| rounds.iter().map(figure).collect::<Vec<_>>();
+            print(format!("{name}: {side}rate"), "/s", each(|round| round.per_second));
+            print(format!("{name}: {side}CPU"), "us", each(|round| round.cpu_us));
+        }
         print(format!("{name}: ratio"), "x hiqlite", ratios);
     }
     Ok(())
 }
 
-async fn quorate(root: &Path, writers: u64) -> Outcome<f64> {
+async fn quorate(root: &Path, writers: u64) -> Outcome<Round> {
     let cluster = Cluster::start(root, 3).await?;
     let client = Arc::new(cluster.client.clone());
     // The load numbers its requests anew after the warm-up, which would make updates of them.
@@ -45,10 +58,10 @@ async fn quorate(root: &Path, writers: u64) -> Outcome<f64> {
     let load = Load { clients: writers, duration: Duration::from_secs(SECONDS) };
     let sample = load.run(request).await?;
     cluster.stop().await?;
-    Ok(sample.per_second)
+    Ok(Round { per_second: sample.per_second, cpu_us: sample.cpu_us })
 }
 
-async fn hiqlite(program: &Path, root: &Path, writers: u64) -> Outcome<f64> {
+async fn hiqlite(program: &Path, root: &Path, writers: u64) -> Outcome<Round> {
     let dir = tempfile::tempdir_in(root)?;
     let numbers = [writers, SECONDS].map(|number| number.to_string());
     let output = Command::new(program).arg(dir.path()).args(numbers).output().await;
@@ -56,5 +69,7 @@ async fn hiqlite(program: &Path, root: &Path, writers: u64) -> Outcome<f64> {
     if !output.status.success() {
         return Err(format!("hiqlite failed: {}", String::from_utf8_lossy(&output.stderr)).into());
     }
-    Ok(str::from_utf8(&output.stdout)?.trim().parse()?)
+    let figures = str::from_utf8(&output.stdout)?.trim().split_once(' ');
+    let (per_second, cpu_us) = figures.ok_or("hiqlite printed no rate and CPU")?;
+    Ok(Round { per_second: per_second.parse()?, cpu_us: cpu_us.parse()? })
 }

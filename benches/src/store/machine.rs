@@ -36,8 +36,10 @@ impl StateMachine for Texts {
 }
 
 pub(super) async fn run(options: &Options) -> Outcome<()> {
-    for (writers, members) in [(1, 1), (1, 3), (256, 1), (256, 3)] {
-        compare(options, writers, members).await?;
+    for writers in [1, 256] {
+        for &members in &options.members {
+            compare(options, writers, members.into()).await?;
+        }
     }
     Ok(())
 }

@@ -26,6 +26,9 @@ pub(crate) struct Options {
     /// Duration of each load.
     #[arg(long, value_name = "N", default_value_t = 2)]
     seconds: u64,
+    /// The sizes of cluster for `machine`.
+    #[arg(long, value_name = "N,..", value_delimiter = ',', default_value = "1,3", value_parser = clap::value_parser!(u8).range(1..=7))]
+    members: Vec<u8>,
     /// The directory for all data.
     #[arg(long, env = "BENCH_DIR", default_value_os_t = std::env::temp_dir())]
     dir: PathBuf,

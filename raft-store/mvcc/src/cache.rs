@@ -9,7 +9,6 @@
 use crate::Error;
 use crate::apply::Written;
 use crate::db::{Batch, Family, MapView, SharedView, Step, View, Visit, read_missing};
-use crate::index::Index;
 use crate::layout::{Change, parse_rev_key, put_key};
 use bytes::Bytes;
 use quorate_seams::sync::Mutex;
@@ -65,12 +64,12 @@ impl CachedView {
     }
 
     /// Replaces the cached values that a written batch has outdated. Its other values are cached
-    /// only for watchers, who get them again with the next change, and only if `index` lacks them.
-    pub(crate) fn refresh(&self, batch: &Batch, written: &[Written], index: &Index, watched: bool) {
-        for Written { key, head, before } in written {
+    /// only for watchers, who get them again with the next change, and only if the index lacks them.
+    pub(crate) fn refresh(&self, batch: &Batch, written: &[Written], watched: bool) {
+        for Written { head, before, is_in_index, .. } in written {
             let was_cached = before.is_some_and(|before| self.shard(before).remove(before));
             if (was_cached || watched)
-                && index.value(key, *head).is_none()
+                && !is_in_index
                 && let Some(Some(value)) = batch.written(Family::Rev, &put_key(head.change))
             {
                 self.shard(head.change).insert(head.change, value);

@@ -35,6 +35,12 @@ impl Head {
         KeyValue { key, value, create_revision: created, mod_revision: change.main, version, lease }
     }
 
+    /// As [`Head::key_value`], with copies that share one allocation.
+    pub(crate) fn copy_key_value(&self, key: &[u8], value: &[u8]) -> KeyValue {
+        let mut both = Bytes::from([key, value].concat());
+        self.key_value(both.split_to(key.len()), both)
+    }
+
     /// Bytes of key and value.
     pub(crate) fn size(&self, key: &[u8]) -> u64 {
         size(key, b"") + u64::from(self.value_bytes)

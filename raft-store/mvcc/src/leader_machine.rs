@@ -89,8 +89,11 @@ impl LeaderView<'_> {
             if let Some(written) = self.pending(key) {
                 return Ok(written.clone());
             }
-            let Some(head) = self.applied.index.get(key) else { return Ok(None) };
-            self.applied.value(key, head).map(Some)
+            Ok(match self.applied.index.get_with_value(key) {
+                Some((_, Some(value))) => Some(Bytes::copy_from_slice(value)),
+                Some((head, None)) => Some(self.applied.in_history(head)?.value),
+                None => None,
+            })
         })
     }
 

@@ -91,10 +91,11 @@ impl Keyspace<'_> {
 
     fn in_index(self, key: &[u8], head: Head) -> Option<KeyValue> {
         let value = self.index.value(key, head)?;
-        Some(head.key_value(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)))
+        Some(head.copy_key_value(key, value))
     }
 
-    fn in_history(self, head: Head) -> Result<KeyValue, Error> {
+    /// As [`Keyspace::key_value`], for a value that the index does not have.
+    pub(crate) fn in_history(self, head: Head) -> Result<KeyValue, Error> {
         let key = put_key(head.change);
         decode(&key, self.view.value(Family::Rev, &key)?)
     }

@@ -70,6 +70,8 @@ pub(crate) struct Written {
     pub(crate) head: Head,
     /// The change that it outdates.
     pub(crate) before: Option<Change>,
+    /// Whether the index keeps its value.
+    pub(crate) is_in_index: bool,
 }
 
 /// Applies entries to a state that stands at `meta` and has the users and roles of `auth`. Changes

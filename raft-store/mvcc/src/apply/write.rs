@@ -46,11 +46,18 @@ impl<'m, 'a> Writer<'m, 'a> {
     /// checked that a value or lease to be kept exists.
     pub(super) fn put(&mut self, put: PutOp) -> Result<Option<KeyValue>, Error> {
         let PutOp { key, mut value, mut lease, prev_kv: asked, ignore_value, ignore_lease } = put;
-        let before = self.machine.index.get(&key);
+        let found = self.machine.index.get_with_value(&key);
+        let before = found.map(|(head, _)| head);
+        let may_need = self.machine.watched || asked || ignore_value;
+        let indexed = found
+            .filter(|_| may_need)
+            .and_then(|(head, value)| Some(head.copy_key_value(&key, value?)));
         self.outdate(before.map_or(0, |before| before.size(&key)));
         let watched = self.machine.watched;
         let needed = before.filter(|_| watched || asked || ignore_value);
-        let prev_kv = needed.map(|before| self.keyspace().key_value(&key, before)).transpose()?;
+        let prev_kv = needed
+            .map(|before| indexed.map_or_else(|| self.keyspace().in_history(before), Ok))
+            .transpose()?;
         if let (true, Some(prev_kv)) = (ignore_value, &prev_kv) {
             value = prev_kv.value.clone();
         }
@@ -160,8 +167,13 @@ impl<'m, 'a> Writer<'m, 'a> {
             legacy::record(&mut state.batch, &key, (before, head), &stored);
         }
         state.batch.append(Family::Rev, rev, Some(stored));
-        index.push(&key, head, value);
-        written.push(Written { key, head, before: before.map(|before| before.change) });
+        let is_in_index = index.push(&key, head, value);
+        written.push(Written {
+            key,
+            head,
+            before: before.map(|before| before.change),
+            is_in_index,
+        });
         self.changes += 1;
     }
 

@@ -37,7 +37,9 @@ impl<'a> LeaderCommand<'a> {
 
     fn to_bytes(&self) -> Bytes {
         let Self { machine, is_full, body } = *self;
-        let mut bytes = BytesMut::with_capacity(HEAD_BYTES + machine.len() + body.len());
+        // With spare capacity, `freeze` would allocate again.
+        let head_bytes = 3 + prost::length_delimiter_len(machine.len());
+        let mut bytes = BytesMut::with_capacity(head_bytes + machine.len() + body.len());
         bytes.put_u8(EFFECTS);
         put_field(&mut bytes, CUSTOM_TAG, machine.len());
         bytes.put_slice(machine.as_bytes());

@@ -71,25 +71,35 @@ impl Index {
     }
 
     /// Adds a change, which must be later than all others of its key. `value` may be left empty.
-    pub(crate) fn push(&mut self, key: &[u8], head: Head, value: &[u8]) {
-        let kept = if values::is_kept(key, head) && !head.tombstone { value } else { &[] };
+    /// Returns whether the index keeps it.
+    pub(crate) fn push(&mut self, key: &[u8], head: Head, value: &[u8]) -> bool {
+        let has_room = self.value_bytes + value.len() <= values::MAX_TOTAL_BYTES;
+        let kept = if has_room && values::is_eligible(key, head) { value } else { &[] };
+        self.value_bytes += kept.len();
         let before = self.tree.push(key, head, kept, &mut self.value_bytes);
         self.totals.add(key, before, head);
+        !kept.is_empty()
     }
 
     /// The value that a put has written, unless only the database has it.
     pub(crate) fn value(&self, key: &[u8], head: Head) -> Option<&[u8]> {
-        if !values::is_kept(key, head) {
+        if !values::is_eligible(key, head) {
             return None;
         }
-        let (versions, value) = self.tree.find_with_value(key)?;
-        (versions.last() == head && value.len() == head.value_bytes as usize).then_some(value)
+        self.get_with_value(key).filter(|(last, _)| *last == head)?.1
+    }
+
+    /// As [`Index::get`], with the value unless only the database has it.
+    pub(crate) fn get_with_value(&self, key: &[u8]) -> Option<(Head, Option<&[u8]>)> {
+        let (versions, slot) = self.tree.find_with_value(key)?;
+        // etcd's `--bump-revision` leaves a change without a key, which nobody can read.
+        let head = versions.at(LATEST).filter(|_| !key.is_empty())?;
+        Some((head, (!slot.is_empty()).then_some(slot)))
     }
 
     /// The last change of a key, if the key exists.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Head> {
-        // etcd's `--bump-revision` leaves a change without a key, which nobody can read.
-        self.at(key, LATEST).filter(|_| !key.is_empty())
+        self.get_with_value(key).map(|(head, _)| head)
     }
 
     /// The last change of a key up to a revision, unless that deleted it.

@@ -1,7 +1,9 @@
 //! The keys or the values of one node, in one buffer.
 
 use super::tree::MAX_KEYS;
+use bytes::BufMut;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// A node has one key too many just before it is split.
 pub(super) const SLOTS: usize = MAX_KEYS + 1;
@@ -9,7 +11,8 @@ pub(super) const SLOTS: usize = MAX_KEYS + 1;
 /// [`SLOTS`] byte strings. Those that are not in use are empty.
 #[derive(Clone, Default)]
 pub(super) struct Packed {
-    bytes: Box<[u8]>,
+    /// Most copies of a node keep them.
+    bytes: Arc<[u8]>,
     /// Where each string ends in `bytes`.
     ends: [u32; SLOTS],
 }
@@ -39,23 +42,34 @@ impl Packed {
         ends.copy_within(at..SLOTS - 1, at + 1);
         ends[at] = length(before);
         ends[at..].iter_mut().for_each(|end| *end += length(string));
-        Self { bytes: [before, string, after].concat().into(), ends }
+        Self { bytes: concat([before, string, after]), ends }
     }
 
     pub(super) fn replace(&mut self, at: usize, string: &[u8]) {
         let span = self.span(at);
         if span.len() == string.len() {
-            return self.bytes[span].copy_from_slice(string);
+            return Arc::make_mut(&mut self.bytes)[span].copy_from_slice(string);
         }
         let removed = length(self.get(at));
         self.ends[at..].iter_mut().for_each(|end| *end = *end - removed + length(string));
-        self.bytes = [&self.bytes[..span.start], string, &self.bytes[span.end..]].concat().into();
+        self.bytes = concat([&self.bytes[..span.start], string, &self.bytes[span.end..]]);
     }
 
     fn span(&self, at: usize) -> Range<usize> {
         let start = at.checked_sub(1).map_or(0, |before| self.ends[before]);
         start as usize..self.ends[at] as usize
     }
+}
+
+/// As [`slice::concat`], without a second allocation for the [`Arc`].
+fn concat(parts: [&[u8]; 3]) -> Arc<[u8]> {
+    let len = parts.iter().map(|part| part.len()).sum();
+    let mut joined: Arc<[u8]> = std::iter::repeat_n(0, len).collect();
+    let mut rest = Arc::make_mut(&mut joined);
+    for part in parts {
+        rest.put_slice(part);
+    }
+    joined
 }
 
 fn length(bytes: &[u8]) -> u32 {

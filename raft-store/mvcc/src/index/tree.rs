@@ -63,8 +63,8 @@ pub(super) struct Tree {
 
 #[derive(Clone)]
 pub(super) struct Node {
-    /// One for each item. Most copies of a node keep them.
-    pub(super) keys: Arc<Keys>,
+    /// One for each item.
+    pub(super) keys: Keys,
     pub(super) items: Items,
 }
 
@@ -92,7 +92,7 @@ impl Default for Tree {
 
 impl Tree {
     fn new(keys: Keys, items: Items) -> Self {
-        Self { summary: items.summary(), node: Arc::new(Node { keys: Arc::new(keys), items }) }
+        Self { summary: items.summary(), node: Arc::new(Node { keys, items }) }
     }
 
     pub(super) fn find(&self, key: &[u8]) -> Option<&Versions> {
@@ -110,7 +110,7 @@ impl Tree {
         }
     }
 
-    /// Adds a change, and returns the previous one of its key. `value_bytes` counts the bytes of all values.
+    /// Adds a change, and returns the previous one of its key. Takes the replaced value off `value_bytes`.
     pub(super) fn push(
         &mut self,
         key: &[u8],
@@ -137,14 +137,15 @@ impl Tree {
         let Node { keys, items } = Arc::make_mut(&mut self.node);
         let (before, summary) = match (items, keys.search(key)) {
             (Items::Leaf(versions, values), Ok(at)) => {
-                values.replace(at, value, value_bytes);
+                *value_bytes -= values.get(at).len();
+                values.replace(at, value);
                 let before = versions[at].last();
                 versions[at].push(head);
                 (Some(before), versions[at].summary())
             }
             (Items::Leaf(versions, values), Err(at)) => {
-                values.insert(at, value, value_bytes);
-                *keys = Arc::new(keys.with(at, key));
+                values.insert(at, value);
+                *keys = keys.with(at, key);
                 insert(versions, at, Versions::new(head));
                 (None, versions[at].summary())
             }
@@ -152,10 +153,10 @@ impl Tree {
                 let at = found.unwrap_or_else(|after| after.saturating_sub(1));
                 let pushed = children[at].push_below(key, head, value, value_bytes);
                 if found == Err(0) {
-                    *keys = Arc::new(first_keys(children));
+                    *keys = first_keys(children);
                 }
                 if let Some(right) = children[at].split() {
-                    *keys = Arc::new(keys.with(at + 1, right.node.keys.get(0)));
+                    *keys = keys.with(at + 1, right.node.keys.get(0));
                     insert(children, at + 1, right);
                 }
                 pushed
@@ -182,7 +183,7 @@ impl Tree {
             Items::Inner(children) => Items::Inner(split_off(children, half)),
         };
         let right = Self::new(Keys::of(keys.iter().skip(half)), upper);
-        *keys = Arc::new(Keys::of(keys.iter().take(half)));
+        *keys = Keys::of(keys.iter().take(half));
         self.summary = items.summary();
         Some(right)
     }
@@ -228,7 +229,7 @@ impl Tree {
                 });
                 if has_shrunk {
                     versions.shrink_to_fit();
-                    *keys = Arc::new(Keys::of(kept.iter().map(|at| keys.get(*at))));
+                    *keys = Keys::of(kept.iter().map(|at| keys.get(*at)));
                     *values = Values::of(kept.iter().map(|at| values.get(*at)));
                 }
             }
@@ -239,7 +240,7 @@ impl Tree {
                 if has_shrunk {
                     children.retain(|child| child.node.keys.len() > 0);
                     children.dedup_by(|right, left| left.absorb(right));
-                    *keys = Arc::new(first_keys(children));
+                    *keys = first_keys(children);
                 }
             }
         }

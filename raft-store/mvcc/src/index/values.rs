@@ -15,51 +15,40 @@ const MAX_VALUE_BYTES: u32 = 1024;
 pub(super) const MAX_TOTAL_BYTES: usize = if cfg!(test) { 16 * 1024 } else { 512 * 1024 * 1024 };
 
 /// Whether the value of a change is kept, if there is room.
-pub(super) fn is_kept(key: &[u8], head: Head) -> bool {
-    head.value_bytes <= MAX_VALUE_BYTES && key.starts_with(MACHINE_PREFIX.as_bytes())
+pub(super) fn is_eligible(key: &[u8], head: Head) -> bool {
+    !head.tombstone
+        && head.value_bytes <= MAX_VALUE_BYTES
+        && key.starts_with(MACHINE_PREFIX.as_bytes())
 }
 
-/// One slot for each key of a leaf. Takes no memory in a leaf that has never had a value.
+/// One slot for each key of a leaf. There is no buffer in a leaf that has never had a value.
 #[derive(Clone, Default)]
-pub(super) struct Values(Option<Box<Packed>>);
+pub(super) struct Values(Option<Packed>);
 
 impl Values {
     pub(super) fn of<'a>(values: impl Iterator<Item = &'a [u8]> + Clone) -> Self {
         let has_any = values.clone().any(|value| !value.is_empty());
-        Self(has_any.then(|| Box::new(Packed::of(values))))
+        Self(has_any.then(|| Packed::of(values)))
     }
 
     pub(super) fn get(&self, at: usize) -> &[u8] {
         self.0.as_ref().map_or(&[], |packed| packed.get(at))
     }
 
-    /// Adds the slot of a new key. `total` counts the bytes of all values in the index.
-    pub(super) fn insert(&mut self, at: usize, value: &[u8], total: &mut usize) {
-        let value = admit(value, total);
+    /// Adds the slot of a new key.
+    pub(super) fn insert(&mut self, at: usize, value: &[u8]) {
         if let Some(packed) = self.slots_for(value) {
             *packed = packed.with(at, value);
         }
     }
 
-    /// As [`Values::insert`], for a key that has a slot.
-    pub(super) fn replace(&mut self, at: usize, value: &[u8], total: &mut usize) {
-        *total -= self.get(at).len();
-        let value = admit(value, total);
+    pub(super) fn replace(&mut self, at: usize, value: &[u8]) {
         if let Some(packed) = self.slots_for(value) {
             packed.replace(at, value);
         }
     }
 
     fn slots_for(&mut self, value: &[u8]) -> Option<&mut Packed> {
-        if value.is_empty() { self.0.as_deref_mut() } else { Some(self.0.get_or_insert_default()) }
+        if value.is_empty() { self.0.as_mut() } else { Some(self.0.get_or_insert_default()) }
     }
-}
-
-/// What the slot of a value gets: nothing if there is no room.
-fn admit<'a>(value: &'a [u8], total: &mut usize) -> &'a [u8] {
-    if *total + value.len() > MAX_TOTAL_BYTES {
-        return &[];
-    }
-    *total += value.len();
-    value
 }

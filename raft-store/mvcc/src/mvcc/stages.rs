@@ -192,7 +192,7 @@ impl Mvcc {
         self.auth.publish(auth);
         self.db.write(&ahead.batch)?;
         let view = Arc::new(now.view.after(&ahead.batch, self.db.view()));
-        view.refresh(&ahead.batch, &ahead.written, &ahead.index, announcement.whole);
+        view.refresh(&ahead.batch, &ahead.written, announcement.whole);
         let (index, meta) = (ahead.index_over(&now), ahead.meta.clone());
         let indexed = index.counted_bytes().saturating_sub(now.index.counted_bytes());
         self.publish(Published { view, index, meta, epoch: now.epoch });
