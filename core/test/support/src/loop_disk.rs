@@ -15,8 +15,8 @@ pub struct LoopDisk(TempDir);
 impl LoopDisk {
     /// Requires root.
     pub fn mount() -> Option<Self> {
+        require(Need::Privilege("root, to mount a loop device"), namespaces::unshare_mounts())?;
         on_path(&["mkfs.ext4"])?;
-        require(Need::Privilege("mount namespaces"), namespaces::unshare_mounts())?;
         let disk = Self(TempDir::new().unwrap());
         assert!(
             disk.run(
