@@ -142,6 +142,22 @@ fn a_watcher_does_not_make_a_large_deletion_read_its_values() {
 }
 
 #[test]
+fn the_small_values_of_machines_need_no_database_even_after_a_start() {
+    let db = filled(0, 0);
+    let key = "/quorate/machines/users/tables/users/1";
+    for (bytes, expected) in [(1024, 0), (1025, 1), (7, 0)] {
+        let value = "v".repeat(bytes);
+        apply(&open(&db), &[put(key, &value)]);
+        let [read, _] = rows(&db, |mvcc| {
+            assert_eq!(mvcc.range(&RangeRequest::key(key)).unwrap().kvs[0].value, value);
+        });
+        assert_eq!(read, expected, "{bytes} bytes");
+    }
+    let first = open(&db).range(&RangeRequest::key(key).at(Revision(2))).unwrap();
+    assert_eq!(first.kvs[0].value.len(), 1024, "an earlier value comes from the history");
+}
+
+#[test]
 fn only_values_that_are_in_use_stay_cached() {
     let db = filled(100, 1);
     let mvcc = open(&db);
