@@ -29,6 +29,10 @@ const SERVICES: &[u8] = b"quorate/1";
 #[derive(Clone)]
 pub struct SharedPort(Arc<Inner>);
 
+// The released types that hold a port are unwind safe.
+impl std::panic::UnwindSafe for SharedPort {}
+impl std::panic::RefUnwindSafe for SharedPort {}
+
 struct Inner {
     addr: SocketAddr,
     clock: SharedClock,
