@@ -36,7 +36,9 @@ pub(crate) async fn void_grants(store: &SharedStore, options: &Options) -> Resul
     for record in &records {
         unless_expired(store.lease_revoke(record.lease).await)?;
     }
-    let done = Txn::put(RESTORED, options.epoch_offset.to_be_bytes().to_vec());
+    // A member whose clock is behind may not know the offset of an earlier restore.
+    let offset = options.epoch_offset.max(epoch_offset(store).await?);
+    let done = Txn::put(RESTORED, offset.to_be_bytes().to_vec());
     store.txn(done.when(Compare::mod_revision(RESTORED, done_at))).await?;
     tracing::info!("the cluster was restored, so no item gets an owner for {longest:?}");
     Ok(())

@@ -1,6 +1,8 @@
 //! A store that is restored while the former owners still run.
 
 use crate::cluster::{Cluster, LEASE, SECOND, simulate, sleep};
+use quorate_placement::{Options, Registration};
+use quorate_planner::InstanceInfo;
 use quorate_seams::Host;
 use quorate_store::{KeyValue, MemoryStore, Op, PutOp, RangeRequest, SharedStore, Txn};
 use quorate_types::{LeaseId, Revision};
@@ -47,5 +49,22 @@ fn a_restored_cluster_voids_its_grants_and_makes_none_for_one_lease() {
         let later = cluster.join("later").await;
         later.insert(2).await;
         assert!(cluster.until(|| later.owned() == 1).await < SECOND);
+    });
+}
+
+#[test]
+fn a_restore_with_a_clock_that_is_behind_keeps_the_offset_of_epochs() {
+    simulate(1, async |cluster| {
+        let store = &cluster.store;
+        for offset in [5_000_000, 1000] {
+            let restored_at = store.txn(Txn::put("restored", "")).await.unwrap().revision;
+            let options = Options::new(InstanceInfo::new("a"))
+                .clock(cluster.control.clock(Host::HARNESS))
+                .restored_at(restored_at)
+                .epoch_offset(offset);
+            Registration::finish_restore(store, &options).await.unwrap();
+        }
+        let recorded = store.range(RangeRequest::key("/quorate/placement/restored")).await.unwrap();
+        assert_eq!(recorded.kvs[0].value[..], 5_000_000_i64.to_be_bytes());
     });
 }
