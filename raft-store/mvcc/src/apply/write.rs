@@ -49,9 +49,10 @@ impl<'m, 'a> Writer<'m, 'a> {
         let found = self.machine.index.get_with_value(&key);
         let before = found.map(|(head, _)| head);
         let may_need = self.machine.watched || asked || ignore_value;
-        let indexed = found
-            .filter(|_| may_need)
-            .and_then(|(head, value)| Some(head.copy_key_value(&key, value?)));
+        let indexed = match found {
+            Some((head, Some(value))) if may_need => Some(head.copy_key_value(&key, value)),
+            _ => None,
+        };
         self.outdate(before.map_or(0, |before| before.size(&key)));
         let watched = self.machine.watched;
         let needed = before.filter(|_| watched || asked || ignore_value);

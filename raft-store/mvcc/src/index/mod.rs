@@ -93,7 +93,10 @@ impl Index {
     pub(crate) fn get_with_value(&self, key: &[u8]) -> Option<(Head, Option<&[u8]>)> {
         let (versions, slot) = self.tree.find_with_value(key)?;
         // etcd's `--bump-revision` leaves a change without a key, which nobody can read.
-        let head = versions.at(LATEST).filter(|_| !key.is_empty())?;
+        if key.is_empty() {
+            return None;
+        }
+        let head = versions.at(LATEST)?;
         Some((head, (!slot.is_empty()).then_some(slot)))
     }
 
