@@ -98,6 +98,9 @@ def in_signatures(shown: dict[Item, set[str]]) -> Iterator[str]:
 
 def in_manual(hidden: set[str]) -> Iterator[str]:
     for page in [ROOT / "README.md", *ROOT.glob("docs/**/*.md")]:
+        # These pages say what has replaced an earlier form, and so have to name it.
+        if page.name.startswith("upgrade-to-"):
+            continue
         text = page.read_text().split("## Deprecated names")[0]
         blocks = re.findall(r"^```rust.*?^```", text, re.MULTILINE | re.DOTALL)
         code = " ".join(blocks + re.findall(r"`([^`\n]+)`", text))

@@ -58,7 +58,7 @@ async fn main() -> quorate::Result<()> {
         Cluster::builder().register::<Robot>().reconciler(Workshop).bare().start().await?;
     let manifest =
         "{apiVersion: example.dev/v1, kind: Robot, metadata: {name: r2}, spec: {arms: 3}}";
-    cluster.apply("robot.yaml", manifest).await?;
+    cluster.load("robot.yaml", manifest).await?;
     let key = ObjectKey::namespaced("default", "r2");
     let mounted = cluster.until(Duration::from_secs(10), |snapshot| {
         let mounted = snapshot.get::<Robot>(&key)?.status.as_ref()?.mounted;

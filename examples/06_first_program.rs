@@ -19,7 +19,7 @@ async fn main() -> quorate::Result<()> {
         .serve(ServeOptions::new("127.0.0.1:0").tls()) // the Kubernetes API, on a free port
         .start()
         .await?;
-    cluster.apply_file("app.yaml").await?;
+    cluster.load_file("app.yaml").await?;
 
     let hello = ObjectKey::namespaced("default", "hello");
     let ready = cluster.until(Duration::from_secs(60), |objects| {

@@ -57,7 +57,7 @@ async fn main() -> quorate::Result<()> {
             "metadata": { "name": tenant, "labels": { "tenant": tenant } },
             "spec": { "containers": [{ "name": "main", "image": "file:///bin/sleep", "args": ["60"] }] },
         });
-        cluster.apply("pod.json", &pod.to_string()).await?;
+        cluster.load("pod.json", &pod.to_string()).await?;
     }
 
     // Two nodes are taken: the third tenant has to wait, and the pod says why.

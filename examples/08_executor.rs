@@ -40,7 +40,7 @@ async fn main() -> quorate::Result<()> {
             "containers": [{ "name": "main", "image": "greet", "args": ["Ada", "Grace"] }],
         },
     });
-    cluster.apply("greeting.json", &pod.to_string()).await?;
+    cluster.load("greeting.json", &pod.to_string()).await?;
 
     let greeting = ObjectKey::namespaced("default", "greeting");
     let ended = cluster.until(Duration::from_secs(60), |objects| {

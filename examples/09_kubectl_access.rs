@@ -25,7 +25,7 @@ subjects: [{kind: ServiceAccount, name: reader, namespace: default}]
 async fn main() -> quorate::Result<()> {
     let api = ServeOptions::new("127.0.0.1:0").tls().cluster_name("shop");
     let cluster = Cluster::builder().data_dir("data").serve(api).start().await?;
-    for applied in cluster.apply("reader.yaml", READER).await? {
+    for applied in cluster.load("reader.yaml", READER).await? {
         println!("{} {}", applied.object.kind, applied.object.metadata.name);
     }
     println!("try: KUBECONFIG=data/kubeconfig kubectl create token reader");

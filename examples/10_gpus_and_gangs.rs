@@ -75,7 +75,7 @@ async fn start(cluster: &Cluster, gang: &str, size: usize) -> quorate::Result<()
             },
             "spec": { "containers": [{ "name": "main", "image": "file:///bin/sleep", "args": ["60"] }] },
         });
-        cluster.apply("pod.json", &pod.to_string()).await?;
+        cluster.load("pod.json", &pod.to_string()).await?;
     }
     Ok(())
 }
@@ -85,7 +85,7 @@ async fn main() -> quorate::Result<()> {
     let cluster = Cluster::builder()
         .data_dir("data")
         .agents(2)
-        .node_label("gpus", "2")
+        .nodes(|nodes| nodes.label("gpus", "2"))
         .plugin(Gpus)
         .plugin(Gangs)
         .start()

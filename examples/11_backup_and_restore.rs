@@ -36,14 +36,14 @@ async fn back_up(kubeconfig: &str) -> quorate::Result<u64> {
 /// A new cluster, here with three members, from the backup of one with any number.
 async fn restore(backup: &str) -> quorate::Result<Cluster> {
     let builder = Cluster::builder().data_dir("restored").members(3);
-    builder.restore(backup).await?.start().await
+    builder.offline().restore(backup).await?.start().await
 }
 
 #[quorate::main]
 async fn main() -> quorate::Result<()> {
     let api = ServeOptions::new("127.0.0.1:0").tls();
     let cluster = Cluster::builder().data_dir("data").serve(api).start().await?;
-    cluster.apply("note.yaml", NOTE).await?;
+    cluster.load("note.yaml", NOTE).await?;
     look_after(&cluster, "sunday.backup").await?;
     back_up("data/kubeconfig").await?;
     cluster.shutdown().await?;

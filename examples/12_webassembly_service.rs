@@ -41,7 +41,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::fs::write(&component, wat::parse_str(COMPONENT)?)?;
     let cluster = Cluster::builder().data_dir("data").agents(1).start().await?;
     let manifest = HELLO.replace("COMPONENT", &component.display().to_string());
-    cluster.apply("hello.yaml", &manifest).await?;
+    cluster.load("hello.yaml", &manifest).await?;
 
     let hello = ObjectKey::namespaced("default", "hello");
     let address = cluster.until(Duration::from_secs(60), |objects| {

@@ -32,7 +32,7 @@ spec:
 async fn main() -> quorate::Result<()> {
     let builder = Cluster::builder().data_dir("data").agents(1).docker("/var/run/docker.sock");
     let cluster = builder.start().await?;
-    cluster.apply("hello.yaml", HELLO).await?;
+    cluster.load("hello.yaml", HELLO).await?;
     let hello = ObjectKey::namespaced("default", "hello");
     let ready = cluster.until(Duration::from_secs(60), |objects| {
         let status = objects.get::<Deployment>(&hello)?.status.clone()?;

@@ -116,11 +116,10 @@ async fn main() -> quorate::Result<()> {
         .register::<Game>()
         .reconciler(Games)
         .scheduler_profile(profile)
-        .history(Duration::from_secs(3600))
-        .quota(4 << 30)
+        .store(|store| store.history(Duration::from_secs(3600)).quota(4 << 30))
         .serve(ServeOptions::new("127.0.0.1:0").tls())
         .start()
         .await?;
-    cluster.apply_file("app.yaml").await?;
+    cluster.load_file("app.yaml").await?;
     cluster.run_until_signal().await
 }

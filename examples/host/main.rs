@@ -59,7 +59,7 @@ async fn run(dir: &str) -> Result<(), Box<dyn Error>> {
         lease: Duration::from_secs(60),
         evict_after: Duration::from_secs(60),
     };
-    let builder = Cluster::builder().data_dir(dir).agents(1).node_timing(timing);
+    let builder = Cluster::builder().data_dir(dir).agents(1).nodes(|nodes| nodes.timing(timing));
     let cluster = builder.reconciler(Stuck).start().await?;
     cluster.ready(TIMEOUT).await?;
     println!("ready");
@@ -67,7 +67,7 @@ async fn run(dir: &str) -> Result<(), Box<dyn Error>> {
     while let Some(line) = lines.next_line().await? {
         match line.split_once(' ').unwrap_or((&line, "")) {
             ("apply", file) => {
-                let applied = cluster.apply(file, &std::fs::read_to_string(file)?).await?;
+                let applied = cluster.load(file, &std::fs::read_to_string(file)?).await?;
                 println!("applied {}", applied.len());
             }
             ("pods", _) => print_pods(&cluster),

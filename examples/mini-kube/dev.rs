@@ -52,12 +52,12 @@ pub(crate) fn builder(dev: &Dev) -> Result<ClusterBuilder> {
         // Simulated nodes use the defaults of Kubernetes: with shorter intervals, thousands of
         // nodes would send thousands of heartbeats per second.
         Some(nodes) => builder.simulated_nodes(nodes),
-        None => builder.node_timing(timing(has_tls(dev))),
+        None => builder.nodes(|nodes| nodes.timing(timing(has_tls(dev)))),
     };
     if let Some(address) = dev.node_address {
-        builder = builder.node_address(address);
+        builder = builder.network(|network| network.node_address(address));
     }
-    Ok(dev.node.configure(builder).ports(dev.common.ports(&dev.node)))
+    Ok(dev.node.configure(builder).nodes(|nodes| nodes.ports(dev.common.ports(&dev.node))))
 }
 
 fn has_tls(dev: &Dev) -> bool {

@@ -15,8 +15,10 @@ const SYSTEM_DIR: &str = "/var/lib/mini-kube";
 pub(crate) async fn run(options: &Doctor) -> Result<String> {
     let usual = if PodAddresses::may_have_networks() { SYSTEM_DIR } else { "." };
     let dir = options.data_dir.clone().unwrap_or(usual.into());
-    let builder = Cluster::builder().data_dir(&dir).cidrs(options.cidrs());
-    let mut doctor = options.node.configure(builder).ports(options.node.ports()).doctor().await;
+    let builder =
+        Cluster::builder().data_dir(&dir).network(|network| network.cidrs(options.cidrs()));
+    let builder = options.node.configure(builder).nodes(|nodes| nodes.ports(options.node.ports()));
+    let mut doctor = builder.offline().doctor().await;
     if options.role == Role::Server {
         doctor = doctor.server(options.port);
         for member in members(&dir).await.unwrap_or_default() {

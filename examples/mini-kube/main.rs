@@ -92,11 +92,11 @@ async fn run(command: Command) -> Result<ExitCode> {
             restore(&file, &target, in_place, dry_run).await
         }
         Command::Salvage { file, data_dir } => {
-            let report = Cluster::builder().data_dir(data_dir).salvage(&file).await?;
+            let report = Cluster::builder().data_dir(data_dir).offline().salvage(&file).await?;
             Ok(format!("{}: {report}\n", file.display()))
         }
         Command::ForceNewCluster(options) => {
-            server::builder(&options)?.force_new_cluster().await?;
+            server::builder(&options)?.offline().force_new_cluster().await?;
             let next = "start it, and let others join";
             Ok(format!("{} is now the only member: {next}\n", options.name()))
         }
@@ -115,7 +115,7 @@ async fn stop_pods(data_dir: &Path, docker: Option<&Path>) -> Result<String> {
     if let Some(socket) = docker {
         builder = builder.docker(socket);
     }
-    Ok(match builder.stop_pods().await? {
+    Ok(match builder.offline().stop_pods().await? {
         1 => "stopped 1 pod\n".to_owned(),
         pods => format!("stopped {pods} pods\n"),
     })
@@ -133,15 +133,15 @@ async fn restore(
         RestoreTarget::Server(options) => server::builder(options)?,
     };
     if dry_run {
-        let objects = builder.check_backup(backup).await?.objects;
+        let objects = builder.offline().check_backup(backup).await?.objects;
         return Ok(format!(
             "{} has {objects} objects and can be restored; nothing was changed\n",
             backup.display()
         ));
     }
     match in_place {
-        true => builder.restore_in_place(backup).await?,
-        false => builder.restore(backup).await?,
+        true => builder.offline().restore_in_place(backup).await?,
+        false => builder.offline().restore(backup).await?,
     };
     Ok(format!("restored {}: start the cluster with the same options\n", backup.display()))
 }

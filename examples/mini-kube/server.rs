@@ -4,7 +4,7 @@
 use crate::arguments::{Join, Server, host_name};
 use crate::{announce, network};
 use quorate::member::net::TlsOptions;
-use quorate::{ClusterBuilder, Peers, Result, ServeOptions};
+use quorate::{ClusterBuilder, Component, Peers, Result, ServeOptions, StoreConfig};
 
 pub(crate) async fn run(options: &Server) -> Result<()> {
     if options.has_chosen_token() {
@@ -32,23 +32,27 @@ pub(crate) async fn run(options: &Server) -> Result<()> {
 }
 
 pub(crate) fn builder(options: &Server) -> Result<ClusterBuilder> {
-    let mut builder = options.common.builder()?.ports(options.common.ports(&options.node));
-    builder = options.backups.schedule().into_iter().fold(builder, ClusterBuilder::backups);
-    builder = builder.s3(options.backups.s3());
+    let mut builder = options.common.builder()?;
+    builder = builder.nodes(|nodes| nodes.ports(options.common.ports(&options.node)));
+    builder = builder
+        .store(|store| options.backups.schedule().into_iter().fold(store, StoreConfig::backups));
+    builder = builder.store(|store| store.s3(options.backups.s3()));
     let listen = options.listen();
     let mut api = options.common.api(listen)?;
     // A server without a node is reached at these addresses, too.
     api = options.node.node_external_ip.iter().copied().fold(api, ServeOptions::external_ip);
     if !options.is_joinable() {
         // Agents run the pods and the service proxy.
-        return Ok(builder.peers(peers(options)).proxy(None).serve(api.tls()));
+        return Ok(builder.peers(peers(options)).disable(Component::ServiceProxy).serve(api.tls()));
     }
     if listen.ip().is_loopback() && options.advertise.is_none() {
         // Nothing answers at the machine's own address.
         api = api.host(listen.ip().to_string());
     }
     builder = builder.joinable().serve(api);
-    builder = options.node_address.into_iter().fold(builder, ClusterBuilder::node_address);
+    if let Some(address) = options.node_address {
+        builder = builder.network(|network| network.node_address(address));
+    }
     builder = options.advertise.iter().fold(builder, ClusterBuilder::advertise);
     builder = options.name.iter().fold(builder, ClusterBuilder::server_name);
     builder = host_name().into_iter().fold(builder, ClusterBuilder::host_name);
@@ -60,7 +64,7 @@ pub(crate) fn builder(options: &Server) -> Result<ClusterBuilder> {
         builder = builder.join(urls, &token);
     }
     Ok(match options.disable_agent {
-        true => builder.proxy(None),
+        true => builder.disable(Component::ServiceProxy),
         false => options.node.configure(builder.agents(1)),
     })
 }

@@ -18,7 +18,7 @@ pub(crate) async fn run(options: &TestCluster) -> Result<ExitCode> {
     let dir = tempfile::tempdir()?;
     let kubeconfig = dir.path().join("kubeconfig");
     let api = ServeOptions::new("127.0.0.1:0").tls().kubeconfig(&kubeconfig);
-    let builder = Cluster::builder().proxy(None).serve(api);
+    let builder = Cluster::builder().disable(quorate::Component::ServiceProxy).serve(api);
     let builder = if options.bare {
         builder.bare()
     } else {

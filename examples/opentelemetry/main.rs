@@ -43,7 +43,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .serve(ServeOptions::new("127.0.0.1:0").tls()) // for kubectl, with data/kubeconfig
         .start()
         .await?;
-    cluster.apply("app.yaml", APP).await?;
+    cluster.load("app.yaml", APP).await?;
     cluster.run_until_signal().await?;
 
     // Sends the last spans.

@@ -45,10 +45,12 @@ impl Demo {
             .agents(3)
             .images(workspace.images())
             .stop_pods_on_shutdown(true)
-            .node_timing(NodeTiming {
-                heartbeat: Duration::from_millis(500),
-                lease: Duration::from_secs(2),
-                evict_after: Duration::from_millis(500),
+            .nodes(|nodes| {
+                nodes.timing(NodeTiming {
+                    heartbeat: Duration::from_millis(500),
+                    lease: Duration::from_secs(2),
+                    evict_after: Duration::from_millis(500),
+                })
             })
             .start()
             .await?;
@@ -66,7 +68,7 @@ impl Demo {
     pub(crate) async fn apply(&mut self) -> Step {
         let mut applied = Vec::new();
         for (file, text) in MANIFESTS {
-            applied.extend(self.cluster.apply(file, text).await?);
+            applied.extend(self.cluster.load(file, text).await?);
         }
         let names: Vec<String> = applied
             .iter()

@@ -38,5 +38,13 @@ pub(crate) async fn watch() -> Option<Result<(), Failure>> {
     while *demo == *parent_id().to_string() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    Some(Cluster::builder().data_dir(data).stop_pods().await.map(drop).map_err(Failure::from))
+    Some(
+        Cluster::builder()
+            .data_dir(data)
+            .offline()
+            .stop_pods()
+            .await
+            .map(drop)
+            .map_err(Failure::from),
+    )
 }

@@ -27,6 +27,8 @@ mod manual {
     mod first_program {}
     #[doc = include_str!("../../docs/getting-started/main-function.md")]
     mod main_function {}
+    #[doc = include_str!("../../docs/reference/rust-api.md")]
+    mod rust_api {}
     #[doc = include_str!("../../docs/getting-started/three-machines.md")]
     mod three_machines {}
     #[doc = include_str!("../../docs/operations/api-server.md")]

@@ -281,7 +281,7 @@ async fn encryption() -> Outcome<Vec<f64>> {
         Cluster::builder().data_dir(plain.path().join("data")).start().await?,
         Cluster::builder()
             .data_dir(sealed.path().join("data"))
-            .encryption_config(config)
+            .store(|store| store.encryption_config(config))
             .start()
             .await?,
     ];

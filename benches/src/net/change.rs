@@ -17,7 +17,10 @@ use tokio::net::TcpStream;
 
 pub(super) async fn run(extent: Rounds) -> Outcome<()> {
     let dir = tempfile::tempdir()?;
-    let cluster = Cluster::builder().data_dir(dir.path()).agents(1).pod_networks(true);
+    let cluster = Cluster::builder()
+        .data_dir(dir.path())
+        .agents(1)
+        .network(|network| network.pod_networks(true));
     let cluster = cluster.start().await?;
     let measured = in_cluster(&cluster, extent).await;
     cluster.shutdown().await?;

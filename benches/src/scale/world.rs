@@ -55,7 +55,10 @@ impl<'b> World<'b> {
     pub(crate) async fn only_scheduler(bench: &'b Bench) -> Outcome<Self> {
         let dir = bench.dir()?;
         // The smallest controller, because a control plane without controllers never becomes ready.
-        let builder = Cluster::builder().controllers(["priorityclass"]).proxy(None);
+        let builder = Cluster::builder()
+            .disable(quorate::Component::Controllers)
+            .enable(quorate::Component::controller("priorityclass"))
+            .disable(quorate::Component::ServiceProxy);
         let cluster = start(builder, &dir).await?;
         Ok(Self { cluster, bench, dir, nodes: 0 })
     }
@@ -205,7 +208,7 @@ fn full(nodes: u32) -> ClusterBuilder {
 }
 
 async fn start(builder: ClusterBuilder, dir: &TempDir) -> Outcome<Cluster> {
-    let cluster = builder.data_dir(dir.path()).quota(QUOTA).start().await?;
+    let cluster = builder.data_dir(dir.path()).store(|store| store.quota(QUOTA)).start().await?;
     cluster.ready(READY).await?;
     Ok(cluster)
 }

@@ -1,7 +1,7 @@
 //! Checks whether a machine can run a server or a node: kernel, control groups, ports, ranges, firewall, clock, container engine
 //! and disk. `mini-kube doctor` prints the same [`Report`].
 //!
-//! Exported as `quorate::doctor`. Each check asks the crate that would do the work. `ClusterBuilder::doctor` adds the
+//! Exported as `quorate::doctor`. Each check asks the crate that would do the work. `Offline::doctor` adds the
 //! checks that a start makes of the settings of its nodes.
 //!
 //! Invariants: it needs no cluster and no privileges, and says what it could not check without them. Every problem has a

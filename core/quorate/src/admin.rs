@@ -60,7 +60,7 @@ impl AdminClient {
 
     /// Writes a backup of the whole store to a new file on this machine, and returns its size in bytes. The cluster
     /// keeps serving. Only the file's owner can read it (mode 0600): it may contain Secrets.
-    /// [`ClusterBuilder::restore`](crate::ClusterBuilder::restore) creates a cluster from it.
+    /// [`Offline::restore`](crate::Offline::restore) creates a cluster from it.
     ///
     /// ```no_run
     /// # async fn example() -> quorate::Result<()> {

@@ -2,37 +2,32 @@
 
 mod explain;
 mod form;
-mod manifests;
 mod ready;
 mod signals;
-mod streams;
 
 use crate::addon::{Addon, RunningAddon};
-use crate::maintenance::Maintenance;
 use crate::node::{self, NodeLauncher, Nodes};
 use crate::range::RangeSource;
 use crate::{Error, Handle};
 use form::Started;
 use futures::future::BoxFuture;
-use quorate_agent::{LogOptions, StopMode};
+use quorate_agent::StopMode;
 use quorate_control_plane::{ControlPlane, Scheduling};
 use quorate_embedded::{DirLock, FailoverStore, MemberLauncher};
 use quorate_network::{HeldRange, Proxy, ProxyOptions, ProxyStats};
-use quorate_reconcile::{Cache, Reconciler, RuntimeMetrics, Snapshot};
+use quorate_reconcile::{Cache, Reconciler, RuntimeMetrics};
 use quorate_resources::{Admission, Objects, Registry};
-use quorate_runtime::Instance;
 use quorate_runtime::assembly::HostedInstance;
 use quorate_seams::Seams;
-use quorate_store::SharedStore;
-use quorate_types::{GroupKind, MemberId, ObjectKey};
+use quorate_types::{GroupKind, MemberId};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The namespace of objects that need one and name none.
-const DEFAULT_NAMESPACE: &str = "default";
+pub(crate) const DEFAULT_NAMESPACE: &str = "default";
 
 /// Creates the built-in reconcilers for one member.
 pub(crate) type Reconcilers = Arc<dyn Fn() -> Vec<Arc<dyn Reconciler>> + Send + Sync>;
@@ -64,13 +59,15 @@ pub(crate) struct Parts {
 
 /// A running cluster: the store members, control plane, nodes and service proxy of this process.
 ///
+/// It starts and stops these parts. To use the cluster, call the methods of its [`Handle`], to which it dereferences.
+///
 /// Dropping it stops everything as a crash would; [`Cluster::shutdown`] stops in order. In both cases pods keep
 /// running, and are adopted when the cluster starts again from the same directory.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> quorate::Result<()> {
 /// let cluster = quorate::Cluster::builder().start().await?;
-/// cluster.apply("shop.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: shop}}").await?;
+/// cluster.load("shop.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: shop}}").await?;
 /// cluster.shutdown().await?;
 /// # Ok(()) }
 /// ```
@@ -105,80 +102,19 @@ impl fmt::Debug for Cluster {
     }
 }
 
+impl Deref for Cluster {
+    type Target = Handle;
+
+    fn deref(&self) -> &Handle {
+        &self.handle
+    }
+}
+
 impl Cluster {
     /// A handle that can be cloned and shared with the rest of the program.
     #[must_use]
     pub fn handle(&self) -> Handle {
         self.handle.clone()
-    }
-
-    /// This process as an instance of [`runtime`](crate::runtime), for tables, placements and reconcilers of rows. It
-    /// stops with the cluster. It takes a lease and becomes known to the other instances when it first uses a placement.
-    ///
-    /// ```
-    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
-    /// let cluster = quorate::Cluster::builder().start().await?;
-    /// let shards = cluster.instance().placement::<u32, ()>("shards", quorate::runtime::Policy::new()).await?;
-    /// shards.insert(&1, &()).await?;
-    /// # cluster.shutdown().await }
-    /// ```
-    #[must_use]
-    pub fn instance(&self) -> &Instance {
-        self.hosted.instance()
-    }
-
-    /// The store. Requests go to any member of this process that answers.
-    #[must_use]
-    pub fn store(&self) -> SharedStore {
-        self.endpoints.clone()
-    }
-
-    /// Programs that the cluster itself stores. Pods run them as the image `blob://sha256:…`.
-    #[cfg(any(feature = "process", feature = "wasm"))]
-    #[must_use]
-    pub fn blobs(&self) -> crate::BlobStore {
-        crate::BlobStore::new(self.store())
-    }
-
-    /// Reads and writes objects. Requests go to any store member of this process that answers.
-    ///
-    /// ```
-    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
-    /// # let cluster = quorate::Cluster::builder().start().await?;
-    /// # cluster.apply("", "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}").await?;
-    /// use quorate::{kinds::ConfigMap, resources::Api};
-    /// let maps = Api::<ConfigMap>::new(cluster.objects().clone(), Some("default"));
-    /// let settings = maps.get("settings").await?;
-    /// # Ok(()) }
-    /// ```
-    #[must_use]
-    pub fn objects(&self) -> &Objects {
-        &self.objects
-    }
-
-    /// Disk space, history, backups and members of the cluster.
-    ///
-    /// ```
-    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
-    /// # let dir = tempfile::tempdir()?;
-    /// # let backups = dir.path();
-    /// # let cluster = quorate::Cluster::builder().data_dir(backups.join("data")).start().await?;
-    /// let maintenance = cluster.maintenance();
-    /// for size in maintenance.sizes().await? {
-    ///     println!("member {}: {} of {} bytes", size.member, size.bytes, size.quota);
-    /// }
-    /// maintenance.backup(backups.join("monday")).await?;
-    /// # cluster.shutdown().await }
-    /// ```
-    #[must_use]
-    pub fn maintenance(&self) -> Maintenance<'_> {
-        self.handle.maintenance()
-    }
-
-    /// The cache of all objects, which everything in this process shares.
-    #[must_use]
-    pub fn cache(&self) -> &Arc<Cache> {
-        &self.cache
     }
 
     /// Why pods share the network of their nodes although network namespaces were requested; `None` if they do not.
@@ -188,47 +124,10 @@ impl Cluster {
         self.parts.nodes.options.refused_networks()
     }
 
-    /// A snapshot of all objects, from the cache.
-    ///
-    /// ```
-    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
-    /// # let cluster = quorate::Cluster::builder().start().await?;
-    /// let pods = cluster.snapshot().list::<quorate::kinds::Pod>().count();
-    /// # Ok(()) }
-    /// ```
-    #[must_use]
-    pub fn snapshot(&self) -> Snapshot {
-        self.cache.snapshot()
-    }
-
-    /// Waits until the condition returns a value for the objects in the cache; `None` if that takes longer than the
-    /// limit.
-    ///
-    /// ```no_run
-    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
-    /// use quorate::{kinds::Pod, prelude::*};
-    /// let web = ObjectKey::namespaced("default", "web");
-    /// let pod = cluster.until(Duration::from_secs(30), |all| all.get::<Pod>(&web)).await;
-    /// # Ok(()) }
-    /// ```
-    pub async fn until<T>(
-        &self,
-        limit: Duration,
-        condition: impl FnMut(&Snapshot) -> Option<T>,
-    ) -> Option<T> {
-        self.cache.until(&self.parts.seams.clock, limit, condition).await
-    }
-
     /// Metrics of the controllers in this process: runs, errors and panics of each.
     #[must_use]
     pub fn controller_metrics(&self) -> RuntimeMetrics {
         self.parts.controllers.clone()
-    }
-
-    /// The store's current leader, as far as this process knows.
-    #[must_use]
-    pub fn leader(&self) -> Option<MemberId> {
-        self.handle.leader()
     }
 
     /// Stops a member as a crash would: without flushing data or telling the other members.
@@ -278,7 +177,7 @@ impl Cluster {
         }
         drop(nodes);
         node.kill();
-        node.kill_workloads().await.map(drop).map_err(|error| Error::node(name, &error))
+        node.kill_workloads().await.map(drop).map_err(|error| Error::node(name, error))
     }
 
     /// Starts a stopped node again: its agent adopts or cleans up what is left of its pods, and reports their status.
@@ -307,26 +206,6 @@ impl Cluster {
     #[doc(hidden)]
     pub fn nodes_dir(&self) -> PathBuf {
         self.parts.nodes.dir.clone()
-    }
-
-    /// Reads the log of a container, on whichever node it runs.
-    ///
-    /// ```no_run
-    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
-    /// let pod = quorate::types::ObjectKey::namespaced("default", "web");
-    /// print!("{}", cluster.logs(&pod, "main", &Default::default()).await?);
-    /// # Ok(()) }
-    /// ```
-    ///
-    /// # Errors
-    /// As for [`Handle::logs`].
-    pub async fn logs(
-        &self,
-        pod: &ObjectKey,
-        container: &str,
-        options: &LogOptions,
-    ) -> Result<String, Error> {
-        self.handle.logs(pod, container, options).await
     }
 
     /// The control plane for an [`Agent`](quorate_agent::Agent) that the application itself runs in this process. Its

@@ -1,24 +1,29 @@
 //! A handle to a running cluster that can be cloned.
 
+mod manifests;
+mod pods;
+mod watch;
+
+pub use watch::WatchEvent;
+
 use crate::maintenance::StoreHandle;
 use crate::node::WeakNodes;
 use crate::{Error, Maintenance};
 use futures::stream::{self, BoxStream, StreamExt};
-use quorate_agent::{Agent, LogOptions};
 use quorate_embedded::FailoverStore;
-use quorate_executor::{ExecSession, ExecSpec};
 use quorate_machine::{Client, StateMachine};
 use quorate_reconcile::{Cache, Context, Snapshot};
 use quorate_resources::{Api, Kind, Objects};
 use quorate_runtime::Instance;
 use quorate_seams::Task;
 use quorate_store::{SharedStore, Status, Store};
-use quorate_types::{MemberId, ObjectKey, Term};
+use quorate_types::{MemberId, Term};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Access to a cluster for the rest of a program, such as its HTTP handlers. It is cheap to clone, and works alike on
 /// every server. It does not keep the cluster running: after its end, requests fail at once. Only a store in
-/// memory still answers reads and writes.
+/// memory still answers reads and writes. A [`Cluster`](crate::Cluster) dereferences to its handle.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> quorate::Result<()> {
@@ -67,22 +72,69 @@ impl Handle {
         cx.extension().ok_or_else(|| Error::other("this reconciler does not run in a Cluster"))
     }
 
-    /// Reads and writes objects of any kind.
+    /// Reads and writes objects of any kind. Requests go to any store member of this process that answers.
     #[must_use]
     pub fn objects(&self) -> &Objects {
         &self.0.objects
     }
 
-    /// Reads and writes objects of one kind, in a namespace or in all.
+    /// Reads and writes objects of one kind, in a namespace or in all. [`Api::pages`] reads a long list in parts.
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
+    /// # let cluster = quorate::Cluster::builder().start().await?;
+    /// # cluster.load("", "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}").await?;
+    /// let maps = cluster.api::<quorate::kinds::ConfigMap>(Some("default"));
+    /// let settings = maps.get("settings").await?;
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn api<K: Kind>(&self, namespace: Option<&str>) -> Api<K> {
         Api::new(self.objects().clone(), namespace)
     }
 
     /// A snapshot of all objects, from the cache.
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
+    /// # let cluster = quorate::Cluster::builder().start().await?;
+    /// let pods = cluster.snapshot().list::<quorate::kinds::Pod>().count();
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.0.cache.snapshot()
+    }
+
+    /// Waits until the condition returns a value for the objects in the cache; `None` if that takes longer than the
+    /// limit.
+    ///
+    /// ```no_run
+    /// # async fn example(cluster: quorate::Cluster) -> quorate::Result<()> {
+    /// use quorate::{kinds::Pod, prelude::*};
+    /// let web = ObjectKey::namespaced("default", "web");
+    /// let pod = cluster.until(Duration::from_secs(30), |all| all.get::<Pod>(&web)).await;
+    /// # Ok(()) }
+    /// ```
+    pub async fn until<T>(
+        &self,
+        limit: Duration,
+        condition: impl FnMut(&Snapshot) -> Option<T>,
+    ) -> Option<T> {
+        self.0.cache.until(&self.objects().seams().clock, limit, condition).await
+    }
+
+    /// The cache of all objects, which everything in this process shares.
+    #[must_use]
+    pub fn cache(&self) -> &Arc<Cache> {
+        &self.0.cache
+    }
+
+    /// Programs that the cluster itself stores. Pods run them as the image `blob://sha256:…`.
+    #[cfg(any(feature = "process", feature = "wasm"))]
+    #[must_use]
+    pub fn blobs(&self) -> crate::BlobStore {
+        crate::BlobStore::new(self.store())
     }
 
     /// The store, for keys of the application and for [`coordination`](crate::coordination).
@@ -91,7 +143,16 @@ impl Handle {
         self.0.endpoints.clone()
     }
 
-    /// This process as an instance of [`runtime`](crate::runtime): see [`Cluster::instance`](crate::Cluster::instance).
+    /// This process as an instance of [`runtime`](crate::runtime), for tables, placements and reconcilers of rows. It
+    /// stops with the cluster. It takes a lease and becomes known to the other instances when it first uses a placement.
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
+    /// let cluster = quorate::Cluster::builder().start().await?;
+    /// let shards = cluster.instance().placement::<u32, ()>("shards", quorate::runtime::Policy::new()).await?;
+    /// shards.insert(&1, &()).await?;
+    /// # cluster.shutdown().await }
+    /// ```
     #[must_use]
     pub fn instance(&self) -> &Instance {
         &self.0.store.instance
@@ -105,7 +166,20 @@ impl Handle {
         Ok(self.instance().machine()?)
     }
 
-    /// Members, disk space, history and backups.
+    /// Disk space, history, backups and members of the cluster.
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> quorate::Result<()> {
+    /// # let dir = tempfile::tempdir()?;
+    /// # let backups = dir.path();
+    /// # let cluster = quorate::Cluster::builder().data_dir(backups.join("data")).start().await?;
+    /// let maintenance = cluster.maintenance();
+    /// for size in maintenance.sizes().await? {
+    ///     println!("member {}: {} of {} bytes", size.member, size.bytes, size.quota);
+    /// }
+    /// maintenance.backup(backups.join("monday")).await?;
+    /// # cluster.shutdown().await }
+    /// ```
     #[must_use]
     pub fn maintenance(&self) -> Maintenance<'_> {
         Maintenance { handle: &self.0.store }
@@ -167,78 +241,5 @@ impl Handle {
         Fut: Future<Output = ()> + Send,
     {
         self.instance().while_leading(work)
-    }
-
-    /// Reads the log of a container, on whichever node it runs.
-    ///
-    /// # Errors
-    /// No node runs the pod, that node does not answer, or there is no such log.
-    #[quorate_macros::boxed]
-    pub async fn logs(
-        &self,
-        pod: &ObjectKey,
-        container: &str,
-        options: &LogOptions,
-    ) -> Result<String, Error> {
-        let agent = self.agent_of(pod).await;
-        #[cfg(feature = "server")]
-        if let (Err(_), Some(remote)) = (&agent, self.0.remote.get()) {
-            let output = remote.client_of(pod).await?.log_bytes(pod, container, options).await?;
-            return Ok(String::from_utf8_lossy(&output).into_owned());
-        }
-        let absent = format!("pod {pod} runs on no node of this process");
-        let agent = agent.map_err(|_| Error::Node { node: "(none)".to_owned(), reason: absent })?;
-        let output = agent.logs(pod, Some(container), options.clone()).await;
-        output.map_err(|error| Error::node(agent.node_name(), &error))
-    }
-
-    /// Runs an additional command in a container, on whichever node it runs.
-    ///
-    /// # Errors
-    /// As for [`Self::logs`], the container is not running, or its executor does not support this.
-    #[quorate_macros::boxed]
-    pub async fn exec(
-        &self,
-        pod: &ObjectKey,
-        container: &str,
-        exec: &ExecSpec,
-    ) -> Result<ExecSession, Error> {
-        let agent = self.agent_of(pod).await;
-        #[cfg(feature = "server")]
-        if let (Err(_), Some(remote)) = (&agent, self.0.remote.get()) {
-            return Ok(remote.client_of(pod).await?.exec(pod, container, exec).await?);
-        }
-        Ok(agent?.exec(pod, container, exec).await?)
-    }
-
-    /// Attaches to the main process of a container: to its output and, with `stdin`, its input.
-    ///
-    /// # Errors
-    /// As for [`Self::exec`].
-    #[quorate_macros::boxed]
-    pub async fn attach(
-        &self,
-        pod: &ObjectKey,
-        container: &str,
-        stdin: bool,
-    ) -> Result<ExecSession, Error> {
-        let agent = self.agent_of(pod).await;
-        #[cfg(feature = "server")]
-        if let (Err(_), Some(remote)) = (&agent, self.0.remote.get()) {
-            return Ok(remote.client_of(pod).await?.attach(pod, container, stdin).await?);
-        }
-        Ok(agent?.attach(pod, container, stdin).await?)
-    }
-
-    /// The agent in this process that has a pod, or to whose node it is bound.
-    pub(crate) async fn agent_of(&self, pod: &ObjectKey) -> Result<Arc<Agent>, Error> {
-        let bound = self.snapshot().get::<quorate_kinds::Pod>(pod);
-        let bound = bound.and_then(|pod| pod.value.spec.as_ref()?.node_name.clone());
-        let nodes = self.0.nodes.upgrade().unwrap_or_default();
-        let nodes = nodes.lock().await;
-        let found = nodes.values().find(|agent| agent.has_pod(pod));
-        let found =
-            found.or_else(|| nodes.values().find(|it| bound.as_deref() == Some(it.node_name())));
-        found.cloned().ok_or_else(|| quorate_agent::Error::NoPod(pod.clone()).into())
     }
 }

@@ -18,10 +18,14 @@
 //! | use it from the rest of your program | [`Handle`] |
 //! | read and write objects; add a kind and its controller | [`resources`], [`kinds`], [`reconcile`] |
 //! | replicate state of your own | [`machine`], [`coordination`], [`store`] |
-//! | keep tables, place items of your own, and reconcile rows | [`Cluster::instance`], [`runtime`] |
+//! | keep tables, place items of your own, and reconcile rows | [`Handle::instance`], [`runtime`] |
 //! | run a program and get its output | [`executor::Job`] |
 //! | change where and how pods run | [`scheduler`], [`executor`] |
 //! | back up, and change members | [`Maintenance`] |
+//! | restore, check a machine, or clean up after a program | [`Offline`] |
+//!
+//! Most programs need no more than these and the [`prelude`]. The other modules are the parts from which a cluster is
+//! built: look there when a setting takes one of their types, or to replace a part.
 //!
 //! What these pages show keeps compiling in later releases; an item that is replaced is deprecated.
 //!
@@ -53,6 +57,7 @@ mod admin;
 mod blobs;
 mod builder;
 mod cluster;
+mod component;
 mod error;
 mod handle;
 mod jobs;
@@ -69,13 +74,14 @@ mod serve;
 #[cfg(feature = "worker")]
 mod worker;
 
-pub use builder::ClusterBuilder;
+pub use builder::{ClusterBuilder, NetworkConfig, Offline, StoreConfig};
 pub use cluster::Cluster;
+pub use component::Component;
 pub use error::{Error, Result};
-pub use handle::{Handle, LeaderChange};
+pub use handle::{Handle, LeaderChange, WatchEvent};
 pub use jobs::PodRunner;
 pub use maintenance::Maintenance;
-pub use node::{NodeContext, NodeTiming, maybe_wasm_worker};
+pub use node::{NodeConfig, NodeContext, NodeTiming, maybe_wasm_worker};
 pub use quorate_agent::backend::Backend;
 pub use quorate_embedded::MemberTiming;
 pub use quorate_macros::{Kind, Schema, main};

@@ -16,7 +16,7 @@ mod durable;
 mod members;
 
 /// Inspects and changes the store of a cluster: disk space, history, backups and members. See
-/// [`Cluster::maintenance`](crate::Cluster::maintenance).
+/// [`Handle::maintenance`](crate::Handle::maintenance).
 #[derive(Clone, Copy, Debug)]
 pub struct Maintenance<'a> {
     pub(crate) handle: &'a StoreHandle,

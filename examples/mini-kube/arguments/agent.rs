@@ -11,7 +11,7 @@ use quorate::network::NodePortAddresses;
 use quorate::oci::OciOptions;
 use quorate::resources::manifest;
 use quorate::types::{ContextError, ErrorContext};
-use quorate::{Backend, ClusterBuilder, Worker};
+use quorate::{Backend, ClusterBuilder, NodeConfig, Worker};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
@@ -259,10 +259,6 @@ impl Node {
 
     /// Applies these options to the nodes of a cluster's own process.
     pub(crate) fn configure(&self, mut builder: ClusterBuilder) -> ClusterBuilder {
-        for (key, value) in &self.labels {
-            builder = builder.node_label(key, value);
-        }
-        builder = self.taints().into_iter().fold(builder, ClusterBuilder::node_taint);
         if let Some(images) = &self.images {
             builder = builder.images(images);
         }
@@ -272,21 +268,26 @@ impl Node {
         for options in self.oci() {
             builder = builder.oci(options);
         }
-        if let Some((config, bin_dir)) = self.credential_providers() {
-            builder = builder.image_credential_providers(config, bin_dir);
+        builder.nodes(|nodes| self.settings(nodes))
+    }
+
+    /// Applies these options, except for executors and ports, to a node of any kind of process.
+    pub(crate) fn settings(&self, mut node: NodeConfig) -> NodeConfig {
+        for (key, value) in &self.labels {
+            node = node.label(key, value);
         }
-        builder = self.kubelet_dir().into_iter().fold(builder, ClusterBuilder::kubelet_dir);
-        builder = self.pod_logs_dir().into_iter().fold(builder, ClusterBuilder::pod_logs_dir);
-        builder =
-            self.node_external_ip.iter().copied().fold(builder, ClusterBuilder::node_external_ip);
-        builder = self
-            .node_port_addresses()
-            .into_iter()
-            .fold(builder, ClusterBuilder::node_port_addresses);
-        let builder = self.host_paths().fold(builder, ClusterBuilder::host_path);
-        let builder = builder.wasm_workers().wasm_egress(&self.wasm_egress);
-        let builder = builder.allowed_unsafe_sysctls(&self.allowed_unsafe_sysctls);
-        builder.network_backend(self.network_backend.clone())
+        node = self.taints().into_iter().fold(node, NodeConfig::taint);
+        if let Some((config, bin_dir)) = self.credential_providers() {
+            node = node.image_credential_providers(config, bin_dir);
+        }
+        node = self.kubelet_dir().into_iter().fold(node, NodeConfig::kubelet_dir);
+        node = self.pod_logs_dir().into_iter().fold(node, NodeConfig::pod_logs_dir);
+        node = self.node_external_ip.iter().copied().fold(node, NodeConfig::external_ip);
+        node = self.node_port_addresses().into_iter().fold(node, NodeConfig::node_port_addresses);
+        node = self.host_paths().fold(node, NodeConfig::host_path);
+        node = node.wasm_workers().wasm_egress(&self.wasm_egress);
+        node = node.allowed_unsafe_sysctls(&self.allowed_unsafe_sysctls);
+        node.network_backend(self.network_backend.clone())
     }
 }
 

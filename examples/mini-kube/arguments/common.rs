@@ -9,12 +9,11 @@ use super::agent::Node;
 use clap::{ArgAction, Args};
 use quorate::agent::Ports;
 use quorate::client::{ClientOptions, Trust};
-use quorate::ingress_proxy::IngressOptions;
 use quorate::network::{CidrOptions, Subnet};
 use quorate::resources::pod::security::Level;
 use quorate::server::audit::AuditLog;
 use quorate::types::{ContextError, ErrorContext, Quantity};
-use quorate::{Cluster, ClusterBuilder, MetricsServer, Result, ServeOptions};
+use quorate::{Cluster, ClusterBuilder, Component, MetricsServer, Result, ServeOptions};
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -195,22 +194,29 @@ impl Common {
     }
 
     pub(crate) fn builder(&self) -> Result<ClusterBuilder> {
-        let mut builder = Cluster::builder().data_dir(&self.data_dir).cidrs(self.cidrs());
-        builder = builder
-            .ingress((!self.disable_ingress).then(IngressOptions::default))
-            .service_lb(!self.disable_service_lb);
-        builder = match self.pod_networks || self.shared_network {
-            true => builder.pod_networks(self.pod_networks),
-            false => builder.pod_networks_if_possible(),
-        };
+        let mut builder = Cluster::builder().data_dir(&self.data_dir);
+        if !self.disable_ingress {
+            builder = builder.enable(Component::Ingress);
+        }
+        if self.disable_service_lb {
+            builder = builder.disable(Component::ServiceLb);
+        }
+        builder = builder.network(|network| {
+            let network = network.cidrs(self.cidrs());
+            if self.pod_networks || self.shared_network {
+                network.pod_networks(self.pod_networks)
+            } else {
+                network.pod_networks_if_possible()
+            }
+        });
         if let Some(time) = self.history {
-            builder = builder.history(time);
+            builder = builder.store(|store| store.history(time));
         }
         if let Some(bytes) = self.quota {
-            builder = builder.quota(bytes);
+            builder = builder.store(|store| store.quota(bytes));
         }
         if let Some(file) = &self.encryption {
-            builder = builder.encryption_config(file);
+            builder = builder.store(|store| store.encryption_config(file));
         }
         if let Some(level) = self.pod_security {
             builder = builder.pod_security(level);

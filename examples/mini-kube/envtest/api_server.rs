@@ -33,7 +33,9 @@ pub(super) async fn run(mut flags: Flags, simulated_nodes: Option<u32>) -> Resul
     let clients = flags.take_file("client-ca-file")?;
     let tls = access::tls(&mut flags, clients.as_deref())?;
     let builder = match simulated_nodes {
-        Some(count) => Cluster::builder().proxy(None).simulated_nodes(count),
+        Some(count) => {
+            Cluster::builder().disable(quorate::Component::ServiceProxy).simulated_nodes(count)
+        }
         None => Cluster::builder().bare(),
     };
     let cluster = builder.start().await?;

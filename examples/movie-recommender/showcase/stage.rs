@@ -41,10 +41,12 @@ impl Stage {
             .agents(NODES)
             .images(workspace.root().join("images"))
             .metrics(rates.clone())
-            .node_timing(NodeTiming {
-                heartbeat: Duration::from_secs(1),
-                lease: Duration::from_secs(4),
-                evict_after: Duration::from_secs(1),
+            .nodes(|nodes| {
+                nodes.timing(NodeTiming {
+                    heartbeat: Duration::from_secs(1),
+                    lease: Duration::from_secs(4),
+                    evict_after: Duration::from_secs(1),
+                })
             })
             .serve("127.0.0.1:0")
             .start();
@@ -61,7 +63,7 @@ impl Stage {
     pub(crate) async fn apply(&self) -> Result<String, Failure> {
         let mut count = 0;
         for (file, text) in self.workspace.manifests(self.population) {
-            count += self.cluster.apply(file, &text).await?.len();
+            count += self.cluster.load(file, &text).await?.len();
             if file.starts_with("01") {
                 self.announce().await?;
             }
@@ -73,13 +75,13 @@ impl Stage {
     async fn announce(&self) -> Result<(), Failure> {
         let port = self.cluster.api_address().ok_or("the API is not served")?.port();
         let service = include_str!("api.yaml").replace("8001", &port.to_string());
-        self.cluster.apply("api.yaml", &service).await?;
+        self.cluster.load("api.yaml", &service).await?;
         let address = self.observe("the API's Service", async || self.address("api").ok()).await?;
         let data = json!({ "API_SERVER": format!("http://{address}"), "NAMESPACE": NAMESPACE });
         let metadata = json!({ "name": "cluster", "namespace": NAMESPACE });
         let map =
             json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data });
-        self.cluster.apply("cluster.json", &map.to_string()).await?;
+        self.cluster.load("cluster.json", &map.to_string()).await?;
         Ok(())
     }
 

@@ -46,13 +46,13 @@ async fn runs(cluster: &Cluster, name: &str) {
 async fn a_missing_executable_is_named_in_the_pods_status_and_the_rest_runs() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = start(builder(dir.path())).await;
-    cluster.apply("missing.yaml", &pod("missing", "file:///no/such/program")).await.unwrap();
-    cluster.apply("sleeper.yaml", &pod("sleeper", "file:///bin/sleep")).await.unwrap();
+    cluster.load("missing.yaml", &pod("missing", "file:///no/such/program")).await.unwrap();
+    cluster.load("sleeper.yaml", &pod("sleeper", "file:///bin/sleep")).await.unwrap();
     runs(&cluster, "sleeper").await;
     let (reason, message) = waiting(&cluster, "missing").await;
     assert!(matches!(reason.as_str(), "ErrImagePull" | "ImagePullBackOff"), "{reason}");
     assert!(message.contains("/no/such/program"), "{message}");
-    cluster.apply("later.yaml", &pod("later", "file:///bin/sleep")).await.unwrap();
+    cluster.load("later.yaml", &pod("later", "file:///bin/sleep")).await.unwrap();
     runs(&cluster, "later").await;
     for name in ["missing", "sleeper", "later"] {
         remove(&cluster, name).await;
@@ -75,7 +75,7 @@ async fn apply_stops_at_an_invalid_document_and_keeps_earlier_ones() {
     let cluster = Cluster::builder().start().await.unwrap();
     for (number, (text, expected)) in bad.into_iter().enumerate() {
         let file = format!("case-{number}.yaml");
-        let error = cluster.apply(&file, &format!("{good}---\n{text}")).await.unwrap_err();
+        let error = cluster.load(&file, &format!("{good}---\n{text}")).await.unwrap_err();
         let error = error.to_string();
         assert!(error.contains(&file), "{error:?} names the file {file}");
         assert!(error.contains("document 2"), "{error:?} names the document");
@@ -91,7 +91,7 @@ async fn apply_stops_at_an_invalid_document_and_keeps_earlier_ones() {
     }
     let data = format!("data: {{a: {}}}\n", "x".repeat(10 << 20));
     let huge = format!("{good}---\n{}", config_map("name: huge, namespace: default", &data));
-    let error = cluster.apply("huge.yaml", &huge).await.unwrap_err().to_string();
+    let error = cluster.load("huge.yaml", &huge).await.unwrap_err().to_string();
     assert!(
         error.contains("huge.yaml") && error.len() < 1000,
         "a short error for 10 MB: {error:.300}"
@@ -105,7 +105,7 @@ async fn a_directory_of_another_cluster_or_in_use_is_refused_and_goes_on_working
     let first = start(builder(dir.path()).agents(0)).await;
     let error = builder(dir.path()).agents(0).start().await.unwrap_err().to_string();
     assert!(error.contains("in use") || error.contains("127."), "{error}");
-    first.apply("map.yaml", &config_map("name: kept, namespace: default", "")).await.unwrap();
+    first.load("map.yaml", &config_map("name: kept, namespace: default", "")).await.unwrap();
     first.shutdown().await.unwrap();
 
     let other = Cluster::builder().data_dir(dir.path()).members(3).start().await;
@@ -137,14 +137,14 @@ async fn a_data_directory_that_cannot_be_used_is_named_with_the_reason() {
 async fn a_clock_that_was_set_back_a_day_stops_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let first = start(builder(dir.path())).await;
-    first.apply("kept.yaml", &pod("kept", "file:///bin/sleep")).await.unwrap();
+    first.load("kept.yaml", &pod("kept", "file:///bin/sleep")).await.unwrap();
     runs(&first, "kept").await;
     let process = container(&first.snapshot(), "kept").unwrap().container_id;
     first.shutdown().await.unwrap();
 
     let seams = Seams { clock: Arc::new(DayBefore(SystemClock::shared())), ..Seams::system() };
     let again = start(builder(dir.path()).seams(seams)).await;
-    again.apply("new.yaml", &pod("new", "file:///bin/sleep")).await.unwrap();
+    again.load("new.yaml", &pod("new", "file:///bin/sleep")).await.unwrap();
     runs(&again, "new").await;
     runs(&again, "kept").await;
     let found = container(&again.snapshot(), "kept").unwrap().container_id;

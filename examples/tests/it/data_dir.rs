@@ -39,7 +39,7 @@ async fn a_locked_directory_is_refused_and_names_its_holder() {
     let first = start(builder(dir.path())).await;
     let error = builder(dir.path()).start().await.unwrap_err().to_string();
     assert!(error.contains("is in use by this process"), "{error}");
-    first.apply("pod.yaml", POD).await.unwrap();
+    first.load("pod.yaml", POD).await.unwrap();
     running(&first).await;
     first.kill_node("node-1").await.unwrap();
     first.shutdown().await.unwrap();
@@ -49,7 +49,7 @@ async fn a_locked_directory_is_refused_and_names_its_holder() {
 async fn a_dropped_cluster_starts_again_and_finds_its_pods() {
     let dir = tempfile::tempdir().unwrap();
     let first = start(builder(dir.path())).await;
-    first.apply("pod.yaml", POD).await.unwrap();
+    first.load("pod.yaml", POD).await.unwrap();
     let before = running(&first).await;
     drop(first);
     let again = start(builder(dir.path())).await;
@@ -63,7 +63,7 @@ async fn a_removed_directory_ends_the_cluster_and_its_pods() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let cluster = start(builder(&data)).await;
-    cluster.apply("pod.yaml", POD).await.unwrap();
+    cluster.load("pod.yaml", POD).await.unwrap();
     let (container, _) = running(&cluster).await;
     std::fs::remove_dir_all(&data).unwrap();
     let error = cluster.run_until_signal().await.unwrap_err().to_string();
@@ -113,7 +113,7 @@ async fn a_full_disk_ends_the_cluster_with_the_reason_and_its_next_start_finds_t
     let disk = SmallDisk::replace(&state, 16);
     let Some(disk) = require(Need::Privilege("root, to mount a tmpfs"), disk) else { return };
     let cluster = start(builder(dir.path())).await;
-    cluster.apply("pod.yaml", POD).await.unwrap();
+    cluster.load("pod.yaml", POD).await.unwrap();
     let before = running(&cluster).await;
 
     let (store, random) = (cluster.store(), SeededRandom::new(1));

@@ -74,6 +74,7 @@ async fn forgotten_after(builder: ClusterBuilder) -> Duration {
 async fn history_is_compacted_after_five_minutes_by_default() {
     let by_default = forgotten_after(Cluster::builder()).await;
     assert!(by_default >= RETENTION, "{by_default:?}");
-    let by_revisions = forgotten_after(Cluster::builder().history_revisions(2)).await;
+    let by_revisions =
+        forgotten_after(Cluster::builder().store(|store| store.history_revisions(2))).await;
     assert!(by_revisions >= RETENTION, "{by_revisions:?}");
 }

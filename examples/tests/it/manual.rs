@@ -63,7 +63,7 @@ async fn manifests_are_accepted() {
         }
         let cluster = Cluster::builder().start().await.unwrap();
         for manifest in &manifests {
-            cluster.apply(&page.to_string_lossy(), manifest).await.unwrap();
+            cluster.load(&page.to_string_lossy(), manifest).await.unwrap();
         }
         cluster.shutdown().await.unwrap();
         count += manifests.len();

@@ -20,7 +20,7 @@ async fn serve(cluster: &Cluster, word: &str) {
          readinessProbe: {{tcpSocket: {{port: 8080}}, periodSeconds: 1}}\n",
         program = env!("CARGO_BIN_EXE_host"),
     );
-    cluster.apply("web.yaml", &manifest).await.unwrap();
+    cluster.load("web.yaml", &manifest).await.unwrap();
 }
 
 fn web() -> ObjectKey {

@@ -54,7 +54,7 @@ fn runs(program: &str, data_dir: &str) {
 
     assert!(program.stop(Signal::INT).success());
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let stopped = Cluster::builder().data_dir(dir.path().join(data_dir)).stop_pods();
+    let stopped = Cluster::builder().data_dir(dir.path().join(data_dir)).offline().stop_pods();
     assert_eq!(runtime.block_on(stopped).unwrap(), 3);
     until("no process is left", || command_lines().is_empty());
 }

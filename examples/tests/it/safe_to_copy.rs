@@ -41,7 +41,7 @@ async fn the_first_programs_pods_serve_no_file_of_the_machine_and_can_be_stopped
     fs::write(&private, "for nobody else").unwrap();
     let manifest = blocks(PAGE, "```yaml\n")[0];
     let cluster = builder(&data).agents(3).start().await.unwrap();
-    cluster.apply("app.yaml", manifest).await.unwrap();
+    cluster.load("app.yaml", manifest).await.unwrap();
     let first = processes(&cluster, 0).await;
     let service = cluster.snapshot().get::<Service>(&ObjectKey::namespaced("default", "web"));
     let address = service.unwrap().spec.clone().unwrap().cluster_ip.unwrap();
@@ -51,14 +51,14 @@ async fn the_first_programs_pods_serve_no_file_of_the_machine_and_can_be_stopped
         assert!(body.starts_with("hello from web-") && body.lines().count() == 1, "{path}: {body}");
     }
 
-    let refused = builder(&data).stop_pods().await.unwrap_err().to_string();
+    let refused = builder(&data).offline().stop_pods().await.unwrap_err().to_string();
     assert!(refused.contains("is in use"), "{refused}");
     cluster.shutdown().await.unwrap();
     let running = |all: &[String]| all.iter().filter(|it| Path::new(it).exists()).count();
     assert_eq!(running(&first), 3);
-    assert_eq!(builder(&data).stop_pods().await.unwrap(), 3);
+    assert_eq!(builder(&data).offline().stop_pods().await.unwrap(), 3);
     assert_eq!(running(&first), 0);
-    assert_eq!(builder(&data).stop_pods().await.unwrap(), 0);
+    assert_eq!(builder(&data).offline().stop_pods().await.unwrap(), 0);
 
     let cluster = builder(&data).agents(3).start().await.unwrap();
     let second = processes(&cluster, 1).await;
@@ -66,10 +66,10 @@ async fn the_first_programs_pods_serve_no_file_of_the_machine_and_can_be_stopped
     // A node in a process of its own has such a directory.
     let mut stopped = 0;
     for node in fs::read_dir(data.join("nodes")).unwrap() {
-        stopped += builder(&node.unwrap().path()).stop_pods().await.unwrap();
+        stopped += builder(&node.unwrap().path()).offline().stop_pods().await.unwrap();
     }
     assert_eq!((stopped, running(&second)), (3, 0));
-    let refused = builder(dir.path()).stop_pods().await.unwrap_err().to_string();
+    let refused = builder(dir.path()).offline().stop_pods().await.unwrap_err().to_string();
     assert!(refused.contains("contains no node"), "{refused}");
 }
 

@@ -14,7 +14,10 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A cluster with one member and one node. Its pods use the program `host` as their shim, which its `main` supports.
 pub(crate) fn builder(data: &Path) -> ClusterBuilder {
-    Cluster::builder().data_dir(data).agents(1).shim(env!("CARGO_BIN_EXE_host"))
+    Cluster::builder()
+        .data_dir(data)
+        .agents(1)
+        .nodes(|nodes| nodes.shim(env!("CARGO_BIN_EXE_host")))
 }
 
 /// Starts a cluster, and waits until it is ready.

@@ -1,4 +1,6 @@
-//! The program in the README of commit 90ea89c9. Everything below this line is unchanged, and stays so.
+//! The program in the README of commit 90ea89c9. Everything below the attribute is unchanged, and stays so.
+
+#![allow(deprecated, reason = "the program knows no other names")]
 
 use quorate::Cluster;
 

@@ -1,4 +1,6 @@
-//! The program in the README of commit c816afe. Everything below this line is unchanged, and stays so.
+//! The program in the README of commit c816afe. Everything below the attribute is unchanged, and stays so.
+
+#![allow(deprecated, reason = "the program knows no other names")]
 
 use quorate::Cluster;
 use std::time::Duration;

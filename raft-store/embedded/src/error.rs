@@ -41,13 +41,29 @@ pub enum Error {
     /// The store does not answer.
     #[error(transparent)]
     Store(#[from] quorate_store::Error),
+    /// Another error keeps a member from running, or from carrying out a change.
+    #[error("member {:x}: {reason}", member.0)]
+    MemberFailed {
+        member: MemberId,
+        reason: String,
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
 }
 
 impl Error {
-    /// An error of a member, without repeating its id.
+    /// An error of a member with only the message of another error. [`Self::member_failed`] keeps that error itself.
     pub fn member(member: MemberId, error: &dyn std::error::Error) -> Self {
-        let (text, subject) = (error.to_string(), format!("member {:x} ", member.0));
-        Self::Member { member, reason: text.strip_prefix(&subject).unwrap_or(&text).to_owned() }
+        Self::Member { member, reason: without_subject(member, &error.to_string()) }
+    }
+
+    /// An error of a member that has another error as its source.
+    pub fn member_failed(
+        member: MemberId,
+        source: impl Into<Box<dyn std::error::Error + Send + Sync>>,
+    ) -> Self {
+        let source: Box<dyn std::error::Error + Send + Sync> = source.into();
+        let reason = without_subject(member, &source.to_string());
+        Self::MemberFailed { member, reason, source }
     }
 
     /// Adds the name of the member to an error about it.
@@ -56,7 +72,16 @@ impl Error {
             Self::Member { member, reason } if !name.is_empty() => {
                 Self::Member { member, reason: format!("({name}): {reason}") }
             }
+            Self::MemberFailed { member, reason, source } if !name.is_empty() => {
+                Self::MemberFailed { member, reason: format!("({name}): {reason}"), source }
+            }
             other => other,
         }
     }
+}
+
+/// A message about a member, without the member's id at its beginning.
+fn without_subject(member: MemberId, message: &str) -> String {
+    let subject = format!("member {:x} ", member.0);
+    message.strip_prefix(&subject).unwrap_or(message).to_owned()
 }

@@ -58,7 +58,7 @@ pub enum Error {
         "its log does not reach back to the first entry, and it knows no other member to copy the \
          state from; if the cluster has others, {REPLACE}; otherwise restore a backup into an \
          empty directory, or make one of what is readable with `quorate-etcdutl salvage`, \
-         `mini-kube salvage` or `ClusterBuilder::salvage`"
+         `mini-kube salvage` or `quorate::Offline::salvage`"
     )]
     NoOtherMember,
     /// A lost state cannot be rebuilt from the log, and no other member has sent its own in time.

@@ -1,5 +1,6 @@
 //! What exists only for earlier releases.
 
+pub(crate) mod apply;
 pub(crate) mod former;
 
 // It was released as `canonical::check`, although that part knows no Rust types.

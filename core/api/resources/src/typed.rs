@@ -7,8 +7,9 @@ pub use admission::{ForKind, TypedAdmission};
 use crate::kind::codec::{self, Codec};
 use crate::{
     ApplyConfiguration, ApplyOptions, DeleteOptions, Deleted, Error, Kind, Metadata, Object,
-    ObjectKey, Objects, Patch, Revision, Selector, canonical,
+    ObjectKey, Objects, PageRequest, Patch, Revision, Selector, canonical,
 };
+use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use serde::Serialize;
 use serde_json::Value;
 use std::marker::PhantomData;
@@ -171,9 +172,7 @@ impl<K: Kind> Api<K> {
     pub async fn list(&self, selector: &Selector) -> Result<(Revision, Vec<Typed<K>>), Error> {
         let found =
             self.objects.list(&K::group_kind(), self.namespace.as_deref(), selector).await?;
-        let log = |error: &Error| tracing::error!(%error, "undecodable object left out of a list");
-        let decoded = |object| Typed::decode(object).inspect_err(log).ok();
-        Ok((found.revision, found.items.into_iter().filter_map(decoded).collect()))
+        Ok((found.revision, found.items.into_iter().filter_map(decode_listed::<K>).collect()))
     }
 
     /// Like [`Api::list`], with an error that names the object in the place of each one that cannot be decoded.
@@ -187,6 +186,28 @@ impl<K: Kind> Api<K> {
         let (revision, found) =
             self.objects.list_each(&K::group_kind(), self.namespace.as_deref(), selector).await?;
         Ok((revision, found.into_iter().map(|object| Typed::decode(object?)).collect()))
+    }
+
+    /// Reads the objects whose labels match in pages, sorted by namespace and name, and all at the revision of the
+    /// first page. Each page is read when the stream is polled for it. `limit` is the number of objects that are read for
+    /// a page, or zero for all: with a selector, a page may have fewer, or none. As in [`Api::list`], an object that
+    /// cannot be decoded is logged and left out.
+    ///
+    /// The stream ends after an error, which is one of [`Objects::page`].
+    #[must_use]
+    pub fn pages(
+        &self,
+        selector: &Selector,
+        limit: usize,
+    ) -> BoxStream<'static, Result<Vec<Typed<K>>, Error>> {
+        let mut first = PageRequest::new(K::group_kind(), self.namespace.as_deref());
+        first.limit = limit;
+        let selector = selector.clone();
+        let decode = move |mut items: Vec<Object>| -> Vec<Typed<K>> {
+            items.retain(|object| selector.matches_map(&object.metadata.labels));
+            items.into_iter().filter_map(decode_listed::<K>).collect()
+        };
+        self.objects.pages(first).map_ok(decode).boxed()
     }
 
     /// Replaces an object; status is ignored. Wherever the value is unchanged, the stored JSON stays as it is.
@@ -254,4 +275,10 @@ impl<K: Kind> Api<K> {
     pub async fn delete(&self, name: &str, options: DeleteOptions) -> Result<Deleted, Error> {
         self.objects.delete(&K::group_kind(), &self.key(name), options).await
     }
+}
+
+/// Decodes an object of a list; `None` if it has to be left out.
+fn decode_listed<K: Kind>(object: Object) -> Option<Typed<K>> {
+    let log = |error: &Error| tracing::error!(%error, "undecodable object left out of a list");
+    Typed::decode(object).inspect_err(log).ok()
 }

@@ -30,16 +30,14 @@ impl Addon for IngressOptions {
 }
 
 impl ClusterBuilder {
-    /// Serves Ingresses as soon as there is one, by default on the ports 80 and 443 of all nodes. `None`, the default,
-    /// leaves Ingresses to another controller. Needs the feature `server`.
-    #[must_use]
-    pub fn ingress(mut self, options: Option<IngressOptions>) -> Self {
+    /// Adds the Ingress proxy and its admission plugin, if it is to run.
+    pub(super) fn resolve_ingress(&mut self) {
+        if !self.components.ingress.unwrap_or(self.ingress_options.is_some()) {
+            return;
+        }
         let admission = IngressAdmission::default();
         self.admission.retain(|plugin| plugin.name() != admission.name());
-        if options.is_some() {
-            self.admission.push(Arc::new(admission));
-        }
-        self.ingress = options.map(|options| Arc::new(options) as _);
-        self
+        self.admission.insert(0, Arc::new(admission));
+        self.ingress = Some(Arc::new(self.ingress_options.take().unwrap_or_default()));
     }
 }

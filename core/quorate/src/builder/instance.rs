@@ -5,7 +5,7 @@ use quorate_runtime::InstanceInfo;
 use std::time::Duration;
 
 impl ClusterBuilder {
-    /// The zone, labels and capacity of [`Cluster::instance`](crate::Cluster::instance). An empty name or address stands
+    /// The zone, labels and capacity of [`Handle::instance`](crate::Handle::instance). An empty name or address stands
     /// for that of the server.
     ///
     /// ```

@@ -1,13 +1,15 @@
 //! The builder of a cluster: settings of the store, the nodes, the plugins and the API server.
 
-mod controllers;
-mod history;
+mod autoscaling;
+mod components;
 #[cfg(feature = "server")]
 mod ingress;
 mod instance;
 #[cfg(all(feature = "raft", feature = "server"))]
 mod join;
+mod network;
 mod nodes;
+mod offline;
 mod plugins;
 mod pod_security;
 #[cfg(feature = "raft")]
@@ -24,18 +26,23 @@ mod serving;
 mod simulated;
 mod start;
 mod stop_pods;
+mod store;
 
+pub use network::NetworkConfig;
+pub use offline::Offline;
 #[cfg(feature = "raft")]
 pub use recovery::BackupInfo;
+pub use store::StoreConfig;
 
 use crate::Cluster;
 use crate::addon::Addon;
+use crate::component::Components;
 use crate::node::NodeOptions;
 use crate::paths::absolute;
 use quorate_agent::pod_range::PodNetworks;
-use quorate_control_plane::{Controllers, Plugins};
+use quorate_control_plane::Plugins;
 use quorate_controllers::Metrics;
-use quorate_embedded::{MemberLauncher, MemberSettings, MemberTiming};
+use quorate_embedded::{MemberLauncher, MemberSettings};
 use quorate_machine::StateMachine;
 use quorate_network::ProxyOptions;
 use quorate_reconcile::Reconciler;
@@ -55,6 +62,13 @@ use std::sync::Arc;
 /// | in memory, without nodes | none |
 /// | on one machine | [`data_dir`](Self::data_dir) and [`agents`](Self::agents) |
 /// | on several machines | also `join_from_env`, of the feature `server`, in the same program on each |
+///
+/// | to | use |
+/// |---|---|
+/// | add your own kinds and logic | [`register`](Self::register), [`reconciler`](Self::reconciler), [`machine`](Self::machine), [`admission`](Self::admission), [`plugin`](Self::plugin), [`executor`](Self::executor) |
+/// | change the settings of one subject | [`store`](Self::store), [`nodes`](Self::nodes), [`network`](Self::network) |
+/// | switch a built-in part on or off | [`enable`](Self::enable), [`disable`](Self::disable) |
+/// | restore, check or clean up, in place of a start | [`offline`](Self::offline) |
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> quorate::Result<()> {
@@ -76,12 +90,14 @@ pub struct ClusterBuilder {
     kinds: Vec<KindInfo>,
     reconcilers: Vec<Arc<dyn Reconciler>>,
     admission: Vec<Arc<dyn Admission>>,
-    controllers: Controllers,
+    components: Components,
     metrics: Option<Arc<dyn Metrics>>,
-    scheduler: Option<SchedulerOptions>,
+    scheduler: SchedulerOptions,
     pub(crate) plugins: Plugins,
-    proxy: Option<ProxyOptions>,
-    service_lb: bool,
+    proxy: ProxyOptions,
+    #[cfg(feature = "server")]
+    ingress_options: Option<quorate_ingress::IngressOptions>,
+    /// Set at the start, if the Ingress proxy runs.
     ingress: Option<Arc<dyn Addon>>,
     peer_launcher: Option<LauncherFactory>,
     #[cfg(all(feature = "raft", feature = "server"))]
@@ -123,12 +139,13 @@ impl Default for ClusterBuilder {
             kinds: Vec::new(),
             reconcilers: Vec::new(),
             admission: Vec::new(),
-            controllers: Controllers::default(),
+            components: Components::default(),
             metrics: None,
-            scheduler: Some(SchedulerOptions::default()),
+            scheduler: SchedulerOptions::default(),
             plugins: Plugins::default(),
-            proxy: Some(ProxyOptions::default()),
-            service_lb: true,
+            proxy: ProxyOptions::default(),
+            #[cfg(feature = "server")]
+            ingress_options: None,
             ingress: None,
             peer_launcher: None,
             #[cfg(all(feature = "raft", feature = "server"))]
@@ -173,13 +190,6 @@ impl ClusterBuilder {
     #[must_use]
     pub fn members(mut self, members: u64) -> Self {
         self.members = members;
-        self
-    }
-
-    /// Heartbeat interval and election timeout of the store members.
-    #[must_use]
-    pub fn member_timing(mut self, timing: MemberTiming) -> Self {
-        self.store.timing = timing;
         self
     }
 
@@ -236,40 +246,6 @@ impl ClusterBuilder {
     #[must_use]
     pub fn admission(mut self, plugin: impl Admission) -> Self {
         self.admission.push(Arc::new(quorate_resources::Guarded(Arc::new(plugin))));
-        self
-    }
-
-    /// The name and plugins of the scheduler; [`Self::plugin`] adds further ones. `None` disables
-    /// the scheduler, for applications that bind pods themselves.
-    #[must_use]
-    pub fn scheduler(mut self, options: Option<SchedulerOptions>) -> Self {
-        self.scheduler = options;
-        self
-    }
-
-    /// Options of the service proxy; `None` if this process must not forward connections to Services.
-    #[must_use]
-    pub fn proxy(mut self, options: Option<ProxyOptions>) -> Self {
-        self.proxy = options;
-        self
-    }
-
-    /// Whether nodes serve LoadBalancer Services without a class at their own addresses, as they do by default. If not,
-    /// another controller gives these their addresses. It has to be the same on all servers.
-    #[must_use]
-    pub fn service_lb(mut self, enabled: bool) -> Self {
-        self.service_lb = enabled;
-        self
-    }
-
-    /// Runs only the application's own reconcilers: no built-in controllers, no scheduler, no service proxy, no
-    /// Ingresses.
-    #[must_use]
-    pub fn bare(mut self) -> Self {
-        self.controllers = Controllers::chosen::<&str>([]);
-        self.scheduler = None;
-        self.proxy = None;
-        self.ingress = None;
         self
     }
 

@@ -8,7 +8,7 @@ use quorate_encryption::Encryption;
 use quorate_network::ClusterRange;
 use quorate_resources::manifest;
 use quorate_runtime::assembly::StoreSettings;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 /// Keys in the store that hold signing keys for certificates and tokens. They are not objects, but encrypted like
@@ -40,19 +40,7 @@ impl ClusterBuilder {
         self
     }
 
-    /// Encrypts Secrets, or the resources that the file lists, before they reach the store: the Raft log, the state,
-    /// snapshots and backups hold no readable copy of them. The file is Kubernetes' `EncryptionConfiguration`, with the
-    /// providers `aesgcm`, `secretbox` and `identity`. The first provider encrypts, and all of them decrypt. Existing
-    /// objects are rewritten in the background.
-    ///
-    /// Keep this file outside the data directory, and back it up: without its keys the data is lost.
-    #[must_use]
-    pub fn encryption_config(mut self, file: impl Into<PathBuf>) -> Self {
-        self.encryption_config = Some(crate::paths::absolute(file));
-        self
-    }
-
-    /// The settings of the store, with the keys of [`Self::encryption_config`].
+    /// The settings of the store, with the keys of [`StoreConfig::encryption_config`](super::StoreConfig::encryption_config).
     pub(super) fn store_with_keys(&self) -> Result<StoreSettings, Error> {
         let mut store = self.store.clone();
         store.encryption =

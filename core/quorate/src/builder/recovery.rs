@@ -1,7 +1,7 @@
-//! Scheduled backups, and the ways back from a loss.
+//! The ways back from a loss.
 
-use super::ClusterBuilder;
-use crate::{BackupSchedule, Error};
+use super::{ClusterBuilder, Offline};
+use crate::Error;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate_embedded::Identity;
@@ -14,7 +14,7 @@ const OBJECTS: &str = "/registry/";
 /// The prefix of the records of shared join tokens, which a cluster has once it has been served with TLS.
 const JOIN_TOKENS: &str = "/quorate/join-tokens/";
 
-/// What [`ClusterBuilder::check_backup`] has found.
+/// What [`Offline::check_backup`] has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackupInfo {
@@ -22,46 +22,16 @@ pub struct BackupInfo {
     pub objects: usize,
 }
 
-impl ClusterBuilder {
-    /// Takes backups while the cluster runs. Each is restored once, as a check, before an older one is deleted.
-    ///
-    /// ```
-    /// use quorate::{BackupSchedule, Cluster};
-    ///
-    /// let hourly = BackupSchedule::default().interval(std::time::Duration::from_secs(3600));
-    /// let builder = Cluster::builder().data_dir("data").backups(hourly.dir("/mnt/backups").retention(48));
-    /// ```
-    #[must_use]
-    pub fn backups(mut self, schedule: BackupSchedule) -> Self {
-        self.store.backups = Some(schedule);
-        self
-    }
-
-    /// How S3 is reached: for [`BackupSchedule::copy_to_s3`], and to restore or check a backup at an `s3://` URL.
-    ///
-    /// ```
-    /// use quorate::{BackupSchedule, Cluster, S3Options};
-    ///
-    /// let builder = Cluster::builder()
-    ///     .s3(S3Options::default().endpoint("https://s3.example.com").region("eu-west-1"))
-    ///     .backups(BackupSchedule::default().copy_to_s3("s3://backups/shop"));
-    /// ```
-    #[cfg(feature = "s3")]
-    #[must_use]
-    pub fn s3(mut self, options: crate::S3Options) -> Self {
-        self.store.s3 = options;
-        self
-    }
-
+impl Offline {
     /// Fills the data directory from a backup that [`Maintenance::backup`](crate::Maintenance::backup) has written. Start the cluster afterwards
-    /// with these same settings. It may have another number of members than the one that was backed up. One server
-    /// restores, and the others join it; only with [`Self::peers`] does each of them restore the same file.
+    /// with the returned builder, or with the same settings. It may have another number of members than the one that was backed up. One server
+    /// restores, and the others join it; only with [`peers`](ClusterBuilder::peers) does each of them restore the same file.
     /// With the feature `s3`, the backup can be at a URL such as `s3://bucket/folder/name.backup`.
     ///
     /// ```no_run
     /// # async fn run() -> Result<(), quorate::Error> {
     /// let builder = quorate::Cluster::builder().data_dir("/var/lib/shop").members(3);
-    /// let cluster = builder.restore("/backups/monday").await?.start().await?;
+    /// let cluster = builder.offline().restore("/backups/monday").await?.start().await?;
     /// # Ok(()) }
     /// ```
     ///
@@ -72,29 +42,32 @@ impl ClusterBuilder {
     ///
     /// # Errors
     /// The directory already holds a cluster, or the file fails [`Self::check_backup`]. Nothing is left behind then.
-    pub async fn restore(self, backup: impl Into<PathBuf> + Send) -> Result<Self, Error> {
-        self.recover(Recovery::Restore(backup.into())).await
+    pub async fn restore(self, backup: impl Into<PathBuf> + Send) -> Result<ClusterBuilder, Error> {
+        self.0.recover(Recovery::Restore(backup.into())).await
     }
 
     /// Like [`Self::restore`], in a directory that may hold a cluster. Its store moves to `replaced` in that directory;
-    /// its nodes keep their running pods and their volumes. Fixed [`Self::peers`] are not asked: stop all first.
+    /// its nodes keep their running pods and their volumes. Fixed [`peers`](ClusterBuilder::peers) are not asked: stop all first.
     ///
     /// # Errors
     /// The cluster still runs, here or on other servers; or the file fails [`Self::check_backup`]. Nothing has changed
     /// then.
-    pub async fn restore_in_place(self, backup: impl Into<PathBuf> + Send) -> Result<Self, Error> {
-        self.recover(Recovery::InPlace(backup.into())).await
+    pub async fn restore_in_place(
+        self,
+        backup: impl Into<PathBuf> + Send,
+    ) -> Result<ClusterBuilder, Error> {
+        self.0.recover(Recovery::InPlace(backup.into())).await
     }
 
     /// Makes this process's member the only one of its cluster, when so many members are permanently lost that there is
     /// no majority. Start the cluster afterwards with these same settings. Writes that only the lost members had are
-    /// lost. With [`Self::peers`], those members are refused with their old directories: add new ones instead.
+    /// lost. With [`peers`](ClusterBuilder::peers), those members are refused with their old directories: add new ones instead.
     ///
     /// # Errors
     /// The member is running or has never run, other servers still have a majority, or the cluster has all its members
     /// in one process.
-    pub async fn force_new_cluster(self) -> Result<Self, Error> {
-        self.recover(Recovery::Force).await
+    pub async fn force_new_cluster(self) -> Result<ClusterBuilder, Error> {
+        self.0.recover(Recovery::Force).await
     }
 
     /// Writes all that can be read of the damaged store in the data directory to a new backup, for
@@ -103,24 +76,34 @@ impl ClusterBuilder {
     /// # Errors
     /// The cluster still runs here, the directory has no store, or the file exists or cannot be written.
     pub async fn salvage(&self, backup: impl Into<PathBuf> + Send) -> Result<SalvageReport, Error> {
-        let Some(dir) = &self.store.data_dir else {
-            let reason = "must be set to salvage a store".to_owned();
-            return Err(Error::Builder { field: "data_dir", reason });
-        };
-        Ok(quorate_embedded::salvage(&self.store.member_settings(dir), &backup.into()).await?)
+        self.0.salvage_to(backup.into()).await
     }
 
     /// Rehearses a restore in the system's temporary directory: starts the store alone, with the keys and state machines
-    /// of this builder, and reads all of it. It touches neither the data directory nor a cluster that runs.
+    /// of the builder, and reads all of it. It touches neither the data directory nor a cluster that runs.
     ///
     /// # Errors
-    /// The file is not a backup or is damaged, or it needs a key or a state machine that this builder lacks.
+    /// The file is not a backup or is damaged, or it needs a key or a state machine that the builder lacks.
     pub async fn check_backup(
         &self,
         backup: impl Into<PathBuf> + Send,
     ) -> Result<BackupInfo, Error> {
+        self.0.read_backup(backup.into()).await
+    }
+}
+
+impl ClusterBuilder {
+    async fn salvage_to(&self, backup: PathBuf) -> Result<SalvageReport, Error> {
+        let Some(dir) = &self.store.data_dir else {
+            let reason = "must be set to salvage a store".to_owned();
+            return Err(Error::Builder { field: "data_dir", reason });
+        };
+        Ok(quorate_embedded::salvage(&self.store.member_settings(dir), &backup).await?)
+    }
+
+    pub(crate) async fn read_backup(&self, backup: PathBuf) -> Result<BackupInfo, Error> {
         let store = self.store_with_keys()?;
-        Ok(BackupInfo { objects: store.check_backup(backup.into(), OBJECTS).await? })
+        Ok(BackupInfo { objects: store.check_backup(backup, OBJECTS).await? })
     }
 
     /// Boxed, so that it is not compiled again in each program.

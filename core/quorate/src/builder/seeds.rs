@@ -5,14 +5,13 @@ use crate::Error;
 use quorate_embedded::{AutopilotSettings, SeedLauncher, VoterPolicy};
 use quorate_runtime::{InstanceId, Secret};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// All are taken when the launcher is chosen.
 #[derive(Default)]
 pub(super) struct VotingSettings {
     pub(super) policy: Option<VoterPolicy>,
     seeded: Option<AutopilotSettings>,
-    founder: Option<InstanceId>,
+    pub(super) founder: Option<InstanceId>,
 }
 
 impl ClusterBuilder {
@@ -39,31 +38,6 @@ impl ClusterBuilder {
         let mut own = AutopilotSettings::new(address, secret);
         own.seeds = seeds.into_iter().map(Into::into).collect();
         self.voting.seeded = Some(own);
-        self
-    }
-
-    /// Lets only the server with this id, from its `instance.json`, found the cluster. Set it on all [`Self::seeds`] once
-    /// the cluster exists: they then found no second one, even if all of them lose their disks.
-    #[must_use]
-    pub fn founder(mut self, id: InstanceId) -> Self {
-        self.voting.founder = Some(id);
-        self
-    }
-
-    /// How many servers vote: an odd number, the same on all servers. The others are learners, and one of them takes
-    /// over the vote of a server that stays silent. Without this or [`Self::replace_voter_after`], every server that joins
-    /// with a token votes until it is removed.
-    #[must_use]
-    pub fn voters(mut self, count: usize) -> Self {
-        self.voting.policy.get_or_insert_default().count = count;
-        self
-    }
-
-    /// How long a voter may be silent before a learner gets its vote; a minute by default. It implies three
-    /// [`Self::voters`], unless another number is set.
-    #[must_use]
-    pub fn replace_voter_after(mut self, delay: Duration) -> Self {
-        self.voting.policy.get_or_insert_default().replace_after = delay;
         self
     }
 

@@ -32,9 +32,12 @@ impl ClusterBuilder {
         if self.agents > 0 {
             self.node.check().await?;
         }
-        let scheduler = self.plugins.clone().extend(self.scheduler.clone()).map_err(|field| {
+        #[cfg(feature = "server")]
+        self.resolve_ingress();
+        let scheduler = self.components.scheduler.then(|| self.scheduler.clone());
+        let scheduler = self.plugins.clone().extend(scheduler).map_err(|field| {
             let reason = "needs the scheduler, which is switched off: leave out `bare()`, or add \
-                          `scheduler(Some(…))` after it";
+                          `enable(Component::Scheduler)` after it";
             Error::Builder { field, reason: reason.to_owned() }
         })?;
         let lock = self.store.open_data_dir()?;
@@ -73,13 +76,13 @@ impl ClusterBuilder {
             controllers: self.store.machines.reconciler_metrics(),
             scheduler,
             admission: self.admission,
-            proxy: self.proxy,
+            proxy: self.components.service_proxy.then_some(self.proxy),
             addons,
             nodes: NodeLauncher {
                 options: self.node,
                 executors,
                 dir: nodes_dir,
-                has_proxy: self.proxy.is_some(),
+                has_proxy: self.components.service_proxy,
                 #[cfg(feature = "server")]
                 clients: None,
                 #[cfg(feature = "server")]
@@ -132,7 +135,8 @@ impl ClusterBuilder {
         if self.node.timing.lease <= self.node.timing.heartbeat {
             return fail("node_timing", "lease must be longer than heartbeat");
         }
-        self.controllers.check().map_err(|reason| Error::Builder { field: "controllers", reason })
+        let controllers = self.components.controllers();
+        controllers.check().map_err(|reason| Error::Builder { field: "controllers", reason })
     }
 
     fn registry(&self) -> Result<Registry, Error> {
@@ -161,9 +165,10 @@ impl ClusterBuilder {
         if let Some(metrics) = &self.metrics {
             options = options.metrics(metrics.clone());
         }
-        let (built_in, service_lb) = (self.controllers.clone(), self.service_lb);
+        let built_in = self.components.controllers();
+        let service_lb = self.components.service_lb;
         // The agents of a server have proxies even if the server has none.
-        let serves = self.proxy.is_some() || self.peer_launcher.is_some();
+        let serves = self.components.service_proxy || self.peer_launcher.is_some();
         let timing = self.node.timing;
         Arc::new(move || {
             let mut all = built_in.make(options.clone());

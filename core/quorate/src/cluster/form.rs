@@ -39,12 +39,12 @@ impl Started {
         let nodes = self.nodes.into_values().map(|node| async move {
             node.stop(StopMode::LeaveTasks)
                 .await
-                .map_err(|error| Error::node(node.node_name(), &error))
+                .map_err(|error| Error::node(node.node_name(), error))
         });
         let mut outcome: Result<(), Error> = join_all(nodes).await.into_iter().collect();
         join_all(self.control_planes.into_values().map(ControlPlane::stop)).await;
         if let Some(hosted) = self.hosted {
-            outcome = outcome.and(hosted.shut_down().await.map_err(Error::from));
+            outcome = outcome.and(hosted.shutdown().await.map_err(Error::from));
         }
         outcome
     }

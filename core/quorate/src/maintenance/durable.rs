@@ -28,7 +28,7 @@ impl Maintenance<'_> {
 
     /// Writes a backup of the whole store to a new file, and returns its size in bytes. Reads and writes continue. Only
     /// the file's owner can read it (mode 0600): it may contain Secrets.
-    /// [`ClusterBuilder::restore`](crate::ClusterBuilder::restore) creates a cluster from it. A server that does not
+    /// [`Offline::restore`](crate::Offline::restore) creates a cluster from it. A server that does not
     /// [have a majority](Self::has_majority) gives what it has, which may lack the latest changes.
     ///
     /// ```no_run

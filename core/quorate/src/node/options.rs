@@ -76,7 +76,7 @@ pub(crate) struct NodeOptions {
     pub(super) networks: Option<PodRange>,
 }
 
-/// Defines the setters that both builders have, for one of them.
+/// Defines the methods that choose executors and their images, which both builders have, for one of them.
 macro_rules! node_settings {
     ($builder:ty) => {
         impl $builder {
@@ -85,53 +85,6 @@ macro_rules! node_settings {
             #[must_use]
             pub fn images(mut self, dir: impl Into<std::path::PathBuf>) -> Self {
                 self.node.images = Some(crate::paths::absolute(dir));
-                self
-            }
-
-            /// The program that supervises process pods. By default it is `quorate-shim` if that lies beside this
-            /// program, and otherwise this program itself, with any `main`. A shared library needs `quorate-shim`.
-            #[must_use]
-            pub fn shim(mut self, program: impl Into<std::path::PathBuf>) -> Self {
-                self.node.shim = Some(crate::paths::absolute(program));
-                self
-            }
-
-            /// Fetches logins for registries with the kubelet's credential providers. `config` is a
-            /// `CredentialProviderConfig` or a directory of them, and `bin_dir` has the programs.
-            #[must_use]
-            pub fn image_credential_providers(
-                mut self,
-                config: impl Into<std::path::PathBuf>,
-                bin_dir: impl Into<std::path::PathBuf>,
-            ) -> Self {
-                self.node.provider_paths = Some((crate::paths::absolute(config), crate::paths::absolute(bin_dir)));
-                self
-            }
-
-            /// Allows pods to mount this directory, or anything in it, as a `hostPath` volume. By default all such
-            /// volumes are rejected. The directory must exist. It does not restrict persistent volumes: they lie where
-            /// their `PersistentVolume` says.
-            #[must_use]
-            pub fn host_path(mut self, dir: impl Into<std::path::PathBuf>) -> Self {
-                self.node.host_paths.push(crate::paths::absolute(dir));
-                self
-            }
-
-            /// Adds a taint with which nodes register, so that no pod gets there first. A node that has registered before
-            /// keeps the taints that it has.
-            #[must_use]
-            pub fn node_taint(mut self, taint: quorate_kinds::k8s_openapi::api::core::v1::Taint) -> Self {
-                self.node.taints.push(taint);
-                self
-            }
-
-            /// Allows pods to set these kernel parameters besides the safe ones: by name, or by a prefix followed by `*`.
-            #[must_use]
-            pub fn allowed_unsafe_sysctls<S: Into<String>>(
-                mut self,
-                patterns: impl IntoIterator<Item = S>,
-            ) -> Self {
-                self.node.unsafe_sysctls.extend(patterns.into_iter().map(Into::into));
                 self
             }
 
@@ -146,114 +99,6 @@ macro_rules! node_settings {
                 + 'static,
             ) -> Self {
                 self.node.executors.push(crate::node::executor_factory(make));
-                self
-            }
-
-            /// Runs each WebAssembly container in a process of its own, which is in its pod's network and outlives this
-            /// program. Call [`maybe_wasm_worker`](crate::maybe_wasm_worker) first in `main`, or install
-            /// `quorate-wasm-worker` beside this program. By default, guests run in this process.
-            #[must_use]
-            pub fn wasm_workers(mut self) -> Self {
-                self.node.wasm.in_workers = true;
-                self
-            }
-
-            /// Lets WebAssembly pods connect beyond the cluster: to `NAME`, `*.NAME`, `ADDRESS`, `ADDRESS/BITS` or
-            /// `public`, each with an optional `:PORT`. Addresses of nodes and link-local ones must be named.
-            #[must_use]
-            pub fn wasm_egress<S: Into<String>>(
-                mut self,
-                destinations: impl IntoIterator<Item = S>,
-            ) -> Self {
-                self.node.wasm.egress.extend(destinations.into_iter().map(Into::into));
-                self
-            }
-
-            /// Sets what WebAssembly pods get beyond WASI, such as host functions.
-            #[cfg(feature = "wasm")]
-            #[must_use]
-            pub fn wasm_host(mut self, host: quorate_wasm::WasmHost) -> Self {
-                self.node.wasm.host = host;
-                self
-            }
-
-            /// Changes the options of each node's WebAssembly executor.
-            #[cfg(feature = "wasm")]
-            #[must_use]
-            pub fn wasm_options(
-                mut self,
-                change: impl Fn(&mut quorate_wasm::WasmOptions) + Send + Sync + 'static,
-            ) -> Self {
-                self.node.wasm.changes.push(std::sync::Arc::new(change));
-                self
-            }
-
-            /// Adds a volume driver, which PersistentVolumes name in `csi.driver`, to every node that this builder
-            /// creates. See [`csi`](quorate_agent::csi).
-            #[must_use]
-            pub fn volume_driver(
-                mut self,
-                driver: impl quorate_agent::csi::VolumeDriver,
-            ) -> Self {
-                self.node.drivers.push(std::sync::Arc::new(driver));
-                self
-            }
-
-            /// Adds a device plugin to the first node that this builder creates: a device belongs to one node. See
-            /// [`devices`](quorate_agent::devices).
-            #[must_use]
-            pub fn device_plugin(mut self, plugin: impl quorate_agent::devices::DevicePlugin) -> Self {
-                self.node.device_plugins.push(std::sync::Arc::new(plugin));
-                self
-            }
-
-            /// Lets stock CSI drivers and device plugins register with the first node that this builder creates. Their
-            /// manifests expect the directory `/var/lib/kubelet`.
-            #[cfg(feature = "plugins")]
-            #[must_use]
-            pub fn kubelet_dir(mut self, dir: impl Into<std::path::PathBuf>) -> Self {
-                self.node.kubelet_dir = Some(crate::paths::absolute(dir));
-                self
-            }
-
-            /// Keeps the logs of new pods where log collectors look: usually `/var/log/pods`, with links in `containers`
-            /// beside it. By default, and if that cannot be written, they are in the data directory.
-            #[must_use]
-            pub fn pod_logs_dir(mut self, dir: impl Into<std::path::PathBuf>) -> Self {
-                self.node.pod_logs_dir = Some(crate::paths::absolute(dir));
-                self
-            }
-
-            /// How packets travel between pods on different machines, if pods have network namespaces of their own;
-            /// by default plain routes where they work, and tunnels elsewhere.
-            #[must_use]
-            pub fn network_backend(mut self, backend: crate::Backend) -> Self {
-                self.node.backend = backend;
-                self
-            }
-
-            /// Adds an `ExternalIP` to the nodes, which load balancers and Ingresses then list in their status. If the
-            /// machine does not have it, it is taken to be that of a NAT, and the tunnels of other nodes lead there.
-            /// The certificate of a server's API is valid for it.
-            #[must_use]
-            pub fn node_external_ip(mut self, address: std::net::IpAddr) -> Self {
-                self.node.external_ips.push(address);
-                self
-            }
-
-            /// Where node ports, load balancers, host ports and Ingresses answer, if pods have networks of their own.
-            /// By default that is every address of the machine. A node that only its own machine reaches, or that was
-            /// created before release 0.4, uses its own address.
-            #[must_use]
-            pub fn node_port_addresses(mut self, addresses: quorate_network::NodePortAddresses) -> Self {
-                self.node.node_port_addresses = Some(addresses);
-                self
-            }
-
-            /// The ports on which other machines reach the nodes, and the range of node ports.
-            #[must_use]
-            pub fn ports(mut self, ports: quorate_agent::Ports) -> Self {
-                self.node.ports = ports;
                 self
             }
 

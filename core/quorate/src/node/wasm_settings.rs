@@ -16,7 +16,7 @@ pub(crate) struct WasmSettings {
 }
 
 /// If this process was started as the worker of a WebAssembly pod, runs it and never returns. Call it
-/// first in `main` if you use [`wasm_workers`](crate::ClusterBuilder::wasm_workers). Without the feature
+/// first in `main` if you use [`wasm_workers`](crate::NodeConfig::wasm_workers). Without the feature
 /// `wasm` it does nothing.
 pub fn maybe_wasm_worker() {
     #[cfg(feature = "wasm")]

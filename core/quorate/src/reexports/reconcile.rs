@@ -25,7 +25,7 @@
 //! # #[tokio::main] async fn main() -> quorate::Result<()> {
 //! let (sender, mut keys) = tokio::sync::mpsc::unbounded_channel();
 //! let cluster = Cluster::builder().reconciler(Announcer(sender)).start().await?;
-//! cluster.apply("key.yaml", "{apiVersion: v1, kind: Secret, metadata: {name: key}}").await?;
+//! cluster.load("key.yaml", "{apiVersion: v1, kind: Secret, metadata: {name: key}}").await?;
 //! assert_eq!(keys.recv().await, Some(ObjectKey::namespaced("default", "key")));
 //! # cluster.shutdown().await }
 //! ```

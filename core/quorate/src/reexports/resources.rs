@@ -4,7 +4,7 @@
 //! use quorate::kinds::ConfigMap;
 //! # #[tokio::main] async fn main() -> quorate::Result<()> {
 //! let cluster = quorate::Cluster::builder().start().await?;
-//! cluster.apply("shop.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: shop}}").await?;
+//! cluster.load("shop.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: shop}}").await?;
 //! let maps = cluster.handle().api::<ConfigMap>(Some("default"));
 //! assert_eq!(maps.get("shop").await?.data, None);
 //! # cluster.shutdown().await }

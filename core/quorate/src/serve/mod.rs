@@ -82,7 +82,7 @@ impl PendingServer {
         let api = |keys: Option<&NodeKeys>| {
             keys.map(|keys| cluster.reach_nodes(keys)).transpose()?;
             let network = NetworkPaths::new(&storage, self.ingresses);
-            Ok(cluster.api(&self.reach).with_paths(Arc::new(network)))
+            Ok(cluster.server_api(&self.reach).with_paths(Arc::new(network)))
         };
         cluster.server = Some(bound.serve(&storage, api).await?);
         if let Some(ports) = cluster.parts.nodes.kubelet_ports.as_ref().filter(|_| has_own_nodes) {
@@ -116,7 +116,7 @@ impl Cluster {
     #[must_use]
     pub fn api_service(&self) -> ApiService {
         let unserved =
-            || ApiService::new(self.api(&PodReach::default()), self.storage(), Vec::new());
+            || ApiService::new(self.server_api(&PodReach::default()), self.storage(), Vec::new());
         self.server.as_ref().map_or_else(unserved, RunningServer::service)
     }
 
@@ -174,7 +174,7 @@ impl Cluster {
         )
     }
 
-    fn api(&self, reach: &PodReach) -> Api {
+    fn server_api(&self, reach: &PodReach) -> Api {
         let (nodes, remote) = (self.handle.0.nodes.clone(), self.handle.0.remote.get().cloned());
         let pods = Arc::new(Pods::new(self.cache().clone(), nodes, remote));
         reach.set_weak(Arc::<Pods>::downgrade(&pods));

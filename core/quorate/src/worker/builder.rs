@@ -1,11 +1,12 @@
 //! Configures a node with a process of its own, and joins it to its cluster.
 
 use super::Worker;
+use crate::component::Components;
 use crate::node::last_address::LastAddress;
 use crate::node::{NodeOptions, node_settings};
 use crate::paths::absolute;
-use crate::{Error, NodeContext, NodeTiming};
-use quorate_agent::{NodeResources, PodAddresses};
+use crate::{Component, Error, NodeConfig, NodeContext};
+use quorate_agent::PodAddresses;
 use quorate_api_client::JoinToken;
 use quorate_embedded::DirLock;
 use quorate_network::ProxyOptions;
@@ -18,6 +19,8 @@ use std::path::{Path, PathBuf};
 pub struct WorkerBuilder {
     options: JoinOptions,
     pub(crate) node: NodeOptions,
+    components: Components,
+    proxy: ProxyOptions,
     manifests: Option<PathBuf>,
     host: Option<String>,
 }
@@ -37,7 +40,14 @@ impl Worker {
     /// Returns a builder for a node. The name must be unique in the cluster, and no other node may use the directory.
     pub fn builder(name: impl Into<String>, dir: impl Into<PathBuf>) -> WorkerBuilder {
         let options = JoinOptions::new(name.into(), absolute(dir));
-        WorkerBuilder { options, node: NodeOptions::default(), manifests: None, host: None }
+        WorkerBuilder {
+            options,
+            node: NodeOptions::default(),
+            components: Components::default(),
+            proxy: ProxyOptions::default(),
+            manifests: None,
+            host: None,
+        }
     }
 
     /// The name under which the node in this directory has joined, if that is recorded.
@@ -49,17 +59,10 @@ impl Worker {
 }
 
 impl WorkerBuilder {
-    /// Adds a label to the node.
+    /// Changes settings of the node: labels, resources, volumes, plugins and ports. Several calls add up.
     #[must_use]
-    pub fn label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
-        self.node.labels.insert(key.into(), value.into());
-        self
-    }
-
-    /// What the node offers and reserves; by default it offers the cores and the memory of the machine, and 110 pods.
-    #[must_use]
-    pub fn resources(mut self, resources: NodeResources) -> Self {
-        self.node.resources = resources;
+    pub fn node(mut self, configure: impl FnOnce(NodeConfig) -> NodeConfig) -> Self {
+        self.node = configure(NodeConfig(self.node)).0;
         self
     }
 
@@ -67,14 +70,6 @@ impl WorkerBuilder {
     #[must_use]
     pub fn manifests(mut self, dir: impl Into<PathBuf>) -> Self {
         self.manifests = Some(absolute(dir));
-        self
-    }
-
-    /// How often the node renews its lease, and how long the lease lasts. When the pods of a lost node are replaced is
-    /// a setting of the servers.
-    #[must_use]
-    pub fn timing(mut self, timing: NodeTiming) -> Self {
-        self.node.timing = timing;
         self
     }
 
@@ -99,7 +94,7 @@ impl WorkerBuilder {
     /// then share the machine's network.
     ///
     /// By default the cluster assigns a range. It consists of private addresses if the cluster has
-    /// [`ClusterBuilder::pod_networks`](crate::ClusterBuilder::pod_networks): nodes then reach each other's pods via
+    /// [`pod_networks`](crate::NetworkConfig::pod_networks): nodes then reach each other's pods via
     /// [`Self::address`]. Otherwise these are loopback addresses, which only nodes on the same machine can reach.
     #[must_use]
     pub fn pod_addresses(mut self, range: PodAddresses) -> Self {
@@ -107,11 +102,25 @@ impl WorkerBuilder {
         self
     }
 
-    /// Options of the service proxy; `None` disables it. If several nodes share a machine, one of their proxies is
-    /// active.
+    /// Options of the service proxy. If several nodes share a machine, one of their proxies is active.
     #[must_use]
-    pub fn proxy(mut self, options: Option<ProxyOptions>) -> Self {
-        self.options.proxy = options;
+    pub fn proxy_options(mut self, options: ProxyOptions) -> Self {
+        self.proxy = options;
+        self
+    }
+
+    /// Switches a component on again: see [`Self::disable`].
+    #[must_use]
+    pub fn enable(mut self, component: Component) -> Self {
+        self.components.set(component, true);
+        self
+    }
+
+    /// Switches a component off. Of all components, a worker runs only [`Component::ServiceProxy`] by its own choice; the
+    /// servers decide on the others.
+    #[must_use]
+    pub fn disable(mut self, component: Component) -> Self {
+        self.components.set(component, false);
         self
     }
 
@@ -167,6 +176,7 @@ impl WorkerBuilder {
         self.node.check().await?;
         self.options.taints.clone_from(&self.node.taints);
         self.options.ports = self.node.ports;
+        self.options.proxy = self.components.service_proxy.then_some(self.proxy);
         self.options.needs_node_addresses = self.node.needs_node_addresses();
         self.options.finds_address =
             self.options.address.is_none() && self.options.pod_addresses.is_none();

@@ -23,9 +23,9 @@ use std::time::Duration;
 /// # let api = quorate::ServeOptions::new("127.0.0.1:0").tls();
 /// # let cluster = quorate::Cluster::builder().data_dir(dir.join("data")).serve(api).start().await?;
 /// # let (url, token) = cluster.api_url().zip(cluster.join_token()).ok_or("no API")?;
-/// let builder = quorate::Worker::builder("edge", dir.join("edge")).label("zone", "a");
+/// let builder = quorate::Worker::builder("edge", dir.join("edge")).node(|node| node.label("zone", "a"));
 /// let worker = builder.join([url], token).await?;
-/// worker.stop().await?; // or `run_until_signal`
+/// worker.shutdown().await?; // or `run_until_signal`
 /// # cluster.shutdown().await }
 /// ```
 pub struct Worker {
@@ -53,21 +53,25 @@ impl Worker {
     /// # Errors
     /// The agent has stopped, but not in order.
     #[quorate_macros::boxed]
-    pub async fn stop(self) -> Result<(), Error> {
+    pub async fn shutdown(self) -> Result<(), Error> {
         self.end(StopMode::LeaveTasks).await
     }
 
     /// Stops the agent and its pods before the machine shuts down: see [`StopMode::ShutDown`].
     ///
     /// # Errors
-    /// As for [`Worker::stop`].
-    pub async fn shut_down(self, grace: Duration, critical_grace: Duration) -> Result<(), Error> {
+    /// As for [`Worker::shutdown`].
+    pub async fn stop_pods_and_shutdown(
+        self,
+        grace: Duration,
+        critical_grace: Duration,
+    ) -> Result<(), Error> {
         self.end(StopMode::ShutDown { grace, critical_grace }).await
     }
 
     async fn end(self, mode: StopMode) -> Result<(), Error> {
         let stopped = self.agent().stop(init::stop_mode(mode).await).await;
-        stopped.map_err(|error| Error::node(self.agent().node_name(), &error))
+        stopped.map_err(|error| Error::node(self.agent().node_name(), error))
     }
 }
 
@@ -83,6 +87,6 @@ impl From<quorate_worker::Error> for Error {
 
 impl From<NodeError> for Error {
     fn from(error: NodeError) -> Self {
-        Self::node(&error.node, &*error.source)
+        Self::node(&error.node, error.source)
     }
 }

@@ -35,7 +35,7 @@ async fn an_administrator_sees_the_store_and_takes_a_backup() {
     assert_eq!(bytes, std::fs::metadata(&file).unwrap().len());
     says(admin.backup(&file).await.unwrap_err(), "exists");
     // This fails if the backup is damaged or incomplete.
-    drop(cluster(&dir.path().join("restored")).restore(&file).await.unwrap());
+    drop(cluster(&dir.path().join("restored")).offline().restore(&file).await.unwrap());
     served.shutdown().await.unwrap();
 }
 

@@ -66,10 +66,10 @@ spec:
 async fn a_claim_is_bound_to_a_volume_of_the_applications_driver() {
     let Some(shim) = built("quorate-shim") else { return };
     let (dir, shared) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(shim);
+    let cluster = Cluster::builder().data_dir(dir.path()).agents(1).nodes(|nodes| nodes.shim(shim));
     let driver = Directories(shared.path().to_owned());
-    let cluster = cluster.volume_driver(driver).start().await.unwrap();
-    cluster.apply("volumes.yaml", MANIFEST).await.unwrap();
+    let cluster = cluster.nodes(|nodes| nodes.volume_driver(driver)).start().await.unwrap();
+    cluster.load("volumes.yaml", MANIFEST).await.unwrap();
     let uid = runs(&cluster, "web").await.metadata().uid.clone().unwrap();
     let claim = ObjectKey::namespaced("default", "data");
     let volume = cluster.until(LIMIT, |snapshot| {

@@ -31,7 +31,7 @@ async fn a_reconciler_has_the_handle() {
     let (sender, mut noted) = mpsc::channel(1);
     let cluster = Cluster::builder().bare().reconciler(Notes(ConfigMap::group_kind(), sender));
     let cluster = cluster.start().await.unwrap();
-    cluster.apply("map", "{apiVersion: v1, kind: ConfigMap, metadata: {name: one}}").await.unwrap();
+    cluster.load("map", "{apiVersion: v1, kind: ConfigMap, metadata: {name: one}}").await.unwrap();
     noted.recv().await.unwrap();
     let found = cluster.handle().store().range(RangeRequest::key("noted")).await.unwrap();
     assert_eq!(found.kvs[0].value, "one");
@@ -69,7 +69,7 @@ async fn calls_that_block_more_threads_than_the_runtime_has_hold_up_no_other_key
     let cluster = cluster.start().await.unwrap();
     for name in ["stuck-1", "stuck-2", "stuck-3", "free"] {
         let manifest = format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: {name}}}}}");
-        cluster.apply(name, &manifest).await.unwrap();
+        cluster.load(name, &manifest).await.unwrap();
         while seen.recv().await.unwrap() != name {}
     }
     drop(gate);
@@ -92,7 +92,7 @@ spec:
   versions: [{ name: v1, served: true, storage: true, schema: { openAPIV3Schema: { type: object } } }]
 ---
 { apiVersion: example.dev/v1, kind: Build, metadata: { name: one } }";
-    cluster.apply("builds", manifest).await.unwrap();
+    cluster.load("builds", manifest).await.unwrap();
     noted.recv().await.unwrap();
     cluster.shutdown().await.unwrap();
 }

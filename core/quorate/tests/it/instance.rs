@@ -83,7 +83,10 @@ async fn servers_form_by_seeds_and_a_standby_replaces_a_silent_voter() {
     let start = |number: usize| {
         let builder = Cluster::builder().data_dir(dir.path().join(number.to_string())).bare();
         let builder = builder.seeds(&addresses[number], &addresses[..3], secret.clone());
-        builder.replace_voter_after(Duration::from_secs(5)).machine(Tasks).start()
+        builder
+            .store(|store| store.replace_voter_after(Duration::from_secs(5)))
+            .machine(Tasks)
+            .start()
     };
     let mut servers = try_join_all((0..3).map(start)).await.unwrap();
     let standby = start(3).await.unwrap();
@@ -95,7 +98,7 @@ async fn servers_form_by_seeds_and_a_standby_replaces_a_silent_voter() {
     tasks.execute_once(tasks.request_id(), (1, true)).await.unwrap().unwrap();
     try_join_all(servers.into_iter().chain([standby]).map(Cluster::shutdown)).await.unwrap();
 
-    let error = Cluster::builder().voters(3).start().await.unwrap_err();
+    let error = Cluster::builder().store(|store| store.voters(3)).start().await.unwrap_err();
     assert!(matches!(error, quorate::Error::Builder { field: "voters", .. }), "{error}");
 }
 
@@ -105,7 +108,7 @@ async fn a_seed_with_an_empty_disk_founds_nothing_once_the_founder_is_named() {
     let address = quorate_seams::unused_loopback(1).unwrap()[0].to_string();
     let secret = Secret::generate();
     let lost = "00000000000000aa".parse().unwrap();
-    let builder = Cluster::builder().data_dir(dir.path()).bare().founder(lost);
+    let builder = Cluster::builder().data_dir(dir.path()).bare().store(|store| store.founder(lost));
     let refusal = eventually("a refusal", async || {
         let error = Instance::found(address.as_str(), &secret).await.unwrap_err();
         error.to_string().contains("only the instance 00000000000000aa")

@@ -74,7 +74,7 @@ async fn a_pod_that_starts_on_attach_ends_when_its_client_leaves() {
     let (cluster, _dir) = start().await;
     let pod = "{apiVersion: v1, kind: Pod, metadata: {name: idle, annotations: {quorate.dev/start-on-attach: main}}, \
                spec: {runtimeClassName: process, containers: [{name: main, image: 'file:///bin/sleep', args: ['600']}]}}";
-    cluster.apply("pod.yaml", pod).await.unwrap();
+    cluster.load("pod.yaml", pod).await.unwrap();
     let key = ObjectKey::namespaced("default", "idle");
     let shows = async |word: &str| {
         let shown =
@@ -94,7 +94,7 @@ async fn a_daemon_that_forks_away_causes_an_event() {
     let (cluster, _dir) = start().await;
     let pod = "{apiVersion: v1, kind: Pod, metadata: {name: forks}, spec: {runtimeClassName: process, restartPolicy: Never, \
                containers: [{name: main, image: 'file:///bin/sh', args: [-c, 'sleep 600 &']}]}}";
-    cluster.apply("pod.yaml", pod).await.unwrap();
+    cluster.load("pod.yaml", pod).await.unwrap();
     quorate_test_support::eventually("the hint", async || {
         let (_, events) =
             cluster.handle().api::<Event>(Some("default")).list(&Default::default()).await.unwrap();

@@ -18,6 +18,7 @@ mod handle;
 mod instance;
 #[cfg(feature = "process")]
 mod jobs;
+mod legacy;
 mod manifests;
 #[cfg(all(feature = "process", feature = "raft", feature = "server", feature = "worker"))]
 mod serve;
@@ -27,3 +28,4 @@ mod shim;
 mod shutdown;
 #[allow(dead_code, reason = "some helpers are only for the tests of a feature")]
 mod support;
+mod watch;

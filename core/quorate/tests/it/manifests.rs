@@ -42,13 +42,13 @@ async fn a_file_may_define_a_kind_and_have_objects_of_it() {
         let cluster = Cluster::builder().bare().start().await.unwrap();
         let file = dir.path().join(name);
         std::fs::write(&file, text).unwrap();
-        let applied = cluster.apply_file(&file).await.unwrap();
+        let applied = cluster.load_file(&file).await.unwrap();
         assert!(applied.iter().all(|one| one.action == Action::Created), "{applied:?}");
         let (kind, key) =
             (GroupKind::new("example.dev", "Site"), ObjectKey::namespaced("default", "home"));
         let read = cluster.objects().get(&kind, &key).await.unwrap();
         assert_eq!(read.pointer("/spec/replicas"), Some(&json!(2)), "{name}");
-        let again = cluster.apply_file(&file).await.unwrap();
+        let again = cluster.load_file(&file).await.unwrap();
         assert!(again.iter().all(|one| one.action == Action::Unchanged), "{again:?}");
     }
 }
@@ -58,9 +58,9 @@ async fn a_folder_is_applied_in_the_order_of_its_files() {
     let cluster = Cluster::builder().bare().start().await.unwrap();
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
-    says(cluster.apply_file(dir.path()).await.unwrap_err(), "no .yaml, .yml or .json files");
+    says(cluster.load_file(dir.path()).await.unwrap_err(), "no .yaml, .yml or .json files");
     write("0-later.yaml", "# nothing yet\n");
-    let refused = cluster.apply_file(dir.path()).await.unwrap_err().to_string();
+    let refused = cluster.load_file(dir.path()).await.unwrap_err().to_string();
     assert!(refused.contains("0-later.yaml: no objects passed to apply"), "{refused}");
     let namespace =
         |name: &str| format!("apiVersion: v1\nkind: Namespace\nmetadata: {{ name: {name} }}\n");
@@ -68,11 +68,11 @@ async fn a_folder_is_applied_in_the_order_of_its_files() {
     write("1-shop.yml", &namespace("shop"));
     write("2-map.json", map);
     write("notes.txt", "apiVersion:");
-    let applied = cluster.apply_file(dir.path()).await.unwrap();
+    let applied = cluster.load_file(dir.path()).await.unwrap();
     let kinds: Vec<&str> = applied.iter().map(|one| one.object.kind.as_str()).collect();
     assert_eq!(kinds, ["Namespace", "ConfigMap"]);
     write("3-bad.yaml", "kind:\u{a0}Pod\nmetadata: {}\n");
-    let Err(Error::Manifest(error)) = cluster.apply_file(dir.path()).await else { panic!() };
+    let Err(Error::Manifest(error)) = cluster.load_file(dir.path()).await else { panic!() };
     assert_eq!(error.applied.len(), 2, "{error}");
     assert!(error.to_string().contains("line 1 has a no-break space (U+00A0)"), "{error}");
 }
@@ -87,7 +87,7 @@ async fn a_pipe_is_read_to_its_end() {
             writer.write_all(part.as_bytes()).unwrap();
         }
     });
-    assert_eq!(cluster.apply_file(&path).await.unwrap().len(), 1);
+    assert_eq!(cluster.load_file(&path).await.unwrap().len(), 1);
     writing.join().unwrap();
 }
 
@@ -119,7 +119,7 @@ async fn defaults_of_a_registered_kind_apply_to_files() {
     for (name, text) in [("a.yaml", yaml), ("b.json", json)] {
         let file = dir.path().join(name);
         std::fs::write(&file, text).unwrap();
-        cluster.apply_file(&file).await.unwrap();
+        cluster.load_file(&file).await.unwrap();
         assert_eq!(backups.get(&name[..1]).await.unwrap().hours, 24, "{name}");
     }
 }

@@ -33,6 +33,24 @@ fn pod(name: &str, node: &str) -> String {
     )
 }
 
+/// Checks both streams of the log of the pod `web`, which has printed its line and still runs.
+async fn streams_logs(handle: &quorate::Handle) {
+    use futures::{FutureExt, StreamExt, TryStreamExt};
+    const LINE: &[u8] = b"ready to serve\n";
+    let web = ObjectKey::namespaced("default", "web");
+    let options = quorate::agent::LogOptions::default();
+    let log = handle.stream_logs(&web, "main", &options).await.unwrap();
+    let chunks: Vec<bytes::Bytes> = log.try_collect().await.unwrap();
+    assert_eq!(chunks.concat(), LINE);
+    let mut log = handle.follow_logs(&web, "main", &options).await.unwrap();
+    let mut read = Vec::<u8>::new();
+    while read.len() < LINE.len() {
+        read.extend_from_slice(&log.try_next().await.unwrap().unwrap());
+    }
+    assert_eq!(read, LINE);
+    assert!(!matches!(log.next().now_or_never(), Some(None)), "the stream has ended");
+}
+
 /// Finds the file with this name in a directory tree.
 fn find(dir: &Path, name: &str) -> Option<PathBuf> {
     std::fs::read_dir(dir).ok()?.flatten().find_map(|entry| match entry.file_type() {
@@ -80,9 +98,10 @@ async fn the_rate_limit_of_users_can_be_set() {
 async fn an_address_is_enough_for_get_logs_and_exec() {
     let Some(shim) = built("quorate-shim") else { return };
     let dir = tempfile::tempdir().unwrap();
-    let start = || Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim);
+    let start =
+        || Cluster::builder().data_dir(dir.path()).agents(1).nodes(|nodes| nodes.shim(&shim));
     let cluster = start().serve("127.0.0.1:0").start().await.unwrap();
-    cluster.apply("web.yaml", &pod("web", "node-1")).await.unwrap();
+    cluster.load("web.yaml", &pod("web", "node-1")).await.unwrap();
     runs(&cluster, "web").await;
 
     let address = cluster.api_address().unwrap();
@@ -91,6 +110,11 @@ async fn an_address_is_enough_for_get_logs_and_exec() {
     let path = "/api/v1/namespaces/default/pods/web/log";
     eventually("the pod has printed", async || get(address, path).await.contains("ready to serve"))
         .await;
+    streams_logs(&cluster).await;
+    let web = ObjectKey::namespaced("default", "web");
+    let error = cluster.logs(&web, "absent", &Default::default()).await.unwrap_err();
+    let source = std::error::Error::source(&error);
+    assert!(source.unwrap().is::<quorate::agent::Error>(), "{error}");
     exec(address, "web", "command=/bin/echo&command=hello", "hello\n").await;
     let metrics = get(address, "/metrics").await;
     assert!(metrics.contains("\nquorate_cluster_version{member="), "{metrics}");
@@ -135,7 +159,10 @@ impl VolumeDriver for Buggy {
 async fn metrics_count_panics_of_plugins() {
     let Some(shim) = built("quorate-shim") else { return };
     let dir = tempfile::tempdir().unwrap();
-    let cluster = Cluster::builder().data_dir(dir.path()).agents(1).shim(shim).volume_driver(Buggy);
+    let cluster = Cluster::builder()
+        .data_dir(dir.path())
+        .agents(1)
+        .nodes(|nodes| nodes.shim(shim).volume_driver(Buggy));
     let cluster = cluster.serve("127.0.0.1:0").start().await.unwrap();
     let text = get(cluster.api_address().unwrap(), "/metrics").await;
     let panics = "\nquorate_agent_panics_total{node=\"node-1\",of=\"buggy.example.com\",call=\"NodeGetInfo\"} ";
@@ -216,15 +243,16 @@ async fn tls_admits_only_the_administrator_and_joined_nodes() {
 
     // A worker is an ordinary client, even in the cluster's own process.
     let token = cluster.join_token().unwrap().clone();
-    let worker = Worker::builder("far", place.path().join("far")).shim(&shim);
+    let worker = Worker::builder("far", place.path().join("far")).node(|node| node.shim(&shim));
     let worker = worker.join([cluster.api_url().unwrap()], &token).await.unwrap();
-    cluster.apply("web.yaml", &pod("web", "far")).await.unwrap();
+    cluster.load("web.yaml", &pod("web", "far")).await.unwrap();
     runs(&cluster, "web").await;
     let path = "/api/v1/namespaces/default/pods/web/log";
     eventually("the pod has printed", async || ask_as(true, path).await.contains("ready to serve"))
         .await;
     let log = ask_as(true, path).await;
     assert!(log.contains("ready to serve") && log.ends_with("0\r\n\r\n"), "{log}");
+    streams_logs(&cluster).await;
     // The node has given this log to the server, but gives it to nobody else. Its own certificate is signed by the
     // cluster's authority, but not for a server.
     let node = node_address(&cluster, "far").await;
@@ -245,7 +273,7 @@ async fn tls_admits_only_the_administrator_and_joined_nodes() {
     }
     crate::jobs::echoes(&cluster, "far").await;
     delete(&cluster, "web").await;
-    worker.stop().await.unwrap();
+    worker.shutdown().await.unwrap();
     cluster.shutdown().await.unwrap();
 
     // The join token is the same after a restart.

@@ -25,7 +25,7 @@ async fn a_test_is_its_own_shim() {
     quorate::maybe_shim();
     let (dir, program) = (tempfile::tempdir().unwrap(), std::env::current_exe().unwrap());
     let cluster = Cluster::builder().data_dir(dir.path()).agents(1).start().await.unwrap();
-    cluster.apply("pod.yaml", &POD.replace("PROGRAM", program.to_str().unwrap())).await.unwrap();
+    cluster.load("pod.yaml", &POD.replace("PROGRAM", program.to_str().unwrap())).await.unwrap();
     let key = ObjectKey::namespaced("default", "check");
     let ended = cluster.until(Duration::from_secs(120), |objects| {
         let phase = objects.get::<Pod>(&key)?.status.as_ref()?.phase.clone();
@@ -33,7 +33,7 @@ async fn a_test_is_its_own_shim() {
     });
     assert_eq!(ended.await.as_deref(), Some("Succeeded"));
     cluster.shutdown().await.unwrap();
-    Cluster::builder().data_dir(dir.path()).stop_pods().await.unwrap();
+    Cluster::builder().data_dir(dir.path()).offline().stop_pods().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -45,7 +45,7 @@ async fn a_shutdown_stops_pods_only_if_asked_to() {
     for stop in [false, true] {
         let builder = Cluster::builder().data_dir(dir.path()).agents(1);
         let cluster = builder.stop_pods_on_shutdown(stop).start().await.unwrap();
-        cluster.apply("pod.yaml", pod).await.unwrap();
+        cluster.load("pod.yaml", pod).await.unwrap();
         let process = cluster.until(Duration::from_secs(120), |objects| {
             let pod = objects.get::<Pod>(&key)?;
             let status = pod.status.as_ref()?.container_statuses.as_ref()?.first()?;
@@ -63,6 +63,9 @@ async fn a_shutdown_stops_pods_only_if_asked_to() {
 async fn a_program_that_is_no_shim_is_an_error_before_anything_begins() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = Cluster::builder().data_dir(dir.path().join("data")).agents(1);
-    says(nodes.shim("/bin/true").start().await.unwrap_err(), "/bin/true does not become a shim");
+    says(
+        nodes.nodes(|nodes| nodes.shim("/bin/true")).start().await.unwrap_err(),
+        "/bin/true does not become a shim",
+    );
     assert!(!dir.path().join("data").exists(), "nothing was begun");
 }

@@ -30,7 +30,7 @@ async fn no_task_cache_file_or_extension_is_left() {
         .executor(move |_| Ok(of_nodes.clone()));
     let cluster = builder.serve(ServeOptions::new("127.0.0.1:0").tls()).start().await.unwrap();
     let pod = "{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {runtimeClassName: fake, containers: [{name: a, image: a}]}}";
-    cluster.apply("pod.yaml", pod).await.unwrap();
+    cluster.load("pod.yaml", pod).await.unwrap();
     cluster.until(Duration::from_secs(60), |_| executor.state().starts.pop_first()).await.unwrap();
     let cache = Arc::downgrade(cluster.cache());
     cluster.shutdown().await.unwrap();

@@ -29,14 +29,14 @@ async fn a_backup_becomes_a_cluster_of_another_size() {
     for (name, members) in [("backup", 3), ("copy", 1)] {
         let data = dir.path().join(format!("from-{name}"));
         let builder = || Cluster::builder().data_dir(&data).members(members).bare();
-        let restored = builder().restore(dir.path().join(name)).await.unwrap();
+        let restored = builder().offline().restore(dir.path().join(name)).await.unwrap();
         let cluster = restored.start().await.unwrap();
         let found = cluster.store().range(RangeRequest::key("key")).await.unwrap();
         assert_eq!((found.kvs[0].mod_revision, &found.kvs[0].value), (written, &noise(100_000)));
         assert!(cluster.store().status().compacted > written, "old watches do not go on");
         assert_eq!(cluster.maintenance().members().await.len() as u64, members);
         cluster.shutdown().await.unwrap();
-        says(builder().restore(&file).await.unwrap_err(), "not used yet");
+        says(builder().offline().restore(&file).await.unwrap_err(), "not used yet");
         builder().start().await.unwrap().shutdown().await.unwrap();
     }
 }
@@ -68,15 +68,18 @@ async fn a_failed_restore_changes_nothing_and_one_in_place_keeps_the_old_store()
     std::fs::write(&cut, &bytes[..bytes.len() - 20]).unwrap();
     let objects =
         cluster.store().range(RangeRequest::prefix("/registry/")).await.unwrap().kvs.len();
-    assert_eq!(at(&data).check_backup(&good).await.unwrap().objects, objects);
-    at(&data).check_backup(&cut).await.unwrap_err();
+    assert_eq!(at(&data).offline().check_backup(&good).await.unwrap().objects, objects);
+    at(&data).offline().check_backup(&cut).await.unwrap_err();
     cluster.shutdown().await.unwrap();
 
     let before = names(&data);
-    at(&new).restore(&cut).await.unwrap_err();
-    at(&data).restore_in_place(&cut).await.unwrap_err();
+    at(&new).offline().restore(&cut).await.unwrap_err();
+    at(&data).offline().restore_in_place(&cut).await.unwrap_err();
     assert_eq!((new.exists(), names(&data)), (false, before));
-    assert_eq!(value(at(&data).members(3).restore_in_place(&good).await.unwrap()).await, "before");
+    assert_eq!(
+        value(at(&data).members(3).offline().restore_in_place(&good).await.unwrap()).await,
+        "before"
+    );
     assert_eq!(value(at(&data.join("replaced/1"))).await, "after");
 }
 
@@ -88,7 +91,10 @@ async fn scheduled_backups_replace_only_their_own_and_report_failures() {
     std::fs::write(&folder, "not a directory").unwrap();
     let schedule =
         BackupSchedule::default().dir(&folder).interval(Duration::from_secs(1)).retention(2);
-    let cluster = Cluster::builder().data_dir(dir.path().join("data")).bare().backups(schedule);
+    let cluster = Cluster::builder()
+        .data_dir(dir.path().join("data"))
+        .bare()
+        .store(|store| store.backups(schedule));
     let cluster = cluster.start().await.unwrap();
     let metric = async |name: &str| -> Option<u64> {
         let text = cluster.maintenance().metrics().await.unwrap();
@@ -111,7 +117,7 @@ async fn scheduled_backups_replace_only_their_own_and_report_failures() {
     assert!(metric("quorate_backup_age_seconds").await.is_some());
     cluster.shutdown().await.unwrap();
     assert!(folder.join(foreign).exists());
-    Cluster::builder().check_backup(folder.join(own().pop().unwrap())).await.unwrap();
+    Cluster::builder().offline().check_backup(folder.join(own().pop().unwrap())).await.unwrap();
 }
 
 #[tokio::test]
@@ -135,7 +141,16 @@ async fn a_cluster_in_memory_refuses_disk_maintenance() {
 async fn impossible_settings_are_named() {
     let _alone = crate::alone();
     let builder = || Cluster::builder().bare();
-    says(refusal(builder().history(Duration::ZERO)).await, "history: must be a second");
-    assert!(refusal(builder().history_revisions(0)).await.contains("history_revisions: must be 1"));
-    assert!(refusal(builder().quota(1000)).await.contains("quota: must be 16 MiB"));
+    says(
+        refusal(builder().store(|store| store.history(Duration::ZERO))).await,
+        "history: must be a second",
+    );
+    assert!(
+        refusal(builder().store(|store| store.history_revisions(0)))
+            .await
+            .contains("history_revisions: must be 1")
+    );
+    assert!(
+        refusal(builder().store(|store| store.quota(1000))).await.contains("quota: must be 16 MiB")
+    );
 }

@@ -48,7 +48,11 @@ async fn each_of_three_members_stays_within_the_quota() {
 /// Writes a multiple of each member's quota.
 async fn write(members: u64, quota: u64, times: u64) {
     let (_alone, dir) = crate::alone();
-    let builder = Cluster::builder().data_dir(dir.path()).members(members).bare().quota(quota);
+    let builder = Cluster::builder()
+        .data_dir(dir.path())
+        .members(members)
+        .bare()
+        .store(|store| store.quota(quota));
     let cluster = builder.start().await.unwrap();
     let (store, noise) = (cluster.store(), noise(8 * VALUE));
     let writes = times * quota / VALUE as u64;
@@ -91,7 +95,8 @@ async fn write(members: u64, quota: u64, times: u64) {
 async fn caches_survive_compaction() {
     let (_alone, dir) = crate::alone();
     let builder = Cluster::builder().data_dir(dir.path()).bare();
-    let cluster = builder.history(Duration::from_secs(1)).start().await.unwrap();
+    let cluster =
+        builder.store(|store| store.history(Duration::from_secs(1))).start().await.unwrap();
     let store = cluster.store();
     let first = store.txn(Txn::put("key", "old")).await.unwrap().revision;
     store.txn(Txn::put("key", "new")).await.unwrap();

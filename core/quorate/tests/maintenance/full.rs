@@ -35,7 +35,11 @@ impl Machines {
         // Short, because the test waits for renewals; the lease stays long, so that a busy machine loses no node.
         let heartbeat = Duration::from_millis(200);
         let timing = NodeTiming { heartbeat, ..NodeTiming::default() };
-        let builder = Cluster::builder().data_dir(dir).agents(2).node_timing(timing).quota(QUOTA);
+        let builder = Cluster::builder()
+            .data_dir(dir)
+            .agents(2)
+            .nodes(|nodes| nodes.timing(timing))
+            .store(|store| store.quota(QUOTA));
         let builder = builder.executor(move |node| {
             let mut machines = machines.0.lock().unwrap();
             Ok(machines.entry(node.name.clone()).or_insert_with(FakeExecutor::new).clone())
@@ -97,7 +101,7 @@ async fn a_full_store_keeps_pods_and_leases_starts_again_and_recovers() {
     let (_alone, dir) = crate::alone();
     let machines = Machines::default();
     let cluster = machines.start(dir.path()).await;
-    cluster.apply("pods.yaml", PODS).await.unwrap();
+    cluster.load("pods.yaml", PODS).await.unwrap();
     let pods = pods_run(&cluster).await;
     let filled = fill(&cluster, 0).await;
     println!("{filled} objects of half a megabyte fill {} MiB", QUOTA / MIB);

@@ -32,7 +32,7 @@ async fn a_cluster_of_one_process_grows_with_its_data_its_pods_and_its_certifica
     let alone = || at("a").agents(1);
     let first = alone().serve(ServeOptions::new("127.0.0.1:0").tls()).start().await.unwrap();
     replicates(&first, &first, "alone").await;
-    first.apply("pod", &pod("old", "node-1")).await.unwrap();
+    first.load("pod", &pod("old", "node-1")).await.unwrap();
     logged(&first, "old").await;
     let key = ObjectKey::namespaced("default", "old");
     let running = |all: &quorate::reconcile::Snapshot| {
@@ -59,7 +59,7 @@ async fn a_cluster_of_one_process_grows_with_its_data_its_pods_and_its_certifica
     assert_eq!(nodes, ["b", "node-1"]);
 
     // Each server reaches the pod of the other.
-    a.apply("pod", &pod("new", "b")).await.unwrap();
+    a.load("pod", &pod("new", "b")).await.unwrap();
     logged(&a, "new").await;
     logged(&b, "old").await;
     let command = ["/bin/echo", "hello"].map(str::to_owned).into();
@@ -71,7 +71,7 @@ async fn a_cluster_of_one_process_grows_with_its_data_its_pods_and_its_certifica
 
     assert!(refusal(alone()).await.contains("start it with `advertise`"));
     for name in ["a", "b"] {
-        assert_eq!(at(name).stop_pods().await.unwrap(), 1);
+        assert_eq!(at(name).offline().stop_pods().await.unwrap(), 1);
     }
 }
 
@@ -121,11 +121,11 @@ async fn with_fixed_peers_a_cluster_grows_to_four_and_its_servers_run_pods() {
     a.shutdown().await.unwrap();
     let a = at("a").peers(peers("a")).agents(1).stop_pods_on_shutdown(true).start().await.unwrap();
     assert_eq!(read(&a).await, "alone");
-    a.apply("pod", &pod("web", "a")).await.unwrap();
+    a.load("pod", &pod("web", "a")).await.unwrap();
     // That server has no API.
     logged(&others[0], "web").await;
     a.shutdown().await.unwrap();
-    assert_eq!(at("a").stop_pods().await.unwrap(), 0);
+    assert_eq!(at("a").offline().stop_pods().await.unwrap(), 0);
     // The others need not wait for the lease to expire.
     let reason = others[0].until(LIMIT, |all| {
         let node = all.list::<Node>().next()?.value.status.clone()?.conditions?;

@@ -66,7 +66,7 @@ async fn indexed_lists_and_watches_equal_a_scan_across_changes_of_leader() {
     let builder = Cluster::builder().data_dir(dir.path()).members(3).bare();
     let timing =
         MemberTiming { heartbeat: Duration::from_millis(30), election: Duration::from_millis(300) };
-    let cluster = builder.member_timing(timing).start().await.unwrap();
+    let cluster = builder.store(|store| store.member_timing(timing)).start().await.unwrap();
     let plain = Api::new(cluster.objects().clone());
     let indexed = Api::new(cluster.objects().clone()).with_cache(cluster.cache().clone());
     let random = SeededRandom::new(1);

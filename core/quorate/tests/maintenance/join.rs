@@ -122,11 +122,15 @@ async fn with_encryption_a_backup_has_no_token_of_servers() {
         format!("{head}\nresources: [{{ resources: [secrets], providers: [{provider}] }}]"),
     )
     .unwrap();
-    let a = server(dir.path(), "a").encryption_config(&file).start().await.unwrap();
+    let a = server(dir.path(), "a")
+        .store(|store| store.encryption_config(&file))
+        .start()
+        .await
+        .unwrap();
     let b = || joining(server(dir.path(), "b"), &a);
     // Until it has joined, it may change its name.
     assert!(refusal(b().server_name("mistyped")).await.contains("encrypted values"));
-    let b = b().encryption_config(&file).start().await.unwrap();
+    let b = b().store(|store| store.encryption_config(&file)).start().await.unwrap();
     assert_eq!(members(&a).await, ["a", "b"]);
     let stored = b.maintenance().backup_to(Vec::new()).await.unwrap().0;
     // The files are compressed, which leaves only text that has not occurred before as it is.
@@ -134,16 +138,26 @@ async fn with_encryption_a_backup_has_no_token_of_servers() {
     assert!(contains(b"enc:1:"));
     let backup = dir.path().join("backup");
     std::fs::write(&backup, &stored).unwrap();
-    Cluster::builder().encryption_config(&file).check_backup(&backup).await.unwrap();
-    says(Cluster::builder().check_backup(&backup).await.unwrap_err(), "encrypted values");
+    Cluster::builder()
+        .store(|store| store.encryption_config(&file))
+        .offline()
+        .check_backup(&backup)
+        .await
+        .unwrap();
+    says(Cluster::builder().offline().check_backup(&backup).await.unwrap_err(), "encrypted values");
     assert!(!a.server_token().unwrap().secret().as_bytes()[7..].windows(12).any(contains));
     shut_down([b, a]).await;
 
-    let keyless = server(dir.path(), "new").restore(&backup).await.unwrap_err().to_string();
+    let keyless =
+        server(dir.path(), "new").offline().restore(&backup).await.unwrap_err().to_string();
     assert!(keyless.contains("encrypted values") && !dir.path().join("new").exists(), "{keyless}");
     std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replacen("AAAA", "BBBB", 1))
         .unwrap();
-    let wrong = server(dir.path(), "a").encryption_config(&file).restore_in_place(&backup).await;
+    let wrong = server(dir.path(), "a")
+        .store(|store| store.encryption_config(&file))
+        .offline()
+        .restore_in_place(&backup)
+        .await;
     let wrong = wrong.unwrap_err().to_string();
     assert!(wrong.contains("decrypt") && !dir.path().join("a/replaced").exists(), "{wrong}");
 }
@@ -179,15 +193,17 @@ async fn a_server_needs_the_state_machines_of_its_cluster_and_a_backup_has_them(
     b.maintenance().backup(&backup).await.unwrap();
     shut_down([b, a]).await;
 
-    says(server(dir.path(), "restored").restore(&backup).await.unwrap_err(), "counter");
-    let restored = server(dir.path(), "restored").machine(Counter).restore(&backup).await.unwrap();
+    says(server(dir.path(), "restored").offline().restore(&backup).await.unwrap_err(), "counter");
+    let restored =
+        server(dir.path(), "restored").machine(Counter).offline().restore(&backup).await.unwrap();
     let restored = restored.start().await.unwrap();
     let c = joining(server(dir.path(), "c"), &restored).machine(Counter).start().await.unwrap();
     assert_eq!((count(&c).await, members(&c).await), (Ok(3), vec!["c".into(), "restored".into()]));
 
     // One of two servers is lost for good.
     shut_down([restored, c]).await;
-    let alone = server(dir.path(), "c").machine(Counter).force_new_cluster().await.unwrap();
+    let alone =
+        server(dir.path(), "c").machine(Counter).offline().force_new_cluster().await.unwrap();
     let alone = alone.start().await.unwrap();
     assert_eq!((count(&alone).await, members(&alone).await), (Ok(4), vec!["c".into()]));
     alone.shutdown().await.unwrap();

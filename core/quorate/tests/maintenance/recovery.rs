@@ -40,7 +40,7 @@ impl Site {
     }
 
     async fn restore(&self, name: &str) -> ClusterBuilder {
-        self.server(name).restore_in_place(self.path("backup")).await.unwrap()
+        self.server(name).offline().restore_in_place(self.path("backup")).await.unwrap()
     }
 }
 
@@ -53,7 +53,7 @@ async fn a_backup_that_is_restored_on_each_server_gives_one_cluster() {
     says(refusal(site.server("c")).await, "outdated");
     let in_one_process = Cluster::builder().data_dir(site.path("a"));
     says(
-        in_one_process.restore_in_place(site.path("backup")).await.unwrap_err(),
+        in_one_process.offline().restore_in_place(site.path("backup")).await.unwrap_err(),
         "belongs to a server",
     );
 
@@ -118,7 +118,7 @@ async fn a_client_of_a_restored_cluster_is_refused_by_old_servers_that_know_noth
 async fn the_last_server_names_the_way_out_gives_a_backup_and_is_forced() {
     let (site, [a, b]) = Site::start().await;
     joining(site.server("c"), &a).start().await.unwrap().shutdown().await.unwrap();
-    says(site.server("c").force_new_cluster().await.unwrap_err(), "still works at");
+    says(site.server("c").offline().force_new_cluster().await.unwrap_err(), "still works at");
     b.shutdown().await.unwrap();
     let admin = AdminClient::open(a.kubeconfig().unwrap()).unwrap();
     eventually("no majority", async || !admin.has_majority().await.unwrap()).await;
@@ -136,7 +136,7 @@ async fn the_last_server_names_the_way_out_gives_a_backup_and_is_forced() {
     a.shutdown().await.unwrap();
 
     // The others learn this address only from `join`.
-    let forced = site.server("a").advertise(host()).force_new_cluster().await.unwrap();
+    let forced = site.server("a").advertise(host()).offline().force_new_cluster().await.unwrap();
     let a = forced.start().await.unwrap();
     assert!(a.store().status().compacted > seen, "old watches do not go on");
     let b = joining(site.server("b"), &a).start().await.unwrap();

@@ -23,7 +23,9 @@ const FORWARD: &str = "/quorate/tunnel/forward?node=edge&port=kubelet";
 
 async fn node(dir: &Path, name: &str, cluster: &Cluster, port: u16) -> Worker {
     let node = Worker::builder(name, dir.join(name)).executor(|_| Ok(FakeExecutor::new()));
-    let node = node.proxy(None).ports(Ports::default().kubelet(port));
+    let node = node
+        .disable(quorate::Component::ServiceProxy)
+        .node(|node| node.ports(Ports::default().kubelet(port)));
     // Two URLs of one server.
     let url = cluster.api_url().unwrap();
     let alias = format!("https://localhost:{}", cluster.api_address().unwrap().port());
@@ -31,7 +33,10 @@ async fn node(dir: &Path, name: &str, cluster: &Cluster, port: u16) -> Worker {
 }
 
 async fn first_server(dir: &Path) -> Cluster {
-    let builder = Cluster::builder().data_dir(dir.join("a")).server_name("a").pod_networks(false);
+    let builder = Cluster::builder()
+        .data_dir(dir.join("a"))
+        .server_name("a")
+        .network(|network| network.pod_networks(false));
     builder.advertise("127.0.0.1:6443").start().await.unwrap()
 }
 
@@ -65,11 +70,10 @@ fn a_node_is_reached_also_by_a_server_that_it_cannot_dial() {
         let b = joining(server(dir, "b"), &a).start().await.unwrap();
         run(&format!("nft add element ip wall closed {{ {} }}", b.api_address().unwrap().port()));
         let edge = node(dir, "edge", &a, 10_250).await;
-        eventually("a node offers the class", async || a.apply("pod.yaml", POD).await.is_ok())
-            .await;
+        eventually("a node offers the class", async || a.load("pod.yaml", POD).await.is_ok()).await;
         reaches_the_pod(&a).await;
         reaches_the_pod(&b).await;
-        edge.stop().await.unwrap();
+        edge.shutdown().await.unwrap();
         shut_down([b, a]).await;
     });
 }
@@ -79,7 +83,7 @@ fn a_tunnel_gives_no_access_and_ends_with_its_node() {
     behind_firewall(async |dir| {
         let a = first_server(dir).await;
         let (edge, other) = tokio::join!(node(dir, "edge", &a, 10_250), node(dir, "other", &a, 0));
-        other.stop().await.unwrap();
+        other.shutdown().await.unwrap();
         let (url, token, clock) =
             (a.api_url().unwrap(), a.join_token().unwrap(), SystemClock::shared());
         let anonymous = ClientOptions::new([url]).unwrap().trust(token.trust());
@@ -109,8 +113,7 @@ fn a_tunnel_gives_no_access_and_ends_with_its_node() {
         }
 
         // A node's tunnel is its own, whatever it says.
-        eventually("a node offers the class", async || a.apply("pod.yaml", POD).await.is_ok())
-            .await;
+        eventually("a node offers the class", async || a.load("pod.yaml", POD).await.is_ok()).await;
         let mut tunnel = ask(&other, &format!("{OPEN}?node=edge")).await.unwrap();
         let again = format!("{OPEN}?connected=1,{}", tunnel.read_u64().await.unwrap());
         assert_eq!(ask(&other, &again).await.err(), Some(409));
@@ -124,7 +127,7 @@ fn a_tunnel_gives_no_access_and_ends_with_its_node() {
             timeout(&*clock, LIMIT * 3 / 4, tunnel.read_to_end(&mut Vec::new())).await.is_some()
         );
         assert_eq!(ask(&other, OPEN).await.err(), Some(401));
-        edge.stop().await.unwrap();
+        edge.shutdown().await.unwrap();
         a.shutdown().await.unwrap();
     });
 }

@@ -70,7 +70,7 @@ impl HostedInstance {
 
     /// Releases its grants, and stops its members in order.
     #[quorate_macros::boxed]
-    pub async fn shut_down(self) -> Result<()> {
+    pub async fn shutdown(self) -> Result<()> {
         self.instance.stop_in_order().await
     }
 }

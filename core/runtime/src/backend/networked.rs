@@ -53,7 +53,7 @@ impl Networked {
             failure = autopilot.failed() => Err(failure.into()),
         };
         if joined.is_err()
-            && let Err(error) = autopilot.shut_down().await
+            && let Err(error) = autopilot.shutdown().await
         {
             tracing::warn!(%error, "the instance did not shut down cleanly");
         }
@@ -120,7 +120,7 @@ impl Backend for Networked {
 
     async fn shut_down(&self) -> Result<()> {
         timeout(&*self.clock, WITHDRAW_TIMEOUT, self.joined.announcement.withdraw()).await;
-        let stopped = self.autopilot.shut_down().await;
+        let stopped = self.autopilot.shutdown().await;
         *self.lock.lock() = None;
         Ok(stopped?)
     }

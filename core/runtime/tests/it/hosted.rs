@@ -58,7 +58,7 @@ async fn force_twice(dir: &Path, launcher: impl Fn(MemberSettings) -> Arc<dyn Me
         let epoch = placement.grant(&0).unwrap().epoch();
         assert!(epoch > former_epoch, "{epoch} after {former_epoch}");
         former_epoch = epoch;
-        hosted.shut_down().await.unwrap();
+        hosted.shutdown().await.unwrap();
     }
 }
 
@@ -85,7 +85,7 @@ async fn restore_twice(launcher: impl Fn(MemberSettings) -> Arc<dyn MemberLaunch
         let epoch = soon(placement.wait_for_owner(&0)).await.unwrap().epoch();
         assert!(epoch > former_epoch, "{name}: {epoch} after {former_epoch}");
         former_epoch = epoch;
-        hosted.shut_down().await.unwrap();
+        hosted.shutdown().await.unwrap();
     }
 }
 

@@ -26,7 +26,12 @@ impl ControlPlane {
     pub async fn from_cluster(builder: ClusterBuilder) -> quorate::Result<Self> {
         let seams = Seams { clock: RuntimeClock::shared(), ..Seams::system() };
         let timing = NodeTiming { heartbeat: HEARTBEAT, lease: LEASE, ..NodeTiming::default() };
-        let cluster = builder.seams(seams).proxy(None).node_timing(timing).start().await?;
+        let cluster = builder
+            .seams(seams)
+            .disable(quorate::Component::ServiceProxy)
+            .nodes(|nodes| nodes.timing(timing))
+            .start()
+            .await?;
         let (objects, cache) = (cluster.objects().clone(), cluster.cache().clone());
         Ok(Self { api: Api::new(objects.clone()), objects, cache, running: Box::new(cluster) })
     }

@@ -83,13 +83,15 @@ async fn two_lines_of_the_manifest_make_serving_webassembly() {
     let Some(component) = component() else { return };
     let (data, volume) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     // Nodes need a shim for processes, although no process runs here.
-    let builder = Cluster::builder().data_dir(data.path()).shim(env!("CARGO_BIN_EXE_showcase"));
+    let builder = Cluster::builder()
+        .data_dir(data.path())
+        .nodes(|nodes| nodes.shim(env!("CARGO_BIN_EXE_showcase")));
     let cluster = builder.agents(1).serve("127.0.0.1:0").start().await.unwrap();
     cluster.ready(TIMEOUT).await.unwrap();
     let api = cluster.api_address().unwrap();
     let place = volume.path().display().to_string();
     let apply = async |text: &str| {
-        cluster.apply("test.yaml", &text.replace("/srv/movies", &place)).await.unwrap();
+        cluster.load("test.yaml", &text.replace("/srv/movies", &place)).await.unwrap();
     };
     apply(include_str!("../../manifests/01-movies.yaml")).await;
     let service = include_str!("../../showcase/api.yaml");

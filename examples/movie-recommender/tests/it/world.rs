@@ -40,7 +40,7 @@ impl World {
     pub(crate) async fn new() -> Self {
         let cluster = Cluster::builder().serve("127.0.0.1:0").start().await.unwrap();
         let manifest = include_str!("../../manifests/01-movies.yaml");
-        cluster.apply("01-movies.yaml", manifest).await.unwrap();
+        cluster.load("01-movies.yaml", manifest).await.unwrap();
         let api = format!("http://{}", cluster.api_address().unwrap());
         let viewers = Viewers::connect(&api, NAMESPACE).unwrap();
         let volume = tempfile::tempdir().unwrap();

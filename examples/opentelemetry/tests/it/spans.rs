@@ -87,7 +87,7 @@ async fn a_pod_is_traced_from_the_request_to_its_end() {
     stop.child("container.stop", &[("k8s.container.name", "web"), ("graceful", "true")]).await;
     stop.child("raft.propose", &[OK]).await;
 
-    cluster.apply("broken.yaml", &deployment("broken", "file:///absent")).await.unwrap();
+    cluster.load("broken.yaml", &deployment("broken", "file:///absent")).await.unwrap();
     ended("container.start", &[("outcome", "ErrImagePull"), ("otel.status_code", "error")]).await;
 
     let begun = all().len();
@@ -97,7 +97,7 @@ async fn a_pod_is_traced_from_the_request_to_its_end() {
         assert!(span.fields.values().all(|value| !value.contains(SECRET)), "{span:?}");
     }
     cluster.shutdown().await.unwrap();
-    Cluster::builder().data_dir(dir.path()).stop_pods().await.unwrap();
+    Cluster::builder().data_dir(dir.path()).offline().stop_pods().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -50,7 +50,7 @@ impl Reconciler for Sites {
 async fn an_object_stays_until_its_finalizer_is_gone() {
     let cluster = Cluster::builder().bare().reconciler(Sites).start().await.unwrap();
     let manifest = "{apiVersion: v1, kind: ConfigMap, metadata: {name: shop}}";
-    cluster.apply("shop.yaml", manifest).await.unwrap();
+    cluster.load("shop.yaml", manifest).await.unwrap();
     let shop = ObjectKey::namespaced("default", "shop");
     let held = cluster.until(super::LIMIT, |objects| {
         let site = objects.get::<ConfigMap>(&shop)?;

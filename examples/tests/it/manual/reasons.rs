@@ -25,7 +25,7 @@ async fn a_pending_pod_reports_that_there_are_no_nodes() {
     assert_eq!(reasons(&cluster, "web"), ["there is no such pod"]);
     let manifest = "{apiVersion: v1, kind: Pod, metadata: {name: web}, \
                     spec: {containers: [{name: web, image: web}]}}";
-    cluster.apply("web.yaml", manifest).await.unwrap();
+    cluster.load("web.yaml", manifest).await.unwrap();
     let web = ObjectKey::namespaced("default", "web");
     let judged = cluster.until(super::LIMIT, |objects| {
         let conditions = objects.get::<Pod>(&web)?.status.as_ref()?.conditions.clone()?;

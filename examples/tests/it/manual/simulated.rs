@@ -24,7 +24,7 @@ async fn a_pod_runs_on_one_of_many_simulated_nodes() {
     let cluster = start(200).await.unwrap();
     cluster.ready(LIMIT).await.unwrap();
     let pod = "{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [{name: web, image: web}]}}";
-    cluster.apply("pod.yaml", pod).await.unwrap();
+    cluster.load("pod.yaml", pod).await.unwrap();
     let running = cluster.until(LIMIT, |all| {
         let runs = all.list::<Pod>().next()?.status.as_ref()?.phase.as_deref() == Some("Running");
         (runs && all.list::<Node>().count() == 200).then_some(())

@@ -36,7 +36,7 @@ impl VolumeDriver for Shared {
 }
 
 fn builder(shared: PathBuf) -> ClusterBuilder {
-    Cluster::builder().agents(1).volume_driver(Shared(shared))
+    Cluster::builder().agents(1).nodes(|nodes| nodes.volume_driver(Shared(shared)))
 }
 
 /// A volume of that driver, and a pod that writes to it.
@@ -73,8 +73,9 @@ async fn a_pod_writes_to_the_shared_directory() {
     let dir = tempfile::tempdir().unwrap();
     let shared = dir.path().join("shared");
     let builder = builder(shared.clone()).data_dir(dir.path().join("data"));
-    let cluster = builder.shim(env!("CARGO_BIN_EXE_host")).start().await.unwrap();
-    cluster.apply("writer.yaml", WRITER).await.unwrap();
+    let cluster =
+        builder.nodes(|nodes| nodes.shim(env!("CARGO_BIN_EXE_host"))).start().await.unwrap();
+    cluster.load("writer.yaml", WRITER).await.unwrap();
     let ended = cluster.until(LIMIT, |all| {
         let phase = all.list::<Pod>().next()?.status.as_ref()?.phase.clone()?;
         matches!(&*phase, "Succeeded" | "Failed").then_some(phase)

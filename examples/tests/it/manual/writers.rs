@@ -104,7 +104,7 @@ async fn typed_writers_of_a_defined_kind_touch_only_what_they_mean() {
         .await
         .unwrap();
     let manifest = "{apiVersion: example.dev/v1, kind: Canary, metadata: {name: a}, spec: {share: 0.1, factor: 2}}";
-    cluster.apply("a.yaml", manifest).await.unwrap();
+    cluster.load("a.yaml", manifest).await.unwrap();
     let api = cluster.handle().api::<Canary>(Some("default"));
     let read = api.get("a").await.unwrap();
     api.update(&read).await.unwrap();
@@ -133,7 +133,7 @@ async fn manifests_and_clients_store_nulls_and_large_numbers() {
     let cluster = Cluster::builder().register::<Release>().bare().start().await.unwrap();
     let head = "apiVersion: example.dev/v1, kind: Release, metadata: {name: a}";
     cluster
-        .apply("a.yaml", &format!("{{{head}, values: {{cpu: null}}, checksum: {}}}", u64::MAX))
+        .load("a.yaml", &format!("{{{head}, values: {{cpu: null}}, checksum: {}}}", u64::MAX))
         .await
         .unwrap();
     let config = json!({ "apiVersion": "example.dev/v1", "kind": "Release", "values": { "memory": null }, "note": null });

@@ -175,7 +175,7 @@ impl Autopilot {
 
     /// Stops in order. A voter hands over its leadership, but keeps its vote for the next start.
     #[boxed]
-    pub async fn shut_down(&self) -> Result<(), Error> {
+    pub async fn shutdown(&self) -> Result<(), Error> {
         if let Some(member) = self.context.member() {
             member.hand_over().await;
         }

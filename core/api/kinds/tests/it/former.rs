@@ -102,8 +102,8 @@ async fn a_manifest_that_is_not_canonical_applies_again_without_a_change() {
     let objects = shop().await;
     let mut manifest = object(deployment());
     manifest.metadata.finalizers.clear();
-    assert_eq!(objects.apply(manifest.clone()).await.unwrap().action, Action::Created);
-    assert_eq!(objects.apply(manifest).await.unwrap().action, Action::Unchanged);
+    assert_eq!(objects.client_side_apply(manifest.clone()).await.unwrap().action, Action::Created);
+    assert_eq!(objects.client_side_apply(manifest).await.unwrap().action, Action::Unchanged);
 }
 
 #[tokio::test]

@@ -99,17 +99,17 @@ fn set(mut object: Object, field: &str, name: &str, value: Value) -> Object {
 #[tokio::test]
 async fn an_ordinary_manifest_applies_and_applies_again_without_a_change() {
     let objects = objects();
-    let first = manifest::apply(&objects, "web.yaml", MANIFEST).await.unwrap();
+    let first = manifest::load(&objects, "web.yaml", MANIFEST).await.unwrap();
     assert!(first.iter().all(|one| one.action == Action::Created));
     let before = objects.store().status().revision;
-    let second = manifest::apply(&objects, "web.yaml", MANIFEST).await.unwrap();
+    let second = manifest::load(&objects, "web.yaml", MANIFEST).await.unwrap();
     assert!(second.iter().all(|one| one.action == Action::Unchanged), "{second:?}");
     assert_eq!(objects.store().status().revision, before);
     let api: Api<Deployment> = Api::new(objects.clone(), Some("shop"));
     let deployment = api.get("web").await.unwrap();
     assert_eq!(deployment.spec.replicas, Some(6));
     let scaled = MANIFEST.replace("replicas: 6", "replicas: 10");
-    let third = manifest::apply(&objects, "web.yaml", &scaled).await.unwrap();
+    let third = manifest::load(&objects, "web.yaml", &scaled).await.unwrap();
     let actions: Vec<Action> = third.iter().map(|one| one.action).collect();
     let same = Action::Unchanged;
     assert_eq!(actions, [same, same, Action::Configured, same]);
@@ -142,7 +142,7 @@ async fn a_field_deep_in_a_template_is_named() {
         let objects = objects();
         let bad = MANIFEST.replace(right, wrong);
         assert_ne!(bad, MANIFEST);
-        let error = manifest::apply(&objects, "web.yaml", &bad).await.unwrap_err();
+        let error = manifest::load(&objects, "web.yaml", &bad).await.unwrap_err();
         let message = error.to_string();
         assert!(
             message.starts_with("web.yaml: document 3 (line 10): Deployment.apps shop/web"),
@@ -247,12 +247,12 @@ spec: { size: 4 }
 #[tokio::test]
 async fn a_manifest_can_use_the_kinds_it_defines() {
     let objects = shop().await;
-    let applied = manifest::apply_in(&objects, "shop", "sites.yaml", SITES).await.unwrap();
+    let applied = manifest::load_in(&objects, "shop", "sites.yaml", SITES).await.unwrap();
     let [_, home, other] = &applied[..] else { panic!("{applied:?}") };
     assert_eq!(home.object.pointer("/spec/size"), Some(&json!(3)));
     assert_eq!(home.object.metadata.namespace.as_deref(), Some("shop"));
     assert_eq!(other.object.api_version, "example.com/v1");
-    let again = manifest::apply_in(&objects, "shop", "sites.yaml", SITES).await.unwrap();
+    let again = manifest::load_in(&objects, "shop", "sites.yaml", SITES).await.unwrap();
     assert!(again.iter().all(|one| one.action == Action::Unchanged), "{again:?}");
 }
 
@@ -278,7 +278,7 @@ async fn a_required_field_with_a_default_may_be_left_out_of_a_manifest() {
     kinds.register(quorate_resources::KindInfo::of::<Queue>().with_schema(schema)).unwrap();
     let objects = objects().with_registry(Arc::new(kinds));
     let queue = "{ apiVersion: example.com/v1, kind: Queue, metadata: { name: a } }";
-    let applied = manifest::apply(&objects, "queue.yaml", queue).await.unwrap();
+    let applied = manifest::load(&objects, "queue.yaml", queue).await.unwrap();
     assert_eq!(applied[0].object.pointer("/size"), Some(&json!(7)));
 }
 

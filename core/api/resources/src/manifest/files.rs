@@ -1,6 +1,6 @@
 //! Applies manifests from a file, a pipe or a directory.
 
-use super::{Fault, ManifestError, apply_in, text};
+use super::{Fault, ManifestError, load_in, text};
 use crate::{Applied, Objects};
 use futures::future::BoxFuture;
 use quorate_seams::{disk, spawn_blocking};
@@ -27,20 +27,20 @@ pub enum PathError {
 
 type Outcome = Result<Vec<Applied>, PathError>;
 
-/// Applies a file or a pipe like [`apply_in`]. Of a directory, it applies the files that end in `.yaml`, `.yml` or
+/// Loads a file or a pipe like [`load_in`]. Of a directory, it loads the files that end in `.yaml`, `.yml` or
 /// `.json` in the order of their names; some of them may be empty.
-pub fn apply_path<'a>(
+pub fn load_path<'a>(
     objects: &'a Objects,
     namespace: &'a str,
     path: &'a Path,
 ) -> BoxFuture<'a, Outcome> {
     match objects.seams().disk.list(path) {
-        Ok(names) => Box::pin(apply_folder(objects, namespace, path, names)),
-        Err(_) => Box::pin(apply_file(objects, namespace, path)),
+        Ok(names) => Box::pin(load_folder(objects, namespace, path, names)),
+        Err(_) => Box::pin(load_file(objects, namespace, path)),
     }
 }
 
-async fn apply_folder(
+async fn load_folder(
     objects: &Objects,
     namespace: &str,
     path: &Path,
@@ -52,7 +52,7 @@ async fn apply_folder(
         matches!(ending, Some("yaml" | "yml" | "json"))
     };
     for name in names.into_iter().filter(is_manifest) {
-        match apply_file(objects, namespace, &path.join(name)).await {
+        match load_file(objects, namespace, &path.join(name)).await {
             Ok(more) => applied.extend(more),
             Err(PathError::Manifest(error)) if matches!(*error.fault, Fault::NoObjects { .. }) => {
                 empty = Some(error);
@@ -74,14 +74,14 @@ async fn apply_folder(
     }
 }
 
-async fn apply_file(objects: &Objects, namespace: &str, path: &Path) -> Outcome {
+async fn load_file(objects: &Objects, namespace: &str, path: &Path) -> Outcome {
     let bytes = match is_stream(path) {
         true => read_stream(path.to_owned()).await,
         false => disk::read(&*objects.seams().disk, path),
     };
     let bytes = bytes.map_err(|source| PathError::Io { path: path.to_owned(), source })?;
     let name = path.display().to_string();
-    Ok(apply_in(objects, namespace, &name, &text(&name, bytes)?).await?)
+    Ok(load_in(objects, namespace, &name, &text(&name, bytes)?).await?)
 }
 
 /// Whether this is a pipe or a device, such as `/dev/stdin`, which has no length.

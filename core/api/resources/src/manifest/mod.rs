@@ -6,15 +6,18 @@
 //! [`MAX_MANIFEST_BYTES`](quorate_types::limits::MAX_MANIFEST_BYTES) per file, and the depth,
 //! aliases and nodes that [`parse`] allows per document.
 
-mod apply;
 mod encoding;
 mod error;
 mod files;
+mod load;
 mod parse;
 mod split;
 
-pub use apply::{apply, apply_in, create};
+#[doc(hidden)]
+#[allow(deprecated, reason = "they are released")]
+pub use crate::legacy::apply::{apply, apply_in, apply_path};
 pub use encoding::text;
 pub use error::{Fault, ManifestError};
-pub use files::{PathError, apply_path};
+pub use files::{PathError, load_path};
+pub use load::{create, load, load_in};
 pub use parse::{Document, lenient_value, parse, value};

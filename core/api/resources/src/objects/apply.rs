@@ -7,7 +7,7 @@ use crate::{Error, FieldError, KindInfo, Object, merge};
 use serde_json::json;
 
 impl Objects {
-    /// Creates the object, or merges the manifest into the existing one. Fields that the last applied
+    /// Creates the object, or merges the manifest into the existing one, as plain `kubectl apply` does. Fields that the last applied
     /// manifest had and the new one does not are removed; all other fields are kept. Status is ignored. If
     /// nothing differs, nothing is written. Manifests of more than 256 KiB are not remembered: the next one
     /// removes no fields.
@@ -17,7 +17,7 @@ impl Objects {
     ///
     /// # Errors
     /// As for [`Objects::create`] and [`Objects::update`].
-    pub async fn apply(&self, object: Object) -> Result<Applied, Error> {
+    pub async fn client_side_apply(&self, object: Object) -> Result<Applied, Error> {
         let objects = self.for_object(&object).await?;
         let mut manifest = object;
         let (info, reconciler) =

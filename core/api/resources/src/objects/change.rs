@@ -118,7 +118,7 @@ pub struct Committed {
     pub objects: Vec<Option<Object>>,
 }
 
-/// What `apply` has done.
+/// What an apply has done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// The object was created.

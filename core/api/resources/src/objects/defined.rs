@@ -120,7 +120,7 @@ mod tests {
         objects.create(site("v1beta1")).await.unwrap();
         let mut larger = site("v1beta1");
         larger.body.insert("size".to_owned(), json!(4));
-        let mut stored = objects.apply(larger).await.unwrap().object;
+        let mut stored = objects.client_side_apply(larger).await.unwrap().object;
         assert_eq!(stored.api_version, "example.com/v1");
         stored.metadata.labels.insert("tier".to_owned(), "a".to_owned());
         objects.update(stored).await.unwrap();

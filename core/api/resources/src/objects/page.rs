@@ -3,6 +3,7 @@
 use super::{Objects, position};
 use crate::{Error, GroupKind, Object, Revision};
 use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt};
 use quorate_store::{Consistency, KeyRange, KeyValue, RangeRequest};
 
 /// A request for a page of objects.
@@ -61,6 +62,9 @@ pub struct StoredPage {
     pub next: Option<Bytes>,
 }
 
+/// The objects of a page, and the request for the next one, if there is one.
+type PageAndNext = (Vec<Object>, Option<PageRequest>);
+
 impl Objects {
     /// Reads a page. The first one counts all objects, the others only what they read.
     ///
@@ -85,6 +89,23 @@ impl Objects {
         let remaining = last.map_or(0, |_| left.unwrap_or(found.count).saturating_sub(count));
         let next = last.map(|kv| position::after(&kv.key, at, remaining));
         Ok(ObjectPage { revision: at, items, next, remaining })
+    }
+
+    /// The objects of this page and of each later one, all at one revision.
+    pub(crate) fn pages(
+        &self,
+        first: PageRequest,
+    ) -> BoxStream<'static, Result<Vec<Object>, Error>> {
+        let objects = self.clone();
+        stream::try_unfold(Some(first), move |request| objects.clone().next_page(request)).boxed()
+    }
+
+    /// Reads the requested page; `None` after the last one.
+    async fn next_page(self, request: Option<PageRequest>) -> Result<Option<PageAndNext>, Error> {
+        let Some(request) = request else { return Ok(None) };
+        let ObjectPage { revision, items, next, .. } = self.page(request.clone()).await?;
+        let next = next.map(|after| PageRequest { revision, after: Some(after), ..request });
+        Ok(Some((items, next)))
     }
 
     /// Reads a page without decoding the objects or counting the remaining ones.

@@ -13,7 +13,7 @@ spec: { size: 1 }
 ";
 
 async fn apply(world: &World, text: &str) -> Result<Vec<Applied>, ManifestError> {
-    manifest::apply(&world.objects, "file.yaml", text).await
+    manifest::load(&world.objects, "file.yaml", text).await
 }
 
 fn actions(applied: &[Applied]) -> Vec<Action> {
@@ -61,14 +61,15 @@ async fn apply_removes_dropped_fields_and_keeps_foreign_ones() {
 #[tokio::test]
 async fn a_manifest_may_be_too_long_to_be_remembered() {
     let world = World::new().await;
-    let short = world.objects.apply(widget("good", json!({ "size": 1 }))).await.unwrap();
+    let short =
+        world.objects.client_side_apply(widget("good", json!({ "size": 1 }))).await.unwrap();
     assert_eq!(short.object.metadata.annotations.len(), 1, "the manifest");
     let long = widget("good", json!({ "size": 1, "host": "x".repeat(300_000) }));
-    let applied = world.objects.apply(long.clone()).await.unwrap();
+    let applied = world.objects.client_side_apply(long.clone()).await.unwrap();
     assert_eq!(applied.action, Action::Configured);
     assert_eq!(applied.object.body["spec"], long.body["spec"]);
     assert!(applied.object.metadata.annotations.is_empty(), "the former one no longer counts");
-    assert_eq!(world.objects.apply(long).await.unwrap().action, Action::Unchanged);
+    assert_eq!(world.objects.client_side_apply(long).await.unwrap().action, Action::Unchanged);
 }
 
 #[tokio::test]
@@ -140,11 +141,11 @@ async fn characters_that_were_copied_from_elsewhere_are_named_with_their_line() 
 async fn an_object_without_a_namespace_goes_into_the_given_one() {
     let world = World::new().await;
     let text = GOOD.replace(", namespace: shop", "") + "---\n" + &GOOD.replace("good", "other");
-    let applied = manifest::apply_in(&world.objects, "shop", "file.yaml", &text).await.unwrap();
+    let applied = manifest::load_in(&world.objects, "shop", "file.yaml", &text).await.unwrap();
     assert_eq!(applied.len(), 2);
     assert!(world.read("good").await.is_some());
     let nowhere = GOOD.replace("shop", "nowhere");
-    manifest::apply_in(&world.objects, "shop", "file.yaml", &nowhere).await.unwrap_err();
+    manifest::load_in(&world.objects, "shop", "file.yaml", &nowhere).await.unwrap_err();
 }
 
 #[tokio::test]

@@ -72,7 +72,7 @@ async fn delete_and_apply_see_concurrent_writes() {
     let world = World::new().await;
     let made = world.widget("a").await;
     world.store.run_before_next(Txn::delete(A));
-    let applied = world.objects.apply(widget("a", json!({ "size": 2 }))).await.unwrap();
+    let applied = world.objects.client_side_apply(widget("a", json!({ "size": 2 }))).await.unwrap();
     assert_ne!(applied.object.metadata.uid, made.metadata.uid, "it was created anew");
     world.store.run_before_next(Txn::delete(A));
     let kind = made.group_kind();

@@ -198,7 +198,7 @@ async fn manifests_may_use_either_name_of_a_renamed_field() {
         (json!({ "repo": "b" }), Action::Configured, "b"),
         (json!({ "repository": "c" }), Action::Configured, "c"),
     ] {
-        let applied = new.objects.apply(new.manifest("a", spec)).await.unwrap();
+        let applied = new.objects.client_side_apply(new.manifest("a", spec)).await.unwrap();
         assert_eq!(applied.action, action);
         assert_eq!(new.spec().await, json!({ "repository": expected, "timeout": 600 }));
     }

@@ -238,7 +238,7 @@ async fn only_the_nulls_of_a_manifest_that_are_values_are_stored() {
             "hashed": { "it": { "1": null } },
             "defaults": { "it": [{ "three": null, "plain": null, "list": null }] },
         });
-        release.objects.apply(release.manifest("a", spec)).await.unwrap();
+        release.objects.client_side_apply(release.manifest("a", spec)).await.unwrap();
         let expected = json!({ "json": { "it": { "cpu": null } }, "hashed": { "it": {} }, "defaults": { "it": [{ "three": null }] } });
         assert_eq!(release.spec().await, expected);
     }

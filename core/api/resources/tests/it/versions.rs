@@ -107,11 +107,12 @@ async fn a_manifest_of_the_old_version_keeps_the_fields_of_the_new_one() {
     let [first, _, third] = releases();
     third.create(json!({ "seconds": 60, "sound": "bell" })).await.unwrap();
     for action in [Action::Configured, Action::Unchanged] {
-        let applied = third.objects.apply(first.manifest("a", json!({ "minutes": 2 }))).await;
+        let applied =
+            third.objects.client_side_apply(first.manifest("a", json!({ "minutes": 2 }))).await;
         assert_eq!(applied.unwrap().action, action);
         assert_eq!(third.spec().await, json!({ "seconds": 120, "sound": "bell" }));
     }
-    let mixed = third.objects.apply(first.manifest("a", json!({ "seconds": 2 }))).await;
+    let mixed = third.objects.client_side_apply(first.manifest("a", json!({ "seconds": 2 }))).await;
     assert_eq!(mixed.unwrap_err().causes()[0].path, "spec.seconds");
 }
 

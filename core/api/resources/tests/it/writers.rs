@@ -97,7 +97,7 @@ async fn each_reconciler_has_its_own_last_manifest() {
     for (writer, part) in
         [(&world.objects, "a"), (&one, "b"), (&other, "c"), (&one, "d"), (&world.objects, "a")]
     {
-        writer.apply(with_part(part)).await.unwrap();
+        writer.client_side_apply(with_part(part)).await.unwrap();
     }
     let read = world.read("a").await.unwrap();
     assert_eq!(
@@ -116,7 +116,7 @@ async fn a_reconciler_finds_the_manifest_of_its_child_where_earlier_releases_kep
     {
         let mut child = with_part(part);
         child.metadata.owner_references.push(owner.clone());
-        let applied = writer.apply(child).await.unwrap().object;
+        let applied = writer.client_side_apply(child).await.unwrap().object;
         assert_eq!(applied.body["spec"]["parts"], json!([{ "name": part }]));
         assert_eq!(applied.metadata.annotations.len(), 1);
     }

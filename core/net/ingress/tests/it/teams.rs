@@ -58,7 +58,7 @@ async fn a_confined_namespace_cannot_add_a_host_of_another() {
     let thief = |host: &str| {
         let metadata = json!({ "name": "web", "namespace": "red" });
         let ingress = json!({ "apiVersion": INGRESS, "kind": "Ingress", "metadata": metadata, "spec": rules(host) });
-        world.objects.apply(Object::from_value(ingress).unwrap())
+        world.objects.client_side_apply(Object::from_value(ingress).unwrap())
     };
     thief("red.test").await.unwrap();
     world.ingress("exact", rules("shop.test")).await;

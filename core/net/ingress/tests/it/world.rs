@@ -57,7 +57,7 @@ impl World {
         if !matches!(kind, "Namespace" | "IngressClass") {
             object["metadata"]["namespace"] = "shop".into();
         }
-        self.objects.apply(Object::from_value(object).unwrap()).await.unwrap();
+        self.objects.client_side_apply(Object::from_value(object).unwrap()).await.unwrap();
     }
 
     /// A Service with these pods behind it.

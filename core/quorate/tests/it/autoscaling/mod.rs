@@ -100,13 +100,17 @@ async fn processes_follow_their_load_from_one_to_eight_to_none_and_back() {
     let dir = tempfile::tempdir().unwrap();
     let seams = Seams { clock: FastClock::shared(), ..Seams::system() };
     let clients = Clients::new(seams.clock.clone());
-    let builder = Cluster::builder().data_dir(dir.path()).agents(1).shim(&shim).seams(seams);
+    let builder = Cluster::builder()
+        .data_dir(dir.path())
+        .agents(1)
+        .nodes(|nodes| nodes.shim(&shim))
+        .seams(seams);
     let cluster = builder.metrics(clients.clone()).start().await.unwrap();
     cluster.ready(LIMIT).await.unwrap();
     let program = std::env::current_exe().unwrap();
     let manifest = WEB.replace("PROGRAM", program.to_str().unwrap());
-    cluster.apply("web.yaml", &manifest).await.unwrap();
-    cluster.apply("by-use.yaml", BY_USE).await.unwrap();
+    cluster.load("web.yaml", &manifest).await.unwrap();
+    cluster.load("by-use.yaml", BY_USE).await.unwrap();
     let address = service(&cluster).await;
     pods(&cluster, 1).await;
 
@@ -117,7 +121,7 @@ async fn processes_follow_their_load_from_one_to_eight_to_none_and_back() {
     drop(load);
     pods(&cluster, 1).await;
 
-    cluster.apply("by-demand.yaml", BY_DEMAND).await.unwrap();
+    cluster.load("by-demand.yaml", BY_DEMAND).await.unwrap();
     pods(&cluster, 0).await;
     let answer = clients.ask(address).await;
     assert!(answer.parse::<IpAddr>().is_ok(), "{answer}");

@@ -57,7 +57,7 @@ async fn an_external_metric_scales_to_zero_and_back() {
     let seams = Seams { clock: RuntimeClock::shared(), ..Seams::system() };
     let builder = Cluster::builder().seams(seams).simulated_nodes(2).metrics(Queue(jobs.clone()));
     let cluster = builder.start().await.unwrap();
-    cluster.apply("worker.yaml", MANIFEST).await.unwrap();
+    cluster.load("worker.yaml", MANIFEST).await.unwrap();
     for (waiting, wanted) in [(20, 2), (0, 0), (10, 1), (35, 4), (0, 0)] {
         jobs.store(waiting, Ordering::Relaxed);
         assert!(scales_to(&cluster, wanted).await, "{wanted} pods for {waiting} jobs");

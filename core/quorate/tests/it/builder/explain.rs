@@ -29,7 +29,7 @@ async fn the_api_explains_refusals_with_hints() {
     let builder = Cluster::builder().simulated_nodes(3).serve("127.0.0.1:0");
     let cluster = builder.start().await.unwrap();
     cluster.ready(LIMIT).await.unwrap();
-    cluster.apply("pods.yaml", MANIFEST).await.unwrap();
+    cluster.load("pods.yaml", MANIFEST).await.unwrap();
     let key = ObjectKey::namespaced("default", "huge");
     let known = cluster.until(LIMIT, |snapshot| snapshot.get::<quorate::kinds::Pod>(&key));
     known.await.unwrap();

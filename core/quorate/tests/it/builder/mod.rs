@@ -38,8 +38,8 @@ async fn invalid_settings_are_reported_before_anything_starts() {
     let nodes = || Cluster::builder().data_dir(&data).agents(1);
     let here = std::env::current_dir().unwrap().join("no-such-folder");
     let here = here.to_str().unwrap();
-    says(refusal(nodes().shim("no-such-folder")).await, here);
-    let error = refusal(Cluster::builder().controllers(["*", "-jobs"])).await;
+    says(refusal(nodes().nodes(|nodes| nodes.shim("no-such-folder"))).await, here);
+    let error = refusal(Cluster::builder().disable(quorate::Component::controller("jobs"))).await;
     assert!(error.contains("\"-jobs\"") && error.contains(" job,"), "{error}");
     #[expect(deprecated, reason = "programs of 0.1.0 call it")]
     let error = refusal(Cluster::builder().filter(Anywhere).bare()).await;
@@ -49,12 +49,14 @@ async fn invalid_settings_are_reported_before_anything_starts() {
 
 #[tokio::test]
 async fn a_cluster_is_ready_once_its_chosen_controllers_act() {
-    let cluster = Cluster::builder().controllers(["deployment"]).start().await.unwrap();
+    let builder = Cluster::builder().disable(quorate::Component::Controllers);
+    let cluster =
+        builder.enable(quorate::Component::controller("deployment")).start().await.unwrap();
     cluster.ready(LIMIT).await.unwrap();
     let deployment = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {replicas: 1, \
                       selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, \
                       spec: {containers: [{name: web, image: web}]}}}}";
-    cluster.apply("web.yaml", deployment).await.unwrap();
+    cluster.load("web.yaml", deployment).await.unwrap();
     let found = cluster.until(LIMIT, |snapshot| snapshot.list::<ReplicaSet>().next());
     assert!(found.await.is_some());
     let observed = cluster.until(LIMIT, |snapshot| {
@@ -91,13 +93,13 @@ async fn manifests_of_any_editor_are_applied_and_go_into_the_default_namespace()
     {
         let file = dir.path().join(name);
         std::fs::write(&file, bytes).unwrap();
-        let applied = cluster.apply_file(&file).await.unwrap();
+        let applied = cluster.load_file(&file).await.unwrap();
         let keys: Vec<_> = applied.iter().map(|one| one.object.key()).collect();
         assert_eq!(keys, [ObjectKey::namespaced("default", "map"), ObjectKey::cluster("own")]);
         assert!(applied.iter().all(|one| (one.action == Action::Created) == changed));
     }
     let missing = dir.path().join("missing.yaml");
-    says(cluster.apply_file(&missing).await.unwrap_err(), missing.to_str().unwrap());
+    says(cluster.load_file(&missing).await.unwrap_err(), missing.to_str().unwrap());
     let key = ObjectKey::namespaced("default", "map");
     let map = cluster.until(LIMIT, |snapshot| snapshot.get::<ConfigMap>(&key));
     assert!(map.await.is_some());

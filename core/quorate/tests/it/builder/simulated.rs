@@ -40,7 +40,7 @@ async fn pods_run_on_hundreds_of_nodes_and_those_with_agents_are_left_alone() {
         cluster.snapshot().list::<Node>().filter_map(|node| zone(&node)).collect();
     assert_eq!((cluster.snapshot().list::<Node>().count(), zones.len()), (301, 3));
 
-    cluster.apply("pods.yaml", MANIFEST).await.unwrap();
+    cluster.load("pods.yaml", MANIFEST).await.unwrap();
     let running = cluster.until(LIMIT, |snapshot| {
         let pods = snapshot.list::<Pod>().filter(is_running);
         let address = |pod: &Pod| pod.status.as_ref()?.pod_ip.clone();

@@ -44,19 +44,22 @@ async fn a_guest_finds_a_service_by_its_name() {
     let dir = tempfile::tempdir().unwrap();
     let guest = dir.path().join("names.wasm");
     std::fs::write(&guest, wat::parse_str(GUEST).unwrap()).unwrap();
-    let cluster = Cluster::builder().data_dir(dir.path().join("data")).agents(1).shim(shim);
+    let cluster = Cluster::builder()
+        .data_dir(dir.path().join("data"))
+        .agents(1)
+        .nodes(|nodes| nodes.shim(shim));
     let cluster = cluster.start().await.unwrap();
     // Pods that start earlier use the DNS server of the machine.
     let noted = cluster.nodes_dir().join("node-1/has-dns");
     eventually("the node has a name server", async || noted.exists()).await;
 
-    cluster.apply("web.yaml", SERVICE).await.unwrap();
+    cluster.load("web.yaml", SERVICE).await.unwrap();
     let address = cluster.until(TIMEOUT, |snapshot| {
         snapshot.get::<Service>(&key("web"))?.spec.as_ref()?.cluster_ip.clone()
     });
     let address: Ipv4Addr = address.await.unwrap().parse().unwrap();
     let pod = POD.replace("GUEST", &guest.display().to_string());
-    cluster.apply("guest.yaml", &pod).await.unwrap();
+    cluster.load("guest.yaml", &pod).await.unwrap();
     let ended = cluster.until(TIMEOUT, |snapshot| {
         let phase = snapshot.get::<Pod>(&key("guest"))?.status.as_ref()?.phase.clone()?;
         matches!(&*phase, "Succeeded" | "Failed").then_some(phase)
@@ -93,13 +96,17 @@ async fn the_builder_gives_guests_host_functions_and_changes_the_executors_optio
     });
     let elsewhere = dir.path().join("elsewhere");
     let records = elsewhere.join("tasks");
-    let cluster = Cluster::builder().data_dir(dir.path().join("data")).agents(1).shim(shim);
-    let cluster =
-        cluster.wasm_host(host).wasm_options(move |options| options.dir.clone_from(&elsewhere));
+    let cluster = Cluster::builder()
+        .data_dir(dir.path().join("data"))
+        .agents(1)
+        .nodes(|nodes| nodes.shim(shim));
+    let cluster = cluster.nodes(|nodes| {
+        nodes.wasm_host(host).wasm_options(move |options| options.dir.clone_from(&elsewhere))
+    });
     let cluster = cluster.start().await.unwrap();
 
     let pod = POD.replace("GUEST", &guest.display().to_string());
-    cluster.apply("guest.yaml", &pod).await.unwrap();
+    cluster.load("guest.yaml", &pod).await.unwrap();
     let ended = cluster.until(TIMEOUT, |snapshot| {
         let phase = snapshot.get::<Pod>(&key("guest"))?.status.as_ref()?.phase.clone()?;
         matches!(&*phase, "Succeeded" | "Failed").then_some(phase)
@@ -145,7 +152,7 @@ pub(crate) fn build_shop(dir: &Path) -> Option<PathBuf> {
 /// Starts `shop.c`. Returns the addresses of its pod and of its Service.
 async fn start_shop(cluster: &Cluster, name: &str, guest: &Path) -> [String; 2] {
     let manifest = SHOP.replace("NAME", name).replace("GUEST", &guest.display().to_string());
-    cluster.apply("shop.yaml", &manifest).await.unwrap();
+    cluster.load("shop.yaml", &manifest).await.unwrap();
     let key = ObjectKey::namespaced("shop", name);
     let addresses = cluster.until(TIMEOUT, |all| {
         let pod = all.get::<Pod>(&key)?.status.as_ref()?.pod_ip.clone()?;
@@ -171,16 +178,19 @@ async fn guests_in_the_process_obey_policies_and_their_buckets_go_with_their_nam
     let dir = tempfile::tempdir().unwrap();
     let Some(guest) = build_shop(dir.path()) else { return };
     let _lock = CLUSTER_LOCK.lock().await;
-    let cluster = Cluster::builder().data_dir(dir.path().join("data")).agents(1).shim(shim);
+    let cluster = Cluster::builder()
+        .data_dir(dir.path().join("data"))
+        .agents(1)
+        .nodes(|nodes| nodes.shim(shim));
     let cluster = cluster.start().await.unwrap();
     let namespace = "apiVersion: v1\nkind: Namespace\nmetadata: {name: shop}";
-    cluster.apply("namespace.yaml", namespace).await.unwrap();
+    cluster.load("namespace.yaml", namespace).await.unwrap();
     let db = start_shop(&cluster, "db", &guest).await;
     let [web, _] = start_shop(&cluster, "web", &guest).await;
     let [other, _] = start_shop(&cluster, "other", &guest).await;
     answers(&other, &format!("/g/{}", db[1]), "reached").await;
 
-    cluster.apply("policies.yaml", POLICIES).await.unwrap();
+    cluster.load("policies.yaml", POLICIES).await.unwrap();
     for target in &db {
         answers(&other, &format!("/g/{target}"), "denied").await;
         answers(&web, &format!("/g/{target}"), "reached").await;

@@ -124,7 +124,7 @@ fn a_program_uploads_a_large_backup_to_s3_in_parts() {
     let s3 = S3Options::default().endpoint(ADDRESS).region(REGION).ca_file(minio.ca());
     let builder = |name: &str| {
         let builder = Cluster::builder().data_dir(minio.dir.path().join(name)).members(1).agents(0);
-        builder.s3(s3.clone().credentials(ID, SECRET))
+        builder.store(|store| store.s3(s3.clone().credentials(ID, SECRET)))
     };
     let mut noise = vec![0; 10 << 20];
     File::open("/dev/urandom").unwrap().read_exact(&mut noise).unwrap();
@@ -135,7 +135,11 @@ fn a_program_uploads_a_large_backup_to_s3_in_parts() {
         }
         cluster.shutdown().await.unwrap();
         let schedule = BackupSchedule::default().interval(Duration::from_secs(1));
-        builder("old").backups(schedule.copy_to_s3("s3://backups/a b+ü%/")).start().await.unwrap()
+        builder("old")
+            .store(|store| store.backups(schedule.copy_to_s3("s3://backups/a b+ü%/")))
+            .start()
+            .await
+            .unwrap()
     });
     until("a copy", || minio.list("a", "Key").pop());
     runtime.block_on(async {
@@ -143,7 +147,7 @@ fn a_program_uploads_a_large_backup_to_s3_in_parts() {
         let tag = minio.list("a", "ETag").pop().unwrap();
         assert!(tag.contains('-') && !tag.contains("-1"), "{tag} ends with the number of parts");
         let url = format!("s3://backups/{}", minio.list("a", "Key").pop().unwrap());
-        let cluster = builder("new").restore(url).await.unwrap().start().await.unwrap();
+        let cluster = builder("new").offline().restore(url).await.unwrap().start().await.unwrap();
         let found = cluster.store().range(RangeRequest::new(KeyRange::prefix("/noise/"))).await;
         assert!(found.unwrap().kvs.iter().map(|kv| &kv.value[..]).eq(noise.chunks(1 << 20)));
         cluster.shutdown().await.unwrap();

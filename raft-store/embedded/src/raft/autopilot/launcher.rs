@@ -147,7 +147,7 @@ impl RunningMember for SeedMember {
     }
 
     async fn shut_down(&self) -> Result<(), Error> {
-        self.autopilot.shut_down().await
+        self.autopilot.shutdown().await
     }
 
     async fn kill(&self) {

@@ -165,7 +165,7 @@ async fn leaving_hands_over_the_vote_and_the_cluster_outlives_its_seeds() {
 
     cluster.start(&[2]).await;
     for instance in std::mem::take(&mut cluster.running).into_values() {
-        instance.shut_down().await.unwrap();
+        instance.shutdown().await.unwrap();
     }
     cluster.start(&[1, 2]).await;
     cluster.expect_key("key", true).await;

@@ -73,10 +73,10 @@ async fn own_mounts_stay_and_the_manifest_can_be_applied_again() {
     let containers = [container("a", MOUNT_PATH), container("b", "/data")];
     let spec = json!({ "containers": containers, "volumes": [{ "name": "own", "emptyDir": {} }] });
     let manifest = with_spec(pod("web", "web"), &spec);
-    let pod = world.objects.apply(manifest.clone()).await.unwrap().object;
+    let pod = world.objects.client_side_apply(manifest.clone()).await.unwrap().object;
     assert_eq!(pod.pointer("/spec/containers/0/volumeMounts/1"), None);
     assert_eq!(pod.body["spec"]["containers"][1]["volumeMounts"][1]["mountPath"], MOUNT_PATH);
-    assert_eq!(world.objects.apply(manifest).await.unwrap().action, Action::Unchanged);
+    assert_eq!(world.objects.client_side_apply(manifest).await.unwrap().action, Action::Unchanged);
 }
 
 #[tokio::test]

@@ -16,7 +16,7 @@ async fn an_operator_runs_as_a_pod_with_its_mounted_token() {
     let _api = machine.cluster.serve_pods().await.unwrap();
     let image = format!("image: file://{}", program.display());
     let manifest = MANIFEST.replace("image: operator", &image);
-    machine.cluster.apply("operator.yaml", &manifest).await.unwrap();
+    machine.cluster.load("operator.yaml", &manifest).await.unwrap();
     let map =
         json!({"kind": "ConfigMap", "metadata": {"name": "guest", "labels": {"greet": "yes"}}});
     create(&machine.cluster, map).await;

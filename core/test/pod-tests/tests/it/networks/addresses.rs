@@ -58,9 +58,10 @@ fn a_node_answers_at_all_addresses_unless_it_is_narrowed_or_upgraded() {
         assert!(!run("ip link").contains("qtun-"), "neighbours need no tunnel");
 
         machines.stop_worker();
-        let narrowed =
-            machines.worker("far").node_port_addresses(FLOATING.to_string().parse().unwrap());
-        machines.join(narrowed.node_external_ip(FLOATING.into()), None).unwrap();
+        let narrowed = machines
+            .worker("far")
+            .node(|node| node.node_port_addresses(FLOATING.to_string().parse().unwrap()));
+        machines.join(narrowed.node(|node| node.external_ip(FLOATING.into())), None).unwrap();
         serves_only(&[FLOATING]);
         cluster.wait_for("the external address is listed", |snapshot| {
             let service = snapshot.get::<Service>(&key("web"))?;

@@ -188,7 +188,10 @@ fn connect(pod: Ipv4Addr) -> TcpStream {
 /// `is_relayed`, neither can dial the other.
 fn reach_each_other(here: Backend, there: Backend, is_relayed: bool) {
     with_machine(&[PYTHON], move |machine| {
-        let machines = TwoMachines::unjoined(machine, machine.builder().network_backend(here));
+        let machines = TwoMachines::unjoined(
+            machine,
+            machine.builder().nodes(|nodes| nodes.network_backend(here)),
+        );
         let cluster = &machines.cluster;
         machines.on_far(|| forbid_plain("eth0"));
         forbid_plain("far");
@@ -199,7 +202,10 @@ fn reach_each_other(here: Backend, there: Backend, is_relayed: bool) {
             }
         }
 
-        let join = || machines.join(machines.worker("far").network_backend(there.clone()), None);
+        let join = || {
+            machines
+                .join(machines.worker("far").node(|node| node.network_backend(there.clone())), None)
+        };
         join().unwrap();
         let none: &[&str] = &[];
         let far_ones = [("c", "far", SERVE), ("bulk", "far", BULK), ("echo", "far", ECHO)];
@@ -281,7 +287,10 @@ fn wireguard_connects_nodes_or_is_reported_as_missing() {
     let Some(()) = on_path(&["nft"]) else { return };
     let (asked, told) = channel();
     with_machine(&[], move |machine| {
-        let builder = machine.builder().pod_networks(true).network_backend(Backend::WireGuard);
+        let builder = machine
+            .builder()
+            .network(|network| network.pod_networks(true))
+            .nodes(|nodes| nodes.network_backend(Backend::WireGuard));
         let started = BlockingCluster::start(&machine.runtime, builder);
         if let Some(cluster) = require_wireguard(started) {
             cluster.shutdown();

@@ -33,7 +33,7 @@ impl BlockingCluster {
     }
 
     pub(crate) fn apply(&self, manifest: &str) {
-        self.runtime.block_on(self.cluster.apply("test.yaml", manifest)).unwrap();
+        self.runtime.block_on(self.cluster.load("test.yaml", manifest)).unwrap();
     }
 
     /// Applies a manifest, and waits until each of its pods has succeeded.

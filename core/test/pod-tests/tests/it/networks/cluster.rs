@@ -178,7 +178,8 @@ fn addresses(cluster: &BlockingCluster, restarts: i32) -> (Ipv4Addr, Ipv4Addr) {
 #[test]
 fn a_cluster_is_switched_over_and_back_with_its_objects() {
     with_machine(&[PYTHON], |machine| {
-        let start = |own| machine.start(machine.builder().pod_networks(own));
+        let start =
+            |own| machine.start(machine.builder().network(|network| network.pod_networks(own)));
         // All private ranges are taken: pods share the machine's network, and an event says so.
         run("ip link add other type bridge");
         for net in ["10.0.0.1/8", "172.16.0.1/12", "100.64.0.1/10"] {

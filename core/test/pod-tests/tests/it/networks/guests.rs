@@ -39,7 +39,7 @@ fn guests_in_workers_connect_as_policies_say() {
     let dir = tempfile::tempdir().unwrap();
     let Some(guest) = build_shop(dir.path()) else { return };
     with_machine(&[], move |machine| {
-        machine.run(machine.builder().wasm_workers(), |cluster| {
+        machine.run(machine.builder().nodes(quorate::NodeConfig::wasm_workers), |cluster| {
             let [web, friend, closed] = ["web", "friend", "closed"].map(|name| {
                 let pod = POD.replace("NAME", name).replace("GUEST", &guest.display().to_string());
                 cluster.apply(&pod);

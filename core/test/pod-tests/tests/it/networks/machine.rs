@@ -19,7 +19,7 @@ pub(crate) struct Machine {
 impl Machine {
     /// A cluster with one node, in the directory of this machine.
     pub(crate) fn builder(&self) -> ClusterBuilder {
-        Cluster::builder().data_dir(self.dir.path()).agents(1).shim(&self.shim)
+        Cluster::builder().data_dir(self.dir.path()).agents(1).nodes(|nodes| nodes.shim(&self.shim))
     }
 
     pub(crate) fn start(&self, builder: ClusterBuilder) -> BlockingCluster {
@@ -28,7 +28,7 @@ impl Machine {
 
     /// Runs a test with a ready cluster whose pods have network namespaces of their own.
     pub(crate) fn run(&self, builder: ClusterBuilder, test: impl FnOnce(&BlockingCluster)) {
-        let cluster = self.start(builder.pod_networks(true));
+        let cluster = self.start(builder.network(|network| network.pod_networks(true)));
         self.runtime.block_on(cluster.ready(TIMEOUT)).unwrap();
         test(&cluster);
         cluster.delete_workloads();
@@ -46,7 +46,7 @@ pub(crate) fn with_machine(files: &[&str], test: impl FnOnce(&Machine) + Send + 
 
 /// The same with a cluster of one node that serves Ingresses.
 pub(crate) fn with_cluster(files: &[&str], test: impl FnOnce(&BlockingCluster) + Send + 'static) {
-    with_machine(files, |it| it.run(it.builder().ingress(Some(Default::default())), test));
+    with_machine(files, |it| it.run(it.builder().enable(quorate::Component::Ingress), test));
 }
 
 /// A runtime whose threads are in the caller's network namespace.

@@ -26,7 +26,8 @@ fn pods_find_the_api_beside_servers_on_its_ports_whichever_starts_first() {
     let Some(()) = on_path(&["nft"]) else { return };
     with_machine(&[PYTHON], |machine| {
         let early = servers();
-        let cluster = machine.start(machine.builder().pod_networks(true));
+        let cluster =
+            machine.start(machine.builder().network(|network| network.pod_networks(true)));
         let api = cluster.runtime.block_on(cluster.serve_pods()).unwrap();
         let call = |name: &str| {
             cluster.run(&pod(name, "node-1", name, CALL_API, &["kubernetes.default"]));
@@ -47,7 +48,8 @@ fn pods_find_the_api_beside_servers_on_its_ports_whichever_starts_first() {
 fn a_pod_that_has_ended_does_not_keep_the_network_after_a_shutdown() {
     let Some(()) = on_path(&["nft"]) else { return };
     with_machine(&[PYTHON], |machine| {
-        let cluster = machine.start(machine.builder().pod_networks(true));
+        let cluster =
+            machine.start(machine.builder().network(|network| network.pod_networks(true)));
         cluster.run(&pod("job", "node-1", "job", "pass", &["once"]));
         cluster.shutdown();
         assert!(!run("nft list ruleset").contains("-dns-"));

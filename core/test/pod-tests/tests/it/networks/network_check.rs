@@ -57,7 +57,10 @@ fn a_node_whose_pods_lack_dns_or_services_is_tainted_until_they_work() {
     let Some(()) = on_path(&["nft"]) else { return };
     with_machine(&[], |machine| {
         let start = |own_networks| {
-            let builder = machine.builder().pod_networks(own_networks).node_timing(QUICK);
+            let builder = machine
+                .builder()
+                .network(|network| network.pod_networks(own_networks))
+                .nodes(|nodes| nodes.timing(QUICK));
             machine.start(builder.serve(ServeOptions::new("127.0.0.1:0")))
         };
         block("prerouting", "udp dport 53 reject");
@@ -87,8 +90,10 @@ fn a_node_whose_pods_lack_dns_or_services_is_tainted_until_they_work() {
 fn a_network_that_drops_packets_of_pods_taints_only_the_younger_node() {
     let Some(()) = on_path(&["nft"]) else { return };
     with_machine(&[], |near| {
-        let machines =
-            TwoMachines::unjoined(near, near.builder().network_backend(Backend::HostGateway));
+        let machines = TwoMachines::unjoined(
+            near,
+            near.builder().nodes(|nodes| nodes.network_backend(Backend::HostGateway)),
+        );
         machines.join(machines.worker("far"), None).unwrap();
         let cluster = &machines.cluster;
         // As a cloud does with addresses that are not those of its machines.

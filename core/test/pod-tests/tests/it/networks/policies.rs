@@ -40,7 +40,8 @@ spec: {podSelector: {matchLabels: {app: closed}}, policyTypes: [Egress]}
 #[test]
 fn pods_connect_as_policies_say_directly_and_through_services() {
     with_machine(&[PYTHON], |machine| {
-        let cluster = machine.start(machine.builder().agents(2).pod_networks(true));
+        let cluster = machine
+            .start(machine.builder().agents(2).network(|network| network.pod_networks(true)));
         let open = pod("open", "node-2", "open", SERVE, &[] as &[&str]);
         cluster.apply(&[service("web"), web_server("web", "node-1"), open].concat());
         let (web, open) = (cluster.pod_ip("web"), cluster.pod_ip("open"));

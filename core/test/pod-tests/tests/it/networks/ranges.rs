@@ -49,7 +49,7 @@ fn everything_is_reached(machines: &TwoMachines<'_>) {
 #[test]
 fn the_128th_node_joins_a_running_cluster_whose_pods_keep_their_addresses() {
     with_machine(&[PYTHON], |machine| {
-        let builder = machine.builder().ingress(Some(Default::default()));
+        let builder = machine.builder().enable(quorate::Component::Ingress);
         let machines = TwoMachines::unjoined(machine, builder);
         let cluster = &machines.cluster;
         cluster.apply(&format!("{WEB}{}", web_server("a", "node-1")));
@@ -85,8 +85,9 @@ fn a_cluster_has_only_its_chosen_ranges_and_a_node_remembers_them() {
             ["10.42.7.64/26", "172.29.0.0/20", "10.43.0.0/28"].map(range);
         let cidrs = CidrOptions::default().cluster_cidr(first).cluster_cidr(second);
         let cidrs = cidrs.service_cidr(services).node_cidr_mask_size(26);
-        let builder = machine.builder().ingress(Some(Default::default()));
-        let machines = TwoMachines::unjoined(machine, builder.cidrs(cidrs));
+        let builder = machine.builder().enable(quorate::Component::Ingress);
+        let machines =
+            TwoMachines::unjoined(machine, builder.network(|network| network.cidrs(cidrs)));
         let cluster = &machines.cluster;
         join(&machines, None).unwrap();
         cluster.apply(&format!(

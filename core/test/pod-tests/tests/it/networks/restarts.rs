@@ -76,7 +76,10 @@ fn a_node_moves_to_another_address_but_a_clone_of_it_does_not_join() {
             fs::copy(dir.join("far").join(file), dir.join("clone").join(file)).unwrap();
         }
         // The clone waits for as long as any machine needs to renew a lease.
-        let clone = machines.worker("clone").address(MOVED.into()).timing(NodeTiming::default());
+        let clone = machines
+            .worker("clone")
+            .address(MOVED.into())
+            .node(|node| node.timing(NodeTiming::default()));
         let error = machines.join(clone, None).unwrap_err().to_string();
         assert!(error.contains(&format!("an agent at {FAR} is running")), "{error}");
 

@@ -41,8 +41,10 @@ impl<'m> TwoMachines<'m> {
     /// The second machine has no node yet.
     pub(crate) fn unjoined(near: &'m Machine, builder: ClusterBuilder) -> Self {
         let far = far_machine();
-        let builder = builder.data_dir(near.dir.path().join("data")).node_timing(QUICK);
-        let builder = builder.pod_networks(true).node_address(NEAR.into());
+        let builder =
+            builder.data_dir(near.dir.path().join("data")).nodes(|nodes| nodes.timing(QUICK));
+        let builder =
+            builder.network(|network| network.pod_networks(true).node_address(NEAR.into()));
         let cluster = near.start(builder.serve(ServeOptions::new(format!("{NEAR}:0")).tls()));
         let far_runtime = netns::inside(&far, runtime);
         Self { cluster, near, worker: Mutex::new(None), far_runtime, far }
@@ -56,7 +58,10 @@ impl<'m> TwoMachines<'m> {
     /// The settings of the node `far`, with a directory of this name.
     pub(crate) fn worker(&self, dir: &str) -> WorkerBuilder {
         let worker = Worker::builder("far", self.near.dir.path().join(dir));
-        worker.shim(&self.near.shim).address(FAR.into()).timing(QUICK)
+        worker
+            .node(|node| node.shim(&self.near.shim))
+            .address(FAR.into())
+            .node(|node| node.timing(QUICK))
     }
 
     /// Starts the node of the second machine. Without a URL it gets that of the server.
@@ -70,7 +75,7 @@ impl<'m> TwoMachines<'m> {
     /// Stops the node of the second machine, if it runs. Its pods go on.
     pub(crate) fn stop_worker(&self) {
         let Some(worker) = self.worker.lock().take() else { return };
-        self.on_far(|| self.far_runtime.block_on(worker.stop())).unwrap();
+        self.on_far(|| self.far_runtime.block_on(worker.shutdown())).unwrap();
     }
 
     /// Connects to an address from each machine, until all of these pods have answered.
@@ -95,7 +100,7 @@ pub(crate) fn with_two_machines(
     test: impl FnOnce(&TwoMachines<'_>, &BlockingCluster) + Send + 'static,
 ) {
     with_machine(files, |near| {
-        let both = TwoMachines::unjoined(near, near.builder().ingress(Some(Default::default())));
+        let both = TwoMachines::unjoined(near, near.builder().enable(quorate::Component::Ingress));
         both.join(both.worker("far"), None).unwrap();
         test(&both, &both.cluster);
         both.stop();

@@ -139,7 +139,7 @@ fn a_mount_of_the_node_reaches_the_pod_that_asks_for_it() {
         let dir = tempfile::tempdir().unwrap();
         let mounted = Tmpfs::shared(dir.path());
         let volumes = format!("[{{name: host, hostPath: {{path: {:?}}}}}]", mounted.0);
-        machine.run(machine.builder().host_path(mounted.0), |cluster| {
+        machine.run(machine.builder().nodes(|nodes| nodes.host_path(mounted.0)), |cluster| {
             cluster.apply(&pod("watcher", "", SCRIPT, [MOUNTS, &volumes]));
             until("the pod runs", || mounted.0.join("started").exists());
             let later = mounted.0.join("later");

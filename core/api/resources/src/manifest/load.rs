@@ -4,12 +4,12 @@ use super::parse::{line_described, refuse};
 use super::{Document, Fault, ManifestError, parse};
 use crate::{Action, Applied, Error, Object, Objects};
 
-/// Applies the documents in order, and stops at the first that is refused. Nothing of that one is
-/// written; the documents before it stay applied, and the error lists them.
+/// Writes the documents in order, each with [`Objects::client_side_apply`], and stops at the first that is refused.
+/// Nothing of that one is written; the documents before it stay, and the error lists them.
 ///
 /// # Errors
 /// Names file, document, line, path and reason. A file without objects is refused, too.
-pub async fn apply(
+pub async fn load(
     objects: &Objects,
     file: &str,
     text: &str,
@@ -17,11 +17,11 @@ pub async fn apply(
     each(objects, file, text, Write::Apply).await
 }
 
-/// Like [`apply`], with a namespace for the namespaced objects that have none: `kubectl --namespace`.
+/// Like [`load`], with a namespace for the namespaced objects that have none: `kubectl --namespace`.
 ///
 /// # Errors
 /// Names file, document, line, path and reason.
-pub async fn apply_in(
+pub async fn load_in(
     objects: &Objects,
     namespace: &str,
     file: &str,
@@ -30,7 +30,7 @@ pub async fn apply_in(
     each(objects, file, text, Write::ApplyIn(namespace)).await
 }
 
-/// Like [`apply`], but refuses objects that exist already.
+/// Like [`load`], but refuses objects that exist already.
 ///
 /// # Errors
 /// Names file, document, line, path and reason.
@@ -54,11 +54,11 @@ enum Write<'n> {
 impl Write<'_> {
     async fn run(self, objects: &Objects, object: Object) -> Result<Applied, Error> {
         if matches!(self, Self::Apply) {
-            return objects.apply(object).await;
+            return objects.client_side_apply(object).await;
         }
         let objects = objects.for_object(&object).await?;
         if let Self::ApplyIn(namespace) = self {
-            return objects.apply(within(&objects, namespace, object)).await;
+            return objects.client_side_apply(within(&objects, namespace, object)).await;
         }
         let object = objects.create(object).await?;
         Ok(Applied { object, action: Action::Created })

@@ -1,20 +1,10 @@
-//! Which built-in controllers run, and where autoscalers get their metrics.
+//! Where autoscalers get their metrics.
 
 use super::ClusterBuilder;
-use quorate_control_plane::Controllers;
 use quorate_controllers::Metrics;
 use std::sync::Arc;
 
 impl ClusterBuilder {
-    /// Selects the built-in controllers that run, with the syntax of kube-controller-manager's `--controllers`:
-    /// `deployment` enables one, `-deployment` disables it, and `*`, the default, enables all that are not named. Names
-    /// are those of [`Reconciler::name`](quorate_reconcile::Reconciler::name); [`Self::start`] rejects an unknown name and lists the valid ones.
-    #[must_use]
-    pub fn controllers<S: Into<String>>(mut self, names: impl IntoIterator<Item = S>) -> Self {
-        self.controllers = Controllers::chosen(names);
-        self
-    }
-
     /// Sets the source of custom and external metrics for HorizontalPodAutoscalers. CPU and memory need no source: the
     /// nodes of the cluster measure them. With an `Object` or `External` metric, `minReplicas` may be 0: the workload
     /// then scales to zero while there is nothing to do, and back up when there is.
