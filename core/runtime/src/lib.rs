@@ -66,17 +66,18 @@ pub use quorate_placement::{Assignment, Grant, Owner, Placement, Serving, TaskEr
 pub use quorate_planner::{Filter, InstanceInfo, Policy, Refusal, Score};
 pub use quorate_seams::Task;
 pub use quorate_types::{ClusterId, Revision, Term};
-#[cfg(feature = "jobs")]
-pub use {
-    jobs::{JobPool, JobServing},
-    quorate_executor as executor,
-};
 #[cfg(feature = "raft")]
 pub use {
+    builder::Offline,
     quorate_embedded::{BackupSchedule, InstanceId},
     quorate_encryption::{EncryptionKey, Keyring},
     quorate_member::LOG_DIRECTIVES,
     quorate_remote::{Secret, SecretError},
+};
+#[cfg(feature = "jobs")]
+pub use {
+    jobs::{JobPool, JobServing},
+    quorate_executor as executor,
 };
 
 #[doc(no_inline)]

@@ -1,11 +1,9 @@
-//! Instances with a data directory: their start, their backups, and the ways back from a loss.
+//! Instances with a data directory: their start and their backups.
 
 use super::InstanceBuilder;
 use crate::backend::{Backend, Networked};
 use crate::maintenance::{serve_backups, take_backups};
-use crate::{BackupSchedule, Error, Instance, Keyring, Result};
-use futures::FutureExt;
-use quorate_embedded::Autopilot;
+use crate::{BackupSchedule, Instance, Keyring, Result};
 use quorate_seams::spawn;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,7 +30,7 @@ impl Instance {
     }
 }
 
-/// # Storage and recovery
+/// # Storage
 impl InstanceBuilder {
     /// The directory of this instance alone. It is created if necessary.
     pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
@@ -71,59 +69,6 @@ impl InstanceBuilder {
         self
     }
 
-    /// Rehearses a restore in the system's temporary directory, and reads all of the backup.
-    ///
-    /// # Errors
-    /// The file is not a backup or is damaged, or it needs a key or a version of a machine that this
-    /// builder lacks.
-    pub async fn check_backup(&self, backup: impl Into<PathBuf> + Send) -> Result<()> {
-        self.store.check_backup(backup.into(), "").await.map(drop).map_err(without_cluster_terms)
-    }
-
-    /// Begins a new cluster from a backup, with this instance as its only voter. Stop all instances
-    /// first, and restore on one: the others join it when they start. Do not call it at every start.
-    ///
-    /// # Errors
-    /// The old cluster still runs, the directory has a store, or the file fails
-    /// [`check_backup`](Self::check_backup). Nothing has changed then.
-    pub async fn restore(self, backup: impl Into<PathBuf> + Send) -> Result<Self> {
-        self.recover(Some(backup.into())).await
-    }
-
-    /// Like [`restore`](Self::restore), from the data of this voter, when a majority of the voters
-    /// is lost for good. Writes that only those had are lost.
-    ///
-    /// # Errors
-    /// The old cluster still runs, or this instance has no data.
-    pub async fn force_new_cluster(self) -> Result<Self> {
-        self.recover(None).await
-    }
-
-    #[quorate_macros::boxed]
-    async fn recover(self, backup: Option<PathBuf>) -> Result<Self> {
-        self.check()?;
-        self.store.recover(|dir| self.recover_in(dir, backup).boxed()).await?;
-        Ok(self)
-    }
-
-    async fn recover_in(&self, dir: &Path, backup: Option<PathBuf>) -> Result<()> {
-        let own = self.autopilot_settings()?;
-        let settings = self.store.member_settings(dir);
-        match backup {
-            None => Autopilot::force_new_cluster(&own, &settings).await?,
-            // A rehearsal starts RocksDB, which a simulation does not have.
-            Some(backup) if self.store.platform.is_some() => {
-                Autopilot::restore(&own, &settings, &backup).await?;
-            }
-            Some(backup) => {
-                let backup =
-                    self.store.rehearse(backup, dir, "").await.map_err(without_cluster_terms)?;
-                Autopilot::restore(&own, &settings, &backup.file).await?;
-            }
-        }
-        Ok(())
-    }
-
     pub(super) async fn start_on_disk(mut self, dir: &Path) -> Result<Instance> {
         let own = self.autopilot_settings()?;
         let schedule = self.store.backup_schedule()?;
@@ -135,15 +80,5 @@ impl InstanceBuilder {
         let mut tasks = vec![serve_backups(instance.clone())];
         tasks.extend(schedule.map(|schedule| spawn(take_backups(instance.clone(), schedule))));
         instance.run(tasks).await
-    }
-}
-
-/// A rehearsal reports missing keys by the name of a setting that only a `Cluster` has.
-fn without_cluster_terms(error: Error) -> Error {
-    match error {
-        Error::Setting { field: "encryption_config", .. } => {
-            quorate_encryption::Error::NoKeys.into()
-        }
-        other => other,
     }
 }

@@ -6,6 +6,11 @@ mod disk;
 mod env;
 #[cfg(feature = "raft")]
 mod network;
+#[cfg(feature = "raft")]
+mod offline;
+
+#[cfg(feature = "raft")]
+pub use offline::Offline;
 
 use crate::assembly::{LocalMembers, Profile, StoreSettings};
 use crate::{Error, Instance, Result, StateMachine};

@@ -36,7 +36,7 @@ async fn a_backup_fetched_without_a_vote_restores_with_higher_epochs() {
     assert_eq!(fs::read_dir(loopback.path("")).unwrap().count(), 3);
     fs::remove_dir_all(loopback.path("0")).unwrap();
 
-    let restored = builder(0).restore(&file).await.unwrap().start().await.unwrap();
+    let restored = builder(0).offline().restore(&file).await.unwrap().start().await.unwrap();
     assert_ne!(restored.cluster_id(), voter.cluster_id());
     assert!(other.failed().await.to_string().contains("restored"));
     other.shutdown().await.unwrap();
@@ -68,6 +68,6 @@ async fn only_voters_follow_the_schedule() {
 async fn a_file_that_is_no_backup_leaves_no_directory() {
     let loopback = Loopback::new(1);
     fs::write(loopback.path("junk"), "junk").unwrap();
-    loopback.builder(0).restore(loopback.path("junk")).await.unwrap_err();
+    loopback.builder(0).offline().restore(loopback.path("junk")).await.unwrap_err();
     assert!(!loopback.path("0").exists());
 }

@@ -94,9 +94,9 @@ async fn an_instance_without_the_key_is_refused_and_costs_no_quorum() {
 
     let backup = loopback.path("backup");
     first.backup(&backup).await.unwrap();
-    let error = loopback.builder(2).check_backup(&backup).await.unwrap_err();
+    let error = loopback.builder(2).offline().check_backup(&backup).await.unwrap_err();
     assert!(matches!(error, Error::Encryption(_)), "{error}");
-    loopback.builder(2).encryption(key).check_backup(&backup).await.unwrap();
+    loopback.builder(2).encryption(key).offline().check_backup(&backup).await.unwrap();
 }
 
 /// Prometheus refuses a page that declares a name twice.

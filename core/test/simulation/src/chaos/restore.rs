@@ -75,8 +75,8 @@ async fn recover(cluster: &Arc<Cluster>, backup: Option<PathBuf>) -> Result<()> 
     let program = Program::new(cluster, LASTING_SEED);
     let command = cluster.control.spawn_on(LASTING_SEED, async move {
         match backup {
-            Some(backup) => program.builder().restore(backup).await.map(drop),
-            None => program.builder().force_new_cluster().await.map(drop),
+            Some(backup) => program.builder().offline().restore(backup).await.map(drop),
+            None => program.builder().offline().force_new_cluster().await.map(drop),
         }
     });
     let outcome =
