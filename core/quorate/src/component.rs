@@ -20,7 +20,7 @@ pub enum Component {
     /// these their addresses. The choice has to be the same on all servers.
     ServiceLb,
     /// The Ingress proxy. It serves Ingresses as soon as there is one, by default on the ports 80 and 443 of all nodes.
-    /// Needs the feature `server`.
+    /// Enabling it also adds the admission plugin of Ingresses, after the plugins added so far. Needs the feature `server`.
     #[cfg(feature = "server")]
     Ingress,
 }
@@ -37,10 +37,11 @@ impl Component {
 pub(crate) struct Components {
     pub(crate) scheduler: bool,
     /// In the syntax of kube-controller-manager's `--controllers`.
-    controllers: Vec<String>,
+    pub(crate) controllers: Vec<String>,
     pub(crate) service_proxy: bool,
     pub(crate) service_lb: bool,
     /// `None` if it was neither enabled nor disabled.
+    #[cfg(feature = "server")]
     pub(crate) ingress: Option<bool>,
 }
 
@@ -51,6 +52,7 @@ impl Default for Components {
             controllers: vec!["*".to_owned()],
             service_proxy: true,
             service_lb: true,
+            #[cfg(feature = "server")]
             ingress: None,
         }
     }

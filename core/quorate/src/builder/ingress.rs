@@ -30,14 +30,19 @@ impl Addon for IngressOptions {
 }
 
 impl ClusterBuilder {
-    /// Adds the Ingress proxy and its admission plugin, if it is to run.
-    pub(super) fn resolve_ingress(&mut self) {
-        if !self.components.ingress.unwrap_or(self.ingress_options.is_some()) {
-            return;
-        }
+    /// Adds the admission plugin of Ingresses after the plugins added so far, or removes it.
+    pub(super) fn set_ingress_admission(&mut self, enabled: bool) {
         let admission = IngressAdmission::default();
         self.admission.retain(|plugin| plugin.name() != admission.name());
-        self.admission.insert(0, Arc::new(admission));
-        self.ingress = Some(Arc::new(self.ingress_options.take().unwrap_or_default()));
+        if enabled {
+            self.admission.push(Arc::new(admission));
+        }
+    }
+
+    /// Adds the Ingress proxy, if it is to run.
+    pub(super) fn resolve_ingress(&mut self) {
+        if self.components.ingress == Some(true) {
+            self.ingress = Some(Arc::new(self.ingress_options.take().unwrap_or_default()));
+        }
     }
 }

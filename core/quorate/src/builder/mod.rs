@@ -90,7 +90,7 @@ pub struct ClusterBuilder {
     kinds: Vec<KindInfo>,
     reconcilers: Vec<Arc<dyn Reconciler>>,
     admission: Vec<Arc<dyn Admission>>,
-    components: Components,
+    pub(crate) components: Components,
     metrics: Option<Arc<dyn Metrics>>,
     scheduler: SchedulerOptions,
     pub(crate) plugins: Plugins,

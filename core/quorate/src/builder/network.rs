@@ -75,6 +75,9 @@ impl NetworkConfig {
     #[must_use]
     pub fn ingress_options(mut self, options: quorate_ingress::IngressOptions) -> Self {
         self.0.ingress_options = Some(options);
+        if self.0.components.ingress.is_none() {
+            self.0 = self.0.enable(crate::Component::Ingress);
+        }
         self
     }
 }

@@ -228,19 +228,8 @@ impl ClusterBuilder {
         note = "use `enable` and `disable`, with `Component::controller`"
     )]
     #[doc(hidden)]
-    pub fn controllers<S: Into<String>>(self, names: impl IntoIterator<Item = S>) -> Self {
-        let names: Vec<String> = names.into_iter().map(Into::into).collect();
-        let mut builder = self.disable(Component::Controllers);
-        if names.iter().any(|name| name == "*") {
-            builder = builder.enable(Component::Controllers);
-        }
-        // A name wins over its negation, in any order.
-        for name in names.iter().filter_map(|name| name.strip_prefix('-')) {
-            builder = builder.disable(Component::controller(name));
-        }
-        for name in names.iter().filter(|name| *name != "*" && !name.starts_with('-')) {
-            builder = builder.enable(Component::controller(name));
-        }
-        builder
+    pub fn controllers<S: Into<String>>(mut self, names: impl IntoIterator<Item = S>) -> Self {
+        self.components.controllers = names.into_iter().map(Into::into).collect();
+        self
     }
 }

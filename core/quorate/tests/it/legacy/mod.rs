@@ -2,9 +2,15 @@
 
 #![allow(deprecated, reason = "released programs know no other names")]
 
+#[cfg(feature = "server")]
+mod ingress;
+#[cfg(all(feature = "process", feature = "raft", feature = "server"))]
+mod nodes;
+
 use crate::support::{LIMIT, refusal, says};
 use quorate::kinds::ConfigMap;
 use quorate::resources::{Action, Object, manifest};
+use quorate::scheduler::{NodeInfo, PodInfo, PreFilter, Score};
 use quorate::{Cluster, NodeTiming, json};
 use std::time::Duration;
 
@@ -78,19 +84,40 @@ async fn the_builder_still_restores() {
     cluster.shutdown().await.unwrap();
 }
 
-#[cfg(all(feature = "process", feature = "raft"))]
+#[cfg(feature = "raft")]
 #[tokio::test]
-async fn both_builders_pass_on_the_settings_of_nodes() {
+async fn keys_and_backups_reach_the_store() {
     let dir = tempfile::tempdir().unwrap();
-    let shim = dir.path().join("no-such-shim");
-    let cluster =
-        Cluster::builder().data_dir(dir.path()).agents(1).node_label("a", "b").shim(&shim);
-    says(refusal(cluster).await, "no-such-shim");
-    #[cfg(feature = "worker")]
-    {
-        let worker = quorate::Worker::builder("edge", dir.path()).label("a", "b").proxy(None);
-        let refused = worker.shim(&shim).rejoin(["https://127.0.0.1:1"]).await.unwrap_err();
-        says(refused, "no-such-shim");
-        let _released = (quorate::Worker::stop, quorate::Worker::shut_down);
+    let keys = Cluster::builder().encryption_config(dir.path().join("no-such-keys"));
+    says(refusal(keys).await, "no-such-keys");
+    let builder = Cluster::builder().member_timing(quorate::MemberTiming::default());
+    #[cfg(feature = "s3")]
+    let builder = builder.s3(quorate::S3Options::default());
+    says(refusal(builder.backups(quorate::BackupSchedule::default())).await, "require a data_dir");
+}
+
+#[derive(Debug)]
+struct Indifferent;
+
+impl PreFilter for Indifferent {
+    fn name(&self) -> &'static str {
+        "Indifferent"
     }
+}
+
+impl Score for Indifferent {
+    fn name(&self) -> &'static str {
+        "Indifferent"
+    }
+
+    fn score(&self, _: &PodInfo, _: &NodeInfo, _: &[&NodeInfo]) -> i64 {
+        0
+    }
+}
+
+#[tokio::test]
+async fn plugins_of_the_first_form_reach_the_scheduler() {
+    let without = || Cluster::builder().scheduler(None);
+    says(refusal(without().pre_filter(Indifferent)).await, "needs the scheduler");
+    says(refusal(without().score(Indifferent, 1)).await, "needs the scheduler");
 }
