@@ -177,7 +177,7 @@ impl Cluster {
         }
         drop(nodes);
         node.kill();
-        node.kill_workloads().await.map(drop).map_err(|error| Error::node(name, error))
+        node.kill_workloads().await.map(drop).map_err(|error| Error::node(name, &error))
     }
 
     /// Starts a stopped node again: its agent adopts or cleans up what is left of its pods, and reports their status.

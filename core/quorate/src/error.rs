@@ -39,8 +39,7 @@ pub enum Error {
         /// The error of the operating system.
         source: std::io::Error,
     },
-    /// A member of the store cannot run, for a reason that is no other error; see [`Error::MemberFailed`]. Its id is
-    /// shown in hexadecimal, as in lists of members.
+    /// A member of the store cannot run. Its id is shown in hexadecimal, as in lists of members.
     #[error("member {:x}{}{reason}", member.0, if reason.starts_with('(') { " " } else { ": " })]
     Member {
         /// The member.
@@ -48,7 +47,7 @@ pub enum Error {
         /// Why, and what to do. It begins with the member's name in parentheses if that is known.
         reason: String,
     },
-    /// A node cannot run, for a reason that is no other error; see [`Error::NodeFailed`].
+    /// A node cannot run.
     #[error("node {node}: {reason}")]
     Node {
         /// The node.
@@ -108,28 +107,6 @@ pub enum Error {
     /// A placement cannot carry out a request.
     #[error(transparent)]
     Placement(#[from] quorate_runtime::placement::Error),
-    /// Another error keeps a member of the store from running, or from carrying out a request.
-    #[error("member {:x}{}{reason}", member.0, if reason.starts_with('(') { " " } else { ": " })]
-    #[non_exhaustive]
-    MemberFailed {
-        /// The member.
-        member: MemberId,
-        /// Why, and what to do. It begins with the member's name in parentheses if that is known.
-        reason: String,
-        /// The other error.
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
-    /// Another error keeps a node from running, or from carrying out a request.
-    #[error("node {node}: {reason}")]
-    #[non_exhaustive]
-    NodeFailed {
-        /// The node.
-        node: String,
-        /// The messages of the other error and of its causes.
-        reason: String,
-        /// The other error, such as an [`agent::Error`](crate::agent::Error).
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
 }
 
 /// The message and its causes, because that is what a `main` prints that returns this error.
@@ -145,14 +122,9 @@ impl Error {
         Self::Other(error.into())
     }
 
-    /// An error of a node that has another error as its source.
-    pub(crate) fn node(
-        node: &str,
-        source: impl Into<Box<dyn std::error::Error + Send + Sync>>,
-    ) -> Self {
-        let source: Box<dyn std::error::Error + Send + Sync> = source.into();
-        let reason = with_causes(&*source, ": ");
-        Self::NodeFailed { node: node.to_owned(), reason, source }
+    /// An error of a node. [`Error::Node`] has no source, so its reason includes the causes.
+    pub(crate) fn node(node: &str, error: &dyn std::error::Error) -> Self {
+        Self::Node { node: node.to_owned(), reason: with_causes(error, ": ") }
     }
 }
 
@@ -166,9 +138,6 @@ impl From<quorate_runtime::Error> for Error {
             Runtime::Io { path, source } => Self::Io { path, source },
             Runtime::Membership(Embedded::Member { member, reason }) => {
                 Self::Member { member, reason }
-            }
-            Runtime::Membership(Embedded::MemberFailed { member, reason, source }) => {
-                Self::MemberFailed { member, reason, source }
             }
             Runtime::Membership(Embedded::Join(source)) => Self::Join(source),
             Runtime::Membership(other) => Self::other(other),

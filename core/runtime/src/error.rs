@@ -1,5 +1,6 @@
 //! The one error type of an application.
 
+use quorate_embedded::with_causes;
 use std::error::Error as StdError;
 use std::fmt;
 use std::path::PathBuf;
@@ -114,27 +115,6 @@ impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&with_causes(self, "\n  caused by: "))
     }
-}
-
-/// An error followed by its causes. Causes that the earlier messages contain are left out, even if these have
-/// added words or punctuation, such as the name of a member after its id.
-pub fn with_causes(error: &dyn StdError, separator: &str) -> String {
-    let mut text = error.to_string();
-    for cause in std::iter::successors(error.source(), |&cause| cause.source()) {
-        let cause = cause.to_string();
-        if !text.contains(&cause) && !has_words_of(&text, &cause) {
-            text.extend([separator, &cause]);
-        }
-    }
-    text
-}
-
-/// Whether a text has all words of another one, in their order.
-fn has_words_of(text: &str, other: &str) -> bool {
-    let is_separator = |it: char| !it.is_alphanumeric();
-    let mut words = text.split(is_separator);
-    let mut wanted = other.split(is_separator).filter(|word| !word.is_empty());
-    wanted.all(|wanted| words.any(|word| word == wanted))
 }
 
 impl From<quorate_embedded::Error> for Error {

@@ -41,29 +41,14 @@ pub enum Error {
     /// The store does not answer.
     #[error(transparent)]
     Store(#[from] quorate_store::Error),
-    /// Another error keeps a member from running, or from carrying out a change.
-    #[error("member {:x}: {reason}", member.0)]
-    MemberFailed {
-        member: MemberId,
-        reason: String,
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
 }
 
 impl Error {
-    /// An error of a member with only the message of another error. [`Self::member_failed`] keeps that error itself.
+    /// An error of a member, without repeating its id. [`Error::Member`] has no source, so its reason includes the causes.
     pub fn member(member: MemberId, error: &dyn std::error::Error) -> Self {
-        Self::Member { member, reason: without_subject(member, &error.to_string()) }
-    }
-
-    /// An error of a member that has another error as its source.
-    pub fn member_failed(
-        member: MemberId,
-        source: impl Into<Box<dyn std::error::Error + Send + Sync>>,
-    ) -> Self {
-        let source: Box<dyn std::error::Error + Send + Sync> = source.into();
-        let reason = without_subject(member, &source.to_string());
-        Self::MemberFailed { member, reason, source }
+        let text = with_causes(error, ": ");
+        let subject = format!("member {:x} ", member.0);
+        Self::Member { member, reason: text.strip_prefix(&subject).unwrap_or(&text).to_owned() }
     }
 
     /// Adds the name of the member to an error about it.
@@ -72,16 +57,19 @@ impl Error {
             Self::Member { member, reason } if !name.is_empty() => {
                 Self::Member { member, reason: format!("({name}): {reason}") }
             }
-            Self::MemberFailed { member, reason, source } if !name.is_empty() => {
-                Self::MemberFailed { member, reason: format!("({name}): {reason}"), source }
-            }
             other => other,
         }
     }
 }
 
-/// A message about a member, without the member's id at its beginning.
-fn without_subject(member: MemberId, message: &str) -> String {
-    let subject = format!("member {:x} ", member.0);
-    message.strip_prefix(&subject).unwrap_or(message).to_owned()
+/// An error followed by its causes. Causes that an earlier message contains are left out.
+pub fn with_causes(error: &dyn std::error::Error, separator: &str) -> String {
+    let mut text = error.to_string();
+    for cause in std::iter::successors(error.source(), |&cause| cause.source()) {
+        let cause = cause.to_string();
+        if !text.contains(&cause) {
+            text.extend([separator, &cause]);
+        }
+    }
+    text
 }

@@ -26,6 +26,8 @@ mod raft;
 mod settings;
 
 pub use error::Error;
+#[doc(hidden)]
+pub use error::with_causes;
 pub use failover::{CloseOnDrop, FailoverStore};
 pub use launcher::{MemberLauncher, Members, RunningMember};
 pub use layout::{Identity, Layout};

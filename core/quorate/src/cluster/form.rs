@@ -39,7 +39,7 @@ impl Started {
         let nodes = self.nodes.into_values().map(|node| async move {
             node.stop(StopMode::LeaveTasks)
                 .await
-                .map_err(|error| Error::node(node.node_name(), error))
+                .map_err(|error| Error::node(node.node_name(), &error))
         });
         let mut outcome: Result<(), Error> = join_all(nodes).await.into_iter().collect();
         join_all(self.control_planes.into_values().map(ControlPlane::stop)).await;

@@ -38,7 +38,7 @@ impl Handle {
         let absent = format!("pod {pod} runs on no node of this process");
         let agent = agent.map_err(|_| Error::Node { node: "(none)".to_owned(), reason: absent })?;
         let output = agent.logs(pod, Some(container), options.clone()).await;
-        output.map_err(|error| Error::node(agent.node_name(), error))
+        output.map_err(|error| Error::node(agent.node_name(), &error))
     }
 
     /// Reads the log of a container in chunks of bytes, so that it need not fit into memory. Chunks may end within a
@@ -105,7 +105,7 @@ impl Handle {
         } else {
             agent.stream_logs(pod, container, options.clone()).await
         };
-        log.map_err(|error| Error::node(agent.node_name(), error))
+        log.map_err(|error| Error::node(agent.node_name(), &error))
     }
 
     /// Runs an additional command in a container, on whichever node it runs.

@@ -133,7 +133,7 @@ impl NodeLauncher {
                 _ => agent.pod_networks(),
             };
         let agent = self.options.configure(&seams, number)?(agent).start().await;
-        let agent = Arc::new(agent.map_err(|error| Error::node(&name, error))?);
+        let agent = Arc::new(agent.map_err(|error| Error::node(&name, &error))?);
         #[cfg(feature = "server")]
         if let Some((ports, server)) = self.kubelet_ports.as_ref().zip(server) {
             ports.serve(number, server, agent.clone(), seams.clock);
@@ -148,7 +148,7 @@ pub(crate) async fn stop_with_pods(nodes: &Nodes, mode: StopMode) -> Result<(), 
     let nodes: Vec<Arc<Agent>> = nodes.lock().await.values().cloned().collect();
     let mode = if nodes.is_empty() { StopMode::LeaveTasks } else { init::stop_mode(mode).await };
     let stop = |node: Arc<Agent>| async move {
-        node.stop(mode).await.map_err(|error| Error::node(node.node_name(), error))
+        node.stop(mode).await.map_err(|error| Error::node(node.node_name(), &error))
     };
     let stopping: Vec<_> =
         nodes.into_iter().filter(|_| mode != StopMode::LeaveTasks).map(stop).collect();

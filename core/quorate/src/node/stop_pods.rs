@@ -43,7 +43,7 @@ impl NodeOptions {
             };
             let options = node.agent(context, &dir, executors).await?;
             let stopped = quorate_agent::stop_pods(&options, seams).await;
-            stopped.map_err(|error| Error::node(&name, error))
+            stopped.map_err(|error| Error::node(&name, &error))
         });
         join_all(stopping).await.into_iter().sum()
     }

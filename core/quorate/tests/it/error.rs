@@ -14,12 +14,13 @@ fn standard_errors_convert_with_the_question_mark() {
 }
 
 #[test]
-fn an_error_of_a_member_keeps_its_source_and_prints_it_once() {
-    use std::error::Error as _;
-    let cause = std::io::Error::other("member 2 has no disk");
-    let error = quorate_embedded::Error::member_failed(quorate::types::MemberId(2), cause);
-    let error = quorate::Error::from(error);
-    assert!(matches!(error, quorate::Error::MemberFailed { .. }));
-    assert!(error.source().unwrap().is::<std::io::Error>());
-    assert_eq!(format!("{error:?}"), "member 2: has no disk");
+fn an_error_of_a_member_has_its_causes_in_its_reason() {
+    #[derive(Debug, thiserror::Error)]
+    #[error("member 2 cannot write")]
+    struct CannotWrite(#[source] std::io::Error);
+
+    let cause = CannotWrite(std::io::Error::other("no disk"));
+    let error = quorate_embedded::Error::member(quorate::types::MemberId(2), &cause);
+    let quorate::Error::Member { member, reason } = quorate::Error::from(error) else { panic!() };
+    assert_eq!((member.0, reason.as_str()), (2, "cannot write: no disk"));
 }

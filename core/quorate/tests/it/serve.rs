@@ -113,8 +113,7 @@ async fn an_address_is_enough_for_get_logs_and_exec() {
     streams_logs(&cluster).await;
     let web = ObjectKey::namespaced("default", "web");
     let error = cluster.logs(&web, "absent", &Default::default()).await.unwrap_err();
-    let source = std::error::Error::source(&error);
-    assert!(source.unwrap().is::<quorate::agent::Error>(), "{error}");
+    assert!(matches!(error, quorate::Error::Node { .. }), "{error}");
     exec(address, "web", "command=/bin/echo&command=hello", "hello\n").await;
     let metrics = get(address, "/metrics").await;
     assert!(metrics.contains("\nquorate_cluster_version{member="), "{metrics}");

@@ -6,9 +6,9 @@ mod restore;
 mod settings;
 
 pub use crate::backend::{LocalMembers, start_all};
-pub use crate::error::with_causes;
 pub use crate::instance::Profile;
 pub use hosted::HostedInstance;
+pub use quorate_embedded::with_causes;
 #[cfg(feature = "raft")]
 pub use restore::CheckedBackup;
 pub use settings::StoreSettings;

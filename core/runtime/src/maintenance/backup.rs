@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 impl Instance {
     /// Writes a backup of the whole cluster to a new file, which only its owner can read, and
     /// returns its size in bytes. Reads and writes continue. An instance that does not vote fetches
-    /// it from one that does. [`InstanceBuilder::restore`](crate::InstanceBuilder::restore) creates
+    /// it from one that does. [`Offline::restore`](crate::Offline::restore) creates
     /// a cluster from it.
     ///
     /// A voter that has no majority backs up what it has, which may lack the latest changes.
@@ -37,7 +37,7 @@ impl Maintenance<'_> {
         let running = self.member_to_copy().await?;
         let member = raft_member(&running, "backed up")?;
         let written = member.backup_to(writer).await;
-        Ok(written.map_err(|error| MemberError::member_failed(member.id(), error))?)
+        Ok(written.map_err(|error| MemberError::member(member.id(), &error))?)
     }
 
     #[quorate_macros::boxed]
@@ -49,10 +49,7 @@ impl Maintenance<'_> {
         }
         let running = self.member_to_copy().await?;
         let member = raft_member(&running, "backed up")?;
-        Ok(member
-            .backup(file)
-            .await
-            .map_err(|error| MemberError::member_failed(member.id(), error))?)
+        Ok(member.backup(file).await.map_err(|error| MemberError::member(member.id(), &error))?)
     }
 
     /// Returns a member in this process, once it has all that was committed.

@@ -110,7 +110,7 @@ impl MemberLauncher for LocalLauncher {
             let voters = self.peers().map(|(id, url)| ClusterMember::new(id, url, Role::Voter));
             let to = Restore::new(self.identity.cluster, id, voters.collect());
             let restored = restore_at(backup, bump, layout.member(id), to, seams.clone()).await;
-            let first = restored.map_err(|error| Error::member_failed(id, error))?;
+            let first = restored.map_err(|error| Error::member(id, &error))?;
             RestoreRecord::new(first, seams.clock.wall()).write(seams, &layout.member(id))?;
         }
         // Pods that run keep their addresses.

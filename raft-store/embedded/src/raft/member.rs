@@ -42,24 +42,22 @@ pub(super) fn raft_timing(timing: MemberTiming) -> Timing {
     }
 }
 
-/// As [`Error::member_failed`], for a member that does not start.
-fn not_started(id: MemberId, error: quorate_member::Error) -> Error {
-    let listening = match &error {
+/// As [`Error::member`], for a member that does not start.
+fn not_started(id: MemberId, error: &quorate_member::Error) -> Error {
+    let listening = match error {
         quorate_member::Error::Listen { addr, source } => Some((addr.to_string(), source)),
         quorate_member::Error::ListenUrl(error) => Some((error.url.to_string(), &error.source)),
         _ => None,
     };
-    let foreign = listening.filter(|(_, source)| source.kind() == ErrorKind::AddrNotAvailable);
-    let foreign = foreign.map(|(address, _)| address);
-    match foreign {
-        Some(address) => {
+    match listening.filter(|(_, source)| source.kind() == ErrorKind::AddrNotAvailable) {
+        Some((address, _)) => {
             let reason = format!(
                 "cannot listen on {address}, which is not an address of this machine: if its address has \
                  changed, start the member with the new one in its peers, and the others follow it there"
             );
-            Error::MemberFailed { member: id, reason, source: Box::new(error) }
+            Error::Member { member: id, reason }
         }
-        None => Error::member_failed(id, error),
+        None => Error::member(id, error),
     }
 }
 
@@ -92,7 +90,7 @@ impl DurableMember {
         // If it is not, starting the member fails with the reason.
         is_released(&options.data_dir, &*seams.clock).await;
         let member = Member::start(options, seams.clone()).await;
-        let member = member.map_err(|error| not_started(id, error))?;
+        let member = member.map_err(|error| not_started(id, &error))?;
         if settings.has_short_lease_extension {
             member.core().shorten_lease_extension();
         }
@@ -146,7 +144,7 @@ impl RunningMember for DurableMember {
 
     async fn ready(&self, limit: Duration) -> Result<(), Error> {
         let ready = self.member.wait_ready(limit).await;
-        ready.map_err(|error| Error::member_failed(self.member.id(), error))?;
+        ready.map_err(|error| Error::member(self.member.id(), &error))?;
         self.publish_machines().await
     }
 
@@ -167,14 +165,14 @@ impl RunningMember for DurableMember {
 
     async fn failed(&self) -> Error {
         match self.member.ended().await {
-            Err(error) => Error::member_failed(self.member.id(), error),
+            Err(error) => Error::member(self.member.id(), &error),
             Ok(()) => std::future::pending().await,
         }
     }
 
     async fn shut_down(&self) -> Result<(), Error> {
         drop(self.versions.lock().take());
-        self.member.shutdown().await.map_err(|error| Error::member_failed(self.member.id(), error))
+        self.member.shutdown().await.map_err(|error| Error::member(self.member.id(), &error))
     }
 
     async fn kill(&self) {

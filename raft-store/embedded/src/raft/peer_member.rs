@@ -108,7 +108,7 @@ impl PeerMember {
                     let error = self.member.member.core().explain(error);
                     tracing::warn!(%error, "waiting for a majority of the members");
                 }
-                Err(error) => return Err(Error::member_failed(self.member.member.id(), error)),
+                Err(error) => return Err(Error::member(self.member.member.id(), &error)),
             }
         }
     }
