@@ -7,8 +7,9 @@
 use crate::amounts::narrow;
 use crate::placement::{PodTerm, SpreadRule};
 use quorate_kinds::{Affinity, TopologySpreadConstraint, WeightedPodAffinityTerm};
+use quorate_resources::pod::view::{self, Container, ContainerPort, Named, PodAffinity, PodSpec};
 use quorate_resources::{Object, pod};
-use serde::de::DeserializeOwned;
+use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -58,47 +59,37 @@ pub(crate) struct Demand {
 
 impl Demand {
     pub(crate) fn read(pod: &Object) -> Self {
-        let Some(spec) = pod.body.get("spec") else { return Self::default() };
+        let spec = view::spec(pod);
         let (hard, soft): (Vec<_>, Vec<_>) =
-            decoded::<Vec<TopologySpreadConstraint>>(&spec["topologySpreadConstraints"])
-                .unwrap_or_default()
-                .into_iter()
-                .partition(SpreadRule::is_hard);
+            spread_constraints(spec).into_iter().partition(SpreadRule::is_hard);
         let labels = &pod.metadata.labels;
         Self {
             resources: requests(spec),
             ports: ports(spec),
             images: images(spec),
-            gates: texts(items(&spec["schedulingGates"]), "name"),
+            gates: spec.scheduling_gates().filter_map(Named::name).map(str::to_owned).collect(),
             policies: hard.iter().map(policy).collect(),
             soft_spread: soft
                 .iter()
                 .map(|rule| (SpreadRule::read(rule, labels), policy(rule)))
                 .collect(),
-            preferred_pods: preferred_pods(pod, &spec["affinity"]),
+            preferred_pods: preferred_pods(pod, spec.affinity()),
         }
     }
 }
 
-fn decoded<T: DeserializeOwned>(value: &Value) -> Option<T> {
-    if value.is_null() {
-        return None;
-    }
-    T::deserialize(value).ok()
-}
-
-fn items(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
-}
-
-fn texts<'v>(items: impl Iterator<Item = &'v Value>, field: &str) -> Vec<String> {
-    items.filter_map(|item| item[field].as_str()).map(str::to_owned).collect()
+/// Empty if one of them is invalid.
+fn spread_constraints(spec: PodSpec<'_>) -> Vec<TopologySpreadConstraint> {
+    let rules = spec.topology_spread_constraints();
+    let decoded = rules.map(|rule| TopologySpreadConstraint::deserialize(rule.json()).ok());
+    decoded.collect::<Option<Vec<_>>>().unwrap_or_default()
 }
 
 /// The images of all containers, as nodes name them: with a tag.
-fn images(spec: &Value) -> Vec<String> {
-    let containers = items(&spec["initContainers"]).chain(items(&spec["containers"]));
-    let mut images = texts(containers, "image");
+fn images(spec: PodSpec<'_>) -> Vec<String> {
+    let containers = spec.init_containers().chain(spec.containers());
+    let mut images: Vec<String> =
+        containers.filter_map(Container::image).map(str::to_owned).collect();
     for image in &mut images {
         let name = image.rsplit('/').next().unwrap_or_default();
         if !name.contains([':', '@']) {
@@ -108,10 +99,6 @@ fn images(spec: &Value) -> Vec<String> {
     images
 }
 
-fn is_sidecar(container: &Value) -> bool {
-    container["restartPolicy"] == "Always"
-}
-
 fn policy(rule: &TopologySpreadConstraint) -> NodePolicy {
     NodePolicy {
         affinity: rule.node_affinity_policy.as_deref() != Some("Ignore"),
@@ -119,33 +106,34 @@ fn policy(rule: &TopologySpreadConstraint) -> NodePolicy {
     }
 }
 
-fn ports(spec: &Value) -> Vec<HostPort> {
-    let sidecars = items(&spec["initContainers"]).filter(|container| is_sidecar(container));
-    let running = items(&spec["containers"]).chain(sidecars);
-    let on_host = spec["hostNetwork"] == true;
-    let number = |port: &Value, field: &str| port[field].as_i64().filter(|port| *port > 0);
-    let occupied = |port: &Value| {
-        let own = || number(port, "containerPort").filter(|_| on_host);
+fn ports(spec: PodSpec<'_>) -> Vec<HostPort> {
+    let sidecars = spec.init_containers().filter(|container| container.is_sidecar());
+    let running = spec.containers().chain(sidecars);
+    let on_host = spec.host_network() == Some(true);
+    let positive = |number: Option<i64>| number.filter(|number| *number > 0);
+    let occupied = |port: ContainerPort<'_>| {
+        let own = || if on_host { positive(port.container_port()) } else { None };
         Some(HostPort {
-            port: number(port, "hostPort").or_else(own)?,
-            protocol: port["protocol"].as_str().unwrap_or("TCP").to_owned(),
-            address: match port["hostIP"].as_str() {
+            port: positive(port.host_port()).or_else(own)?,
+            protocol: port.protocol().unwrap_or("TCP").to_owned(),
+            address: match port.host_ip() {
                 Some("0.0.0.0" | "::") | None => String::new(),
                 Some(address) => address.to_owned(),
             },
         })
     };
-    running.flat_map(|container| items(&container["ports"])).filter_map(occupied).collect()
+    running.flat_map(Container::ports).filter_map(occupied).collect()
 }
 
-fn preferred_pods(pod: &Object, affinity: &Value) -> Vec<(i64, PodTerm)> {
+fn preferred_pods(pod: &Object, affinity: view::Affinity<'_>) -> Vec<(i64, PodTerm)> {
     // Few pods have any. Required terms are decoded elsewhere.
-    let has_none =
-        |kind: &str| affinity[kind]["preferredDuringSchedulingIgnoredDuringExecution"].is_null();
-    if has_none("podAffinity") && has_none("podAntiAffinity") {
+    let has_none = |rules: PodAffinity<'_>| {
+        rules.preferred_during_scheduling_ignored_during_execution().next().is_none()
+    };
+    if has_none(affinity.pod_affinity()) && has_none(affinity.pod_anti_affinity()) {
         return Vec::new();
     }
-    let Some(affinity) = decoded::<Affinity>(affinity) else { return Vec::new() };
+    let Ok(affinity) = Affinity::deserialize(affinity.json()) else { return Vec::new() };
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
     let terms = |terms: Option<Vec<WeightedPodAffinityTerm>>, sign: i64| {
         let read = move |term: WeightedPodAffinityTerm| {
@@ -163,8 +151,8 @@ fn preferred_pods(pod: &Object, affinity: &Value) -> Vec<(i64, PodTerm)> {
 }
 
 /// The requests that [`PodInfo`](crate::PodInfo) has no fields for.
-fn requests(spec: &Value) -> Resources {
-    let requests = pod::requests(spec, is_scalar).into_iter();
+fn requests(spec: PodSpec<'_>) -> Resources {
+    let requests = pod::requests(spec.json(), is_scalar).into_iter();
     requests.map(|(name, amount)| (name.to_owned(), narrow(amount.units()))).collect()
 }
 

@@ -1,11 +1,11 @@
 //! A pod with all that its scheduling depends on.
 
 use crate::demand::Demand;
-use crate::model::state::text;
 use crate::placement::Placement;
 use crate::signature::{Signature, Signer};
 use crate::{Gang, PodInfo};
-use quorate_resources::{Metadata, Object, pod, timestamp};
+use quorate_resources::pod::{self, view};
+use quorate_resources::{Metadata, Object, timestamp};
 use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -173,11 +173,11 @@ fn version(pod: &Object) -> Signature {
 
 /// The only part of the spec that changes without a new generation.
 fn node_name(pod: &Object) -> Option<&str> {
-    text(pod, "spec", "nodeName")
+    view::spec(pod).node_name()
 }
 
 fn started(pod: &Object) -> i64 {
-    text(pod, "status", "startTime").and_then(timestamp::parse).unwrap_or(NOT_STARTED)
+    view::status(pod).start_time().and_then(timestamp::parse).unwrap_or(NOT_STARTED)
 }
 
 /// What the pods of a class have in common.

@@ -10,6 +10,7 @@ use crate::{PodInfo, SchedulerProfile};
 use quorate_kinds::Pod;
 use quorate_reconcile::Snapshot;
 use quorate_resources::Kind;
+use quorate_resources::pod::view;
 use quorate_types::ObjectKey;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -80,7 +81,7 @@ pub fn explain(
         found.preemption = nomination.map(|found| (found.node, victims(found.victims)));
     }
     found.hints = hints(&found);
-    let waits = pod.info.object.pointer("/spec/nodeName").is_none();
+    let waits = view::spec(&pod.info.object).node_name().is_none();
     if let Some(gang) = pod.gang.as_ref().map(|member| &member.gang).filter(|_| waits) {
         let (name, size) = (&gang.name, gang.size);
         found.hints.push(format!(

@@ -9,12 +9,12 @@ use super::plan::PlannedChange;
 use super::refusal::Refused;
 use crate::pod::runtime_class;
 use crate::pod::security::{Level, PodView, Policy, Standard};
+use crate::pod::view::{self, Container, ContainerList};
 use crate::{
     Error, Excerpt, GroupKind, KindInfo, Object, ObjectKey, Operation, Revision, decode_excerpt,
 };
 use quorate_seams::sync::RwLock;
 use quorate_store::{Consistency, RangeRequest};
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Most namespaces in the cache.
@@ -194,18 +194,17 @@ fn forbidden(change: &PlannedChange<'_>, standard: Standard) -> Option<Error> {
 /// containers, as `kubectl debug` adds them. As in Kubernetes, no other update is judged, so pods
 /// from before a stricter standard can still be labelled, resized and deleted.
 fn changes_what_runs(change: &PlannedChange<'_>) -> bool {
-    fn images<'o>(pod: &'o Object, list: &str) -> impl Iterator<Item = &'o Value> + use<'o> {
-        let containers = pod.pointer(list).and_then(Value::as_array).into_iter().flatten();
-        containers.map(|container| &container["image"])
-    }
-    const DEBUG: &str = "/spec/ephemeralContainers";
     let is_pod = change.info.kind == "Pod" && change.info.group.is_empty();
     let Some(old) = change.old.as_ref().filter(|_| is_pod) else { return false };
-    let differs = |list: &str| !images(old, list).eq(images(&change.next, list));
-    old.pointer(DEBUG) != change.next.pointer(DEBUG)
+    let before = view::spec(old);
+    let after = view::spec(&change.next);
+    let has_new_images = |list| {
+        let images = before.containers_of(list).map(Container::image);
+        images.ne(after.containers_of(list).map(Container::image))
+    };
+    before.ephemeral_containers().ne(after.ephemeral_containers())
         || runtime_class(old) != runtime_class(&change.next)
-        || differs("/spec/containers")
-        || differs("/spec/initContainers")
+        || ContainerList::ALL.into_iter().any(has_new_images)
 }
 
 /// The name of the namespace that a change creates.
@@ -221,7 +220,7 @@ mod tests {
     use crate::DeleteOptions;
     use crate::tests::{self, objects_of};
     use quorate_seams::Seams;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     fn object(kind: &str, metadata: Value, spec: Value) -> Object {
         tests::object("v1", kind, json!({ "metadata": metadata, "spec": spec }))

@@ -4,6 +4,7 @@
 //! Everything that counts the resources of pods must use these functions: if scheduler and quotas
 //! disagreed, pods would wait although there is room for them.
 
+use super::view::{Container, ContainerList, Entries, PodSpec, ResourceList};
 use quorate_types::Quantity;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -21,13 +22,14 @@ pub type Amounts<'p> = BTreeMap<&'p str, Quantity>;
 /// ```
 #[must_use]
 pub fn requests(spec: &Value, counts: impl Fn(&str) -> bool) -> Amounts<'_> {
-    let mut total = of_containers(spec, "requests", &counts);
+    let spec = PodSpec::new(spec);
+    let mut total = of_containers(spec, ResourceList::Requests, &counts);
     // A limit of the whole pod counts as its request for resources that no container requests.
-    for (name, amount) in as_a_whole(spec, "limits", &counts) {
+    for (name, amount) in as_a_whole(spec, ResourceList::Limits, &counts) {
         total.entry(name).or_insert(amount);
     }
-    total.extend(as_a_whole(spec, "requests", &counts));
-    add(&mut total, listed(&spec["overhead"], &counts));
+    total.extend(as_a_whole(spec, ResourceList::Requests, &counts));
+    add(&mut total, listed(spec.overhead(), &counts));
     total
 }
 
@@ -35,9 +37,10 @@ pub fn requests(spec: &Value, counts: impl Fn(&str) -> bool) -> Amounts<'_> {
 /// a limit are left out.
 #[must_use]
 pub fn limits(spec: &Value, counts: impl Fn(&str) -> bool) -> Amounts<'_> {
-    let mut total = of_containers(spec, "limits", &counts);
-    total.extend(as_a_whole(spec, "limits", &counts));
-    for (name, amount) in listed(&spec["overhead"], &counts) {
+    let spec = PodSpec::new(spec);
+    let mut total = of_containers(spec, ResourceList::Limits, &counts);
+    total.extend(as_a_whole(spec, ResourceList::Limits, &counts));
+    for (name, amount) in listed(spec.overhead(), &counts) {
         // The overhead raises an existing limit, but does not set one.
         if let Some(sum) = total.get_mut(name) {
             *sum = sum.plus(amount);
@@ -66,18 +69,17 @@ pub fn aggregate<'p, I: Iterator<Item = (&'p str, Quantity)>>(
     spec: &'p Map<String, Value>,
     amounts: impl Fn(&'p Value) -> I,
 ) -> Amounts<'p> {
-    let containers = |list: &str| spec.get(list).and_then(Value::as_array).into_iter().flatten();
     let mut total = Amounts::new();
-    for container in containers("containers") {
-        add(&mut total, amounts(container));
+    for container in ContainerList::Containers.among(spec) {
+        add(&mut total, amounts(container.json()));
     }
     let (mut sidecars, mut starting) = (Amounts::new(), Amounts::new());
-    for container in containers("initContainers") {
+    for container in ContainerList::InitContainers.among(spec) {
         // What only the sidecars before it need was counted when they started.
         let beside = |name: &str| sidecars.get(name).copied().unwrap_or_default();
-        let own = amounts(container);
+        let own = amounts(container.json());
         let needed: Amounts<'_> = own.map(|(name, own)| (name, beside(name).plus(own))).collect();
-        if container["restartPolicy"] == "Always" {
+        if container.is_sidecar() {
             sidecars.extend(needed.clone());
         }
         raise(&mut starting, needed);
@@ -87,30 +89,33 @@ pub fn aggregate<'p, I: Iterator<Item = (&'p str, Quantity)>>(
     total
 }
 
-fn of_containers<'p>(spec: &'p Value, list: &str, counts: &impl Fn(&str) -> bool) -> Amounts<'p> {
-    let amounts = |container: &'p Value| listed(&container["resources"][list], counts);
-    spec.as_object().map(|spec| aggregate(spec, amounts)).unwrap_or_default()
+fn of_containers<'p>(
+    spec: PodSpec<'p>,
+    list: ResourceList,
+    counts: &impl Fn(&str) -> bool,
+) -> Amounts<'p> {
+    let amounts =
+        |container: &'p Value| listed(Container::new(container).resources().list(list), counts);
+    spec.json().as_object().map(|spec| aggregate(spec, amounts)).unwrap_or_default()
 }
 
 /// The amounts of the pod as a whole, which replace the sum over its containers.
 fn as_a_whole<'p>(
-    spec: &'p Value,
-    list: &str,
+    spec: PodSpec<'p>,
+    list: ResourceList,
     counts: &impl Fn(&str) -> bool,
 ) -> impl Iterator<Item = (&'p str, Quantity)> {
-    listed(&spec["resources"][list], counts).filter(|(name, _)| is_pod_level(name))
+    listed(spec.resources().list(list), counts).filter(|(name, _)| is_pod_level(name))
 }
 
 /// The amounts of a list, for the resources that `counts` accepts. Invalid ones are ignored:
 /// validation refuses them before they are stored.
 pub(super) fn listed<'p>(
-    list: &'p Value,
+    list: Entries<'p>,
     counts: &impl Fn(&str) -> bool,
 ) -> impl Iterator<Item = (&'p str, Quantity)> {
-    let entries = list.as_object().into_iter().flatten();
-    let counted = entries.filter(move |(name, _)| counts(name.as_str()));
-    counted
-        .filter_map(|(name, amount)| Some((name.as_str(), quantity(amount)?.max(Quantity::ZERO))))
+    let counted = list.iter().filter(move |&(name, _)| counts(name));
+    counted.filter_map(|(name, amount)| Some((name, quantity(amount)?.max(Quantity::ZERO))))
 }
 
 /// A quantity may be a string or a number.

@@ -10,6 +10,8 @@ mod references;
 mod resize;
 mod runtime_class;
 pub mod security;
+#[doc(hidden)]
+pub mod view;
 
 pub use amounts::{Amounts, is_extended_resource, limits, requests};
 #[doc(hidden)]

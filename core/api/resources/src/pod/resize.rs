@@ -2,15 +2,11 @@
 //! that the node has allocated.
 
 use super::amounts::{Amounts, listed, raise, requests};
+use super::view::{self, ContainerList, ResourceList, edit};
 use crate::Object;
-use crate::field::items;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-
-/// The lists of containers that can be resized, each with the list of their statuses.
-const LISTS: [(&str, &str); 2] =
-    [("containers", "containerStatuses"), ("initContainers", "initContainerStatuses")];
 
 /// Why a node has not allocated the desired resources: the reason of the condition
 /// `PodResizePending`.
@@ -27,51 +23,48 @@ pub enum PendingResize {
 #[must_use]
 pub fn is_resized(old: &Object, new: &Object) -> bool {
     fn resources(pod: &Object) -> impl Iterator<Item = Amounts<'_>> {
-        let containers = LISTS.iter().flat_map(|(list, _)| items(&part(pod, "spec")[*list]));
+        let spec = view::spec(pod);
+        let containers = ContainerList::ALL.into_iter().flat_map(move |it| spec.containers_of(it));
         let lists =
-            containers.flat_map(|it| [&it["resources"]["requests"], &it["resources"]["limits"]]);
+            containers.flat_map(|it| ResourceList::ALL.map(|list| it.resources().list(list)));
         lists.map(|list| listed(list, &|_: &str| true).collect::<Amounts<'_>>())
     }
-    let [before, after] = [old, new].map(|pod| part(pod, "spec"));
-    LISTS.iter().any(|(list, _)| before[*list] != after[*list])
-        && !resources(old).eq(resources(new))
+    let differs =
+        |list| view::spec(old).containers_of(list).ne(view::spec(new).containers_of(list));
+    ContainerList::ALL.into_iter().any(differs) && !resources(old).eq(resources(new))
 }
 
 /// Whether a resize of the pod is pending. One that was requested after the node's last verdict
 /// counts as deferred.
 #[must_use]
 pub fn pending_resize(pod: &Object) -> Option<PendingResize> {
-    let mut conditions = items(&part(pod, "status")["conditions"]).iter();
-    let pending = conditions.find(|condition| condition["type"] == "PodResizePending")?;
-    let observed = pending["observedGeneration"].as_i64();
+    let pending = view::status(pod).condition("PodResizePending")?;
+    let observed = pending.observed_generation();
     let is_current = observed.is_none() || observed == pod.metadata.generation;
-    Some(match pending["reason"] == "Infeasible" && is_current {
-        true => PendingResize::Infeasible,
-        false => PendingResize::Deferred,
-    })
+    if pending.reason() == Some("Infeasible") && is_current {
+        Some(PendingResize::Infeasible)
+    } else {
+        Some(PendingResize::Deferred)
+    }
 }
 
 /// The `spec` of a pod, with the requests that its node has allocated in place of the desired ones.
 #[must_use]
 pub fn allocated_spec(pod: &Object) -> Cow<'_, Value> {
-    let (desired, status) = (part(pod, "spec"), part(pod, "status"));
-    let mut spec = Cow::Borrowed(desired);
-    for (list, statuses) in LISTS {
+    let desired = view::spec(pod);
+    let mut spec = Cow::Borrowed(desired.json());
+    for list in ContainerList::ALL {
         let mut by_name = BTreeMap::new();
-        for status in items(&status[statuses]) {
-            by_name.entry(status["name"].as_str()).or_insert(status);
+        for status in view::status(pod).statuses_of(list) {
+            by_name.entry(status.name()).or_insert(status);
         }
-        for (at, container) in items(&desired[list]).iter().enumerate() {
-            let reported = by_name.get(&container["name"].as_str()).copied();
+        for (index, container) in desired.containers_of(list).enumerate() {
+            let Some(status) = by_name.get(&container.name()).copied() else { continue };
+            let allocated = status.allocated_resources();
             // Nodes that cannot resize report neither field.
-            let reported = reported
-                .filter(|it| it["resources"].is_object() || it["allocatedResources"].is_object());
-            if let Some(allocated) = reported.map(|it| &it["allocatedResources"])
-                && *allocated != container["resources"]["requests"]
-                && let Some(container) = spec.to_mut()[list][at].as_object_mut()
-            {
-                let resources = [("requests", allocated.clone())].into_iter().collect();
-                container.insert("resources".to_owned(), resources);
+            let is_reported = status.resources().is_set() || allocated.is_set();
+            if is_reported && allocated != container.resources().requests() {
+                edit::replace_resources(spec.to_mut(), list, index, allocated);
             }
         }
     }
@@ -83,7 +76,7 @@ pub fn allocated_spec(pod: &Object) -> Cow<'_, Value> {
 /// infeasible one only the latter.
 #[must_use]
 pub fn reserved(pod: &Object, counts: impl Fn(&str) -> bool) -> Amounts<'_> {
-    let mut total = requests(part(pod, "spec"), &counts);
+    let mut total = requests(view::spec(pod).json(), &counts);
     let Some(pending) = pending_resize(pod) else { return total };
     let spec = allocated_spec(pod);
     // Only these can be resized.
@@ -95,10 +88,6 @@ pub fn reserved(pod: &Object, counts: impl Fn(&str) -> bool) -> Amounts<'_> {
     let allocated = resizable.into_iter().filter_map(|name| Some((name, *allocated.get(name)?)));
     raise(&mut total, allocated);
     total
-}
-
-fn part<'p>(pod: &'p Object, name: &str) -> &'p Value {
-    pod.body.get(name).unwrap_or(&Value::Null)
 }
 
 #[cfg(test)]

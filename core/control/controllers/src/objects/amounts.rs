@@ -1,7 +1,8 @@
 //! The requests and limits of containers and pods.
 
 use crate::objects::field;
-use quorate_resources::{Object, pod};
+use quorate_resources::Object;
+use quorate_resources::pod::{self, view};
 use quorate_types::Quantity;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -22,12 +23,12 @@ pub(crate) fn containers<'o>(pod: &'o Object, list: &str) -> impl Iterator<Item 
 
 /// The total requests of a pod for every resource.
 pub(crate) fn requests(pod: &Object) -> Amounts {
-    pod.body.get("spec").map(|spec| named(pod::requests(spec, |_| true))).unwrap_or_default()
+    named(pod::requests(view::spec(pod).json(), |_| true))
 }
 
 /// The limits of a pod.
 pub(crate) fn limits(pod: &Object) -> Amounts {
-    pod.body.get("spec").map(|spec| named(pod::limits(spec, |_| true))).unwrap_or_default()
+    named(pod::limits(view::spec(pod).json(), |_| true))
 }
 
 fn named(amounts: pod::Amounts<'_>) -> Amounts {

@@ -1,9 +1,9 @@
 //! Helpers for pods that several controllers use.
 
-use crate::objects::amounts::containers;
 use crate::objects::nodes;
 use quorate_kinds::Pod;
 use quorate_reconcile::{CacheChange, Snapshot};
+use quorate_resources::pod::view::{self, Container};
 use quorate_resources::{Kind, Object};
 use quorate_types::ObjectKey;
 use serde_json::Value;
@@ -22,7 +22,7 @@ pub(crate) fn named<'n>(
 
 /// The node a pod is bound to.
 pub(crate) fn node(pod: &Object) -> Option<&str> {
-    pod.pointer("/spec/nodeName")?.as_str().filter(|name| !name.is_empty())
+    view::spec(pod).bound_node()
 }
 
 /// Whether it only shows a static pod of a node.
@@ -33,18 +33,19 @@ pub(crate) fn is_mirror(pod: &Object) -> bool {
 /// The containers that run as long as the pod does: the init containers that are sidecars, then the
 /// ordinary ones.
 pub(crate) fn lasting_containers(pod: &Object) -> impl Iterator<Item = &Value> {
-    let is_sidecar = |one: &&Value| one["restartPolicy"] == "Always";
-    containers(pod, "initContainers").filter(is_sidecar).chain(containers(pod, "containers"))
+    let spec = view::spec(pod);
+    let sidecars = spec.init_containers().filter(|container| container.is_sidecar());
+    sidecars.chain(spec.containers()).map(Container::json)
 }
 
 /// `status.phase`, or `Pending` if it is not set.
 pub(crate) fn phase(pod: &Object) -> &str {
-    pod.pointer("/status/phase").and_then(Value::as_str).unwrap_or("Pending")
+    view::status(pod).phase().unwrap_or("Pending")
 }
 
 /// Whether all containers have ended for good.
 pub(crate) fn is_terminal(pod: &Object) -> bool {
-    matches!(phase(pod), "Succeeded" | "Failed")
+    view::status(pod).has_ended()
 }
 
 /// Whether it counts as a replica: it has not ended and is not being deleted.
@@ -57,8 +58,7 @@ pub(crate) const NODE_UNREACHABLE: &str = "NodeUnreachable";
 
 /// Whether it is being deleted, and waits for a node that may never come back.
 pub(crate) fn is_stranded(pod: &Object) -> bool {
-    pod.metadata.is_deleting()
-        && pod.pointer("/status/reason").is_some_and(|it| it == NODE_UNREACHABLE)
+    pod.metadata.is_deleting() && view::status(pod).reason() == Some(NODE_UNREACHABLE)
 }
 
 /// Whether the pod's `Ready` condition is true.

@@ -3,18 +3,17 @@
 //! The names of resources are those of "Resource Quotas" in the Kubernetes documentation.
 
 use super::scope::Scope;
-use crate::objects::amounts::{self, Amounts, read};
+use crate::objects::amounts::{Amounts, read};
 use crate::objects::{field, pods};
-use quorate_resources::pod::quantity;
+use quorate_resources::pod::view::edit::{AmountPlace, replace_amount};
+use quorate_resources::pod::view::{self, ContainerList, ResourceList};
+use quorate_resources::pod::{limits, quantity, requests};
 use quorate_resources::{KindInfo, Object};
 use quorate_types::Quantity;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// The lists of a pod's containers, and of their statuses.
-const CONTAINERS: [(&str, &str); 2] =
-    [("containers", "containerStatuses"), ("initContainers", "initContainerStatuses")];
 /// Kinds that are also counted under their plain plural name.
 const LEGACY_COUNTED_KINDS: &[&str] = &[
     "configmaps",
@@ -72,13 +71,17 @@ impl Bounds {
             let plain = name.trim_start_matches("requests.").trim_start_matches("limits.");
             REQUESTED[..2].contains(&plain)
         };
+        let spec = view::spec(object);
         let is_missing = |name: &&String| {
-            let (list, plain) = name.split_once('.').unwrap_or(("requests", name.as_str()));
-            let of_pod = |list: &str| object.pointer(&format!("/spec/resources/{list}/{plain}"));
-            let mut all =
-                CONTAINERS.into_iter().flat_map(|(list, _)| amounts::containers(object, list));
-            of_pod(list).or(of_pod("limits")).is_none()
-                && all.any(|it| it["resources"][list][plain].is_null())
+            let (list, plain) = match name.split_once('.') {
+                Some(("limits", plain)) => (ResourceList::Limits, plain),
+                Some((_, plain)) => (ResourceList::Requests, plain),
+                None => (ResourceList::Requests, name.as_str()),
+            };
+            let mut all = spec.containers().chain(spec.init_containers());
+            spec.resources().list(list).get(plain).is_null()
+                && spec.resources().limits().get(plain).is_null()
+                && all.any(|container| container.resources().list(list).get(plain).is_null())
         };
         self.hard.keys().filter(asked).filter(is_missing).cloned().collect()
     }
@@ -125,24 +128,20 @@ fn usage(info: &KindInfo, object: &Object) -> Amounts {
 }
 
 /// The amounts that a pod's containers still have although a resize has lowered them, by their places in the spec.
-pub(super) fn not_yet_lowered(pod: &Object) -> Vec<(String, &Value)> {
+pub(super) fn not_yet_lowered(pod: &Object) -> Vec<(AmountPlace, &Value)> {
     let mut found = Vec::new();
-    for (containers, statuses) in CONTAINERS {
-        let statuses = field::status(pod)[statuses].as_array().into_iter().flatten();
-        let by_name: BTreeMap<_, _> =
-            statuses.map(|it| (it["name"].as_str(), &it["resources"])).collect();
-        for (at, container) in amounts::containers(pod, containers).enumerate() {
-            let Some(actual) = by_name.get(&container["name"].as_str()).copied() else { continue };
-            for (list, name) in ["requests", "limits"]
-                .into_iter()
-                .flat_map(|list| [(list, "cpu"), (list, "memory")])
-            {
-                let wanted = quantity(&container["resources"][list][name]);
-                if wanted.is_some() && quantity(&actual[list][name]) > wanted {
-                    found.push((
-                        format!("/{containers}/{at}/resources/{list}/{name}"),
-                        &actual[list][name],
-                    ));
+    for containers in ContainerList::ALL {
+        let statuses = view::status(pod).statuses_of(containers);
+        let by_name: BTreeMap<_, _> = statuses.map(|it| (it.name(), it.resources())).collect();
+        for (index, container) in view::spec(pod).containers_of(containers).enumerate() {
+            let Some(reported) = by_name.get(&container.name()).copied() else { continue };
+            let amounts =
+                ResourceList::ALL.into_iter().flat_map(|it| [(it, "cpu"), (it, "memory")]);
+            for (list, resource) in amounts {
+                let wanted = quantity(container.resources().list(list).get(resource));
+                let actual = reported.list(list).get(resource);
+                if wanted.is_some() && quantity(actual) > wanted {
+                    found.push((AmountPlace { containers, index, list, resource }, actual));
                 }
             }
         }
@@ -150,23 +149,18 @@ pub(super) fn not_yet_lowered(pod: &Object) -> Vec<(String, &Value)> {
     found
 }
 
-fn pod(stored: &Object, usage: &mut Amounts) {
-    let mut pod = Cow::Borrowed(stored);
-    for (pointer, actual) in not_yet_lowered(stored) {
-        if let Some(amount) =
-            pod.to_mut().body.get_mut("spec").and_then(|spec| spec.pointer_mut(&pointer))
-        {
-            amount.clone_from(actual);
-        }
+fn pod(pod: &Object, usage: &mut Amounts) {
+    let mut spec = Cow::Borrowed(view::spec(pod).json());
+    for (place, actual) in not_yet_lowered(pod) {
+        replace_amount(spec.to_mut(), place, actual);
     }
-    let pod = &*pod;
-    for (name, amount) in amounts::requests(pod) {
+    for (name, amount) in requests(&spec, |_| true) {
         usage.insert(format!("requests.{name}"), amount);
-        if means_requests(&name) {
-            usage.insert(name, amount);
+        if means_requests(name) {
+            usage.insert(name.to_owned(), amount);
         }
     }
-    for (name, amount) in amounts::limits(pod) {
+    for (name, amount) in limits(&spec, |_| true) {
         usage.insert(format!("limits.{name}"), amount);
     }
 }

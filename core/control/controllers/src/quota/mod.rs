@@ -18,7 +18,7 @@ use count::Bounds;
 use quorate_kinds::ResourceQuota;
 use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
-use quorate_resources::pod::is_resized;
+use quorate_resources::pod::{is_resized, view};
 use quorate_resources::{
     Admission, AdmissionRule, Admitted, Change, Claims, Kind, Object, Objects, Operation, Registry,
     Selector,
@@ -257,7 +257,8 @@ fn concerned(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
     let has_size = ["Pod", "PersistentVolumeClaim", "Service"].contains(&&*change.kind.kind);
     let counts = |object: Option<&Arc<Object>>| {
         object.map(|object| {
-            let phase = object.pointer("/status/phase").cloned();
+            // Claims have their phase at the same place as pods.
+            let phase = view::status(object).phase().map(str::to_owned);
             (phase, pods::is_stranded(object))
         })
     };

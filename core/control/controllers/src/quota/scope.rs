@@ -1,6 +1,7 @@
 //! Decides to which objects a quota with scopes applies. Pure.
 
 use crate::objects::{amounts, field};
+use quorate_resources::pod::view::{self, WeightedPodAffinityTerm};
 use quorate_resources::{KindInfo, Object};
 use quorate_types::Quantity;
 use serde_json::Value;
@@ -44,7 +45,9 @@ impl Scope {
             ("Pod", "NotTerminating") => !has_deadline(object),
             ("Pod", "BestEffort") => is_best_effort(object),
             ("Pod", "NotBestEffort") => !is_best_effort(object),
-            ("Pod", "PriorityClass") => self.chooses(text("/spec/priorityClassName")),
+            ("Pod", "PriorityClass") => {
+                self.chooses(view::spec(object).priority_class_name().unwrap_or_default())
+            }
             ("Pod", "CrossNamespacePodAffinity") => has_cross_namespace_affinity(object),
             ("PersistentVolumeClaim", "VolumeAttributesClass") => {
                 match ATTRIBUTES_CLASSES.map(text) {
@@ -68,7 +71,7 @@ impl Scope {
 }
 
 pub(super) fn has_deadline(pod: &Object) -> bool {
-    pod.pointer("/spec/activeDeadlineSeconds").is_some()
+    view::spec(pod).active_deadline_seconds().is_some()
 }
 
 /// Only CPU and memory decide a pod's quality of service, and an amount of zero is none.
@@ -78,12 +81,12 @@ fn is_best_effort(pod: &Object) -> bool {
 }
 
 fn has_cross_namespace_affinity(pod: &Object) -> bool {
-    let items = |kind: &str, when: &str| {
-        let list = format!("/spec/affinity/{kind}/{when}DuringSchedulingIgnoredDuringExecution");
-        field::items(pod, &list)
-    };
-    let mut terms = ["podAffinity", "podAntiAffinity"].into_iter().flat_map(|kind| {
-        items(kind, "required").chain(items(kind, "preferred").map(|it| &it["podAffinityTerm"]))
+    let affinity = view::spec(pod).affinity();
+    let both = [affinity.pod_affinity(), affinity.pod_anti_affinity()];
+    let mut terms = both.into_iter().flat_map(|rules| {
+        let required = rules.required_during_scheduling_ignored_during_execution();
+        let preferred = rules.preferred_during_scheduling_ignored_during_execution();
+        required.chain(preferred.map(WeightedPodAffinityTerm::pod_affinity_term))
     });
-    terms.any(|term| !term["namespaces"][0].is_null() || !term["namespaceSelector"].is_null())
+    terms.any(|term| term.namespaces().next().is_some() || term.namespace_selector().is_set())
 }

@@ -1,17 +1,18 @@
 //! The writes of one round, and their results.
 
 use super::commit::commit;
-use super::{span, status};
+use super::span;
 use crate::entry::PodEntry;
 use crate::framework::CycleState;
+use crate::model::state::scheduler_name;
 use crate::signature::Signature;
 use crate::{Nomination, PodInfo};
 use quorate_kinds::Pod;
 use quorate_reconcile::{EventRecorder, EventType, Snapshot};
+use quorate_resources::pod::view::{self, edit};
 use quorate_resources::{Change, DeleteOptions, Error, Kind, Object, Objects};
 use quorate_seams::Monotonic;
 use quorate_types::ObjectKey;
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tracing::{Instrument, Span};
@@ -161,10 +162,7 @@ impl Batch {
 /// Sets the node of a pod.
 fn bind(pod: &PodInfo, node: &str) -> Change {
     let mut object = Object::clone(&pod.object);
-    let spec = object.body.entry("spec").or_insert_with(|| json!({}));
-    if let Value::Object(spec) = spec {
-        spec.insert("nodeName".to_owned(), Value::from(node));
-    }
+    edit::set_node_name(&mut object, node);
     Change::Update { object, old: Some(pod.object.clone()) }
 }
 
@@ -180,21 +178,20 @@ pub(super) fn changes_pod(change: &Change, pod: &PodInfo) -> bool {
 
 /// Sets the condition `DisruptionTarget` on a preempted pod; `None` if it has one already.
 fn disrupt(victim: &Arc<Object>, time: &str) -> Option<Change> {
-    let mut object = Object::clone(victim);
-    let status = status::of(&mut object);
-    let mut conditions = status["conditions"].as_array().cloned().unwrap_or_default();
-    let is_target = |condition: &Value| condition["type"] == DISRUPTION_TARGET;
-    if conditions.iter().any(|condition| is_target(condition) && condition["status"] == "True") {
+    let mut conditions = view::status(victim).conditions();
+    if conditions.any(|it| it.type_() == Some(DISRUPTION_TARGET) && it.status() == Some("True")) {
         return None;
     }
-    conditions.retain(|condition| !is_target(condition));
-    let scheduler = victim.pointer("/spec/schedulerName").and_then(Value::as_str);
-    let scheduler = scheduler.unwrap_or("default-scheduler");
-    conditions.push(json!({
-        "type": DISRUPTION_TARGET, "status": "True", "reason": "PreemptionByScheduler",
-        "message": format!("{scheduler}: preempting to accommodate a higher priority pod"),
-        "lastTransitionTime": time,
-    }));
-    status["conditions"] = Value::Array(conditions);
+    let scheduler = scheduler_name(victim);
+    let message = format!("{scheduler}: preempting to accommodate a higher priority pod");
+    let condition = edit::Condition {
+        type_: DISRUPTION_TARGET,
+        status: "True",
+        reason: "PreemptionByScheduler",
+        message: &message,
+        last_transition_time: time,
+    };
+    let mut object = Object::clone(victim);
+    edit::set_condition(&mut object, condition);
     Some(Change::UpdateStatus { object, old: Some(Arc::clone(victim)) })
 }

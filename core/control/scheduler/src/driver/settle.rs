@@ -11,6 +11,7 @@ use crate::queue::Order;
 use crate::{PodInfo, SchedulerProfile};
 use quorate_kinds::Pod;
 use quorate_reconcile::{EventRecorder, EventType};
+use quorate_resources::pod::view;
 use quorate_resources::{Change, Error, Kind};
 use quorate_types::ObjectKey;
 use std::sync::Arc;
@@ -170,7 +171,7 @@ impl SchedulerState {
             // again.
             Change::Delete { .. } => self.freed(),
             // The status of a victim; its eviction was not written either.
-            Change::UpdateStatus { object, .. } if object.pointer("/spec/nodeName").is_some() => {}
+            Change::UpdateStatus { object, .. } if view::spec(object).node_name().is_some() => {}
             _ if failed => self.unwritten.push_back(change),
             // The object has changed, and the cache will deliver the change.
             _ => {}

@@ -4,10 +4,12 @@ use crate::PodInfo;
 use crate::entry::PodEntry;
 use crate::planner::FitError;
 use quorate_reconcile::{EventRecorder, EventType};
+use quorate_resources::pod::view::{self, PodCondition, edit};
 use quorate_resources::{Change, Object};
-use serde_json::{Value, json};
 use std::sync::Arc;
 
+/// The type of the condition that says why a pod has no node.
+const POD_SCHEDULED: &str = "PodScheduled";
 /// The reason of pods that fit on no node.
 pub(super) const UNSCHEDULABLE: &str = "Unschedulable";
 /// The reason of pods that may not be scheduled yet.
@@ -31,10 +33,8 @@ impl PendingStatus {
 
     /// Whether the pod's status already says so.
     pub(super) fn is_known(&self) -> bool {
-        let status = self.pod.info.object.body.get("status");
-        let named = status.and_then(|status| status.get("nominatedNodeName"));
         reason(&self.pod.info) == Some((self.reason, self.verdict.message().as_str()))
-            && named.and_then(Value::as_str) == self.node.as_deref()
+            && view::status(&self.pod.info.object).nominated_node_name() == self.node.as_deref()
     }
 
     /// The status update with the reason and the nominated node; `None` if the pod already has
@@ -51,8 +51,7 @@ impl PendingStatus {
 /// The status of a pod that is left out because the scheduler has panicked or blocked at it; `None` if it says so already.
 pub(super) fn set_aside(pod: &Arc<Object>, now: &str) -> Option<Change> {
     const REASON: &str = "SchedulerError";
-    let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
-    let is_known = conditions.into_iter().flatten().any(|it| it["reason"] == REASON);
+    let is_known = view::status(pod).conditions().any(|it| it.reason() == Some(REASON));
     let message = "the scheduler has failed at this pod and set it aside: see the server's log, and \
                    create the pod again";
     (!is_known).then(|| waiting(pod, REASON, message, None, now))
@@ -65,42 +64,28 @@ fn waiting(
     node: Option<&str>,
     now: &str,
 ) -> Change {
-    let mut object = Object::clone(pod);
-    let status = of(&mut object);
-    status["phase"] = Value::from("Pending");
-    if let Some(fields) = status.as_object_mut() {
-        match node {
-            Some(node) => drop(fields.insert("nominatedNodeName".to_owned(), Value::from(node))),
-            None => drop(fields.remove("nominatedNodeName")),
-        }
-    }
-    let kept = status["conditions"].as_array().cloned().unwrap_or_default();
+    let conditions = view::status(pod).conditions();
     let mut waits =
-        kept.iter().filter(|it| it["type"] == "PodScheduled" && it["status"] == "False");
-    let since = waits.find_map(|condition| condition["lastTransitionTime"].as_str());
-    let condition = json!({
-        "type": "PodScheduled", "status": "False", "reason": reason,
-        "message": message, "lastTransitionTime": since.unwrap_or(now),
-    });
-    let others = kept.into_iter().filter(|condition| condition["type"] != "PodScheduled");
-    status["conditions"] = Value::Array(others.chain([condition]).collect());
+        conditions.filter(|it| it.type_() == Some(POD_SCHEDULED) && it.status() == Some("False"));
+    let since = waits.find_map(PodCondition::last_transition_time);
+    let condition = edit::Condition {
+        type_: POD_SCHEDULED,
+        status: "False",
+        reason,
+        message,
+        last_transition_time: since.unwrap_or(now),
+    };
+    let mut object = Object::clone(pod);
+    edit::set_phase(&mut object, "Pending");
+    edit::set_nominated_node_name(&mut object, node);
+    edit::set_condition(&mut object, condition);
     Change::UpdateStatus { object, old: Some(Arc::clone(pod)) }
 }
 
 /// Reason and message of the pod's condition `PodScheduled`, if it is false.
 pub(super) fn reason(pod: &PodInfo) -> Option<(&str, &str)> {
-    let conditions = pod.object.body.get("status")?.get("conditions")?.as_array()?;
-    let condition = conditions.iter().find(|condition| condition["type"] == "PodScheduled")?;
-    Some((condition["reason"].as_str()?, condition["message"].as_str()?))
-}
-
-/// The status of an object, for changes.
-pub(super) fn of(object: &mut Object) -> &mut Value {
-    let status = object.body.entry("status").or_insert_with(|| json!({}));
-    if !status.is_object() {
-        *status = json!({});
-    }
-    status
+    let condition = view::status(&pod.object).condition(POD_SCHEDULED)?;
+    Some((condition.reason()?, condition.message()?))
 }
 
 /// Why a pod waits although nothing is wrong. The events of its claims tell how that goes.
@@ -112,13 +97,11 @@ pub(super) const RETRYING: &str = "binding is tried again";
 /// Records the event that belongs to a written status.
 pub(super) fn record(change: &Change, events: &EventRecorder) {
     let Change::UpdateStatus { object, old: Some(pod) } = change else { return };
-    if object.pointer("/spec/nodeName").is_some() {
+    if view::spec(object).node_name().is_some() {
         return;
     }
-    let conditions = object.pointer("/status/conditions").and_then(Value::as_array);
-    let mut conditions = conditions.into_iter().flatten();
-    let scheduled = conditions.find(|condition| condition["type"] == "PodScheduled");
-    if let Some(message) = scheduled.and_then(|condition| condition["message"].as_str())
+    let scheduled = view::status(object).condition(POD_SCHEDULED);
+    if let Some(message) = scheduled.and_then(PodCondition::message)
         && ![PROVISIONING, RETRYING].iter().any(|harmless| message.contains(harmless))
     {
         events.event(Arc::clone(pod), EventType::Warning, "FailedScheduling", message);

@@ -5,10 +5,10 @@ use crate::amounts::narrow;
 use crate::placement::Placement;
 use quorate_kinds::runtime_class::READS_ANNOTATION;
 use quorate_kinds::{Pod, PodSpec, Toleration};
-use quorate_resources::{Object, Typed, pod};
+use quorate_resources::pod::{self, view};
+use quorate_resources::{Object, Typed};
 use quorate_types::{ObjectKey, Uid};
 use serde::Deserialize;
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -48,7 +48,11 @@ impl PodInfo {
     /// Reads the object of a pod. Only this part is kept in memory, because there may be very many
     /// pods.
     pub(crate) fn decode(object: &Arc<Object>) -> Option<Self> {
-        match PodSpec::deserialize(object.body.get("spec")?) {
+        let spec = view::spec(object).json();
+        if spec.is_null() {
+            return None;
+        }
+        match PodSpec::deserialize(spec) {
             Ok(spec) => Some(Self::of(object, &spec)),
             Err(error) => {
                 tracing::warn!(pod = %object.key(), %error, "ignoring a pod with an invalid spec");
@@ -64,7 +68,7 @@ impl PodInfo {
         let is_like = known.namespace == new.namespace
             && known.labels == new.labels
             && pod::runtime_class(&self.object) == pod::runtime_class(object)
-            && demands(&self.object).eq(demands(object))
+            && view::spec(&self.object).equals_but_for_node(view::spec(object))
             // The names of such claims depend on that of the pod.
             && pod::ephemeral_claims(object).next().is_none()
             && [&self.object, object].iter().all(|it| pod::pending_resize(it).is_none());
@@ -102,12 +106,6 @@ impl PodInfo {
     pub fn is_leaving(&self) -> bool {
         self.object.metadata.is_deleting()
     }
-}
-
-/// The fields of a pod's specification, without the node it is bound to.
-fn demands(pod: &Object) -> impl Iterator<Item = (&String, &Value)> {
-    let fields = pod.body.get("spec").and_then(Value::as_object).into_iter().flatten();
-    fields.filter(|(name, _)| *name != "nodeName")
 }
 
 /// The requests of CPU and memory, and one pod.

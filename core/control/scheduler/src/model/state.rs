@@ -5,6 +5,7 @@ use crate::{NodeInfo, PodInfo};
 use quorate_kinds::{Namespace, Node, PersistentVolume, Pod};
 use quorate_reconcile::Snapshot;
 use quorate_resources::Object;
+use quorate_resources::pod::view;
 use quorate_types::ObjectKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,18 +75,13 @@ fn claims(snapshot: &Snapshot) -> BTreeMap<ObjectKey, Vec<NodeTerm>> {
 }
 
 pub(crate) fn bound_node(pod: &Object) -> Option<&str> {
-    text(pod, "spec", "nodeName").filter(|name| !name.is_empty())
+    view::spec(pod).bound_node()
 }
 
 pub(crate) fn has_ended(pod: &Object) -> bool {
-    matches!(text(pod, "status", "phase"), Some("Succeeded" | "Failed"))
-}
-
-/// A field of an object's `spec` or `status`.
-pub(crate) fn text<'o>(object: &'o Object, part: &str, field: &str) -> Option<&'o str> {
-    object.body.get(part)?.get(field)?.as_str()
+    view::status(pod).has_ended()
 }
 
 pub(crate) fn scheduler_name(pod: &Object) -> &str {
-    text(pod, "spec", "schedulerName").unwrap_or("default-scheduler")
+    view::spec(pod).scheduler_name().unwrap_or("default-scheduler")
 }

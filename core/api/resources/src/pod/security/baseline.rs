@@ -1,8 +1,10 @@
 //! The rules of the baseline level. They forbid what is known to let a pod take over its node.
 
-use super::words::{Violation, containers, named, quoted, setters, texts, values, violation, who};
+use super::words::{Violation, containers, named, quoted, setters, values, violation, who};
 use super::{Level, PodView, Rule};
-use serde_json::Value;
+use crate::pod::view::{
+    CommonSecurityContext, Container, ContainerPort, Named, SecurityContext, Volume,
+};
 use std::collections::BTreeSet;
 
 pub(super) const RULES: &[Rule] = &[
@@ -69,7 +71,7 @@ const SE_LINUX_TYPES: &[&str] =
     &["", "container_engine_t", "container_init_t", "container_kvm_t", "container_t"];
 
 fn app_armor(pod: &PodView<'_>) -> Option<Violation> {
-    let by = setters(pod, |context| app_armor_type(context).as_str().is_some_and(is_unconfined));
+    let by = setters(pod, |context| app_armor_type(context).is_some_and(is_unconfined));
     let annotations = pod.annotations(APP_ARMOR).into_iter().filter(|(_, value)| {
         !value.is_empty() && *value != "runtime/default" && !value.starts_with("localhost/")
     });
@@ -94,8 +96,8 @@ fn app_armor(pod: &PodView<'_>) -> Option<Violation> {
     violation(reason, format!("{by} must not set AppArmor profile type to {bad}"))
 }
 
-fn app_armor_type(context: &Value) -> &Value {
-    &context["appArmorProfile"]["type"]
+fn app_armor_type(context: CommonSecurityContext<'_>) -> Option<&str> {
+    context.app_armor_profile().type_()
 }
 
 fn capabilities(pod: &PodView<'_>) -> Option<Violation> {
@@ -106,25 +108,25 @@ fn capabilities(pod: &PodView<'_>) -> Option<Violation> {
     violation("non-default capabilities", detail)
 }
 
-fn foreign_capabilities(context: &Value) -> BTreeSet<&str> {
-    let added = texts(added_capabilities(context));
+fn foreign_capabilities(context: SecurityContext<'_>) -> BTreeSet<&str> {
+    let added = context.capabilities().add().flatten();
     added.filter(|name| !CAPABILITIES.contains(name)).collect()
 }
 
-pub(super) fn added_capabilities(context: &Value) -> &Value {
-    &context["capabilities"]["add"]
-}
-
 fn host_namespaces(pod: &PodView<'_>) -> Option<Violation> {
-    let shared = ["hostNetwork", "hostPID", "hostIPC"].into_iter();
-    let shared = shared.filter(|name| *pod.field(name) == true);
-    let shared: Vec<String> = shared.map(|name| format!("{name}=true")).collect();
+    let namespaces = [
+        ("hostNetwork", pod.spec.host_network()),
+        ("hostPID", pod.spec.host_pid()),
+        ("hostIPC", pod.spec.host_ipc()),
+    ];
+    let shared = namespaces.into_iter().filter(|(_, is_shared)| *is_shared == Some(true));
+    let shared: Vec<String> = shared.map(|(name, _)| format!("{name}=true")).collect();
     if shared.is_empty() { None } else { violation("host namespaces", shared.join(", ")) }
 }
 
 fn host_paths(pod: &PodView<'_>) -> Option<Violation> {
-    let volumes = pod.list("volumes").filter(|volume| volume["hostPath"].is_object());
-    let names: Vec<&str> = volumes.filter_map(|volume| volume["name"].as_str()).collect();
+    let volumes = pod.spec.volumes().filter(|volume| volume.host_path().is_set());
+    let names: Vec<&str> = volumes.filter_map(Volume::name).collect();
     if names.is_empty() { None } else { violation("hostPath volumes", named("volume", &names)) }
 }
 
@@ -143,9 +145,8 @@ fn host_ports(pod: &PodView<'_>) -> Option<Violation> {
     violation("hostPort", format!("{who} {uses} {noun} {}", ports.join(", ")))
 }
 
-fn taken_ports(container: &Value) -> BTreeSet<u64> {
-    let ports = container["ports"].as_array().into_iter().flatten();
-    ports.filter_map(|port| port["hostPort"].as_u64()).filter(|port| *port != 0).collect()
+fn taken_ports(container: Container<'_>) -> BTreeSet<i64> {
+    container.ports().filter_map(ContainerPort::host_port).filter(|port| *port > 0).collect()
 }
 
 /// A probe with a host makes the node connect to any address that the pod's author chooses, its own
@@ -164,23 +165,21 @@ fn hosts_of_probes(pod: &PodView<'_>) -> Option<Violation> {
     violation(REASON, format!("{who} {uses} {hosts}"))
 }
 
-fn named_hosts(container: &Value) -> BTreeSet<&str> {
-    let lifecycle = &container["lifecycle"];
+fn named_hosts(container: Container<'_>) -> BTreeSet<&str> {
+    let lifecycle = container.lifecycle();
     let handlers = [
-        &container["livenessProbe"],
-        &container["readinessProbe"],
-        &container["startupProbe"],
-        &lifecycle["postStart"],
-        &lifecycle["preStop"],
+        container.liveness_probe(),
+        container.readiness_probe(),
+        container.startup_probe(),
+        lifecycle.post_start(),
+        lifecycle.pre_stop(),
     ];
-    let calls =
-        handlers.into_iter().flat_map(|it| [&it["httpGet"]["host"], &it["tcpSocket"]["host"]]);
-    let hosts = calls.filter_map(Value::as_str);
-    hosts.filter(|host| !host.is_empty()).collect()
+    let hosts = handlers.into_iter().flat_map(|it| [it.http_get().host(), it.tcp_socket().host()]);
+    hosts.flatten().filter(|host| !host.is_empty()).collect()
 }
 
 fn privileged(pod: &PodView<'_>) -> Option<Violation> {
-    let who = who(pod, |container| container.context["privileged"] == true)?;
+    let who = who(pod, |container| container.context.privileged() == Some(true))?;
     violation("privileged", format!("{who} must not set securityContext.privileged=true"))
 }
 
@@ -191,8 +190,8 @@ fn proc_mount(pod: &PodView<'_>) -> Option<Violation> {
     violation("procMount", format!("{who} must not set securityContext.procMount to {mounts}"))
 }
 
-fn unmasked(context: &Value) -> Option<&str> {
-    context["procMount"].as_str().filter(|mount| *mount != "Default")
+fn unmasked(context: SecurityContext<'_>) -> Option<&str> {
+    context.proc_mount().filter(|mount| *mount != "Default")
 }
 
 /// A pod without a runtime class runs as a process on nodes with that executor.
@@ -210,28 +209,24 @@ fn process(pod: &PodView<'_>) -> Option<Violation> {
 
 /// Local users and groups of a machine have smaller numbers. Some of these groups, such as that of
 /// the container engine, are as good as root, and some of these users have an administrator's files.
-const FIRST_FOREIGN_ID: u64 = 100_000;
+const FIRST_FOREIGN_ID: i64 = 100_000;
 
-fn is_foreign(id: &Value) -> bool {
-    id.as_u64().is_some_and(|id| id >= FIRST_FOREIGN_ID)
+fn is_foreign(id: Option<i64>) -> bool {
+    id.is_some_and(|id| id >= FIRST_FOREIGN_ID)
 }
 
 /// Replaces the rule about processes in namespaces that accept unprivileged ones: these must have
 /// neither the rights of the agent nor those of anybody else on the machine, and cannot gain any.
 pub(super) fn process_with_rights(pod: &PodView<'_>) -> Option<Violation> {
-    let groups = pod.context["supplementalGroups"].as_array().into_iter().flatten();
-    let of_volumes = Some(&pod.context["fsGroup"]).filter(|group| !group.is_null());
-    let is_in_others = !groups.chain(of_volumes).all(is_foreign);
+    let of_volumes = pod.context.fs_group().map(Some);
+    let is_in_others = !pod.context.supplemental_groups().chain(of_volumes).all(is_foreign);
+    let default = pod.context.common();
     let names = containers(pod, |container| {
-        // The container's own value counts before that of the pod.
-        let runs_as_foreign = |field: &str| {
-            let own = &container.context[field];
-            is_foreign(if own.is_null() { &pod.context[field] } else { own })
-        };
+        let own = container.context.common();
         is_in_others
-            || !runs_as_foreign("runAsUser")
-            || !runs_as_foreign("runAsGroup")
-            || container.context["allowPrivilegeEscalation"] != false
+            || !is_foreign(own.run_as_user().or_else(|| default.run_as_user()))
+            || !is_foreign(own.run_as_group().or_else(|| default.run_as_group()))
+            || container.context.allow_privilege_escalation() != Some(false)
     });
     if names.is_empty() || !is_process(pod) {
         return None;
@@ -245,18 +240,16 @@ pub(super) fn process_with_rights(pod: &PodView<'_>) -> Option<Violation> {
 
 fn se_linux(pod: &PodView<'_>) -> Option<Violation> {
     let by = setters(pod, |context| {
-        se_linux_type(context).as_str().is_some_and(is_foreign_type)
-            || names_identity(context, "user")
-            || names_identity(context, "role")
+        se_linux_type(context).is_some_and(is_foreign_type)
+            || names_user(context)
+            || names_role(context)
     })?;
     let types = values(pod, se_linux_type).into_iter().filter(|kind| is_foreign_type(kind));
     let types: Vec<&str> = types.collect();
     let types = (!types.is_empty()).then(|| named("type", &types));
-    let identity = ["user", "role"].into_iter();
-    let identity = identity
-        .filter(|field| setters(pod, |context| names_identity(context, field)).is_some())
-        .map(|field| format!("{field} may not be set"));
-    let what: Vec<String> = types.into_iter().chain(identity).collect();
+    let user = setters(pod, names_user).map(|_| "user may not be set".to_owned());
+    let role = setters(pod, names_role).map(|_| "role may not be set".to_owned());
+    let what: Vec<String> = types.into_iter().chain(user).chain(role).collect();
     let what = what.join("; ");
     violation(
         "seLinuxOptions",
@@ -264,27 +257,31 @@ fn se_linux(pod: &PodView<'_>) -> Option<Violation> {
     )
 }
 
-fn se_linux_type(context: &Value) -> &Value {
-    &context["seLinuxOptions"]["type"]
+fn se_linux_type(context: CommonSecurityContext<'_>) -> Option<&str> {
+    context.se_linux_options().type_()
 }
 
 fn is_foreign_type(kind: &str) -> bool {
     !SE_LINUX_TYPES.contains(&kind)
 }
 
-fn names_identity(context: &Value, field: &str) -> bool {
-    context["seLinuxOptions"][field].as_str().is_some_and(|text| !text.is_empty())
+fn names_user(context: CommonSecurityContext<'_>) -> bool {
+    context.se_linux_options().user().is_some_and(|user| !user.is_empty())
+}
+
+fn names_role(context: CommonSecurityContext<'_>) -> bool {
+    context.se_linux_options().role().is_some_and(|role| !role.is_empty())
 }
 
 pub(super) fn seccomp(pod: &PodView<'_>) -> Option<Violation> {
-    let by = setters(pod, |context| seccomp_type(context).as_str().is_some_and(is_unconfined))?;
+    let by = setters(pod, |context| seccomp_type(context).is_some_and(is_unconfined))?;
     let types = quoted(values(pod, seccomp_type).into_iter().filter(|kind| is_unconfined(kind)));
     let detail = format!("{by} must not set securityContext.seccompProfile.type to {types}");
     violation("seccompProfile", detail)
 }
 
-pub(super) fn seccomp_type(context: &Value) -> &Value {
-    &context["seccompProfile"]["type"]
+pub(super) fn seccomp_type(context: CommonSecurityContext<'_>) -> Option<&str> {
+    context.seccomp_profile().type_()
 }
 
 fn is_unconfined(kind: &str) -> bool {
@@ -292,14 +289,13 @@ fn is_unconfined(kind: &str) -> bool {
 }
 
 fn sysctls(pod: &PodView<'_>) -> Option<Violation> {
-    let set = pod.context["sysctls"].as_array().into_iter().flatten();
-    let names = set.filter_map(|sysctl| sysctl["name"].as_str());
+    let names = pod.context.sysctls().filter_map(Named::name);
     let names: Vec<&str> = names.filter(|name| !SAFE_SYSCTLS.contains(name)).collect();
     if names.is_empty() { None } else { violation("forbidden sysctls", names.join(", ")) }
 }
 
 fn windows_host_process(pod: &PodView<'_>) -> Option<Violation> {
-    let by = setters(pod, |context| context["windowsOptions"]["hostProcess"] == true)?;
+    let by = setters(pod, |context| context.windows_options().host_process() == Some(true))?;
     let detail = format!("{by} must not set securityContext.windowsOptions.hostProcess=true");
     violation("hostProcess", detail)
 }

@@ -1,9 +1,9 @@
 //! The rules of the restricted level: what is considered good practice.
 
-use super::baseline::{self, added_capabilities, seccomp_type};
-use super::words::{Violation, named, quoted, setters, texts, violation, who};
+use super::baseline::{self, seccomp_type};
+use super::words::{Violation, named, quoted, setters, violation, who};
 use super::{Level, PodView, Rule};
-use serde_json::Value;
+use crate::pod::view::{SecurityContext, Volume};
 use std::collections::BTreeSet;
 
 pub(super) const RULES: &[Rule] = &[
@@ -19,24 +19,11 @@ const fn rule(broken_by: fn(&PodView<'_>) -> Option<Violation>) -> Rule {
     Rule { level: Level::Restricted, covered: false, of_processes: false, broken_by }
 }
 
-/// The volume types that give access only to what an administrator has provided on the node.
-const VOLUMES: &[&str] = &[
-    "configMap",
-    "csi",
-    "downwardAPI",
-    "emptyDir",
-    "ephemeral",
-    "image",
-    "persistentVolumeClaim",
-    "projected",
-    "secret",
-];
-
 fn privilege_escalation(pod: &PodView<'_>) -> Option<Violation> {
     if pod.is_windows() {
         return None;
     }
-    let who = who(pod, |container| container.context["allowPrivilegeEscalation"] != false)?;
+    let who = who(pod, |container| container.context.allow_privilege_escalation() != Some(false))?;
     let detail = format!("{who} must set securityContext.allowPrivilegeEscalation=false");
     violation("allowPrivilegeEscalation != false", detail)
 }
@@ -46,7 +33,7 @@ fn capabilities(pod: &PodView<'_>) -> Option<Violation> {
         return None;
     }
     let keeps = who(pod, |container| {
-        !texts(&container.context["capabilities"]["drop"]).any(|name| name == "ALL")
+        !container.context.capabilities().drop().any(|name| name == Some("ALL"))
     });
     let keeps =
         keeps.map(|who| format!("{who} must set securityContext.capabilities.drop=[\"ALL\"]"));
@@ -64,20 +51,31 @@ fn capabilities(pod: &PodView<'_>) -> Option<Violation> {
     }
 }
 
-fn added(context: &Value) -> BTreeSet<&str> {
-    texts(added_capabilities(context)).filter(|name| *name != "NET_BIND_SERVICE").collect()
+fn added(context: SecurityContext<'_>) -> BTreeSet<&str> {
+    context.capabilities().add().flatten().filter(|name| *name != "NET_BIND_SERVICE").collect()
+}
+
+/// Whether a volume gives access only to what an administrator has provided on the node. One with several sources is
+/// invalid, and none of them vouches for the others.
+fn is_allowed(volume: Volume<'_>) -> bool {
+    let has_allowed_source = volume.config_map().is_set()
+        || volume.csi().is_set()
+        || volume.downward_api().is_set()
+        || volume.empty_dir().is_set()
+        || volume.ephemeral().is_set()
+        || volume.image().is_set()
+        || volume.persistent_volume_claim().is_set()
+        || volume.projected().is_set()
+        || volume.secret().is_set();
+    has_allowed_source && volume.source_names().count() == 1
 }
 
 fn volumes(pod: &PodView<'_>) -> Option<Violation> {
-    let (mut names, mut kinds) = (Vec::new(), BTreeSet::new());
-    for volume in pod.list("volumes") {
-        let fields = volume.as_object().into_iter().flatten();
-        let mut sources = fields.filter(|(name, source)| *name != "name" && !source.is_null());
-        let kind = sources.next().map_or("unknown", |(name, _)| name.as_str());
-        if !VOLUMES.contains(&kind) {
-            names.push(volume["name"].as_str().unwrap_or_default());
-            kinds.insert(kind);
-        }
+    let mut names = Vec::new();
+    let mut kinds = BTreeSet::new();
+    for volume in pod.spec.volumes().filter(|volume| !is_allowed(*volume)) {
+        names.push(volume.name().unwrap_or_default());
+        kinds.insert(volume.source_names().next().unwrap_or("unknown"));
     }
     let (uses, noun) = match (names.len(), kinds.len()) {
         (0, _) => return None,
@@ -91,19 +89,19 @@ fn volumes(pod: &PodView<'_>) -> Option<Violation> {
 
 fn non_root(pod: &PodView<'_>) -> Option<Violation> {
     const REASON: &str = "runAsNonRoot != true";
-    if let Some(by) = setters(pod, |context| context["runAsNonRoot"] == false) {
+    if let Some(by) = setters(pod, |context| context.run_as_non_root() == Some(false)) {
         let detail = format!("{by} must not set securityContext.runAsNonRoot=false");
         return violation(REASON, detail);
     }
-    if pod.context["runAsNonRoot"] == true {
+    if pod.context.common().run_as_non_root() == Some(true) {
         return None;
     }
-    let who = who(pod, |container| container.context["runAsNonRoot"] != true)?;
+    let who = who(pod, |container| container.context.common().run_as_non_root() != Some(true))?;
     violation(REASON, format!("pod or {who} must set securityContext.runAsNonRoot=true"))
 }
 
 fn root_user(pod: &PodView<'_>) -> Option<Violation> {
-    let by = setters(pod, |context| context["runAsUser"] == 0)?;
+    let by = setters(pod, |context| context.run_as_user() == Some(0))?;
     violation("runAsUser=0", format!("{by} must not set runAsUser=0"))
 }
 
@@ -114,10 +112,10 @@ fn seccomp(pod: &PodView<'_>) -> Option<Violation> {
     if let Some(unconfined) = baseline::seccomp(pod) {
         return Some(unconfined);
     }
-    if seccomp_type(pod.context).is_string() {
+    if seccomp_type(pod.context.common()).is_some() {
         return None;
     }
-    let who = who(pod, |container| seccomp_type(container.context).is_null())?;
+    let who = who(pod, |container| seccomp_type(container.context.common()).is_none())?;
     let detail = format!(
         "pod or {who} must set securityContext.seccompProfile.type to \"RuntimeDefault\" or \"Localhost\""
     );

@@ -2,7 +2,7 @@
 
 use super::PodView;
 use super::view::Container;
-use serde_json::Value;
+use crate::pod::view::CommonSecurityContext;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -39,19 +39,22 @@ pub(super) fn containers<'p>(
     is_bad: impl Fn(Container<'p>) -> bool,
 ) -> Vec<&'p str> {
     let bad = pod.containers.iter().filter(|container| is_bad(**container));
-    bad.map(|container| container.fields["name"].as_str().unwrap_or_default()).collect()
+    bad.map(|container| container.fields.name().unwrap_or_default()).collect()
 }
 
-/// The same in words: `containers "a", "b"`; `None` if there are none.
+/// The containers for which something holds, in words: `containers "a", "b"`; `None` if there are none.
 pub(super) fn who<'p>(pod: &PodView<'p>, is_bad: impl Fn(Container<'p>) -> bool) -> Option<String> {
     let names = containers(pod, is_bad);
     (!names.is_empty()).then(|| named("container", &names))
 }
 
 /// Who sets something in a security context: `pod and container "a"`; `None` if nobody does.
-pub(super) fn setters<'p>(pod: &PodView<'p>, is_bad: impl Fn(&'p Value) -> bool) -> Option<String> {
-    let own = is_bad(pod.context).then(|| "pod".to_owned());
-    let others = who(pod, |container| is_bad(container.context));
+pub(super) fn setters<'p>(
+    pod: &PodView<'p>,
+    is_bad: impl Fn(CommonSecurityContext<'p>) -> bool,
+) -> Option<String> {
+    let own = is_bad(pod.context.common()).then(|| "pod".to_owned());
+    let others = who(pod, |container| is_bad(container.context.common()));
     let all: Vec<String> = own.into_iter().chain(others).collect();
     (!all.is_empty()).then(|| all.join(" and "))
 }
@@ -59,14 +62,9 @@ pub(super) fn setters<'p>(pod: &PodView<'p>, is_bad: impl Fn(&'p Value) -> bool)
 /// The texts in a field of all security contexts, of the pod and of its containers.
 pub(super) fn values<'p>(
     pod: &PodView<'p>,
-    read: impl Fn(&'p Value) -> &'p Value,
+    read: impl Fn(CommonSecurityContext<'p>) -> Option<&'p str>,
 ) -> BTreeSet<&'p str> {
-    let own = std::iter::once(pod.context);
-    let all = own.chain(pod.containers.iter().map(|container| container.context));
-    all.filter_map(|context| read(context).as_str()).collect()
-}
-
-/// The texts in a list.
-pub(super) fn texts(list: &Value) -> impl Iterator<Item = &str> {
-    list.as_array().into_iter().flatten().filter_map(Value::as_str)
+    let own = std::iter::once(pod.context.common());
+    let all = own.chain(pod.containers.iter().map(|container| container.context.common()));
+    all.filter_map(read).collect()
 }

@@ -12,6 +12,7 @@ use crate::access::{
 use crate::protocol::request::targets::TUNNEL_RELAY;
 use quorate_kinds::{NodeSelector, selects_node};
 use quorate_macros::async_impl;
+use quorate_resources::pod::view;
 use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -167,7 +168,7 @@ impl NodeAuthorizer {
             Err(error) if error.is_not_found() => return Ok(false),
             found => found?,
         };
-        let bound = found.pointer("/spec/nodeName").and_then(Value::as_str);
+        let bound = view::spec(&found).node_name();
         self.is(node, bound.unwrap_or_default()).await
     }
 

@@ -6,7 +6,7 @@
 
 use super::MIRROR;
 use futures::{FutureExt, StreamExt};
-use quorate_resources::pod::references;
+use quorate_resources::pod::{references, view};
 use quorate_resources::{Error, Excerpt, GroupKind, Object, ObjectKey, Objects, decode_unmanaged};
 use quorate_seams::sync::RwLock;
 use quorate_seams::timeout;
@@ -15,7 +15,6 @@ use quorate_store::{
     WatchStream,
 };
 use quorate_types::Revision;
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::future::Future;
 use std::time::Duration;
@@ -74,10 +73,7 @@ impl Edges {
     fn put(&mut self, pod: &Object) {
         let key = pod.key();
         self.remove(&key);
-        let node = pod.pointer("/spec/nodeName").and_then(Value::as_str).unwrap_or_default();
-        if node.is_empty() {
-            return;
-        }
+        let Some(node) = view::spec(pod).bound_node() else { return };
         let names = needs(pod);
         for name in &names {
             *self.named.entry(name.clone()).or_default().entry(node.to_owned()).or_default() += 1;
@@ -142,7 +138,7 @@ fn needs(pod: &Object) -> BTreeSet<String> {
 
 /// The service account of a pod.
 fn account(pod: &Object) -> &str {
-    let name = pod.pointer("/spec/serviceAccountName").and_then(Value::as_str);
+    let name = view::spec(pod).service_account_name();
     name.filter(|name| !name.is_empty()).unwrap_or("default")
 }
 

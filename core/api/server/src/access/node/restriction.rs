@@ -6,6 +6,7 @@ use crate::protocol::request::Target;
 use crate::protocol::response::Failure;
 use quorate_kinds::restore::UNCONFIRMED;
 use quorate_resources::pod::references;
+use quorate_resources::pod::view::{self, PodSpec, Volume, VolumeProjection};
 use quorate_resources::{Error, Metadata, Object, ObjectKey, OwnerReference};
 use serde_json::Value;
 
@@ -147,15 +148,16 @@ async fn pod_fault(
     node: NodeUser<'_>,
     pod: &Object,
 ) -> Result<Option<String>, Failure> {
-    let text = |pointer: &str| pod.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+    let spec = view::spec(pod);
+    let node_name = spec.node_name().unwrap_or_default();
     if !pod.metadata.annotations.contains_key(MIRROR) {
         return Ok(Some(format!("can only create mirror pods, with the annotation {MIRROR:?}")));
     }
-    if !nodes.is(node, text("/spec/nodeName")).await? {
+    if !nodes.is(node, node_name).await? {
         return Ok(Some("can only create pods with spec.nodeName set to itself".to_owned()));
     }
     let is_itself = |owner: &OwnerReference| {
-        owner.kind == "Node" && owner.name == text("/spec/nodeName") && !owner.block_owner_deletion
+        owner.kind == "Node" && owner.name == node_name && !owner.block_owner_deletion
     };
     if !pod.metadata.owner_references.iter().all(is_itself) {
         return Ok(Some("can only create pods with an owner reference set to itself".to_owned()));
@@ -164,35 +166,41 @@ async fn pod_fault(
         return Ok(Some("can not create pods with finalizers".to_owned()));
     }
     let named = references(pod).into_iter().next().map(|(kind, _)| kind.kind);
-    let mut accounts = ["/spec/serviceAccountName", "/spec/serviceAccount"].into_iter();
-    let account = accounts.any(|field| !text(field).is_empty());
+    let accounts = [spec.service_account_name(), spec.service_account()];
+    let account = accounts.into_iter().flatten().any(|name| !name.is_empty());
     let named = named.or_else(|| account.then(|| "ServiceAccount".to_owned()));
-    let named = named.or_else(|| other_reference(pod).map(str::to_owned));
+    let named = named.or_else(|| other_reference(spec).map(str::to_owned));
     Ok(named.map(|kind| format!("can not create pods that reference a {kind}")))
 }
 
 /// The kind of an object to which a pod refers in a way that [`references`] does not list.
-fn other_reference(pod: &Object) -> Option<&'static str> {
-    fn items(list: Option<&Value>) -> impl Iterator<Item = &Value> {
-        list.and_then(Value::as_array).into_iter().flatten()
-    }
-    const IN_VOLUMES: [(&str, &str); 6] = [
-        ("/azureFile/secretName", "Secret"),
-        ("/clusterTrustBundle", "ClusterTrustBundle"),
-        ("/csi", "CSIDriver"),
-        ("/glusterfs/endpoints", "Endpoints"),
-        ("/podCertificate", "PodCertificateRequest"),
-        ("/serviceAccountToken", "ServiceAccount"),
-    ];
-    if items(pod.pointer("/spec/resourceClaims")).next().is_some() {
+fn other_reference(spec: PodSpec<'_>) -> Option<&'static str> {
+    if spec.resource_claims().next().is_some() {
         return Some("ResourceClaim");
     }
-    let volumes = items(pod.pointer("/spec/volumes"));
-    let mut sources = volumes.flat_map(|it| items(it.pointer("/projected/sources")).chain([it]));
-    sources.find_map(|source| {
-        let is_set = |field: &str| source.pointer(field).is_some_and(|value| !value.is_null());
-        IN_VOLUMES.into_iter().find_map(|(field, kind)| is_set(field).then_some(kind))
+    spec.volumes().find_map(|volume| {
+        volume.projected().sources().find_map(of_projection).or_else(|| of_volume(volume))
     })
+}
+
+fn of_projection(source: VolumeProjection<'_>) -> Option<&'static str> {
+    [
+        ("ClusterTrustBundle", source.cluster_trust_bundle().is_set()),
+        ("PodCertificateRequest", source.pod_certificate().is_set()),
+        ("ServiceAccount", source.service_account_token().is_set()),
+    ]
+    .into_iter()
+    .find_map(|(kind, is_named)| is_named.then_some(kind))
+}
+
+fn of_volume(volume: Volume<'_>) -> Option<&'static str> {
+    [
+        ("Secret", volume.azure_file().secret_name().is_some()),
+        ("CSIDriver", volume.csi().is_set()),
+        ("Endpoints", volume.glusterfs().endpoints().is_some()),
+    ]
+    .into_iter()
+    .find_map(|(kind, is_named)| is_named.then_some(kind))
 }
 
 /// Whether the change of a claim concerns only the progress of its expansion.
