@@ -3,6 +3,7 @@
 mod restore;
 
 use crate::cluster::State;
+use quorate_resources::pod::view;
 use quorate_resources::{Object, Registry, decode_stored};
 use quorate_seams::Host;
 use quorate_store::{Event, EventKind};
@@ -132,7 +133,7 @@ pub(crate) fn phase(pod: &Object) -> &str {
 }
 
 pub(crate) fn has_ended(pod: &Object) -> bool {
-    matches!(phase(pod), "Succeeded" | "Failed")
+    view::status(pod).has_ended()
 }
 
 /// A number in an object; zero if it is left out.

@@ -9,6 +9,7 @@ use quorate_kinds::{Node, Pod};
 use quorate_macros::async_impl;
 use quorate_reconcile::queue::Outcome;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
+use quorate_resources::pod::view;
 use quorate_resources::{Change, DeleteOptions, Kind, Object, timestamp};
 use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
@@ -150,7 +151,7 @@ fn step(pod: &Object, behavior: impl FnOnce() -> PodBehavior, now: i64) -> Step 
     }
     let text = |pointer| pod.pointer(pointer).and_then(Value::as_str);
     let phase = text("/status/phase");
-    if matches!(phase, Some("Succeeded" | "Failed")) {
+    if view::status(pod).has_ended() {
         return Step::Nothing;
     }
     let observed = pod.pointer("/status/observedGeneration").and_then(Value::as_i64);

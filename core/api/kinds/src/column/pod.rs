@@ -4,6 +4,7 @@
 use super::text::{at, field, items, or_none, since};
 use super::{AGE, NAME};
 use crate::csi::has_condition;
+use quorate_resources::pod::view;
 use quorate_resources::{Column, Object, timestamp};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -29,7 +30,7 @@ fn status(pod: &Object) -> String {
     if pod.metadata.is_deleting() && own == "NodeLost" {
         return "Unknown".to_owned();
     }
-    if pod.metadata.is_deleting() && !matches!(phase, "Succeeded" | "Failed") {
+    if pod.metadata.is_deleting() && !view::status(pod).has_ended() {
         return "Terminating".to_owned();
     }
     let initialising = initialising(pod).map(|reason| format!("Init:{reason}"));

@@ -2,6 +2,7 @@
 
 use super::{SCALE, built_in, short, workload_kind};
 use crate::{NodeUsage, column, default, types, validate};
+use quorate_resources::pod::view;
 use quorate_resources::{KindInfo, Object};
 use quorate_types::name;
 use serde_json::Value;
@@ -154,9 +155,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
 
 /// The grace period of a pod that a node agent has to stop: it has a node and has not ended.
 fn pod_grace(pod: &Object) -> Option<i64> {
-    let text = |pointer| pod.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-    let ended = matches!(text("/status/phase"), "Succeeded" | "Failed");
-    if text("/spec/nodeName").is_empty() || ended {
+    if view::spec(pod).bound_node().is_none() || view::status(pod).has_ended() {
         return None;
     }
     let own = pod.pointer("/spec/terminationGracePeriodSeconds").and_then(Value::as_i64);

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use quorate_http::Monitored;
 use quorate_kinds::gate::{Gate, Tenant};
 use quorate_kinds::{Node, Pod};
+use quorate_resources::pod::view;
 use quorate_resources::{Error, Kind, Object, ObjectKey, Objects};
 use serde_json::Value;
 use std::fmt;
@@ -113,7 +114,7 @@ pub(crate) fn to_pod(
         let (kind, message) = (Pod::group_kind(), refusal.to_string());
         Error::Rejected { kind, key: key.clone(), code: 429, message }
     })?;
-    let has_ended = matches!(text("/status/phase"), "Succeeded" | "Failed");
+    let has_ended = view::status(pod).has_ended();
     Ok(PodAccess { key, has_ended, reach: reach.clone(), permit })
 }
 

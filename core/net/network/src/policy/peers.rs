@@ -9,6 +9,7 @@ use quorate_kinds::k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use quorate_kinds::{LabelSelector, NetworkPolicy, Pod, label_selector};
 use quorate_reconcile::Snapshot;
 use quorate_resources::derived::{Aggregate, LabelIndex, Multimap};
+use quorate_resources::pod::view;
 use quorate_resources::{Object, Typed};
 use quorate_types::{ObjectKey, Requirement, Selector};
 use serde_json::Value;
@@ -91,7 +92,7 @@ fn text<'o>(pod: &'o Object, pointer: &str) -> Option<&'o str> {
 /// Whether a pod has or will have a network of its own.
 fn has_network(pod: &Object) -> bool {
     let on_host = pod.pointer("/spec/hostNetwork").and_then(Value::as_bool) == Some(true);
-    !on_host && !matches!(text(pod, "/status/phase"), Some("Succeeded" | "Failed"))
+    !on_host && !view::status(pod).has_ended()
 }
 
 /// Of two ports with one name, the first counts.

@@ -6,6 +6,7 @@
 use crate::table::Protocol;
 use quorate_reconcile::{CacheChange, Snapshot, index};
 use quorate_resources::Object;
+use quorate_resources::pod::view;
 use quorate_types::ObjectKey;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -63,7 +64,7 @@ impl HostPorts {
 
 fn read(pod: &Object) -> Vec<HostPort> {
     let text = |path: &str| pod.pointer(path).and_then(Value::as_str);
-    let ended = matches!(text("/status/phase"), Some("Succeeded" | "Failed"));
+    let ended = view::status(pod).has_ended();
     let address = text("/status/podIP").and_then(|ip| ip.parse::<Ipv4Addr>().ok());
     let own = address.filter(|ip| !ip.is_loopback());
     let (Some(ip), Some(node), false) = (own, text("/spec/nodeName"), ended) else {

@@ -7,6 +7,7 @@ use crate::lifecycle::env::{CachedSources, check_synced};
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use quorate_kinds::{NodeSelector, selects_node};
 use quorate_resources::Object;
+use quorate_resources::pod::view;
 use quorate_types::{ContextError, ErrorContext, GroupKind, ObjectKey, Uid};
 use serde_json::Value;
 use std::sync::Arc;
@@ -103,7 +104,7 @@ impl CachedSources<'_> {
         let Some(snapshot) = self.snapshot else { return Vec::new() };
         let pods = snapshot.objects_in(&GroupKind::new("", "Pod"), self.namespace);
         let others = pods.filter(|other| {
-            let ended = matches!(text(other, "/status/phase"), Some("Succeeded" | "Failed"));
+            let ended = view::status(other).has_ended();
             let own = other.metadata.uid.as_ref().map(Uid::as_str) == pod.metadata.uid.as_deref();
             !ended && !own
         });

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{BoxStream, iter, try_unfold};
 use hyper::Method;
+use quorate_resources::pod::view;
 use quorate_resources::{GroupKind, Object, ObjectKey, timestamp};
 use quorate_seams::{Seams, SharedClock};
 use serde_json::Value;
@@ -283,8 +284,7 @@ impl Follow {
 
     async fn runs(&self) -> io::Result<bool> {
         let Some(pod) = self.pod().await? else { return Ok(false) };
-        let phase = pod.pointer("/status/phase").and_then(Value::as_str);
-        Ok(!matches!(phase, Some("Succeeded" | "Failed")))
+        Ok(!view::status(&pod).has_ended())
     }
 }
 

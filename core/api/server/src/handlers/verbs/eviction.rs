@@ -10,6 +10,7 @@ use super::{Context, delete};
 use crate::protocol::response::{Failure, Reply, reply};
 use quorate_kinds::csi::has_condition;
 use quorate_kinds::{LabelSelector, PodDisruptionBudget, label_selector};
+use quorate_resources::pod::view;
 use quorate_resources::{
     Change, DeleteOptions, Error, GroupKind, Kind, Object, ObjectKey, Objects, PartRequest,
     Selector, timestamp,
@@ -103,7 +104,7 @@ fn is_meant(pod: &Object, options: &DeleteOptions) -> bool {
 
 /// Whether the pod has ended or is being deleted: it cannot be disrupted any more.
 fn is_over(pod: &Object) -> bool {
-    pod.metadata.is_deleting() || matches!(text(pod, "/status/phase"), "Succeeded" | "Failed")
+    pod.metadata.is_deleting() || view::status(pod).has_ended()
 }
 
 /// Sets the condition with the reason for the deletion, unless the pod has it already.
@@ -129,8 +130,7 @@ async fn marked(objects: &Objects, pod: Arc<Object>) -> Result<Arc<Object>, Fail
 
 /// Pods that have ended, have not started or are being deleted are not protected by budgets.
 fn is_protected(pod: &Object) -> bool {
-    let phase = text(pod, "/status/phase");
-    !pod.metadata.is_deleting() && !matches!(phase, "Succeeded" | "Failed" | "Pending" | "")
+    !is_over(pod) && !matches!(view::status(pod).phase(), None | Some("Pending" | ""))
 }
 
 async fn budgets(objects: &Objects, pod: &Object) -> Result<Vec<Arc<Object>>, Failure> {

@@ -21,7 +21,7 @@ use crate::lifecycle::status_manager::MIRROR;
 use fit::{Shortage, requests};
 use quorate_reconcile::index;
 use quorate_resources::Object;
-use quorate_resources::pod::{PendingResize, allocated_spec};
+use quorate_resources::pod::{PendingResize, allocated_spec, view};
 use quorate_seams::sync::Mutex;
 use quorate_types::{Quantity, Uid};
 use serde_json::Value;
@@ -174,7 +174,7 @@ fn has_started(pod: &Object) -> bool {
 }
 
 fn has_ended(pod: &Object) -> bool {
-    matches!(pod.pointer("/status/phase").and_then(Value::as_str), Some("Succeeded" | "Failed"))
+    view::status(pod).has_ended()
 }
 
 fn is_scheduled(pod: &Object) -> bool {
