@@ -1,7 +1,7 @@
 //! The rules of the baseline level. They forbid what is known to let a pod take over its node.
 
 use super::words::{Violation, containers, named, quoted, setters, values, violation, who};
-use super::{Level, PodView, Rule};
+use super::{Level, PodView, Rule, Versions};
 use crate::pod::view::{
     CommonSecurityContext, Container, ContainerPort, Named, SecurityContext, Volume,
 };
@@ -15,7 +15,8 @@ pub(super) const RULES: &[Rule] = &[
     rule(host_ports),
     rule(hosts_of_probes),
     rule(privileged),
-    rule(proc_mount),
+    Rule { versions: Versions::WithoutUserNamespaces, ..rule(proc_mount) },
+    Rule { versions: Versions::WithUserNamespaces, ..covered(proc_mount_with_host_users) },
     Rule { of_processes: true, ..rule(process) },
     rule(se_linux),
     covered(seccomp),
@@ -24,7 +25,13 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 const fn rule(broken_by: fn(&PodView<'_>) -> Option<Violation>) -> Rule {
-    Rule { level: Level::Baseline, covered: false, of_processes: false, broken_by }
+    Rule {
+        level: Level::Baseline,
+        covered: false,
+        of_processes: false,
+        versions: Versions::All,
+        broken_by,
+    }
 }
 
 const fn covered(broken_by: fn(&PodView<'_>) -> Option<Violation>) -> Rule {
@@ -183,7 +190,11 @@ fn privileged(pod: &PodView<'_>) -> Option<Violation> {
     violation("privileged", format!("{who} must not set securityContext.privileged=true"))
 }
 
-fn proc_mount(pod: &PodView<'_>) -> Option<Violation> {
+fn proc_mount_with_host_users(pod: &PodView<'_>) -> Option<Violation> {
+    if pod.has_own_users() { None } else { proc_mount(pod) }
+}
+
+pub(super) fn proc_mount(pod: &PodView<'_>) -> Option<Violation> {
     let who = who(pod, |container| unmasked(container.context).is_some())?;
     let mounts = pod.containers.iter().filter_map(|container| unmasked(container.context));
     let mounts = quoted(mounts.collect::<BTreeSet<_>>());
