@@ -24,10 +24,12 @@ pub(super) async fn review(
         return namespace(caller, new, old).await;
     }
     let Some(pod) = PodView::of(new) else { return Ok(()) };
-    let same_spec = old.is_some_and(|old| old.body.get("spec") == new.body.get("spec"));
-    let Some(namespace) = new.metadata.namespace.as_deref().filter(|_| !same_spec) else {
+    let Some(namespace) = new.metadata.namespace.as_deref() else { return Ok(()) };
+    // A PodTemplate has no `spec`.
+    let part = if new.kind == "PodTemplate" { "template" } else { "spec" };
+    if old.is_some_and(|old| old.body.get(part) == new.body.get(part)) {
         return Ok(());
-    };
+    }
     let policy = caller.objects.pod_security(namespace).await?;
     let audited = policy.audit.violation(&pod);
     let warned = if new.kind == "Pod" && policy.enforce.implies(&policy.warn) {

@@ -202,6 +202,27 @@ async fn pods_that_break_an_audited_standard_are_created_and_logged() {
     assert!(violations.starts_with("would violate PodSecurity \"baseline:latest\": "), "{event}");
 }
 
+#[tokio::test]
+async fn a_changed_pod_template_is_judged_again() {
+    const TEMPLATES: &str = "/api/v1/namespaces/shop/podtemplates";
+    let mut world = World::new().await;
+    let log = AuditFile::attach(&mut world.api, json!([{ "level": "Metadata" }]));
+    let labels = json!({ "pod-security.kubernetes.io/audit": "baseline" });
+    let metadata = json!({ "name": "shop", "labels": labels });
+    let space = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
+    create(&world.objects, space).await;
+    let spec = json!({ "containers": [{ "name": "web", "image": "web" }] });
+    let template = json!({ "metadata": { "name": "web" }, "template": { "spec": spec } });
+    let (code, mut stored) = world.ask("root", "POST", TEMPLATES, template).await;
+    assert_eq!(code, 201, "{stored}");
+    stored["template"]["spec"]["hostPID"] = json!(true);
+    let (code, answer) = world.ask("root", "PUT", &format!("{TEMPLATES}/web"), stored).await;
+    assert_eq!(code, 200, "{answer}");
+    let event = log.last();
+    let violations = &event["annotations"]["pod-security.kubernetes.io/audit-violations"];
+    assert!(violations.as_str().unwrap_or_default().contains("hostPID=true"), "{event}");
+}
+
 type BodyFrame = Result<Frame<Bytes>, Infallible>;
 
 /// A request whose body never arrives.
