@@ -3,7 +3,7 @@
 use crate::Request;
 use crate::client::refusal;
 use crate::error::{Error, Result};
-use quorate_api_client::{Channel, ClientOptions, JoinToken};
+use quorate_api_client::{CertificateFault, Channel, ClientOptions, JoinToken};
 use quorate_seams::SharedClock;
 use serde_json::Value;
 use std::time::Duration;
@@ -53,17 +53,19 @@ impl JoinTarget {
                     }
                     _ => return Err(refusal(&body)),
                 },
-                Err(lost) if lost.reason.contains("UnknownIssuer") => {
-                    return Err(Error::other(format!(
-                        "{} is not a server of the cluster that made the token",
-                        lost.server
-                    )));
-                }
-                Err(lost) if lost.reason.contains("certificate") => return Err(Error::other(lost)),
-                Err(lost) => Error::other(format!(
-                    "{lost}. If that server has several network cards, start it with `--advertise` and its address in \
-                     the network of this machine, and join there"
-                )),
+                Err(lost) => match self.channel.certificate_fault() {
+                    Some(CertificateFault::UnknownIssuer) => {
+                        return Err(Error::other(format!(
+                            "{} is not a server of the cluster that made the token",
+                            lost.server
+                        )));
+                    }
+                    Some(_) => return Err(Error::other(lost)),
+                    None => Error::other(format!(
+                        "{lost}. If that server has several network cards, start it with `--advertise` and its address in \
+                         the network of this machine, and join there"
+                    )),
+                },
             };
             if self.clock.now() >= give_up {
                 return Err(failure);

@@ -4,7 +4,7 @@ use crate::connection::{self, Connection, Connector, INCARNATION, Sender};
 use crate::route::race;
 use crate::server::Server;
 use crate::upload::Upload;
-use crate::{Call, ClientIdentity, ClientOptions, OptionsError, Route, Trust};
+use crate::{Call, CertificateFault, ClientIdentity, ClientOptions, OptionsError, Route, Trust};
 use futures::FutureExt;
 use http_body_util::{BodyExt, Collected, Limited};
 use hyper::body::Incoming;
@@ -62,6 +62,8 @@ struct Shared {
     /// The URLs of the configured servers, and of those that were learned.
     urls: watch::Sender<Vec<String>>,
     fence: Arc<Fence>,
+    /// The result of the latest attempt to connect. It is not in `state`, which is locked during an attempt.
+    certificate_fault: quorate_seams::sync::Mutex<Option<CertificateFault>>,
 }
 
 /// The current server, and the connections to it.
@@ -147,7 +149,10 @@ impl Channel {
     fn of(options: ClientOptions, connector: Connector, fence: Arc<Fence>) -> Self {
         let state = Mutex::new(State { servers: options.servers.clone(), ..State::default() });
         let urls = watch::Sender::new(options.servers.iter().map(Server::to_string).collect());
-        Self { shared: Arc::new(Shared { options, connector, state, urls, fence }) }
+        let certificate_fault = quorate_seams::sync::Mutex::new(None);
+        Self {
+            shared: Arc::new(Shared { options, connector, state, urls, fence, certificate_fault }),
+        }
     }
 
     /// A channel with the same credentials that dials just one server, and speaks HTTP/1.1 for [`Self::upgrade`].
@@ -203,6 +208,13 @@ impl Channel {
     #[must_use]
     pub fn incarnation(&self) -> &Fence {
         &self.shared.fence
+    }
+
+    /// Why the latest attempt to connect has refused the certificate of a server; `None` if it has succeeded, or has
+    /// failed for another reason. Ask this after an [`Unanswered`], instead of reading its text.
+    #[must_use]
+    pub fn certificate_fault(&self) -> Option<CertificateFault> {
+        *self.shared.certificate_fault.lock()
     }
 
     pub(crate) fn clock(&self) -> &SharedClock {
@@ -331,6 +343,7 @@ impl Channel {
         }
         let errors = match race(&**self.clock(), attempts).await {
             Ok((skipped, connection)) => {
+                *self.shared.certificate_fault.lock() = None;
                 (0..skipped).for_each(|_| state.next());
                 return Ok(state.insert(connection, identity));
             }
@@ -339,6 +352,7 @@ impl Channel {
         // A server whose certificate is refused tells more than those that are gone.
         let told = errors.iter().rposition(|error| error.kind() == ErrorKind::InvalidData);
         let told = told.unwrap_or(errors.len() - 1);
+        *self.shared.certificate_fault.lock() = CertificateFault::of(&errors[told]);
         let (server, reason) = (servers[told].to_string(), errors[told].to_string());
         let failed = Unanswered { server, reason, sent: false };
         if errors.iter().any(|error| error.kind() == ErrorKind::TimedOut) {

@@ -3,7 +3,7 @@
 use crate::route::{Dialling, race};
 use crate::server::{NEEDS_TLS, Server, is_loopback};
 use crate::upload::Upload;
-use crate::{Call, ClientOptions, Route};
+use crate::{Call, CertificateFault, ClientOptions, Route};
 use futures::FutureExt;
 use hyper::body::Incoming;
 use hyper::header::{
@@ -13,7 +13,7 @@ use hyper::header::{
 use hyper::{Request, Response};
 use quorate_http::{Io, Monitored, allowance};
 use quorate_seams::{SharedClock, timeout};
-use quorate_types::Revision;
+use quorate_types::{ContextError, Revision};
 use rustls::ClientConfig;
 use std::io;
 use std::sync::Arc;
@@ -49,9 +49,7 @@ impl Connector {
         for route in &self.routes {
             attempts.push((route.head_start, self.handshake(server, (route.dial)()).boxed()));
         }
-        race(&*self.clock, attempts).await.map(|(_, connection)| connection).map_err(|errors| {
-            io::Error::other(errors.iter().map(io::Error::to_string).collect::<Vec<_>>().join("; "))
-        })
+        race(&*self.clock, attempts).await.map(|(_, connection)| connection).map_err(of_all_routes)
     }
 
     async fn dial(&self, server: &Server) -> io::Result<Box<dyn Io>> {
@@ -83,6 +81,16 @@ impl Connector {
             || io::Error::new(io::ErrorKind::TimedOut, format!("no connection within {limit:.0?}"));
         timeout(&*self.clock, limit, step).await.ok_or_else(late)?
     }
+}
+
+/// One error with the texts of all routes. If a certificate was refused on one of them, that is its source.
+fn of_all_routes(errors: Vec<io::Error>) -> io::Error {
+    let texts: Vec<String> = errors.iter().map(io::Error::to_string).collect();
+    let all = ContextError::new(texts.join("; "));
+    io::Error::other(match errors.into_iter().find(|error| CertificateFault::of(error).is_some()) {
+        Some(refused) => all.with_source(refused),
+        None => all,
+    })
 }
 
 /// Sends a request, and waits for the head of the response.

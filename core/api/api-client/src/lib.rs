@@ -25,6 +25,7 @@
 //! ```
 
 mod call;
+mod certificate;
 mod channel;
 mod client;
 mod connection;
@@ -42,6 +43,7 @@ mod upload;
 mod watch;
 
 pub use call::Call;
+pub use certificate::CertificateFault;
 pub use channel::{Channel, Unanswered};
 pub use client::Client;
 pub use download::Download;

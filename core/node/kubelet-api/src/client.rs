@@ -204,8 +204,9 @@ impl NodeClient {
         F: Future<Output = Result<T, Unanswered>>,
     {
         let expected = certificate_of(&self.cache.snapshot(), node);
-        let lost = match request(self.channel(node)?).await {
-            Err(lost) if !lost.sent && lost.reason.contains("invalid peer certificate") => lost,
+        let channel = self.channel(node)?;
+        let lost = match request(channel.clone()).await {
+            Err(lost) if !lost.sent && channel.certificate_fault().is_some() => lost,
             outcome => return outcome.map_err(|lost| NodeError::new(node, lost)),
         };
         let is_new = |all: &Snapshot| (certificate_of(all, node) != expected).then_some(());

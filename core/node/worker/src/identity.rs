@@ -176,7 +176,7 @@ impl Identity {
                     break;
                 }
                 Err(error @ ObjectError::Store(_)) => {
-                    retry_log.warn(&error);
+                    retry_log.warn(client, &error);
                     clock.sleep(RETRY_INTERVAL).await;
                 }
                 Err(error) => return Err(failed(&self.0.name, error)),
@@ -211,7 +211,7 @@ impl Identity {
             // A node that returns must find out soon that it was deleted.
             let is_urgent = holds && matches!(outcome, Ok(()) | Err(ObjectError::Store(_)));
             if let Err(error) = outcome {
-                retry_log.warn(&error);
+                retry_log.warn(&client, &error);
             }
             clock.sleep(if is_urgent { CHECK_INTERVAL } else { BACKGROUND_RETRY_INTERVAL }).await;
         }

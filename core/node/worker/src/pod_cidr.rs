@@ -49,7 +49,7 @@ pub(crate) async fn assigned(
         match ask.await {
             Ok(found) => break found,
             Err(error @ ObjectError::Store(_)) => {
-                retry_log.warn(&error);
+                retry_log.warn(client, &error);
                 seams.clock.sleep(RETRY_INTERVAL).await;
             }
             Err(error) => return Err(failed(name, error)),

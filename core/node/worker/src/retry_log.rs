@@ -1,5 +1,6 @@
 //! Logs why a node has to wait for its servers.
 
+use quorate_api_client::{CertificateFault, Client};
 use quorate_resources::Error;
 use quorate_seams::{Monotonic, SharedClock};
 use std::time::Duration;
@@ -18,25 +19,26 @@ impl RetryLog {
         Self { clock: clock.clone(), last: None }
     }
 
-    pub(crate) fn warn(&mut self, error: &Error) {
+    /// Logs the error of a request of this client.
+    pub(crate) fn warn(&mut self, client: &Client, error: &Error) {
         let now = self.clock.now();
         if self.last.is_none_or(|last| now - last >= LOG_INTERVAL) {
-            tracing::warn!("no server accepts this node, retrying: {}", explain(error));
+            let reason = explain(error, client.channel().certificate_fault());
+            tracing::warn!("no server accepts this node, retrying: {reason}");
             self.last = Some(now);
         }
     }
 }
 
 /// Adds a remedy to TLS errors that do not explain themselves.
-fn explain(error: &Error) -> String {
-    let text = error.to_string();
-    if text.contains("UnknownIssuer") {
-        return format!(
-            "{text} (the server has another authority than the join token: use a join token of this cluster)"
-        );
+fn explain(error: &Error, fault: Option<CertificateFault>) -> String {
+    match fault {
+        Some(CertificateFault::UnknownIssuer) => format!(
+            "{error} (the server has another authority than the join token: use a join token of this cluster)"
+        ),
+        Some(CertificateFault::OutOfDate) => {
+            format!("{error} (check the clocks of this machine and of the server)")
+        }
+        _ => error.to_string(),
     }
-    if text.contains("certificate expired") || text.contains("certificate not valid yet") {
-        return format!("{text} (check the clocks of this machine and of the server)");
-    }
-    text
 }

@@ -1,6 +1,6 @@
 //! The requests with which servers ask each other for their incarnations.
 
-use quorate_api_client::{Call, Channel, ClientOptions, Fingerprint, Trust};
+use quorate_api_client::{Call, CertificateFault, Channel, ClientOptions, Fingerprint, Trust};
 use quorate_embedded::{ServerClient, Unanswered};
 use quorate_macros::async_impl;
 use quorate_seams::SharedClock;
@@ -21,12 +21,15 @@ impl ServerClient for HttpServerClient {
         let channel = ClientOptions::new([url])
             .and_then(|options| Channel::new(options.trust(trust), self.0.clone()));
         let call = Call::post("/maintenance/join", request.to_string()).timeout(RESPONSE_TIMEOUT);
-        match channel.or(Err(Unanswered::Unreachable))?.ask(&call).await {
+        let channel = channel.or(Err(Unanswered::Unreachable))?;
+        match channel.ask(&call).await {
             Ok((status, body)) if status.is_success() => {
                 serde_json::from_slice(&body).or(Err(Unanswered::Refused))
             }
             Ok(_) => Err(Unanswered::Refused),
-            Err(lost) if lost.reason.contains("UnknownIssuer") => Err(Unanswered::Untrusted),
+            Err(_) if channel.certificate_fault() == Some(CertificateFault::UnknownIssuer) => {
+                Err(Unanswered::Untrusted)
+            }
             Err(lost) if lost.sent => Err(Unanswered::Silent),
             Err(_) => Err(Unanswered::Unreachable),
         }

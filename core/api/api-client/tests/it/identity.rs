@@ -1,7 +1,10 @@
 //! Client certificates and tokens.
 
 use crate::world::{World, any, map};
-use quorate_api_client::{Call, Channel, ClientIdentity, ClientOptions};
+use quorate_api_client::{
+    Call, CertificateFault, Channel, ClientIdentity, ClientOptions, Fingerprint, Route, Trust,
+};
+use quorate_http::Io;
 use quorate_seams::SystemClock;
 use quorate_server::access::{Access, Certificates, User};
 use quorate_server::pki::Authority;
@@ -10,6 +13,7 @@ use quorate_test_support::netns;
 use std::io::Read;
 use std::net::TcpListener;
 use std::sync::Arc;
+use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_certificate_is_replaced_without_another_client() {
@@ -74,4 +78,29 @@ async fn plain_http_to_a_tls_server_names_https() {
     let options = ClientOptions::new([format!("http://{}", server.address())]).unwrap();
     let lost = world.client_with(options).channel().ask(&Call::get("/version")).await.unwrap_err();
     assert!(lost.reason.contains("needs https://"), "{lost}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_channel_tells_why_it_refuses_a_certificate() {
+    let world = World::new().await;
+    let server = world.server(any()).await;
+    let address = server.address();
+    let options = ClientOptions::new([format!("https://{address}")]).unwrap();
+    let call = Call::get("/version");
+
+    let trusting = world.client(&[&server]);
+    trusting.channel().ask(&call).await.unwrap();
+    assert_eq!(trusting.channel().certificate_fault(), None);
+
+    let options = options.trust(Trust::Certificate(Fingerprint::of(b"another cluster")));
+    let broken = Route::new(Duration::ZERO, || async { Err(std::io::Error::other("no tunnel")) });
+    let direct = Route::new(Duration::ZERO, move || async move {
+        let stream: Box<dyn Io> = Box::new(tokio::net::TcpStream::connect(address).await?);
+        Ok(stream)
+    });
+    for routes in [Vec::new(), vec![broken, direct]] {
+        let channel = Channel::with_routes(options.clone(), SystemClock::shared(), routes).unwrap();
+        assert!(!channel.ask(&call).await.unwrap_err().sent);
+        assert_eq!(channel.certificate_fault(), Some(CertificateFault::UnknownIssuer));
+    }
 }
