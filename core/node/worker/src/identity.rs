@@ -11,7 +11,7 @@ mod credentials;
 
 use crate::Error;
 use crate::error::{Cause, failed};
-use crate::remote::ask;
+use crate::remote::{PostError, ask, post};
 use crate::retry_log::RetryLog;
 use credentials::{Credentials, is_of_server};
 use quorate_api_client::{Client, ClientIdentity, Fingerprint};
@@ -37,8 +37,6 @@ const FILE: &str = "node.pem";
 const REQUESTS: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
 const REVIEWS: &str = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
 const SIGNER: &str = "kubernetes.io/kube-apiserver-client-kubelet";
-/// How servers begin their refusal of the certificate of a deleted node. Others, as that of an expired one, stop no pod.
-const NODE_DELETED: &str = "the certificate has ended with its node";
 
 /// Certificates are valid for a year, and are renewed when a fifth of that is left.
 const RENEW_BEFORE: Duration = Duration::from_secs(73 * 86_400);
@@ -222,15 +220,17 @@ impl Identity {
     pub(crate) async fn ensure_accepted(&self, client: &Client) -> Result<(), ObjectError> {
         let own = format!("system:node:{}", self.0.name);
         let object = (GroupKind::new("", "Node"), ObjectKey::cluster(self.0.name.as_str()));
-        let user = match ask(client, REVIEWS, &SelfSubjectReview::default(), object).await {
+        let review = SelfSubjectReview::default();
+        let answer: Result<SelfSubjectReview, _> =
+            post(client, REVIEWS.to_owned(), &review, object).await;
+        let user = match answer {
             Ok(answer) => answer.status.and_then(|status| status.user_info?.username),
-            Err(ObjectError::Denied { reason, .. }) if reason.starts_with(NODE_DELETED) => {
-                return self.rejoin(client).await;
-            }
-            Err(ObjectError::Denied { .. }) => None,
+            Err(PostError { is_node_deleted: true, .. }) => return self.rejoin(client).await,
+            // Other refusals, such as that of an expired certificate, stop no pod.
+            Err(PostError { error: ObjectError::Denied { .. }, .. }) => None,
             // Servers of an earlier release cannot tell.
-            Err(error) if error.is_not_found() => return Ok(()),
-            Err(error) => return Err(error),
+            Err(PostError { error, .. }) if error.is_not_found() => return Ok(()),
+            Err(PostError { error, .. }) => return Err(error),
         };
         if user == Some(own) {
             self.set_deleted(false);

@@ -99,7 +99,7 @@ impl ControlPlane for Remote {
         let path = format!("/api/v1/namespaces/{namespace}/pods/{}/keyvalue", pod.name);
         let answer =
             post(&self.client, path, &request, (GroupKind::new("", "Pod"), pod.clone())).await;
-        answer.unwrap_or_else(|error| Err(keyvalue::Error::unavailable(error)))
+        answer.unwrap_or_else(|failed| Err(keyvalue::Error::unavailable(failed.error)))
     }
 
     fn issues_tokens(&self) -> bool {
@@ -131,16 +131,30 @@ pub(crate) async fn ask<T: Serialize + DeserializeOwned>(
     request: &T,
     object: (GroupKind, ObjectKey),
 ) -> Result<T, Error> {
-    post(client, path.into(), request, object).await
+    post(client, path.into(), request, object).await.map_err(|failed| failed.error)
 }
 
-/// The same for an answer of any type.
-async fn post<T: DeserializeOwned>(
+/// Why [`post`] has failed.
+#[derive(Debug)]
+pub(crate) struct PostError {
+    pub(crate) error: Error,
+    /// Whether the server has refused the certificate because its node was deleted.
+    pub(crate) is_node_deleted: bool,
+}
+
+impl From<Error> for PostError {
+    fn from(error: Error) -> Self {
+        Self { error, is_node_deleted: false }
+    }
+}
+
+/// Posts a request whose answer may have any type. Errors name the given object.
+pub(crate) async fn post<T: DeserializeOwned>(
     client: &Client,
     path: String,
     request: &impl Serialize,
     (kind, key): (GroupKind, ObjectKey),
-) -> Result<T, Error> {
+) -> Result<T, PostError> {
     let malformed = |error: serde_json::Error| Error::Malformed {
         what: path.clone(),
         message: error.to_string(),
@@ -150,14 +164,41 @@ async fn post<T: DeserializeOwned>(
     let unavailable = |reason: String| Error::Store(StoreError::unavailable(reason));
     let (status, answer) = answer.map_err(|lost| unavailable(lost.to_string()))?;
     if status.is_success() {
-        return serde_json::from_slice(&answer).map_err(malformed);
+        return Ok(serde_json::from_slice(&answer).map_err(malformed)?);
     }
     let details: Value = serde_json::from_slice(&answer).unwrap_or_default();
     let reason = details.get("message").and_then(Value::as_str).map(str::to_owned);
     let reason = reason.unwrap_or_else(|| format!("the server responded with status {status}"));
-    Err(match status.as_u16() {
+    let error = match status.as_u16() {
         404 => Error::NotFound { kind, key },
         429 | 500.. => unavailable(reason),
         _ => Error::Denied { kind, key, reason },
-    })
+    };
+    Err(PostError { error, is_node_deleted: is_node_deleted(&details) })
+}
+
+/// Whether a `Status` refuses the certificate of a deleted node.
+fn is_node_deleted(status: &Value) -> bool {
+    if let Some(causes) = status["details"]["causes"].as_array() {
+        return causes.iter().any(|cause| cause["reason"] == "NodeDeleted");
+    }
+    // Servers of release 0.3 give no cause, only this text.
+    let message = status["message"].as_str().unwrap_or_default();
+    message.starts_with("the certificate has ended with its node")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_node_deleted;
+    use serde_json::json;
+
+    #[test]
+    fn a_deleted_node_is_known_by_the_cause_or_by_the_text_of_an_older_server() {
+        let text = "the certificate has ended with its node \"a\", which was deleted";
+        let with_cause = |message: &str, reason: &str| json!({ "message": message, "details": { "causes": [{ "reason": reason }] } });
+        assert!(is_node_deleted(&with_cause("other words", "NodeDeleted")));
+        assert!(!is_node_deleted(&with_cause(text, "Other")));
+        assert!(is_node_deleted(&json!({ "message": text, "details": { "name": "a" } })));
+        assert!(!is_node_deleted(&json!({ "message": "Unauthorized" })));
+    }
 }

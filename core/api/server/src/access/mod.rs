@@ -295,8 +295,7 @@ impl Access {
                 let AuthenticateError::NodeDeleted { name } = error else {
                     return Err(Failure::Unauthorized);
                 };
-                let (kind, key) = (GroupKind::new("", "Node"), ObjectKey::cluster(name));
-                Err(Error::Rejected { kind, key, code: 401, message }.into())
+                Err(Failure::NodeDeleted { name, message })
             }
         }
     }

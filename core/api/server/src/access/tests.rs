@@ -74,6 +74,30 @@ async fn bad_credentials_never_make_somebody_anonymous() {
 }
 
 #[derive(Debug)]
+struct OfDeletedNode;
+
+#[quorate_macros::async_impl]
+impl Authenticator for OfDeletedNode {
+    async fn authenticate(
+        &self,
+        _: &Credentials,
+    ) -> Result<Option<Authenticated>, AuthenticateError> {
+        Err(AuthenticateError::NodeDeleted { name: "a".to_owned() })
+    }
+}
+
+#[tokio::test]
+async fn the_refusal_of_a_deleted_node_has_a_cause_and_the_text_that_older_agents_know() {
+    let access = Access::new().with_authenticator(Arc::new(OfDeletedNode));
+    let failure = access.identify(&Credentials::token("a")).await.err().unwrap();
+    let status = failure.status(&quorate_kinds::registry());
+    assert_eq!(status["code"], 401);
+    assert_eq!(status["details"]["causes"][0]["reason"], "NodeDeleted");
+    let message = status["message"].as_str().unwrap();
+    assert!(message.starts_with("the certificate has ended with its node"), "{message}");
+}
+
+#[derive(Debug)]
 struct Careless;
 
 #[quorate_macros::async_impl]

@@ -64,6 +64,14 @@ pub(crate) enum Failure {
     /// The request is not authenticated.
     #[error("Unauthorized")]
     Unauthorized,
+    /// The certificate is that of a deleted node. Its agent then joins again, or stops its pods.
+    #[error("{message}")]
+    NodeDeleted {
+        /// The name of the node.
+        name: String,
+        /// The error message.
+        message: String,
+    },
     /// The user may not perform the action.
     #[error("{}", forbidden_message(user, action, reason))]
     Forbidden {
@@ -131,7 +139,7 @@ impl Failure {
             Self::Internal(_) => (500, "InternalError"),
             Self::Untyped(_) => (500, ""),
             Self::Apply(_) => (409, "Conflict"),
-            Self::Unauthorized => (401, "Unauthorized"),
+            Self::Unauthorized | Self::NodeDeleted { .. } => (401, "Unauthorized"),
             Self::Forbidden { .. } => (403, "Forbidden"),
         }
     }
@@ -170,6 +178,9 @@ impl Failure {
             Self::Future { .. } => json!({
                 "causes": [{ "reason": "ResourceVersionTooLarge", "message": "Too large resource version" }],
                 "retryAfterSeconds": 1,
+            }),
+            Self::NodeDeleted { name, message } => json!({
+                "kind": "nodes", "name": name, "causes": [{ "reason": "NodeDeleted", "message": message }],
             }),
             Self::Busy => json!({ "retryAfterSeconds": 1 }),
             Self::Forbidden { action, .. } => forbidden_details(action),
