@@ -15,7 +15,7 @@ use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, Task, spawn};
 use quorate_store::{
     Certainty, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore,
-    Status, Store, Txn, TxnResponse, WatchRequest, WatchStream,
+    Status, Store, Txn, TxnResponse, Unavailability, WatchRequest, WatchStream,
 };
 use quorate_types::{LeaseId, MemberId, Revision, Term};
 use std::collections::BTreeMap;
@@ -297,7 +297,7 @@ impl Proposer for FailoverStore {
             let (proposer, command) =
                 (self.members.lock().proposers.get(&id).cloned(), command.clone());
             async move {
-                let stopped = || Error::unavailable("the member has stopped");
+                let stopped = || Unavailability::Stopped.error();
                 proposer.ok_or_else(stopped)?.propose(machine, command).await
             }
         })

@@ -1,6 +1,6 @@
 //! Converts store errors to etcd's status codes and texts, which clients compare.
 
-use quorate_store::{AuthError, Error};
+use quorate_store::{AuthError, Error, Unavailability};
 use tonic::{Code, Status};
 
 pub(crate) const EMPTY_KEY: &str = "etcdserver: key is not provided";
@@ -48,7 +48,7 @@ pub(crate) fn status(error: Error) -> Status {
         Error::Invalid { reason } => {
             return Status::invalid_argument(format!("etcdserver: {reason}"));
         }
-        Error::Unavailable { reason, .. } => return unavailable(reason),
+        Error::Unavailable { .. } => return unavailable(&error),
         other => return Status::unknown(format!("etcdserver: {other}")),
     };
     Status::new(code, text)
@@ -73,17 +73,14 @@ fn auth_status(refusal: AuthError) -> Status {
 }
 
 /// etcd has no text for most reasons, so this returns the closest one that clients know.
-fn unavailable(reason: &str) -> Status {
-    tracing::debug!(reason, "a request was not served");
-    if reason.contains("too many requests") {
+fn unavailable(error: &Error) -> Status {
+    tracing::debug!(%error, "a request was not served");
+    match Unavailability::of(error) {
         // With this code, clients do not retry, as in etcd.
-        Status::unknown("etcdserver: too many requests")
-    } else if reason.starts_with("corrupt cluster") {
-        Status::data_loss("etcdserver: corrupt cluster")
-    } else if reason.contains("stop") {
-        Status::unavailable("etcdserver: server stopped")
-    } else {
-        Status::unavailable(NO_LEADER)
+        Some(Unavailability::TooManyRequests) => Status::unknown("etcdserver: too many requests"),
+        Some(Unavailability::Corrupt) => Status::data_loss("etcdserver: corrupt cluster"),
+        Some(Unavailability::Stopped) => Status::unavailable("etcdserver: server stopped"),
+        _ => Status::unavailable(NO_LEADER),
     }
 }
 
@@ -143,8 +140,10 @@ mod tests {
             (Error::LeaseExists(LeaseId(7)), Code::FailedPrecondition, "lease already exists"),
             (Error::Timeout, Code::Unavailable, "request timed out"),
             (Error::unavailable("there is no leader"), Code::Unavailable, "no leader"),
-            (Error::unavailable("too many requests"), Code::Unknown, "too many requests"),
-            (Error::unavailable("member 1 has stopped"), Code::Unavailable, "server stopped"),
+            (Unavailability::TooManyRequests.error(), Code::Unknown, "too many requests"),
+            (Unavailability::Stopped.error(), Code::Unavailable, "server stopped"),
+            (Unavailability::Corrupt.error(), Code::DataLoss, "corrupt cluster"),
+            (Error::unavailable("no reply from bus-stop-1"), Code::Unavailable, "no leader"),
         ] {
             let told = status(error);
             assert_eq!((told.code(), told.message()), (code, &*format!("etcdserver: {text}")));

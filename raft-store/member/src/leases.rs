@@ -23,6 +23,7 @@ use quorate_mvcc::{Command, LeaseChange, LeaseChanges, LeaseUpdate, Mvcc};
 use quorate_raft::{Attempt, Consensus, Method, Options};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock, bug, timeout};
+use quorate_store::Unavailability;
 use quorate_types::{ContextError, LeaseId, LogIndex, MemberId, Term};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -350,7 +351,7 @@ impl Leases {
             return Attempt::Refused("the new leader has not taken over the leases yet".to_owned());
         };
         let Some(state) = self.state.upgrade() else {
-            return Attempt::Refused(format!("member {:x} has stopped", self.member.0));
+            return Attempt::Refused(Unavailability::Stopped.reason().to_owned());
         };
         if let Err(error) = leading.catch_up(&state, now) {
             return Attempt::Unknown(error.to_string());

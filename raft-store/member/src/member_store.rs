@@ -24,7 +24,7 @@ use quorate_mvcc::{AuthGate, HashKv, History, Mvcc, ReadBudget};
 use quorate_raft::{Consensus, Follower, Inbound, Options, Parts};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, TaskSet, spawn_blocking, timeout};
-use quorate_store::{Error, Status, Store};
+use quorate_store::{Error, Status, Store, Unavailability};
 use quorate_types::{MemberId, Revision};
 use std::cmp::Reverse;
 use std::sync::{Arc, OnceLock};
@@ -361,7 +361,7 @@ impl Inner {
             Some(state) => Ok(Arc::clone(state)),
             None => Err(match self.failure.get() {
                 Some(reason) => Error::Fatal { reason: reason.clone() },
-                None => Error::unavailable("the member has stopped"),
+                None => Unavailability::Stopped.error(),
             }),
         }
     }

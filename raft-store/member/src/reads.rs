@@ -5,7 +5,7 @@
 
 use crate::member_store::Inner;
 use quorate_mvcc::{Mvcc, ReadBudget};
-use quorate_store::{Error, KeyRange, Op, RangeRequest, Txn};
+use quorate_store::{Error, KeyRange, Op, RangeRequest, Txn, Unavailability};
 use std::sync::Arc;
 
 /// A short read visits at most this many keys, and loads at most this many bytes or a single value.
@@ -96,8 +96,7 @@ impl Inner {
     ) -> Result<T, Error> {
         let state = Arc::downgrade(&self.state()?);
         let read = move || {
-            let state =
-                state.upgrade().ok_or_else(|| Error::unavailable("the member has stopped"))?;
+            let state = state.upgrade().ok_or_else(|| Unavailability::Stopped.error())?;
             read(&state)
         };
         self.budget.read(bytes, read).await.ok_or_else(panicked)?

@@ -20,7 +20,7 @@ use crate::space::Writer;
 use quorate_mvcc::{AlarmKind, Command, Growth, Mvcc, Reply};
 use quorate_raft::Consensus;
 use quorate_seams::{Monotonic, SharedClock, timeout};
-use quorate_store::{Error, Txn};
+use quorate_store::{Error, Txn, Unavailability};
 use quorate_types::{MemberId, Revision};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -138,7 +138,7 @@ impl Inner {
             }
             self.space_recovery.wanted.notify_one();
             if looked.changed().await.is_err() {
-                return Err(Error::unavailable("the member has stopped"));
+                return Err(Unavailability::Stopped.error());
             }
         }
     }

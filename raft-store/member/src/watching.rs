@@ -3,7 +3,7 @@
 
 use futures::{Stream, StreamExt};
 use quorate_seams::sync::Mutex;
-use quorate_store::{Error, WatchBatch, WatchStream};
+use quorate_store::{Error, Unavailability, WatchBatch, WatchStream};
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
@@ -72,7 +72,7 @@ impl Stream for Guarded {
             None => {
                 drop(slot);
                 self.ended = true;
-                return Poll::Ready(Some(Err(Error::unavailable("the member has stopped"))));
+                return Poll::Ready(Some(Err(Unavailability::Stopped.error())));
             }
         };
         if polled.is_pending() {

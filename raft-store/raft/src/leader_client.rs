@@ -13,7 +13,7 @@ use crate::wire;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_seams::{Monotonic, bug, timeout};
-use quorate_store::{Certainty, Error};
+use quorate_store::{Certainty, Error, Unavailability};
 use quorate_types::MemberId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -187,7 +187,11 @@ impl LeaderClient {
     /// The error of requests to a member that has stopped taking part.
     fn ended(&self, reason: String) -> Error {
         if is_shutdown(&reason) {
-            Error::unavailable(format!("member {:x} has stopped", self.node.id().0))
+            Error::unavailable(format!(
+                "{}: its id is {:x}",
+                Unavailability::Stopped.reason(),
+                self.node.id().0
+            ))
         } else {
             Error::Fatal { reason }
         }

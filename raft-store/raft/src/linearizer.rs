@@ -18,7 +18,7 @@ use openraft::LinearizerOption;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::RaftError;
 use quorate_seams::{Monotonic, bug};
-use quorate_store::Error;
+use quorate_store::{Error, Unavailability};
 use quorate_types::{LogIndex, Term};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -140,7 +140,7 @@ impl Linearizer {
         let reached = async move { applied.wait_for(|seen| *seen >= Some(index)).await.is_ok() };
         match self.node.within(deadline, reached).await {
             Some(true) => Ok(()),
-            Some(false) => Err(Error::unavailable("the member is stopping")),
+            Some(false) => Err(Unavailability::Stopped.error()),
             None => Err(Error::Timeout),
         }
     }

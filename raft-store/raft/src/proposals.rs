@@ -34,6 +34,7 @@ use pipeline::Pipeline;
 use queue::{Answer, Proposer, QueueSender, Queued};
 use quorate_mvcc::{Command, LeaderCommand, Machines, Outcome};
 use quorate_seams::{Monotonic, SharedClock, SharedRandom, TaskSet};
+use quorate_store::Unavailability;
 use quorate_types::{LogIndex, Term};
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -198,7 +199,7 @@ async fn enqueue(queue: &QueueSender, command: Bytes, deadline: Monotonic) -> At
     let (reply, answered) = oneshot::channel();
     let proposer = Proposer { deadline, reply };
     if !queue.push(Queued { command, proposer }) {
-        return Attempt::Refused("consensus has stopped".to_owned());
+        return Attempt::Refused(Unavailability::Stopped.reason().to_owned());
     }
     answered.await.unwrap_or_else(|_| stopped())
 }
@@ -218,7 +219,7 @@ fn timed_out() -> Attempt<Answer> {
 
 /// The result of proposals whose answer was dropped.
 fn stopped() -> Attempt<Answer> {
-    Attempt::Unknown("consensus stopped".to_owned())
+    Attempt::Unknown(Unavailability::Stopped.reason().to_owned())
 }
 
 /// As [`stopped`], with the reason, such as a full disk. Waits until openraft reports it.

@@ -138,7 +138,8 @@ pub enum Error {
         /// The leader as far as this member knows.
         leader: Option<MemberId>,
     },
-    /// No leader, no quorum, or a member that is stopping.
+    /// No leader, no quorum, or a member that is stopping. [`Unavailability::of`](crate::Unavailability::of) tells
+    /// some reasons apart.
     #[error("store unavailable: {reason}")]
     Unavailable {
         /// Why.

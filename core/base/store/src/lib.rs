@@ -35,6 +35,7 @@ mod range;
 mod shape;
 mod store;
 mod txn;
+mod unavailability;
 mod watch;
 pub mod wrapper;
 
@@ -53,4 +54,5 @@ pub use store::{SharedStore, Status, Store};
 pub use txn::{
     Compare, CompareOp, CompareTarget, Op, OpResponse, PutOp, RequestId, Txn, TxnResponse,
 };
+pub use unavailability::Unavailability;
 pub use watch::{Event, EventKind, ProgressRequester, WatchBatch, WatchRequest, WatchStream};

@@ -2,13 +2,12 @@
 
 use crate::context::{Context, ServerOptions};
 use crate::convert::{key_range, key_value, put_op, range_request, range_response, txn};
-use crate::errors::{EMPTY_KEY, KEY_NOT_FOUND, NOT_FOR_LEARNERS, status};
+use crate::errors::{EMPTY_KEY, NOT_FOR_LEARNERS, status};
 use crate::proto::etcdserverpb as pb;
 use crate::proto::servers::kv_server::Kv;
 use crate::services::Reply;
 use crate::services::range_stream::{Chunks, range_stream};
 use prost::Message;
-use quorate_member::Authorized;
 use quorate_store::{Consistency, Error, Op, OpResponse, Store, Txn, TxnResponse};
 use quorate_types::{LeaseId, Revision};
 use std::sync::Arc;
@@ -30,16 +29,15 @@ impl KvService {
         let bytes = request.encoded_len();
         if bytes > limit { Err(status(Error::TooLarge { bytes, limit })) } else { Ok(()) }
     }
+}
 
-    /// Runs a transaction with a single operation.
-    async fn one(&self, store: &Authorized, op: Op) -> Result<(Revision, OpResponse), Status> {
-        let TxnResponse { revision, mut responses, .. } =
-            store.txn(Txn::ops([op])).await.map_err(status)?;
-        let response = responses.pop();
-        let response = response
-            .ok_or_else(|| Status::internal("the store returned no response for an operation"))?;
-        Ok((revision, response))
-    }
+/// The answer to a transaction with a single operation.
+fn only_response(answer: Result<TxnResponse, Error>) -> Result<(Revision, OpResponse), Status> {
+    let TxnResponse { revision, mut responses, .. } = answer.map_err(status)?;
+    let response = responses.pop();
+    let response = response
+        .ok_or_else(|| Status::internal("the store returned no response for an operation"))?;
+    Ok((revision, response))
 }
 
 fn unexpected(response: &OpResponse) -> Status {
@@ -72,15 +70,14 @@ impl Kv for KvService {
         self.fits(request.get_ref())?;
         let put = put_op(request.into_inner())?;
         let lease = put.lease;
-        let answer = self.one(&store, Op::Put(put)).await;
-        if let Err(refused) = &answer
-            && refused.message() == KEY_NOT_FOUND
+        let answer = store.txn(Txn::ops([Op::Put(put)])).await;
+        if matches!(answer, Err(Error::KeyNotFound { .. }))
             && lease != LeaseId::NONE
             && !self.knows(lease).await
         {
             return Err(status(Error::LeaseNotFound(lease)));
         }
-        match answer? {
+        match only_response(answer)? {
             (revision, OpResponse::Put { prev_kv }) => Ok(Response::new(pb::PutResponse {
                 header: Some(self.0.header(revision)),
                 prev_kv: prev_kv.map(key_value),
@@ -99,7 +96,8 @@ impl Kv for KvService {
         if key.is_empty() {
             return Err(Status::invalid_argument(EMPTY_KEY));
         }
-        match self.one(&store, Op::Delete { range: key_range(key, range_end), prev_kv }).await? {
+        let delete = Op::Delete { range: key_range(key, range_end), prev_kv };
+        match only_response(store.txn(Txn::ops([delete])).await)? {
             (revision, OpResponse::Delete { deleted, prev_kvs }) => {
                 Ok(self.0.backlog.respond(pb::DeleteRangeResponse {
                     header: Some(self.0.header(revision)),

@@ -7,7 +7,7 @@ use quorate_member::MemberStore;
 use quorate_seams::{Clock, SharedClock};
 use quorate_store::{
     Compare, CompareOp, CompareTarget, Error, KeyRange, KeyValue, Op, RangeRequest, RangeResponse,
-    Store, Txn, WatchRequest,
+    Store, Txn, Unavailability, WatchRequest,
 };
 use quorate_types::{MemberId, Term};
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,7 +58,7 @@ async fn step(member: &MemberStore, clock: &dyn Clock, term: Term) -> Result<(),
             if ids(member) != members {
                 return Ok(());
             }
-            applied.changed().await.map_err(|_| Error::unavailable("the member has stopped"))?;
+            applied.changed().await.map_err(|_| Unavailability::Stopped.error())?;
         }
     };
     let instances_changed = async {

@@ -2,13 +2,11 @@
 
 use super::Machine;
 use crate::{Alarm, Outcome, Reply};
-use quorate_store::Error as Refusal;
+use quorate_store::Unavailability;
 
-/// The outcome of a change while [`crate::AlarmKind::Corrupt`] is raised. It begins with etcd's words.
+/// The outcome of a change while [`crate::AlarmKind::Corrupt`] is raised.
 pub(super) fn corrupt() -> Outcome {
-    Err(Refusal::unavailable(
-        "corrupt cluster: replace the member that the alarm CORRUPT names, and disarm it",
-    ))
+    Err(Unavailability::Corrupt.error())
 }
 
 impl Machine<'_> {

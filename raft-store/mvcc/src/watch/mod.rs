@@ -30,7 +30,7 @@ pub use set::{WatchItem, WatchSet};
 pub(crate) use stream::Watcher;
 
 fn stopped() -> quorate_store::Error {
-    quorate_store::Error::unavailable("the member has stopped")
+    quorate_store::Unavailability::Stopped.error()
 }
 
 fn replaced() -> quorate_store::Error {

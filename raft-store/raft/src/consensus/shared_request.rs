@@ -11,7 +11,7 @@
 
 use futures::future::select_all;
 use quorate_seams::{Clock, Monotonic, SharedClock};
-use quorate_store::Error;
+use quorate_store::{Error, Unavailability};
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::time::Duration;
@@ -89,7 +89,7 @@ impl<T: Clone + Send + 'static> SharedRequest<T> {
     /// most.
     pub(crate) async fn get(&self, deadline: Monotonic) -> Result<T, Error> {
         let (reply, answered) = oneshot::channel();
-        let stopped = || Error::unavailable("the member has stopped");
+        let stopped = || Unavailability::Stopped.error();
         self.queue.send(Caller { deadline, reply }).map_err(|_| stopped())?;
         answered.await.unwrap_or_else(|_| Err(stopped()))
     }

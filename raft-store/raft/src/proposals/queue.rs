@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use quorate_mvcc::Outcome;
 use quorate_seams::{Clock, Monotonic};
-use quorate_store::Error;
+use quorate_store::{Error, Unavailability};
 use quorate_types::LogIndex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -109,8 +109,7 @@ impl QueueSender {
         let is_full = commands.load(Ordering::Relaxed) >= self.capacity.commands
             || bytes.load(Ordering::Relaxed) >= self.capacity.bytes;
         if is_full {
-            // etcd's message, by which its clients recognize the error.
-            queued.proposer.refuse(Error::unavailable("too many requests"));
+            queued.proposer.refuse(Unavailability::TooManyRequests.error());
             return true;
         }
         commands.fetch_add(1, Ordering::Relaxed);
@@ -205,7 +204,7 @@ mod tests {
 
     #[test]
     fn a_full_queue_refuses_at_once_and_takes_commands_again_later() {
-        let full = Some(Error::unavailable("too many requests"));
+        let full = Some(Unavailability::TooManyRequests.error());
         for (commands, bytes) in [(2, 1000), (1000, 20)] {
             let capacity = QueueCapacity { commands, bytes };
             let (sender, mut receiver) = proposal_queue(capacity);
