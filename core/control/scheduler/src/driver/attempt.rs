@@ -1,13 +1,13 @@
 //! Looks for nodes for the next pods in the queue.
 
-use super::binding::{Batch, Binding};
+use super::binding::{Batch, Binding, Write};
 use super::state::SchedulerState;
 use super::status::{self, PendingStatus, UNSCHEDULABLE};
 use super::{permits, span};
 use crate::Nomination;
 use crate::entry::PodEntry;
 use crate::framework::PodView;
-use crate::planner::{FitError, Outcome};
+use crate::planner::{FitError, FitErrorKind, Outcome};
 use crate::queue::Order;
 use quorate_reconcile::EventRecorder;
 use quorate_resources::{Change, timestamp};
@@ -130,10 +130,12 @@ impl SchedulerState {
                 // It keeps its place on the node until the volumes are provisioned.
                 self.cluster.nominated.insert(pod.info.key.clone());
                 let reason = status::PROVISIONING.to_owned();
+                let verdict =
+                    FitError::with_kind(FitErrorKind::InProgress, "VolumeBinding", reason);
                 return Err(Waiting {
                     nomination: Some(Nomination { node, victims: Vec::new() }),
                     changes: steps.changes,
-                    ..Waiting::new(pod, FitError::of("VolumeBinding", reason))
+                    ..Waiting::new(pod, verdict)
                 });
             }
             volumes.assume(&steps.changes);
@@ -177,7 +179,7 @@ impl SchedulerState {
         let time = timestamp::format(self.clock.wall());
         let mut parked = Vec::with_capacity(waiting.len());
         for Waiting { pod, verdict, mut nomination, changes, .. } in waiting {
-            batch.others.extend(changes);
+            batch.others.extend(changes.into_iter().map(Write::from));
             if let Some(nomination) = &mut nomination {
                 // Pods that only wait for permission lose their nodes, and are not deleted.
                 nomination.victims.retain(|victim| !self.permits.preempt(&victim.key));

@@ -52,12 +52,26 @@ impl Binding {
     }
 }
 
+/// A write other than a binding.
+#[derive(Debug)]
+pub(super) struct Write {
+    pub(super) change: Change,
+    /// For the status of a pod: the message of the event `FailedScheduling`, which follows once it is written.
+    pub(super) warning: Option<String>,
+}
+
+impl From<Change> for Write {
+    fn from(change: Change) -> Self {
+        Self { change, warning: None }
+    }
+}
+
 /// Changes that are written together.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     pub(super) bindings: Vec<Binding>,
     /// Statuses of pods, and claims, each in a transaction of its own.
-    pub(super) others: Vec<Change>,
+    pub(super) others: Vec<Write>,
     /// Deletions of preempted pods. They are written after the statuses that announce them.
     evictions: BTreeMap<ObjectKey, Change>,
     /// The span of the round, if it has tried to place pods.
@@ -67,7 +81,7 @@ pub(super) struct Batch {
 /// The result for each binding.
 pub(super) struct Written {
     pub(super) bindings: Vec<(Binding, Result<(), Error>)>,
-    pub(super) others: Vec<(Change, Result<(), Error>)>,
+    pub(super) others: Vec<(Write, Result<(), Error>)>,
     /// Whether the store could not be written at all.
     pub(super) failed: bool,
 }
@@ -94,7 +108,7 @@ impl Batch {
             }
             let (kind, key) = (Pod::group_kind(), victim.key.clone());
             let Some(object) = snapshot.object(&kind, &key) else { continue };
-            self.others.extend(disrupt(&object, time));
+            self.others.extend(disrupt(&object, time).map(Write::from));
             let uid = object.metadata.uid.clone();
             let message = format!("Preempted by {} on node {}", pod.key, nomination.node);
             events.event(object, EventType::Normal, "Preempted", message);
@@ -134,8 +148,8 @@ impl Batch {
             let others = others.cloned().collect();
             std::mem::replace(changes, others)
         });
-        let alone =
-            self.others.iter().chain(self.evictions.values()).map(|change| vec![change.clone()]);
+        let others = self.others.iter().map(|write| &write.change);
+        let alone = others.chain(self.evictions.values()).map(|change| vec![change.clone()]);
         bindings.chain(alone).collect()
     }
 
@@ -149,7 +163,7 @@ impl Batch {
             }
         };
         let mut results = results.into_iter();
-        self.others.extend(self.evictions.into_values());
+        self.others.extend(self.evictions.into_values().map(Write::from));
         Written {
             bindings: self.bindings.into_iter().zip(results.by_ref()).collect(),
             others: self.others.into_iter().zip(results).collect(),

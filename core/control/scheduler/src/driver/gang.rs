@@ -6,7 +6,7 @@
 use super::attempt::{Attempt, Waiting};
 use super::state::SchedulerState;
 use crate::entry::PodEntry;
-use crate::planner::FitError;
+use crate::planner::{FitError, FitErrorKind};
 use crate::{Nomination, Unschedulable};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -79,6 +79,7 @@ fn together(waiting: &[Waiting], reason: &str) -> Arc<FitError> {
     let plugins: BTreeSet<&'static str> =
         verdicts().flat_map(|verdict| verdict.plugins.iter().copied()).collect();
     let message = verdicts().next().map(|verdict| verdict.message()).unwrap_or_default();
+    let kind = verdicts().next().map_or(FitErrorKind::Refused, |verdict| verdict.kind);
     let why = Unschedulable { nodes: 0, reasons: BTreeMap::new() };
-    Arc::new(FitError { why, plugins, other: Some(format!("{reason}: {message}")) })
+    Arc::new(FitError { why, plugins, other: Some(format!("{reason}: {message}")), kind })
 }

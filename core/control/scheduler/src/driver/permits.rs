@@ -4,8 +4,9 @@ use super::binding::{Binding, changes_pod};
 use super::gang;
 use crate::Refusal;
 use crate::cluster::Cluster;
+use crate::framework::any_plugin::Panicked;
 use crate::framework::{Permit, PodView, SchedulerProfile};
-use crate::planner::{FitError, Refused};
+use crate::planner::{FitError, FitErrorKind, Refused};
 use crate::signature::Signature;
 use quorate_resources::Object;
 use quorate_seams::Monotonic;
@@ -82,9 +83,16 @@ impl Permits {
                 continue;
             }
             match permit(profiles[binding.lane], &mut binding) {
-                (_, Permit::Allow) => allowed.push(binding),
-                (plugin, Permit::Deny(why)) => refused.push(RejectedPod::by(plugin, why, binding)),
-                (plugin, Permit::Wait(limit)) => {
+                Ok((_, Permit::Allow)) => allowed.push(binding),
+                Ok((plugin, Permit::Deny(why))) => {
+                    refused.push(RejectedPod::by(plugin, why, binding))
+                }
+                Err(panic) => refused.push(RejectedPod {
+                    binding,
+                    verdict: panic_verdict(panic),
+                    again: true,
+                }),
+                Ok((plugin, Permit::Wait(limit))) => {
                     let until = *binding.until.get_or_insert(now + limit.min(MAX_PERMIT_TIMEOUT));
                     if until <= now {
                         let why =
@@ -106,11 +114,16 @@ impl Permits {
         for mut binding in allowed {
             match prepare(profiles[binding.lane], &mut binding) {
                 Ok(()) => ready.push(binding),
-                Err((plugin, why)) => refused.push(RejectedPod::retried(plugin, why.0, binding)),
+                Err(verdict) => refused.push(RejectedPod { binding, verdict, again: true }),
             }
         }
         (refuse_whole_gangs(ready, &mut refused), refused)
     }
+}
+
+/// The verdict for a pod at which a plugin has panicked.
+fn panic_verdict(panic: Panicked) -> Arc<FitError> {
+    FitError::with_kind(FitErrorKind::Panicked, panic.0, Refusal::from(panic).0)
 }
 
 /// The reason if a pod loses its node whatever the plugins answer.
@@ -141,15 +154,18 @@ fn refuse_whole_gangs(bindings: Vec<Binding>, refused: &mut Vec<RejectedPod>) ->
 }
 
 /// The first answer other than [`Permit::Allow`], if there is one.
-fn permit(profile: &SchedulerProfile, binding: &mut Binding) -> (&'static str, Permit) {
+fn permit(
+    profile: &SchedulerProfile,
+    binding: &mut Binding,
+) -> Result<(&'static str, Permit), Panicked> {
     let pod = PodView::new(&binding.pod);
     for ((plugin, _), state) in profile.plugins.iter().zip(&mut binding.states) {
-        let answer = plugin.permit(state, pod, &binding.node);
+        let answer = plugin.permit(state, pod, &binding.node)?;
         if answer != Permit::Allow {
-            return (plugin.name(), answer);
+            return Ok((plugin.name(), answer));
         }
     }
-    ("", Permit::Allow)
+    Ok(("", Permit::Allow))
 }
 
 /// Lets all plugins reserve what the pod needs. If one refuses, the reservations are undone.
@@ -187,20 +203,19 @@ pub(super) fn bound(profile: &SchedulerProfile, binding: &mut Binding) {
 }
 
 /// Adds the writes of `pre_bind` to the binding, and lets plugins replace the bind itself.
-fn prepare(profile: &SchedulerProfile, binding: &mut Binding) -> Result<(), Refused> {
+fn prepare(profile: &SchedulerProfile, binding: &mut Binding) -> Result<(), Arc<FitError>> {
     let pod = PodView::new(&binding.pod);
     let mut own = None;
     let mut more = Vec::new();
     for ((plugin, _), state) in profile.plugins.iter().zip(&mut binding.states) {
-        let changes = plugin.pre_bind(state, pod, &binding.node);
-        more.extend(changes.map_err(|why| (plugin.name(), why))?);
+        let changes = plugin.pre_bind(state, pod, &binding.node).map_err(panic_verdict)?;
+        more.extend(changes.map_err(|why| FitError::of(plugin.name(), why.0))?);
         if own.is_none()
-            && let Some(changes) =
-                plugin.bind(state, pod, &binding.node).map_err(|why| (plugin.name(), why))?
+            && let Some(changes) = plugin.bind(state, pod, &binding.node).map_err(panic_verdict)?
         {
             if !changes.iter().any(|change| changes_pod(change, &pod)) {
                 let why = format!("plugin {} did not bind the pod", plugin.name());
-                return Err((plugin.name(), Refusal(why)));
+                return Err(FitError::of(plugin.name(), why));
             }
             own = Some(changes);
         }

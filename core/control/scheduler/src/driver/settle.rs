@@ -1,12 +1,12 @@
 //! The last steps of a pod that has a node: it is bound, or it loses the node.
 
-use super::binding::{Batch, Binding, Written};
+use super::binding::{Batch, Binding, Write, Written};
 use super::permits::{self, RejectedPod};
 use super::state::SchedulerState;
 use super::status::{self, PendingStatus, RETRYING};
 use crate::entry::PodEntry;
 use crate::framework::PodView;
-use crate::planner::FitError;
+use crate::planner::{FitError, FitErrorKind};
 use crate::queue::Order;
 use crate::{PodInfo, SchedulerProfile};
 use quorate_kinds::Pod;
@@ -117,10 +117,10 @@ impl SchedulerState {
             self.freed();
         }
         self.requeue_refused(refused);
-        for (change, result) in written.others {
+        for (write, result) in written.others {
             match result {
-                Ok(()) => status::record(&change, events),
-                Err(_) => self.not_written(change, failed),
+                Ok(()) => status::record(write, events),
+                Err(_) => self.not_written(write, failed),
             }
         }
     }
@@ -156,22 +156,24 @@ impl SchedulerState {
             // Otherwise the pod has changed, and the cache will deliver the change.
             return None;
         }
-        let reason =
-            if error.is_conflict() { format!("{RETRYING}: {error}") } else { error.to_string() };
         self.refused.insert(key);
-        let verdict = FitError::of("Binding", reason);
+        let verdict = if error.is_conflict() {
+            FitError::with_kind(FitErrorKind::InProgress, "Binding", format!("{RETRYING}: {error}"))
+        } else {
+            FitError::of("Binding", error.to_string())
+        };
         Some(RejectedPod { binding, verdict, again: true })
     }
 
     /// Handles a status, a claim or an eviction that was not written.
-    fn not_written(&mut self, change: Change, failed: bool) {
-        match &change {
+    fn not_written(&mut self, write: Write, failed: bool) {
+        match &write.change {
             // The victim stays. Pods that wait for its resources have to request the eviction
             // again.
             Change::Delete { .. } => self.freed(),
             // The status of a victim; its eviction was not written either.
             Change::UpdateStatus { object, .. } if object.pointer("/spec/nodeName").is_some() => {}
-            _ if failed => self.unwritten.push_back(change),
+            _ if failed => self.unwritten.push_back(write),
             // The object has changed, and the cache will deliver the change.
             _ => {}
         }

@@ -1,7 +1,7 @@
 //! The state of one session of the scheduler's loop.
 
 use super::attempt::STATUS_UPDATES_PER_SECOND;
-use super::binding::Batch;
+use super::binding::{Batch, Write};
 use super::permits::Permits;
 use super::status::PendingStatus;
 use crate::cluster::{Cluster, ClusterEvent};
@@ -13,7 +13,7 @@ use crate::set_aside::{SetAside, working_on};
 use crate::{PodInfo, SchedulerProfile};
 use quorate_kinds::Pod;
 use quorate_reconcile::{EventRecorder, Snapshot};
-use quorate_resources::{Change, Excerpt, Kind, timestamp};
+use quorate_resources::{Excerpt, Kind, timestamp};
 use quorate_seams::{Monotonic, SharedClock};
 use quorate_types::{GroupKind, ObjectKey};
 use std::collections::{HashSet, VecDeque};
@@ -51,7 +51,7 @@ pub(super) struct SchedulerState {
     /// The next pending pod is probably a replica of this one.
     pub(super) last_decoded: Option<PodInfo>,
     /// Changes to write again, because the store could not be written.
-    pub(super) unwritten: VecDeque<Change>,
+    pub(super) unwritten: VecDeque<Write>,
     /// Pods whose status does not yet say why they are pending.
     pub(super) pending_statuses: VecDeque<PendingStatus>,
     /// How many pods are tried before the decisions are written.
@@ -189,8 +189,8 @@ impl SchedulerState {
     /// Fills the batch with statuses.
     fn add_statuses(&mut self, batch: &mut Batch) {
         while batch.len() < self.batch {
-            if let Some(change) = self.unwritten.pop_front() {
-                batch.others.push(change);
+            if let Some(write) = self.unwritten.pop_front() {
+                batch.others.push(write);
             } else if let Some(pending) = self.pending_statuses.pop_front() {
                 let now = timestamp::format(self.clock.wall());
                 batch.others.extend(pending.status(&now));

@@ -1,8 +1,9 @@
 //! The status of pods that cannot be scheduled yet.
 
+use super::binding::Write;
 use crate::PodInfo;
 use crate::entry::PodEntry;
-use crate::planner::FitError;
+use crate::planner::{FitError, FitErrorKind};
 use quorate_reconcile::{EventRecorder, EventType};
 use quorate_resources::{Change, Object};
 use serde_json::{Value, json};
@@ -39,23 +40,31 @@ impl PendingStatus {
 
     /// The status update with the reason and the nominated node; `None` if the pod already has
     /// both.
-    pub(super) fn status(&self, now: &str) -> Option<Change> {
+    pub(super) fn status(&self, now: &str) -> Option<Write> {
         if self.is_known() {
             return None;
         }
         let (message, node) = (self.verdict.message(), self.node.as_deref());
-        Some(waiting(&self.pod.info.object, self.reason, &message, node, now))
+        let change = waiting(&self.pod.info.object, self.reason, &message, node, now);
+        let is_failure = self.verdict.kind != FitErrorKind::InProgress;
+        Some(Write { change, warning: is_failure.then_some(message) })
     }
 }
 
 /// The status of a pod that is left out because the scheduler has panicked or blocked at it; `None` if it says so already.
-pub(super) fn set_aside(pod: &Arc<Object>, now: &str) -> Option<Change> {
+pub(super) fn set_aside(pod: &Arc<Object>, now: &str) -> Option<Write> {
     const REASON: &str = "SchedulerError";
     let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
     let is_known = conditions.into_iter().flatten().any(|it| it["reason"] == REASON);
     let message = "the scheduler has failed at this pod and set it aside: see the server's log, and \
                    create the pod again";
-    (!is_known).then(|| waiting(pod, REASON, message, None, now))
+    if is_known {
+        return None;
+    }
+    Some(Write {
+        change: waiting(pod, REASON, message, None, now),
+        warning: Some(message.to_owned()),
+    })
 }
 
 fn waiting(
@@ -110,17 +119,10 @@ pub(super) const PROVISIONING: &str = "waiting for volumes to be provisioned on 
 pub(super) const RETRYING: &str = "binding is tried again";
 
 /// Records the event that belongs to a written status.
-pub(super) fn record(change: &Change, events: &EventRecorder) {
-    let Change::UpdateStatus { object, old: Some(pod) } = change else { return };
-    if object.pointer("/spec/nodeName").is_some() {
-        return;
-    }
-    let conditions = object.pointer("/status/conditions").and_then(Value::as_array);
-    let mut conditions = conditions.into_iter().flatten();
-    let scheduled = conditions.find(|condition| condition["type"] == "PodScheduled");
-    if let Some(message) = scheduled.and_then(|condition| condition["message"].as_str())
-        && ![PROVISIONING, RETRYING].iter().any(|harmless| message.contains(harmless))
+pub(super) fn record(write: Write, events: &EventRecorder) {
+    if let Write { change: Change::UpdateStatus { old: Some(pod), .. }, warning: Some(message) } =
+        write
     {
-        events.event(Arc::clone(pod), EventType::Warning, "FailedScheduling", message);
+        events.event(pod, EventType::Warning, "FailedScheduling", message);
     }
 }

@@ -14,6 +14,24 @@ pub(crate) type CycleState = Box<dyn Any + Send>;
 /// Refusals with the positions of the nodes.
 pub(crate) type Refused = Vec<(usize, Refusal)>;
 
+/// What a plugin's filter has found.
+#[derive(Debug, Default)]
+pub(crate) struct Filtered {
+    pub(crate) refused: Refused,
+    /// Whether the plugin has panicked, which refuses all remaining nodes.
+    pub(crate) has_panicked: bool,
+}
+
+/// The plugin of this name has panicked.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Panicked(pub(crate) &'static str);
+
+impl From<Panicked> for Refusal {
+    fn from(Panicked(plugin): Panicked) -> Self {
+        Self(format!("plugin {plugin} panicked"))
+    }
+}
+
 /// A type-erased [`Plugin`]. One call handles all nodes, so that extension points that a plugin
 /// does not implement cost nothing.
 pub(crate) trait AnyPlugin: Send + Sync + fmt::Debug {
@@ -46,8 +64,8 @@ pub(crate) trait AnyPlugin: Send + Sync + fmt::Debug {
         _pod: PodView<'_>,
         _cluster: &Cluster,
         _nodes: &mut Vec<usize>,
-    ) -> Refused {
-        Vec::new()
+    ) -> Filtered {
+        Filtered::default()
     }
 
     fn post_filter(
@@ -76,8 +94,8 @@ pub(crate) trait AnyPlugin: Send + Sync + fmt::Debug {
 
     fn unreserve(&self, _: &mut CycleState, _: PodView<'_>, _node: &str) {}
 
-    fn permit(&self, _: &mut CycleState, _: PodView<'_>, _node: &str) -> Permit {
-        Permit::Allow
+    fn permit(&self, _: &mut CycleState, _: PodView<'_>, _node: &str) -> Result<Permit, Panicked> {
+        Ok(Permit::Allow)
     }
 
     fn pre_bind(
@@ -85,8 +103,8 @@ pub(crate) trait AnyPlugin: Send + Sync + fmt::Debug {
         _: &mut CycleState,
         _: PodView<'_>,
         _node: &str,
-    ) -> Result<Vec<Change>, Refusal> {
-        Ok(Vec::new())
+    ) -> Result<Result<Vec<Change>, Refusal>, Panicked> {
+        Ok(Ok(Vec::new()))
     }
 
     fn bind(
@@ -94,7 +112,7 @@ pub(crate) trait AnyPlugin: Send + Sync + fmt::Debug {
         _: &mut CycleState,
         _: PodView<'_>,
         _node: &str,
-    ) -> Result<Option<Vec<Change>>, Refusal> {
+    ) -> Result<Option<Vec<Change>>, Panicked> {
         Ok(None)
     }
 
@@ -108,15 +126,10 @@ pub(crate) fn guarded<T>(
     method: &'static str,
     pod: PodView<'_>,
     work: impl FnOnce() -> T,
-) -> Result<T, Refusal> {
+) -> Result<T, Panicked> {
     let call = Call::new("scheduler plugin", plugin, method);
     let answer = progress::during(call, &pod.object, || call.on(&pod.key.name).run(work).ok());
-    answer.flatten().ok_or_else(|| Refusal(format!("plugin {plugin} panicked")))
-}
-
-/// Whether a reason is that of [`guarded`].
-pub(crate) fn is_panic(reason: &str) -> bool {
-    reason.contains("plugin ") && reason.contains(" panicked")
+    answer.flatten().ok_or(Panicked(plugin))
 }
 
 /// Lets a plugin remove nodes from the list. If it returns an error or panics, all remaining nodes
@@ -126,12 +139,14 @@ pub(crate) fn filtered(
     pod: PodView<'_>,
     nodes: &mut Vec<usize>,
     filter: impl FnOnce(&mut Vec<usize>, &mut Refused) -> Result<(), Refusal>,
-) -> Refused {
+) -> Filtered {
     let mut refused = Refused::new();
-    if let Err(why) = guarded(plugin, "filter", pod, || filter(nodes, &mut refused)).flatten() {
+    let outcome = guarded(plugin, "filter", pod, || filter(nodes, &mut refused));
+    let has_panicked = outcome.is_err();
+    if let Err(why) = outcome.map_err(Refusal::from).flatten() {
         refused.extend(nodes.drain(..).map(|at| (at, why.clone())));
     }
-    refused
+    Filtered { refused, has_panicked }
 }
 
 /// Keeps the nodes that pass a test.
@@ -161,11 +176,11 @@ impl<P: Plugin> AnyPlugin for P {
     }
 
     fn gang(&self, pod: PodView<'_>) -> Result<Option<Gang>, Refusal> {
-        guarded(Plugin::name(self), "gang", pod, || Plugin::gang(self, pod))
+        guarded(Plugin::name(self), "gang", pod, || Plugin::gang(self, pod)).map_err(Refusal::from)
     }
 
     fn pre_enqueue(&self, pod: PodView<'_>) -> Result<(), Refusal> {
-        guarded(Plugin::name(self), "pre_enqueue", pod, || Plugin::pre_enqueue(self, pod)).flatten()
+        guarded(Plugin::name(self), "pre_enqueue", pod, || Plugin::pre_enqueue(self, pod))?
     }
 
     fn queue_sort(&self, pod: PodView<'_>) -> Option<i64> {
@@ -180,7 +195,7 @@ impl<P: Plugin> AnyPlugin for P {
         pod: PodView<'_>,
         cluster: &Cluster,
         nodes: &mut Vec<usize>,
-    ) -> Refused {
+    ) -> Filtered {
         let state = typed::<P>(state);
         filtered(Plugin::name(self), pod, nodes, |nodes, refused| {
             Plugin::pre_filter(self, state, pod.within(cluster), &cluster.state)?;
@@ -227,8 +242,7 @@ impl<P: Plugin> AnyPlugin for P {
 
     fn reserve(&self, state: &mut CycleState, pod: PodView<'_>, node: &str) -> Result<(), Refusal> {
         let state = typed::<P>(state);
-        guarded(Plugin::name(self), "reserve", pod, || Plugin::reserve(self, state, pod, node))
-            .flatten()
+        guarded(Plugin::name(self), "reserve", pod, || Plugin::reserve(self, state, pod, node))?
     }
 
     fn unreserve(&self, state: &mut CycleState, pod: PodView<'_>, node: &str) {
@@ -239,10 +253,14 @@ impl<P: Plugin> AnyPlugin for P {
         });
     }
 
-    fn permit(&self, state: &mut CycleState, pod: PodView<'_>, node: &str) -> Permit {
+    fn permit(
+        &self,
+        state: &mut CycleState,
+        pod: PodView<'_>,
+        node: &str,
+    ) -> Result<Permit, Panicked> {
         let state = typed::<P>(state);
         guarded(Plugin::name(self), "permit", pod, || Plugin::permit(self, state, pod, node))
-            .unwrap_or_else(Permit::Deny)
     }
 
     fn pre_bind(
@@ -250,10 +268,9 @@ impl<P: Plugin> AnyPlugin for P {
         state: &mut CycleState,
         pod: PodView<'_>,
         node: &str,
-    ) -> Result<Vec<Change>, Refusal> {
+    ) -> Result<Result<Vec<Change>, Refusal>, Panicked> {
         let state = typed::<P>(state);
         guarded(Plugin::name(self), "pre_bind", pod, || Plugin::pre_bind(self, state, pod, node))
-            .flatten()
     }
 
     fn bind(
@@ -261,7 +278,7 @@ impl<P: Plugin> AnyPlugin for P {
         state: &mut CycleState,
         pod: PodView<'_>,
         node: &str,
-    ) -> Result<Option<Vec<Change>>, Refusal> {
+    ) -> Result<Option<Vec<Change>>, Panicked> {
         let state = typed::<P>(state);
         guarded(Plugin::name(self), "bind", pod, || Plugin::bind(self, state, pod, node))
     }

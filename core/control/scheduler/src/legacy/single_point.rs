@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::framework::PodView;
-use crate::framework::any_plugin::{AnyPlugin, CycleState, Refused, filtered, guarded, keep};
+use crate::framework::any_plugin::{AnyPlugin, CycleState, Filtered, filtered, guarded, keep};
 use crate::{Filter, NodeInfo, PreFilter, Score};
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ impl AnyPlugin for SinglePoint {
         pod: PodView<'_>,
         cluster: &Cluster,
         nodes: &mut Vec<usize>,
-    ) -> Refused {
+    ) -> Filtered {
         let node = |at: usize| &cluster.state.nodes[at];
         filtered(self.name(), pod, nodes, |nodes, refused| {
             match self {

@@ -8,7 +8,7 @@ use super::ranking::{OwnPoints, Ranking};
 use super::rule::{AffectedNodes, Rule};
 use super::score_bounds::VisitLimitExceeded;
 use super::siblings::Siblings;
-use super::{FitError, pod_affinity, topology_spread, volume_binding};
+use super::{FitError, FitErrorKind, pod_affinity, topology_spread, volume_binding};
 use crate::Unschedulable;
 use crate::cluster::{Cluster, Domains, Sections};
 use crate::entry::PodEntry;
@@ -39,6 +39,8 @@ pub(crate) struct Group {
     totals: Vec<i64>,
     /// Refusals by the application's plugins, by node.
     refused: BTreeMap<usize, Refused>,
+    /// Whether one of these refusals stands for a panic.
+    has_panicked: bool,
     /// Scores of the application's plugins.
     scored: Scored,
 }
@@ -73,6 +75,7 @@ impl Group {
             node_scores: None,
             totals: Vec::new(),
             refused: BTreeMap::new(),
+            has_panicked: false,
             scored: Scored::default(),
         }
     }
@@ -155,11 +158,13 @@ impl Group {
             all.filter(|(_, total)| is_feasible(**total)).map(|(at, _)| at).collect();
         let mut states: Vec<CycleState> = Vec::with_capacity(profile.plugins.len());
         self.refused.clear();
+        self.has_panicked = false;
         self.scored.plugins.clear();
         for (plugin, _) in &profile.plugins {
             let mut state = plugin.begin();
-            let refused = plugin.filter(&mut state, pod, cluster, &mut nodes);
-            let named = refused.into_iter().map(|(at, why)| (at, (plugin.name(), why)));
+            let filtered = plugin.filter(&mut state, pod, cluster, &mut nodes);
+            self.has_panicked |= filtered.has_panicked && !filtered.refused.is_empty();
+            let named = filtered.refused.into_iter().map(|(at, why)| (at, (plugin.name(), why)));
             self.refused.extend(named);
             states.push(state);
         }
@@ -215,7 +220,8 @@ impl Group {
             *reasons.entry(why).or_insert(0) += 1;
             plugins.insert(plugin);
         }
-        FitError { why: Unschedulable { nodes, reasons }, plugins, other: None }
+        let kind = if self.has_panicked { FitErrorKind::Panicked } else { FitErrorKind::Refused };
+        FitError { why: Unschedulable { nodes, reasons }, plugins, other: None, kind }
     }
 
     /// The points of a node by plugin.

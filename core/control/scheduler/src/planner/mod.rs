@@ -23,7 +23,6 @@ pub(crate) use ranking::OwnPoints;
 
 use crate::cluster::Cluster;
 use crate::entry::PodEntry;
-use crate::framework::any_plugin::is_panic;
 use crate::framework::{CycleState, PodView, SchedulerProfile};
 use crate::{Nomination, Unschedulable};
 use ranking::{FailedAttempt, Rankings};
@@ -51,18 +50,35 @@ pub(crate) struct FitError {
     pub(crate) plugins: BTreeSet<&'static str>,
     /// Another reason to wait, though nodes could take the pods.
     pub(crate) other: Option<String>,
+    pub(crate) kind: FitErrorKind,
+}
+
+/// What decides how pods wait, whatever the words of the reason are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FitErrorKind {
+    /// Plugins or the store have refused them.
+    Refused,
+    /// A plugin has panicked.
+    Panicked,
+    /// Nothing is wrong: their volumes are being provisioned, or their binding is tried again.
+    InProgress,
 }
 
 impl FitError {
     /// A verdict for pods that wait for something other than a node.
     pub(crate) fn of(plugin: &'static str, reason: String) -> Arc<Self> {
+        Self::with_kind(FitErrorKind::Refused, plugin, reason)
+    }
+
+    /// Like [`Self::of`], for any kind.
+    pub(crate) fn with_kind(kind: FitErrorKind, plugin: &'static str, reason: String) -> Arc<Self> {
         let why = Unschedulable { nodes: 0, reasons: BTreeMap::new() };
-        Arc::new(Self { why, plugins: [plugin].into(), other: Some(reason) })
+        Arc::new(Self { why, plugins: [plugin].into(), other: Some(reason), kind })
     }
 
     /// Whether a plugin has panicked. No event need follow that would help, so the pods are retried without one.
     pub(crate) fn has_panicked(&self) -> bool {
-        self.why.reasons.keys().map(|why| &why.0).chain(&self.other).any(|why| is_panic(why))
+        self.kind == FitErrorKind::Panicked
     }
 
     /// The reason as `kubectl describe pod` shows it.

@@ -29,7 +29,12 @@ fn names(pods: &[Arc<PodEntry>]) -> Vec<&str> {
 
 fn too_full() -> Arc<FitError> {
     let why = Unschedulable { nodes: 1, reasons: BTreeMap::new() };
-    Arc::new(FitError { why, plugins: ["NodeResourcesFit"].into(), other: None })
+    Arc::new(FitError {
+        why,
+        plugins: ["NodeResourcesFit"].into(),
+        other: None,
+        kind: crate::planner::FitErrorKind::Refused,
+    })
 }
 
 const fn at(millis: u64) -> Monotonic {

@@ -150,3 +150,34 @@ async fn a_plugin_that_blocks_holds_up_only_its_pod() {
     barrier.wait();
     until(&|| is_bound("bad")).await;
 }
+
+/// Refuses every node in the words of a panic, and counts its calls.
+#[derive(Clone, Debug, Default)]
+struct Quoting(Arc<AtomicU32>);
+
+impl Plugin for Quoting {
+    type State = ();
+
+    fn name(&self) -> &'static str {
+        "Quoting"
+    }
+
+    fn filter(&self, (): &(), _: PodView<'_>, _: NodeView<'_>) -> Result<(), Refusal> {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        Err(Refusal("plugin Quoting panicked".to_owned()))
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_in_the_words_of_a_panic_is_not_retried_like_one() {
+    let plugin = Quoting::default();
+    let (world, _scheduler) =
+        World::single_node(SchedulerProfile::default().plugin(plugin.clone())).await;
+    world.create(pod("bad", json!({}))).await;
+    world.waits("bad").await;
+    world.idle().await;
+    let asked = plugin.0.load(Ordering::Relaxed);
+    world.clock.advance(Duration::from_secs(11));
+    world.idle().await;
+    assert_eq!(plugin.0.load(Ordering::Relaxed), asked);
+}
