@@ -5,6 +5,7 @@
 
 use crate::PodResources;
 use quorate_seams::OsDisk;
+use quorate_types::io_context;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -205,8 +206,7 @@ impl Cgroup {
 
     fn write(&self, file: &str, value: impl Display) -> io::Result<()> {
         let file = self.dir.join(file);
-        fs::write(&file, value.to_string())
-            .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", file.display())))
+        fs::write(&file, value.to_string()).map_err(|error| io_context(file.display(), error))
     }
 
     fn read(&self, file: &str) -> String {

@@ -2,6 +2,7 @@
 
 use quorate_executor::record;
 use quorate_seams::{SharedDisk, disk};
+use quorate_types::io_context;
 use std::io;
 use std::path::{Path, absolute};
 
@@ -12,9 +13,7 @@ use std::path::{Path, absolute};
 pub fn engine_name(data_dir: &Path, node: &str, disk: &SharedDisk) -> io::Result<String> {
     let (dir, disk) = (data_dir.join("docker"), &**disk);
     let [checked, plain] = ["name.json", "name"].map(|it| dir.join(format!("{node}.{it}")));
-    let failed = |path: &Path, error: io::Error| {
-        io::Error::new(error.kind(), format!("{}: {error}", path.display()))
-    };
+    let failed = |path: &Path, error: io::Error| io_context(path.display(), error);
     let read = |path: &Path| match disk::read(disk, path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         read => read.map(Some).map_err(|error| failed(path, error)),

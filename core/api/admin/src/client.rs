@@ -11,6 +11,7 @@ use quorate_api_client::{
 };
 use quorate_seams::Seams;
 use quorate_server::{Kubeconfig, KubeconfigUser};
+use quorate_types::ErrorContext;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::path::Path;
@@ -34,7 +35,8 @@ impl Connection {
         let (seams, registry) = (Seams::system(), Arc::new(quorate_kinds::registry()));
         let client = options(&config)
             .and_then(|options| Client::new(options, registry, seams.clock.clone()))
-            .map_err(|error| Error::other(format!("{}: {error}", path.display())))?;
+            .context(path.display())
+            .map_err(Error::other)?;
         Ok(Self { client, authority: config.trusted().and_then(Fingerprint::of_pem), seams })
     }
 

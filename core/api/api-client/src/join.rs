@@ -1,6 +1,7 @@
 //! The token with which a node joins a cluster: a single word for a command line.
 
 use crate::{Fingerprint, Trust};
+use quorate_types::io_context;
 use std::fmt;
 use std::io;
 use std::str::FromStr;
@@ -93,7 +94,7 @@ fn join_from(
         |name: &str, error: &dyn fmt::Display| io::Error::other(format!("{name}: {error}"));
     let token = match (variable("QUORATE_TOKEN"), variable("QUORATE_TOKEN_FILE")) {
         (None, Some(file)) => {
-            Some(std::fs::read_to_string(&file).map_err(|error| failed(&file, &error))?)
+            Some(std::fs::read_to_string(&file).map_err(|error| io_context(&file, error))?)
         }
         (token, _) => token,
     };

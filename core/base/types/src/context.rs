@@ -91,6 +91,22 @@ impl From<std::io::Error> for ContextError {
     }
 }
 
+/// An I/O error of the same kind, with the text `context: cause` and with the cause as its source.
+///
+/// ```
+/// use std::{error::Error, io};
+///
+/// let error = quorate_types::io_context("/etc/hosts", io::Error::from_raw_os_error(2));
+/// assert_eq!(error.kind(), io::ErrorKind::NotFound);
+/// assert!(error.to_string().starts_with("/etc/hosts: No such file"));
+/// let cause = error.source().unwrap().downcast_ref::<io::Error>().unwrap();
+/// assert_eq!(cause.raw_os_error(), Some(2));
+/// ```
+pub fn io_context(context: impl fmt::Display, cause: std::io::Error) -> std::io::Error {
+    let kind = cause.kind();
+    std::io::Error::new(kind, ContextError::new(format!("{context}: {cause}")).with_source(cause))
+}
+
 /// Turns the error of a result into a [`ContextError`] with the text `context: error`.
 pub trait ErrorContext<T>: Sized {
     /// Says what failed.

@@ -32,7 +32,7 @@ pub mod re2;
 mod selector;
 mod terminal;
 
-pub use context::{ContextError, ErrorContext};
+pub use context::{ContextError, ErrorContext, io_context};
 pub use id::{ClusterId, LeaseId, LogIndex, MemberId, Revision, Term, Uid};
 pub use key::{GroupKind, ObjectKey};
 pub use quantity::{Quantity, QuantityError};

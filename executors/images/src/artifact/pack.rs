@@ -4,6 +4,7 @@ use super::{Format, walk};
 use crate::blobs::read_up_to;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use quorate_types::io_context;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;
@@ -26,9 +27,7 @@ pub fn pack(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
         }
         for (name, _) in entries {
             let added = append(&mut archive, &path.join(&name), &name);
-            added.map_err(|error| {
-                io::Error::new(error.kind(), format!("{}: {error}", name.display()))
-            })?;
+            added.map_err(|error| io_context(name.display(), error))?;
         }
     } else if found.is_file() && matches!(Format::detect(path, path)?, Format::Tar | Format::Zip) {
         return if found.len() > limit { Err(too_large(limit)) } else { read_up_to(path, limit) };

@@ -5,6 +5,7 @@ use super::name::Name;
 use super::space::Space;
 use crate::Failure;
 use quorate_seams::sync::Mutex;
+use quorate_types::ContextError;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::os::unix::fs::MetadataExt;
@@ -98,7 +99,9 @@ impl Unreadable {
         match failure {
             failure if named.is_empty() => failure,
             Failure::Io { what, source } => {
-                let source = io::Error::new(source.kind(), format!("{source}{named}"));
+                let kind = source.kind();
+                let explained = ContextError::new(format!("{source}{named}")).with_source(source);
+                let source = io::Error::new(kind, explained);
                 Failure::Io { what, source }
             }
             other => Failure::Source(format!("{other}{named}")),

@@ -13,6 +13,7 @@ use hyper::{HeaderMap, Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use quorate_http::{Connection, Io, resolve_location};
 use quorate_seams::{SharedClock, timeout};
+use quorate_types::io_context;
 use std::collections::HashMap;
 use std::fmt;
 use std::io;
@@ -146,7 +147,7 @@ impl Client {
         let stream = connecting.await.map_err(|error| match &proxy {
             Some(Proxy { origin, variable, .. }) => {
                 let through = format!("through the proxy {} of {variable}", origin.authority());
-                io::Error::new(error.kind(), format!("{through}: {error}"))
+                io_context(through, error)
             }
             None if is_not_tls(&error) => io::Error::other(lacks_tls(&url)),
             None => error,

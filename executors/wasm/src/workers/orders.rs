@@ -9,6 +9,7 @@ use crate::records::Records;
 use crate::{Network, WasmOptions};
 use quorate_executor::{ExitRecord, TaskConfig, TaskId, memory, record, remove_tree};
 use quorate_seams::disk::{OsDisk, replace};
+use quorate_types::io_context;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io;
@@ -137,7 +138,7 @@ pub(super) fn read(dir: &Path) -> io::Result<WorkerSpec> {
     let former = Some(dir.join("order")).filter(|path| path.exists());
     let path = former.unwrap_or_else(|| dir.join(VALUES).join("order"));
     let order = fs::read(&path).and_then(|bytes| record::decode(&bytes));
-    order.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+    order.map_err(|error| io_context(path.display(), error))
 }
 
 /// Durably records the state of the guest.

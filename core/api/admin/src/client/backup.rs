@@ -6,6 +6,7 @@ use quorate_api_client::Call;
 use quorate_metrics::Progress;
 use quorate_seams::disk::{Unfinished, sync_file};
 use quorate_seams::{OsDisk, spawn_blocking};
+use quorate_types::ContextError;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -25,8 +26,9 @@ impl Connection {
             return Err(refusal(&answer.next().await.map_err(Error::other)?.unwrap_or_default()));
         }
         let writing = Progress::new(format!("writing {}", path.display()));
-        let broken = |error| {
-            Error::other(format!("the backup is incomplete ({error}); the server's log says why"))
+        let broken = |error: io::Error| {
+            let message = format!("the backup is incomplete ({error}); the server's log says why");
+            Error::other(ContextError::new(message).with_source(error))
         };
         while let Some(piece) = answer.next().await.map_err(broken)? {
             writing.add(piece.len() as u64);

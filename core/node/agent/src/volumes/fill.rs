@@ -13,6 +13,7 @@ use super::links::show;
 use super::{Content, File, Volumes, budget, memory, path_of};
 use quorate_executor::{Descriptor, in_user_namespace, remove_tree};
 use quorate_seams::OsDisk;
+use quorate_types::io_context;
 use rustix::fs::{
     AtFlags, Gid, Mode, OFlags, Uid, chmod, chownat, fchmod, fchown, fstatvfs, mkdirat, renameat,
     symlinkat, unlinkat,
@@ -44,13 +45,13 @@ pub(super) fn open_paths(volumes: &mut Volumes) -> io::Result<()> {
         else {
             continue;
         };
-        host.resolve().map_err(|error| of_volume(name, &error))?;
+        host.resolve().map_err(|error| of_volume(name, error))?;
     }
     Ok(())
 }
 
-fn of_volume(name: &str, error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("volume {name:?}: {error}"))
+fn of_volume(name: &str, error: io::Error) -> io::Error {
+    io_context(format!("volume {name:?}"), error)
 }
 
 /// Updates all volumes, with this group if there is one. Files that containers have written stay.
@@ -82,7 +83,7 @@ pub(crate) fn fill(pod_dir: &Path, volumes: &Volumes, group: Option<u32>) -> io:
             Content::Host(host) => link(&host.open()?, &all, name),
             Content::Claim(volume) => link(&volume.open(pod_dir, name, group)?, &all, name),
         };
-        fill_one().map_err(|error| of_volume(name, &error))?;
+        fill_one().map_err(|error| of_volume(name, error))?;
     }
     Ok(on_disk)
 }

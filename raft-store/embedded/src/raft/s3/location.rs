@@ -6,6 +6,7 @@ use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::StatusCode;
 use hyper::header::{CONTENT_RANGE, ETAG, HeaderName};
+use quorate_types::io_context;
 use rusty_s3::S3Action;
 use rusty_s3::actions::{CreateMultipartUpload, ListObjectsV2, ListObjectsV2Response};
 use std::io;
@@ -34,7 +35,7 @@ impl Location {
     pub(in crate::raft) async fn list(&self) -> Result<Vec<String>, Error> {
         let client @ Client { bucket, credentials, .. } = &self.client;
         let (prefix, mut names) = (self.key_of(""), Vec::new());
-        let failed = |error| self.error("list", &prefix, &error);
+        let failed = |error| self.error("list", &prefix, error);
         let mut action = bucket.list_objects_v2(Some(credentials));
         action.with_prefix(prefix.clone());
         action.with_delimiter("/");
@@ -81,7 +82,7 @@ impl Location {
     /// Copies a file into this folder. It appears there whole or not at all.
     pub(in crate::raft) async fn upload(&self, file: &Path, name: &str) -> Result<(), Error> {
         let key = self.key_of(name);
-        self.put(file, &key).await.map_err(|error| self.error("upload", &key, &error))
+        self.put(file, &key).await.map_err(|error| self.error("upload", &key, error))
     }
 
     /// Deletes an object of this folder.
@@ -89,7 +90,7 @@ impl Location {
         let client @ Client { bucket, credentials, .. } = &self.client;
         let key = self.key_of(name);
         let answer = client.send(bucket.delete_object(Some(credentials), &key), Bytes::new()).await;
-        answer.map(drop).map_err(|error| self.error("delete", &key, &error))
+        answer.map(drop).map_err(|error| self.error("delete", &key, error))
     }
 
     /// Copies this object into a directory, and returns its path.
@@ -100,7 +101,7 @@ impl Location {
             "" => Err(io::Error::other(self.offer().await?)),
             _ => self.get(&file).await,
         };
-        done.map(|()| file).map_err(|error| self.error("download", &self.key, &error))
+        done.map(|()| file).map_err(|error| self.error("download", &self.key, error))
     }
 
     /// A machine that replaces a lost one may have no other client of S3.
@@ -208,9 +209,9 @@ impl Location {
         }
     }
 
-    fn error(&self, verb: &str, key: &str, error: &io::Error) -> Error {
+    fn error(&self, verb: &str, key: &str, error: io::Error) -> Error {
         let path = format!("s3://{}/{key}", self.client.bucket.name()).into();
-        Error::Io { path, source: io::Error::new(error.kind(), format!("cannot {verb}: {error}")) }
+        Error::Io { path, source: io_context(format!("cannot {verb}"), error) }
     }
 }
 

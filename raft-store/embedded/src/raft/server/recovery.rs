@@ -10,6 +10,7 @@ use crate::Error;
 use crate::raft::recovery::{back_up_stopped, restore_alone};
 use crate::raft::restore_record::force_in_place;
 use crate::raft::staging::{Staging, on_other_disk};
+use quorate_types::ContextError;
 use std::path::Path;
 
 impl ServerLauncher {
@@ -57,7 +58,8 @@ impl ServerLauncher {
         let mut identity = ServerIdentity::new(outdated.name, self.random_ids().1);
         match self.join(&mut identity, &staging.settings).await {
             Err(Error::Join(cause)) => {
-                Err(Error::Join(format!("{cause}; {}", superseded(&url)).into()))
+                let message = format!("{cause}; {}", superseded(&url));
+                Err(Error::Join(ContextError::new(message).with_source(cause).into()))
             }
             joined => joined.and_then(|()| staging.commit()).map(|()| identity),
         }
