@@ -9,8 +9,6 @@ use serde_json::Value;
 use serde_saphyr::DuplicateKeyPolicy;
 use std::borrow::Cow;
 
-/// The end of the message for a duplicate key, as in Kubernetes.
-const DUPLICATE: &str = "already set in map";
 /// Most nodes of one document, aliases expanded.
 const MAX_NODES: usize = 200_000;
 /// Most bytes of the keys and values of one document, aliases expanded.
@@ -61,11 +59,11 @@ pub fn value(text: &str) -> Result<Value, String> {
 /// # Errors
 /// The reason in words.
 pub fn lenient_value(text: &str) -> Result<(Value, Option<String>), String> {
-    let describe = |(line, message): (usize, String)| format!("line {line}: {message}");
+    let describe = |YamlError { line, message, .. }: YamlError| format!("line {line}: {message}");
     match split(&plain(text))[..] {
         [] => Ok((Value::Null, None)),
         [only] => match yaml(only, DuplicateKeyPolicy::Error) {
-            Err(error) if error.1.ends_with(DUPLICATE) => {
+            Err(error) if error.is_duplicate_key => {
                 let value = yaml(only, DuplicateKeyPolicy::LastWins).map_err(describe)?;
                 Ok((value, Some(describe(error))))
             }
@@ -104,7 +102,9 @@ fn document(file: &str, index: usize, chunk: Chunk<'_>) -> Vec<Result<Document, 
     let value = match yaml(chunk, DuplicateKeyPolicy::Error) {
         Ok(Value::Null) => return Vec::new(),
         Ok(value) => value,
-        Err((line, message)) => return vec![Err(refuse(file, index, line, Fault::Yaml(message)))],
+        Err(YamlError { line, message, .. }) => {
+            return vec![Err(refuse(file, index, line, Fault::Yaml(message)))];
+        }
     };
     let line = chunk.line;
     expand(value)
@@ -147,9 +147,16 @@ fn expand(value: Value) -> Vec<(Option<usize>, Result<Value, FieldError>)> {
     }
 }
 
-/// Parses one document as Kubernetes does, as YAML 1.1: `0400` is octal, `yes` is true. An error
-/// has its line in the file.
-fn yaml(chunk: Chunk<'_>, duplicates: DuplicateKeyPolicy) -> Result<Value, (usize, String)> {
+/// Why a document cannot be parsed.
+struct YamlError {
+    /// The line in the file.
+    line: usize,
+    message: String,
+    is_duplicate_key: bool,
+}
+
+/// Parses one document as Kubernetes does, as YAML 1.1: `0400` is octal, `yes` is true.
+fn yaml(chunk: Chunk<'_>, duplicates: DuplicateKeyPolicy) -> Result<Value, YamlError> {
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_nodes: MAX_NODES,
@@ -166,11 +173,15 @@ fn yaml(chunk: Chunk<'_>, duplicates: DuplicateKeyPolicy) -> Result<Value, (usiz
         let within = error.location().and_then(|at| usize::try_from(at.line()).ok());
         let line = chunk.line + within.filter(|line| *line > 0).map_or(0, |line| line - 1);
         if let serde_saphyr::Error::DuplicateMappingKey { key, .. } = &error {
-            return (line, format!("key {:?} {DUPLICATE}", key.as_deref().unwrap_or_default()));
+            // Kubernetes' message.
+            let message =
+                format!("key {:?} already set in map", key.as_deref().unwrap_or_default());
+            return YamlError { line, message, is_duplicate_key: true };
         }
         let culprit = confusable::culprit(chunk.text, line - chunk.line);
         let culprit = culprit.map(|(at, found)| format!("; line {} has {found}", chunk.line + at));
-        (line, reason(&error) + &culprit.unwrap_or_default())
+        let message = reason(&error) + &culprit.unwrap_or_default();
+        YamlError { line, message, is_duplicate_key: false }
     });
     parsed.map(|mut value| {
         whole(&mut value);

@@ -301,8 +301,7 @@ fn reason(code: u16) -> &'static str {
 /// Whether the object could not be decoded at all, rather than being invalid.
 fn undecodable(causes: &[FieldError]) -> bool {
     // The objects of definitions are decoded without types, and then validated against their schema.
-    let is_of_schema = |cause: &FieldError| cause.message.contains(" in body must be of type ");
-    matches!(causes, [one] if matches!(one.reason, FieldReason::Type | FieldReason::Unknown) && !is_of_schema(one))
+    matches!(causes, [one] if matches!(one.reason, FieldReason::Type | FieldReason::Unknown) && !one.is_of_schema_type())
 }
 
 /// Plural name and group of a kind: `deployments.apps`.

@@ -192,7 +192,7 @@ impl<'k> SchemaValidator<'k> {
 
     fn wrong_type(&mut self, path: &str, wanted: &str, found: &str) {
         let found = quoted(&excerpt(found));
-        let message = format!("{found}: {path} in body must be of type {wanted}: {found}");
+        let message = FieldError::schema_type_message(path, wanted, &found);
         self.fault(path, FieldReason::Type, message);
     }
 }
