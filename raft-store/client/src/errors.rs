@@ -50,6 +50,7 @@ fn unavailable(reason: String, certainty: Certainty) -> Error {
     Error::Unavailable { reason, certainty }
 }
 
+/// etcd's protocol tells errors of one code apart only by their texts, which its own clients compare too.
 fn of_status(status: &Status) -> Refusal {
     let whole = status.message();
     let text = whole.strip_prefix("etcdserver: ").unwrap_or(whole);

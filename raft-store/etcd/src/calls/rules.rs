@@ -187,7 +187,7 @@ pub(super) fn translate(headers: &mut HeaderMap) {
     }
 }
 
-/// Converts tonic's text with the sizes to that of grpc-go.
+/// Converts tonic's text with the sizes to that of grpc-go. tonic has no type for this error.
 fn too_large(code: Code, message: &str) -> Option<String> {
     let rest = message.strip_prefix("Error, decoded message length too large: found ")?;
     let (found, rest) = rest.split_once(" bytes, the limit is: ")?;

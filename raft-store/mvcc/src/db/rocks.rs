@@ -453,6 +453,7 @@ pub(super) fn failed(operation: &'static str) -> impl FnOnce(rocksdb::Error) -> 
         if error.kind() == ErrorKind::Corruption {
             return Error::Corrupt { reason: error.into_string() };
         }
+        // RocksDB's C API reports the system's error only as text.
         let mut reason = error.into_string();
         if reason.contains("No space left on device") {
             reason.push_str(" (the disk is full: free some space)");
@@ -464,6 +465,7 @@ pub(super) fn failed(operation: &'static str) -> impl FnOnce(rocksdb::Error) -> 
 /// As [`failed`], for operations that only read: there, a missing file or a bad sector is damage
 /// too, unlike a lack of permissions or of file descriptors.
 pub(super) fn failed_to_read(operation: &'static str) -> impl FnOnce(rocksdb::Error) -> Error {
+    // RocksDB's C API reports the system's error only as text.
     const LOST: [&str; 2] = ["No such file or directory", "Input/output error"];
     move |error| match failed(operation)(error) {
         Error::Database { reason, .. } if LOST.iter().any(|text| reason.contains(text)) => {

@@ -11,7 +11,8 @@ use quorate_kinds::k8s_openapi::api::core::v1::{ContainerStatus, PodCondition, P
 /// The reason of a pod that has exceeded its deadline. This does not count as a disruption.
 pub(crate) const DEADLINE_EXCEEDED: &str = "DeadlineExceeded";
 /// The start of the message of pods that were evicted because they exceeded their own storage
-/// limits. These do not count as disruptions either.
+/// limits. These do not count as disruptions either. As with the kubelet, only the message tells them from other
+/// evictions. It is read back from the journal and from the pod's status, so these texts and the next must not change.
 pub(crate) const VOLUME_TOO_LARGE: &str = "Usage of EmptyDir volume";
 pub(crate) const SHARED_MEMORY_TOO_LARGE: &str = "Usage of shared memory";
 pub(crate) const LOG_TOO_LARGE: &str = "Container";
