@@ -150,7 +150,7 @@ impl Contact {
             Self::Member(_) => format!("{address} knows no current leader"),
             Self::Referral(_) => format!("{address} is not a member"),
             Self::OtherLineage(lineage) => {
-                format!("{address} belongs to another cluster or lineage: {lineage}")
+                format!("{address} belongs to another cluster or incarnation: {lineage}")
             }
             Self::Silent(reason) | Self::Down(reason) => reason.clone(),
         }

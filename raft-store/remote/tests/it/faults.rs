@@ -138,7 +138,7 @@ fn another_cluster_or_lineage_is_refused() {
             let remote = cluster.remote(OWN, lineage, 1);
             cluster.sleep(1).await;
             let error = remote.txn(Txn::put("key", "")).await.unwrap_err();
-            assert!(error.to_string().contains("another cluster or lineage"), "{error}");
+            assert!(error.to_string().contains("another cluster or incarnation"), "{error}");
             assert_eq!(remote.other_lineage(), Some(("1".to_owned(), LINEAGE)));
             assert_eq!(remote.status(), Default::default());
         }

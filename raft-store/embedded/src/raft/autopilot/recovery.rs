@@ -1,4 +1,4 @@
-//! Makes a stopped instance the only voter of a new lineage.
+//! Makes a stopped instance the only voter of a new incarnation.
 
 use super::context::Context;
 use super::state::{Lineage, State, random_id};
@@ -12,7 +12,7 @@ use std::path::Path;
 
 impl Autopilot {
     /// Restores a backup into the locked directory of a stopped instance, which must have no member. At its next start,
-    /// the instance is the only voter of a new lineage, which the other instances join.
+    /// the instance is the only voter of a new incarnation, which the other instances join.
     ///
     /// # Errors
     /// [`Error::Refused`] if a member of the cluster still runs. After any error, nothing has changed.

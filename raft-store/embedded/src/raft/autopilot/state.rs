@@ -77,7 +77,8 @@ pub(super) struct State {
     pub contacts: BTreeSet<String>,
 }
 
-/// A cluster, from its founding or a restore up to the next restore.
+/// A cluster, from its founding or a restore up to the next restore. The manual calls this an incarnation; it is not
+/// the lineage that Raft's members name in their calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Lineage {
     pub cluster: ClusterId,

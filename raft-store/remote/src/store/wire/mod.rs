@@ -63,7 +63,7 @@ impl Answer {
         match self {
             Self::Outcome(bytes) => decode_outcome(bytes).map_err(unknown)?,
             Self::OtherLineage(id) => Err(Error::unavailable(format!(
-                "the voter belongs to another cluster or lineage: {}",
+                "the voter belongs to another cluster or incarnation: {}",
                 Lineage::from(id)
             ))),
             _ => Err(unexpected()),
