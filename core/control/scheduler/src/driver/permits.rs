@@ -85,7 +85,7 @@ impl Permits {
             match permit(profiles[binding.lane], &mut binding) {
                 Ok((_, Permit::Allow)) => allowed.push(binding),
                 Ok((plugin, Permit::Deny(why))) => {
-                    refused.push(RejectedPod::by(plugin, why, binding))
+                    refused.push(RejectedPod::by(plugin, why, binding));
                 }
                 Err(panic) => refused.push(RejectedPod {
                     binding,
