@@ -1,8 +1,9 @@
 //! The status of pods that cannot be scheduled yet.
 
+use super::binding::Write;
 use crate::PodInfo;
 use crate::entry::PodEntry;
-use crate::planner::FitError;
+use crate::planner::{FitError, FitErrorKind};
 use quorate_reconcile::{EventRecorder, EventType};
 use quorate_resources::pod::view::{self, PodCondition, edit};
 use quorate_resources::{Change, Object};
@@ -39,22 +40,30 @@ impl PendingStatus {
 
     /// The status update with the reason and the nominated node; `None` if the pod already has
     /// both.
-    pub(super) fn status(&self, now: &str) -> Option<Change> {
+    pub(super) fn status(&self, now: &str) -> Option<Write> {
         if self.is_known() {
             return None;
         }
         let (message, node) = (self.verdict.message(), self.node.as_deref());
-        Some(waiting(&self.pod.info.object, self.reason, &message, node, now))
+        let change = waiting(&self.pod.info.object, self.reason, &message, node, now);
+        let is_failure = self.verdict.kind != FitErrorKind::InProgress;
+        Some(Write { change, warning: is_failure.then_some(message) })
     }
 }
 
 /// The status of a pod that is left out because the scheduler has panicked or blocked at it; `None` if it says so already.
-pub(super) fn set_aside(pod: &Arc<Object>, now: &str) -> Option<Change> {
+pub(super) fn set_aside(pod: &Arc<Object>, now: &str) -> Option<Write> {
     const REASON: &str = "SchedulerError";
     let is_known = view::status(pod).conditions().any(|it| it.reason() == Some(REASON));
     let message = "the scheduler has failed at this pod and set it aside: see the server's log, and \
                    create the pod again";
-    (!is_known).then(|| waiting(pod, REASON, message, None, now))
+    if is_known {
+        return None;
+    }
+    Some(Write {
+        change: waiting(pod, REASON, message, None, now),
+        warning: Some(message.to_owned()),
+    })
 }
 
 fn waiting(
@@ -95,15 +104,10 @@ pub(super) const PROVISIONING: &str = "waiting for volumes to be provisioned on 
 pub(super) const RETRYING: &str = "binding is tried again";
 
 /// Records the event that belongs to a written status.
-pub(super) fn record(change: &Change, events: &EventRecorder) {
-    let Change::UpdateStatus { object, old: Some(pod) } = change else { return };
-    if view::spec(object).node_name().is_some() {
-        return;
-    }
-    let scheduled = view::status(object).condition(POD_SCHEDULED);
-    if let Some(message) = scheduled.and_then(PodCondition::message)
-        && ![PROVISIONING, RETRYING].iter().any(|harmless| message.contains(harmless))
+pub(super) fn record(write: Write, events: &EventRecorder) {
+    if let Write { change: Change::UpdateStatus { old: Some(pod), .. }, warning: Some(message) } =
+        write
     {
-        events.event(Arc::clone(pod), EventType::Warning, "FailedScheduling", message);
+        events.event(pod, EventType::Warning, "FailedScheduling", message);
     }
 }
