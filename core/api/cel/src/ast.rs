@@ -3,7 +3,7 @@
 use crate::error::Result;
 use crate::library::Overload;
 use crate::{Type, Value};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 #[derive(Debug)]
 pub(crate) struct Expr {
@@ -32,6 +32,8 @@ pub(crate) enum Kind {
     List,
     /// Keys and values in turns.
     Map,
+    /// `Object.spec{…}` or `JSONPatch{…}`, with the name of its type: field names, as strings, and values in turns.
+    Message(Arc<str>),
     /// `?item` in a list or `?key: value` in a map: the operand is optional, and left out if it has no value.
     IfPresent,
     /// Two or more operands.

@@ -13,6 +13,7 @@ use crate::{Schema, Type, Value};
 const UNBOUNDED: u64 = u64::MAX;
 const LIST_LITERAL: u64 = 10;
 const MAP_LITERAL: u64 = 30;
+const MESSAGE_LITERAL: u64 = 40;
 const FORMAT_COMPARISON: u64 = 7;
 
 pub(crate) fn cost(tree: &Expr, root: &Schema) -> u64 {
@@ -109,6 +110,9 @@ impl<'s> Estimator<'s> {
             (Kind::List, _) => collection(LIST_LITERAL, operands.len(), (1, largest(0, 1))),
             (Kind::Map, _) => {
                 collection(MAP_LITERAL, operands.len() / 2, (largest(0, 2), largest(1, 2)))
+            }
+            (Kind::Message(_), _) => {
+                Estimate::costing(sum(operands).saturating_add(MESSAGE_LITERAL))
             }
             (Kind::Conditional, [condition, then, otherwise]) => Estimate {
                 size: Some(largest(1, 1)),

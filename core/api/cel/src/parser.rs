@@ -6,6 +6,7 @@ use crate::ast::{Call, Expr, Kind, Macro, Selection};
 use crate::error::Issue;
 use crate::escape::is_reserved;
 use crate::lexer::{self, Token};
+use crate::types::{JSON_PATCH, OBJECT};
 use crate::value::Key;
 use crate::{Type, Value, library};
 use std::sync::OnceLock;
@@ -152,9 +153,12 @@ impl<'s> Parser<'s> {
         collection(at, is_list, operands)
     }
 
-    /// A variable, a type or a call of a global function.
+    /// A variable, a type, a message or a call of a global function.
     fn named(&mut self) -> Parsed {
         self.eat(".");
+        if let Some(name) = self.patch_type() {
+            return self.patch_message(&name);
+        }
         let (at, name) = (self.at(), self.qualified_name()?);
         if self.sees("{") && name.starts_with("google.protobuf.") {
             return self.message(name.ends_with("Timestamp"));
@@ -189,6 +193,49 @@ impl<'s> Parser<'s> {
         self.expect("}")?;
         let seconds = apply(at, if is_timestamp { "timestamp" } else { "@seconds" }, [seconds])?;
         operation(at, "+", [seconds, apply(at, "@nanos", [nanos])?])
+    }
+
+    /// Takes the name of `JSONPatch`, `Object` or a part such as `Object.spec`, if its fields follow.
+    fn patch_type(&mut self) -> Option<String> {
+        let Token::Word(first @ (JSON_PATCH | OBJECT)) = *self.peek(0) else { return None };
+        let mut name = first.to_owned();
+        let mut ahead = 1;
+        while first == OBJECT
+            && let (Token::Symbol("."), Token::Word(word)) =
+                (self.peek(ahead), self.peek(ahead + 1))
+        {
+            name.extend([".", *word]);
+            ahead += 2;
+        }
+        if !matches!(self.peek(ahead), Token::Symbol("{")) {
+            return None;
+        }
+        self.next += ahead;
+        Some(name)
+    }
+
+    /// The fields of such a type, from the opening brace to the closing one.
+    fn patch_message(&mut self, name: &str) -> Parsed {
+        let at = self.advance();
+        let mut operands = Vec::new();
+        while !self.sees("}") {
+            let is_optional = self.eat("?");
+            push(&mut operands, self.field_name()?, false)?;
+            push(&mut operands, self.expression()?, is_optional)?;
+            if !self.eat(",") {
+                break;
+            }
+        }
+        self.expect("}")?;
+        node(at, Kind::Message(name.into()), operands)
+    }
+
+    /// `name:` in a message, as a string.
+    fn field_name(&mut self) -> Parsed {
+        let at = self.at();
+        let name = self.word()?;
+        self.expect(":")?;
+        node(at, Kind::Literal(name.into()), Vec::new())
     }
 
     /// An identifier, with the words after it if together they name something: `sets.contains`.

@@ -16,6 +16,7 @@ pub(crate) const VARIABLES: &str = "variables";
 #[derive(Clone, Debug, Default)]
 pub struct Environment {
     variables: BTreeMap<String, Type>,
+    pub(crate) has_patch_types: bool,
 }
 
 impl Environment {
@@ -41,6 +42,12 @@ impl Environment {
                 self.variables.remove(name);
             }
         }
+    }
+
+    /// Declares what only the mutations of a policy may use, or takes it away: `Object{…}`, `JSONPatch{…}` and
+    /// `jsonpatch.escapeKey`.
+    pub fn declare_patch_types(&mut self, are_available: bool) {
+        self.has_patch_types = are_available;
     }
 
     /// Declares `variables.name`. As in Kubernetes, it keeps its type only as far as that consists of scalars, lists

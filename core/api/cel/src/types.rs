@@ -10,6 +10,10 @@ pub(crate) const MAP: &str = "map";
 pub(crate) const OPTIONAL: &str = "optional_type";
 pub(crate) const DURATION: &str = "google.protobuf.Duration";
 pub(crate) const TIMESTAMP: &str = "google.protobuf.Timestamp";
+/// The type of an apply configuration. Those of its parts have the paths of their fields: `Object.spec`.
+pub(crate) const OBJECT: &str = "Object";
+/// The type of an operation of a JSON patch.
+pub(crate) const JSON_PATCH: &str = "JSONPatch";
 
 /// The identifiers that denote types, as in `type(self) == int`.
 pub(crate) const DENOTED: &[&str] = &[
@@ -43,6 +47,8 @@ pub(crate) enum Form {
     /// A list, a map or an optional value, with its parameters.
     Generic(&'static str, Arc<[Type]>),
     Object(Arc<ObjectType>),
+    /// [`JSON_PATCH`], or [`OBJECT`] or one of its parts.
+    Message(Arc<str>),
 }
 
 /// An object with fields. As in Kubernetes, objects at two places of a schema have different types.
@@ -82,6 +88,27 @@ impl Type {
         Self(Form::Generic(OPTIONAL, [self].into()))
     }
 
+    /// `Object`, the type of the apply configuration of a mutation.
+    #[must_use]
+    pub fn apply_configuration() -> Self {
+        Self(Form::Message(OBJECT.into()))
+    }
+
+    /// `list(JSONPatch)`, the type of the JSON patch of a mutation.
+    #[must_use]
+    pub fn json_patch() -> Self {
+        Self::list(Self(Form::Message(JSON_PATCH.into())))
+    }
+
+    /// The type of a field of a message. As in Kubernetes, an `Object` may have any.
+    pub(crate) fn of_message_field(message: &str, field: &str) -> Option<Self> {
+        match (message, field) {
+            (JSON_PATCH, "op" | "path" | "from") => Some(Self::STRING),
+            (JSON_PATCH, other) => (other == "value").then_some(Self::DYN),
+            _ => Some(Self::DYN),
+        }
+    }
+
     pub(crate) const fn simple(name: &'static str) -> Self {
         Self(Form::Simple(name))
     }
@@ -103,7 +130,7 @@ impl Type {
         match &self.0 {
             Form::Dyn | Form::Variable(_) => "dyn",
             Form::Simple(name) | Form::Generic(name, _) => name,
-            Form::Object(_) => "object",
+            Form::Object(_) | Form::Message(_) => "object",
         }
     }
 
@@ -140,6 +167,9 @@ impl Type {
 
 impl fmt::Display for Type {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Form::Message(name) = &self.0 {
+            return f.write_str(name);
+        }
         match (self.name(), self.parameters()) {
             (name, [only]) => write!(f, "{name}({only})"),
             (name, [key, value]) => write!(f, "{name}({key}, {value})"),

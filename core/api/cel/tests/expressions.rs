@@ -48,6 +48,16 @@ fn compile(source: &str) -> Result<Program, String> {
     environment.compile(source).map_err(|error| error.to_string())
 }
 
+/// The JSON of a mutation, or why there is none.
+fn patch(source: &str) -> Result<serde_json::Value, String> {
+    let mut environment = Environment::new();
+    environment.declare("self", SCHEMA.cel_type());
+    environment.declare_patch_types(true);
+    let program = environment.compile(source).map_err(|error| error.to_string())?;
+    let value = evaluate(&program, &activation()).map_err(|error| error.to_string())?;
+    value.to_patch().map_err(|error| error.to_string())
+}
+
 fn evaluate(program: &Program, activation: &Activation) -> Result<Value, Error> {
     program.evaluate(activation, &mut Budget::new(10_000_000))
 }
@@ -175,6 +185,57 @@ fn what_grows_exponentially_ends_at_the_cost_limit() {
             Err(Error::CostLimit),
             "{source:.40}"
         );
+    }
+}
+
+#[test]
+fn mutations_build_objects_and_json_patches() {
+    let object = "Object{spec: Object.spec{namespace: self.text, ?a: self.?absent, ?b: self.?number, data: b'hi',
+        ratio: 0.5, ports: [Object.spec.ports{port: 2.0}], by: {'k': Object.spec.by{}},}}";
+    let spec = json!({ "namespace": "a,B", "b": 3, "data": "aGk=", "ratio": 0.5, "ports": [{ "port": 2 }],
+        "by": { "k": {} } });
+    assert_eq!(patch(object), Ok(json!({ "spec": spec })));
+    let operations = "[JSONPatch{op: 'add', path: '/' + jsonpatch.escapeKey('a/~b'), value: Object.spec{n: null}}]";
+    let expected = json!([{ "op": "add", "path": "/a~1~0b", "value": { "n": null } }]);
+    assert_eq!(patch(operations), Ok(expected));
+    let selections = "Object{a: 1}.a == 1 && !has(Object{}.a) && JSONPatch{op: 'a'}.op == 'a'
+        && Object{a: 1} == Object{a: 1} && dyn(Object{}) != dyn(Object.spec{})";
+    assert_eq!(patch(selections), Ok(json!(true)));
+}
+
+#[test]
+fn mistaken_and_excessive_mutations_are_refused() {
+    let nested =
+        |levels: usize| format!("{}1{}", "JSONPatch{value: ".repeat(levels), "}".repeat(levels));
+    let shared = format!("Object{{a: [1]{}}}", ".map(x, [x, x])".repeat(60));
+    let costly = format!("{}Object{{}}{}", "self.list.map(x, ".repeat(10), ")".repeat(10));
+    let cases = [
+        ("JSONPatch{nome: 1}".to_owned(), "undefined field 'nome'"),
+        ("JSONPatch{op: 1}".to_owned(), "expected type 'string' but found 'int'"),
+        ("[Object{}, Object.spec{}]".to_owned(), "expected type 'Object' but found 'Object.spec'"),
+        ("Object{'a': 1}".to_owned(), "expected an identifier"),
+        (
+            "Object{spec: [Object.status{}]}".to_owned(),
+            "name \"Object.status\", expected \"Object.spec\"",
+        ),
+        ("[JSONPatch{value: Object.a{b: Object.b{}}}]".to_owned(), "expected \"Object.a.b\""),
+        ("Object{a: {1: 2}}".to_owned(), "not string"),
+        ("Object{a: quantity('1')}".to_owned(), "cannot be converted to JSON"),
+        (shared, "may take at most"),
+        (costly, "cost limit exceeded"),
+        (nested(240), "at most 128 levels"),
+        (nested(3000), "more than 250 levels"),
+    ];
+    let run = move || {
+        for (source, words) in cases {
+            let error = patch(&source).unwrap_err();
+            assert!(error.contains(words), "{source:.60}: {error:.200}");
+        }
+        assert!(patch(&format!("{}{}", "[".repeat(128), "]".repeat(128))).is_ok());
+    };
+    std::thread::Builder::new().stack_size(1 << 20).spawn(run).unwrap().join().unwrap();
+    for source in ["Object{}", "JSONPatch{}", "jsonpatch.escapeKey('a')"] {
+        assert!(compile(source).unwrap_err().contains("undeclared reference"), "{source}");
     }
 }
 

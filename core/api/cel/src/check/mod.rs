@@ -6,8 +6,9 @@ use crate::ast::{Call, Expr, Kind, Macro, Selection};
 use crate::error::Issue;
 use crate::library::{self, Overload};
 use crate::types::{DENOTED, Form, LIST, MAP};
-use crate::{Environment, Type};
+use crate::{Environment, Type, Value};
 use std::slice::from_ref;
+use std::sync::Arc;
 use unify::{Substitution, more_general};
 
 pub(crate) fn check(tree: &mut Expr, environment: &Environment) -> Vec<Issue> {
@@ -65,6 +66,7 @@ impl Checker<'_> {
                 let keys = self.join(operands.iter().step_by(2));
                 Type::map(keys, self.join(operands.iter().skip(1).step_by(2)))
             }
+            Kind::Message(name) => self.message(at, name, operands),
             Kind::IfPresent => self.present(&operands[0]),
             Kind::And | Kind::Or => {
                 operands.iter().for_each(|operand| self.require(operand, &Type::BOOL));
@@ -100,6 +102,7 @@ impl Checker<'_> {
                 Some(ty) => ty.clone(),
                 None => self.report(at, format!("undefined field '{field}'")),
             },
+            Form::Message(name) => self.message_field(at, name, field),
             Form::Dyn | Form::Variable(_) => Type::DYN,
             _ => self.report(at, format!("type '{target}' does not support field selection")),
         };
@@ -110,8 +113,26 @@ impl Checker<'_> {
         }
     }
 
+    fn message(&mut self, at: usize, name: &Arc<str>, operands: &[Expr]) -> Type {
+        if !self.environment.has_patch_types {
+            return self.undeclared(at, name);
+        }
+        for pair in operands.chunks_exact(2) {
+            let field = pair[0].literal().and_then(Value::as_str).unwrap_or_default();
+            let wanted = self.message_field(pair[0].at, name, field);
+            self.require(&pair[1], &wanted);
+        }
+        Type(Form::Message(Arc::clone(name)))
+    }
+
+    fn message_field(&mut self, at: usize, message: &str, field: &str) -> Type {
+        Type::of_message_field(message, field)
+            .unwrap_or_else(|| self.report(at, format!("undefined field '{field}'")))
+    }
+
     fn call(&mut self, at: usize, call: &mut Call, operands: &[Expr]) -> Type {
-        if library::overloads(&call.name).iter().all(|overload| overload.is_stored_only) {
+        let is_hidden = call.name.starts_with("jsonpatch.") && !self.environment.has_patch_types;
+        if is_hidden || library::overloads(&call.name).iter().all(|it| it.is_stored_only) {
             return self.undeclared(at, &call.name);
         }
         let (actual, mut result) = (types_of(operands), None);

@@ -12,6 +12,7 @@ use crate::types::DENOTED;
 use crate::value::{Extension, Key};
 use crate::{Activation, Budget, Value};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The most levels of operations, through all `variables` that use each other, and the most levels of a value.
 const MAX_DEPTH: usize = 300;
@@ -85,6 +86,7 @@ impl<'a> Interpreter<'a> {
             Kind::Call(call) => self.call(call, operands),
             Kind::List => self.list(operands),
             Kind::Map => self.map(operands),
+            Kind::Message(name) => self.message(name, operands),
             Kind::IfPresent => self.eval(&operands[0]),
             Kind::And => self.logical(operands, false),
             Kind::Or => self.logical(operands, true),
@@ -188,6 +190,15 @@ impl<'a> Interpreter<'a> {
 
     fn map(&mut self, operands: &'a [Expr]) -> Result<Value> {
         self.meter.charge(30, 0)?;
+        self.entries(operands).map(Value::map)
+    }
+
+    fn message(&mut self, name: &Arc<str>, operands: &'a [Expr]) -> Result<Value> {
+        self.meter.charge(40, 0)?;
+        Ok(Value::message(Arc::clone(name), self.entries(operands)?))
+    }
+
+    fn entries(&mut self, operands: &'a [Expr]) -> Result<BTreeMap<Key, Value>> {
         let mut entries = BTreeMap::new();
         for pair in operands.chunks_exact(2) {
             let key = self.eval(&pair[0])?;
@@ -197,7 +208,7 @@ impl<'a> Interpreter<'a> {
                 None => entries.remove(&Key::of(&key)?),
             };
         }
-        Ok(Value::map(entries))
+        Ok(entries)
     }
 
     fn call(&mut self, call: &Call, operands: &'a [Expr]) -> Result<Value> {

@@ -22,6 +22,7 @@ pub(super) const TABLE: Table = &[
     ("list<string>.join() -> string; list<string>.join(string) -> string", Cost::Join, join),
     ("string.format(list<dyn>) -> string", Cost::Scan(1), |a| printf::format(a[0].text()?, a[1].items()?)),
     ("strings::quote(string) -> string", Cost::Copy { factor: 2, extra: 2 }, |a| Ok(quote(a[0].text()?).into())),
+    ("jsonpatch::escapeKey(string) -> string", Cost::COPY, |a| Ok(a[0].text()?.replace('~', "~0").replace('/', "~1").into())),
 ];
 
 /// The most results that an optional operand allows; a negative one allows all.

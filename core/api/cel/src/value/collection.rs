@@ -29,6 +29,8 @@ pub struct Map {
     pub(crate) entries: BTreeMap<Key, Value>,
     /// Whether expressions escape the names of its fields.
     is_object: bool,
+    /// The name of its type, if an expression has made it as a message.
+    pub(super) message: Option<Arc<str>>,
     pub(super) extent: Extent,
 }
 
@@ -70,10 +72,11 @@ impl Value {
     }
 
     pub(crate) fn map_or_object(entries: BTreeMap<Key, Self>, is_object: bool) -> Self {
-        let mut extent = Extent::of(entries.values());
-        let keys = entries.keys().map(|key| key.value().weight());
-        extent.weight = keys.fold(extent.weight, u64::saturating_add);
-        Self::Map(Arc::new(Map { entries, is_object, extent }))
+        Self::Map(Arc::new(Map { is_object, ..Map::new(entries) }))
+    }
+
+    pub(crate) fn message(name: Arc<str>, fields: BTreeMap<Key, Self>) -> Self {
+        Self::Map(Arc::new(Map { message: Some(name), ..Map::new(fields) }))
     }
 
     /// The value of a number of any type, if it is whole.
@@ -127,6 +130,13 @@ impl List {
 }
 
 impl Map {
+    fn new(entries: BTreeMap<Key, Value>) -> Self {
+        let mut extent = Extent::of(entries.values());
+        let keys = entries.keys().map(|key| key.value().weight());
+        extent.weight = keys.fold(extent.weight, u64::saturating_add);
+        Self { entries, is_object: false, message: None, extent }
+    }
+
     /// The value for a key. Numbers of all types find each other.
     pub(crate) fn get(&self, key: &Value) -> Option<&Value> {
         if let Some(number) = key.whole() {

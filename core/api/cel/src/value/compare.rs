@@ -66,7 +66,8 @@ impl List {
 
 impl Map {
     fn equals(&self, other: &Self) -> bool {
-        self.entries.len() == other.entries.len()
+        self.message == other.message
+            && self.entries.len() == other.entries.len()
             && self.entries.iter().all(|(key, value)| {
                 other.entries.get(key).or_else(|| other.get(&key.value())) == Some(value)
             })

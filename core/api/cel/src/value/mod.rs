@@ -2,6 +2,7 @@
 
 mod collection;
 mod compare;
+mod patch;
 
 pub(crate) use collection::{Key, ListType};
 pub use collection::{List, Map};
