@@ -2,10 +2,11 @@
 
 pub use k8s_openapi::ByteString;
 pub use k8s_openapi::api::admissionregistration::v1::{
-    MatchCondition, MatchResources, MutatingWebhook, MutatingWebhookConfiguration,
+    MatchCondition, MatchResources, MutatingAdmissionPolicy, MutatingAdmissionPolicyBinding,
+    MutatingAdmissionPolicySpec, MutatingWebhook, MutatingWebhookConfiguration, Mutation,
     NamedRuleWithOperations, ParamRef, RuleWithOperations, ValidatingAdmissionPolicy,
-    ValidatingAdmissionPolicyBinding, ValidatingWebhook, ValidatingWebhookConfiguration,
-    WebhookClientConfig,
+    ValidatingAdmissionPolicyBinding, ValidatingAdmissionPolicyBindingSpec, ValidatingWebhook,
+    ValidatingWebhookConfiguration, WebhookClientConfig,
 };
 pub use k8s_openapi::api::apps::v1::{
     ControllerRevision, DaemonSet, DaemonSetSpec, DaemonSetStatus, Deployment, DeploymentCondition,

@@ -10,14 +10,23 @@ const UNSET: &str = "<unset>";
 pub(crate) const WEBHOOKS: &[Column] =
     &[NAME, Column::new("Webhooks", |hooks, _| json!(count(hooks, "/webhooks"))).integer(), AGE];
 
+const PARAM_KIND: Column = Column::new("ParamKind", |policy, _| {
+    let (version, kind) =
+        (at(policy, "/spec/paramKind/apiVersion"), at(policy, "/spec/paramKind/kind"));
+    json!(if kind.is_empty() { UNSET.to_owned() } else { format!("{version}/{kind}") })
+});
+
+pub(crate) const MUTATING_POLICIES: &[Column] = &[
+    NAME,
+    Column::new("Mutations", |policy, _| json!(count(policy, "/spec/mutations"))).integer(),
+    PARAM_KIND,
+    AGE,
+];
+
 pub(crate) const POLICIES: &[Column] = &[
     NAME,
     Column::new("Validations", |policy, _| json!(count(policy, "/spec/validations"))).integer(),
-    Column::new("ParamKind", |policy, _| {
-        let (version, kind) =
-            (at(policy, "/spec/paramKind/apiVersion"), at(policy, "/spec/paramKind/kind"));
-        json!(if kind.is_empty() { UNSET.to_owned() } else { format!("{version}/{kind}") })
-    }),
+    PARAM_KIND,
     AGE,
 ];
 

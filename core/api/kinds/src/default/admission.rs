@@ -39,6 +39,11 @@ fn selection(fields: &mut Fields) {
 
 pub(crate) fn admission_policy(object: &mut Object) {
     super::unreported(object);
+    mutating_policy(object);
+}
+
+/// A validating policy has the same defaults, and a status.
+pub(crate) fn mutating_policy(object: &mut Object) {
     let Some(spec) = child_or_new(&mut object.body, "spec") else { return };
     fill(spec, "failurePolicy", "Fail");
     if let Some(constraints) = child_mut(spec, "matchConstraints") {

@@ -20,7 +20,8 @@ mod workload;
 
 pub(crate) use access::{binding, service_account};
 pub(crate) use admission::{
-    admission_policy, admission_policy_binding, api_service, mutating_webhooks, validating_webhooks,
+    admission_policy, admission_policy_binding, api_service, mutating_policy, mutating_webhooks,
+    validating_webhooks,
 };
 pub(crate) use batch::{JOB_LABELS, cron_job, job};
 pub(crate) use custom::definition;

@@ -11,6 +11,24 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         webhooks(built_in::<types::MutatingWebhookConfiguration>(), default::mutating_webhooks),
         webhooks(built_in::<types::ValidatingWebhookConfiguration>(), default::validating_webhooks),
         KindInfo {
+            status: false,
+            default: default::mutating_policy,
+            validate: |it, old| {
+                [validate::mutating_policy(it, old).into(), expression_faults(it)].concat()
+            },
+            categories: short(&["api-extensions"]),
+            columns: column::admission::MUTATING_POLICIES,
+            ..built_in::<types::MutatingAdmissionPolicy>()
+        },
+        KindInfo {
+            status: false,
+            default: default::admission_policy_binding,
+            validate: |it, old| validate::mutating_policy_binding(it, old).into(),
+            categories: short(&["api-extensions"]),
+            columns: column::admission::BINDINGS,
+            ..built_in::<types::MutatingAdmissionPolicyBinding>()
+        },
+        KindInfo {
             default: default::admission_policy,
             validate: |it, old| {
                 [validate::admission_policy(it, old).into(), expression_faults(it)].concat()

@@ -116,6 +116,8 @@ fn stored(found: &mut SchemaGenerator, kinds: &mut Vec<Root>) {
 fn admission(found: &mut SchemaGenerator, kinds: &mut Vec<Root>) {
     add::<types::MutatingWebhookConfiguration>(found, kinds);
     add::<types::ValidatingWebhookConfiguration>(found, kinds);
+    add::<types::MutatingAdmissionPolicy>(found, kinds);
+    add::<types::MutatingAdmissionPolicyBinding>(found, kinds);
     add::<types::ValidatingAdmissionPolicy>(found, kinds);
     add::<types::ValidatingAdmissionPolicyBinding>(found, kinds);
     add::<types::CertificateSigningRequest>(found, kinds);

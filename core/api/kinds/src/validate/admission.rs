@@ -138,6 +138,7 @@ fn service_path(path: &str) -> Result<(), NameError> {
     path[1..].split_terminator('/').try_for_each(check_dns_subdomain)
 }
 
+/// What validating and mutating policies have in common.
 const POLICY: Table = &[
     ("spec.failurePolicy", &[FAILURE_POLICY]),
     ("spec.paramKind?.apiVersion", &[Required, Text(group_version)]),
@@ -147,6 +148,9 @@ const POLICY: Table = &[
     ("spec.matchConditions", &[MATCH_CONDITIONS]),
     ("spec.variables[].name", &[Required, Text(variable_name)]),
     ("spec.variables[].expression", &[Required, EXPRESSION]),
+];
+
+const VALIDATING_POLICY: Table = &[
     ("spec.validations[].expression", &[Required, EXPRESSION]),
     ("spec.validations[].messageExpression", &[Optional, EXPRESSION]),
     ("spec.validations[].message", &[Optional, Text(one_line)]),
@@ -156,7 +160,7 @@ const POLICY: Table = &[
 ];
 
 pub(crate) fn admission_policy(object: &Object, _old: Option<&Object>) -> Faults {
-    let mut faults = table::check(object, POLICY);
+    let mut faults = check_both(object, POLICY, VALIDATING_POLICY);
     let lists = ["spec.validations", "spec.auditAnnotations"].map(|path| table::at(object, path));
     if lists.iter().all(At::is_empty) {
         let message = "validations or auditAnnotations must contain at least one item";
@@ -167,6 +171,60 @@ pub(crate) fn admission_policy(object: &Object, _old: Option<&Object>) -> Faults
         table::format(&key, &name, quorate_types::name::check_label_key, &mut faults);
     }
     faults
+}
+
+const MUTATING_POLICY: Table = &[
+    ("spec.matchConstraints.resourceRules", &[With(mutable_operations)]),
+    ("spec.mutations", &[With(mutations)]),
+    ("spec.reinvocationPolicy", &[Required, OneOf(&["IfNeeded", "Never"])]),
+];
+
+pub(crate) fn mutating_policy(object: &Object, _old: Option<&Object>) -> Faults {
+    check_both(object, POLICY, MUTATING_POLICY)
+}
+
+fn check_both(object: &Object, common: Table, own: Table) -> Faults {
+    let mut faults = table::check(object, common);
+    faults.extend(table::check(object, own));
+    faults
+}
+
+/// A deletion has no object to mutate. Kubernetes reports this without the indexes.
+fn mutable_operations(rules: &At<'_>, faults: &mut Faults) {
+    const MUTABLE: Rule = OneOf(&["*", "CONNECT", "CREATE", "UPDATE"]);
+    let reported = rules.field("operations");
+    for rule in rules.items() {
+        for operation in rule.field("operations").items() {
+            table::value(&reported.holding(operation.value), &[MUTABLE], faults);
+        }
+    }
+}
+
+/// Each mutation has the field of its `patchType`, and not the other one.
+fn mutations(list: &At<'_>, faults: &mut Faults) {
+    const PATCH_TYPE: &[Rule] = &[Required, OneOf(&["ApplyConfiguration", "JSONPatch"])];
+    if list.is_empty() {
+        faults.push(list.required("mutations must contain at least one item"));
+    }
+    for mutation in list.items() {
+        let patch_type = mutation.field("patchType");
+        table::value(&patch_type, PATCH_TYPE, faults);
+        let names = match patch_type.text() {
+            "ApplyConfiguration" => ["applyConfiguration", "jsonPatch"],
+            "JSONPatch" => ["jsonPatch", "applyConfiguration"],
+            _ => continue,
+        };
+        let [own, other] = names.map(|name| mutation.field(name));
+        let when = format!("be specified when patchType is {}", patch_type.text());
+        if own.is_set() {
+            table::value(&own.field("expression"), &[Required, EXPRESSION], faults);
+        } else {
+            faults.push(own.required(&format!("must {when}")));
+        }
+        if other.is_set() {
+            faults.push(other.invalid(format!("must not {when}")));
+        }
+    }
 }
 
 fn group_version(text: &str) -> Result<(), NameError> {
@@ -193,6 +251,7 @@ fn one_line(message: &str) -> Result<(), NameError> {
     )
 }
 
+/// What the bindings of validating and mutating policies have in common.
 const BINDING: Table = &[
     ("spec.policyName", &[Required, SUBDOMAIN]),
     ("spec.paramRef?", &[With(one_parameter)]),
@@ -200,12 +259,22 @@ const BINDING: Table = &[
     ("spec.paramRef.selector", &[LABEL_SELECTOR]),
     ("spec.paramRef?.parameterNotFoundAction", &[Required, OneOf(&["Allow", "Deny"])]),
     ("spec.matchResources", &[SELECTION]),
+];
+
+const VALIDATING_BINDING: Table = &[
     ("spec.validationActions", &[Required, Distinct(&[]), With(deny_or_warn)]),
     ("spec.validationActions[]", &[OneOf(&["Audit", "Deny", "Warn"])]),
 ];
 
 pub(crate) fn admission_policy_binding(object: &Object, _old: Option<&Object>) -> Faults {
-    table::check(object, BINDING)
+    check_both(object, BINDING, VALIDATING_BINDING)
+}
+
+const MUTATING_BINDING: Table =
+    &[("spec.matchResources.resourceRules", &[With(mutable_operations)])];
+
+pub(crate) fn mutating_policy_binding(object: &Object, _old: Option<&Object>) -> Faults {
+    check_both(object, BINDING, MUTATING_BINDING)
 }
 
 fn one_parameter(reference: &At<'_>, faults: &mut Faults) {
@@ -315,6 +384,45 @@ mod tests {
         ] {
             assert_eq!(hooks(name, value), [format!("webhooks[0].{path}")]);
         }
+    }
+
+    #[test]
+    fn mutating_policies_are_validated() {
+        let matched = |operation: &str| {
+            json!({ "resourceRules": [{ "operations": [operation], "apiGroups": [""], "apiVersions": ["v1"],
+                "resources": ["pods"] }] })
+        };
+        let patch = json!({ "expression": "Object{}" });
+        let policy = |name: &str, value: Value| {
+            let mut spec = json!({ "matchConstraints": matched("CREATE"), "reinvocationPolicy": "Never",
+                "mutations": [{ "patchType": "ApplyConfiguration", "applyConfiguration": patch }] });
+            spec[name] = value;
+            paths("MutatingAdmissionPolicy", json!({ "spec": spec }))
+        };
+        assert_eq!(policy("matchConstraints", matched("*")), [""; 0]);
+        for (name, value, path) in [
+            ("matchConstraints", matched("DELETE"), ".resourceRules.operations"),
+            ("reinvocationPolicy", json!(""), ""),
+            ("failurePolicy", json!("Retry"), ""),
+            ("mutations", json!([]), ""),
+            ("mutations", json!([{ "patchType": "Merge" }]), "[0].patchType"),
+            (
+                "mutations",
+                json!([{ "patchType": "JSONPatch", "jsonPatch": {} }]),
+                "[0].jsonPatch.expression",
+            ),
+        ] {
+            assert_eq!(policy(name, value), [format!("spec.{name}{path}")]);
+        }
+        let crossed = json!([{ "patchType": "JSONPatch", "applyConfiguration": patch }]);
+        let both = ["spec.mutations[0].jsonPatch", "spec.mutations[0].applyConfiguration"];
+        assert_eq!(policy("mutations", crossed), both);
+        let binding = |operation: &str| {
+            let spec = json!({ "policyName": "a", "matchResources": matched(operation) });
+            paths("MutatingAdmissionPolicyBinding", json!({ "spec": spec }))
+        };
+        assert_eq!(binding("UPDATE"), [""; 0]);
+        assert_eq!(binding("DELETE"), ["spec.matchResources.resourceRules.operations"]);
     }
 
     #[test]

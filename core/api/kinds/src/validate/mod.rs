@@ -51,7 +51,10 @@ mod volume_source;
 mod workload;
 
 pub(crate) use access::{cluster_role, cluster_role_binding, role, role_binding};
-pub(crate) use admission::{admission_policy, admission_policy_binding, api_service, webhooks};
+pub(crate) use admission::{
+    admission_policy, admission_policy_binding, api_service, mutating_policy,
+    mutating_policy_binding, webhooks,
+};
 pub(crate) use autoscaler::autoscaler;
 pub(crate) use batch::{cron_job, job};
 pub(crate) use certificate::signing_request;

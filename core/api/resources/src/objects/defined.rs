@@ -17,7 +17,11 @@ impl Objects {
     }
 
     /// A handle that knows the kind, if the registry or the store has it.
-    pub(super) async fn for_kind(&self, kind: &GroupKind) -> Result<Cow<'_, Self>, Error> {
+    ///
+    /// # Errors
+    /// The definitions cannot be read.
+    #[doc(hidden)]
+    pub async fn for_kind(&self, kind: &GroupKind) -> Result<Cow<'_, Self>, Error> {
         match self.registry().kind(kind) {
             Some(_) => Ok(Cow::Borrowed(self)),
             None => self.with_definitions(BTreeSet::from([kind.clone()])).await,

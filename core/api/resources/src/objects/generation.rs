@@ -15,6 +15,8 @@ const COUNTED: &[&str] = &[
     "Ingress",
     "IngressClass",
     "Job",
+    "MutatingAdmissionPolicy",
+    "MutatingAdmissionPolicyBinding",
     "MutatingWebhookConfiguration",
     "NetworkPolicy",
     "Pod",

@@ -124,8 +124,10 @@ fn conflicts(entry: &ManagedFields, changed: &FieldSet, budget: &mut usize) -> V
     paths.map(conflict).collect()
 }
 
-/// The live value with the configuration merged into it. Null takes nothing from other managers.
-fn merge(live: &Value, config: &Value, schema: Option<Schema<'_>>) -> Value {
+/// The live value with the configuration merged into it, whoever owns the fields. Null does not remove an object or a
+/// list whose parts have separate owners.
+#[must_use]
+pub fn merge(live: &Value, config: &Value, schema: Option<Schema<'_>>) -> Value {
     match (live, config) {
         _ if live == config => live.clone(),
         (Value::Object(live), Value::Object(config)) if granular(schema) => {

@@ -18,7 +18,7 @@ mod set;
 mod union;
 mod write;
 
-pub use apply::{Conflict, apply};
+pub use apply::{Conflict, apply, merge};
 pub use check::check;
 pub use entry::{ManagedFields, Manager};
 pub use set::FieldSet;

@@ -5,7 +5,7 @@
 //! of all copies is limited. So is the depth of the document, which each operation could double,
 //! and the number of list items that the operations shift.
 
-use super::PatchError;
+use super::{PatchError, TEST_FAILED};
 use crate::field::{excerpt, is_within};
 use json_patch::jsonptr::Pointer;
 use json_patch::{CopyOperation, MoveOperation, PatchErrorKind, PatchOperation, patch_unsafe};
@@ -120,7 +120,7 @@ fn run(
             let found = document.pointer(test.path.as_str()).unwrap_or(&Value::Null);
             if *found != test.value {
                 let message =
-                    format!("testing value {} failed: test failed", excerpt(test.path.as_str()));
+                    format!("testing value {} {TEST_FAILED}", excerpt(test.path.as_str()));
                 return Err(PatchError::inapplicable(message));
             }
             return Ok(());

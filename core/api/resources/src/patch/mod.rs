@@ -63,7 +63,16 @@ pub enum PatchError {
     Inapplicable(String),
 }
 
+/// How the message about a failed `test` ends.
+const TEST_FAILED: &str = "failed: test failed";
+
 impl PatchError {
+    /// Whether a `test` operation of a JSON patch has found another value.
+    #[must_use]
+    pub fn is_failed_test(&self) -> bool {
+        matches!(self, Self::Inapplicable(message) if message.ends_with(TEST_FAILED))
+    }
+
     fn malformed(message: impl Into<String>) -> Self {
         Self::Malformed(message.into())
     }

@@ -29,6 +29,7 @@ pub(super) fn faults(object: &Object) -> Vec<FieldError> {
     check.variables(spec);
     check.all(spec, "spec", "validations", "expression", &[Type::BOOL]);
     check.all(spec, "spec", "auditAnnotations", "valueExpression", &[Type::STRING, Type::NULL]);
+    check.mutations(spec);
     check.environment.declare_authorizer(false);
     check.all(spec, "spec", "validations", "messageExpression", &[Type::STRING]);
     check.faults
@@ -125,6 +126,21 @@ impl Check {
         }
     }
 
+    /// Checks the mutations, which alone may build patches.
+    fn mutations(&mut self, spec: &Value) {
+        self.environment.declare_patch_types(true);
+        for (index, mutation) in items(&spec["mutations"]).iter().enumerate() {
+            let (field, wanted) = match mutation["patchType"].as_str() {
+                Some("ApplyConfiguration") => ("applyConfiguration", Type::apply_configuration()),
+                Some("JSONPatch") => ("jsonPatch", Type::json_patch()),
+                _ => continue,
+            };
+            let path = format!("spec.mutations[{index}].{field}.expression");
+            self.one(&mutation[field]["expression"], path, &[wanted]);
+        }
+        self.environment.declare_patch_types(false);
+    }
+
     fn one(&mut self, expression: &Value, path: String, wanted: &[Type]) -> Option<Type> {
         let source = source(expression)?;
         let message = match self.environment.compile(source).map(|it| it.result_type().clone()) {
@@ -184,6 +200,7 @@ mod tests {
             ("auditAnnotations", "valueExpression", "null", true),
             ("auditAnnotations", "valueExpression", "1", false),
             ("matchConditions", "expression", "variables.n < 5", false),
+            ("validations", "messageExpression", "jsonpatch.escapeKey('a')", false),
         ] {
             let found =
                 paths(json!({ "spec": { "variables": variables, list: [{ field: expression }] } }));
@@ -194,6 +211,25 @@ mod tests {
             json!([{ "expression": format!("{ask} == ''") }, { "expression": "other" }]);
         let hooks = json!({ "webhooks": [{ "matchConditions": conditions }] });
         assert_eq!(paths(hooks), ["webhooks[0].matchConditions[1].expression"]);
+    }
+
+    #[test]
+    fn a_mutation_has_the_type_of_its_patch() {
+        let configuration = ("ApplyConfiguration", "applyConfiguration");
+        let operations = ("JSONPatch", "jsonPatch");
+        for ((patch_type, field), expression, is_valid) in [
+            (configuration, "Object{spec: Object.spec{replicas: object.spec.replicas + 1}}", true),
+            (configuration, "Object.spec{}", false),
+            (configuration, "object", false),
+            (operations, "has(object.a) ? [JSONPatch{op: 'remove', path: '/a'}] : []", true),
+            (operations, "object.a.map(it, JSONPatch{op: 'remove', path: it})", true),
+            (operations, "JSONPatch{op: 'remove', path: '/a'}", false),
+        ] {
+            let mutation = json!({ "patchType": patch_type, field: { "expression": expression } });
+            let found = paths(json!({ "spec": { "mutations": [mutation] } }));
+            let wanted = (!is_valid).then(|| format!("spec.mutations[0].{field}.expression"));
+            assert_eq!(found, wanted.as_slice(), "{expression}");
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Type checking of the CEL expressions in ValidatingAdmissionPolicies, in the match conditions of webhooks and in
+//! Type checking of the CEL expressions in admission policies, in the match conditions of webhooks and in
 //! the selectors of devices.
 //!
 //! Without the feature `rules`, nothing is checked.

@@ -26,6 +26,10 @@ fn body(kind: &str) -> Value {
     match kind {
         "CertificateSigningRequest" => signing_request("a", ALICE),
         "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" => hooks,
+        "MutatingAdmissionPolicy" => json!({ "spec": {
+            "matchConstraints": { "resourceRules": [rule] }, "reinvocationPolicy": "Never",
+            "mutations": [{ "patchType": "ApplyConfiguration", "applyConfiguration": { "expression": "Object{}" } }] } }),
+        "MutatingAdmissionPolicyBinding" => json!({ "spec": { "policyName": "a" } }),
         "ValidatingAdmissionPolicy" => json!({ "spec": {
             "matchConstraints": { "resourceRules": [rule] }, "validations": [{ "expression": "true" }] } }),
         "ValidatingAdmissionPolicyBinding" => {
