@@ -45,6 +45,7 @@ mod node;
 mod notes;
 mod notifier;
 mod oidc;
+mod parameters;
 mod pod_security;
 mod rbac;
 mod request;

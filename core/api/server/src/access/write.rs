@@ -1,6 +1,6 @@
 //! Checks a write once its object is known. Whether the user may write objects of the kind at all was decided before.
 
-use super::{Action, Caller, node, pod_security, rbac};
+use super::{Action, Caller, node, parameters, pod_security, rbac};
 use crate::protocol::response::Failure;
 use quorate_resources::{KindInfo, Object};
 
@@ -22,6 +22,7 @@ pub(crate) async fn may_write(
 ) -> Result<(), Failure> {
     rbac::may_write(caller, info, new, old).await?;
     node::may_write(caller, new, old).await?;
+    parameters::may_write(caller, info, new, old).await?;
     if changes_ranges(info, new, old) {
         // Every node admits these ranges through its firewall, so the right to change one namespace is not enough.
         caller.may(&Action::resource("create", "networking.k8s.io", "servicecidrs")).await?;

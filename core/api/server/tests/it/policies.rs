@@ -1,7 +1,8 @@
 //! What the expressions of a ValidatingAdmissionPolicy see of a request, and what its bindings do.
 
 use crate::captured_logs::AuditFile;
-use crate::client::{MAPS, map, read, request};
+use crate::client::{MAPS, assert_refused, map, read, request};
+use crate::compatibility::named;
 use crate::world::{self, create};
 use quorate_resources::Objects;
 use quorate_seams::Seams;
@@ -70,6 +71,62 @@ async fn a_policy_asks_the_authorizer_about_the_user_of_the_request() {
     assert_eq!(code, 403, "{status}");
     assert!(message.ends_with("denied request: alice in default, which is Active"), "{message}");
     assert_eq!(post(&api, "root", "a").await.0, 201);
+}
+
+#[tokio::test]
+async fn only_those_who_may_read_parameters_give_them_to_a_policy() {
+    let (objects, api) = server().await;
+    let rules = json!([{ "verbs": ["create"], "apiGroups": ["admissionregistration.k8s.io"], "resources": ["*"] },
+        { "verbs": ["get"], "apiGroups": [""], "resources": ["configmaps"] }]);
+    let mut binding = named("ClusterRoleBinding", "policies");
+    binding["roleRef"]["name"] = json!("policies");
+    binding["subjects"] =
+        json!([{ "apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "alice" }]);
+    let role = json!({ "metadata": { "name": "policies" }, "rules": rules });
+    for (kind, mut object) in [("ClusterRole", role), ("ClusterRoleBinding", binding)] {
+        object["apiVersion"] = json!("rbac.authorization.k8s.io/v1");
+        object["kind"] = json!(kind);
+        create(&objects, object).await;
+    }
+    let write = async |token: &str, path: &str, object: &Value| {
+        let bearer = format!("Bearer {token}");
+        let request = request("POST", path, &[("authorization", &bearer)], object);
+        read(api.handle(request).await).await
+    };
+    for family in ["Mutating", "Validating"] {
+        let root = format!("/apis/{VERSION}/{}admission", family.to_lowercase());
+        let (policies, bindings) = (format!("{root}policies"), format!("{root}policybindings"));
+        let policy = |kind: &str| {
+            let mut policy = named(&format!("{family}AdmissionPolicy"), &kind.to_lowercase());
+            policy["spec"]["paramKind"] = json!({ "apiVersion": "v1", "kind": kind });
+            policy
+        };
+        let binding = |name: &str| {
+            let mut binding = named(&format!("{family}AdmissionPolicyBinding"), name);
+            binding["spec"]["policyName"] = json!(name);
+            binding["spec"]["paramRef"] =
+                json!({ "name": "a", "namespace": "default", "parameterNotFoundAction": "Deny" });
+            binding
+        };
+        assert_eq!(write("alice", &policies, &policy("ConfigMap")).await.0, 201);
+        assert_eq!(write("alice", &bindings, &binding("configmap")).await.0, 201);
+        assert_refused(
+            write("alice", &policies, &policy("Secret")).await,
+            422,
+            "referenced paramKind",
+        );
+        assert_refused(
+            write("alice", &bindings, &binding("secret")).await,
+            422,
+            "unable to get policy",
+        );
+        assert_eq!(write("root", &policies, &policy("Secret")).await.0, 201);
+        assert_refused(
+            write("alice", &bindings, &binding("secret")).await,
+            422,
+            "referenced by paramRef",
+        );
+    }
 }
 
 #[tokio::test]
