@@ -19,7 +19,8 @@ const NEEDLESS_FLAGS: [&str; 5] = [
     "service-account-key-file",
 ];
 /// Admission plugins of Kubernetes that are always in effect.
-const FIXED_PLUGINS: [&str; 5] = [
+const FIXED_PLUGINS: [&str; 6] = [
+    "MutatingAdmissionPolicy",
     "MutatingAdmissionWebhook",
     "NamespaceLifecycle",
     "PodSecurity",

@@ -50,7 +50,7 @@ scripts!(
     top,
     volumes,
     write;
-    new: disruption;
+    new: disruption, mutation;
     users: access, accounts, users;
 );
 

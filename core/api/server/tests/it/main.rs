@@ -25,6 +25,7 @@ mod indexes;
 mod kubectl;
 mod leader;
 mod lists;
+mod mutating_policies;
 mod nesting;
 mod node_restriction;
 mod oidc;

@@ -3,6 +3,7 @@
 use crate::client::{APPLY, Client, DEPLOYMENTS, JSON, MAPS, PODS, map};
 use crate::compatibility::named;
 use crate::extension::server_tls;
+use crate::mutating_policies;
 use crate::policies::create_policy;
 use crate::world::{self, create};
 use base64::Engine;
@@ -124,6 +125,26 @@ async fn a_mutating_webhook_applies_to_clients_and_controllers() {
     client.create(DEPLOYMENTS, deployment(1)).await;
     let pod = eventually("a pod", async || client.get(PODS).await.1["items"].get(0).cloned()).await;
     assert_eq!(pod["metadata"]["annotations"]["seen"], "yes", "nobody gets around it");
+}
+
+#[tokio::test]
+async fn policies_mutate_before_webhooks_and_again_if_they_ask_for_it() {
+    let (world, mut client) = Client::with_world().await;
+    let hook = Hook::start(|request| {
+        let trace = request["object"]["data"]["a"].as_str().unwrap_or_default();
+        patched("/data/a", json!(format!("{trace} hook")))
+    });
+    let hook = hook.await;
+    let only = json!({ "objectSelector": { "matchLabels": { "n": "a" } }, "reinvocationPolicy": "IfNeeded" });
+    create(&world.objects, configuration(MUTATING, &hook.client, &only)).await;
+    for (name, reinvocation) in [("once", "Never"), ("again", "IfNeeded")] {
+        let append = format!("Object{{data: {{'a': object.data.a + ' {name}'}}}}");
+        let spec = json!({ "mutations": [mutating_policies::apply(&append)], "reinvocationPolicy": reinvocation,
+            "matchConditions": [{ "name": "named", "expression": "request.name == 'a'" }] });
+        mutating_policies::bind(&world.objects, name, "configmaps", spec, json!({})).await;
+    }
+    let created = client.create(MAPS, map("a")).await;
+    assert_eq!(created["data"]["a"], "1 again once hook again hook");
 }
 
 #[tokio::test]

@@ -62,6 +62,12 @@ impl<'c> Scope<'c> {
         }
     }
 
+    /// Sets `params`.
+    pub(super) fn with_parameters(mut self, parameters: &Value) -> Self {
+        self.activation.bind("params", quorate_cel::Value::from_json(parameters));
+        self
+    }
+
     /// Evaluates an expression, and asks the authorizer what it wants to know.
     pub(super) async fn evaluate(
         &mut self,

@@ -2,7 +2,9 @@
 
 use super::GROUP;
 use super::hook::Hook;
-use super::policy::{Binding, Policy};
+use super::mutating::MutatingPolicy;
+use super::policy::Binding;
+use super::validating::ValidatingPolicy;
 use quorate_kinds::MutatingWebhookConfiguration;
 use quorate_resources::derived::{Aggregate, Followed};
 use quorate_resources::{Error, Kind, Object, Objects};
@@ -19,22 +21,64 @@ pub(super) type ByName<T> = RedBlackTreeMapSync<String, Arc<T>>;
 pub(super) struct Hooks {
     mutating: ByName<[Hook]>,
     validating: ByName<[Hook]>,
-    policies: ByName<Policy>,
+    pub(super) mutating_policies: Policies<MutatingPolicy>,
+    pub(super) validating_policies: Policies<ValidatingPolicy>,
+}
+
+/// The policies of one kind, and their bindings.
+#[derive(Debug)]
+pub(super) struct Policies<P> {
+    policies: ByName<P>,
     /// By the name of their policy, which need not exist.
     bindings: RedBlackTreeMapSync<String, ByName<Binding>>,
+}
+
+impl<P> Clone for Policies<P> {
+    fn clone(&self) -> Self {
+        Self { policies: self.policies.clone(), bindings: self.bindings.clone() }
+    }
+}
+
+impl<P> Default for Policies<P> {
+    fn default() -> Self {
+        Self { policies: RedBlackTreeMapSync::default(), bindings: RedBlackTreeMapSync::default() }
+    }
+}
+
+impl<P> Policies<P> {
+    pub(super) fn has_bindings(&self) -> bool {
+        !self.bindings.is_empty()
+    }
+
+    /// The policies that have bindings, with those.
+    pub(super) fn bound(&self) -> Vec<(&P, &ByName<Binding>)> {
+        let bound = self.bindings.iter();
+        bound.filter_map(|(name, bindings)| Some((&**self.policies.get(name)?, bindings))).collect()
+    }
+
+    fn set_binding(&mut self, name: &str, binding: &Arc<Binding>, exists: bool) {
+        let mut siblings = self.bindings.get(&binding.policy).cloned().unwrap_or_default();
+        set(&mut siblings, name, binding, exists);
+        set(&mut self.bindings, &binding.policy, &siblings, !siblings.is_empty());
+    }
 }
 
 /// What one object configures.
 pub(super) enum Configuration {
     Mutating(Arc<[Hook]>),
     Validating(Arc<[Hook]>),
-    Policy(Arc<Policy>),
-    Binding(Arc<Binding>),
+    MutatingPolicy(Arc<MutatingPolicy>),
+    MutatingBinding(Arc<Binding>),
+    ValidatingPolicy(Arc<ValidatingPolicy>),
+    ValidatingBinding(Arc<Binding>),
 }
 
 impl Hooks {
     pub(super) fn is_empty(&self) -> bool {
-        self.mutating.is_empty() && self.validating.is_empty() && self.bindings.is_empty()
+        self.mutating.is_empty()
+            && self.validating.is_empty()
+            && !self.mutating_policies.has_bindings()
+            && !self.validating_policies.has_bindings()
     }
 
     pub(super) fn mutating(&self) -> Vec<&Hook> {
@@ -45,22 +89,22 @@ impl Hooks {
         self.validating.values().flat_map(|hooks| hooks.iter()).collect()
     }
 
-    /// The policies that have bindings, with those.
-    pub(super) fn policies(&self) -> Vec<(&Policy, &ByName<Binding>)> {
-        let bound = self.bindings.iter();
-        bound.filter_map(|(name, bindings)| Some((&**self.policies.get(name)?, bindings))).collect()
-    }
-
     /// Adds or removes the configuration of one object.
     fn set(&mut self, (name, configuration): &(String, Configuration), exists: bool) {
         match configuration {
             Configuration::Mutating(hooks) => set(&mut self.mutating, name, hooks, exists),
             Configuration::Validating(hooks) => set(&mut self.validating, name, hooks, exists),
-            Configuration::Policy(policy) => set(&mut self.policies, name, policy, exists),
-            Configuration::Binding(binding) => {
-                let mut siblings = self.bindings.get(&binding.policy).cloned().unwrap_or_default();
-                set(&mut siblings, name, binding, exists);
-                set(&mut self.bindings, &binding.policy, &siblings, !siblings.is_empty());
+            Configuration::MutatingPolicy(policy) => {
+                set(&mut self.mutating_policies.policies, name, policy, exists);
+            }
+            Configuration::MutatingBinding(binding) => {
+                self.mutating_policies.set_binding(name, binding, exists);
+            }
+            Configuration::ValidatingPolicy(policy) => {
+                set(&mut self.validating_policies.policies, name, policy, exists);
+            }
+            Configuration::ValidatingBinding(binding) => {
+                self.validating_policies.set_binding(name, binding, exists);
             }
         }
     }
@@ -81,9 +125,17 @@ impl Aggregate for Hooks {
         let configuration = match object.kind.as_str() {
             "MutatingWebhookConfiguration" => Configuration::Mutating(hooks(object)),
             "ValidatingWebhookConfiguration" => Configuration::Validating(hooks(object)),
-            "ValidatingAdmissionPolicy" => Configuration::Policy(Arc::new(Policy::read(object)?)),
+            "MutatingAdmissionPolicy" => {
+                Configuration::MutatingPolicy(Arc::new(MutatingPolicy::read(object)?))
+            }
+            "MutatingAdmissionPolicyBinding" => {
+                Configuration::MutatingBinding(Arc::new(Binding::read(object)?))
+            }
+            "ValidatingAdmissionPolicy" => {
+                Configuration::ValidatingPolicy(Arc::new(ValidatingPolicy::read(object)?))
+            }
             "ValidatingAdmissionPolicyBinding" => {
-                Configuration::Binding(Arc::new(Binding::read(object)?))
+                Configuration::ValidatingBinding(Arc::new(Binding::read(object)?))
             }
             _ => return None,
         };
@@ -157,7 +209,10 @@ mod tests {
             assert!(configured.now(&objects).await.unwrap().is_empty());
             let spec = json!({ "policyName": "p1", "validationActions": ["Deny"] });
             let binding = add("ValidatingAdmissionPolicyBinding", "b".to_owned(), spec).await;
-            assert_eq!(configured.now(&objects).await.unwrap().policies().len(), 1);
+            assert_eq!(
+                configured.now(&objects).await.unwrap().validating_policies.bound().len(),
+                1
+            );
             objects
                 .delete(&binding.group_kind(), &binding.key(), DeleteOptions::default())
                 .await

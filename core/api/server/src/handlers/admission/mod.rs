@@ -4,16 +4,20 @@
 //! process. Add it after the built-in plugins, because webhooks expect to see their defaults.
 //!
 //! Invariants: without webhooks and policies, a write reads nothing; the objects that configure them are
-//! never subject to them; mutating webhooks are called one after the other, then all validating ones at once.
+//! never subject to them; mutating policies and then mutating webhooks are called one after the other, and again
+//! if they ask for that; then come the validating policies, and all validating webhooks at once.
 
 mod condition;
 mod configured;
 mod converted;
 mod hook;
+mod mutating;
+mod mutation;
 mod policy;
 mod review;
 mod rule;
 mod subresource;
+mod validating;
 mod validations;
 
 pub(crate) use subresource::{admit_proxy, admit_token};
@@ -25,7 +29,7 @@ use futures::future::join_all;
 use hook::Hook;
 use quorate_macros::async_impl;
 use quorate_resources::patch::json_patch;
-use quorate_resources::schema::{Schemas, prune, prune_structural};
+use quorate_resources::schema::{Schema, Schemas, prune, prune_structural};
 use quorate_resources::{
     Admission, Claims, Error, GroupKind, KindInfo, Object, ObjectKey, Objects, Operation,
     PartRequest, decode_stored,
@@ -172,14 +176,18 @@ fn is_binding(info: &KindInfo, object: &Object, old: Option<&Object>) -> bool {
         && bound.metadata.annotations == object.metadata.annotations
 }
 
-/// Removes the fields that a kind does not have, which a webhook may have added.
-fn prune_unknown(info: &KindInfo, object: &mut serde_json::Value, before: &Object) {
+/// The schema that names all fields of a kind.
+fn schema_of(info: &KindInfo) -> Option<Schema<'_>> {
     static BUILT_IN: LazyLock<Schemas> = LazyLock::new(quorate_kinds::schemas);
-    let schema = match info.custom {
+    match info.custom {
         Some(_) => info.merge_schema(),
         None => BUILT_IN.of(&info.group_kind()),
-    };
-    if let Some(schema) = schema {
+    }
+}
+
+/// Removes the fields that a kind does not have, which a patch may have added.
+fn prune_unknown(info: &KindInfo, object: &mut serde_json::Value, before: &Object) {
+    if let Some(schema) = schema_of(info) {
         // Earlier versions stored anything in objects whose schema names no fields. That is not taken away.
         if info.keeps_nulls() && prune_structural(schema, &mut json!(before)).is_empty() {
             prune_structural(schema, object);
@@ -208,11 +216,18 @@ impl Change<'_> {
         object: &mut Object,
         old: Option<&Object>,
     ) -> Result<(), Error> {
+        let mut reinvoked = Vec::new();
+        if hooks.mutating_policies.has_bindings() && self.operation != "DELETE" {
+            reinvoked = Box::pin(self.apply_policies(hooks, None, object, old)).await?;
+        }
         let mut again = Vec::new();
         for hook in hooks.mutating() {
             if self.mutate(hook, object, old).await? && hook.again {
                 again.push((hook, object.clone()));
             }
+        }
+        if !reinvoked.is_empty() {
+            Box::pin(self.apply_policies(hooks, Some(reinvoked.as_slice()), object, old)).await?;
         }
         for (hook, left) in again {
             if left != *object {
@@ -236,7 +251,7 @@ impl Change<'_> {
     }
 
     async fn judge(&self, hooks: &Hooks, subject: &Subject<'_>) -> Result<(), Error> {
-        for (policy, bindings) in hooks.policies() {
+        for (policy, bindings) in hooks.validating_policies.bound() {
             policy.judge(bindings, self, subject).await?;
         }
         let asked = hooks.validating().into_iter().map(|hook| self.validate(hook, subject));
@@ -311,16 +326,29 @@ impl Change<'_> {
         Ok(true)
     }
 
-    /// An object with the patch of a webhook, pruned and with its defaults.
+    /// An object with the patch of a webhook.
     fn patched(&self, object: &Object, patch: &serde_json::Value) -> Result<Object, BoxError> {
+        self.completed(object, json_patch(&json!(object), patch)?)
+    }
+
+    /// The object for the JSON that a patch has made of it, pruned and with its defaults.
+    fn completed(&self, object: &Object, mut value: serde_json::Value) -> Result<Object, BoxError> {
         let info = self.info.in_version(&object.api_version);
         // The object of a subresource may have another kind, such as `Scale`.
         let is_own = object.kind == info.kind;
-        let mut value = json_patch(&json!(object), patch)?;
         if is_own && object.api_version == info.api_version() {
             prune_unknown(info, &mut value, object);
         }
         let mut changed = Object::from_value(value)?;
+        if let (Some(new), Some(given)) = (&changed.metadata.namespace, &object.metadata.namespace)
+            && new != given
+        {
+            return Err("metadata.namespace does not match the namespace of the request".into());
+        }
+        if self.operation == "UPDATE" && changed.metadata.name != object.metadata.name {
+            return Err("metadata.name does not match the name of the request".into());
+        }
+        changed.metadata.namespace.clone_from(&object.metadata.namespace);
         changed.api_version.clone_from(&object.api_version);
         changed.metadata.uid.clone_from(&object.metadata.uid);
         changed.metadata.resource_version = object.metadata.resource_version;

@@ -1,42 +1,44 @@
-//! Applies a `ValidatingAdmissionPolicy` through its bindings: to which changes, with which parameters, and with what
-//! effect.
+//! What validating and mutating admission policies have in common: the changes to which their bindings apply them,
+//! their parameters, their variables and their match conditions.
 
-use super::condition::Scope;
+use super::condition::{Condition, Expression, Scope};
 use super::configured::ByName;
 use super::rule::{self, Labelled, Rule, Subject};
-use super::validations::{INVALID, Validations, Violation};
 use super::{Change, review};
+use quorate_cel::Program;
 use quorate_kinds::{
-    MatchResources, NamedRuleWithOperations, ParamRef, ValidatingAdmissionPolicy,
-    ValidatingAdmissionPolicyBinding, label_selector,
+    MatchResources, MutatingAdmissionPolicySpec, NamedRuleWithOperations, ParamRef,
+    ValidatingAdmissionPolicyBindingSpec, label_selector,
 };
 use quorate_resources::{Error, GroupKind, Object, ObjectKey, Objects, decode_stored};
 use quorate_store::{Consistency, RangeRequest};
 use quorate_types::{ContextError, SelectorError};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-/// The audit annotation for a violation whose binding has the action `Audit`.
-const AUDITED: &str = "validation.policy.admission.k8s.io/validation_failure";
 const NAMESPACE_OBJECT: &str = "namespaceObject";
 
-/// A compiled policy.
+/// A compiled policy, without its validations or mutations.
 #[derive(Debug)]
 pub(super) struct Policy {
-    name: String,
+    pub(super) name: String,
+    pub(super) ignores_failure: bool,
     constraints: Matched,
-    validations: Validations,
+    conditions: Vec<Condition>,
+    variables: Vec<(String, Arc<Program>)>,
     reads_namespace: bool,
     parameters: Option<GroupKind>,
 }
 
 #[derive(Debug)]
 pub(super) struct Binding {
-    name: String,
+    pub(super) name: String,
     pub(super) policy: String,
+    /// None for a mutating policy.
+    pub(super) actions: Vec<String>,
     matched: Option<Matched>,
     parameters: Option<ParamRef>,
-    actions: Vec<String>,
 }
 
 /// The resources to which a policy or binding applies.
@@ -60,7 +62,7 @@ impl Matched {
         Ok(Self { rules: rules(wanted), excluded: rules(excluded), is_exact, labelled })
     }
 
-    /// The version in which the object is validated; `None` if it is not selected. Without rules, all resources are.
+    /// The version in which the object is wanted; `None` if it is not selected. Without rules, all resources are.
     fn version<'s>(&self, subject: &Subject<'s>) -> Option<&'s str> {
         let find = |rules: &[Rule]| rule::version(rules, self.is_exact, subject);
         let all = self.rules.is_empty().then_some(subject.version);
@@ -70,137 +72,77 @@ impl Matched {
 }
 
 impl Policy {
-    pub(super) fn read(policy: &Object) -> Option<Self> {
-        let name = policy.metadata.name.clone();
-        let policy = policy.decode::<ValidatingAdmissionPolicy>().ok()?;
-        let spec = policy.spec.as_ref()?;
-        let parameters = spec.param_kind.clone().map(|kind| {
+    /// Reads a policy of either kind, which has these further expressions.
+    pub(super) fn read(policy: &Object, expressions: &[&Expression]) -> Option<Self> {
+        // This type has all common fields, and ignores the others.
+        let spec: MutatingAdmissionPolicySpec =
+            serde_json::from_value(policy.body.get("spec")?.clone()).ok()?;
+        let parameters = spec.param_kind.map(|kind| {
             let version = kind.api_version.unwrap_or_default();
             let group = version.split_once('/').map_or("", |(group, _)| group);
             GroupKind::new(group, kind.kind.unwrap_or_default())
         });
-        let constraints = Matched::read(spec.match_constraints.clone().unwrap_or_default()).ok()?;
-        let validations = Validations::read(policy)?;
-        let reads_namespace = validations.mention(NAMESPACE_OBJECT);
-        Some(Self { name, constraints, validations, reads_namespace, parameters })
+        let conditions = Condition::all(spec.match_conditions);
+        let variables = spec.variables.into_iter().flatten();
+        let variables: Vec<(String, Arc<Program>)> = variables
+            .filter_map(|it| Some((it.name, Arc::new(Program::parse(&it.expression).ok()?))))
+            .collect();
+        let reads_namespace = expressions.iter().any(|it| it.mentions(NAMESPACE_OBJECT))
+            || conditions.iter().any(|it| it.0.mentions(NAMESPACE_OBJECT))
+            || variables.iter().any(|(_, it)| it.mentions(NAMESPACE_OBJECT));
+        Some(Self {
+            name: policy.metadata.name.clone(),
+            ignores_failure: spec.failure_policy.as_deref() == Some("Ignore"),
+            constraints: Matched::read(spec.match_constraints.unwrap_or_default()).ok()?,
+            conditions,
+            variables,
+            reads_namespace,
+            parameters,
+        })
     }
 
-    /// Validates a change.
-    ///
-    /// # Errors
-    /// A binding denies it.
-    pub(super) async fn judge(
+    /// The version in which it wants the object, and the bindings that apply it to the change; `None` if none does.
+    pub(super) fn select<'b, 's>(
         &self,
-        bindings: &ByName<Binding>,
-        change: &Change<'_>,
-        subject: &Subject<'_>,
-    ) -> Result<(), Error> {
-        let Some(version) = self.constraints.version(subject) else { return Ok(()) };
+        bindings: &'b ByName<Binding>,
+        subject: &Subject<'s>,
+    ) -> Option<(&'s str, Vec<&'b Binding>)> {
+        let version = self.constraints.version(subject)?;
         let applies = |binding: &&Binding| {
             binding.matched.as_ref().is_none_or(|it| it.version(subject).is_some())
         };
         let bindings: Vec<&Binding> = bindings.values().map(|it| &**it).filter(applies).collect();
-        if bindings.is_empty() {
-            return Ok(());
-        }
-        let converted = change.converted(subject, version).await?;
-        let subject = &converted.subject(subject);
+        (!bindings.is_empty()).then_some((version, bindings))
+    }
+
+    /// All that its expressions can refer to, except `params`.
+    pub(super) async fn scope<'c>(
+        &self,
+        change: &Change<'c>,
+        subject: &Subject<'_>,
+        version: &str,
+    ) -> Result<Scope<'c>, Error> {
         let request = review::request(subject, change.objects.request(), version, &change.uid());
         let mut scope = Scope::new(change, &request);
-        if let Some(name) =
-            subject.object.metadata.namespace.as_deref().filter(|_| self.reads_namespace)
+        if self.reads_namespace
+            && let Some(name) = subject.object.metadata.namespace.as_deref()
         {
             let namespace = namespace(change.objects, name, subject.namespace).await?;
             scope.activation.bind(NAMESPACE_OBJECT, quorate_cel::Value::from_json(&namespace));
         }
-        let mut outcome = Outcome::default();
-        for binding in bindings {
-            self.apply(binding, change, subject, &scope, &mut outcome).await?;
+        for (name, program) in &self.variables {
+            scope.activation.define(name, Arc::clone(program));
         }
-        for (key, values) in outcome.annotations {
-            annotate(&scope, format!("{}/{key}", self.name), values.join(", "));
-        }
-        let Some((binding, code, reason)) = outcome.denial else { return Ok(()) };
-        let (policy, plural, name) =
-            (&self.name, subject.info.qualified_plural(), &subject.object.metadata.name);
-        Err(change.rejected(
-            code,
-            format!(
-                "{plural} {name:?} is forbidden: ValidatingAdmissionPolicy '{policy}' with binding \
-             '{binding}' denied request: {reason}"
-            ),
-        ))
+        Ok(scope)
     }
 
-    /// Evaluates the policy with each set of parameters of a binding.
-    async fn apply(
-        &self,
-        binding: &Binding,
-        change: &Change<'_>,
-        subject: &Subject<'_>,
-        scope: &Scope<'_>,
-        outcome: &mut Outcome,
-    ) -> Result<(), Error> {
-        let all = self.parameters(change, subject, binding).await?.unwrap_or_else(|reason| {
-            if !self.validations.ignores_failure {
-                outcome.deny(binding, INVALID, format!("failed to configure binding: {reason}"));
-            }
-            Vec::new()
-        });
-        for parameters in all {
-            let mut own = scope.clone();
-            own.activation.bind("params", quorate_cel::Value::from_json(&parameters));
-            let findings = self.validations.evaluate(own).await;
-            for violation in findings.violations {
-                self.report(binding, change, scope, &violation);
-                if binding.does("Deny") {
-                    outcome.deny(binding, violation.code, violation.message);
-                }
-            }
-            if let Some(reason) = findings.failure {
-                outcome.deny(binding, INVALID, reason);
-            }
-            for (key, value) in findings.annotations {
-                let values = outcome.annotations.entry(key).or_default();
-                if !values.contains(&value) {
-                    values.push(value);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Carries out the actions `Warn` and `Audit`.
-    fn report(
-        &self,
-        binding: &Binding,
-        change: &Change<'_>,
-        scope: &Scope<'_>,
-        violation: &Violation,
-    ) {
-        let (policy, bound, reason) = (&self.name, &binding.name, &violation.message);
-        if let Some(request) = change.objects.request().filter(|_| binding.does("Warn")) {
-            request.warn(format!(
-                "Validation failed for ValidatingAdmissionPolicy '{policy}' with binding '{bound}': {reason}"
-            ));
-        }
-        if binding.does("Audit") {
-            let failures = json!([{ "message": reason, "policy": policy, "binding": bound,
-                "expressionIndex": violation.index, "validationActions": binding.actions }]);
-            annotate(scope, AUDITED.to_owned(), failures.to_string());
-        }
-        if !binding.does("Deny") {
-            tracing::info!(
-                policy,
-                binding = bound,
-                reason,
-                "a change violates a ValidatingAdmissionPolicy whose binding does not deny it"
-            );
-        }
+    /// Whether its match conditions hold.
+    pub(super) async fn matches(&self, scope: &mut Scope<'_>) -> Result<bool, ContextError> {
+        Condition::hold(&self.conditions, scope).await
     }
 
     /// The parameters for the expressions: the objects to which a binding refers, or null.
-    async fn parameters(
+    pub(super) async fn parameters(
         &self,
         change: &Change<'_>,
         subject: &Subject<'_>,
@@ -209,7 +151,9 @@ impl Policy {
         let (Some(kind), Some(reference)) = (&self.parameters, &binding.parameters) else {
             return Ok(Ok(vec![Value::Null]));
         };
-        let Some(info) = change.objects.registry().kind(kind) else {
+        // The handle of a controller does not know the kinds of definitions.
+        let objects = change.objects.for_kind(kind).await?;
+        let Some(info) = objects.registry().kind(kind) else {
             return Ok(Err(
                 format!("failed to find resource referenced by paramKind: '{kind}'").into()
             ));
@@ -218,14 +162,14 @@ impl Policy {
         let namespace = own.or_else(|| subject.object.metadata.namespace.clone());
         let namespace = namespace.filter(|_| info.namespaced);
         let found = match reference.name.clone().filter(|name| !name.is_empty()) {
-            Some(name) => match change.objects.get(kind, &ObjectKey { namespace, name }).await {
+            Some(name) => match objects.get(kind, &ObjectKey { namespace, name }).await {
                 Err(error) if error.is_not_found() => Vec::new(),
                 found => vec![found?],
             },
             None => {
                 let selector = reference.selector.as_ref().map(label_selector).transpose();
                 let selector = selector.unwrap_or_default().unwrap_or_default();
-                change.objects.list(kind, namespace.as_deref(), &selector).await?.items
+                objects.list(kind, namespace.as_deref(), &selector).await?.items
             }
         };
         if found.is_empty() && reference.parameter_not_found_action.as_deref() != Some("Allow") {
@@ -236,24 +180,11 @@ impl Policy {
     }
 }
 
-/// What the bindings of a policy have found.
-#[derive(Default)]
-struct Outcome {
-    /// The first binding that denies the change, with the status code and the reason.
-    denial: Option<(String, u16, String)>,
-    /// The distinct values of each audit annotation.
-    annotations: BTreeMap<String, Vec<String>>,
-}
-
-impl Outcome {
-    fn deny(&mut self, binding: &Binding, code: u16, reason: String) {
-        self.denial.get_or_insert_with(|| (binding.name.clone(), code, reason));
-    }
-}
-
 impl Binding {
+    /// Reads a binding of either kind. That of a mutating policy has no fields that the other lacks.
     pub(super) fn read(binding: &Object) -> Option<Self> {
-        let spec = binding.decode::<ValidatingAdmissionPolicyBinding>().ok()?.spec;
+        let spec: ValidatingAdmissionPolicyBindingSpec =
+            serde_json::from_value(binding.body.get("spec")?.clone()).ok()?;
         Some(Self {
             policy: spec.policy_name,
             name: binding.metadata.name.clone(),
@@ -263,14 +194,8 @@ impl Binding {
         })
     }
 
-    fn does(&self, action: &str) -> bool {
+    pub(super) fn does(&self, action: &str) -> bool {
         self.actions.iter().any(|own| own == action)
-    }
-}
-
-fn annotate(scope: &Scope<'_>, key: String, value: String) {
-    if let Some(caller) = scope.caller {
-        caller.notes.annotate(key, value);
     }
 }
 

@@ -1,10 +1,10 @@
 //! The expressions of a ValidatingAdmissionPolicy, and what they find.
 
-use super::condition::{Condition, Expression, Scope};
-use quorate_cel::{Budget, Program, Value};
+use super::condition::{Expression, Scope};
+use super::policy::Policy;
+use quorate_cel::{Budget, Value};
 use quorate_kinds::ValidatingAdmissionPolicy;
 use quorate_types::ContextError;
-use std::sync::Arc;
 
 /// The longest result of a `messageExpression` that is shown.
 const MAX_MESSAGE_BYTES: usize = 5 << 10;
@@ -15,9 +15,6 @@ pub(super) const INVALID: u16 = 422;
 /// The expressions of a policy.
 #[derive(Debug)]
 pub(super) struct Validations {
-    pub(super) ignores_failure: bool,
-    conditions: Vec<Condition>,
-    variables: Vec<(String, Arc<Program>)>,
     validations: Vec<Validation>,
     annotations: Vec<(String, Expression)>,
 }
@@ -52,7 +49,6 @@ impl Validations {
     pub(super) fn read(policy: ValidatingAdmissionPolicy) -> Option<Self> {
         let spec = policy.spec?;
         let given = |text: Option<String>| text.filter(|text| !text.trim().is_empty());
-        let variables = spec.variables.into_iter().flatten();
         let annotations = spec.audit_annotations.into_iter().flatten();
         let validations = spec.validations.into_iter().flatten().map(|one| Validation {
             expression: Expression::new(&one.expression),
@@ -66,11 +62,6 @@ impl Validations {
             },
         });
         Some(Self {
-            ignores_failure: spec.failure_policy.as_deref() == Some("Ignore"),
-            conditions: Condition::all(spec.match_conditions),
-            variables: variables
-                .filter_map(|it| Some((it.name, Arc::new(Program::parse(&it.expression).ok()?))))
-                .collect(),
             validations: validations.collect(),
             annotations: annotations
                 .map(|it| (it.key, Expression::new(&it.value_expression)))
@@ -78,30 +69,23 @@ impl Validations {
         })
     }
 
-    /// Whether any expression refers to a variable.
-    pub(super) fn mention(&self, variable: &str) -> bool {
+    pub(super) fn expressions(&self) -> Vec<&Expression> {
         let validations = self
             .validations
             .iter()
             .flat_map(|it| it.message_expression.iter().chain([&it.expression]));
-        let mut all = validations.chain(self.annotations.iter().map(|(_, it)| it));
-        all.any(|it| it.mentions(variable))
-            || self.conditions.iter().any(|it| it.0.mentions(variable))
-            || self.variables.iter().any(|(_, it)| it.mentions(variable))
+        validations.chain(self.annotations.iter().map(|(_, it)| it)).collect()
     }
 
-    pub(super) async fn evaluate(&self, mut scope: Scope<'_>) -> Findings {
+    pub(super) async fn evaluate(&self, policy: &Policy, mut scope: Scope<'_>) -> Findings {
         let mut findings = Findings::default();
-        match Condition::hold(&self.conditions, &mut scope).await {
+        match policy.matches(&mut scope).await {
             Ok(true) => {}
             Ok(false) => return findings,
             Err(reason) => {
-                findings.violations.extend(self.failed(0, &reason));
+                findings.violations.extend(failed(policy, 0, &reason));
                 return findings;
             }
-        }
-        for (name, program) in &self.variables {
-            scope.activation.define(name, Arc::clone(program));
         }
         let mut budget = Budget::VALIDATION;
         for (index, one) in self.validations.iter().enumerate() {
@@ -112,7 +96,7 @@ impl Validations {
                     code: one.code,
                     message: one.message(&mut scope, &mut budget).await,
                 }),
-                Err(reason) => self.failed(index, &reason),
+                Err(reason) => failed(policy, index, &reason),
             });
         }
         let mut budget = Budget::VALIDATION;
@@ -124,18 +108,18 @@ impl Validations {
             {
                 Ok(value) => findings.annotations.extend(value.map(|value| (key.clone(), value))),
                 Err(reason) => {
-                    findings.failure = (!self.ignores_failure).then(|| reason.to_string());
+                    findings.failure = (!policy.ignores_failure).then(|| reason.to_string());
                 }
             }
         }
         findings
     }
+}
 
-    /// An expression that fails counts as violated, unless the policy ignores failures.
-    fn failed(&self, index: usize, error: &ContextError) -> Option<Violation> {
-        let message = error.to_string();
-        (!self.ignores_failure).then_some(Violation { index, code: INVALID, message })
-    }
+/// An expression that fails counts as violated, unless the policy ignores failures.
+fn failed(policy: &Policy, index: usize, error: &ContextError) -> Option<Violation> {
+    let message = error.to_string();
+    (!policy.ignores_failure).then_some(Violation { index, code: INVALID, message })
 }
 
 impl Validation {
