@@ -89,6 +89,12 @@ impl Error {
         Self::Io { what: what.into(), source }
     }
 
+    /// The error of copying the files of an image whose tag has moved since they were pulled.
+    #[must_use]
+    pub fn tag_has_moved(image: &str) -> Self {
+        Self::Pull { image: image.to_owned(), reason: "its tag has moved meanwhile".to_owned() }
+    }
+
     /// The error of an operation that requires a stopped task.
     #[must_use]
     pub fn still_runs(task: &TaskId) -> Self {

@@ -9,7 +9,7 @@ use futures::stream::BoxStream;
 use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -79,6 +79,8 @@ pub struct Capabilities {
     pub attach_before_start: bool,
     /// [`TaskConfig::app_armor`] and [`TaskConfig::se_linux`] are applied, or else the task is refused.
     pub security_modules: bool,
+    /// [`Executor::pull_volume`] and [`Executor::copy_volume`] work.
+    pub image_volumes: bool,
 }
 
 /// Whether an executor's backend can be used.
@@ -130,6 +132,24 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// [`Error::Unsupported`], the default; or the backend cannot be used.
     async fn image_id(&self, image: &str) -> Result<Option<String>, Error> {
         Err(Error::Unsupported { executor: self.kind(), what: format!("the digest of {image}") })
+    }
+
+    /// Like [`Executor::pull`], for an image whose files become a volume: it need not have a program. Returns a digest
+    /// that changes whenever those files do. Optional: [`Capabilities::image_volumes`].
+    ///
+    /// # Errors
+    /// [`Error::Unsupported`] without that capability, and as for [`Executor::pull`].
+    async fn pull_volume(&self, image: &str, _how: &Pull) -> Result<String, Error> {
+        Err(Error::Unsupported { executor: self.kind(), what: format!("{image} as a volume") })
+    }
+
+    /// Fills an empty directory with the files for which [`Executor::pull_volume`] has returned this digest. Temporary
+    /// files may be put beside the directory; the caller removes them. Optional: [`Capabilities::image_volumes`].
+    ///
+    /// # Errors
+    /// [`Error::Unsupported`] without that capability. Otherwise the node no longer has these files, or the disk fails.
+    async fn copy_volume(&self, image: &str, _digest: &str, _dir: &Path) -> Result<(), Error> {
+        Err(Error::Unsupported { executor: self.kind(), what: format!("{image} as a volume") })
     }
 
     /// Waits until this image is being compiled. The agent calls this beside [`Executor::pull`], and

@@ -25,7 +25,7 @@ use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -262,6 +262,7 @@ impl Executor for DockerExecutor {
         capabilities.namespaces = true;
         capabilities.sysctls = true;
         capabilities.devices = true;
+        capabilities.image_volumes = true;
         capabilities.mount_propagation = true;
         capabilities.resize = self.info.lock().resizes();
         capabilities.sandboxes = self.sees_networks;
@@ -286,6 +287,16 @@ impl Executor for DockerExecutor {
 
     async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
         self.shared.pull(image, how).await
+    }
+
+    async fn pull_volume(&self, image: &str, how: &Pull) -> Result<String, Error> {
+        self.shared.pull(image, how).await?;
+        let id = self.image_id(image).await?;
+        id.ok_or_else(|| Error::tag_has_moved(image))
+    }
+
+    async fn copy_volume(&self, image: &str, digest: &str, dir: &Path) -> Result<(), Error> {
+        self.shared.copy_image(image, digest, dir).await
     }
 
     async fn limit_pod(&self, pod: &Uid, resources: PodResources) -> Result<(), Error> {

@@ -63,6 +63,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod uninstall;
+mod volume;
 
 pub use diagnosis::{Diagnosis, Problem, diagnose};
 pub use engine_name::engine_name;

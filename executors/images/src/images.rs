@@ -2,6 +2,7 @@
 
 mod resolve;
 mod tags;
+mod volume;
 
 use crate::artifact::{Files, Location, Trees};
 use crate::blobs::read_up_to;

@@ -8,7 +8,7 @@ use quorate_executor::{
     TaskResources, Usage, detach_job, disk_usage, in_user_namespace, is_plain_name, remove_tree,
     signal_number,
 };
-use quorate_images::layers::LayerStore;
+use quorate_images::layers::{LayerStore, copy_layers};
 use quorate_macros::async_impl;
 use quorate_process::{Container, ProcessExecutor, ProcessOptions, ShimCommand};
 use quorate_seams::{OsDisk, Seams, spawn_blocking};
@@ -191,6 +191,23 @@ impl Executor for OciExecutor {
 
     async fn image_id(&self, image: &str) -> Result<Option<String>, Error> {
         Ok(self.images.get(image).map(|it| it.id))
+    }
+
+    async fn pull_volume(&self, image: &str, how: &Pull) -> Result<String, Error> {
+        let pulled = self.images.pull(image, how).await;
+        pulled.map(|it| it.id).map_err(|failure| failure.of_image(image))
+    }
+
+    async fn copy_volume(&self, image: &str, digest: &str, dir: &Path) -> Result<(), Error> {
+        let found = self.images.get(image).filter(|it| it.id == digest);
+        let found = found.ok_or_else(|| Error::tag_has_moved(image))?;
+        let images = self.images.clone();
+        let dir = dir.to_owned();
+        let copy = move || {
+            let _lease = images.lease(&found);
+            copy_layers(&images.layers(&found), &dir)
+        };
+        blocking("copying the files of an image", copy).await
     }
 
     quorate_executor::legacy_methods!(prepare(self, image) => self.pull(image, &Pull::default()); exec, resize);

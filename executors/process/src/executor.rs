@@ -267,6 +267,7 @@ impl Executor for ProcessExecutor {
         capabilities.usage = true;
         capabilities.deadlines = true;
         capabilities.resize = true;
+        capabilities.image_volumes = true;
         // Processes share both with their node anyway.
         capabilities.namespaces = true;
         capabilities.mount_propagation = true;
@@ -294,6 +295,14 @@ impl Executor for ProcessExecutor {
             return Ok(());
         }
         image::pull(image, how, &self.shared).await
+    }
+
+    async fn pull_volume(&self, image: &str, how: &Pull) -> Result<String, Error> {
+        self.shared.images.pull_volume(image, how).await
+    }
+
+    async fn copy_volume(&self, image: &str, digest: &str, dir: &Path) -> Result<(), Error> {
+        self.shared.images.copy_volume(image, digest, dir).await
     }
 
     async fn limit_pod(&self, pod: &Uid, resources: PodResources) -> Result<(), Error> {

@@ -4,15 +4,15 @@ use futures::sink::{SinkExt, drain};
 use futures::stream::{BoxStream, StreamExt};
 use quorate_executor::{
     Capabilities, Error, Event, ExecConfig, ExecEvent, ExecSession, Executor, ExitCause,
-    ExitRecord, Found, Health, Observed, PodResources, Pull, Started, Stop, TaskConfig, TaskId,
-    TaskResources, Usage,
+    ExitRecord, Found, Health, Observed, PodResources, Pull, PullPolicy, Started, Stop, TaskConfig,
+    TaskId, TaskResources, Usage,
 };
 use quorate_macros::async_impl;
 use quorate_seams::SystemClock;
 use quorate_types::Uid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::broadcast;
@@ -66,6 +66,13 @@ pub struct State {
     pub deadlines: BTreeMap<TaskId, Duration>,
     /// The executor lacks the capability `resize`.
     pub cannot_resize: bool,
+    /// The digests of the images for volumes in the registry, and on the node. The file `data/digest` of such a volume
+    /// contains its digest.
+    pub registry: BTreeMap<String, String>,
+    pub pulled: BTreeMap<String, String>,
+    /// How the image of a volume was last pulled, and how many were copied.
+    pub volume_pull: Option<Pull>,
+    pub volume_copies: u32,
 }
 
 #[derive(Debug)]
@@ -156,6 +163,7 @@ impl Executor for FakeExecutor {
         capabilities.usage = true;
         capabilities.sysctls = true;
         capabilities.devices = true;
+        capabilities.image_volumes = true;
         capabilities.resize = !self.state().cannot_resize;
         capabilities.deadlines = self.state().has_deadlines;
         capabilities
@@ -176,6 +184,28 @@ impl Executor for FakeExecutor {
         }
         self.hold(image == "held").await;
         Ok(())
+    }
+
+    async fn pull_volume(&self, image: &str, how: &Pull) -> Result<String, Error> {
+        let mut state = self.reach()?;
+        let asks_registry = match how.policy {
+            PullPolicy::Always => true,
+            PullPolicy::IfMissing => !state.pulled.contains_key(image),
+            PullPolicy::Never => false,
+        };
+        if asks_registry && let Some(digest) = state.registry.get(image).cloned() {
+            state.pulled.insert(image.to_owned(), digest);
+            state.volume_pull = Some(how.clone());
+        }
+        let reason = "there is none; put it there".to_owned();
+        state.pulled.get(image).cloned().ok_or(Error::Artifact { image: image.to_owned(), reason })
+    }
+
+    async fn copy_volume(&self, _: &str, digest: &str, dir: &Path) -> Result<(), Error> {
+        self.reach()?.volume_copies += 1;
+        std::fs::create_dir(dir.join("data"))
+            .and_then(|()| std::fs::write(dir.join("data/digest"), digest))
+            .map_err(|error| Error::io("copying an image", error))
     }
 
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {

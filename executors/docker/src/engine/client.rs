@@ -213,6 +213,11 @@ impl Engine for Client {
         finish(docker.create_image(Some(options), Some(body_full(rootfs)), None)).await
     }
 
+    fn save(&self, image: &str) -> EngineStream<Bytes> {
+        let image = image.to_owned();
+        connected(self, move |docker| docker.export_image(&image).map_err(fault).boxed())
+    }
+
     async fn remove_image(&self, image: &str) -> EngineResult<()> {
         let removed =
             self.docker().await?.remove_image(image, None::<RemoveImageOptions>, None).await;

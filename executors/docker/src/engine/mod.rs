@@ -240,6 +240,8 @@ pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
     async fn load(&self, archive: Bytes) -> EngineResult<()>;
     /// Creates an image from a tar archive of a root file system, with this entry point.
     async fn import(&self, rootfs: Bytes, image: &str, entrypoint: &[String]) -> EngineResult<()>;
+    /// The archive that `docker save` writes of an image, in pieces.
+    fn save(&self, image: &str) -> EngineStream<Bytes>;
     /// Removes an image.
     async fn remove_image(&self, image: &str) -> EngineResult<()>;
     /// Creates a container.

@@ -45,6 +45,8 @@ pub(crate) struct EngineState {
     pub(crate) images: BTreeSet<String>,
     /// The user that images specify.
     pub(crate) user: String,
+    /// The archive of any image.
+    pub(crate) saved: Vec<u8>,
     /// The images in the registry.
     pub(crate) registry: BTreeSet<String>,
     pub(crate) messages: BTreeMap<String, Vec<Message>>,
@@ -252,6 +254,12 @@ impl Engine for FakeEngine {
 
     async fn import(&self, _rootfs: Bytes, image: &str, _entry: &[String]) -> EngineResult<()> {
         self.load(Bytes::from(image.to_owned())).await
+    }
+
+    fn save(&self, _image: &str) -> EngineStream<Bytes> {
+        let saved = self.world().saved.clone();
+        let pieces: Vec<_> = saved.chunks(700).map(Bytes::copy_from_slice).collect();
+        iter(pieces).map(Ok).boxed()
     }
 
     async fn remove_image(&self, image: &str) -> EngineResult<()> {

@@ -20,6 +20,8 @@ pub(crate) enum Layout {
     Plain,
     /// The layers of a container image with this entry point.
     Container(Program),
+    /// The layers of a container image that is not run.
+    Layers,
     Spin(spin::Application),
 }
 
@@ -93,7 +95,9 @@ impl Layout {
         let mut tree = site.writer().map_err(Failure::io("unpacking it"))?;
         let written = match &self {
             Self::Plain => parts.iter().try_for_each(|part| part.write(&mut tree)),
-            Self::Container(_) => parts.iter().try_for_each(|part| tree.layer(&part.path)),
+            Self::Container(_) | Self::Layers => {
+                parts.iter().try_for_each(|part| tree.layer(&part.path))
+            }
             Self::Spin(application) => application.write(parts, &mut tree, site),
         };
         written.map_err(|error| tree.failure(error))?;
@@ -122,6 +126,7 @@ impl Layout {
                 index.defaults.env.clone_from(&entry.env);
                 vec![Program { path, assets, ..entry }]
             }
+            Self::Layers => Vec::new(),
             Self::Spin(application) => application.programs(),
         };
         Ok(index)

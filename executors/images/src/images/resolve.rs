@@ -13,8 +13,17 @@ use std::sync::Arc;
 /// Spin pushes up to 500.
 const MAX_LAYERS: usize = 512;
 
+/// What an artifact is pulled for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Usage {
+    Program,
+    /// Only its files count, so it may be any container image.
+    Volume,
+}
+
 /// One pull of an artifact.
 struct Resolver<'a> {
+    usage: Usage,
     images: &'a Images,
     pull: &'a Pull,
     /// The content and the tree that lead to the artifact.
@@ -22,13 +31,22 @@ struct Resolver<'a> {
 }
 
 impl Images {
-    #[quorate_macros::boxed]
     pub(super) async fn resolve(
         &self,
         location: &Location,
         pull: &Pull,
     ) -> Result<Artifact, Failure> {
-        let mut resolver = Resolver { images: self, pull, needed: Vec::new() };
+        self.resolve_for(Usage::Program, location, pull).await
+    }
+
+    #[quorate_macros::boxed]
+    pub(super) async fn resolve_for(
+        &self,
+        usage: Usage,
+        location: &Location,
+        pull: &Pull,
+    ) -> Result<Artifact, Failure> {
+        let mut resolver = Resolver { usage, images: self, pull, needed: Vec::new() };
         let files = match location {
             Location::Blob(digest) => resolver.download(*digest, "", self.of_blobs(digest)).await?,
             Location::Url { url, digest, name } => {
@@ -141,6 +159,10 @@ impl Resolver<'_> {
                 self.download(digest, only.title().unwrap_or_default(), fetching).await
             }
             layers if (1..=MAX_LAYERS).contains(&layers.len()) => {
+                let id = match self.usage {
+                    Usage::Program => id,
+                    Usage::Volume => Digest::of(format!("volume {id}").as_bytes()),
+                };
                 let fetching = async {
                     let layout = self.layout(client, manifest).await?;
                     Ok((layout, self.parts(client, layers).await?))
@@ -163,6 +185,9 @@ impl Resolver<'_> {
             return spin::layout(&self.document(client, application).await?);
         }
         let are_layers = manifest.layers.iter().all(|it| it.is_archive() && it.title().is_none());
+        if are_layers && self.usage == Usage::Volume {
+            return Ok(Layout::Layers);
+        }
         match &manifest.config {
             Some(config) if are_layers => container::layout(
                 &self.document(client, config).await?,

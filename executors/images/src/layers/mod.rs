@@ -1,4 +1,4 @@
-//! Container images, unpacked for overlayfs. This needs root.
+//! Container images, unpacked for overlayfs. This needs root, except for [`unpack_saved`].
 //!
 //! Invariants: a directory in `layers/` is verified, complete and durable before it gets its name,
 //! the chain ID of the image specification, and loses that name before it is deleted. A file in
@@ -15,6 +15,7 @@ mod headers;
 mod import;
 mod merged;
 mod name;
+mod saved;
 mod source;
 mod space;
 mod sparse;
@@ -35,5 +36,6 @@ pub(crate) use unpack::normalized;
 pub use copy::copy_layers;
 pub use documents::ImageConfig;
 pub use merged::open_in_image;
+pub use saved::unpack_saved;
 pub use store::{Image, ImageSources, LayerStore};
 pub use whiteout::unfit_for_overlay;

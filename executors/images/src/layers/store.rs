@@ -197,6 +197,12 @@ impl LayerStore {
             .collect()
     }
 
+    /// Keeps the layers of an image from being deleted until the result is dropped.
+    #[must_use]
+    pub fn lease(&self, image: &Image) -> impl Sized + Send + use<> {
+        self.collector.lease(self.collector.places(image))
+    }
+
     /// Keeps an image for the pod with this UID, across restarts and until [`Self::unpin`]. Blocks.
     ///
     /// # Errors

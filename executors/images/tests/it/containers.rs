@@ -118,3 +118,24 @@ async fn a_guest_gets_the_settings_and_files_of_its_image_and_a_process_is_refus
     let refused = native.fetch(&reference, &Pull::default()).await.unwrap_err();
     assert!(refused.to_string().contains("runtimeClassName docker or oci"), "{refused}");
 }
+
+#[tokio::test]
+async fn any_container_image_can_be_a_volume_and_is_still_refused_as_a_program() {
+    let (dir, volume) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let layers =
+        [layer(&[("gone", ""), ("model", "old")]), layer(&[(".wh.gone", ""), ("model", "new")])];
+    let (_registry, reference) = push(&json!({}), &layers).await;
+    let image = reference.to_string();
+    let options = ImageOptions::new(dir.path(), Platform::host());
+    let images = Images::open(options, SystemClock::shared()).unwrap();
+    let never = Pull { policy: PullPolicy::Never, ..Pull::default() };
+    assert!(images.pull_volume(&image, &never).await.is_err());
+    let digest = images.pull_volume(&image, &Pull::default()).await.unwrap();
+    let moved = images.copy_volume(&image, "sha256:other", volume.path()).await.unwrap_err();
+    assert!(moved.to_string().contains("its tag has moved"), "{moved}");
+    images.copy_volume(&image, &digest, volume.path()).await.unwrap();
+    assert_eq!(std::fs::read_to_string(volume.path().join("model")).unwrap(), "new");
+    assert_eq!(volume.path().read_dir().unwrap().count(), 1);
+    let refused = images.artifact(&image, &Pull::default()).await.unwrap_err();
+    assert!(refused.to_string().contains("runtimeClassName docker or oci"), "{refused}");
+}

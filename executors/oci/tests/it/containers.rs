@@ -3,7 +3,7 @@
 use crate::support::{IMAGE, archives, configuration, dir, save, save_probe, tar};
 use quorate_conformance::testing::{exit, pod, run_out, task_id};
 use quorate_conformance::{Case, Probe, Subject, cases, run_side_by_side};
-use quorate_executor::{Seccomp, SharedExecutor, TaskConfig, TaskId};
+use quorate_executor::{Pull, Seccomp, SharedExecutor, TaskConfig, TaskId};
 use quorate_oci::{OciExecutor, OciOptions};
 use quorate_seams::Seams;
 use quorate_test_support::installed;
@@ -230,4 +230,21 @@ async fn a_wrapper_of_the_runtime_acts_on_create_and_may_fail_at_either_call() {
         executor.remove(&spec.id).await.unwrap();
     }
     executor.remove_pod(&pod).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_layers_of_an_image_fill_a_volume_that_outlives_them() {
+    let Some((dir, runtime)) = with_runc() else { return };
+    let lower = tar(&[("gone", Regular, b""), ("srv/model", Regular, b"old")]);
+    let upper = tar(&[(".wh.gone", Regular, b""), ("srv/model", Regular, b"new")]);
+    let layers = [&lower[..], &upper];
+    save(dir.path(), &configuration(&layers, &json!({})), &layers);
+    let executor = open(dir.path(), dir.path(), &runtime);
+    let volume = tempfile::tempdir().unwrap();
+    let digest = executor.pull_volume(IMAGE, &Pull::default()).await.unwrap();
+    assert!(executor.copy_volume(IMAGE, "sha256:other", volume.path()).await.is_err());
+    executor.copy_volume(IMAGE, &digest, volume.path()).await.unwrap();
+    executor.remove_unused_images().await.unwrap();
+    assert_eq!(std::fs::read_to_string(volume.path().join("srv/model")).unwrap(), "new");
+    assert_eq!(volume.path().read_dir().unwrap().count(), 1);
 }

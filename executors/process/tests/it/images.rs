@@ -118,3 +118,13 @@ async fn a_mount_replaces_a_file_in_the_copy_of_an_artifact_for_any_user() {
         assert_eq!(node.output(&spec).await, ["stdout F mine", "stdout F start"], "{user:?}");
     }
 }
+
+#[tokio::test]
+async fn the_files_of_an_artifact_fill_a_volume() {
+    let (dir, volume) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (node, image) = with_shop(dir.path());
+    let digest = node.executor.pull_volume(&image, &Pull::default()).await.unwrap();
+    node.executor.copy_volume(&image, &digest, volume.path()).await.unwrap();
+    assert_eq!(std::fs::read_to_string(volume.path().join("page")).unwrap(), "hello\n");
+    assert!(volume.path().join("bin/start").is_file());
+}

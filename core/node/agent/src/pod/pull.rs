@@ -21,7 +21,16 @@ pub(super) fn pull(
     container: &Container,
     sources: &impl Sources,
 ) -> (Pull, Option<String>) {
-    let policy = match container.image_pull_policy.as_deref() {
+    pull_with(spec, container.image_pull_policy.as_deref(), sources)
+}
+
+/// The same for any image of a pod with this pull policy.
+pub(super) fn pull_with(
+    spec: &PodSpec,
+    policy: Option<&str>,
+    sources: &impl Sources,
+) -> (Pull, Option<String>) {
+    let policy = match policy {
         Some("Always") => PullPolicy::Always,
         Some("Never") => PullPolicy::Never,
         _ => PullPolicy::IfMissing,

@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// Marks the mounts whose files the agent has made: those in the pod's directory or in memory,
-/// and the local volumes in the node's directory.
+/// and the local volumes and image volumes in the node's directory.
 pub(super) fn relabel(
     spec: &PodSpec,
     container: &Container,
     task: &mut TaskConfig,
     node_dir: &Path,
 ) {
-    let own = [task.pod_dir.clone(), node_dir.join("volumes")];
+    let own = [task.pod_dir.clone(), node_dir.join("volumes"), node_dir.join("image-volumes")];
     // The paths of volumes have their links resolved.
     let real = own.iter().filter_map(|dir| Descriptor::open(dir).ok()?.real_path().ok());
     let real: Vec<PathBuf> = real.chain(memory::roots()).collect();

@@ -70,7 +70,7 @@ pub(super) enum StartOutcome {
 }
 
 impl StartOutcome {
-    fn failed(reason: &'static str, error: impl ToString) -> Self {
+    pub(super) fn failed(reason: &'static str, error: impl ToString) -> Self {
         Self::Failed(StartFailure { reason, message: error.to_string() })
     }
 }
@@ -114,6 +114,7 @@ impl ContainerStart {
         self.check_not_terminal()?;
         self.check_not_held()?;
         self.check_attached()?;
+        Box::pin(self.provide_images()).await?;
         let (mut spec, pull, secrets_warning) =
             self.resolve().await.map_err(|error| match *self.cancel.borrow() {
                 true => StartOutcome::Cancelled,
@@ -216,7 +217,7 @@ impl ContainerStart {
 
     /// The logins of the node itself. If it `may_have` the image, the executor is asked for that first: a container
     /// that needs no registry must not wait for a credential provider.
-    async fn node_logins(&self, task: &TaskConfig, may_have: bool) -> Vec<Login> {
+    pub(super) async fn node_logins(&self, task: &TaskConfig, may_have: bool) -> Vec<Login> {
         let (image, providers, seams) =
             (&task.image, &self.managers.credential_providers, &self.node.seams);
         let files = self.managers.login_files.iter();
@@ -461,7 +462,10 @@ impl ContainerStart {
     }
 
     /// For steps that wait for a file server or a plugin.
-    async fn unless_cancelled<T>(&self, step: impl Future<Output = T>) -> Result<T, BoxError> {
+    pub(super) async fn unless_cancelled<T>(
+        &self,
+        step: impl Future<Output = T>,
+    ) -> Result<T, BoxError> {
         let mut cancel = self.cancel.clone();
         tokio::select! {
             biased;
@@ -483,7 +487,7 @@ impl ContainerStart {
         self.record(task, ContainerEvent::normal(&task.id.name, reason, message));
     }
 
-    fn record(&self, task: &TaskConfig, event: ContainerEvent) {
+    pub(super) fn record(&self, task: &TaskConfig, event: ContainerEvent) {
         let pod = ObjectKey::namespaced(&task.namespace, &task.pod_name);
         self.node.events.record_of(&pod, &task.id.pod, event);
     }

@@ -5,7 +5,9 @@ use super::drivers::Wanted;
 use super::fill::{filled, open_paths, remove};
 use super::memory::{remove_secrets, unmount_all};
 use super::reclaim::reclaim;
-use super::{Content, Drivers, VolumeContext, Volumes, api_access, fill, read, token};
+use super::{
+    Content, Drivers, ImageVolumes, VolumeContext, Volumes, api_access, fill, read, token,
+};
 use crate::base::error::{BoxError, ignore_not_found};
 use crate::base::pod_logs;
 use crate::context::NodeContext;
@@ -39,6 +41,7 @@ pub(crate) enum Resolved {
 pub(crate) struct VolumeManager {
     node: Arc<NodeContext>,
     pub(crate) drivers: Arc<Drivers>,
+    pub(crate) images: ImageVolumes,
     /// Held while volumes are written.
     filling: Arc<Mutex<()>>,
     large: Arc<Semaphore>,
@@ -49,7 +52,8 @@ pub(crate) struct VolumeManager {
 impl VolumeManager {
     pub(crate) fn new(node: Arc<NodeContext>, drivers: Arc<Drivers>) -> Self {
         let large = Arc::new(Semaphore::new(LARGE_AT_ONCE));
-        Self { node, drivers, filling: Arc::default(), large, warned: Once::new() }
+        let images = ImageVolumes::new(node.options.dir.clone());
+        Self { node, drivers, images, filling: Arc::default(), large, warned: Once::new() }
     }
 
     /// Removes the data of deleted local volumes until the future is dropped.
@@ -195,7 +199,12 @@ impl VolumeManager {
             remove(&directory)
         };
         let panicked = || Err(io::Error::other("the thread that removed it panicked"));
-        ignore_not_found(spawn_blocking(removed).await.unwrap_or_else(panicked))
+        ignore_not_found(spawn_blocking(removed).await.unwrap_or_else(panicked))?;
+        // The removal of the next pod tries again.
+        if let Err(error) = self.images.remove_unused().await {
+            tracing::warn!(%error, "cannot remove the files of unused image volumes");
+        }
+        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! This module translates the pod's specification into the [mounts](quorate_executor::TaskMount) of a
 //! task. Every volume lies at `<pod directory>/volumes/<volume name>`, where tasks can find it even
-//! if their executor cannot mount anything. Persistent volumes, host paths and the volumes with
+//! if their executor cannot mount anything. Persistent volumes, host paths, images and the volumes with
 //! secrets, which are in memory, are links there.
 //! `read` and `claim` are pure; [`VolumeManager`] combines everything. Besides the volumes in its
 //! specification, a pod has one with which it accesses the API.
@@ -19,6 +19,7 @@ mod directory;
 mod drivers;
 mod fill;
 mod host;
+mod images;
 mod links;
 mod local;
 mod manager;
@@ -37,6 +38,7 @@ pub(crate) use directory::{create_file, find_file, read_start};
 pub(crate) use drivers::Plugin;
 pub(crate) use drivers::{Drivers, unmount_of_plugins};
 pub(crate) use fill::own_dir;
+pub(crate) use images::ImageVolumes;
 pub(crate) use manager::VolumeManager;
 pub(crate) use memory::unmount_below;
 pub(crate) use mount::mounts;

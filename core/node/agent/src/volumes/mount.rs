@@ -113,12 +113,13 @@ fn is_replaceable(path: &Path, allowed: &[PathBuf]) -> bool {
     !above.is_empty() && above.iter().all(|dir| dir.parent().is_some())
 }
 
-/// Whether only the agent writes to a volume.
+/// Whether the agent writes the files of a volume, and updates them.
 pub(super) fn has_only_files(volume: &Volume) -> bool {
     !is_writable(volume)
         && volume.persistent_volume_claim.is_none()
         && volume.nfs.is_none()
         && volume.csi.is_none()
+        && volume.image.is_none()
 }
 
 fn is_writable(volume: &Volume) -> bool {
@@ -185,6 +186,10 @@ fn find(pod_dir: &Path, of: &Volume, sub_path: Option<&Path>) -> io::Result<(Pat
         // It had no links when it was checked.
         Some(path) => Descriptor::open_exact(path)?,
     };
+    // Other pods share the files of an image, so nothing is created among them.
+    if of.image.is_some() {
+        return Ok((root.real_path()?, root.beneath(sub_path)?.real_path()?));
+    }
     let mode = root.metadata()?.mode() & 0o7777;
     // The visible name may be a mount point, whose links work only in the whole volume.
     let current = Path::new(DATA).join(sub_path);

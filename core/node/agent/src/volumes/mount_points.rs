@@ -45,6 +45,8 @@ pub(crate) fn mount_points(
             return (path == Path::new(API_ACCESS)).then_some(Owner::Agent);
         };
         Some(match spec.volumes.iter().flatten().find(|it| it.name == mount.name)? {
+            // Other pods share its files.
+            volume if volume.image.is_some() => return None,
             volume if has_only_files(volume) => Owner::Agent,
             volume if volume.host_path.is_some() => Owner::Node,
             _ => Owner::Pods,

@@ -51,11 +51,12 @@ pub(crate) fn unsupported(volume: &Volume) -> Option<String> {
         || volume.ephemeral.is_some()
         || volume.nfs.is_some()
         || volume.csi.is_some()
+        || volume.image.is_some()
         || volume.persistent_volume_claim.is_some();
     (!known).then(|| {
         format!(
             "volume {:?}: this kind is not supported, use emptyDir, configMap, secret, projected, \
-             downwardAPI, hostPath, nfs, csi, persistentVolumeClaim or ephemeral",
+             downwardAPI, hostPath, image, nfs, csi, persistentVolumeClaim or ephemeral",
             volume.name
         )
     })
@@ -68,14 +69,15 @@ fn is_known(projection: &VolumeProjection) -> bool {
         || projection.service_account_token.is_some()
 }
 
-/// The contents of all volumes of a pod, except for those that keep their former files because a
-/// source is gone. As with a kubelet, a pod that has run can therefore run again.
+/// The contents of all volumes of a pod, except for images, and for those that keep their former files
+/// because a source is gone. As with a kubelet, a pod that has run can therefore run again.
 pub(crate) fn read(at: &VolumeContext<'_>) -> Result<Volumes, ContextError> {
     let volumes = at.pod.spec.iter().flat_map(|spec| &spec.volumes).flatten();
     if volumes.clone().count() > MAX_VOLUMES {
         return Err(format!("the pod has more than the limit of {MAX_VOLUMES} volumes").into());
     }
     volumes
+        .filter(|volume| volume.image.is_none())
         .filter_map(|volume| match at.content(volume) {
             Ok(content) => Some(Ok((volume.name.clone(), content))),
             Err(reason) if at.filled.contains(&volume.name) => {

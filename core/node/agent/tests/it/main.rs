@@ -11,6 +11,7 @@ mod eviction;
 mod failover;
 mod faulty_control_plane;
 mod hooks;
+mod image_volumes;
 mod lifecycle;
 mod logs;
 mod node;

@@ -16,7 +16,7 @@ use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::future::{pending, ready};
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -29,7 +29,7 @@ fn limits(method: &str) -> [Duration; 2] {
     let seconds = Duration::from_secs;
     match method {
         "compiling" => [Duration::MAX; 2],
-        "pull" | "compile" => [seconds(600), Duration::MAX],
+        "pull" | "copy_volume" | "compile" => [seconds(600), Duration::MAX],
         // These may copy, compile or delete a whole image.
         "create" | "remove" | "remove_pod" => [seconds(10), seconds(600)],
         "usage" | "shared_memory" | "close" => [seconds(10); 2],
@@ -184,6 +184,14 @@ impl Executor for Guarded {
 
     async fn image_id(&self, image: &str) -> Result<Option<String>, Error> {
         self.ask("image_id", image, self.executor.image_id(image)).await
+    }
+
+    async fn pull_volume(&self, image: &str, how: &Pull) -> Result<String, Error> {
+        self.ask("pull", image, self.executor.pull_volume(image, how)).await
+    }
+
+    async fn copy_volume(&self, image: &str, digest: &str, dir: &Path) -> Result<(), Error> {
+        self.ask("copy_volume", image, self.executor.copy_volume(image, digest, dir)).await
     }
 
     async fn compiling(&self, image: &str) {
