@@ -26,7 +26,7 @@ use crate::base::gate::Gate;
 use crate::base::pod_logs;
 use crate::base::pod_spec::{host_name, on_host_network};
 use crate::context::NodeContext;
-use crate::lifecycle::env::{CachedSources, resolve};
+use crate::lifecycle::env::{CachedSources, resolve_with};
 use crate::lifecycle::hooks::Hook;
 use crate::lifecycle::journal::Launch;
 use crate::lifecycle::machine::{PULL_FAILED, StartFailure};
@@ -34,6 +34,7 @@ use crate::lifecycle::probe::Subject;
 use crate::lifecycle::status::{ContainerEvent, is_terminal};
 use crate::network::dns;
 use crate::node::logins::docker_config;
+use crate::volumes::env_files;
 use quorate_executor::{
     Console, Error, Login, Pull, PullPolicy, SeLinux, SharedExecutor, Started, Stop, TaskConfig,
     TaskId, signal_number,
@@ -365,7 +366,9 @@ impl ContainerStart {
         let container = &*found;
         enforceable(spec, container, self.executor.capabilities())?;
         let facts = self.node.facts(self.pod_ip);
-        let resolved = resolve(&self.pod, container, &facts, &sources)?;
+        let files = env_files(self.node.pod_dir(&self.task.pod), spec, container).await?;
+        let resolved = resolve_with(&self.pod, container, &facts, &sources, &files)?;
+        drop(files);
         let image = container.image.clone().unwrap_or_default();
         let mut task = TaskConfig::new(self.task.clone(), image, self.node.pod_dir(&self.task.pod));
         task.namespace = namespace.to_owned();

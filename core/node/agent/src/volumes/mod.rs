@@ -17,6 +17,7 @@ mod budget;
 mod claim;
 mod directory;
 mod drivers;
+mod env_files;
 mod fill;
 mod host;
 mod images;
@@ -37,6 +38,7 @@ pub(crate) use directory::{create_file, find_file, read_start};
 #[cfg(feature = "plugins")]
 pub(crate) use drivers::Plugin;
 pub(crate) use drivers::{Drivers, unmount_of_plugins};
+pub(crate) use env_files::env_files;
 pub(crate) use fill::own_dir;
 pub(crate) use images::ImageVolumes;
 pub(crate) use manager::VolumeManager;

@@ -2,7 +2,7 @@
 
 use crate::world::{NODE, World, key, message, object, task};
 use quorate_agent::{Agent, StopMode};
-use quorate_executor::TaskMount;
+use quorate_executor::{TaskId, TaskMount};
 use quorate_reconcile::Snapshot;
 use quorate_resources::{DeleteOptions, Object};
 use quorate_seams::timeout;
@@ -299,4 +299,29 @@ async fn a_pod_does_not_start_where_its_volume_is_not() {
     assert!(why.contains("cannot be reached from node \"node-1\""), "{why}");
     world.event_that("says so", |it| message(it).contains("NodeAffinity check failed")).await;
     assert!(!world.dir.path().join("volumes/pvc-1").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_variable_comes_from_a_file_that_an_init_container_has_written() {
+    let (world, _agent) = World::with_agent().await;
+    let from = |name: &str, optional: bool| {
+        let selector = json!({"volumeName": "v", "path": "env", "key": name, "optional": optional});
+        json!({"name": name, "valueFrom": {"fileKeyRef": selector}})
+    };
+    let env = json!([from("HOST", false), from("PORT", true), {"name": "URL", "value": "http://$(HOST)"}]);
+    let mounts = json!([{"name": "v", "mountPath": "/in/v"}]);
+    let spec = json!({
+        "initContainers": [{"name": "init", "image": "app", "volumeMounts": mounts}],
+        "containers": [{"name": "main", "image": "app", "env": env}],
+        "volumes": [{"name": "v", "emptyDir": {}}],
+    });
+    let uid = world.pod("web", spec).await;
+    let init = TaskId { name: "init".into(), ..task(&uid, 0) };
+    world.eventually("the init container runs", || world.runs(&init)).await;
+    fs::write(mounted(&world, &uid, "v").join("env"), "HOST='db'\n").unwrap();
+    world.executor.exit(&init, Some(0), None);
+    world.running("web").await;
+    let env = world.executor.state().specs[&task(&uid, 0)].env.clone();
+    let value = |name: &str| env.iter().find(|it| it.0 == name).map(|it| it.1.as_str());
+    assert_eq!(["HOST", "PORT", "URL"].map(value), [Some("db"), None, Some("http://db")]);
 }

@@ -11,6 +11,7 @@ mod budget;
 mod cached;
 mod expand;
 mod field;
+mod file;
 mod services;
 mod source;
 
@@ -24,6 +25,7 @@ pub(crate) use cached::CachedSources;
 pub use expand::expand;
 pub use field::Facts;
 pub(crate) use field::{field as field_value, resource as resource_value};
+pub(crate) use file::{EnvFile, EnvFiles};
 pub(crate) use services::service_variables;
 pub use source::{Data, Sources};
 pub(crate) use source::{check_synced, optional};
@@ -58,7 +60,7 @@ pub struct Resolved {
     pub args: Vec<String>,
 }
 
-/// Resolves the environment of a container.
+/// Resolves the environment of a container. The files that `fileKeyRef` names count as missing.
 ///
 /// # Errors
 /// A referenced object or key does not exist, or variables, command and arguments expand to more than
@@ -68,6 +70,17 @@ pub fn resolve(
     container: &Container,
     facts: &Facts,
     sources: &dyn Sources,
+) -> Result<Resolved, EnvError> {
+    resolve_with(pod, container, facts, sources, &EnvFiles::new())
+}
+
+/// Like [`resolve`], with the files for `fileKeyRef`.
+pub(crate) fn resolve_with(
+    pod: &Pod,
+    container: &Container,
+    facts: &Facts,
+    sources: &dyn Sources,
+    files: &EnvFiles,
 ) -> Result<Resolved, EnvError> {
     let (mut env, mut budget) = (Env::default(), Budget::of(pod, container));
     let fail = |field: String, error: ContextError| EnvError {
@@ -87,8 +100,14 @@ pub fn resolve(
         }
     }
     for variable in container.env.iter().flatten() {
-        let value = value_of(variable, pod, container, facts, sources, &env, &mut budget)
-            .map_err(|reason| fail(format!("env {:?}", variable.name), reason))?;
+        let value = match variable.value_from.as_ref().and_then(|it| it.file_key_ref.as_ref()) {
+            Some(selector) => file::key(files, selector).and_then(|value| {
+                budget.charge(cost(&variable.name, value.unwrap_or_default()))?;
+                Ok(value.map(str::to_owned))
+            }),
+            None => value_of(variable, pod, container, facts, sources, &env, &mut budget),
+        };
+        let value = value.map_err(|reason| fail(format!("env {:?}", variable.name), reason))?;
         if let Some(value) = value {
             env.set(variable.name.clone(), value);
         }
@@ -234,7 +253,7 @@ fn value_of(
     } else if let Some(key) = &from.secret_key_ref {
         source::key(sources, key.optional, "Secret", &key.name, &key.key)?
     } else {
-        let reason = "valueFrom needs fieldRef, resourceFieldRef, configMapKeyRef or secretKeyRef";
+        let reason = "valueFrom needs fieldRef, resourceFieldRef, configMapKeyRef, secretKeyRef or fileKeyRef";
         return Err(reason.into());
     };
     budget.charge(value.as_ref().map_or(0, String::len))?;
