@@ -1,6 +1,6 @@
 //! What several parts of the agent read from a pod's specification.
 
-use quorate_kinds::k8s_openapi::api::core::v1::Pod;
+use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodSpec};
 use quorate_types::ContextError;
 
 /// The grace period that Kubernetes gives a pod by default.
@@ -29,12 +29,13 @@ pub(crate) fn on_host_network(pod: &Pod) -> bool {
 pub(crate) fn host_name(pod: &Pod) -> Result<Option<String>, ContextError> {
     const MAX_LENGTH: usize = 63;
     let Some(spec) = pod.spec.as_ref().filter(|_| !on_host_network(pod)) else { return Ok(None) };
-    let given =
-        spec.hostname.as_ref().filter(|name| !name.is_empty()).or(pod.metadata.name.as_ref());
-    let Some(given) = given else { return Ok(None) };
+    let names = [&spec.hostname_override, &spec.hostname, &pod.metadata.name];
+    let Some(given) = names.into_iter().flatten().find(|name| !name.is_empty()) else {
+        return Ok(None);
+    };
     let name: String = given.chars().take(MAX_LENGTH).collect();
     let name = name.trim_end_matches(['-', '.']).to_owned();
-    let domain = spec.subdomain.as_deref().filter(|domain| !domain.is_empty());
+    let domain = host_subdomain(spec);
     let Some(domain) = domain.filter(|_| spec.set_hostname_as_fqdn == Some(true)) else {
         return Ok(Some(name));
     };
@@ -48,6 +49,14 @@ pub(crate) fn host_name(pod: &Pod) -> Result<Option<String>, ContextError> {
         .into());
     }
     Ok(Some(full))
+}
+
+/// The subdomain that a pod sees after its host name. With `hostnameOverride`, only the cluster's DNS has it.
+pub(crate) fn host_subdomain(spec: &PodSpec) -> Option<&str> {
+    if spec.hostname_override.as_ref().is_some_and(|name| !name.is_empty()) {
+        return None;
+    }
+    spec.subdomain.as_deref().filter(|domain| !domain.is_empty())
 }
 
 #[cfg(test)]
@@ -66,6 +75,8 @@ mod tests {
         let name = |text: &str| Ok(Some(text.to_owned()));
         assert_eq!(named(json!({})), name("web-0"));
         assert_eq!(named(json!({ "hostname": "db", "subdomain": "pair" })), name("db"));
+        let own = json!({ "hostnameOverride": "kdc.example.test", "hostname": "db", "subdomain": "pair" });
+        assert_eq!(named(own), name("kdc.example.test"));
         assert_eq!(named(json!({ "hostNetwork": true })), Ok(None));
         let full = |domain: &str| json!({ "subdomain": domain, "setHostnameAsFQDN": true });
         assert_eq!(named(full("pair")), name("web-0.pair.shop.svc.cluster.local"));

@@ -1,5 +1,6 @@
 //! `/etc/hosts` of a pod, as a kubelet writes it. Pure.
 
+use crate::base::pod_spec::host_subdomain;
 use quorate_dns::DOMAIN;
 use quorate_kinds::k8s_openapi::api::core::v1::{HostAlias, Pod};
 use std::net::IpAddr;
@@ -23,8 +24,7 @@ pub(super) fn hosts(
         return (!aliases.is_empty()).then(text);
     };
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
-    let subdomain = spec.subdomain.as_deref().filter(|name| !name.is_empty());
-    let names = match subdomain {
+    let names = match host_subdomain(spec) {
         Some(subdomain) => format!("{name}.{subdomain}.{namespace}.svc.{DOMAIN}\t{name}"),
         None => name.to_owned(),
     };
@@ -66,6 +66,8 @@ mod tests {
         let added = "10.20.1.7\tdb-0.db.shop.svc.cluster.local\tdb-0\n\n# Entries added by HostAliases.\n\
                      10.1.2.3\tlegacy.example.test\tlegacy\n";
         assert!(whole.ends_with(added), "{whole}");
+        let own = text(json!({"subdomain": "db", "hostnameOverride": "db-0"}), true);
+        assert_eq!(own, Some(plain), "no domain follows an overridden name");
         assert_eq!(text(json!({}), false), None, "the machine's own will do");
         let host = text(json!({"hostAliases": aliases}), false).unwrap();
         assert!(host.contains("192.0.2.1 machine\n\n# Entries"), "{host}");
