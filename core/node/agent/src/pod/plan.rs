@@ -7,7 +7,7 @@ use crate::base::pod_spec::{MAX_CONTAINERS, grace_seconds};
 use crate::lifecycle::hooks::read_hooks;
 use crate::lifecycle::machine::{
     ContainerPlan, ContainerRestartPolicies, ContainerRestartPolicy, ExitCodes, PodPlan,
-    RestartPolicy,
+    RestartAction, RestartPolicy,
 };
 use crate::lifecycle::probe::read_probes;
 use crate::volumes;
@@ -80,12 +80,14 @@ pub(super) fn read_restarts(pod: &Pod) -> ContainerRestartPolicies {
 
 fn read_restart(container: &Container) -> ContainerRestartPolicy {
     let policy = container.restart_policy.as_deref().and_then(read_policy);
-    // A container that always restarts needs no rules.
-    let rules = container.restart_policy_rules.iter().flatten();
-    let rules = rules.filter(|_| policy != Some(RestartPolicy::Always));
-    let rules = rules.filter_map(|rule| rule.exit_codes.as_ref()).map(|codes| ExitCodes {
-        named: codes.values.iter().flatten().copied().collect(),
-        others: codes.operator == "NotIn",
+    let rules = container.restart_policy_rules.iter().flatten().filter_map(|rule| {
+        let codes = rule.exit_codes.as_ref()?;
+        let named = codes.values.iter().flatten().copied().collect();
+        let action = match rule.action.as_str() {
+            "RestartAllContainers" => RestartAction::RestartAllContainers,
+            _ => RestartAction::Restart,
+        };
+        Some((ExitCodes { named, others: codes.operator == "NotIn" }, action))
     });
     ContainerRestartPolicy { policy, rules: rules.collect() }
 }
@@ -201,7 +203,8 @@ mod tests {
         assert_eq!(sidecars, [true, false, false, false]);
         let own = read_restarts(&pod);
         assert_eq!(own["a"].policy, Some(RestartPolicy::Always));
-        assert_eq!(own["b"].rules, [ExitCodes { named: [3, 4].into(), others: true }]);
+        let codes = ExitCodes { named: [3, 4].into(), others: true };
+        assert_eq!(own["b"].rules, [(codes, RestartAction::Restart)]);
     }
 
     #[test]

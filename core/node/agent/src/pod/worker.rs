@@ -175,11 +175,14 @@ impl PodWorker {
             let deadline = self.check_deadline();
             // A container that starts now would be stopped again immediately.
             let is_over = is_over(&self.desired.plan, &self.history);
-            self.operations.cancel_starts(is_over || self.ends() || self.stop_within().is_some());
+            let stops = self.ends() || self.stop_within().is_some();
+            self.operations.cancel_starts(is_over || stops || self.history.notes.restarting_all);
             let mut wake = None;
             if let Some(decision) = self.decide_and_journal().await {
                 wake = decision.wake;
                 self.history = decision.history;
+                let restarts_all = self.history.notes.restarting_all;
+                self.operations.cancel_starts(is_over || stops || restarts_all);
                 match self.act(decision.actions).await {
                     Progress::Released => return,
                     Progress::Made => continue,

@@ -1,7 +1,7 @@
 //! Starts, exits, back-off, failed starts.
 
 use crate::world::{
-    NODE, World, message, object, restarts, run_once, task, with_fields, with_main,
+    NODE, World, condition, message, object, restarts, run_once, task, with_fields, with_main,
 };
 use quorate_agent::{AgentOptions, LeaseState, StopMode};
 use quorate_executor::{Observed, TaskConfig, Usage};
@@ -342,4 +342,24 @@ async fn calls_that_hang_keep_neither_the_agent_nor_other_tasks_from_stopping() 
     assert!(quorate_seams::Clock::now(&*world.clock) - began < secs(100));
     let state = world.executor.state();
     assert!(matches!(state.tasks[&task(&fine, 0)], Observed::Exited(_)) && state.hung == 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rule_restarts_all_containers_and_a_condition_shows_it() {
+    let (world, _agent) = World::with_agent().await;
+    let codes = json!({"operator": "In", "values": [88]});
+    let rules = json!([{"action": "RestartAllContainers", "exitCodes": codes}]);
+    let main = json!({"name": "main", "image": "app", "restartPolicy": "Never", "restartPolicyRules": rules});
+    let spec =
+        json!({"restartPolicy": "Never", "containers": [main, {"name": "other", "image": "app"}]});
+    let uid = world.run_pod("job", spec).await;
+    let status = world.running("job").await;
+    assert_eq!(condition(&status, "AllContainersRestarting").as_deref(), Some("False"));
+    world.executor.exit(&task(&uid, 0), Some(88), None);
+    world.waiting("job", "RestartingAllContainers").await;
+    let status = world.in_phase("job", "Running").await;
+    assert_eq!(condition(&status, "AllContainersRestarting").as_deref(), Some("True"));
+    let status = world.passing(world.restarted("job", 1)).await;
+    assert_eq!(condition(&status, "AllContainersRestarting").as_deref(), Some("False"));
+    assert_eq!(status.container_statuses.unwrap()[1].restart_count, 1);
 }

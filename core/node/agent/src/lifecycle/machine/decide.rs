@@ -1,5 +1,6 @@
 //! The decision about a pod.
 
+use super::restart_all::stop_for_restart;
 use super::stop::{next_stop, within};
 use super::{ContainerPlan, History, PodPlan, RestartBackOff, RestartPolicy};
 use quorate_executor::{ExitCause, ExitRecord, Observed, Stop, TaskId};
@@ -230,6 +231,9 @@ fn needed_sidecars<'a>(plan: &'a PodPlan, seen: &Observation) -> BTreeSet<&'a st
 
 /// Starts the containers that should run.
 fn run(decision: &mut Decision, plan: &PodPlan, seen: &Observation, now: Monotonic) {
+    if stop_for_restart(decision, plan, seen, now) {
+        return;
+    }
     if is_done(plan, &decision.history) {
         retire_sidecars(decision, plan, seen, now);
     } else if initialize(decision, plan, seen, now) {

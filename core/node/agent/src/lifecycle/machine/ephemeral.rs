@@ -24,7 +24,7 @@ pub(crate) fn decide_with(
     let mut decision = decide(plan, history, seen, back_off, now);
     let ends =
         seen.deleting.is_some() || seen.paused.is_some() || history.record.eviction.is_some();
-    if ends || plan.refused.is_some() {
+    if ends || plan.refused.is_some() || decision.history.notes.restarting_all {
         return decision;
     }
     let is_done = is_done(plan, &decision.history);

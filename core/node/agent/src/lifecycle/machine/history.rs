@@ -224,7 +224,10 @@ impl History {
         policy: RestartPolicy,
         exit: &ExitRecord,
     ) -> bool {
-        let is_named = self.restarts.get(container).is_some_and(|own| own.names(exit));
+        // With `Always`, the policy decides alone: a sidecar ends with its pod.
+        let own =
+            self.restarts.get(container).filter(|own| own.policy != Some(RestartPolicy::Always));
+        let is_named = own.is_some_and(|own| own.action(exit).is_some());
         let succeeded = exit.succeeded() && !self.notes.is_interrupted(container);
         is_named || policy.restarts(succeeded)
     }

@@ -20,6 +20,7 @@ mod history;
 mod notes;
 mod plan;
 mod requirements;
+mod restart_all;
 mod restarts;
 mod stop;
 
@@ -39,5 +40,7 @@ pub use history::{ContainerRecord, Eviction, History, PastRun, PodRecord, StartF
 pub(crate) use notes::Notes;
 pub use plan::{ContainerPlan, PodPlan, RestartPolicy};
 pub(crate) use requirements::Requirements;
-pub(crate) use restarts::{ContainerRestartPolicies, ContainerRestartPolicy, ExitCodes};
+pub(crate) use restarts::{
+    ContainerRestartPolicies, ContainerRestartPolicy, ExitCodes, RestartAction,
+};
 pub use stop::StopRequest;

@@ -14,12 +14,15 @@ pub(crate) struct Notes {
     runs: BTreeMap<String, RunNotes>,
     /// The resources that the node has granted, by container name; empty if unknown.
     pub(crate) allocated: BTreeMap<String, Requirements>,
+    /// All containers are being stopped, to be started again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) restarting_all: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct RunNotes {
-    /// The machine has rebooted since the run began.
+    /// The machine has rebooted since the run began, or a rule has restarted all containers.
     outdated: bool,
     /// The image of the run; empty if unknown.
     image: String,
@@ -28,8 +31,8 @@ struct RunNotes {
     image_id: Option<String>,
     /// The resources with which the run is configured, if they are known.
     resources: Option<Requirements>,
-    /// The run has to end because its container has a new image, or is resized by a restart. Another
-    /// run follows, whatever the restart policy is.
+    /// The run has to end because its container has a new image, is resized by a restart, or restarts with all
+    /// others. Another run follows, whatever the restart policy is.
     replaced: bool,
     /// The agent has stopped the run before it had finished. Even with exit code 0 it has not
     /// succeeded.
@@ -54,7 +57,12 @@ impl Notes {
         boot.clone_into(&mut self.boot);
     }
 
-    /// Whether the machine has rebooted since the latest run of a container began.
+    /// Records that the init containers have to run again before the next run of a container, as after a reboot.
+    pub(super) fn outdate(&mut self, container: &str) {
+        self.runs.entry(container.to_owned()).or_default().outdated = true;
+    }
+
+    /// Whether the machine has rebooted, or all containers were restarted, since the latest run of one began.
     pub(super) fn is_outdated(&self, container: &str) -> bool {
         self.runs.get(container).is_some_and(|run| run.outdated)
     }

@@ -12,8 +12,15 @@ pub(crate) type ContainerRestartPolicies = BTreeMap<String, ContainerRestartPoli
 pub(crate) struct ContainerRestartPolicy {
     /// The container's own restart policy; `None` if the pod's applies.
     pub(crate) policy: Option<RestartPolicy>,
-    /// Exits after which the container is restarted whatever the policy is.
-    pub(crate) rules: Vec<ExitCodes>,
+    /// Exits that lead to a restart whatever the policy is. The first rule that matches counts.
+    pub(crate) rules: Vec<(ExitCodes, RestartAction)>,
+}
+
+/// What a rule restarts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RestartAction {
+    Restart,
+    RestartAllContainers,
 }
 
 /// A set of exit codes.
@@ -26,10 +33,11 @@ pub(crate) struct ExitCodes {
 }
 
 impl ContainerRestartPolicy {
-    /// Whether a rule matches an exit. A signal counts as exit code 128 + n, as in the status.
-    pub(super) fn names(&self, exit: &ExitRecord) -> bool {
+    /// The action of the first rule that matches an exit. A signal counts as exit code 128 + n, as in the status.
+    pub(super) fn action(&self, exit: &ExitRecord) -> Option<RestartAction> {
         let signalled = exit.signal.map(|signal| signal.saturating_add(128));
-        let Some(code) = exit.code.or(signalled) else { return false };
-        self.rules.iter().any(|codes| codes.named.contains(&code) != codes.others)
+        let code = exit.code.or(signalled)?;
+        let rule = self.rules.iter().find(|(codes, _)| codes.named.contains(&code) != codes.others);
+        rule.map(|(_, action)| *action)
     }
 }

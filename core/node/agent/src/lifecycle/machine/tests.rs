@@ -216,7 +216,7 @@ fn container_restart_policies_and_rules_override_the_pods() {
         (Never, Never, 1, false),
     ] {
         let mut world = World::new(plan(pod, 0, 1));
-        let rules = vec![ExitCodes { named: [42].into(), others: false }];
+        let rules = vec![(ExitCodes { named: [42].into(), others: false }, RestartAction::Restart)];
         let own_restart = ContainerRestartPolicy { policy: Some(own), rules };
         world.history.restarts.insert("main0".to_owned(), own_restart);
         world.settle().unwrap();
@@ -225,6 +225,53 @@ fn container_restart_policies_and_rules_override_the_pods() {
         assert_eq!(world.tasks.contains_key(&task("main0", 1)), again, "{own:?} after {code}");
         assert_eq!(is_over(&world.plan, &world.history), !again);
     }
+}
+
+/// A pod that never restarts, with an init container, a sidecar and two others, which have all been started. Any
+/// failure of the container `cause` restarts all.
+fn restarting_all_after(cause: &str, policy: RestartPolicy) -> World {
+    let mut world = World::new(plan(RestartPolicy::Never, 2, 2));
+    world.plan.init[1].sidecar = true;
+    let codes = ExitCodes { named: [0].into(), others: true };
+    let rules = vec![(codes, RestartAction::RestartAllContainers)];
+    let own = ContainerRestartPolicy { policy: Some(policy), rules };
+    world.history.restarts.insert(cause.to_owned(), own);
+    world.settle().unwrap();
+    world.exits(0, 0);
+    world
+}
+
+#[test]
+fn a_rule_restarts_all_containers_in_order_also_if_the_agent_dies() {
+    for (cause, at, policy) in
+        [("main0", 2, RestartPolicy::Never), ("init1", 1, RestartPolicy::Always)]
+    {
+        let mut world = restarting_all_after(cause, policy);
+        world.exits(3, 0);
+        world.exits(at, 88);
+        let other = 3 - at;
+        assert_eq!(world.tasks.len(), 1, "nothing starts while a container is left");
+        assert_eq!(world.history.stops.values().map(|it| it.how).collect::<Vec<_>>(), [Stop::Kill]);
+        world.settle_after(&Happening::DieUnjournalled);
+        world.settle_after(&Happening::StopTakes { container: other });
+        world.pass(10);
+        assert_eq!(Vec::from_iter(world.tasks.keys().cloned()), [task("init0", 1)], "{cause}");
+        assert!(!is_done(&world.plan, &world.history));
+        world.exits(0, 0);
+        let all = [task("init1", 1), task("main0", 1), task("main1", 1)];
+        assert_eq!(Vec::from_iter(world.tasks.keys().cloned()), all, "{cause}");
+        assert!(!world.history.notes.restarting_all);
+    }
+}
+
+#[test]
+fn a_sidecar_that_is_stopped_with_its_pod_restarts_nothing() {
+    let mut world = restarting_all_after("init1", RestartPolicy::Always);
+    world.exits(2, 0);
+    world.exits(3, 0);
+    world.settle_after(&Happening::StopTakes { container: 1 });
+    world.pass(10);
+    assert!(world.tasks.is_empty() && is_over(&world.plan, &world.history));
 }
 
 #[test]

@@ -64,6 +64,19 @@ pub(super) fn conditions(
         condition("ContainersReady", ready, reason, message),
         condition("PodScheduled", true, "", String::new()),
     ];
+    if view.history.may_restart_all() {
+        let name = "AllContainersRestarting";
+        let is_restarting =
+            view.plan.containers().any(|it| view.history.restarts_with_all(&it.name));
+        conditions.push(if matches!(phase, phase::SUCCEEDED | phase::FAILED) {
+            condition(name, false, reason, String::new())
+        } else if is_restarting {
+            let message = "container exited with restart policy rule";
+            true_condition(name, Some(("RestartAllContainersStarted", message)), now)
+        } else {
+            condition(name, false, "", String::new())
+        });
+    }
     let eviction = view.history.record.eviction.as_ref();
     let by_others = |eviction: &&Eviction| {
         let own = [VOLUME_TOO_LARGE, LOG_TOO_LARGE, POD_TOO_LARGE, SHARED_MEMORY_TOO_LARGE];

@@ -11,6 +11,8 @@ use quorate_kinds::k8s_openapi::api::core::v1::{
     ContainerStatus,
 };
 
+/// The waiting reason of a container that restarts with all others.
+pub(super) const RESTARTING_ALL: &str = "RestartingAllContainers";
 /// Exit code of a container that could not be started, as in containerd.
 const START_FAILED: i32 = 128;
 /// Exit code of a container whose exit code is unknown, as in Kubernetes.
@@ -127,7 +129,8 @@ fn restarts(
     exit: &ExitRecord,
 ) -> bool {
     let ends = view.seen.deleting.is_some() || view.history.record.eviction.is_some();
-    !ends && view.history.runs_again(&spec.name, policy, exit)
+    let name = &spec.name;
+    !ends && (view.history.runs_again(name, policy, exit) || view.history.restarts_with_all(name))
 }
 
 fn state(
@@ -144,6 +147,10 @@ fn state(
     match record.and_then(|record| record.ended.as_ref()) {
         Some(exit) if restarts(view, spec, policy, exit) => match &exit.cause {
             ExitCause::StartFailed(message) => waiting("RunContainerError", Some(message.clone())),
+            _ if view.history.restarts_with_all(name) => {
+                let message = "a container's exit has matched a rule that restarts all".to_owned();
+                waiting(RESTARTING_ALL, Some(message))
+            }
             _ => waiting("CrashLoopBackOff", Some(back_off_message(view, name))),
         },
         Some(exit) => terminated(exit, started),

@@ -1,5 +1,6 @@
 //! Derives events from changes of a pod's status, as shown by `kubectl describe pod`.
 
+use super::container::RESTARTING_ALL;
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerStatus, PodStatus};
 use quorate_reconcile::EventType;
 use std::borrow::Cow;
@@ -63,7 +64,10 @@ fn state_changed(
     let message = waiting.message.clone().unwrap_or_default();
     let name = &now.name;
     Some(match reason {
-        "ContainerCreating" | "PodInitializing" | quorate_executor::WAITING_FOR_ATTACH => {
+        "ContainerCreating"
+        | "PodInitializing"
+        | RESTARTING_ALL
+        | quorate_executor::WAITING_FOR_ATTACH => {
             return None;
         }
         "CrashLoopBackOff" => {
