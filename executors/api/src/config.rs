@@ -110,6 +110,10 @@ pub struct TaskConfig {
     /// The task does not join the groups that `/etc/group` lists for its user (`supplementalGroupsPolicy: Strict`).
     #[serde(default)]
     pub strict_groups: bool,
+    /// Nothing in the task's `/proc` and `/sys` is hidden, nor in `/proc` read-only (`procMount: Unmasked`); see
+    /// [`unmasked_proc`](crate::Capabilities::unmasked_proc).
+    #[serde(default)]
+    pub unmasked_proc: bool,
 }
 
 impl TaskConfig {
@@ -159,6 +163,7 @@ impl TaskConfig {
             app_armor: None,
             se_linux: None,
             strict_groups: false,
+            unmasked_proc: false,
         }
     }
 

@@ -81,6 +81,8 @@ pub struct Capabilities {
     pub security_modules: bool,
     /// [`Executor::pull_volume`] and [`Executor::copy_volume`] work.
     pub image_volumes: bool,
+    /// [`TaskConfig::unmasked_proc`] is followed.
+    pub unmasked_proc: bool,
 }
 
 /// Whether an executor's backend can be used.

@@ -159,8 +159,10 @@ pub(crate) fn of(
     if security.privileged {
         linux["devices"] = privileges::devices(Path::new("/dev")).into();
     } else {
-        linux["maskedPaths"] = MASKED.split(' ').collect();
-        linux["readonlyPaths"] = READ_ONLY.split(' ').collect();
+        if !spec.unmasked_proc {
+            linux["maskedPaths"] = MASKED.split(' ').collect();
+            linux["readonlyPaths"] = READ_ONLY.split(' ').collect();
+        }
         match &security.seccomp {
             Seccomp::Unconfined => {}
             Seccomp::Localhost(path) => linux["seccomp"] = seccomp::read(path).map_err(invalid)?,

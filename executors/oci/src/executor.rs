@@ -169,6 +169,7 @@ impl Executor for OciExecutor {
         // The first process of a PID namespace does not die of its own signals.
         capabilities.exit_signals = false;
         capabilities.user_namespaces = true;
+        capabilities.unmasked_proc = true;
         capabilities.security_modules = true;
         // There nobody can create device files.
         capabilities.devices = !in_user_namespace();

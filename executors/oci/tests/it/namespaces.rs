@@ -166,6 +166,12 @@ async fn run_with_own_users(node: &Node) {
     assert_eq!(users[0], users[1]);
     assert!(users[0].abs_diff(users[2]) >= 1 << 16 && !users.contains(&0), "{users:?}");
     assert_eq!(volume.join("file").metadata().unwrap().uid(), 0);
+    for unmasked in [false, true] {
+        let mut spec = node.task(&other, &format!("unmasked-{unmasked}"), &[]);
+        (spec.user_namespace, spec.unmasked_proc) = (true, unmasked);
+        let mounts = read(node.start(&spec).await.join("mounts"));
+        assert_eq!(mounts.contains(" /proc/"), !unmasked, "{mounts}");
+    }
     let mut spec = node.task(&one, "d", &[]);
     (spec.user_namespace, spec.pid_namespace) = (true, NamespaceMode::Pod);
     let refused = node.executor.create_task(&spec).await;

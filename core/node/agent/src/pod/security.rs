@@ -1,6 +1,6 @@
 //! The effective security context of a container. Pure.
 
-use quorate_executor::{Seccomp, Security};
+use quorate_executor::{Capabilities, Seccomp, Security};
 use quorate_kinds::k8s_openapi::api::core::v1::{
     Container, PodSecurityContext, PodSpec, SeccompProfile, SecurityContext,
 };
@@ -9,6 +9,7 @@ use std::path::{Component, Path};
 
 /// The number of groups that Linux allows a process.
 const MAX_GROUPS: usize = 65_536;
+const UNMASKED: &str = "Unmasked";
 
 /// Combines the security contexts of a container and its pod; as in Kubernetes, the container's takes
 /// precedence. `profiles` is the directory of the node's seccomp profiles.
@@ -29,8 +30,12 @@ pub(super) fn security(
             container.name
         ))
     };
-    if own.proc_mount.as_deref().is_some_and(|mount| mount != "Default") {
-        return Err(said("procMount", "is not supported, leave it out"));
+    match own.proc_mount.as_deref() {
+        None | Some("Default") => {}
+        Some(UNMASKED) if spec.host_users == Some(false) => {}
+        Some(_) => {
+            return Err(said("procMount", "must be Default, or Unmasked with hostUsers: false"));
+        }
     }
     let number = |field: &'static str, id: Option<i64>| {
         let wrong = |_| said(field, "must be a number from 0 to 4294967295");
@@ -59,6 +64,23 @@ pub(super) fn security(
         drop_capabilities: capabilities.drop.unwrap_or_default(),
         seccomp: seccomp.map_err(|reason| said("seccompProfile", reason.message()))?,
     })
+}
+
+/// Whether a container has `procMount: Unmasked`.
+///
+/// # Errors
+/// It has, and its executor cannot do that.
+pub(super) fn unmasked_proc(
+    container: &Container,
+    capabilities: Capabilities,
+) -> Result<bool, ContextError> {
+    let asked = container.security_context.as_ref().and_then(|it| it.proc_mount.as_deref());
+    let is_unmasked = asked == Some(UNMASKED);
+    if is_unmasked && !capabilities.unmasked_proc {
+        let why = "securityContext.procMount: the executor cannot unmask /proc; leave it out, or use the runtime class oci";
+        return Err(why.into());
+    }
+    Ok(is_unmasked)
 }
 
 fn seccomp(profile: &SeccompProfile, profiles: &Path) -> Result<Seccomp, ContextError> {
@@ -104,6 +126,19 @@ mod tests {
         };
         assert_eq!(read, expected);
         assert_eq!(self::read(json!({}), json!({})), Ok(Security::default()));
+    }
+
+    #[test]
+    fn proc_is_unmasked_or_the_container_is_refused() {
+        let container = json!({"name": "a", "securityContext": {"procMount": "Unmasked"}});
+        let spec = json!({"hostUsers": false, "containers": [container, {"name": "b"}]});
+        let spec: PodSpec = serde_json::from_value(spec).unwrap();
+        let mut capabilities = Capabilities::default();
+        assert!(security(&spec, &spec.containers[0], Path::new("")).is_ok());
+        assert!(unmasked_proc(&spec.containers[0], capabilities).is_err());
+        capabilities.unmasked_proc = true;
+        assert_eq!(unmasked_proc(&spec.containers[0], capabilities), Ok(true));
+        assert_eq!(unmasked_proc(&spec.containers[1], capabilities), Ok(false));
     }
 
     #[test]

@@ -18,7 +18,7 @@ use super::pull::pull;
 use super::reach::objection;
 use super::relabel::relabel;
 use super::resources::{cpu_request, limits_in, oom_score, unenforced};
-use super::security::security;
+use super::security::{security, unmasked_proc};
 use super::security_modules::SecurityModules;
 use super::{span, start_on_attach};
 use crate::base::error::BoxError;
@@ -302,6 +302,7 @@ impl ContainerStart {
         if spec.host_users == Some(false) && !capabilities.user_namespaces {
             return Err("hostUsers: the executor has no user namespaces; leave it out, or use the runtime class oci".into());
         }
+        task.unmasked_proc = unmasked_proc(container, capabilities)?;
         let mut mounts = container.volume_mounts.iter().flatten();
         if let Some(mount) = mounts.find(|it| it.recursive_read_only.as_deref() == Some("Enabled"))
         {
