@@ -4,6 +4,7 @@
 //! What the [`ProxyGate`] refuses is left out, and so are the ports of a Service beyond its budget.
 
 pub(crate) mod gate;
+mod hints;
 mod host_network;
 mod host_ports;
 mod live;

@@ -130,7 +130,26 @@ pub(super) fn endpoint(service: &Typed<Service>, backend: &Backend) -> Value {
     {
         edit::set(&mut value, &["hostname"], json!(name));
     }
+    if ready && let Some(hints) = hints(service, backend) {
+        edit::set(&mut value, &["hints"], hints);
+    }
     value
+}
+
+/// Whose connections should go to a pod, according to the service's `trafficDistribution`.
+fn hints(service: &Typed<Service>, backend: &Backend) -> Option<Value> {
+    let node = match service.spec.as_ref()?.traffic_distribution.as_deref()? {
+        "PreferSameNode" => backend.node.as_ref(),
+        "PreferSameZone" | "PreferClose" => None,
+        _ => return None,
+    };
+    let mut hints = None;
+    for (field, name) in [("forNodes", node), ("forZones", backend.zone.as_ref())] {
+        if let Some(name) = name {
+            edit::set(hints.get_or_insert_with(|| json!({})), &[field], json!([{ "name": name }]));
+        }
+    }
+    hints
 }
 
 /// The name of a slice. It is derived from the slice's immutable fields, and from a number if

@@ -81,6 +81,30 @@ fn a_service_may_publish_pods_that_are_not_ready() {
 }
 
 #[test]
+fn a_traffic_distribution_gives_hints_to_ready_endpoints() {
+    let (zones, nodes) = (json!([{ "name": "north" }]), json!([{ "name": "n1" }]));
+    for (distribution, zone, serving, expected) in [
+        (None, Some("north"), true, None),
+        (Some("PreferClose"), Some("north"), true, Some(json!({ "forZones": zones }))),
+        (Some("PreferSameZone"), Some("north"), true, Some(json!({ "forZones": zones }))),
+        (Some("PreferSameZone"), Some("north"), false, None),
+        (Some("PreferSameZone"), None, true, None),
+        (Some("PreferSameNode"), None, true, Some(json!({ "forNodes": nodes }))),
+        (
+            Some("PreferSameNode"),
+            Some("north"),
+            true,
+            Some(json!({ "forNodes": nodes, "forZones": zones })),
+        ),
+    ] {
+        let near = with_spec(service("web"), &json!({ "trafficDistribution": distribution }));
+        let backend = Backend { serving, zone: zone.map(str::to_owned), ..backend("a", 8080) };
+        let slice = slices(&typed(near), &[backend]).remove(0);
+        assert_eq!(slice.pointer("/endpoints/0/hints"), expected.as_ref(), "{distribution:?}");
+    }
+}
+
+#[test]
 fn a_slice_names_its_pods_ports_and_service() {
     let slices = slices(&typed(service("web")), &[backend("bb", 8080), backend("a", 8080)]);
     assert_eq!(slices.len(), 1);

@@ -21,6 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
+
 /// Returns whether this machine has an address.
 pub(crate) type Here<'h> = &'h dyn Fn(IpAddr) -> bool;
 
@@ -88,6 +90,8 @@ pub struct ProxyGate {
     confined: BTreeSet<String>,
     pub(crate) reserved: ReservedPorts,
     pub(crate) nodes: LocalNodes,
+    /// The zones of these nodes.
+    pub(crate) zones: BTreeSet<String>,
     pub(crate) is_service_lb_off: bool,
     hosts: TunnelledHosts,
     /// The choice of each node whose pods have networks on this machine.
@@ -117,6 +121,7 @@ impl ProxyGate {
             confined,
             reserved,
             nodes: candidates.clone(),
+            zones: BTreeSet::new(),
             is_service_lb_off: load_balancer::is_off(snapshot),
             hosts,
             selections: BTreeMap::new(),
@@ -136,6 +141,7 @@ impl ProxyGate {
             }
             if let Some(object) = snapshot.object(&Node::group_kind(), &ObjectKey::cluster(name)) {
                 this.gate.add_node(&object);
+                this.zones.extend(object.metadata.labels.get(ZONE_LABEL).cloned());
                 if this.network_of(node).is_some() {
                     this.selections.insert(name.clone(), NodePortAddresses::of(&object));
                 }

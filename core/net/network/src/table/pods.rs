@@ -1,5 +1,6 @@
 //! The pods behind the ports of Services, from their EndpointSlices.
 
+use super::hints::{Hints, preferred};
 use super::{Backing, IdlingService, MAX_ENTRIES, Omission, Protocol, SERVICE_LABEL, affinity};
 use crate::table::gate::{Here, ProxyGate};
 use quorate_kinds::idling::Idling;
@@ -123,6 +124,7 @@ impl ServicePods {
                 let is_ready = conditions.and_then(|it| it.ready).unwrap_or(true);
                 let serves = conditions.and_then(|it| it.serving).unwrap_or(false);
                 let is_here = node.is_some_and(|node| gate.is_here(node));
+                let hints = Hints::of(endpoint.hints.as_ref(), gate);
                 let target = endpoint.target_ref.as_ref().and_then(|it| it.kind.as_deref());
                 let route = |ip| match (target, node) {
                     (Some("Pod"), Some(node)) => gate.route(ip, node, here),
@@ -132,7 +134,13 @@ impl ServicePods {
                     let ip = ip.to_canonical();
                     match gate.connect(service, (ip, node), here) {
                         Ok(()) => {
-                            passed.push(Endpoint { ip: route(ip), is_ready, serves, is_here });
+                            passed.push(Endpoint {
+                                ip: route(ip),
+                                is_ready,
+                                serves,
+                                is_here,
+                                hints,
+                            });
                         }
                         Err(refusal) => {
                             let omission = Some(Omission::Endpoint(ip, refusal));
@@ -153,6 +161,7 @@ struct Endpoint {
     is_ready: bool,
     serves: bool,
     is_here: bool,
+    hints: Hints,
 }
 
 /// The endpoints of one Service.
@@ -169,8 +178,8 @@ pub(super) struct Endpoints<'s> {
 }
 
 impl Endpoints<'_> {
-    /// The ready pods or, if none is ready, those that still serve; if `local`, only pods on this machine. `None` if
-    /// the budget does not suffice for them and for `more` entries.
+    /// The ready pods that hints prefer or, if none is ready, those that still serve; if `local`, only pods on this
+    /// machine, whatever their hints are. `None` if the budget does not suffice for them and for `more` entries.
     pub(super) fn pods(
         &mut self,
         port: &ServicePort,
@@ -178,7 +187,7 @@ impl Endpoints<'_> {
         more: usize,
     ) -> Option<BTreeSet<SocketAddr>> {
         self.budget = self.budget.checked_sub(more)?;
-        let (mut ready, mut serving) = (BTreeSet::new(), BTreeSet::new());
+        let (mut ready, mut serving) = (Vec::new(), BTreeSet::new());
         let slices = self.ports.get(port.name.as_deref().unwrap_or_default());
         let slices = slices.zip(Protocol::of(port.protocol.as_deref())).into_iter();
         for ((_, at), number) in slices.flat_map(|(all, of)| all.range((of, 0)..=(of, usize::MAX)))
@@ -188,14 +197,15 @@ impl Endpoints<'_> {
             let Some(number) = *number else { continue };
             for endpoint in endpoints.iter().filter(|it| !local || it.is_here) {
                 if endpoint.is_ready {
-                    ready.insert(SocketAddr::new(endpoint.ip, number));
+                    let hints = if local { Hints::default() } else { endpoint.hints };
+                    ready.push((SocketAddr::new(endpoint.ip, number), hints));
                 } else if endpoint.serves {
                     serving.insert(SocketAddr::new(endpoint.ip, number));
                 }
             }
         }
         // A connection that can be held waits for new pods instead.
-        Some(if ready.is_empty() && self.idling.is_none() { serving } else { ready })
+        Some(if ready.is_empty() && self.idling.is_none() { serving } else { preferred(&ready) })
     }
 }
 

@@ -96,6 +96,31 @@ fn node_ports_and_load_balancers_are_served_at_local_nodes() {
 }
 
 #[test]
+fn hints_prefer_the_own_node_and_then_the_own_zone() {
+    let hints = |node: &str, zone: &str| json!({ "forNodes": [{ "name": node }], "forZones": [{ "name": zone }] });
+    let zone = |name: &str| json!({ "forZones": [{ "name": name }] });
+    let (first, second) = ("10.20.1.2:8080", "10.20.2.2:8080");
+    for (of_first, of_second, policy, expected) in [
+        (hints("here", "north"), hints("far", "north"), "Cluster", vec![first]),
+        (hints("other", "south"), hints("far", "north"), "Cluster", vec![second]),
+        (hints("other", "south"), hints("far", "south"), "Cluster", vec![first, second]),
+        (hints("here", "north"), zone("north"), "Cluster", vec![first, second]),
+        (zone("north"), Value::Null, "Cluster", vec![first, second]),
+        (zone("south"), zone("north"), "Local", vec![first]),
+    ] {
+        let mut slice = slice(json!([{ "name": "", "port": 8080 }]));
+        let what = format!("{of_first} {of_second}");
+        slice["endpoints"][0]["hints"] = of_first;
+        slice["endpoints"][1]["hints"] = of_second;
+        let [mut here, far] = nodes();
+        here["metadata"]["labels"] = json!({ "topology.kubernetes.io/zone": "north" });
+        let spec = json!({ "ports": [{ "port": 80 }], "internalTrafficPolicy": policy });
+        let served = served(&[service(spec), slice, here, far]);
+        assert_eq!(served["Tcp 10.20.130.1:80"], expected, "{what}");
+    }
+}
+
+#[test]
 fn the_older_service_wins_a_port_conflict() {
     let balanced = |name: &str, ip: &str, created: &str| {
         let mut service = service(json!({ "type": "LoadBalancer", "ports": [{ "port": 80 }] }));
