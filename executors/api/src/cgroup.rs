@@ -68,6 +68,19 @@ impl Cgroup {
         }
     }
 
+    /// Like [`Self::weight`] for a task within its pod. In version 2 it has the value that runc and crun give: the curve
+    /// through the least, the default and the greatest values of both versions.
+    #[must_use]
+    pub fn task_weight(&self, shares: u64) -> (&'static str, u64) {
+        if !self.unified {
+            return self.weight(shares);
+        }
+        let log = f64::from(u32::try_from(shares.max(2)).unwrap_or(u32::MAX)).log2();
+        let exact = 10_f64.powf((log * log + 125.0 * log) / 612.0 - 7.0 / 34.0);
+        let rounded_up = (1..10_000_u32).find(|weight| f64::from(*weight) >= exact);
+        ("cpu.weight", rounded_up.map_or(10_000, u64::from))
+    }
+
     /// The file with the memory usage in bytes.
     #[must_use]
     pub fn memory_usage_file(&self) -> &'static str {

@@ -93,7 +93,7 @@ impl Controllers {
         let limits = limits.effective();
         let mut groups = Vec::new();
         if let (Some(shares), Some(controller)) = (shares, &self.cpu) {
-            let (file, weight) = controller.weight(shares);
+            let (file, weight) = controller.task_weight(shares);
             settle(&mut groups, controller, task).settings.push(Setting::new(file, weight));
         }
         if let (Some(milli), Some(controller)) = (limits.cpu_milli, &self.cpu) {
@@ -412,6 +412,8 @@ mod tests {
         assert_eq!(setting(true, 1024), "cpu.weight=100");
         assert_eq!(setting(true, 2), "cpu.weight=1");
         assert_eq!(setting(true, 262_144), "cpu.weight=10000");
+        let of_task = |shares| Cgroup { dir: "/c".into(), unified: true }.task_weight(shares).1;
+        assert_eq!([2, 25, 102, 1024, 262_144].map(of_task), [1, 6, 17, 100, 10_000]);
     }
 
     #[test]

@@ -9,7 +9,7 @@
 
 use super::PodWorker;
 use super::containers::find;
-use super::resources::{cpu_request, limits_in};
+use super::resources::{cpu_request_in, limits_in};
 use crate::base::error::BoxError;
 use crate::base::pod_resources::{has_resources, pod_resources};
 use crate::lifecycle::machine::{History, Requirements, is_over};
@@ -283,7 +283,7 @@ impl PodWorker {
             )
             .into());
         }
-        let to = TaskResources::new(limits, Some(cpu_request(&container)));
+        let to = TaskResources::new(limits, Some(cpu_request_in(spec, &container)));
         Ok(executor.resize_task(task, to).await?)
     }
 }

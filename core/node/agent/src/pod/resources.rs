@@ -47,6 +47,16 @@ pub(super) fn cpu_request(container: &Container) -> u64 {
     u64::try_from(request(container, "cpu").milli()).unwrap_or(0)
 }
 
+/// The CPU request that sets a container's weight within its pod. As with a kubelet, one without a request has the least
+/// weight beside those that have one.
+pub(super) fn cpu_request_in(spec: &PodSpec, container: &Container) -> u64 {
+    let mut all = spec.containers.iter().chain(spec.init_containers.iter().flatten());
+    match cpu_request(container) {
+        0 => u64::from(all.any(|it| cpu_request(it) > 0)),
+        own => own,
+    }
+}
+
 fn request(container: &Container, name: &str) -> Quantity {
     let resources = container.resources.clone().unwrap_or_default();
     let mut lists = [resources.requests, resources.limits].into_iter().flatten();
@@ -143,5 +153,16 @@ mod tests {
         (capabilities.limits_cpu, capabilities.limits_memory) = (true, true);
         assert_eq!(unenforced(&limited, capabilities), None);
         assert_eq!(unenforced(&container(Value::Null), Capabilities::default()), None);
+    }
+
+    #[test]
+    fn a_container_without_a_request_has_the_least_weight_only_beside_one_with_a_request() {
+        for (other, expected) in [("20m", [1, 20]), ("0", [0, 0])] {
+            let resources = json!({"requests": {"cpu": other}});
+            let spec =
+                json!({"containers": [{"name": "a"}, {"name": "b", "resources": resources}]});
+            let spec: PodSpec = serde_json::from_value(spec).unwrap();
+            assert_eq!([0, 1].map(|at| cpu_request_in(&spec, &spec.containers[at])), expected);
+        }
     }
 }

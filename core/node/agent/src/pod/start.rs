@@ -17,7 +17,7 @@ use super::ports::warn_if_port_taken;
 use super::pull::pull;
 use super::reach::objection;
 use super::relabel::relabel;
-use super::resources::{cpu_request, limits_in, oom_score, unenforced};
+use super::resources::{cpu_request_in, limits_in, oom_score, unenforced};
 use super::security::{security, unmasked_proc};
 use super::security_modules::SecurityModules;
 use super::{span, start_on_attach};
@@ -411,7 +411,7 @@ impl ContainerStart {
         task.mounts =
             self.unless_cancelled(self.volumes.mounts(&self.pod, container, &task.env)).await??;
         task.isolated = is_isolated(spec);
-        task.cpu_request_milli = Some(cpu_request(container));
+        task.cpu_request_milli = Some(cpu_request_in(spec, container));
         task.oom_score = Some(oom_score(&self.pod, container, facts.memory));
         task.host_name = host_name(&self.pod)?;
         task.target.clone_from(&self.target);

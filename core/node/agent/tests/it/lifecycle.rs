@@ -242,7 +242,7 @@ async fn an_unreachable_executor_restarts_nothing_and_heals_without_a_trace() {
     let (world, _agent) = World::with_agent().await;
     let uid = world.run_simple_pod("web").await;
     world.executor.cut(true);
-    let cut = |status: &_| crate::world::condition(status, "quorate.dev/Reachable");
+    let cut = |status: &_| condition(status, "quorate.dev/Reachable");
     assert_eq!(world.status("web", "unreachable", cut).await, "False");
     world.pass(secs(600)).await;
     assert_eq!(world.executor.state().starts.len(), 1);
