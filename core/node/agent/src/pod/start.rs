@@ -17,8 +17,8 @@ use super::ports::warn_if_port_taken;
 use super::pull::pull;
 use super::reach::objection;
 use super::relabel::relabel;
-use super::resources::{cpu_request, limits_in, oom_score, unenforced};
-use super::security::security;
+use super::resources::{cpu_request_in, limits_in, oom_score, unenforced};
+use super::security::{security, unmasked_proc};
 use super::security_modules::SecurityModules;
 use super::{span, start_on_attach};
 use crate::base::error::BoxError;
@@ -26,7 +26,7 @@ use crate::base::gate::Gate;
 use crate::base::pod_logs;
 use crate::base::pod_spec::{host_name, on_host_network};
 use crate::context::NodeContext;
-use crate::lifecycle::env::{CachedSources, resolve};
+use crate::lifecycle::env::{CachedSources, resolve_with};
 use crate::lifecycle::hooks::Hook;
 use crate::lifecycle::journal::Launch;
 use crate::lifecycle::machine::{PULL_FAILED, StartFailure};
@@ -34,6 +34,7 @@ use crate::lifecycle::probe::Subject;
 use crate::lifecycle::status::{ContainerEvent, is_terminal};
 use crate::network::dns;
 use crate::node::logins::docker_config;
+use crate::volumes::env_files;
 use quorate_executor::{
     Console, Error, Login, Pull, PullPolicy, SeLinux, SharedExecutor, Started, Stop, TaskConfig,
     TaskId, signal_number,
@@ -70,7 +71,7 @@ pub(super) enum StartOutcome {
 }
 
 impl StartOutcome {
-    fn failed(reason: &'static str, error: impl ToString) -> Self {
+    pub(super) fn failed(reason: &'static str, error: impl ToString) -> Self {
         Self::Failed(StartFailure { reason, message: error.to_string() })
     }
 }
@@ -114,6 +115,7 @@ impl ContainerStart {
         self.check_not_terminal()?;
         self.check_not_held()?;
         self.check_attached()?;
+        Box::pin(self.provide_images()).await?;
         let (mut spec, pull, secrets_warning) =
             self.resolve().await.map_err(|error| match *self.cancel.borrow() {
                 true => StartOutcome::Cancelled,
@@ -216,7 +218,7 @@ impl ContainerStart {
 
     /// The logins of the node itself. If it `may_have` the image, the executor is asked for that first: a container
     /// that needs no registry must not wait for a credential provider.
-    async fn node_logins(&self, task: &TaskConfig, may_have: bool) -> Vec<Login> {
+    pub(super) async fn node_logins(&self, task: &TaskConfig, may_have: bool) -> Vec<Login> {
         let (image, providers, seams) =
             (&task.image, &self.managers.credential_providers, &self.node.seams);
         let files = self.managers.login_files.iter();
@@ -300,6 +302,7 @@ impl ContainerStart {
         if spec.host_users == Some(false) && !capabilities.user_namespaces {
             return Err("hostUsers: the executor has no user namespaces; leave it out, or use the runtime class oci".into());
         }
+        task.unmasked_proc = unmasked_proc(container, capabilities)?;
         let mut mounts = container.volume_mounts.iter().flatten();
         if let Some(mount) = mounts.find(|it| it.recursive_read_only.as_deref() == Some("Enabled"))
         {
@@ -364,7 +367,9 @@ impl ContainerStart {
         let container = &*found;
         enforceable(spec, container, self.executor.capabilities())?;
         let facts = self.node.facts(self.pod_ip);
-        let resolved = resolve(&self.pod, container, &facts, &sources)?;
+        let files = env_files(self.node.pod_dir(&self.task.pod), spec, container).await?;
+        let resolved = resolve_with(&self.pod, container, &facts, &sources, &files)?;
+        drop(files);
         let image = container.image.clone().unwrap_or_default();
         let mut task = TaskConfig::new(self.task.clone(), image, self.node.pod_dir(&self.task.pod));
         task.namespace = namespace.to_owned();
@@ -406,7 +411,7 @@ impl ContainerStart {
         task.mounts =
             self.unless_cancelled(self.volumes.mounts(&self.pod, container, &task.env)).await??;
         task.isolated = is_isolated(spec);
-        task.cpu_request_milli = Some(cpu_request(container));
+        task.cpu_request_milli = Some(cpu_request_in(spec, container));
         task.oom_score = Some(oom_score(&self.pod, container, facts.memory));
         task.host_name = host_name(&self.pod)?;
         task.target.clone_from(&self.target);
@@ -461,7 +466,10 @@ impl ContainerStart {
     }
 
     /// For steps that wait for a file server or a plugin.
-    async fn unless_cancelled<T>(&self, step: impl Future<Output = T>) -> Result<T, BoxError> {
+    pub(super) async fn unless_cancelled<T>(
+        &self,
+        step: impl Future<Output = T>,
+    ) -> Result<T, BoxError> {
         let mut cancel = self.cancel.clone();
         tokio::select! {
             biased;
@@ -483,7 +491,7 @@ impl ContainerStart {
         self.record(task, ContainerEvent::normal(&task.id.name, reason, message));
     }
 
-    fn record(&self, task: &TaskConfig, event: ContainerEvent) {
+    pub(super) fn record(&self, task: &TaskConfig, event: ContainerEvent) {
         let pod = ObjectKey::namespaced(&task.namespace, &task.pod_name);
         self.node.events.record_of(&pod, &task.id.pod, event);
     }
