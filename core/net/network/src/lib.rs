@@ -15,7 +15,7 @@
 //!
 //! | part | job |
 //! |---|---|
-//! | `error`, `frontend`, `objects`, `node_addresses` | values, and the fields of Services and nodes |
+//! | `error`, `frontend`, `objects`, `node_addresses`, `reserved` | values, the fields of Services and nodes, and the cluster's own ports |
 //! | `machine`, `own_address`, `rootless` | know the sockets and addresses of this machine, and give a user a network |
 //! | `ipam` | gives clusters their ranges, and nodes and Services their addresses |
 //! | `policy` | decides which connections NetworkPolicies allow |
@@ -55,6 +55,7 @@ pub mod own_address;
 pub mod policy;
 #[cfg(target_os = "linux")]
 mod proxy;
+mod reserved;
 #[cfg(target_os = "linux")]
 mod rootless;
 #[cfg(target_os = "linux")]

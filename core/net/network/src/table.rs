@@ -8,7 +8,6 @@ mod host_network;
 mod host_ports;
 mod live;
 mod pods;
-mod reserved;
 
 pub use crate::frontend::{Frontend, Protocol};
 #[expect(deprecated, reason = "the former name stays")]

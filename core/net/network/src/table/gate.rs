@@ -8,8 +8,8 @@
 use crate::ipam::cidrs::add_ranges;
 use crate::objects::{api, api_address, cluster_ip, gateway, internal_ip, pod_subnet};
 use crate::policy::PolicyTable;
+use crate::reserved::ReservedPorts;
 use crate::table::host_network::TunnelledHosts;
-use crate::table::reserved::ReservedPorts;
 use crate::{DeclaredCidrs, NodePortAddresses, load_balancer};
 use quorate_kinds::gate::{Gate, Refusal, Tenant};
 use quorate_kinds::{Namespace, Node, Service};
