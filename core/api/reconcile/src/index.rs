@@ -5,7 +5,7 @@
 use crate::snapshot::{Definition, Values};
 use quorate_resources::{Excerpt, Object, pod};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Pods by the name of their node.
 pub const NODE: &str = "quorate/node";
@@ -30,6 +30,9 @@ pub const VOLUME_HOST: &str = "quorate/volume-host";
 /// Ingresses by [`ingress_key`].
 #[doc(hidden)]
 pub const INGRESS: &str = "quorate/ingress";
+/// Services of type LoadBalancer, by the number of each of their ports.
+#[doc(hidden)]
+pub const BALANCER_PORT: &str = "quorate/balancer-port";
 
 /// The objects of [`SELECTOR`] by kind, namespace, and all labels for which they require one value, in order.
 pub(crate) const SELECTOR_PATH: &str = "quorate/selector-path";
@@ -52,13 +55,14 @@ const SELECTING: [&str; 6] =
 /// The annotation with the storage class of claims and volumes, from before there was a field for it.
 const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
 
-pub(crate) const STANDARD: [Definition; 12] = [
+pub(crate) const STANDARD: [Definition; 13] = [
     Definition { name: FIELD, values: Values::One(field) },
     Definition { name: NODE, values: Values::One(node) },
     Definition { name: HOST_PORT, values: Values::One(host_port) },
     Definition { name: SELECTOR, values: Values::One(selector) },
     Definition { name: SELECTOR_PATH, values: Values::One(selector_path) },
     Definition { name: INGRESS, values: Values::One(ingress) },
+    Definition { name: BALANCER_PORT, values: Values::Many(balancer_ports) },
     Definition { name: JOB, values: Values::One(job) },
     Definition { name: ORPHAN, values: Values::Many(orphan) },
     Definition { name: CLAIM, values: Values::Many(claims) },
@@ -78,6 +82,8 @@ const INDEXED_FIELDS: Excerpt = {
     const SPEC: Excerpt = Excerpt::Fields(&[
         ("nodeName", Excerpt::Whole),
         ("clusterIP", Excerpt::Whole),
+        ("type", Excerpt::Whole),
+        ("ports", Excerpt::Whole),
         ("containers", PORTS),
         ("initContainers", PORTS),
         ("volumes", CLAIM),
@@ -245,6 +251,17 @@ fn ingress(object: &Object) -> Option<String> {
     Some(ingress_key(class.or(legacy.map(String::as_str)), object.pointer("/spec/tls/0").is_some()))
 }
 
+fn balancer_ports(object: &Object) -> Vec<String> {
+    if !is_core(object, "Service")
+        || object.pointer("/spec/type").and_then(Value::as_str) != Some("LoadBalancer")
+    {
+        return Vec::new();
+    }
+    let ports = object.pointer("/spec/ports").and_then(Value::as_array).into_iter().flatten();
+    let numbers: BTreeSet<u64> = ports.filter_map(|port| port["port"].as_u64()).collect();
+    numbers.iter().map(u64::to_string).collect()
+}
+
 fn orphan(object: &Object) -> Vec<String> {
     let metadata = &object.metadata;
     let is_set = object.kind == "ReplicaSet" && object.api_version.starts_with("apps/");
@@ -316,7 +333,6 @@ mod tests {
     use quorate_resources::{decode_excerpt, decode_stored};
     use quorate_store::KeyValue;
     use serde_json::json;
-    use std::collections::BTreeSet;
     use std::sync::Arc;
 
     fn named(mut value: Value, name: &str) -> Object {
@@ -385,7 +401,8 @@ mod tests {
         };
         let (named, open) = (json!({ "volumeName": "v" }), json!({ "storageClassName": "disk" }));
         let service = json!({ "apiVersion": "v1", "kind": "Service", "metadata": {},
-            "spec": { "selector": { "app": "web" }, "clusterIP": "None" } });
+            "spec": { "selector": { "app": "web" }, "clusterIP": "None",
+                "type": "LoadBalancer", "ports": [{ "port": 80 }] } });
         let labels = json!({ "matchLabels": { "app": "web" } });
         let set = json!({ "apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": {},
             "spec": { "selector": labels } });

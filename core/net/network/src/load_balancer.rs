@@ -1,15 +1,19 @@
 //! Writes the external addresses of Services of type LoadBalancer to their status: those of the
 //! nodes, whose proxies serve these Services. With `externalTrafficPolicy: Local` only nodes with a
-//! ready pod are listed, because the others would refuse connections.
+//! ready pod are listed, because the others would refuse connections. Nor is a node listed on which
+//! another load balancer or the Ingress has one of the ports.
+
+mod conflicts;
 
 use crate::node_addresses::{external_ips, for_clients};
 use crate::objects::{SERVICE_LABEL, SIMULATED_LABEL, api, internal_ip};
+use conflicts::{Conflict, on_ingress, on_namespace, on_service, serves_ingresses};
 use quorate_kinds::gate::Gate;
-use quorate_kinds::{EndpointSlice, Node, Service};
+use quorate_kinds::{EndpointSlice, Ingress, IngressClass, Namespace, Node, Service};
 use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Change, Kind, Object, Typed};
-use quorate_types::{GroupKind, ObjectKey, Selector};
+use quorate_types::{ObjectKey, Selector};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -91,9 +95,15 @@ impl Reconciler for LoadBalancers {
     }
 
     fn watches(&self) -> Vec<Watch> {
-        let services = Watch::own(GroupKind::new("", "Service"));
-        let slices = Watch::map(EndpointSlice::group_kind(), on_slice);
-        vec![services, slices, Watch::map(GroupKind::new("", "Node"), on_node)]
+        vec![
+            Watch::own(Service::group_kind()),
+            Watch::map(Service::group_kind(), on_service),
+            Watch::map(EndpointSlice::group_kind(), on_slice),
+            Watch::map(Node::group_kind(), on_node),
+            Watch::map(Namespace::group_kind(), on_namespace),
+            Watch::map(Ingress::group_kind(), on_ingress),
+            Watch::map(IngressClass::group_kind(), on_ingress),
+        ]
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
@@ -102,17 +112,33 @@ impl Reconciler for LoadBalancers {
             return set_off(cx, false).await;
         }
         let Some(service) = snapshot.get::<Service>(key) else { return Ok(Next::Done) };
-        let known = service.object.pointer("/status/loadBalancer").cloned().unwrap_or(json!({}));
-        let wanted = match balanced(&service) {
-            true => json!({ "ingress": addresses(snapshot, serving(snapshot, &service).as_ref()) }),
-            // A status that others have written is kept as long as the type allows one.
-            false if is_balancer(&service) => return Ok(Next::Done),
-            false => json!({}),
-        };
-        if known == wanted || (known == json!({}) && wanted["ingress"] == json!([])) {
+        // A status that others have written is kept as long as the type allows one.
+        if is_balancer(&service) && !balanced(&service) {
             return Ok(Next::Done);
         }
-        publish(cx, &service, wanted).await
+        let mut events = Vec::new();
+        let mut wanted = json!({});
+        if balanced(&service) {
+            let mut nodes = serving(snapshot, &service);
+            if let Some(Conflict { message, mut free_nodes }) =
+                Conflict::of(snapshot, &service.object)
+            {
+                if let Some(with_pods) = &nodes {
+                    free_nodes.retain(|name| with_pods.contains(name));
+                }
+                nodes = Some(free_nodes);
+                events.extend(cx.warning(&service.object, "PortInUse", message));
+            }
+            wanted = json!({ "ingress": addresses(snapshot, nodes.as_ref()) });
+        }
+        let known = service.object.pointer("/status/loadBalancer").cloned().unwrap_or(json!({}));
+        let is_current = known == wanted || (known == json!({}) && wanted["ingress"] == json!([]));
+        if !is_current {
+            publish(cx, &service, wanted).await?;
+        }
+        // Apart from the status, which must not wait for an event that is refused.
+        cx.commit(events).await?;
+        Ok(Next::Done)
     }
 }
 
@@ -144,6 +170,7 @@ fn on_node(snapshot: &Snapshot, change: &CacheChange) -> Vec<ObjectKey> {
             is_balancing(&node.decode::<Node>().ok()?, node),
             internal_ip(node),
             external_ips(node),
+            serves_ingresses(node),
         ))
     };
     if of(&change.old) == of(&change.new) {

@@ -12,6 +12,14 @@ use std::net::{IpAddr, Ipv4Addr};
 pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 /// Label of simulated nodes, which exist only as objects.
 pub(crate) const SIMULATED_LABEL: &str = "quorate.dev/simulated";
+/// Labels of a Service that kube-proxy leaves to another proxy, or to nobody.
+const NOT_PROXIED: [&str; 2] =
+    ["service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless"];
+
+/// Whether the proxies of the nodes serve a Service.
+pub(crate) fn is_proxied(service: &Object) -> bool {
+    !NOT_PROXIED.iter().any(|label| service.metadata.labels.contains_key(*label))
+}
 
 /// The Service of the API.
 pub(crate) fn api() -> ObjectKey {

@@ -14,8 +14,10 @@ const FIXED: [RangeInclusive<u16>; 5] =
     [2380..=2380, 6443..=6445, 10_250..=10_259, 10_270..=10_279, 51_820..=51_829];
 /// The `spec.controller` of the built-in Ingress controller, and its default ports.
 const CONTROLLER: &str = "quorate.dev/ingress";
-const HTTP: u16 = 80;
-const HTTPS: u16 = 443;
+pub(crate) const HTTP: u16 = 80;
+pub(crate) const HTTPS: u16 = 443;
+/// The annotation of the class that gets the Ingresses without one.
+const IS_DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
 
 /// The reserved ports of a cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,7 +32,19 @@ fn text<'o>(object: &'o Object, path: &str) -> Option<&'o str> {
 }
 
 impl ReservedPorts {
+    /// An Ingress without a class counts, because the built-in class may become the default at any time.
     pub(crate) fn read(snapshot: &Snapshot) -> Self {
+        Self::read_with(snapshot, |_| true)
+    }
+
+    /// Only the Ingresses that the built-in controller serves now count.
+    pub(crate) fn in_use(snapshot: &Snapshot) -> Self {
+        Self::read_with(snapshot, |class| {
+            class.metadata.annotations.get(IS_DEFAULT).is_some_and(|value| value == "true")
+        })
+    }
+
+    fn read_with(snapshot: &Snapshot, is_default: fn(&Object) -> bool) -> Self {
         let classes = snapshot.objects(&IngressClass::group_kind());
         let classes = classes.filter(|class| text(class, "/spec/controller") == Some(CONTROLLER));
         let exists = |class: Option<&str>, has_tls| {
@@ -38,7 +52,11 @@ impl ReservedPorts {
         };
         let mut ports = Self::default();
         for class in classes {
-            for name in [Some(class.metadata.name.as_str()), None] {
+            let mut names = vec![Some(class.metadata.name.as_str())];
+            if is_default(&class) {
+                names.push(None);
+            }
+            for name in names {
                 ports.http |= exists(name, false);
                 ports.https |= exists(name, true);
             }
@@ -53,8 +71,10 @@ impl ReservedPorts {
     }
 
     pub(crate) fn contains(self, port: u16) -> bool {
-        (self.http && port == HTTP)
-            || (self.https && port == HTTPS)
-            || FIXED.iter().any(|ports| ports.contains(&port))
+        self.is_for_ingress(port) || FIXED.iter().any(|ports| ports.contains(&port))
+    }
+
+    pub(crate) fn is_for_ingress(self, port: u16) -> bool {
+        (self.http && port == HTTP) || (self.https && port == HTTPS)
     }
 }

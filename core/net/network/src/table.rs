@@ -17,7 +17,7 @@ pub(crate) use live::{Changed, LiveTable};
 pub use pods::ServicePods;
 
 use crate::load_balancer::{is_balancer, published};
-use crate::objects::{api, gateway};
+use crate::objects::{api, gateway, is_proxied};
 use crate::policy::Ranges;
 use gate::{Here, ProxyGate, is_localhost};
 use host_ports::{HostPort, HostPorts};
@@ -32,10 +32,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Labels of a Service that kube-proxy leaves to another proxy, or to nobody.
-const NOT_PROXIED: [&str; 2] =
-    ["service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless"];
 
 /// Default timeout of client affinity in seconds: three hours, as in Kubernetes.
 const AFFINITY: i32 = 10_800;
@@ -185,8 +181,10 @@ fn of_service(
     here: Here<'_>,
 ) -> (Vec<Wanted>, Option<Omission>) {
     let (key, mut all) = (service.object.key(), Vec::new());
-    let is_ours = !NOT_PROXIED.iter().any(|label| service.metadata().labels.contains_key(*label));
-    let Some(spec) = service.spec.as_ref().filter(|_| is_ours) else { return (all, None) };
+    if !is_proxied(&service.object) {
+        return (all, None);
+    }
+    let Some(spec) = service.spec.as_ref() else { return (all, None) };
     let (addresses, mut refused) = Addresses::of(service, spec, gate, here);
     let mut endpoints = slices.endpoints(service, gate, here);
     let is_confined = gate.is_confined(key.namespace.as_deref().unwrap_or_default());

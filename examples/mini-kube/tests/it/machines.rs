@@ -349,3 +349,26 @@ fn an_agent_joins_at_the_external_ip_of_a_server() {
     );
     network.shows(ADDRESSES, "192.168.7.1 192.168.7.2");
 }
+
+#[test]
+fn a_load_balancer_is_pending_until_its_port_is_free() {
+    let Some(network) = Network::new() else { return };
+    let _a = network.start(1, "server --name a --advertise 192.168.7.1");
+    let address =
+        |name: &str| format!("get service {name} -o jsonpath=<{{.status.loadBalancer..ip}}>");
+    network.kubectl("create service loadbalancer first --tcp 8000", "");
+    network.shows(&address("first"), "<192.168.7.1>");
+    network.kubectl("create service loadbalancer second --tcp 8000", "");
+    network.shows("get events", "The Service default/first has the port 8000");
+    network.shows(&address("second"), "<>");
+    network.kubectl("delete service first", "");
+    network.shows(&address("second"), "<192.168.7.1>");
+
+    network.kubectl("create ingress web --rule web.test/=second:8000", "");
+    until("the Ingress has its port", || TcpStream::connect("192.168.7.1:80").is_ok());
+    network.kubectl("create service loadbalancer http --tcp 80", "");
+    network.shows("get events", "Ingress controller has the port 80");
+    network.shows(&address("http"), "<>");
+    network.kubectl("delete ingress web", "");
+    network.shows(&address("http"), "<192.168.7.1>");
+}
