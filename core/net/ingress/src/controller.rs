@@ -236,6 +236,9 @@ impl Follower {
     /// Puts the changes that have led to a snapshot into effect.
     fn apply(&mut self, snapshot: &Snapshot, changes: &[CacheChange], cache: &Weak<Cache>) {
         let mut changed = self.config.apply(snapshot, changes);
+        if let Reports::Objects(writer) = &mut self.reports {
+            writer.note_changes(&self.config, changes);
+        }
         self.follow_policies(cache);
         // The default certificate alone does not take the port from a Service.
         let is_secure = self.config.https_services.is_empty() || self.config.has_certificates();

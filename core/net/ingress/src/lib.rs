@@ -22,6 +22,7 @@ mod addresses;
 mod admission;
 mod alarm;
 mod annotations;
+mod backends;
 mod certificates;
 mod class;
 mod config;

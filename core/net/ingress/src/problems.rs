@@ -1,8 +1,9 @@
 //! Reports what is wrong with Ingresses, wherever they are served.
 
+use crate::backends;
 use crate::class::{CONTROLLER, missing_class};
 use crate::config::Config;
-use quorate_kinds::{Ingress, IngressClass, Namespace, Secret};
+use quorate_kinds::{Ingress, IngressClass, Namespace, Secret, Service};
 use quorate_macros::async_impl;
 use quorate_reconcile::{Context, Error, Next, Reconciler, Watch};
 use quorate_resources::Kind;
@@ -10,8 +11,8 @@ use quorate_seams::sync::Mutex;
 use quorate_types::{GroupKind, ObjectKey};
 use std::sync::Arc;
 
-/// A reconciler that writes events about missing classes, ignored annotations, unusable certificates, and rules that
-/// are not served. The proxies of nodes in processes of their own write none.
+/// A reconciler that writes events about missing classes, ignored annotations, unusable certificates and backends,
+/// and rules that are not served. The proxies of nodes in processes of their own write none.
 #[derive(Debug, Default)]
 pub struct ProblemReporter {
     config: Arc<Mutex<Config>>,
@@ -36,7 +37,12 @@ impl Reconciler for ProblemReporter {
         };
         let others = [IngressClass::group_kind(), Namespace::group_kind(), Secret::group_kind()];
         let others = others.map(|kind| watch(kind).only_with(Ingress::group_kind()));
-        others.into_iter().chain([watch(Ingress::group_kind())]).collect()
+        let config = Arc::clone(&self.config);
+        let services = Watch::map(Service::group_kind(), move |_, change| {
+            backends::affected(&config.lock(), change)
+        });
+        let services = services.only_with(Ingress::group_kind());
+        others.into_iter().chain([services, watch(Ingress::group_kind())]).collect()
     }
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
@@ -44,6 +50,7 @@ impl Reconciler for ProblemReporter {
             return Ok(Next::Done);
         };
         let mut problems = self.config.lock().problems(key);
+        problems.extend(backends::problems(&self.config.lock(), cx.snapshot(), key));
         if let Some(class) = missing_class(cx.snapshot(), &ingress) {
             let message = format!(
                 "IngressClass {class:?} does not exist: name another class, or create it with the controller {CONTROLLER}"

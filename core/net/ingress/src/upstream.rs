@@ -66,7 +66,7 @@ pub(crate) fn refresh(
 }
 
 /// The ports of a Service, by name and by number. Of two with the same number, the first counts.
-fn ports(service: &Service) -> BTreeMap<Port, &ServicePort> {
+pub(crate) fn ports(service: &Service) -> BTreeMap<Port, &ServicePort> {
     let ports = service.spec.iter().flat_map(|spec| &spec.ports).flatten().rev();
     let keys = ports.flat_map(|port| {
         let keys = port.name.clone().map(Port::Name).into_iter().chain([Port::Number(port.port)]);

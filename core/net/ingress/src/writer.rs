@@ -2,11 +2,11 @@
 
 use crate::config::Config;
 use crate::rules::Problems;
-use crate::status;
+use crate::{backends, status};
 use quorate_kinds::Ingress;
 use quorate_network::is_local;
 use quorate_network::table::Omission;
-use quorate_reconcile::{EventRecorder, EventType, Snapshot};
+use quorate_reconcile::{CacheChange, EventRecorder, EventType, Snapshot};
 use quorate_resources::{Kind, Objects};
 use quorate_types::ObjectKey;
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,6 +61,13 @@ impl Writer {
         }
     }
 
+    /// Marks the Ingresses as stale whose Services have changed.
+    pub(crate) fn note_changes(&mut self, config: &Config, changes: &[CacheChange]) {
+        if self.reports_problems {
+            self.stale.extend(changes.iter().flat_map(|change| backends::affected(config, change)));
+        }
+    }
+
     /// Returns `false` if this has to be retried.
     pub(crate) async fn write(
         &mut self,
@@ -75,7 +82,7 @@ impl Writer {
         let mut changes = Vec::new();
         for key in &self.stale {
             let reported = self.reported.remove(key).unwrap_or_default();
-            let Some(problems) = self.problems(config, key) else { continue };
+            let Some(problems) = self.problems(config, &snapshot, key) else { continue };
             let Some(ingress) = snapshot.object(&Ingress::group_kind(), key) else { continue };
             for (&reason, message) in &problems {
                 if reported.get(reason) != Some(message) {
@@ -100,10 +107,13 @@ impl Writer {
     }
 
     /// `None` if the Ingress is not served.
-    fn problems(&self, config: &Config, key: &ObjectKey) -> Option<Problems> {
+    fn problems(&self, config: &Config, snapshot: &Snapshot, key: &ObjectKey) -> Option<Problems> {
         let rules = config.ingresses.part(key)?;
-        let mut problems =
-            if self.reports_problems { config.problems(key) } else { Problems::new() };
+        let mut problems = Problems::new();
+        if self.reports_problems {
+            problems.extend(config.problems(key));
+            problems.extend(backends::problems(config, snapshot, key));
+        }
         problems.extend(self.reach.fault.clone().map(|fault| ("AddressUnavailable", fault)));
         for service in rules.backends().map(|backend| &backend.service) {
             if let Some(omission) = self.omissions.get(service) {

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
 mod annotations;
+mod backends;
 mod changes;
 mod client;
 mod pod;
