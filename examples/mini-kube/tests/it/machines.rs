@@ -372,3 +372,15 @@ fn a_load_balancer_is_pending_until_its_port_is_free() {
     network.kubectl("delete ingress web", "");
     network.shows(&address("http"), "<192.168.7.1>");
 }
+
+#[test]
+fn a_deleted_node_of_a_server_returns_with_its_role_labels_and_taints() {
+    let Some(network) = Network::new() else { return };
+    let options = "--node-label zone=a --node-taint edge:NoSchedule";
+    let _a = network.start(1, &format!("server --name a --advertise 192.168.7.1 {options}"));
+    let line = "get nodes -l node-role.kubernetes.io/control-plane,zone=a,!former -o jsonpath={..taints[*].key}";
+    network.shows(line, "edge");
+    network.kubectl("label node a former=true", "");
+    network.kubectl("delete node a --wait=false", "");
+    network.shows(line, "edge");
+}
