@@ -1,12 +1,17 @@
 //! Runs a node in its own process.
 
-use crate::announce;
 use crate::arguments::Agent;
+use crate::{announce, restart};
 use quorate::{Result, Worker, WorkerBuilder};
 
 pub(crate) async fn run(options: &Agent) -> Result<()> {
     let text = format!("mini-kube runs pods as node {}\n", options.name);
-    announce(join(options).await?.run_until_signal(), &text).await
+    let mut worker = join(options).await?;
+    while announce(worker.run_until_signal_or_new_address(), &text).await?.is_some() {
+        let Some(next) = restart(join(options)).await? else { break };
+        worker = next;
+    }
+    Ok(())
 }
 
 async fn join(options: &Agent) -> Result<Worker> {

@@ -29,6 +29,7 @@ mod token;
 mod uninstall;
 
 use arguments::{Command, RestoreTarget};
+use quorate::agent::init::Signals;
 use quorate::{Cluster, Result};
 use quorate_metrics::{Progress, draw_progress};
 use std::future::Future;
@@ -158,6 +159,16 @@ fn network(cluster: &Cluster) -> String {
 async fn announce<T>(running: impl Future<Output = T>, text: &str) -> T {
     let (ended, _) = tokio::join!(biased; running, async { print(text) });
     ended
+}
+
+/// Starts something again; `None` if a signal comes first. After a first run, signals no longer end the process by
+/// themselves, and a start may wait for other servers.
+async fn restart<T>(start: impl Future<Output = Result<T>>) -> Result<Option<T>> {
+    let mut signals = Signals::listen()?;
+    tokio::select! {
+        started = start => started.map(Some),
+        _ = signals.next() => Ok(None),
+    }
 }
 
 fn print(text: &str) -> ExitCode {

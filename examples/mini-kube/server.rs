@@ -2,23 +2,35 @@
 //! the API. The leader runs the controllers and the scheduler; all servers serve the API.
 
 use crate::arguments::{Join, Server, host_name};
-use crate::{announce, network};
+use crate::{announce, network, restart};
 use quorate::member::net::TlsOptions;
-use quorate::{ClusterBuilder, Peers, Result, ServeOptions};
+use quorate::{Cluster, ClusterBuilder, Peers, Result, ServeOptions};
 
 pub(crate) async fn run(options: &Server) -> Result<()> {
     if options.has_chosen_token() {
         let file = options.common.quoted("server-token");
         tracing::warn!(target: "quorate", "--token is ignored: the cluster issues its own tokens, such as {file}");
     }
-    let cluster = builder(options)?.start().await?;
+    let mut cluster = builder(options)?.start().await?;
+    loop {
+        let text = greeting(options, &cluster);
+        if announce(cluster.run_until_signal_or_new_address(), &text).await?.is_none() {
+            return Ok(());
+        }
+        let Some(next) = restart(builder(options)?.start()).await? else { return Ok(()) };
+        cluster = next;
+    }
+}
+
+/// Says where the server serves, and how to add machines.
+fn greeting(options: &Server, cluster: &Cluster) -> String {
     let url = cluster.api_url().unwrap_or_default();
     let servers = cluster.server_token().map(|_| {
         let file = options.common.quoted("server-token");
         format!("add a server: mini-kube server --join {url} --token-file {file} --data-dir DIR")
     });
     let fixed = "this server has fixed peers and runs no pods";
-    let text = format!(
+    format!(
         "mini-kube serves {url}\n{}\n{}\n\
          add a node: mini-kube agent --server {url} --token-file {}\n\
          on another machine, copy the token's file there first\n\
@@ -26,9 +38,8 @@ pub(crate) async fn run(options: &Server) -> Result<()> {
         options.common.export(),
         servers.as_deref().unwrap_or(fixed),
         options.common.quoted("join-token"),
-        network(&cluster)
-    );
-    announce(cluster.run_until_signal(), &text).await
+        network(cluster)
+    )
 }
 
 pub(crate) fn builder(options: &Server) -> Result<ClusterBuilder> {

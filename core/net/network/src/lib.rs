@@ -103,6 +103,9 @@ pub use proxy::machine_ports::MachinePorts;
 pub use proxy::traffic::{Connections, ServiceTraffic};
 #[cfg(target_os = "linux")]
 pub use proxy::{Proxy, ProxyMode, ProxyOptions, ProxyStats};
+#[doc(hidden)]
+#[cfg(target_os = "linux")]
+pub use quorate_pod_network::HostAddress;
 pub use quorate_pod_network::{ClusterCidrs, Subnet};
 #[cfg(target_os = "linux")]
 pub use rootless::Rootless;

@@ -95,7 +95,7 @@ impl ClusterBuilder {
 
     /// Waits for the machine's address, if this server has had one. It has to come before [`Self::resolve_join`].
     pub(super) fn wait_for_address(&self) -> impl Future<Output = ()> + use<> {
-        let dir = self.store.data_dir.as_deref().filter(|_| self.join.is_enabled);
+        let dir = if self.join.is_enabled { self.store.data_dir.as_deref() } else { None };
         let last = dir.map(LastAddress::of);
         let host = self.join.advertise.clone();
         let clock = self.store.seams.clock.clone();
@@ -138,6 +138,10 @@ impl ClusterBuilder {
         });
         let mut address =
             AdvertisedAddress::parse(&host, port.unwrap_or(AdvertisedAddress::DEFAULT_PORT))?;
+        let is_given = self.node.address.is_some()
+            || self.serve.as_ref().and_then(ServeOptions::ip).is_some()
+            || (self.join.advertise.is_some() && address.host().parse().is_ok_and(is_local));
+        self.node.detects_address = !is_given;
         let mut api = self.serve.take().unwrap_or_else(|| address.api_socket().into());
         if own_address::lookup(address.host()).first().is_some_and(IpAddr::is_ipv6) {
             (address, api) = (address.dual_stack(), api.dual_stack());

@@ -36,6 +36,32 @@ impl Cluster {
         self.run_until(stopping.map(Ok::<(), Error>)).await
     }
 
+    /// Like [`Cluster::run_until_signal`], but also stops in order when the interface of a
+    /// [joinable](crate::ClusterBuilder::joinable) server has got another IPv4 address in place of the one that the
+    /// server has detected. It then returns the new address, which the next start from the same directory takes.
+    /// Pods keep running.
+    ///
+    /// # Errors
+    /// As for [`Cluster::run_until_signal`].
+    #[cfg(feature = "server")]
+    #[quorate_macros::boxed]
+    pub async fn run_until_signal_or_new_address(self) -> Result<Option<std::net::IpAddr>, Error> {
+        use crate::node::detected_address::DetectedAddress;
+        let replaced = DetectedAddress::replaced(self.parts.nodes.options.detected.clone());
+        let mut new = None;
+        let work = async {
+            new = Some(replaced.await);
+            Ok::<(), Error>(())
+        };
+        let stopped = self.run_until(work).await;
+        match stopped {
+            Err(error) if new.is_none() => return Err(error),
+            Err(error) => tracing::warn!(%error, "cluster did not shut down cleanly"),
+            Ok(()) => {}
+        }
+        Ok(new)
+    }
+
     /// Like [`Cluster::run_until_signal`], beside the application's own work, such as its HTTP server. When either of
     /// the two ends, so does the other. With [`Cluster::shutdown_signal`], the work first gets time to finish.
     ///

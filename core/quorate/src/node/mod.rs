@@ -7,6 +7,8 @@ mod check;
 #[cfg(feature = "server")]
 pub(crate) mod clients;
 mod context;
+#[cfg(feature = "worker")]
+pub(crate) mod detected_address;
 #[cfg(feature = "docker")]
 mod docker;
 #[cfg(feature = "worker")]

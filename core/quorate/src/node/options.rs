@@ -68,6 +68,12 @@ pub(crate) struct NodeOptions {
     pub(crate) are_elsewhere: bool,
     /// The address at which nodes on other machines reach this one.
     pub(crate) address: Option<IpAddr>,
+    /// Whether a server was given none of its machine's addresses, and so may follow a change.
+    #[cfg(feature = "server")]
+    pub(crate) detects_address: bool,
+    /// The address that such a server has, once it has started.
+    #[cfg(feature = "server")]
+    pub(crate) detected: Option<super::detected_address::DetectedAddress>,
     pub(crate) external_ips: Vec<IpAddr>,
     /// The advertised address, if it is that of a NAT.
     pub(crate) advertised: Option<IpAddr>,

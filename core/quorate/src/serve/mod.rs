@@ -8,6 +8,7 @@ mod metrics;
 
 use crate::maintenance::StoreHandle;
 use crate::node::address::NodeAddress;
+use crate::node::detected_address::DetectedAddress;
 use crate::node::last_address::LastAddress;
 use crate::node::role;
 use crate::{Cluster, Error};
@@ -73,6 +74,10 @@ impl PendingServer {
         let current = *address.current.borrow();
         if let Some((dir, current)) = cluster.parts.data_dir.as_deref().zip(current) {
             LastAddress::of(dir).save(current);
+            if cluster.parts.nodes.options.detects_address {
+                let detected = DetectedAddress::new(current, dir, &cluster.parts.seams.clock);
+                cluster.parts.nodes.options.detected = detected;
+            }
         }
         let bound = bound.with_node_address(address.current.subscribe());
         let has_own_nodes = !cluster.nodes.lock().await.is_empty();

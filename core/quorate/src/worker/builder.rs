@@ -1,6 +1,7 @@
 //! Configures a node with a process of its own, and joins it to its cluster.
 
 use super::Worker;
+use crate::node::detected_address::DetectedAddress;
 use crate::node::last_address::LastAddress;
 use crate::node::{NodeOptions, node_settings};
 use crate::paths::absolute;
@@ -186,9 +187,15 @@ impl WorkerBuilder {
         let (name, dir, seams) =
             (self.options.name.clone(), self.options.dir.clone(), self.options.seams.clone());
         let lock = DirLock::take(&dir)?;
+        let finds_address = self.options.finds_address;
         let registration =
             Registration::open(self.options, servers, token, self.node.timing.heartbeat).await?;
         last.save(registration.address());
+        let detected = if finds_address {
+            DetectedAddress::new(registration.address(), &dir, &seams.clock)
+        } else {
+            None
+        };
         #[cfg(any(feature = "process", feature = "wasm"))]
         {
             let client = crate::BlobClient::new(registration.client().clone());
@@ -201,7 +208,7 @@ impl WorkerBuilder {
         let mut options =
             self.node.agent(context, &dir, &self.node.factories(1, Some(&dir))).await?;
         options.manifests = self.manifests;
-        Ok(Worker { node: registration.start(options, configure).await?, _lock: lock })
+        Ok(Worker { node: registration.start(options, configure).await?, detected, _lock: lock })
     }
 }
 

@@ -6,6 +6,7 @@ mod signals;
 pub use builder::WorkerBuilder;
 
 use crate::Error;
+use crate::node::detected_address::DetectedAddress;
 use quorate_agent::{Agent, StopMode, init};
 use quorate_embedded::DirLock;
 use quorate_kubelet_api::NodeError;
@@ -30,6 +31,8 @@ use std::time::Duration;
 /// ```
 pub struct Worker {
     node: RunningNode,
+    /// The node's address, unless that was given.
+    detected: Option<DetectedAddress>,
     /// Declared last, so that the directory stays locked until everything else has stopped.
     _lock: DirLock,
 }

@@ -1,7 +1,10 @@
 //! Running a node until a signal ends the process.
 
+use crate::node::detected_address::DetectedAddress;
 use crate::{Error, Worker};
+use quorate_agent::StopMode;
 use quorate_agent::init::Signals;
+use std::net::IpAddr;
 
 impl Worker {
     /// Runs until the process receives SIGINT (Ctrl-C) or SIGTERM, then stops in order like [`Worker::stop`]; pods keep
@@ -19,5 +22,28 @@ impl Worker {
         let mode = signals.next().await;
         let _exit = signals.exit_on_next(mode);
         self.end(mode).await
+    }
+
+    /// Like [`Worker::run_until_signal`], but also stops in order when the node's interface has got another IPv4
+    /// address in place of the one that the node has detected. It then returns the new address, which the next start
+    /// from the same directory takes. Pods keep running.
+    ///
+    /// # Errors
+    /// As for [`Worker::stop`].
+    #[quorate_macros::boxed]
+    pub async fn run_until_signal_or_new_address(self) -> Result<Option<IpAddr>, Error> {
+        let mut signals = Signals::listen()?;
+        let (mode, new) = tokio::select! {
+            biased;
+            mode = signals.next() => (mode, None),
+            new = DetectedAddress::replaced(self.detected.clone()) => (StopMode::LeaveTasks, Some(new)),
+        };
+        let _exit = signals.exit_on_next(mode);
+        match self.end(mode).await {
+            Err(error) if new.is_none() => return Err(error),
+            Err(error) => tracing::warn!(%error, "node did not stop cleanly"),
+            Ok(()) => {}
+        }
+        Ok(new)
     }
 }

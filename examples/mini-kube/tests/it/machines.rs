@@ -384,3 +384,33 @@ fn a_deleted_node_of_a_server_returns_with_its_role_labels_and_taints() {
     network.kubectl("delete node a --wait=false", "");
     network.shows(line, "edge");
 }
+
+#[test]
+fn a_running_server_follows_a_new_address() {
+    let Some(()) = on_path(&["ip"]) else { return };
+    let Some(network) = Network::new() else { return };
+    network.enter(1);
+    run("ip address flush dev nat");
+    let _a = network.start(1, "server --name a");
+    network.shows(ADDRESSES, "192.168.7.1");
+    run("ip address del 192.168.7.1/24 dev eth0");
+    run("ip address add 192.168.7.21/24 dev eth0");
+    until("the kubeconfig has the new address", || {
+        let kubeconfig = fs::read_to_string(network.dir.path().join("1/kubeconfig")).unwrap();
+        kubeconfig.contains("https://192.168.7.21:6443")
+    });
+    network.shows(ADDRESSES, "192.168.7.21");
+}
+
+#[test]
+fn a_running_agent_follows_a_new_address() {
+    let Some(()) = on_path(&["ip"]) else { return };
+    let Some(network) = Network::new() else { return };
+    let _a = network.start(1, "server --name a --advertise 192.168.7.1 --disable-agent");
+    let agent = "agent --name b --server https://192.168.7.1:6443 --token-file DIR/1/join-token";
+    let _b = network.start(2, agent);
+    network.shows(ADDRESSES, "192.168.7.2");
+    run("ip address del 192.168.7.2/24 dev eth0");
+    run("ip address add 192.168.7.32/24 dev eth0");
+    network.shows(ADDRESSES, "192.168.7.32");
+}

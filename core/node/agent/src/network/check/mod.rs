@@ -20,7 +20,7 @@ mod report;
 
 pub(crate) use report::{CONDITION, Report};
 
-use super::{NetworkManager, NetworkMode, dns};
+use super::{NetworkManager, NetworkMode, dns, machine_addresses};
 use crate::LeaseState;
 use crate::context::NodeContext;
 use fallback::Fallback;
@@ -221,6 +221,11 @@ impl NetworkCheck {
             for missing in network.missing_rules() {
                 fault.message.push_str(&format!(". {missing}"));
             }
+        }
+        if let Some(fault) = &mut report.fault
+            && machine_addresses::is_reachable(&self.node.options)
+        {
+            fault.blame_lost_address(self.node.options.host_ip());
         }
         let before = self.state.lock().report.replace(report.clone()).unwrap_or_default();
         match &report.fault {

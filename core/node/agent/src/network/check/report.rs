@@ -1,5 +1,8 @@
 //! What the check has found, in the terms of the Node object.
 
+use quorate_network::is_local;
+use std::net::IpAddr;
+
 /// The condition that keeps new pods off a node while it is true.
 pub(crate) const CONDITION: &str = "NetworkUnavailable";
 /// The reason of [`CONDITION`] while it is false.
@@ -52,6 +55,17 @@ pub(super) struct Fault {
     pub(super) message: String,
 }
 
+impl Fault {
+    /// Replaces the message if the machine lacks the node's address, because every probe fails without that.
+    pub(super) fn blame_lost_address(&mut self, address: IpAddr) {
+        if !is_local(address) {
+            self.message = format!(
+                "this machine no longer has the node's address {address}: restore it, or restart the node with the new one"
+            );
+        }
+    }
+}
+
 /// The confirmed result of the check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Report {
@@ -73,5 +87,19 @@ impl Report {
     /// Whether the check gives [`CONDITION`] this reason. Other programs may set it, too.
     pub(crate) fn has_reason(reason: &str) -> bool {
         reason == PASSED || Reason::ALL.iter().any(|own| own.as_str() == reason)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_address_is_named_as_the_cause() {
+        let mut fault = Reason::NodesUnreachable.because("check the firewall".to_owned());
+        fault.blame_lost_address([127, 0, 0, 1].into());
+        assert_eq!(fault.message, "check the firewall");
+        fault.blame_lost_address([203, 0, 113, 7].into());
+        assert!(fault.message.contains("no longer has the node's address 203.0.113.7"));
     }
 }
