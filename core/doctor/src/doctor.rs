@@ -1,8 +1,8 @@
 //! What the machine is meant to run, and the order of the checks.
 
 use crate::{
-    Check, Finding, Report, Severity, clock, disk, executors, firewall, kernel, ports, ranges,
-    servers,
+    Check, Finding, Report, Severity, certificates, clock, disk, executors, firewall, kernel,
+    ports, ranges, servers,
 };
 use quorate_agent::Ports;
 use quorate_agent::backend::Backend;
@@ -71,7 +71,8 @@ impl Doctor {
         Self { docker: Some(socket.into()), ..self }
     }
 
-    /// Connects to the server at this URL, and measures the round trip. Without any, no other machine is contacted.
+    /// Connects to the server at this URL, measures the round trip, and checks the names in its certificate. Without
+    /// any, no other machine is contacted.
     #[must_use]
     pub fn reach(mut self, url: impl Into<String>) -> Self {
         self.urls.push(url.into());
@@ -109,6 +110,7 @@ impl Doctor {
         let (time, is_server) = (SystemClock::shared(), api_port.is_some());
         let now = time.wall();
         let dir = data_dir.clone();
+        let names = certificates::check(&urls, &*time).await;
         let findings = [
             blocking(Check::Kernel, move || kernel::check(&backend)).await,
             blocking(Check::Cgroups, || vec![executors::cgroups()]).await,
@@ -119,6 +121,7 @@ impl Doctor {
             executors::engine(docker.as_deref()).await,
             blocking(Check::Disk, move || disk::check(&data_dir, is_server, &*time)).await,
             blocking(Check::Servers, move || servers::check(&urls, &*SystemClock::shared())).await,
+            names,
             added,
         ];
         let mut findings = findings.concat();

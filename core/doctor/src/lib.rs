@@ -19,6 +19,7 @@
 //! - `docker`: Checks a container engine.
 //! - `process`: Checks the control groups, which limit process pods.
 
+mod certificates;
 mod clock;
 mod disk;
 mod doctor;

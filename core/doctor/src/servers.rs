@@ -7,7 +7,7 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 /// Time for two lost packets.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The round trip is the time of the quickest of so many connections.
 const SAMPLES: usize = 3;
 /// Clusters are tested up to here.
@@ -41,12 +41,17 @@ pub(crate) fn silent(server: &str) -> Finding {
     Check::Servers.warning(format!("{server} does not answer"), remedy)
 }
 
+/// The host of a URL, without the brackets of an IPv6 address, and its port.
+pub(crate) fn host_and_port(url: &str) -> (&str, u16) {
+    let both = url.rsplit("://").next().unwrap_or(url).trim_end_matches('/');
+    let split = both.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let (host, port) = split.unwrap_or((both, 443));
+    (host.trim_matches(['[', ']']), port)
+}
+
 fn round_trip(url: &str, clock: &dyn Clock) -> io::Result<Duration> {
-    let host = url.rsplit("://").next().unwrap_or(url).trim_end_matches('/');
-    let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    let host = if has_port { host } else { &format!("{host}:443") };
     let mut failure = io::Error::other("it has no address");
-    for address in host.to_socket_addrs()? {
+    for address in host_and_port(url).to_socket_addrs()? {
         let connect = || {
             let began = clock.now();
             TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).map(|_| clock.now() - began)

@@ -59,6 +59,11 @@ impl JoinTarget {
                         lost.server
                     )));
                 }
+                Err(lost) if lost.reason.contains("not valid for name") => {
+                    return Err(Error::other(format!(
+                        "{lost}. Start that server with `--host` and this name or address"
+                    )));
+                }
                 Err(lost) if lost.reason.contains("certificate") => return Err(Error::other(lost)),
                 Err(lost) => Error::other(format!(
                     "{lost}. If that server has several network cards, start it with `--advertise` and its address in \

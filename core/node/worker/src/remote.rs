@@ -1,6 +1,7 @@
 //! Access to the control plane over its HTTP API, for a node with credentials of its own.
 
 use crate::identity::Identity;
+use crate::retry_log::remedy;
 use hyper::Method;
 use quorate_agent::ControlPlane;
 use quorate_api_client::{Call, Client, Selection};
@@ -24,9 +25,14 @@ pub(crate) struct Remote {
 }
 
 impl Remote {
-    /// Lets the identity know of a refusal.
+    /// Lets the identity know of a refusal by either side.
     fn noted<T>(&self, outcome: Result<T, Error>) -> Result<T, Error> {
-        if matches!(outcome, Err(Error::Denied { .. })) {
+        let is_refused = match &outcome {
+            Err(Error::Denied { .. }) => true,
+            Err(error @ Error::Store(_)) => remedy(error).is_some(),
+            _ => false,
+        };
+        if is_refused {
             self.identity.refused();
         }
         outcome

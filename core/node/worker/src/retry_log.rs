@@ -21,22 +21,26 @@ impl RetryLog {
     pub(crate) fn warn(&mut self, error: &Error) {
         let now = self.clock.now();
         if self.last.is_none_or(|last| now - last >= LOG_INTERVAL) {
-            tracing::warn!("no server accepts this node, retrying: {}", explain(error));
+            let advice = remedy(error).map(|it| format!(" ({it})")).unwrap_or_default();
+            tracing::warn!("no server accepts this node, retrying: {error}{advice}");
             self.last = Some(now);
         }
     }
 }
 
-/// Adds a remedy to TLS errors that do not explain themselves.
-fn explain(error: &Error) -> String {
+/// What to do about a TLS error that does not explain itself.
+pub(crate) fn remedy(error: &Error) -> Option<&'static str> {
     let text = error.to_string();
     if text.contains("UnknownIssuer") {
-        return format!(
-            "{text} (the server has another authority than the join token: use a join token of this cluster)"
-        );
+        Some(
+            "the server has another authority than the join token, so it belongs to another cluster or was reset: \
+             start this node with a join token of this cluster",
+        )
+    } else if text.contains("not valid for name") {
+        Some("start every server with --host and this name or address, as for a load balancer")
+    } else if text.contains("certificate expired") || text.contains("certificate not valid yet") {
+        Some("check the clocks of this machine and of the server")
+    } else {
+        None
     }
-    if text.contains("certificate expired") || text.contains("certificate not valid yet") {
-        return format!("{text} (check the clocks of this machine and of the server)");
-    }
-    text
 }

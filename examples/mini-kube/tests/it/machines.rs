@@ -414,3 +414,38 @@ fn a_running_agent_follows_a_new_address() {
     run("ip address add 192.168.7.32/24 dev eth0");
     network.shows(ADDRESSES, "192.168.7.32");
 }
+
+#[test]
+fn an_agent_and_the_doctor_ask_for_a_name_that_the_certificate_lacks() {
+    let Some(()) = on_path(&["ip", "nft"]) else { return };
+    let Some(network) = Network::new() else { return };
+    let _a = network.start(1, "server --name a --advertise 192.168.7.1 --disable-agent");
+    network.enter(2);
+    run(
+        "nft add table balancer { chain out { type nat hook output priority 0; ip daddr 192.168.7.101 dnat to 192.168.7.1; }; }",
+    );
+    let doctor = |host: &str| {
+        let dir = network.dir.path().display();
+        let line = format!("doctor agent --data-dir {dir}/2 --server https://{host}:6443");
+        text(&super::harness::mini_kube(&line).stdout)
+    };
+    assert!(doctor("192.168.7.101").contains("with --host 192.168.7.101"));
+    assert!(!doctor("192.168.7.1").contains("--host "));
+    let agent = "agent --name b --server https://192.168.7.101:6443 --token-file DIR/1/join-token";
+    let b = network.spawn(2, agent);
+    until("the agent names the option", || b.log().contains("with --host"));
+}
+
+#[test]
+fn an_agent_says_what_to_do_after_its_server_was_reset() {
+    let Some(network) = Network::new() else { return };
+    let server = "server --name a --advertise 192.168.7.1 --disable-agent";
+    let a = network.start(1, server);
+    let agent = "agent --name b --server https://192.168.7.1:6443 --token-file DIR/1/join-token";
+    let b = network.start(2, agent);
+    network.shows(ADDRESSES, "192.168.7.2");
+    drop(a);
+    fs::remove_dir_all(network.dir.path().join("1")).unwrap();
+    let _a = network.start(1, server);
+    until("the agent names the remedy", || b.log().contains("or was reset"));
+}
