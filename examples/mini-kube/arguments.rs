@@ -146,6 +146,7 @@ it, and let the others join it. Only fixed --peers each restore the same file.")
 The server must not be running. Its store is not changed: use 'mini-kube restore --in-place' next.")]
     Salvage {
         /// The backup to write. Its disk needs room for two copies of the store.
+        #[arg(value_parser = PathBufValueParser::new().try_map(common::values::local_file))]
         file: PathBuf,
         /// The data directory of 'mini-kube server' or 'mini-kube dev'.
         #[arg(long, value_name = "DIR")]
@@ -216,10 +217,12 @@ impl Command {
                 server.resolve(matches)?;
                 server.check_founding(matches)
             }
-            Self::ForceNewCluster(server)
-            | Self::Restore { target: RestoreTarget::Server(server), .. } => {
+            Self::ForceNewCluster(server) => {
+                admin::refuse_agent(&server.common.data_dir)?;
                 server.resolve(matches)
             }
+            Self::Restore { target: RestoreTarget::Server(server), .. } => server.resolve(matches),
+            Self::Salvage { data_dir, .. } => admin::refuse_agent(data_dir),
             Self::Agent(agent) => agent.resolve(matches),
             Self::Status(status) => status.target.resolve(matches),
             Self::Token(admin) => admin.target.resolve(matches),
@@ -234,7 +237,6 @@ impl Command {
             | Self::EnvtestRun(_)
             | Self::Uninstall(_)
             | Self::StopPods { .. }
-            | Self::Salvage { .. }
             | Self::Completions { .. }
             | Self::Help(_) => Ok(()),
         }

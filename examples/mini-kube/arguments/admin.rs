@@ -7,7 +7,7 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{ArgMatches, Args, Subcommand};
 use quorate::types::{ContextError, ErrorContext};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// A command for a running cluster.
@@ -132,7 +132,7 @@ pub(crate) enum StoreCommand {
     Status(Output),
     /// Write a backup of the whole store to a new file on this machine.
     Backup {
-        #[arg(value_name = "FILE", value_parser = PathBufValueParser::new().try_map(values::file))]
+        #[arg(value_name = "FILE", value_parser = PathBufValueParser::new().try_map(values::local_file))]
         path: PathBuf,
     },
     /// Discard old revisions now; interrupted watches must start again.
@@ -145,9 +145,13 @@ pub(crate) enum StoreCommand {
 
 impl Target {
     pub(super) fn resolve(&mut self, matches: &ArgMatches) -> Result<(), ContextError> {
-        let named = match precedence(matches, "file") > precedence(matches, "data_dir") {
-            true => self.file.clone(),
-            false => self.data_dir.as_ref().map(|dir| dir.join("kubeconfig")),
+        let named = if precedence(matches, "file") > precedence(matches, "data_dir") {
+            self.file.clone()
+        } else if let Some(dir) = &self.data_dir {
+            refuse_agent(dir)?;
+            Some(dir.join("kubeconfig"))
+        } else {
+            None
         };
         let of_kubectl = std::env::var_os("KUBECONFIG").filter(|path| !path.is_empty());
         let found = named.or_else(|| of_kubectl.map(PathBuf::from));
@@ -156,14 +160,34 @@ impl Target {
     }
 }
 
+/// Fails if a data directory is that of an agent, and not of a server.
+pub(super) fn refuse_agent(dir: &Path) -> Result<(), ContextError> {
+    let has = |file: &str| dir.join(file).exists();
+    let is_server = ["kubeconfig", "server.json", "member", "members"].into_iter().any(has);
+    if has("node.pem") && !is_server {
+        let dir = dir.display();
+        return Err(format!(
+            "{dir} is the data directory of an agent: run this command on a server"
+        )
+        .into());
+    }
+    Ok(())
+}
+
 /// The kubeconfig that the package's server has written on this machine.
 fn kubeconfig_of_service() -> Result<PathBuf, ContextError> {
-    const MISSING: &str =
-        "no kubeconfig: use --kubeconfig, --data-dir or KUBECONFIG; only servers write one";
+    const MISSING: &str = "no kubeconfig: use --kubeconfig, --data-dir or KUBECONFIG; if this machine is an agent, \
+                           run this command on a server";
     let service = Service::read("server").context(MISSING)?;
     let file = service.path_of("kubeconfig");
     let file = file.unwrap_or_else(|| service.data_dir().join("kubeconfig"));
-    if file.exists() { Ok(file) } else { Err(MISSING.into()) }
+    if file.exists() {
+        return Ok(file);
+    }
+    if let Ok(agent) = Service::read("agent") {
+        refuse_agent(&agent.data_dir()).context("no kubeconfig")?;
+    }
+    Err(MISSING.into())
 }
 
 fn blob(text: &str) -> Result<quorate::Digest, Invalid> {

@@ -25,6 +25,16 @@ pub(crate) fn file(path: PathBuf) -> Result<PathBuf, Invalid> {
     Ok(path.ok_or("does not stand for standard input or output here: name a file")?)
 }
 
+/// Like [`file()`], for a backup that is written on this machine.
+pub(crate) fn local_file(path: PathBuf) -> Result<PathBuf, Invalid> {
+    if path.to_string_lossy().contains("://") {
+        let reason = "must be a file on this machine: upload it afterwards, or let a server copy its scheduled \
+                      backups with --backup-s3";
+        return Err(reason.into());
+    }
+    file(path)
+}
+
 /// The host of a registry, and its mirror as `[http://]HOST[:PORT][/PATH]`.
 pub(crate) fn mirror(text: &str) -> Result<(String, String), Invalid> {
     let both = text

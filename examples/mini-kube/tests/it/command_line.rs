@@ -52,3 +52,30 @@ fn a_closed_pipe_causes_no_panic() {
     let output = program("completions bash").stdout(writer).output().unwrap();
     assert_eq!((output.status.code(), &*text(&output.stderr)), (Some(1), ""));
 }
+
+#[test]
+fn commands_for_servers_recognize_the_directory_of_an_agent() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("node.pem"), "").unwrap();
+    for command in [
+        "token create",
+        "status",
+        "member list",
+        "store status",
+        "certificate list",
+        "blob list",
+        "push program",
+        "salvage backup",
+        "force-new-cluster",
+    ] {
+        let output = mini_kube(&format!("{command} --data-dir {}", dir.path().display()));
+        failed(&output, "of an agent: run this command on a server");
+    }
+}
+
+#[test]
+fn a_backup_is_not_written_to_a_url() {
+    for command in ["store backup", "salvage"] {
+        failed(&mini_kube(&format!("{command} s3://backups/a --data-dir /missing")), "--backup-s3");
+    }
+}
