@@ -143,7 +143,7 @@ impl Client {
             let connect = self.connect(&server, proxy.as_ref());
             timeout(&*self.clock, CONNECT_TIMEOUT, connect).await.unwrap_or_else(late)
         };
-        let stream = connecting.await.map_err(|error| match &proxy {
+        let stream = connecting.await.map_err(with_remedy).map_err(|error| match &proxy {
             Some(Proxy { origin, variable, .. }) => {
                 let through = format!("through the proxy {} of {variable}", origin.authority());
                 io::Error::new(error.kind(), format!("{through}: {error}"))
@@ -249,6 +249,20 @@ pub(super) fn lacks_tls(url: &Uri) -> String {
 fn is_not_tls(error: &io::Error) -> bool {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
     matches!(cause, Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)))
+}
+
+/// Says how to trust a private authority.
+fn with_remedy(error: io::Error) -> io::Error {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+    if !matches!(
+        cause,
+        Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer))
+    ) {
+        return error;
+    }
+    let remedy = "add the CA that has signed the certificate to /etc/ssl/certs of the node's machine, or to the \
+                  file that SSL_CERT_FILE names";
+    io::Error::new(error.kind(), format!("{error}: {remedy}"))
 }
 
 fn silent() -> io::Error {
@@ -361,6 +375,12 @@ mod tests {
         let others = dir.path().join("others.pem");
         std::fs::write(&others, other.cert.pem()).unwrap();
         assert!(get("localhost", &others).await.is_err(), "nobody vouches for it");
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut stranger = rcgen::CertificateParams::default();
+        stranger.distinguished_name.push(rcgen::DnType::CommonName, "stranger");
+        std::fs::write(&others, stranger.self_signed(&key).unwrap().pem()).unwrap();
+        let refusal = get("localhost", &others).await.unwrap_err().to_string();
+        assert!(refusal.contains("UnknownIssuer: add the CA"), "{refusal}");
     }
 
     /// A proxy that requires the login `u:p`, and knows one server: `registry.test`, at this port.
