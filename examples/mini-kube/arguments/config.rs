@@ -119,7 +119,7 @@ impl ConfigFile {
         let name = if role == Role::Agent { "agent" } else { "server" };
         let owner = definition.find_subcommand(name).unwrap_or(doctor);
         // The doctor checks a machine for `dev` as it does for a server.
-        let dev = definition.find_subcommand("dev").filter(|_| role == Role::Server);
+        let dev = if role == Role::Server { definition.find_subcommand("dev") } else { None };
         self.options.retain(|_, value| !value.is_null());
         for key in self.options.keys() {
             if dev.is_none_or(|dev| find(dev, key).is_err()) {

@@ -179,7 +179,9 @@ impl ContainerStart {
                 (Ok(None), PullPolicy::IfMissing) | (Ok(_), PullPolicy::Always)
             );
             // A restart from an image that the node has needs no login.
-            if let Some(message) = secrets_warning.filter(|_| fetches || task.id.attempt == 0) {
+            if (fetches || task.id.attempt == 0)
+                && let Some(message) = secrets_warning
+            {
                 let reason = "FailedToRetrieveImagePullSecret";
                 self.record(task, ContainerEvent::warning("", reason, message));
             }
