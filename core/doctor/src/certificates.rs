@@ -12,7 +12,10 @@ use std::sync::Arc;
 /// A finding for each URL that has a problem. One that accepts no connection is left to [`crate::servers`].
 pub(crate) async fn check(urls: &[String], clock: &dyn Clock) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for url in urls.iter().filter(|url| url.starts_with("https://")) {
+    for url in urls {
+        if !url.starts_with("https://") {
+            continue;
+        }
         let (host, port) = host_and_port(url);
         let dialled = timeout(clock, CONNECT_TIMEOUT, quorate_http::dial(host, port)).await;
         let Some(Ok(stream)) = dialled else { continue };

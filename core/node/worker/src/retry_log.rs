@@ -7,21 +7,25 @@ use std::time::Duration;
 /// The interval at which the message is repeated.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Logs failed attempts: the first one at once, and later ones only from time to time.
+/// Logs failed attempts: at once the first one and any with another remedy, and others only from time to time.
 pub(crate) struct RetryLog {
     clock: SharedClock,
     last: Option<Monotonic>,
+    remedy: Option<&'static str>,
 }
 
 impl RetryLog {
     pub(crate) fn new(clock: &SharedClock) -> Self {
-        Self { clock: clock.clone(), last: None }
+        Self { clock: clock.clone(), last: None, remedy: None }
     }
 
     pub(crate) fn warn(&mut self, error: &Error) {
         let now = self.clock.now();
-        if self.last.is_none_or(|last| now - last >= LOG_INTERVAL) {
-            let advice = remedy(error).map(|it| format!(" ({it})")).unwrap_or_default();
+        let found = remedy(error);
+        let is_news = found.is_some() && found != self.remedy;
+        if is_news || self.last.is_none_or(|last| now - last >= LOG_INTERVAL) {
+            self.remedy = found;
+            let advice = found.map(|it| format!(" ({it})")).unwrap_or_default();
             tracing::warn!("no server accepts this node, retrying: {error}{advice}");
             self.last = Some(now);
         }
