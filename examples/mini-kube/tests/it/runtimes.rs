@@ -1,7 +1,7 @@
 //! The quickstart's manifests on the other executors. Only the runtime class, the image and the
 //! grace period differ.
 
-use super::harness::{MiniKube, TestDir, http_get, succeeded};
+use super::harness::{Form, MiniKube, TestDir, http_get, succeeded};
 use quorate_test_support::{Need, installed, require, until};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -94,7 +94,7 @@ fn the_quickstart_runs_in_containers() {
     let hello = hello(dir.path(), &["-C", "target-feature=+crt-static"]);
     let Some(hello) = require(Need::Platform("static linking"), hello) else { return };
     let image = Image::of(&hello);
-    let kube = dir.dev(&format!("--docker {ENGINE}"));
+    let kube = dir.form(Form::Agent, &format!("--docker {ENGINE}"));
     quickstart(&kube, "null", &image.0, GREETING);
     let classes = "-n quickstart get pods -o jsonpath={.items[0].spec.runtimeClassName}";
     assert_eq!(kube.ok(classes, ""), "docker");

@@ -6,11 +6,10 @@ from collections import defaultdict
 from pathlib import Path
 
 from api import create, get, kubectl, until
-from machine import KUBELET, MiniKube, output, run_pod
+from machine import KUBELET, agent, output, run_pod, server
 from rpc import Message, message, parse, registered, serve, text
 
 NAME, SOCKET = "csi.example.com", KUBELET / "plugins/csi.sock"
-SERVER = "127.0.0.1:6443"
 STAGE_UNSTAGE_VOLUME = 1
 calls: dict[str, list[str]] = defaultdict(list)
 hangs, goes_on = threading.Event(), threading.Event()
@@ -74,8 +73,8 @@ def a_volume_is_staged_once_for_two_pods() -> None:
 
 
 with (
-    MiniKube("server", f"--advertise {SERVER} --listen {SERVER} --disable-agent", data="dev"),
-    MiniKube("agent", f"--server https://{SERVER} --token-file dev/join-token", kubelet=KUBELET),
+    server(),
+    agent(),
     serve(
         SOCKET,
         "csi.v1.Node",

@@ -8,7 +8,7 @@ from pathlib import Path
 import grpc
 
 from api import get, kubectl, until
-from machine import KUBELET, MiniKube, output, run_pod
+from machine import KUBELET, agent, output, run_pod, server
 from rpc import Message, field, message, parse, registered, serve, text
 
 GPU, SOCKET = "example.com/gpu", KUBELET / "device-plugins/gpu.sock"
@@ -46,7 +46,8 @@ def register() -> None:
 
 
 def allocatable(resource: str) -> int:
-    return int(get("nodes")["items"][0]["status"]["allocatable"].get(resource, 0))
+    nodes = get("nodes")["items"]
+    return sum(int(it["status"].get("allocatable", {}).get(resource, 0)) for it in nodes)
 
 
 def device_of_new(pod: str) -> str:
@@ -54,15 +55,15 @@ def device_of_new(pod: str) -> str:
     return output(pod)
 
 
-with MiniKube("dev", "--port 0 --tls") as cluster:
+with server(), agent() as node:
     until("the node listens", SOCKET.with_name("kubelet.sock").exists)
     with plugin(SOCKET, "a", "b"):
         register()
         until("the healthy devices are allocatable", lambda: allocatable(GPU) == 2)
         given = {pod: device_of_new(pod) for pod in ("first", "second")}
         assert sorted(given.values()) == ["a", "b"], given
-        cluster.kill()
-        cluster.start()
+        node.kill()
+        node.start()
         until("the node removes the socket, to ask for a registration", lambda: not SOCKET.exists())
 
     other = KUBELET / "plugins/nic.sock"

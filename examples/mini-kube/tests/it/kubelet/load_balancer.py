@@ -4,7 +4,7 @@ import socket
 import subprocess
 
 from api import kubectl, until
-from machine import MiniKube
+from machine import agent, server
 
 ADDRESS = "192.0.2.7"
 ENDPOINTS = """
@@ -27,11 +27,11 @@ def is_served() -> bool:
 
 
 subprocess.run(["ip", "address", "add", f"{ADDRESS}/32", "dev", "lo"], check=True)
-with MiniKube("dev", "--port 0 --tls --shared-network") as cluster:
+with server("--shared-network") as control_plane, agent():
     kubectl("create service loadbalancer old --tcp 81")
     until("the node is the load balancer", lambda: addresses("old"))
-    cluster.kill()
-    cluster.start("--disable-service-lb")
+    control_plane.kill()
+    control_plane.start("--disable-service-lb")
     until("its address is withdrawn", lambda: not addresses("old"))
 
     kubectl("create service loadbalancer new --tcp 82")

@@ -9,6 +9,7 @@ from api import create, kubectl, until
 
 HERE = Path.cwd()
 KUBELET = HERE / "dev-kubelet"
+SERVER = "127.0.0.1:6443"
 
 
 class MiniKube:
@@ -45,6 +46,18 @@ class MiniKube:
             print(kubectl("get pods,events --request-timeout 10s", check=False))
         self.kill()
         subprocess.run(self.line("uninstall", "--delete-data"), check=not failure)
+
+
+def server(options: str = "") -> MiniKube:
+    """A server without a node, which kubectl talks to."""
+    own = f"--advertise {SERVER} --listen {SERVER} --disable-agent"
+    return MiniKube("server", f"{own} {options}", data="dev")
+
+
+def agent() -> MiniKube:
+    """The node of that server, with which plugins register."""
+    join = f"--server https://{SERVER} --token-file dev/join-token"
+    return MiniKube("agent", join, kubelet=KUBELET)
 
 
 def run_pod(
