@@ -108,6 +108,14 @@ Servers keep another token in the file join-token of their data directories, for
 machines. Any number of nodes can join with it, and it does not expire: protect it like a key. If
 it is deleted, the next start of a server creates a new one.")]
     Token(Admin<TokenCommand>),
+    /// Generate the CA and the tokens of a cluster before it exists, so that all machines can start at once.
+    #[command(after_help = "\
+Writes credentials.json for --credentials-file of the first server, server-token for further servers,
+and join-token for agents. It needs no network. Protect the files like keys, and use them for one cluster.")]
+    GenerateCredentials {
+        /// Directory for the files; not the data directory of a server.
+        dir: PathBuf,
+    },
     /// Revoke client certificates, and list the revoked ones.
     #[command(after_help = "\
 All servers refuse a revoked certificate at once, and end what was opened with it. It cannot be
@@ -237,6 +245,7 @@ impl Command {
             | Self::EnvtestRun(_)
             | Self::Uninstall(_)
             | Self::StopPods { .. }
+            | Self::GenerateCredentials { .. }
             | Self::Completions { .. }
             | Self::Help(_) => Ok(()),
         }

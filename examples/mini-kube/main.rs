@@ -17,6 +17,7 @@ mod allocator;
 mod arguments;
 mod blobs;
 mod certificate;
+mod credentials;
 mod dev;
 mod doctor;
 mod envtest;
@@ -84,6 +85,7 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Doctor(options) => doctor::run(&options).await,
         Command::Uninstall(options) => uninstall::run(&options).await,
         Command::Token(options) => token::run(&options).await,
+        Command::GenerateCredentials { dir } => credentials::generate(&dir),
         Command::Certificate(options) => certificate::run(&options).await,
         Command::Push(options) => blobs::push(&options).await,
         Command::Blob(options) => blobs::run(&options).await,

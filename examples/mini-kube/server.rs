@@ -2,16 +2,18 @@
 //! the API. The leader runs the controllers and the scheduler; all servers serve the API.
 
 use crate::arguments::{Join, Server, host_name};
-use crate::{announce, network, restart};
+use crate::{announce, credentials, network, restart};
 use quorate::member::net::TlsOptions;
 use quorate::{Cluster, ClusterBuilder, Peers, Result, ServeOptions};
 
 pub(crate) async fn run(options: &Server) -> Result<()> {
     if options.has_chosen_token() {
         let file = options.common.quoted("server-token");
-        tracing::warn!(target: "quorate", "--token is ignored: the cluster issues its own tokens, such as {file}");
+        tracing::warn!(target: "quorate", "--token is ignored: the cluster issues its own tokens, such as {file}; 'mini-kube generate-credentials' makes them beforehand");
     }
-    let mut cluster = builder(options)?.start().await?;
+    let given = credentials::read(options)?;
+    let first = given.into_iter().fold(builder(options)?, ClusterBuilder::found_with);
+    let mut cluster = first.start().await?;
     loop {
         let text = greeting(options, &cluster);
         if announce(cluster.run_until_signal_or_new_address(), &text).await?.is_none() {

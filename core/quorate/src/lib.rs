@@ -123,7 +123,7 @@ pub use quorate_oci as oci;
 #[doc(inline)]
 pub use quorate_process::{self as process, maybe_shim};
 #[cfg(feature = "server")]
-pub use quorate_serving::{ApiService, PodApi, ServeOptions, TlsFiles};
+pub use quorate_serving::{ApiService, ClusterCredentials, PodApi, ServeOptions, TlsFiles};
 #[cfg(feature = "simulated")]
 #[doc(inline)]
 pub use quorate_simulated as simulated;

@@ -28,6 +28,9 @@ pub(crate) struct Server {
     /// The token itself, in place of --token-file.
     #[arg(long)]
     token: Option<String>,
+    /// Found the cluster with the CA and the tokens from 'mini-kube generate-credentials'.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) credentials_file: Option<PathBuf>,
     /// DNS name or address at which other machines reach this one (default: its address towards the
     /// servers of --join, or else the default gateway).
     #[arg(long, value_name = "HOST[:PORT]", value_parser = |text: &str| values::advertise(text).map(|_| text.to_owned()))]
@@ -125,7 +128,7 @@ impl Server {
         self.peers.clone().unwrap_or_else(alone)
     }
 
-    /// Only a cluster issues tokens, so a new server that has one was not meant to found another.
+    /// A token belongs to one cluster, so a new server that has one was not meant to found another.
     pub(super) fn check_founding(&self, matches: &ArgMatches) -> Result<(), ContextError> {
         let joins = matches!(self.join, Some(Join::Servers(_)));
         let has_run = ["server.json", "member", "members"].iter().any(|file| self.has(file));
@@ -159,6 +162,11 @@ impl Server {
                 return Err("--join needs the URL of a server".into());
             }
             _ => {}
+        }
+        if self.credentials_file.is_some() && !self.is_joinable() {
+            return Err(
+                "--credentials-file is not for a server with fixed peers: add --advertise".into()
+            );
         }
         let peers = self.peers();
         if !peers.contains_key(self.name()) {

@@ -67,7 +67,7 @@ impl FromStr for JoinToken {
         let fail = |reason| JoinTokenError { reason };
         let (secret, authority) =
             text.trim_start_matches('\u{feff}').trim().split_once('.').ok_or(fail(
-                "there is no dot; tokens are not chosen, but copied from a server's data directory",
+                "there is no dot; tokens are not chosen, but copied from a server's data directory or generated with its CA",
             ))?;
         if secret.is_empty() {
             return Err(fail("there is no secret before the dot"));

@@ -93,7 +93,7 @@ impl NodeKeys {
 
 /// What the store keeps: certificate and keys in PEM, and the join secret.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct StoredKeys {
+pub(crate) struct StoredKeys {
     authority: String,
     authority_key: String,
     account_key: String,
@@ -273,11 +273,36 @@ fn saved_secret(dir: &Path) -> Result<Option<String>, Error> {
     }
 }
 
-fn new_secret(seams: &Seams) -> String {
+pub(crate) fn new_secret(seams: &Seams) -> String {
     format!("{:032x}", seams.random.next_u128())
 }
 
+fn has_authority(dir: &Path) -> bool {
+    ["pki/ca.crt", "pki/ca.key"].iter().any(|name| dir.join(name).exists())
+}
+
 impl StoredKeys {
+    /// Creates the keys with this authority and join secret, unless the store or the directory has any.
+    pub(crate) async fn preset(
+        objects: &Objects,
+        dir: Option<&Path>,
+        authority: &str,
+        authority_key: &str,
+        node_secret: &str,
+    ) -> Result<(), Cause> {
+        if dir.is_some_and(has_authority) {
+            return Ok(());
+        }
+        let keys = Self {
+            authority: authority.to_owned(),
+            authority_key: authority_key.to_owned(),
+            node_secret: node_secret.to_owned(),
+            account_key: Self::make(objects.seams())?.account_key,
+        };
+        read_or_make(objects, KEY, |_| Ok(keys.clone())).await?;
+        Ok(())
+    }
+
     async fn read(objects: &Objects) -> Result<Self, Cause> {
         Ok(read_or_make(objects, KEY, Self::make).await?.0)
     }
@@ -285,9 +310,7 @@ impl StoredKeys {
     /// Reads the keys. A cluster that began in one process keeps those in its directory, so that its kubeconfigs, tokens
     /// and nodes remain valid.
     async fn open(objects: &Objects, dir: Option<&Path>) -> Result<Self, Cause> {
-        let has_authority =
-            |dir: &&Path| ["pki/ca.crt", "pki/ca.key"].iter().any(|name| dir.join(name).exists());
-        let Some(dir) = dir.filter(has_authority) else {
+        let Some(dir) = dir.filter(|dir| has_authority(dir)) else {
             return Self::read(objects).await;
         };
         // Once the store has them, damage to the files does not matter.

@@ -21,6 +21,7 @@ mod audit;
 mod bound;
 mod bundle;
 mod certificate;
+mod credentials;
 mod error;
 mod explain;
 mod front_proxy;
@@ -40,6 +41,7 @@ mod system_objects;
 mod traffic;
 
 pub use bound::BoundServer;
+pub use credentials::ClusterCredentials;
 pub use error::{Cause, Error};
 pub use explain::ExplainPaths;
 pub use keys::{NodeKeys, keep_tls_after_restore};

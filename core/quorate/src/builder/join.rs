@@ -3,7 +3,7 @@
 use super::ClusterBuilder;
 use super::server_client::HttpServerClient;
 use crate::node::last_address::LastAddress;
-use crate::{Error, ServeOptions};
+use crate::{ClusterCredentials, Error, ServeOptions};
 use quorate_admin::JoinTarget;
 use quorate_agent::pod_range::PodNetworks;
 use quorate_api_client::JoinToken;
@@ -28,6 +28,7 @@ pub(super) struct JoinSettings {
     pub(super) chosen: Option<IpAddr>,
     pub(super) target: Option<(Vec<String>, JoinToken)>,
     pub(super) peers: Option<Peers>,
+    pub(super) credentials: Option<ClusterCredentials>,
 }
 
 impl ClusterBuilder {
@@ -70,6 +71,15 @@ impl ClusterBuilder {
     pub fn host_name(mut self, name: impl Into<String>) -> Self {
         self.join.host_name = Some(name.into());
         self
+    }
+
+    /// Like [`Self::joinable`]. A new cluster gets this CA and these tokens, so that other machines can have the tokens
+    /// before it exists. Later starts change nothing, and fail if the cluster has another CA. The tokens do not fit
+    /// a certificate from [`ServeOptions::tls_files`].
+    #[must_use]
+    pub fn found_with(mut self, credentials: ClusterCredentials) -> Self {
+        self.join.credentials = Some(credentials);
+        self.joinable()
     }
 
     /// At the first start, joins the cluster of the servers at these URLs, with a token from
@@ -155,6 +165,8 @@ impl ClusterBuilder {
         (server.name, server.peers) = (self.join.name.clone(), self.join.peers.clone());
         let clock = self.store.seams.clock.clone();
         server.host_name.clone_from(&self.join.host_name);
+        server.first_token =
+            self.join.credentials.as_ref().map(|it| it.server_token().secret().to_owned());
         server.voters = self.voting.policy.take();
         server.client = Some(Arc::new(HttpServerClient(clock.clone())));
         if let Some((urls, token)) = &self.join.target {

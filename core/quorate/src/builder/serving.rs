@@ -45,6 +45,8 @@ impl ClusterBuilder {
             ingresses: self.ingress.is_some(),
             #[cfg(feature = "raft")]
             joined: self.join.target.take().map(|(_, token)| token),
+            #[cfg(feature = "raft")]
+            credentials: self.join.credentials.take(),
         })
     }
 

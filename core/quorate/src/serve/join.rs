@@ -1,6 +1,6 @@
 //! The steps of a server that others can join, and its tokens.
 
-use crate::{Cluster, Error};
+use crate::{Cluster, ClusterCredentials, Error};
 use quorate_api_client::JoinToken;
 use quorate_kinds::Namespace;
 use quorate_resources::Kind;
@@ -18,14 +18,29 @@ impl Cluster {
     }
 
     /// Enters this server among those of its cluster.
-    pub(super) async fn register(&self, api: &BoundServer) -> Result<Option<Servers>, Error> {
+    pub(super) async fn register(
+        &self,
+        api: &BoundServer,
+        credentials: Option<&ClusterCredentials>,
+    ) -> Result<Option<Servers>, Error> {
         let Some(server) = self.parts.launcher.server() else { return Ok(None) };
         let running = self.maintenance().any()?;
         // Nodes identify their cluster by this uid, too.
         let default =
             self.objects().get(&Namespace::group_kind(), &ObjectKey::cluster("default")).await?;
         let uid = default.metadata.uid.as_ref().map(ToString::to_string).unwrap_or_default();
-        let authority = api.authority(&self.storage()).await.map_err(Error::Other)?;
+        let storage = self.storage();
+        if let Some(credentials) = credentials {
+            let dir = self.parts.data_dir.as_deref();
+            credentials.install(&storage, dir).await.map_err(Error::Other)?;
+        }
+        let authority = api.authority(&storage).await.map_err(Error::Other)?;
+        if credentials.is_some_and(|it| it.join_token().authority() != authority) {
+            return Err(Error::other(
+                "this server's cluster has another CA than the given credentials, so their tokens would not work: \
+                 leave out --credentials-file (`found_with`), or found a new cluster in an empty data directory",
+            ));
+        }
         server.identify(&running, uid, authority.to_string()).await?;
         let registration = server.register(&running).await?;
         self.tasks.lock().push(registration);

@@ -40,6 +40,9 @@ pub(crate) struct PendingServer {
     /// The token that this server was given to join with.
     #[cfg(feature = "raft")]
     pub(crate) joined: Option<JoinToken>,
+    /// What a new cluster is founded with.
+    #[cfg(feature = "raft")]
+    pub(crate) credentials: Option<crate::ClusterCredentials>,
 }
 
 impl PendingServer {
@@ -63,7 +66,7 @@ impl PendingServer {
             return Ok(());
         };
         #[cfg(feature = "raft")]
-        let servers = cluster.register(&bound).await?;
+        let servers = cluster.register(&bound, self.credentials.as_ref()).await?;
         #[cfg(feature = "raft")]
         let bound = bound.with_servers(servers);
         #[cfg(feature = "raft")]

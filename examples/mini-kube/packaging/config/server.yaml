@@ -4,6 +4,9 @@
 # The name or address at which the other machines reach this one.
 #advertise: b.internal
 
+# For the first server, if the other machines have got their tokens from `mini-kube generate-credentials`.
+#credentials-file: /etc/mini-kube/credentials.json
+
 # For further servers: one that runs, and the output of `mini-kube token create-server` there.
 #join: https://a.internal:6443
 #token: TOKEN

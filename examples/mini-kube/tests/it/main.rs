@@ -7,6 +7,7 @@ mod access;
 mod addresses;
 mod cluster;
 mod command_line;
+mod credentials;
 mod dev;
 mod doctor;
 mod envtest;

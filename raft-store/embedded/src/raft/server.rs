@@ -62,6 +62,8 @@ struct Inner {
     urls: watch::Sender<BTreeMap<String, String>>,
     /// The secret of the token with which any number of servers can join.
     token: watch::Sender<String>,
+    /// The secret that a new registry gets in place of a random one.
+    first_token: Option<String>,
     /// Ends the pause between two rounds of [`Server::keep_in_sync`].
     wake: Notify,
     client: Option<Arc<dyn ServerClient>>,

@@ -55,6 +55,9 @@ pub struct ServerSettings {
     pub host_name: Option<String>,
     /// The cluster that it joins at its first start.
     pub join: Option<Arc<dyn JoinClient>>,
+    /// The secret of the token for any number of servers, if the cluster has none yet; by default a random one. It has to
+    /// begin with [`SERVER_TOKEN_PREFIX`](crate::SERVER_TOKEN_PREFIX).
+    pub first_token: Option<String>,
     /// The peers that it had so far, while its cluster changes over.
     pub peers: Option<Peers>,
     /// Without it, the server does not notice other incarnations of its cluster.
@@ -73,6 +76,7 @@ impl ServerSettings {
             name: None,
             host_name: None,
             join: None,
+            first_token: None,
             peers: None,
             client: None,
             voters: None,
@@ -322,6 +326,7 @@ impl MemberLauncher for ServerLauncher {
             )?),
             urls: watch::Sender::default(),
             token: watch::Sender::default(),
+            first_token: self.own.first_token.clone(),
             wake: Notify::new(),
             client: self.own.client.clone(),
             superseded_by: watch::Sender::default(),

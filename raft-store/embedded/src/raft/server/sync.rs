@@ -66,7 +66,8 @@ impl Server {
             let Some(registry) = &stored.registry else {
                 // If several servers begin at once, the authority of the first one counts.
                 let own = self.0.credentials.lock().identity.authorities.clone();
-                stored.replace(store, &Registry::new(own, new_token(seams))).await?;
+                let token = self.0.first_token.clone().unwrap_or_else(|| new_token(seams));
+                stored.replace(store, &Registry::new(own, token)).await?;
                 continue;
             };
             let members: Vec<MemberId> = member.members().iter().map(|it| it.id).collect();
