@@ -108,6 +108,14 @@ Servers keep another token in the file join-token of their data directories, for
 machines. Any number of nodes can join with it, and it does not expire: protect it like a key. If
 it is deleted, the next start of a server creates a new one.")]
     Token(Admin<TokenCommand>),
+    /// Generate the CA and the tokens of a cluster before it exists, so that all machines can start at once.
+    #[command(after_help = "\
+Writes credentials.json for --credentials-file of the first server, server-token for further servers,
+and join-token for agents. It needs no network. Protect the files like keys, and use them for one cluster.")]
+    GenerateCredentials {
+        /// Directory for the files; not the data directory of a server.
+        dir: PathBuf,
+    },
     /// Revoke client certificates, and list the revoked ones.
     #[command(after_help = "\
 All servers refuse a revoked certificate at once, and end what was opened with it. It cannot be
@@ -146,6 +154,7 @@ it, and let the others join it. Only fixed --peers each restore the same file.")
 The server must not be running. Its store is not changed: use 'mini-kube restore --in-place' next.")]
     Salvage {
         /// The backup to write. Its disk needs room for two copies of the store.
+        #[arg(value_parser = PathBufValueParser::new().try_map(common::values::local_file))]
         file: PathBuf,
         /// The data directory of 'mini-kube server' or 'mini-kube dev'.
         #[arg(long, value_name = "DIR")]
@@ -216,10 +225,12 @@ impl Command {
                 server.resolve(matches)?;
                 server.check_founding(matches)
             }
-            Self::ForceNewCluster(server)
-            | Self::Restore { target: RestoreTarget::Server(server), .. } => {
+            Self::ForceNewCluster(server) => {
+                admin::refuse_agent(&server.common.data_dir)?;
                 server.resolve(matches)
             }
+            Self::Restore { target: RestoreTarget::Server(server), .. } => server.resolve(matches),
+            Self::Salvage { data_dir, .. } => admin::refuse_agent(data_dir),
             Self::Agent(agent) => agent.resolve(matches),
             Self::Status(status) => status.target.resolve(matches),
             Self::Token(admin) => admin.target.resolve(matches),
@@ -234,7 +245,7 @@ impl Command {
             | Self::EnvtestRun(_)
             | Self::Uninstall(_)
             | Self::StopPods { .. }
-            | Self::Salvage { .. }
+            | Self::GenerateCredentials { .. }
             | Self::Completions { .. }
             | Self::Help(_) => Ok(()),
         }

@@ -17,6 +17,7 @@ mod allocator;
 mod arguments;
 mod blobs;
 mod certificate;
+mod credentials;
 mod dev;
 mod doctor;
 mod envtest;
@@ -29,6 +30,7 @@ mod token;
 mod uninstall;
 
 use arguments::{Command, RestoreTarget};
+use quorate::agent::init::Signals;
 use quorate::{Cluster, Result};
 use quorate_metrics::{Progress, draw_progress};
 use std::future::Future;
@@ -83,6 +85,7 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Doctor(options) => doctor::run(&options).await,
         Command::Uninstall(options) => uninstall::run(&options).await,
         Command::Token(options) => token::run(&options).await,
+        Command::GenerateCredentials { dir } => credentials::generate(&dir),
         Command::Certificate(options) => certificate::run(&options).await,
         Command::Push(options) => blobs::push(&options).await,
         Command::Blob(options) => blobs::run(&options).await,
@@ -158,6 +161,16 @@ fn network(cluster: &Cluster) -> String {
 async fn announce<T>(running: impl Future<Output = T>, text: &str) -> T {
     let (ended, _) = tokio::join!(biased; running, async { print(text) });
     ended
+}
+
+/// Starts something again; `None` if a signal comes first. After a first run, signals no longer end the process by
+/// themselves, and a start may wait for other servers.
+async fn restart<T>(start: impl Future<Output = Result<T>>) -> Result<Option<T>> {
+    let mut signals = Signals::listen()?;
+    tokio::select! {
+        started = start => started.map(Some),
+        _ = signals.next() => Ok(None),
+    }
 }
 
 fn print(text: &str) -> ExitCode {

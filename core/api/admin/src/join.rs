@@ -60,6 +60,11 @@ impl JoinTarget {
                             lost.server
                         )));
                     }
+                    Some(CertificateFault::WrongName) => {
+                        return Err(Error::other(format!(
+                            "{lost}. Start that server with `--host` and this name or address"
+                        )));
+                    }
                     Some(_) => return Err(Error::other(lost)),
                     None => Error::other(format!(
                         "{lost}. If that server has several network cards, start it with `--advertise` and its address in \

@@ -11,7 +11,9 @@ pub enum CertificateFault {
     UnknownIssuer,
     /// It has expired or is not valid yet, by the clock of this machine.
     OutOfDate,
-    /// Another reason, such as a wrong name or signature.
+    /// It is not valid for the name or address by which the server was called.
+    WrongName,
+    /// Another reason, such as a wrong signature.
     Other,
 }
 
@@ -24,6 +26,9 @@ impl CertificateFault {
             | CertificateError::ExpiredContext { .. }
             | CertificateError::NotValidYet
             | CertificateError::NotValidYetContext { .. } => Self::OutOfDate,
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+                Self::WrongName
+            }
             _ => Self::Other,
         })
     }
@@ -50,6 +55,7 @@ mod tests {
             (CertificateError::UnknownIssuer, CertificateFault::UnknownIssuer),
             (CertificateError::Expired, CertificateFault::OutOfDate),
             (CertificateError::NotValidYet, CertificateFault::OutOfDate),
+            (CertificateError::NotValidForName, CertificateFault::WrongName),
             (CertificateError::BadSignature, CertificateFault::Other),
         ] {
             let error = refused(error);

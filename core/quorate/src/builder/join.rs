@@ -3,7 +3,7 @@
 use super::ClusterBuilder;
 use super::server_client::HttpServerClient;
 use crate::node::last_address::LastAddress;
-use crate::{Error, ServeOptions};
+use crate::{ClusterCredentials, Error, ServeOptions};
 use quorate_admin::JoinTarget;
 use quorate_agent::pod_range::PodNetworks;
 use quorate_api_client::JoinToken;
@@ -28,6 +28,7 @@ pub(super) struct JoinSettings {
     pub(super) chosen: Option<IpAddr>,
     pub(super) target: Option<(Vec<String>, JoinToken)>,
     pub(super) peers: Option<Peers>,
+    pub(super) credentials: Option<ClusterCredentials>,
 }
 
 impl ClusterBuilder {
@@ -72,6 +73,15 @@ impl ClusterBuilder {
         self
     }
 
+    /// Like [`Self::joinable`]. A new cluster gets this CA and these tokens, so that other machines can have the tokens
+    /// before it exists. Later starts change nothing, and fail if the cluster has another CA. The tokens do not fit
+    /// a certificate from [`ServeOptions::tls_files`].
+    #[must_use]
+    pub fn found_with(mut self, credentials: ClusterCredentials) -> Self {
+        self.join.credentials = Some(credentials);
+        self.joinable()
+    }
+
     /// At the first start, joins the cluster of the servers at these URLs, with a token from
     /// [`Cluster::server_token`](crate::Cluster::server_token). [`Self::start`] returns once this server votes. Later
     /// starts need neither these servers nor a valid token.
@@ -95,7 +105,7 @@ impl ClusterBuilder {
 
     /// Waits for the machine's address, if this server has had one. It has to come before [`Self::resolve_join`].
     pub(super) fn wait_for_address(&self) -> impl Future<Output = ()> + use<> {
-        let dir = self.store.data_dir.as_deref().filter(|_| self.join.is_enabled);
+        let dir = if self.join.is_enabled { self.store.data_dir.as_deref() } else { None };
         let last = dir.map(LastAddress::of);
         let host = self.join.advertise.clone();
         let clock = self.store.seams.clock.clone();
@@ -138,6 +148,10 @@ impl ClusterBuilder {
         });
         let mut address =
             AdvertisedAddress::parse(&host, port.unwrap_or(AdvertisedAddress::DEFAULT_PORT))?;
+        let is_given = self.node.address.is_some()
+            || self.serve.as_ref().and_then(ServeOptions::ip).is_some()
+            || (self.join.advertise.is_some() && address.host().parse().is_ok_and(is_local));
+        self.node.detects_address = !is_given;
         let mut api = self.serve.take().unwrap_or_else(|| address.api_socket().into());
         if own_address::lookup(address.host()).first().is_some_and(IpAddr::is_ipv6) {
             (address, api) = (address.dual_stack(), api.dual_stack());
@@ -151,6 +165,8 @@ impl ClusterBuilder {
         (server.name, server.peers) = (self.join.name.clone(), self.join.peers.clone());
         let clock = self.store.seams.clock.clone();
         server.host_name.clone_from(&self.join.host_name);
+        server.first_token =
+            self.join.credentials.as_ref().map(|it| it.server_token().secret().to_owned());
         server.voters = self.voting.policy.take();
         server.client = Some(Arc::new(HttpServerClient(clock.clone())));
         if let Some((urls, token)) = &self.join.target {

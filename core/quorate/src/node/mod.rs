@@ -8,6 +8,8 @@ mod check;
 pub(crate) mod clients;
 mod config;
 mod context;
+#[cfg(feature = "worker")]
+pub(crate) mod detected_address;
 #[cfg(feature = "docker")]
 mod docker;
 #[cfg(feature = "worker")]

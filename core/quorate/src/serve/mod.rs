@@ -8,6 +8,7 @@ mod metrics;
 
 use crate::maintenance::StoreHandle;
 use crate::node::address::NodeAddress;
+use crate::node::detected_address::DetectedAddress;
 use crate::node::last_address::LastAddress;
 use crate::node::role;
 use crate::{Cluster, Error};
@@ -39,6 +40,9 @@ pub(crate) struct PendingServer {
     /// The token that this server was given to join with.
     #[cfg(feature = "raft")]
     pub(crate) joined: Option<JoinToken>,
+    /// What a new cluster is founded with.
+    #[cfg(feature = "raft")]
+    pub(crate) credentials: Option<crate::ClusterCredentials>,
 }
 
 impl PendingServer {
@@ -62,7 +66,7 @@ impl PendingServer {
             return Ok(());
         };
         #[cfg(feature = "raft")]
-        let servers = cluster.register(&bound).await?;
+        let servers = cluster.register(&bound, self.credentials.as_ref()).await?;
         #[cfg(feature = "raft")]
         let bound = bound.with_servers(servers);
         #[cfg(feature = "raft")]
@@ -73,6 +77,10 @@ impl PendingServer {
         let current = *address.current.borrow();
         if let Some((dir, current)) = cluster.parts.data_dir.as_deref().zip(current) {
             LastAddress::of(dir).save(current);
+            if cluster.parts.nodes.options.detects_address {
+                let detected = DetectedAddress::new(current, dir, &cluster.parts.seams.clock);
+                cluster.parts.nodes.options.detected = detected;
+            }
         }
         let bound = bound.with_node_address(address.current.subscribe());
         let has_own_nodes = !cluster.nodes.lock().await.is_empty();

@@ -349,3 +349,103 @@ fn an_agent_joins_at_the_external_ip_of_a_server() {
     );
     network.shows(ADDRESSES, "192.168.7.1 192.168.7.2");
 }
+
+#[test]
+fn a_load_balancer_is_pending_until_its_port_is_free() {
+    let Some(network) = Network::new() else { return };
+    let _a = network.start(1, "server --name a --advertise 192.168.7.1");
+    let address =
+        |name: &str| format!("get service {name} -o jsonpath=<{{.status.loadBalancer..ip}}>");
+    network.kubectl("create service loadbalancer first --tcp 8000", "");
+    network.shows(&address("first"), "<192.168.7.1>");
+    network.kubectl("create service loadbalancer second --tcp 8000", "");
+    network.shows("get events", "The Service default/first has the port 8000");
+    network.shows(&address("second"), "<>");
+    network.kubectl("delete service first", "");
+    network.shows(&address("second"), "<192.168.7.1>");
+
+    network.kubectl("create ingress web --rule web.test/=second:8000", "");
+    until("the Ingress has its port", || TcpStream::connect("192.168.7.1:80").is_ok());
+    network.kubectl("create service loadbalancer http --tcp 80", "");
+    network.shows("get events", "Ingress controller has the port 80");
+    network.shows(&address("http"), "<>");
+    network.kubectl("delete ingress web", "");
+    network.shows(&address("http"), "<192.168.7.1>");
+}
+
+#[test]
+fn a_deleted_node_of_a_server_returns_with_its_role_labels_and_taints() {
+    let Some(network) = Network::new() else { return };
+    let options = "--node-label zone=a --node-taint edge:NoSchedule";
+    let _a = network.start(1, &format!("server --name a --advertise 192.168.7.1 {options}"));
+    let line = "get nodes -l node-role.kubernetes.io/control-plane,zone=a,!former -o jsonpath={..taints[*].key}";
+    network.shows(line, "edge");
+    network.kubectl("label node a former=true", "");
+    network.kubectl("delete node a --wait=false", "");
+    network.shows(line, "edge");
+}
+
+#[test]
+fn a_running_server_follows_a_new_address() {
+    let Some(()) = on_path(&["ip"]) else { return };
+    let Some(network) = Network::new() else { return };
+    network.enter(1);
+    run("ip address flush dev nat");
+    let _a = network.start(1, "server --name a");
+    network.shows(ADDRESSES, "192.168.7.1");
+    run("ip address del 192.168.7.1/24 dev eth0");
+    run("ip address add 192.168.7.21/24 dev eth0");
+    until("the kubeconfig has the new address", || {
+        let kubeconfig = fs::read_to_string(network.dir.path().join("1/kubeconfig")).unwrap();
+        kubeconfig.contains("https://192.168.7.21:6443")
+    });
+    network.shows(ADDRESSES, "192.168.7.21");
+}
+
+#[test]
+fn a_running_agent_follows_a_new_address() {
+    let Some(()) = on_path(&["ip"]) else { return };
+    let Some(network) = Network::new() else { return };
+    let _a = network.start(1, "server --name a --advertise 192.168.7.1 --disable-agent");
+    let agent = "agent --name b --server https://192.168.7.1:6443 --token-file DIR/1/join-token";
+    let _b = network.start(2, agent);
+    network.shows(ADDRESSES, "192.168.7.2");
+    run("ip address del 192.168.7.2/24 dev eth0");
+    run("ip address add 192.168.7.32/24 dev eth0");
+    network.shows(ADDRESSES, "192.168.7.32");
+}
+
+#[test]
+fn an_agent_and_the_doctor_ask_for_a_name_that_the_certificate_lacks() {
+    let Some(()) = on_path(&["ip", "nft"]) else { return };
+    let Some(network) = Network::new() else { return };
+    let _a = network.start(1, "server --name a --advertise 192.168.7.1 --disable-agent");
+    network.enter(2);
+    run(
+        "nft add table balancer { chain out { type nat hook output priority 0; ip daddr 192.168.7.101 dnat to 192.168.7.1; }; }",
+    );
+    let doctor = |host: &str| {
+        let dir = network.dir.path().display();
+        let line = format!("doctor agent --data-dir {dir}/2 --server https://{host}:6443");
+        text(&super::harness::mini_kube(&line).stdout)
+    };
+    assert!(doctor("192.168.7.101").contains("with --host 192.168.7.101"));
+    assert!(!doctor("192.168.7.1").contains("--host "));
+    let agent = "agent --name b --server https://192.168.7.101:6443 --token-file DIR/1/join-token";
+    let b = network.spawn(2, agent);
+    until("the agent names the option", || b.log().contains("with --host"));
+}
+
+#[test]
+fn an_agent_says_what_to_do_after_its_server_was_reset() {
+    let Some(network) = Network::new() else { return };
+    let server = "server --name a --advertise 192.168.7.1 --disable-agent";
+    let a = network.start(1, server);
+    let agent = "agent --name b --server https://192.168.7.1:6443 --token-file DIR/1/join-token";
+    let b = network.start(2, agent);
+    network.shows(ADDRESSES, "192.168.7.2");
+    drop(a);
+    fs::remove_dir_all(network.dir.path().join("1")).unwrap();
+    let _a = network.start(1, server);
+    until("the agent names the remedy", || b.log().contains("or was reset"));
+}
