@@ -99,4 +99,4 @@ pub use validate::event_faults;
 pub use warn::{custom_warnings, support_warnings, warnings};
 
 /// The minor version of Kubernetes whose API this is, as servers and nodes report it.
-pub const KUBERNETES_MINOR: &str = "34";
+pub const KUBERNETES_MINOR: &str = "36";

@@ -5,7 +5,7 @@ mod admission;
 mod batch;
 mod custom;
 mod device;
-mod gated;
+pub(crate) mod gated;
 mod label_keys;
 mod network;
 mod node;
@@ -24,7 +24,7 @@ pub(crate) use admission::{
 };
 pub(crate) use batch::{JOB_LABELS, cron_job, job};
 pub(crate) use custom::definition;
-pub(crate) use device::{claim_template, device_class, resource_claim, resource_slice};
+pub(crate) use device::{claim_template, resource_claim};
 pub(crate) use network::{ingress, ingress_class, network_policy};
 pub(crate) use node::{lease, node};
 pub(crate) use pod::{GRACE_SECONDS, pod, pod_spec};

@@ -142,6 +142,9 @@ fn handler(handler: &mut Fields) {
 fn env(variable: &mut Fields) {
     if let Some(source) = child_mut(variable, "valueFrom") {
         field_reference(source);
+        if let Some(file) = child_mut(source, "fileKeyRef") {
+            fill(file, "optional", false);
+        }
     }
 }
 

@@ -43,7 +43,6 @@ pub(crate) fn autoscaler(object: &mut Object) {
 fn rules(rules: &mut Fields, policies: Value) {
     fill(rules, "selectPolicy", "Max");
     fill(rules, "policies", policies);
-    super::drop_disabled(rules, &["tolerance"]);
 }
 
 /// The default limit of containers is the maximum; the default request is the default limit, or the minimum

@@ -17,7 +17,6 @@ pub(crate) fn csi_driver(object: &mut Object) {
         fill(spec, name, value);
     }
     fill_empty(spec, "volumeLifecycleModes", json!(["Persistent"]));
-    super::drop_disabled(spec, &["nodeAllocatableUpdatePeriodSeconds"]);
 }
 
 pub(crate) fn volume_attachment(object: &mut Object) {

@@ -300,22 +300,31 @@ fn a_pod_with_limits_requests_what_its_containers_do() {
 
 #[test]
 fn gated_fields_are_dropped_unless_they_have_an_effect() {
-    let container = |policy: &str, signal: &str| {
-        json!({ "name": "a", "restartPolicy": policy, "lifecycle": { "stopSignal": signal },
-            "volumeMounts": [{ "name": "v", "mountPath": "/v" }] })
-    };
-    let spec = json!({
-        "hostnameOverride": "a", "volumes": [{ "name": "v", "image": { "reference": "a" } }],
-        "containers": [container("Never", "SIGINT"), container("Maybe", "soft")] });
+    let container = |signal: &str| json!({ "name": "a", "lifecycle": { "stopSignal": signal } });
+    let sources = json!([{ "clusterTrustBundle": { "name": "a", "path": "a" } }]);
+    let spec = json!({ "volumes": [{ "name": "v", "projected": { "sources": sources } }],
+        "containers": [container("SIGINT"), container("soft")] });
     let pod = with_spec("Pod", spec);
     for (pointer, expected) in [
-        ("/spec/hostnameOverride", Value::Null),
-        ("/spec/volumes/0", Value::Null),
-        ("/spec/containers/0/volumeMounts/0", Value::Null),
-        ("/spec/containers/0/restartPolicy", json!("Never")),
+        ("/spec/volumes/0/projected/sources/0/clusterTrustBundle", Value::Null),
         ("/spec/containers/0/lifecycle/stopSignal", json!("SIGINT")),
-        ("/spec/containers/1/restartPolicy", Value::Null),
         ("/spec/containers/1/lifecycle", Value::Null),
+    ] {
+        assert_eq!(get(&pod, pointer), &expected, "{pointer}");
+    }
+}
+
+#[test]
+fn image_volumes_and_variables_from_files_get_their_defaults() {
+    let volume = |reference: &str| json!({ "name": "v", "image": { "reference": reference } });
+    let file = json!({ "fileKeyRef": { "volumeName": "v", "path": "env", "key": "A" } });
+    let spec = json!({ "volumes": [volume("model"), volume("model:1")],
+        "containers": [{ "name": "a", "env": [{ "name": "A", "valueFrom": file }] }] });
+    let pod = with_spec("Pod", spec);
+    for (pointer, expected) in [
+        ("/spec/volumes/0/image/pullPolicy", json!("Always")),
+        ("/spec/volumes/1/image/pullPolicy", json!("IfNotPresent")),
+        ("/spec/containers/0/env/0/valueFrom/fileKeyRef/optional", json!(false)),
     ] {
         assert_eq!(get(&pod, pointer), &expected, "{pointer}");
     }

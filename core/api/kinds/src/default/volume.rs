@@ -40,6 +40,11 @@ pub(super) fn volume(volume: &mut Fields) {
     if let Some(projected) = child_mut(volume, "projected") {
         items_mut(projected, "sources").for_each(projection);
     }
+    if let Some(image) = child_mut(volume, "image") {
+        let reference = image.get("reference").and_then(Value::as_str).unwrap_or_default();
+        let policy = crate::image::pull_policy(reference);
+        fill_empty(image, "pullPolicy", policy);
+    }
     let ephemeral = child_mut(volume, "ephemeral");
     if let Some(claim) = ephemeral.and_then(|source| child_mut(source, "volumeClaimTemplate")) {
         claim_spec(claim);

@@ -64,7 +64,7 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         },
         KindInfo {
             short_names: short(&["svc"]),
-            name_rule: name::check_dns_1035_label,
+            name_rule: name::check_dns_label,
             default: default::service,
             validate: |it, old| validate::service(it, old).into(),
             columns: column::service::COLUMNS,

@@ -68,7 +68,6 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         },
         KindInfo {
             status: false,
-            default: default::device_class,
             validate: |it, old| validate::device_class(it, old).into(),
             ..built_in::<types::DeviceClass>()
         },
@@ -86,7 +85,6 @@ pub(super) fn kinds() -> Vec<KindInfo> {
         },
         KindInfo {
             status: false,
-            default: default::resource_slice,
             validate: |it, old| validate::resource_slice(it, old).into(),
             columns: column::stored::RESOURCE_SLICES,
             selectable: &["spec.driver", "spec.nodeName"],

@@ -4,7 +4,8 @@
 //! The table `fields.txt` is the single source. Servers warn about fields without effect, and the page
 //! `docs/reference/kubernetes.md` is generated from it.
 //!
-//! Invariant (held by a test over the schemas): no field of a built-in kind is missing in the table.
+//! Invariants (held by tests over the schemas): no field of a built-in kind is missing in the table, and none
+//! is dropped without a warning.
 
 mod table;
 mod walk;

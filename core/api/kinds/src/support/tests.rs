@@ -1,7 +1,8 @@
-use super::table::{TYPES, short};
+use super::table::{Effect, TYPES, Values, short};
 use super::walk::{reference, warnings};
 use crate::tests::manifest;
 use quorate_resources::Object;
+use quorate_resources::canonical::table::{self, FieldType, Message};
 use quorate_resources::schema::Schemas;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -36,7 +37,8 @@ fn walk(
         if remark.is_none() && !known.done.contains(field.as_str()) {
             faults.push(format!("{name}.{field}: not in the table"));
         }
-        let ends = remark.is_some_and(|remark| matches!(remark.values, super::table::Values::All));
+        let ends = remark
+            .is_some_and(|it| it.effect != Effect::Differs && matches!(it.values, Values::All));
         let parts = [Some(node), node.get("items"), node.get("additionalProperties")];
         let inner = parts.into_iter().flatten().filter_map(reference).filter(|_| !ends);
         faults.extend(inner.flat_map(|schema| walk(schemas, schema, false, seen)));
@@ -58,6 +60,102 @@ fn the_table_has_every_field_of_every_kind() {
     let stray: Vec<&&str> = TYPES.keys().filter(|name| !seen.contains(**name)).collect();
     assert!(stray.is_empty(), "no kind has these types: {stray:?}");
     assert!(seen.len() > 150, "{}", seen.len());
+}
+
+/// A value that is not empty.
+fn sample(node: &Value) -> Value {
+    match node["type"].as_str() {
+        Some("array") => json!([sample(&node["items"])]),
+        Some("boolean") => json!(true),
+        Some("integer" | "number") => json!(1),
+        Some("string") => json!("1"),
+        _ => json!({ "key": "1" }),
+    }
+}
+
+/// For each field of a type and of the types within it: its JSON pointer, and a value that has only this field.
+/// Each must have a protobuf number, or it would be lost in the requests of Go clients.
+fn single_fields(
+    schemas: &Schemas,
+    schema: &str,
+    message: Option<&Message>,
+    seen: &mut BTreeSet<String>,
+) -> Vec<(String, Value)> {
+    let mut found = Vec::new();
+    if !TYPES.contains_key(short(schema)) || !seen.insert(schema.to_owned()) {
+        return found;
+    }
+    let fields = schemas.components()[schema]["properties"].as_object().unwrap();
+    for (name, node) in fields.iter().filter(|(name, _)| !OF_SYSTEM.contains(&name.as_str())) {
+        let member = message.and_then(|message| message.member(name));
+        assert!(message.is_none() || member.is_some(), "{schema}.{name} has no protobuf number");
+        found.push((format!("/{name}"), json!({ name: sample(node) })));
+        let item = node.get("items");
+        let Some(inner) = reference(item.unwrap_or(node)) else { continue };
+        let within = member.and_then(|member| match member.kind {
+            FieldType::Message(id) if !id.get().is_union => Some(id.get()),
+            _ => None,
+        });
+        for (pointer, value) in single_fields(schemas, inner, within, seen) {
+            found.push(if item.is_some() {
+                (format!("/{name}/0{pointer}"), json!({ name: [value] }))
+            } else {
+                (format!("/{name}{pointer}"), json!({ name: value }))
+            });
+        }
+    }
+    found
+}
+
+#[test]
+fn no_field_is_dropped_without_a_warning() {
+    /// What every release of Kubernetes moves, or drops unless other fields give it a meaning.
+    const NORMALIZED: &[(&str, &str)] = &[
+        ("PersistentVolumeClaim", "/spec/dataSource/"),
+        ("Secret", "/stringData/"),
+        ("Service", "/spec/sessionAffinityConfig/"),
+        ("ServiceAccount", "/secrets/0/"),
+    ];
+    let schemas = crate::schemas();
+    let (mut silent, mut warned) = (Vec::new(), 0);
+    for info in crate::registry().kinds() {
+        let root = schemas.root_name(&info.group_kind()).unwrap();
+        let message = table::of_kind(&info.api_version(), &info.kind);
+        for (pointer, mut value) in single_fields(&schemas, root, message, &mut BTreeSet::new()) {
+            value["apiVersion"] = json!(info.api_version());
+            value["kind"] = json!(info.kind);
+            value["metadata"] = json!({ "name": "web" });
+            let sent = Object::from_value(value).unwrap();
+            let mut stored = sent.clone();
+            (info.default)(&mut stored);
+            let is_normalized = |(kind, start): &(&str, &str)| {
+                info.kind == *kind && format!("{pointer}/").starts_with(*start)
+            };
+            if stored.pointer(&pointer).is_some() || NORMALIZED.iter().any(is_normalized) {
+                continue;
+            }
+            let end = format!("{}: accepted without effect", pointer.rsplit('/').next().unwrap());
+            if crate::warnings(&schemas, &sent).iter().any(|warning| warning.contains(&end)) {
+                warned += 1;
+            } else {
+                silent.push(format!("{} {pointer}", info.kind));
+            }
+        }
+    }
+    assert!(silent.is_empty(), "{}", silent.join("\n"));
+    assert!(warned > 10, "{warned}");
+}
+
+#[test]
+fn invalid_values_of_alpha_fields_cause_warnings() {
+    let count = |kind: &str, spec: Value| {
+        crate::warnings(&crate::schemas(), &Object::from_value(manifest(kind, spec)).unwrap()).len()
+    };
+    let pod = |signal: &str| json!({ "containers": [{ "lifecycle": { "stopSignal": signal } }] });
+    assert_eq!([count("Pod", pod("SIGINT")), count("Pod", pod("soft"))], [0, 1]);
+    let set =
+        |most: i32| json!({ "updateStrategy": { "rollingUpdate": { "maxUnavailable": most } } });
+    assert_eq!([count("StatefulSet", set(2)), count("StatefulSet", set(0))], [0, 1]);
 }
 
 fn told(kind: &str, spec: Value) -> Vec<String> {

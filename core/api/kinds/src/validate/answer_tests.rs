@@ -1,5 +1,6 @@
 //! Compares validation with answers that kube-apiserver 1.34 has given. Each line of `answers.jsonl`
 //! has an object, the one that it replaces, if any, and the fields that the server named in its refusal.
+//! `newer_answers.jsonl` has what has changed since, as read from the source of Kubernetes 1.36.
 
 use quorate_resources::Object;
 use serde_json::{Value, json};
@@ -9,7 +10,9 @@ use std::collections::BTreeSet;
 fn refusals_name_the_fields_that_kubernetes_names() {
     let registry = crate::registry();
     let mut differences = Vec::new();
-    for line in include_str!("answers.jsonl").lines() {
+    for line in
+        include_str!("answers.jsonl").lines().chain(include_str!("newer_answers.jsonl").lines())
+    {
         let case: Value = serde_json::from_str(line).unwrap();
         let filled = |value: &Value| {
             let mut object = Object::from_value(value.clone()).unwrap();

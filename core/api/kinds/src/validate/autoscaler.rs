@@ -1,7 +1,7 @@
 //! Validates autoscalers.
 
 use super::common::{DNS_LABEL, SEGMENT};
-use super::resource_list::{POSITIVE, container_name};
+use super::resource_list::{NOT_NEGATIVE, POSITIVE, container_name};
 use super::table::Rule::{AtLeast, Between, Fields, OneOf, Required, Text, Unless, With};
 use super::table::{self, Rule, Table};
 use super::{Faults, formats};
@@ -18,6 +18,7 @@ const REFERENCE: Rule = Fields(&[
 const SCALING_RULES: Rule = Fields(&[
     ("stabilizationWindowSeconds", &[Between(0, 3600)]),
     ("selectPolicy?", &[OneOf(&["Disabled", "Max", "Min"])]),
+    ("tolerance?", &[NOT_NEGATIVE]),
     ("policies", &[Required]),
     ("policies[].type", &[OneOf(&["Percent", "Pods"])]),
     ("policies[].value", &[AtLeast(1)]),

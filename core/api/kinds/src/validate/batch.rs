@@ -6,7 +6,7 @@ use super::{Faults, fixed, formats, job_policy, pod, pod_update, selector, statu
 use crate::cron::Schedule;
 use crate::default::JOB_LABELS;
 use crate::equivalent::{equivalent, fields};
-use crate::json::At;
+use crate::json::{At, items_mut};
 use quorate_resources::Object;
 use quorate_types::name;
 use serde_json::Value;
@@ -24,8 +24,8 @@ const FIXED: &[&str] = &[
     "managedBy",
     "successPolicy",
 ];
-/// Fields of a pod template that may change while a job is suspended and has not started, besides
-/// its node affinity.
+/// Fields of a pod template that may change while a job is suspended, besides its node affinity and
+/// the resources of its containers.
 const PLACEMENT: &[&str] = &["nodeSelector", "tolerations", "schedulingGates"];
 
 const JOB: Rules = &[
@@ -168,13 +168,20 @@ fn unchanged(new: &At<'_>, old: &Object, faults: &mut Faults) {
                 .push(completions.invalid("can only be modified in tandem with spec.parallelism"));
         }
     }
-    let begun = At::top(old, "status").field("startTime").is_set();
-    let movable = before.field("suspend").is_true() && !begun;
+    let movable = is_suspended(old);
     let (template, former) = (new.field("template"), &before.value["template"]);
     if differs("template") && !(movable && equivalent(&unplaced(template.value), &unplaced(former)))
     {
         faults.push(fixed(&template));
     }
+}
+
+/// Whether a job is suspended, and its controller has stopped its pods, if it has started any.
+fn is_suspended(job: &Object) -> bool {
+    let reported = At::top(job, "status");
+    At::top(job, "spec").field("suspend").is_true()
+        && reported.field("active").is_empty()
+        && (!reported.field("startTime").is_set() || status::holds(reported.value, "Suspended"))
 }
 
 /// The template without the fields that affect scheduling.
@@ -187,6 +194,11 @@ fn unplaced(template: &Value) -> Value {
     if let Some(Value::Object(spec)) = template.get_mut("spec") {
         spec.retain(|name, _| !PLACEMENT.contains(&name.as_str()));
         pod_update::without_node_affinity(spec);
+        for list in ["containers", "initContainers"] {
+            for container in items_mut(spec, list) {
+                container.remove("resources");
+            }
+        }
     }
     template
 }

@@ -4,8 +4,8 @@ use super::rule::Check::{Each, Forbidden, OneOf, With};
 use super::rule::{DNS_LABEL, PORT, Rules, duplicate, follow, if_set, optional, required};
 use super::volume::Volumes;
 use super::{
-    Faults, chosen, environment, ephemeral, mount, port_name, probe, resources, security, unique,
-    unique_names,
+    Faults, chosen, environment, ephemeral, mount, port_name, probe, resources, restart, security,
+    unique, unique_names,
 };
 use crate::amounts::COMPUTE;
 use crate::json::At;
@@ -71,6 +71,7 @@ pub(super) fn containers(spec: &At<'_>, pod: &Pod<'_>, faults: &mut Faults) {
     }
     let grace = pod.spec["terminationGracePeriodSeconds"].as_i64().unwrap_or_default();
     for at in main.items() {
+        restart::policy_and_rules(&at, faults);
         probe::probes_and_hooks(&at, grace, faults);
         if pod.spec["hostNetwork"] == true {
             same_ports(&at, faults);
@@ -78,9 +79,11 @@ pub(super) fn containers(spec: &At<'_>, pod: &Pod<'_>, faults: &mut Faults) {
     }
     unique(main.items().flat_map(|at| host_ports(&at)), faults);
     for at in init.items() {
-        match at.field("restartPolicy").text() {
-            "Always" => probe::probes_and_hooks(&at, grace, faults),
-            _ => follow(&at, RUNS_TO_COMPLETION, faults),
+        restart::policy_and_rules(&at, faults);
+        if at.value["restartPolicy"] == "Always" {
+            probe::probes_and_hooks(&at, grace, faults);
+        } else {
+            runs_to_completion(&at, faults);
         }
         // Kubernetes reports these under the first init container, whichever has them.
         if let Some(first) = init.items().next() {
@@ -90,10 +93,21 @@ pub(super) fn containers(spec: &At<'_>, pod: &Pod<'_>, faults: &mut Faults) {
     ephemeral::containers(spec, faults);
 }
 
+fn runs_to_completion(at: &At<'_>, faults: &mut Faults) {
+    follow(at, RUNS_TO_COMPLETION, faults);
+    for restart in at.field("resizePolicy").items().map(|it| it.field("restartPolicy")) {
+        if restart.text() == "RestartContainer" {
+            let rule = "must not be set to 'RestartContainer' for non-sidecar initContainers";
+            faults.push(restart.invalid(rule));
+        }
+    }
+}
+
 /// The rules that hold for every type of container.
 fn container(at: &At<'_>, pod: &Pod<'_>, faults: &mut Faults) {
     follow(at, CONTAINER, faults);
     image(at, pod, faults);
+    environment::file_volumes(&at.field("env"), &pod.spec["volumes"], faults);
     mount::mounts_and_devices(at, &pod.volumes, faults);
     resources::of_container(&at.field("resources"), &pod.claims, faults);
     resize_policy(&at.field("resizePolicy"), pod, faults);
@@ -138,7 +152,8 @@ fn resize_policy(policies: &At<'_>, pod: &Pod<'_>, faults: &mut Faults) {
         chosen(&name, &COMPUTE, faults);
         chosen(&restart, &["NotRequired", "RestartContainer"], faults);
         if pod.spec["restartPolicy"] == "Never" && restart.text() != "NotRequired" {
-            faults.push(restart.invalid("must be 'NotRequired' when `restartPolicy` is 'Never'"));
+            faults
+                .push(restart.invalid("must be 'NotRequired' when pod `restartPolicy` is 'Never'"));
         }
     }
 }

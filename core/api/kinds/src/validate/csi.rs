@@ -11,6 +11,7 @@ use quorate_resources::Object;
 
 const DRIVER: Table = &[
     ("spec.fsGroupPolicy?", &[OneOf(&["File", "None", "ReadWriteOnceWithFSType"])]),
+    ("spec.nodeAllocatableUpdatePeriodSeconds?", &[AtLeast(10)]),
     ("spec.tokenRequests", &[Unique("audience")]),
     ("spec.tokenRequests[].expirationSeconds?", &[Between(600, 1 << 32)]),
     (
@@ -21,6 +22,11 @@ const DRIVER: Table = &[
 
 pub(crate) fn csi_driver(object: &Object, old: Option<&Object>) -> Faults {
     let mut faults = table::check(object, DRIVER);
+    let in_secrets = table::at(object, "spec.serviceAccountTokenInSecrets");
+    if in_secrets.is_set() && table::at(object, "spec.tokenRequests").is_empty() {
+        let rule = "serviceAccountTokenInSecrets is set but no tokenRequests are specified";
+        faults.push(in_secrets.invalid(rule));
+    }
     table::unchanged(object, old, &["spec.volumeLifecycleModes"], &mut faults);
     if let Some(old) = old {
         let path = "spec.attachRequired";
@@ -46,7 +52,7 @@ pub(crate) fn csi_node(object: &Object, old: Option<&Object>) -> Faults {
     for (name, driver) in drivers.items().map(by_name) {
         let differs =
             |field: &&str| before.get(&name).is_some_and(|it| !same(&it[*field], &driver[*field]));
-        if ["nodeID", "topologyKeys", "allocatable"].iter().any(differs) {
+        if ["nodeID", "topologyKeys"].iter().any(differs) {
             faults.push(drivers.invalid(format!("{name}: field is immutable")));
         }
     }

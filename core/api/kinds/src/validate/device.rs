@@ -93,7 +93,7 @@ const DEVICES: Rule = Fields(&[
     ("requests[].name", &[DNS_LABEL]),
     ("requests[]", &[With(request)]),
     ("constraints", &[AtMost(32)]),
-    ("constraints[].matchAttribute", &[Required, Text(full_attribute_name)]),
+    ("constraints[]", &[With(constraint)]),
     ("config", CONFIGURATIONS),
     ("", &[With(references)]),
 ]);
@@ -106,6 +106,17 @@ fn request(request: &At<'_>, faults: &mut Faults) {
         _ => faults
             .push(request.required("exactly one of `exactly` or `firstAvailable` is required")),
     }
+}
+
+fn constraint(constraint: &At<'_>, faults: &mut Faults) {
+    let matching = constraint.field("matchAttribute");
+    let distinct = constraint.field("distinctAttribute");
+    if matching.is_set() && distinct.is_set() {
+        let rule = "exactly one of `matchAttribute` or `distinctAttribute` is required";
+        faults.push(constraint.invalid(rule));
+    }
+    let given = if distinct.is_set() { distinct } else { matching };
+    table::value(&given, &[Required, Text(full_attribute_name)], faults);
 }
 
 /// The names of a claim's requests, and of their alternatives.
@@ -221,17 +232,25 @@ pub(crate) fn resource_slice(object: &Object, old: Option<&Object>) -> Faults {
     faults
 }
 
+/// Either the slice says which nodes have its devices, or each device does.
 fn one_node_selection(spec: &At<'_>, faults: &mut Faults) {
-    let given = [
-        !spec.field("nodeName").is_empty(),
-        spec.field("nodeSelector").is_set(),
-        !spec.field("allNodes").is_empty(),
-    ];
-    if given.iter().filter(|is| **is).count() != 1 {
-        faults.push(
-            spec.required("exactly one of `nodeName`, `nodeSelector` or `allNodes` is required"),
-        );
+    let per_device = usize::from(spec.field("perDeviceNodeSelection").is_true());
+    if node_selections(spec) + per_device != 1 {
+        faults.push(spec.required(
+            "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required",
+        ));
     }
+    for device in spec.field("devices").items().filter(|it| node_selections(it) != per_device) {
+        faults.push(device.invalid(
+            "must have one of `nodeName`, `nodeSelector` or `allNodes` if `perDeviceNodeSelection` is true, and none otherwise",
+        ));
+    }
+}
+
+fn node_selections(at: &At<'_>) -> usize {
+    usize::from(!at.field("nodeName").is_empty())
+        + usize::from(at.field("nodeSelector").is_set())
+        + usize::from(at.field("allNodes").is_true())
 }
 
 fn device(device: &At<'_>, faults: &mut Faults) {

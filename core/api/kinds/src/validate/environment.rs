@@ -3,11 +3,16 @@
 
 use super::formats::data_key;
 use super::rule::Check::{Any, Fields, Name, OneOf, Text, With};
-use super::rule::{Check, Rules, SUBDOMAIN, follow, if_set, optional, required};
+use super::rule::{
+    Check, DNS_LABEL, Rules, SUBDOMAIN, follow, if_set, not_found, optional, required,
+};
+use super::volume::NO_WAY_BACK;
 use super::{Faults, unsupported};
 use crate::amounts::{HUGE_PAGES, quantity};
 use crate::json::At;
 use quorate_types::name::{self, NameError};
+use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// Fields of a pod that variables can refer to, besides single labels and annotations.
 const FIELDS: &[&str] = &[
@@ -44,7 +49,10 @@ const VALUE_FROM: Rules = &[
     if_set("resourceFieldRef", With(resource_reference)),
     if_set("configMapKeyRef", KEY_REFERENCE),
     if_set("secretKeyRef", KEY_REFERENCE),
+    if_set("fileKeyRef", Fields(FILE_KEY)),
 ];
+const FILE_KEY: Rules =
+    &[required("key", NAME), required("volumeName", DNS_LABEL), required("path", NO_WAY_BACK)];
 const REFERENCE: Check = Fields(&[required("name", Name(check_name_prefix))]);
 const SOURCE: Rules =
     &[optional("prefix", NAME), if_set("configMapRef", REFERENCE), if_set("secretRef", REFERENCE)];
@@ -57,11 +65,31 @@ pub(super) fn variables(list: &At<'_>, faults: &mut Faults) {
         if !from.is_set() {
             continue;
         }
-        let names = ["fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef"];
+        let names =
+            ["fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef"];
         if names.iter().filter(|name| from.field(name).is_set()).count() != 1 {
             faults.push(from.invalid(format!("must have exactly one of {}", names.join(", "))));
         } else if !variable.field("value").is_empty() {
             faults.push(from.invalid("may not be specified when `value` is not empty"));
+        }
+    }
+}
+
+/// Checks that the files from which variables are read are in `emptyDir` volumes of the pod.
+pub(super) fn file_volumes(list: &At<'_>, volumes: &Value, faults: &mut Faults) {
+    let mut by_name: Option<BTreeMap<&str, &Value>> = None;
+    for variable in list.items().filter(|it| !it.value["valueFrom"]["fileKeyRef"].is_null()) {
+        let by_name = by_name.get_or_insert_with(|| {
+            let all = volumes.as_array().into_iter().flatten();
+            all.filter_map(|volume| Some((volume["name"].as_str()?, volume))).collect()
+        });
+        let name = variable.field("valueFrom").field("fileKeyRef").field("volumeName");
+        match by_name.get(name.text()) {
+            None => faults.push(not_found(&name, name.text(), "the pod has no such volume")),
+            Some(volume) if volume["emptyDir"].is_null() => {
+                faults.push(name.invalid("referenced volume must be of type emptyDir"));
+            }
+            Some(_) => {}
         }
     }
 }

@@ -12,6 +12,8 @@ const LIMITED: Rules = &[
     optional("ports", NO),
     optional("resources", NO),
     optional("resizePolicy", NO),
+    if_set("restartPolicy", NO),
+    optional("restartPolicyRules", NO),
     if_set("lifecycle", NO),
     if_set("livenessProbe", NO),
     if_set("readinessProbe", NO),

@@ -1,6 +1,6 @@
 //! Validates ingresses and their classes.
 
-use super::common::{DNS_1035_LABEL, PORT, SEGMENT, SUBDOMAIN};
+use super::common::{DNS_LABEL, PORT, SEGMENT, SUBDOMAIN};
 use super::service::BALANCER_ADDRESS;
 use super::table::Rule::{AtMost, Fields, Forbidden, If, OneOf, Optional, Required, Text, With};
 use super::table::{self, Rule, Table};
@@ -71,7 +71,7 @@ fn plain_path(path: &str) -> Result<(), NameError> {
     formats::follows(ok, path, "must not contain '//', '%2F', or the segments '.' and '..'")
 }
 
-const SERVICE: Table = &[("name", &[Required, DNS_1035_LABEL])];
+const SERVICE: Table = &[("name", &[Required, DNS_LABEL])];
 const SERVICE_PORT: Table =
     &[("name", &[Optional, Text(formats::port_name)]), ("number", &[Optional, PORT])];
 

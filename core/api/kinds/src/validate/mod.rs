@@ -36,6 +36,7 @@ mod quota;
 mod resize;
 mod resource_list;
 mod resources;
+mod restart;
 mod rule;
 mod secret;
 mod security;

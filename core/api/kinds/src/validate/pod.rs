@@ -11,7 +11,7 @@ use super::{
 };
 use crate::failover;
 use crate::json::{At, is_empty};
-use quorate_resources::Object;
+use quorate_resources::{FieldReason, Object};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -105,7 +105,7 @@ fn rules(spec: &At<'_>, name: Option<&str>, faults: &mut Faults) {
         spec: spec.value,
         is_template: name.is_none(),
         is_process: spec.value["runtimeClassName"] == PROCESS,
-        volumes: volume::volumes(&spec.field("volumes"), name.unwrap_or_default(), faults),
+        volumes: volume::volumes(&spec.field("volumes"), name, faults),
         claims: texts(&spec.field("resourceClaims"), "name"),
     };
     container::containers(spec, &pod, faults);
@@ -113,6 +113,23 @@ fn rules(spec: &At<'_>, name: Option<&str>, faults: &mut Faults) {
     resources::of_pod(spec, &pod.claims, faults);
     security::of_pod(spec, faults);
     dns::names(spec, faults);
+    hostname_override(spec, faults);
+}
+
+fn hostname_override(spec: &At<'_>, faults: &mut Faults) {
+    let name = spec.field("hostnameOverride");
+    if !name.is_set() {
+        return;
+    }
+    for flag in ["setHostnameAsFQDN", "hostNetwork"] {
+        if spec.field(flag).is_true() {
+            faults.push(name.forbidden(format!("may not be specified when {flag} is true")));
+        }
+    }
+    if name.text().len() > 64 {
+        faults.push(name.fault(FieldReason::TooLong, "may not be more than 64 bytes"));
+    }
+    SUBDOMAIN.apply(&name, faults);
 }
 
 /// Checks the keys and values of labels.

@@ -112,7 +112,7 @@ fn a_resize_changes_only_cpu_and_memory_within_the_class() {
     let cases: &[(_, _, &[&str])] = &[
         (cpu.clone(), limits(json!({ "cpu": "2" })), &[]),
         (init("1", "Always"), init("2", "Always"), &[]),
-        (init("1", ""), init("2", ""), &["spec"]),
+        (init("1", "Never"), init("2", "Never"), &["spec"]),
         (cpu.clone(), limits(json!({ "memory": "1Gi" })), &["spec"]),
         (cpu.clone(), limits(json!({ "ephemeral-storage": "1Gi" })), &["spec"]),
         (
@@ -128,6 +128,30 @@ fn a_resize_changes_only_cpu_and_memory_within_the_class() {
     let mut new = old.clone();
     merge(&mut new, &json!({ "spec": limits(json!({ "cpu": "2" })) }));
     assert!(faults(new, Some(old))[0].message.contains("without support for resize"));
+}
+
+#[test]
+fn the_resources_of_a_job_change_only_while_it_is_suspended_and_has_no_pods() {
+    let template = |container: Value| json!({ "spec": { "template": { "spec": { "containers": [container] } } } });
+    let resized = template(json!({ "resources": { "requests": { "cpu": "2" } } }));
+    let renewed = template(json!({ "image": "web:2" }));
+    let time = "2026-01-01T00:00:00Z";
+    let suspended = json!([{ "type": "Suspended", "status": "True" }]);
+    for (suspend, status, change, is_accepted) in [
+        (true, json!({}), &resized, true),
+        (true, json!({ "startTime": time, "conditions": suspended }), &resized, true),
+        (true, json!({ "startTime": time }), &resized, false),
+        (true, json!({ "active": 1, "conditions": suspended }), &resized, false),
+        (false, json!({}), &resized, false),
+        (true, json!({}), &renewed, false),
+    ] {
+        let old = object("Job", &json!({ "spec": { "suspend": suspend }, "status": status }));
+        let mut new = old.clone();
+        merge(&mut new, change);
+        let paths: Vec<String> = faults(new, Some(old)).into_iter().map(|it| it.path).collect();
+        let expected: &[&str] = if is_accepted { &[] } else { &["spec.template"] };
+        assert_eq!(paths, expected, "{suspend}, {status}, {change}");
+    }
 }
 
 #[test]

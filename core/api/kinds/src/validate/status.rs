@@ -205,7 +205,7 @@ fn job_times(Status { new, old, spec, .. }: &Status<'_>, faults: &mut Faults) {
 }
 
 /// Whether a status has a condition that is true.
-fn holds(status: &Value, condition: &str) -> bool {
+pub(super) fn holds(status: &Value, condition: &str) -> bool {
     let mut conditions = status["conditions"].as_array().into_iter().flatten();
     conditions.any(|it| it["type"] == condition && it["status"] == "True")
 }

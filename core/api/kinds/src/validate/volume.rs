@@ -43,8 +43,10 @@ const FIELDS: &[&str] = &[
     "metadata.uid",
 ];
 
-/// Checks the volumes of the pod with this name, which is empty for templates.
-pub(super) fn volumes<'v>(list: &At<'v>, pod: &str, faults: &mut Faults) -> Volumes<'v> {
+/// Checks the volumes of the pod with this name, or of a template.
+pub(super) fn volumes<'v>(list: &At<'v>, pod: Option<&str>, faults: &mut Faults) -> Volumes<'v> {
+    let is_pod = pod.is_some();
+    let pod = pod.unwrap_or_default();
     let is_ephemeral = |volume: &At<'_>| !pod.is_empty() && volume.field("ephemeral").is_set();
     let claim_of = |volume: &At<'_>| format!("{pod}-{}", volume.field("name").text());
     let created: BTreeSet<_> = list.items().filter(is_ephemeral).map(|it| claim_of(&it)).collect();
@@ -53,6 +55,10 @@ pub(super) fn volumes<'v>(list: &At<'v>, pod: &str, faults: &mut Faults) -> Volu
         let (before, name) = (faults.len(), volume.field("name"));
         volume_source::check(&volume, faults);
         follow(&volume, const { &[required("name", DNS_LABEL)] }, faults);
+        // Some tools fill in the images of a template later.
+        if is_pod && !volume.value["image"].is_null() {
+            follow(&volume.field("image"), const { &[required("reference", Any)] }, faults);
+        }
         if is_ephemeral(&volume)
             && let Err(error) = name::check_dns_subdomain(&claim_of(&volume))
         {

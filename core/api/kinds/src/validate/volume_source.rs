@@ -46,6 +46,7 @@ const SOURCES: &[(&str, Check)] = &[
     ("scaleIO", Fields(SCALE_IO)),
     ("csi", With(csi)),
     ("ephemeral", Fields(&[required("volumeClaimTemplate", With(volume::claim_template))])),
+    ("image", Fields(&[required("pullPolicy", OneOf(&["Always", "IfNotPresent", "Never"]))])),
 ];
 const HOST_PATH: Rules = &[required("path", NO_WAY_BACK)];
 const NFS: Rules = &[

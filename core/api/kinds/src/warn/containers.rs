@@ -2,6 +2,7 @@
 
 use super::Warnings;
 use super::small;
+use crate::default::gated::drops_stop_signal;
 use crate::json::At;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +12,11 @@ pub(super) fn containers(spec: &At<'_>, is_template: bool, found: &mut Warnings)
     for container in &all {
         amounts(&container.field("resources"), is_template, found);
         variables(&container.field("env"), found);
+        let signal = container.field("lifecycle").field("stopSignal");
+        if drops_stop_signal(signal.value) {
+            let path = signal.path;
+            found.push(format!("{path}: accepted without effect: name a signal, such as SIGINT"));
+        }
     }
     for name in ["memory", "ephemeral-storage"] {
         small::fraction(&spec.field("overhead").entry(name), found);

@@ -2,6 +2,7 @@
 
 use super::Warnings;
 use super::volume;
+use crate::default::gated::drops_max_unavailable;
 use crate::json::At;
 use quorate_resources::Object;
 
@@ -17,6 +18,13 @@ pub(super) fn workload(object: &Object, found: &mut Warnings) {
 fn stateful_set(spec: &At<'_>, found: &mut Warnings) {
     for claim in spec.field("volumeClaimTemplates").items() {
         volume::claim(&claim.holding(&claim.value["spec"]), found);
+    }
+    let most = spec.field("updateStrategy").field("rollingUpdate").field("maxUnavailable");
+    if most.is_set() && drops_max_unavailable(most.value) {
+        found.push(format!(
+            "{}: accepted without effect: use a number from 1, or 1% to 100%",
+            most.path
+        ));
     }
     let limit = spec.field("revisionHistoryLimit");
     if limit.integer().is_some_and(i64::is_negative) {

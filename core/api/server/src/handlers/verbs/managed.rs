@@ -10,15 +10,11 @@ use serde_json::{Map, Value};
 /// Fields of the spec that Kubernetes sets or drops only after it has recorded the owners, by kind. Other defaults
 /// belong to the writer.
 const OWNED_AS_SENT: &[(&str, &[&str])] = &[
-    ("CSIDriver", &["nodeAllocatableUpdatePeriodSeconds"]),
     ("Lease", &["preferredHolder", "strategy"]),
     ("Namespace", &["finalizers"]),
     ("PersistentVolumeClaim", &["dataSource", "dataSourceRef"]),
     ("Service", &["clusterIPs", "ipFamilies", "ipFamilyPolicy"]),
 ];
-
-/// The same for the fields of containers.
-const OF_CONTAINERS: &[&str] = &["restartPolicy", "restartPolicyRules"];
 
 /// The manager of the written fields.
 pub(super) fn manager(cx: &Context<'_>, part: &str) -> Manager {
@@ -100,20 +96,11 @@ fn as_sent(info: &KindInfo, after: &mut Object, sent: &Object) {
     canonicalize(after);
 }
 
-/// An empty list that is stored as null has an owner all the same, and so have [`OF_CONTAINERS`].
+/// An empty list that is stored as null has an owner all the same.
 fn restore_dropped(after: &mut Map<String, Value>, sent: &Map<String, Value>) {
     for (name, value) in after {
         match (value, sent.get(name)) {
             (Value::Object(after), Some(Value::Object(sent))) => restore_dropped(after, sent),
-            (Value::Array(after), Some(Value::Array(sent)))
-                if name == "containers" || name == "initContainers" =>
-            {
-                for (after, sent) in after.iter_mut().filter_map(Value::as_object_mut).zip(sent) {
-                    for field in OF_CONTAINERS.iter().filter(|field| !sent[**field].is_null()) {
-                        after.entry(*field).or_insert_with(|| sent[*field].clone());
-                    }
-                }
-            }
             (value, Some(list)) if value.is_null() && list.is_array() => value.clone_from(list),
             _ => {}
         }
