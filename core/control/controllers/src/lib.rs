@@ -153,8 +153,8 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
 }
 
 /// The admission plugins for the built-in kinds, in the order in which they run. They settle
-/// the service accounts and runtime classes of pods, set the priorities of pods and default
-/// classes, apply the rules for claims and volumes, keep the state of Deployments that scale to zero,
+/// the service accounts and runtime classes of pods, give pods the zones of their nodes, set the priorities of pods
+/// and default classes, apply the rules for claims and volumes, keep the state of Deployments that scale to zero,
 /// set default requests and limits and check their bounds, and enforce the quotas of namespaces.
 /// [`DefaultTolerationSeconds`] is not among them, because it depends on the options of the controllers.
 #[must_use]
@@ -162,6 +162,7 @@ pub fn admission() -> Vec<Arc<dyn Admission>> {
     vec![
         Arc::new(serviceaccount::ServiceAccountAdmission::default()),
         Arc::new(node::MirrorPods),
+        Arc::new(node::PodTopologyLabels),
         Arc::new(runtimeclass::PodRuntimeClass),
         Arc::new(Priorities),
         Arc::new(DefaultStorageClass),

@@ -25,8 +25,7 @@ pub(crate) async fn list_with(
 ) -> Result<Vec<Object>, Error> {
     let Some(info) = objects.registry().kind(&kind) else { return Ok(Vec::new()) };
     let found = objects.read_local(info, KeyRange::prefix(info.storage_prefix())).await?;
-    let lacks_text = |json: &[u8]| str::from_utf8(json).is_ok_and(|json| !json.contains(text));
-    found.kvs.iter().filter(|kv| !lacks_text(&kv.value)).map(decode_stored).collect()
+    found.kvs.iter().filter(|kv| !lacks_text(&kv.value, text)).map(decode_stored).collect()
 }
 
 /// An object, if it exists and its kind is registered. Unless it is `optional`, a linearizable read checks again
@@ -47,4 +46,26 @@ pub(crate) async fn get(
         found.kvs.first().map(|kv| decode_unmanaged(kv, Excerpt::Whole)).transpose()
     };
     objects.read_once(&format!("{key} {optional}"), read).await
+}
+
+/// The metadata of an object, if the local member has it and its JSON contains this text. It is read once for all
+/// objects that are prepared together.
+pub(crate) async fn metadata_with(
+    objects: &Objects,
+    kind: &GroupKind,
+    key: &ObjectKey,
+    text: &str,
+) -> Result<Arc<Option<Object>>, Error> {
+    let Some(info) = objects.registry().kind(kind) else { return Ok(Arc::new(None)) };
+    let key = info.storage_key(key);
+    let read = async {
+        let found = objects.read_local(info, KeyRange::Key(key.clone().into())).await?;
+        let found = found.kvs.first().filter(|kv| !lacks_text(&kv.value, text));
+        found.map(|kv| decode_unmanaged(kv, Excerpt::Nothing)).transpose()
+    };
+    objects.read_once(&format!("{key} with {text}"), read).await
+}
+
+fn lacks_text(json: &[u8], text: &str) -> bool {
+    str::from_utf8(json).is_ok_and(|json| !json.contains(text))
 }

@@ -4,10 +4,12 @@
 //! and scaling down to the highest number of replicas that was proposed within it. A policy allows a number
 //! or a percentage of pods per period.
 
-use super::replicas::rounded;
+use super::grouped::float;
+use super::replicas::{Tolerance, rounded};
 use crate::objects::seconds::seconds;
 use quorate_kinds::{HPAScalingPolicy, HPAScalingRules, HorizontalPodAutoscalerBehavior};
 use quorate_seams::Monotonic;
+use quorate_types::Quantity;
 use std::time::Duration;
 
 /// The default stabilization window for scaling down, in seconds.
@@ -63,6 +65,19 @@ impl Rules {
     fn memory(&self) -> Duration {
         let periods = self.policies.iter().map(|policy| seconds(policy.period_seconds));
         periods.chain([self.window]).max().unwrap_or_default()
+    }
+}
+
+/// The tolerance that an autoscaler has in each direction.
+pub(super) fn tolerance(behavior: Option<&HorizontalPodAutoscalerBehavior>) -> Tolerance {
+    let given = |rules: Option<&HPAScalingRules>| {
+        rules?.tolerance.as_ref()?.0.parse::<Quantity>().ok().map(float)
+    };
+    let down = given(behavior.and_then(|behavior| behavior.scale_down.as_ref()));
+    let up = given(behavior.and_then(|behavior| behavior.scale_up.as_ref()));
+    Tolerance {
+        down: down.unwrap_or(Tolerance::DEFAULT.down),
+        up: up.unwrap_or(Tolerance::DEFAULT.up),
     }
 }
 

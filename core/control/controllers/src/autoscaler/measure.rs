@@ -2,7 +2,7 @@
 
 use super::grouped::{by_amount, by_request, float, group, quantity};
 use super::metrics::{Metrics, PodSample};
-use super::replicas::{self, Groups, Load, Proposal};
+use super::replicas::{self, Groups, Load, Proposal, Tolerance};
 use quorate_kinds::{MetricSpec, MetricTarget, Pod, QuantityText};
 use quorate_reconcile::Snapshot;
 use quorate_resources::Typed;
@@ -22,6 +22,7 @@ pub(super) struct ScaleTarget<'a> {
     pub(super) pods: &'a [Typed<Pod>],
     pub(super) current: i32,
     pub(super) now: i64,
+    pub(super) tolerance: Tolerance,
 }
 
 /// The proposed number of replicas, and the metric's entry in the status.
@@ -131,7 +132,8 @@ impl ScaleTarget<'_> {
             None => by_amount(self.pods, samples, parsed(target.average_value.as_ref())?),
         };
         let none = "did not receive metrics for targeted pods (pods might be unready)";
-        let proposal = replicas::by_pods(self.current, &load, &groups).ok_or(none)?;
+        let proposal =
+            replicas::by_pods(self.current, &load, &groups, self.tolerance).ok_or(none)?;
         let mut current = json!({ "averageValue": average(&load, &groups).to_string() });
         if let Some(percent) = target.average_utilization {
             let share = proposal.ratio * f64::from(percent);
@@ -144,7 +146,8 @@ impl ScaleTarget<'_> {
     fn whole(&self, value: Quantity, target: &MetricTarget) -> Result<MetricValues, MetricFailure> {
         if target.average_value.is_some() {
             let each = parsed(target.average_value.as_ref())?;
-            let proposal = replicas::by_share(self.current, float(value), float(each));
+            let proposal =
+                replicas::by_share(self.current, float(value), float(each), self.tolerance);
             let average = quantity(float(value) / f64::from(self.current.max(1)));
             let current = json!({ "averageValue": average.to_string() });
             return Ok(MetricValues { proposal, current });
@@ -152,7 +155,8 @@ impl ScaleTarget<'_> {
         let wanted = float(parsed(target.value.as_ref())?);
         let ready =
             self.pods.iter().filter(|pod| crate::objects::pods::says_ready(&pod.object)).count();
-        let proposal = replicas::by_value(self.current, ready, float(value), wanted);
+        let proposal =
+            replicas::by_value(self.current, ready, float(value), wanted, self.tolerance);
         Ok(MetricValues { proposal, current: json!({ "value": value.to_string() }) })
     }
 }

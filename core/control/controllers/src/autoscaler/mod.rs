@@ -197,6 +197,7 @@ impl Autoscalers {
             pods: &target.pods,
             current: target.current,
             now: cx.now().as_secs(),
+            tolerance: behavior::tolerance(scaler.spec.behavior.as_ref()),
         };
         let (mut found, mut failed) = (Vec::<Measured>::new(), None::<(&str, MetricFailure)>);
         for metric in scaler.spec.metrics.iter().flatten() {

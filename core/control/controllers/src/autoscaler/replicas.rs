@@ -6,8 +6,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How far the ratio may deviate from 1 before the number of replicas changes.
-const TOLERANCE: f64 = 0.1;
+/// How far the ratio may fall below 1, and rise above it, before the number of replicas changes.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Tolerance {
+    pub(super) down: f64,
+    pub(super) up: f64,
+}
+
+impl Tolerance {
+    pub(super) const DEFAULT: Self = Self { down: 0.1, up: 0.1 };
+
+    fn covers(self, ratio: f64) -> bool {
+        (1.0 - self.down..=1.0 + self.up).contains(&ratio)
+    }
+}
 
 /// The pods, grouped by whether their metric is used.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,7 +52,12 @@ pub(super) struct Load {
 }
 
 /// The number of replicas for per-pod metrics. `None` if no ready pod has a value.
-pub(super) fn by_pods(current: i32, load: &Load, groups: &Groups) -> Option<Proposal> {
+pub(super) fn by_pods(
+    current: i32,
+    load: &Load,
+    groups: &Groups,
+    tolerance: Tolerance,
+) -> Option<Proposal> {
     let mut used: BTreeMap<&str, f64> = groups
         .ready
         .iter()
@@ -50,7 +67,7 @@ pub(super) fn by_pods(current: i32, load: &Load, groups: &Groups) -> Option<Prop
     let grows = ratio > 1.0;
     let unready = grows && !groups.unready.is_empty();
     if !unready && groups.missing.is_empty() {
-        let replicas = if within(ratio, TOLERANCE) { current } else { ceil(ratio, used.len()) };
+        let replicas = if tolerance.covers(ratio) { current } else { ceil(ratio, used.len()) };
         return Some(Proposal { replicas, ratio });
     }
     for name in &groups.missing {
@@ -61,10 +78,10 @@ pub(super) fn by_pods(current: i32, load: &Load, groups: &Groups) -> Option<Prop
         used.extend(groups.unready.iter().map(|name| (name.as_str(), 0.0)));
     }
     let cautious = self::ratio(&used, load)?;
-    let turned = (cautious > 1.0) != grows && !within(cautious, 0.0);
+    let turned = if grows { cautious < 1.0 } else { cautious > 1.0 };
     let replicas = ceil(cautious, used.len());
     let contrary = if cautious < 1.0 { replicas > current } else { replicas < current };
-    let stays = within(cautious, TOLERANCE) || turned || contrary;
+    let stays = tolerance.covers(cautious) || turned || contrary;
     Some(Proposal { replicas: if stays { current } else { replicas }, ratio })
 }
 
@@ -78,25 +95,32 @@ fn ratio(used: &BTreeMap<&str, f64>, load: &Load) -> Option<f64> {
 /// The number of replicas for a metric with one value, compared with its target. Without ready
 /// replicas there is no number to multiply and no tolerance: the ratio itself is the result, as in
 /// Kubernetes.
-pub(super) fn by_value(current: i32, ready: usize, value: f64, wanted: f64) -> Proposal {
+pub(super) fn by_value(
+    current: i32,
+    ready: usize,
+    value: f64,
+    wanted: f64,
+    tolerance: Tolerance,
+) -> Proposal {
     let ratio = value / wanted;
     let replicas = match current {
         0 => ceil(ratio, 1),
-        _ if within(ratio, TOLERANCE) => current,
+        _ if tolerance.covers(ratio) => current,
         _ => ceil(ratio, ready),
     };
     Proposal { replicas, ratio }
 }
 
 /// The number of replicas for a metric whose value is divided among them.
-pub(super) fn by_share(current: i32, total: f64, wanted_each: f64) -> Proposal {
+pub(super) fn by_share(
+    current: i32,
+    total: f64,
+    wanted_each: f64,
+    tolerance: Tolerance,
+) -> Proposal {
     let ratio = total / (wanted_each * f64::from(current.max(1)));
-    let stays = current != 0 && within(ratio, TOLERANCE);
+    let stays = current != 0 && tolerance.covers(ratio);
     Proposal { replicas: if stays { current } else { ceil(total / wanted_each, 1) }, ratio }
-}
-
-fn within(ratio: f64, margin: f64) -> bool {
-    (1.0 - ratio).abs() <= margin
 }
 
 /// The product, rounded up.

@@ -1,4 +1,4 @@
-use super::replicas::{Groups, Load, Proposal, by_pods, by_share, by_value};
+use super::replicas::{Groups, Load, Proposal, Tolerance, by_pods, by_share, by_value};
 use super::*;
 use crate::testing::{
     World, at, autoscaler_of, deployment, find, is_false, pods, serving, with_pod_field, with_spec,
@@ -18,7 +18,7 @@ fn propose(current: i32, used: f64, ready: &str, unready: &str, missing: &str) -
     let used = each(&format!("ab{ready}"), used);
     let load = Load { used, wanted: each("abcd", 0.5), full: each("abcd", 1.0) };
     let groups = Groups { ready: set(ready), unready: set(unready), missing: set(missing) };
-    by_pods(current, &load, &groups)
+    by_pods(current, &load, &groups, Tolerance::DEFAULT)
 }
 
 #[test]
@@ -38,10 +38,10 @@ fn replicas_follow_the_usage_ratio_and_missing_metrics_dampen_it() {
         assert_eq!(found.replicas, expected, "{what}: {found:?}");
     }
     assert_eq!(propose(1, 1.0, "", "a", ""), None, "no figure counts");
-    assert_eq!(by_value(3, 3, 200.0, 100.0).replicas, 6);
-    assert_eq!(by_value(3, 3, 105.0, 100.0).replicas, 3);
-    assert_eq!(by_share(3, 100.0, 20.0).replicas, 5);
-    assert_eq!(by_share(5, 104.0, 20.0).replicas, 5);
+    assert_eq!(by_value(3, 3, 200.0, 100.0, Tolerance::DEFAULT).replicas, 6);
+    assert_eq!(by_value(3, 3, 105.0, 100.0, Tolerance::DEFAULT).replicas, 3);
+    assert_eq!(by_share(3, 100.0, 20.0, Tolerance::DEFAULT).replicas, 5);
+    assert_eq!(by_share(5, 104.0, 20.0, Tolerance::DEFAULT).replicas, 5);
 }
 
 #[test]
@@ -49,9 +49,13 @@ fn zero_load_scales_to_zero_and_any_load_to_at_least_one() {
     for (current, amount, expected) in
         [(2, 0.0, 0), (0, 0.0, 0), (0, 20.0, 1), (0, 1.0, 1), (0, 50.0, 3)]
     {
-        assert_eq!(by_share(current, amount, 20.0).replicas, expected, "{current}, {amount}");
+        assert_eq!(
+            by_share(current, amount, 20.0, Tolerance::DEFAULT).replicas,
+            expected,
+            "{current}, {amount}"
+        );
         let ready = usize::try_from(current).unwrap();
-        let one = by_value(current, ready, amount, 20.0);
+        let one = by_value(current, ready, amount, 20.0, Tolerance::DEFAULT);
         assert_eq!(one.replicas, expected, "{current}, {amount}");
     }
 }
@@ -97,6 +101,24 @@ fn scale_up_is_immediate_and_scale_down_is_stabilized_for_five_minutes() {
     assert_eq!(step(12, 3, 30), 12, "100 were wanted lately");
     assert_eq!(step(12, 3, 310), 12, "300 seconds ago it was still so");
     assert_eq!(step(12, 3, 330), 3, "now nobody wants them any more");
+}
+
+#[test]
+fn each_direction_has_its_own_tolerance() {
+    let own = json!({ "scaleUp": { "tolerance": "20m" }, "scaleDown": { "tolerance": "500m" } });
+    let only_up = json!({ "scaleUp": { "tolerance": "0" } });
+    for (rules, total, expected) in [
+        (&own, 101.0, 10),
+        (&own, 105.0, 11),
+        (&own, 60.0, 10),
+        (&own, 40.0, 4),
+        (&only_up, 101.0, 11),
+        (&only_up, 95.0, 10),
+        (&only_up, 80.0, 8),
+    ] {
+        let tolerance = behavior::tolerance(Some(&behaviour(rules.clone())));
+        assert_eq!(by_share(10, total, 10.0, tolerance).replicas, expected, "{rules}, {total}");
+    }
 }
 
 #[test]

@@ -92,11 +92,12 @@ pub(super) fn status(facts: &StatusInput, before: Option<&Value>, now: &str) -> 
         ("readyReplicas", facts.ready),
         ("availableReplicas", available),
         ("unavailableReplicas", (wanted - available).max(0)),
-        ("terminatingReplicas", facts.terminating),
         ("collisionCount", facts.collisions),
     ];
     let counts = counts.map(|(field, count)| (field, count.min(i32::MAX.into())));
     edit::set_counts(&mut status, counts, facts.generation);
+    // Zero is stated: clients take a missing count for one that the controller does not keep.
+    status["terminatingReplicas"] = facts.terminating.min(i32::MAX.into()).into();
     let old = before.and_then(|before| before.get("conditions")).and_then(Value::as_array);
     let is_own =
         |one: &Value| [AVAILABLE, PROGRESSING, FAILURE].iter().any(|it| one["type"] == *it);

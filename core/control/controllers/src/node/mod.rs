@@ -23,12 +23,14 @@ mod mirror_pods;
 mod stale_disruption;
 mod taint_eviction;
 mod taints;
+mod topology_labels;
 
 pub use default_tolerations::DefaultTolerationSeconds;
 pub(crate) use mirror_pods::MirrorPods;
 pub(crate) use stale_disruption::StaleDisruptions;
 pub(crate) use taint_eviction::TaintEvictions;
 pub(crate) use taints::{OUT_OF_SERVICE, is_out_of_service};
+pub(crate) use topology_labels::PodTopologyLabels;
 
 use crate::objects::{edit, nodes, pods};
 use health::{Health, NodeHealth};

@@ -175,8 +175,7 @@ impl ReplicaSets {
             fully_labeled: pods.labeled + done.created,
             ready: pods.ready,
             available,
-            // Objects of other kinds have no such field.
-            terminating: if set.kind == "ReplicaSet" { pods.terminating } else { 0 },
+            terminating: (set.kind == "ReplicaSet").then_some(pods.terminating),
         };
         let mut status = status::status(counts, set.metadata.generation);
         let before = set.body.get("status");

@@ -15,19 +15,23 @@ pub(super) struct Counts {
     pub(super) fully_labeled: usize,
     pub(super) ready: usize,
     pub(super) available: usize,
-    pub(super) terminating: usize,
+    /// `None` for kinds whose status has no such field.
+    pub(super) terminating: Option<usize>,
 }
 
-/// The status as JSON. As in Kubernetes, counts of zero are left out, except `replicas`.
+/// The status as JSON. As in Kubernetes, counts of zero are left out, except `replicas` and
+/// `terminatingReplicas`.
 pub(super) fn status(counts: Counts, generation: Option<i64>) -> Value {
     let mut status = json!({ "replicas": counts.replicas });
     let optional = [
         ("fullyLabeledReplicas", counts.fully_labeled),
         ("readyReplicas", counts.ready),
         ("availableReplicas", counts.available),
-        ("terminatingReplicas", counts.terminating),
     ];
     edit::set_counts(&mut status, optional, generation);
+    if let Some(terminating) = counts.terminating {
+        status["terminatingReplicas"] = terminating.into();
+    }
     status
 }
 

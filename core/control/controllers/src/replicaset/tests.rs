@@ -136,7 +136,9 @@ async fn a_set_makes_its_pods_in_one_transaction() {
     let revisions: BTreeSet<_> = pods.iter().map(|pod| pod.metadata.resource_version).collect();
     assert_eq!(revisions.len(), 1, "one revision for all");
     assert!(pods.iter().all(|pod| pod.metadata.controller().is_some_and(|c| c.name == "web")));
-    world.status_when("apps/ReplicaSet", "web", |status| status["replicas"] == 5).await;
+    let is_counted =
+        |status: &serde_json::Value| status["replicas"] == 5 && status["terminatingReplicas"] == 0;
+    world.status_when("apps/ReplicaSet", "web", is_counted).await;
     assert!(world.revision().0 <= before.0 + 3, "created, pods with status, and at most one more");
     running.stop().await;
 }
