@@ -1,4 +1,4 @@
-//! The Common Expression Language (CEL) as Kubernetes 1.34 has it, with its libraries and its model of cost.
+//! The Common Expression Language (CEL) as Kubernetes 1.36 has it, with its libraries and its model of cost.
 //!
 //! An expression is parsed into a [`Program`], and usually checked against the types of its variables. A [`Schema`]
 //! gives those types, the sizes from which the cost is estimated, and the values themselves.

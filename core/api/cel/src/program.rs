@@ -85,8 +85,7 @@ pub struct Program {
 
 impl Program {
     /// Parses an expression without checking its types, as for one that is stored already. Unlike
-    /// [`Environment::compile`], this allows the functions on lists that Kubernetes 1.34 evaluates, but does not yet
-    /// accept in new expressions.
+    /// [`Environment::compile`], this allows the functions that only earlier versions of Quorate had.
     ///
     /// # Errors
     /// A mistake in its syntax.

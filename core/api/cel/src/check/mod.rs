@@ -203,8 +203,14 @@ impl Checker<'_> {
             }
             Macro::OptMap => body.ty.clone().optional(),
             Macro::OptFlatMap => self.present(body).optional(),
-            // Like the other functions that only stored expressions may use.
-            Macro::SortBy => self.undeclared(at, "sortBy"),
+            Macro::SortBy => {
+                let keys = [Type::list(body.ty.clone())];
+                if library::overloads("sort").iter().any(|it| self.apply(it, &keys).is_some()) {
+                    Type::list(first)
+                } else {
+                    self.report(at, format!("cannot sort by keys of type '{}'", body.ty))
+                }
+            }
         }
     }
 

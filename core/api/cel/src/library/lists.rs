@@ -23,11 +23,6 @@ pub(super) const TABLE: Table = &[
     ("sets::equivalent(list<A>, list<A>) -> bool", Cost::Pairs(2),
         |a| Ok((covers(&a[0], &a[1])? && covers(&a[1], &a[0])?).into())),
     ("sets::intersects(list<A>, list<A>) -> bool", Cost::Pairs(1), intersects),
-];
-
-/// The functions that Kubernetes 1.34 evaluates, but accepts in new expressions only from the next version on.
-#[rustfmt::skip]
-pub(super) const STORED_ONLY: Table = &[
     ("list<A>.distinct() -> list<A>", Cost::Pairs(2), distinct),
     ("list<A>.flatten() -> list<dyn>; list<A>.flatten(int) -> list<dyn>", Cost::Search, flatten),
     ("list<A>.reverse() -> list<A>", Cost::Search, |a| Ok(Value::list(a[0].items()?.iter().rev().cloned().collect()))),

@@ -54,10 +54,7 @@ const TABLES: &[Table] = &[
 
 static FUNCTIONS: LazyLock<BTreeMap<String, Vec<Overload>>> = LazyLock::new(|| {
     let mut functions = BTreeMap::<String, Vec<Overload>>::new();
-    let tables = TABLES
-        .iter()
-        .map(|table| (*table, false))
-        .chain([(lists::STORED_ONLY, true), (legacy::TABLE, true)]);
+    let tables = TABLES.iter().map(|table| (*table, false)).chain([(legacy::TABLE, true)]);
     for (table, is_stored_only) in tables {
         for (signatures, cost, run) in table {
             for signature in signatures.split("; ") {

@@ -129,7 +129,7 @@ fn items_are_correlated_by_their_keys_and_unchanged_values_are_ratcheted() {
 
 #[test]
 fn stored_rules_that_would_now_be_refused_are_still_evaluated() {
-    for rule in ["self.size == 3.0", "self.size in [3, 'a']", "[2, 1, self.size].sort()[2] == 3"] {
+    for rule in ["self.size == 3.0", "self.size in [3, 'a']", "max([2, 1, self.size]) == 3"] {
         let rules = json!([{ "rule": rule, "message": "no" }]);
         assert_eq!(malformed(&schema(rules.clone()), "root").len(), 1, "{rule}");
         assert_eq!(violations(rules.clone(), json!({ "size": 3 }), None), [""; 0], "{rule}");
