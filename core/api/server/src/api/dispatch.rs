@@ -2,7 +2,7 @@
 
 use super::{Api, Inner};
 use crate::handlers::endpoints::health::health;
-use crate::handlers::endpoints::{components, key_value, logs, node_proxy, paths, usage};
+use crate::handlers::endpoints::{components, key_value, logs, node_proxy, paths, statusz, usage};
 use crate::handlers::{Call, admission, verbs};
 use crate::protocol::flow_control::offload;
 use crate::protocol::media;
@@ -36,8 +36,11 @@ impl Api {
             return Box::pin(access::sign(call, &call.caller, || call.object())).await;
         }
         match route {
-            Route::Nothing if self.is_root(call) => {
+            Route::Nothing if self.reads_own(call, "/") => {
                 Ok(reply::value(200, &discovery::root(served.registry()), call.accepted.encoding))
+            }
+            Route::Nothing if self.reads_own(call, "/statusz") => {
+                Ok(statusz::statusz(served, call))
             }
             Route::Bindings(namespace) => Box::pin(verbs::bindings(served, call, &namespace)).await,
             Route::Objects(target) if target.is_pod_log() => {
@@ -84,10 +87,10 @@ impl Api {
         }
     }
 
-    /// Whether a request reads `/`, and the application does not serve that itself.
-    fn is_root(&self, call: &Call) -> bool {
-        let is_taken = || self.inner.providers.paths.iter().any(|paths| paths.contains("/"));
-        call.path == "/" && call.method == Method::GET && !is_taken()
+    /// Whether a request reads this path, and the application does not serve that itself.
+    fn reads_own(&self, call: &Call, path: &str) -> bool {
+        let is_taken = || self.inner.providers.paths.iter().any(|paths| paths.contains(path));
+        call.path == path && call.method == Method::GET && !is_taken()
     }
 
     /// Handles a request with a large body on the threads for long work: decoding and validation cost far more time

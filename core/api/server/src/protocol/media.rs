@@ -33,6 +33,8 @@ pub(crate) enum Form {
     Groups(&'static str),
     /// The OpenAPI v2 document in protobuf format. Other responses are sent in the default format.
     Document,
+    /// Plain text for people. Only `/statusz` has it.
+    Text,
 }
 
 /// The supported presentation and encoding that the client prefers.
@@ -54,6 +56,17 @@ pub(crate) fn accepted(headers: &HeaderMap) -> Option<Accepted> {
     // Objects are stored as JSON.
     let chosen = clauses().min_by_key(|one| one.encoding == Encoding::Protobuf)?;
     Some(Accepted { needs_table: clauses().all(|one| one.needs_table), ..chosen })
+}
+
+/// Parses the `Accept` header for `/statusz`, which is text unless the client names its kind.
+pub(crate) fn accepted_as_status(headers: &HeaderMap) -> Accepted {
+    const KIND: [(&str, &str); 3] = [("as", "Statusz"), ("g", "config.k8s.io"), ("v", "v1beta1")];
+    let text = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let structured = text.split(',').map(split).find_map(|(kind, parameters)| {
+        if KIND.iter().all(|pair| parameters.contains(pair)) { clause(kind) } else { None }
+    });
+    let structured = structured.filter(|accepted| accepted.encoding != Encoding::Protobuf);
+    structured.unwrap_or(Accepted { form: Form::Text, ..Accepted::default() })
 }
 
 fn clause(text: &str) -> Option<Accepted> {

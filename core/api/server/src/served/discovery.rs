@@ -173,7 +173,8 @@ fn parts(info: &KindInfo, group: &str, version: &str) -> Vec<Part> {
 
 /// `/`: the paths of the API.
 pub(crate) fn root(registry: &Registry) -> Value {
-    let fixed = "/api /apis /healthz /livez /metrics /openapi/v2 /openapi/v3 /readyz /version";
+    let fixed =
+        "/api /apis /healthz /livez /metrics /openapi/v2 /openapi/v3 /readyz /statusz /version";
     let mut paths: BTreeSet<String> = fixed.split(' ').map(str::to_owned).collect();
     for (group, version) in table(registry).into_keys() {
         let prefix = if group.is_empty() { "/api".to_owned() } else { format!("/apis/{group}") };

@@ -16,8 +16,10 @@ use quorate_resources::custom::definition_kind;
 use quorate_resources::derived::{DefinedKinds, Followed};
 use quorate_resources::schema::{Schema, Schemas};
 use quorate_resources::{Error, KindInfo, ObjectKey, Objects, Registry};
+use quorate_seams::{Monotonic, WallTime};
 use quorate_store::{KeyRange, WatchRequest};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 /// Kinds, schemas and documents at one moment. Cloning is cheap.
 #[derive(Clone, Debug)]
@@ -44,6 +46,7 @@ struct Lasting {
     cache: Option<Arc<Cache>>,
     watch_cache: WatchCache,
     watch_index: WatchIndex,
+    started: (WallTime, Monotonic),
 }
 
 impl Served {
@@ -51,6 +54,7 @@ impl Served {
     pub(crate) fn new(base: &Objects, cache: Option<Arc<Cache>>) -> Self {
         let kinds = DefinedKinds::new(Arc::clone(base.registry()));
         let range = base.key_range(&definition_kind(), None).ok();
+        let clock = &base.seams().clock;
         let lasting = Lasting {
             base: base.clone(),
             definitions: range.map(|range| Followed::new(range, kinds.clone())),
@@ -59,6 +63,7 @@ impl Served {
             cache,
             watch_cache: WatchCache::default(),
             watch_index: WatchIndex::default(),
+            started: (clock.wall(), clock.now()),
         };
         Self::with(Arc::new(lasting), Arc::new(kinds))
     }
@@ -103,6 +108,12 @@ impl Served {
 
     pub(crate) fn registry(&self) -> &Registry {
         self.0.objects.registry()
+    }
+
+    /// When the server started, and how long ago that was.
+    pub(crate) fn uptime(&self) -> (WallTime, Duration) {
+        let (wall, monotonic) = self.0.lasting.started;
+        (wall, self.0.objects.seams().clock.now() - monotonic)
     }
 
     /// Whether the definition of a kind is being deleted.

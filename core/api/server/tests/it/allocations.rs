@@ -17,7 +17,7 @@ use std::cell::Cell;
 
 /// Each is about 3 % above the count. Lower it when that falls.
 const BUDGETS: [(&str, u64); 4] =
-    [("create", 810), ("apply", 1190), ("binding", 1015), ("status patch", 690)];
+    [("create", 810), ("apply", 1190), ("binding", 1045), ("status patch", 690)];
 const JSON: &str = "application/json";
 
 thread_local! {

@@ -1,4 +1,4 @@
-//! Health checks of a server whose store fails.
+//! What a server tells of its own state.
 
 use crate::client::Client;
 use crate::world::listen;
@@ -38,5 +38,22 @@ async fn a_server_is_alive_until_its_store_needs_a_restart() {
         for (path, code) in [("/livez", livez), ("/readyz", 500)] {
             assert_eq!(Client::to(server.address()).await.get(path).await.0, code, "{path}");
         }
+    }
+}
+
+#[tokio::test]
+async fn statusz_is_text_unless_the_client_names_its_kind() {
+    let (_world, mut client) = Client::with_world().await;
+    for accept in ["text/plain", "application/json, */*"] {
+        let (code, text) = client.ask("GET", "/statusz", &[("accept", accept)], "").await;
+        assert_eq!(code, 200, "{text}");
+        assert!(text.as_str().unwrap().contains("\nEmulation version: 1.36\n"), "{text}");
+    }
+    let accept = "application/json;v=v1beta1;g=config.k8s.io;as=Statusz";
+    let (_, status) = client.ask("GET", "/statusz", &[("accept", accept)], "").await;
+    assert_eq!(status["kind"], "Statusz", "{status}");
+    assert!(status["uptimeSeconds"].is_u64() && status["startTime"].is_string(), "{status}");
+    for path in status["paths"].as_array().unwrap() {
+        assert_eq!(client.get(path.as_str().unwrap()).await.0, 200, "{path}");
     }
 }

@@ -6,4 +6,5 @@ pub(crate) mod key_value;
 pub(crate) mod logs;
 pub(crate) mod node_proxy;
 pub(crate) mod paths;
+pub(crate) mod statusz;
 pub(crate) mod usage;

@@ -2,6 +2,9 @@
 //!
 //! Clients written in Go send zeros for fields that would be missing in JSON. These are dropped, except in optional
 //! fields, where they matter, as in `replicas: 0` and `storageClassName: ""`.
+//!
+//! A field of a later release has no name here. It becomes a field such as `#45`, and so draws the warning or the refusal
+//! of any unknown field.
 
 use super::ProtobufError;
 use super::wire::{Content, Fields};
@@ -34,8 +37,14 @@ fn read(
         return Err(ProtobufError::Depth);
     }
     let mut wire = Fields::new(message.name, bytes);
+    let mut unknown = None;
     while let Some((number, content)) = wire.next()? {
-        let Some(field) = message.numbered(number) else { continue };
+        let Some(field) = message.numbered(number) else {
+            if !matches!(content, Content::Varint(0) | Content::Bytes([])) {
+                unknown = Some(number);
+            }
+            continue;
+        };
         let fault = || ProtobufError::Field {
             message: message.name.to_owned(),
             field: field.name.to_owned(),
@@ -62,6 +71,10 @@ fn read(
             }
             (Shape::Map, _) => return Err(fault()),
         }
+    }
+    // One for each message is enough, and bounds the memory.
+    if let Some(number) = unknown {
+        into.insert(format!("#{number}"), Value::Bool(true));
     }
     Ok(())
 }

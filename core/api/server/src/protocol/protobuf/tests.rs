@@ -37,6 +37,13 @@ fn a_message_becomes_the_json_that_it_stands_for() {
 }
 
 #[test]
+fn a_field_of_a_later_release_is_an_unknown_field_unless_it_is_zero() {
+    let read = |raw: &[u8]| object(&envelope("v1", "ConfigMap", raw)).unwrap();
+    assert_eq!(read(&field(15, b"new"))["#15"], true);
+    assert_eq!(read(&[field(15, b""), number(14, 0)].concat()), read(b""));
+}
+
+#[test]
 fn bad_bytes_are_refused_by_name() {
     assert_eq!(object(b"{}"), Err(ProtobufError::Prefix));
     let unknown = object(&envelope("example.com/v1", "Site", b"")).unwrap_err();

@@ -40,11 +40,16 @@ impl Head {
     pub(crate) fn parse(parts: &Parts) -> Result<Self, Failure> {
         let agent = parts.headers.get(USER_AGENT).and_then(|value| value.to_str().ok());
         let tag = parts.headers.get(IF_NONE_MATCH).and_then(|value| value.to_str().ok());
+        let accepted = if parts.uri.path() == "/statusz" {
+            media::accepted_as_status(&parts.headers)
+        } else {
+            media::accepted(&parts.headers).ok_or(Failure::NotAcceptable)?
+        };
         Ok(Self {
             cached: tag.and_then(|tag| u64::from_str_radix(tag.trim_matches('"'), 16).ok()),
             query: Query::parse(parts.uri.query().unwrap_or_default()),
             path: parts.uri.path().to_owned(),
-            accepted: media::accepted(&parts.headers).ok_or(Failure::NotAcceptable)?,
+            accepted,
             media_type: media::content_type(&parts.headers),
             user_agent: agent.unwrap_or_default().to_owned(),
             // A HEAD request is handled like GET; its response body is removed when it is sent.
