@@ -238,6 +238,25 @@ impl PodStreams for Idle {
 }
 
 #[tokio::test]
+async fn a_reader_of_everything_cannot_enter_a_pod() {
+    let cluster = Cluster::new().await;
+    cluster.create(pod("web", "a")).await;
+    let rules = json!([{ "verbs": ["get"], "apiGroups": ["*"], "resources": ["*"] }]);
+    let role = json!({ "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role",
+        "metadata": { "name": "reader", "namespace": "default" }, "rules": rules });
+    cluster.create(role).await;
+    let mut reading = binding(ACCOUNT);
+    reading["roleRef"] = json!({ "kind": "Role", "name": "reader" });
+    cluster.create(reading).await;
+    let reader = cluster.account(None).await;
+    let web = "/api/v1/namespaces/default/pods/web";
+    assert_eq!(cluster.get(&reader, web).await, 200);
+    for part in ["exec?command=sh&stdout=true", "attach?stdout=true", "portforward?ports=80"] {
+        assert_eq!(cluster.get(&reader, &format!("{web}/{part}")).await, 403, "{part}");
+    }
+}
+
+#[tokio::test]
 async fn upgraded_connections_end_with_their_token() {
     let cluster = Cluster::new().await;
     cluster.create(binding(ACCOUNT)).await;

@@ -89,8 +89,10 @@ export class Terminal {
       const { namespace, name } = this.#pod.metadata;
       // A refused WebSocket gives no reason. This request does, and asks to sign in again if the session has expired.
       await this.#app.api.user();
-      if (!(await this.#app.api.may({ verb: 'get', resource: 'pods', subresource: 'exec', namespace, name }))) {
-        return this.#say('You do not have permission to run commands in this pod: it requires get on pods/exec.');
+      for (const verb of ['get', 'create']) {
+        if (!(await this.#app.api.may({ verb, resource: 'pods', subresource: 'exec', namespace, name }))) {
+          return this.#say('You do not have permission to run commands in this pod: it requires get and create on pods/exec.');
+        }
       }
       const query = new URLSearchParams({ container, stdin: true, stdout: true, tty: true });
       for (const word of SHELL) query.append('command', word);
