@@ -29,7 +29,7 @@ impl Worker {
     /// from the same directory takes. Pods keep running.
     ///
     /// # Errors
-    /// As for [`Worker::stop`].
+    /// As for [`Worker::shutdown`].
     #[quorate_macros::boxed]
     pub async fn run_until_signal_or_new_address(self) -> Result<Option<IpAddr>, Error> {
         let mut signals = Signals::listen()?;
