@@ -5,7 +5,7 @@
 //! the leader may have been lost while the request was under way.
 
 use etcd_client::Error as WireError;
-use quorate_store::{AuthError, Certainty, Error};
+use quorate_store::{AuthError, Certainty, Error, Unavailability};
 use std::error::Error as _;
 use tonic::{Code, ConnectError, Status};
 
@@ -67,8 +67,10 @@ fn of_status(status: &Status) -> Refusal {
     Refusal::Other(match (auth, text) {
         (Some(refusal), _) => Error::Auth(refusal),
         (None, "mvcc: database space exceeded") => Error::NoSpace,
-        (None, "too many requests" | "corrupt cluster") => {
-            unavailable(whole.to_owned(), Certainty::DefinitelyNot)
+        (None, "too many requests") => Unavailability::TooManyRequests.error(),
+        (None, "corrupt cluster") => Unavailability::Corrupt.error(),
+        (None, "server stopped") => {
+            unavailable(Unavailability::Stopped.reason().to_owned(), Certainty::Unknown)
         }
         (None, text) if text.starts_with("request timed out") => Error::Timeout,
         _ => by_code(status),
@@ -123,6 +125,18 @@ mod tests {
             (Code::PermissionDenied, "etcdserver: permission denied", Certainty::DefinitelyNot),
         ] {
             assert_eq!(Error::from(refused(code, text)).certainty(), certainty, "{text}");
+        }
+    }
+
+    #[test]
+    fn an_unavailable_server_has_the_kind_that_a_member_would_give() {
+        for (text, kind, certainty) in [
+            ("too many requests", Unavailability::TooManyRequests, Certainty::DefinitelyNot),
+            ("corrupt cluster", Unavailability::Corrupt, Certainty::DefinitelyNot),
+            ("server stopped", Unavailability::Stopped, Certainty::Unknown),
+        ] {
+            let error = Error::from(refused(Code::Unavailable, &format!("etcdserver: {text}")));
+            assert_eq!((Unavailability::of(&error), error.certainty()), (Some(kind), certainty));
         }
     }
 
