@@ -10,9 +10,7 @@ use super::refusal::Refused;
 use crate::pod::runtime_class;
 use crate::pod::security::{Level, PodView, Policy, Standard};
 use crate::pod::view::{self, Container, ContainerList};
-use crate::{
-    Error, Excerpt, GroupKind, KindInfo, Object, ObjectKey, Operation, Revision, decode_excerpt,
-};
+use crate::{Error, Excerpt, GroupKind, KindInfo, ObjectKey, Operation, Revision, decode_excerpt};
 use quorate_seams::sync::RwLock;
 use quorate_store::{Consistency, RangeRequest};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -217,8 +215,8 @@ fn created<'c>(change: &'c PlannedChange<'_>) -> Option<&'c str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::DeleteOptions;
     use crate::tests::{self, objects_of};
+    use crate::{DeleteOptions, Object};
     use quorate_seams::Seams;
     use serde_json::{Value, json};
 
