@@ -3,7 +3,7 @@
 
 use super::Caller;
 use crate::protocol::response::Failure;
-use quorate_resources::pod::security::{PodView, Policy, Standard, invalid_labels};
+use quorate_resources::pod::security::{Level, PodView, Policy, Standard, invalid_labels};
 use quorate_resources::{Error, GroupKind, Object, PageRequest};
 use quorate_store::Consistency;
 use std::collections::BTreeMap;
@@ -32,13 +32,12 @@ pub(super) async fn review(
     }
     let policy = caller.objects.pod_security(namespace).await?;
     let audited = policy.audit.violation(&pod);
-    let warned = if new.kind == "Pod" && policy.enforce.implies(&policy.warn) {
+    let warned = match policy.warn.level {
         // A pod that violates a standard also violates stricter ones, and a rejected request needs no warning.
-        None
-    } else if policy.warn == policy.audit {
-        audited.clone()
-    } else {
-        policy.warn.violation(&pod)
+        level if new.kind == "Pod" && level <= policy.enforce.level => None,
+        // The rules are the same in all versions.
+        level if level == policy.audit.level => audited.clone(),
+        _ => policy.warn.violation(&pod),
     };
     if let Some(violation) = warned.filter(|_| !refuses(&policy, new, &pod)) {
         caller.warn(format!("would violate PodSecurity \"{}\": {violation}", policy.warn));
@@ -73,7 +72,8 @@ async fn namespace(caller: &Caller, new: &Object, old: Option<&Object>) -> Resul
         return Err(Error::Invalid { kind: new.group_kind(), key: new.key(), causes }.into());
     }
     let enforced = Policy::of(labels).enforce;
-    if before.is_some_and(|before| !Policy::of(before).enforce.implies(&enforced)) {
+    let stricter = before.is_some_and(|before| enforced.level > Policy::of(before).enforce.level);
+    if stricter && enforced.level > Level::Privileged {
         tell_of_pods(caller, &new.metadata.name, enforced).await?;
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! The rules of the baseline level. They forbid what is known to let a pod take over its node.
 
 use super::words::{Violation, containers, named, quoted, setters, values, violation, who};
-use super::{Level, PodView, Rule, Versions};
+use super::{Level, PodView, Rule};
 use crate::pod::view::{
     CommonSecurityContext, Container, ContainerPort, Named, SecurityContext, Volume,
 };
@@ -15,8 +15,7 @@ pub(super) const RULES: &[Rule] = &[
     rule(host_ports),
     rule(hosts_of_probes),
     rule(privileged),
-    Rule { versions: Versions::WithoutUserNamespaces, ..rule(proc_mount) },
-    Rule { versions: Versions::WithUserNamespaces, ..covered(proc_mount_with_host_users) },
+    rule(proc_mount),
     Rule { of_processes: true, ..rule(process) },
     rule(se_linux),
     covered(seccomp),
@@ -25,13 +24,7 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 const fn rule(broken_by: fn(&PodView<'_>) -> Option<Violation>) -> Rule {
-    Rule {
-        level: Level::Baseline,
-        covered: false,
-        of_processes: false,
-        versions: Versions::All,
-        broken_by,
-    }
+    Rule { level: Level::Baseline, covered: false, of_processes: false, broken_by }
 }
 
 const fn covered(broken_by: fn(&PodView<'_>) -> Option<Violation>) -> Rule {
@@ -190,11 +183,7 @@ fn privileged(pod: &PodView<'_>) -> Option<Violation> {
     violation("privileged", format!("{who} must not set securityContext.privileged=true"))
 }
 
-fn proc_mount_with_host_users(pod: &PodView<'_>) -> Option<Violation> {
-    if pod.has_own_users() { None } else { proc_mount(pod) }
-}
-
-pub(super) fn proc_mount(pod: &PodView<'_>) -> Option<Violation> {
+fn proc_mount(pod: &PodView<'_>) -> Option<Violation> {
     let who = who(pod, |container| unmasked(container.context).is_some())?;
     let mounts = pod.containers.iter().filter_map(|container| unmasked(container.context));
     let mounts = quoted(mounts.collect::<BTreeSet<_>>());

@@ -44,29 +44,7 @@ struct Rule {
     covered: bool,
     /// Whether the rule is about pods that run as processes, which a namespace can accept separately.
     of_processes: bool,
-    /// The versions that have it.
-    versions: Versions,
     broken_by: fn(&PodView<'_>) -> Option<Violation>,
-}
-
-/// The versions of the standards that have a rule. All older versions have the rules of v1.34.
-#[derive(Clone, Copy)]
-enum Versions {
-    All,
-    /// Up to v1.34.
-    WithoutUserNamespaces,
-    /// From v1.35 on, where a pod with `hostUsers: false` may do more.
-    WithUserNamespaces,
-}
-
-impl Versions {
-    fn contains(self, version: Version) -> bool {
-        match self {
-            Self::All => true,
-            Self::WithoutUserNamespaces => !version.knows_user_namespaces(),
-            Self::WithUserNamespaces => version.knows_user_namespaces(),
-        }
-    }
 }
 
 impl Standard {
@@ -74,9 +52,7 @@ impl Standard {
     #[must_use]
     pub fn violation(&self, pod: &PodView<'_>) -> Option<String> {
         let applies = |rule: &&Rule| {
-            rule.level <= self.level
-                && !(rule.covered && self.level == Level::Restricted)
-                && rule.versions.contains(self.version)
+            rule.level <= self.level && !(rule.covered && self.level == Level::Restricted)
         };
         let rules = baseline::RULES.iter().chain(restricted::RULES).filter(applies);
         let judge = |rule: &Rule| match rule.of_processes && self.unprivileged_processes {
@@ -85,15 +61,6 @@ impl Standard {
         };
         let found: Vec<String> = rules.filter_map(judge).map(|it| it.to_string()).collect();
         (!found.is_empty()).then(|| found.join(", "))
-    }
-
-    /// Whether every pod that conforms to this level and version also conforms to those of `other`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn implies(&self, other: &Self) -> bool {
-        let allows_more =
-            self.version.knows_user_namespaces() && !other.version.knows_user_namespaces();
-        other.level == Level::Privileged || (self.level >= other.level && !allows_more)
     }
 }
 

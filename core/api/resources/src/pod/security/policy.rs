@@ -55,8 +55,8 @@ impl fmt::Display for Level {
     }
 }
 
-/// The Kubernetes release whose rules apply. The rules are known up to v1.36, which later versions mean too.
-/// Versions before v1.34 have the rules of v1.34.
+/// The Kubernetes release whose rules apply. Here the rules of the latest release always apply, and
+/// the version only appears in messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Version {
@@ -68,11 +68,6 @@ pub enum Version {
 }
 
 impl Version {
-    /// Whether the rules allow more to a pod with `hostUsers: false`.
-    pub(super) fn knows_user_namespaces(self) -> bool {
-        matches!(self, Self::Latest | Self::Minor(35..))
-    }
-
     fn parse(text: &str) -> Option<Self> {
         match text.strip_prefix("v1.") {
             None => (text == "latest").then_some(Self::Latest),

@@ -2,30 +2,21 @@
 
 use super::baseline::{self, seccomp_type};
 use super::words::{Violation, named, quoted, setters, violation, who};
-use super::{Level, PodView, Rule, Versions};
+use super::{Level, PodView, Rule};
 use crate::pod::view::{SecurityContext, Volume};
 use std::collections::BTreeSet;
 
 pub(super) const RULES: &[Rule] = &[
     rule(privilege_escalation),
     rule(capabilities),
-    Rule { versions: Versions::WithUserNamespaces, ..rule(baseline::proc_mount) },
     rule(volumes),
-    Rule { versions: Versions::WithoutUserNamespaces, ..rule(non_root) },
-    Rule { versions: Versions::WithUserNamespaces, ..rule(non_root_with_host_users) },
-    Rule { versions: Versions::WithoutUserNamespaces, ..rule(root_user) },
-    Rule { versions: Versions::WithUserNamespaces, ..rule(root_user_with_host_users) },
+    rule(non_root),
+    rule(root_user),
     rule(seccomp),
 ];
 
 const fn rule(broken_by: fn(&PodView<'_>) -> Option<Violation>) -> Rule {
-    Rule {
-        level: Level::Restricted,
-        covered: false,
-        of_processes: false,
-        versions: Versions::All,
-        broken_by,
-    }
+    Rule { level: Level::Restricted, covered: false, of_processes: false, broken_by }
 }
 
 fn privilege_escalation(pod: &PodView<'_>) -> Option<Violation> {
@@ -109,17 +100,9 @@ fn non_root(pod: &PodView<'_>) -> Option<Violation> {
     violation(REASON, format!("pod or {who} must set securityContext.runAsNonRoot=true"))
 }
 
-fn non_root_with_host_users(pod: &PodView<'_>) -> Option<Violation> {
-    if pod.has_own_users() { None } else { non_root(pod) }
-}
-
 fn root_user(pod: &PodView<'_>) -> Option<Violation> {
     let by = setters(pod, |context| context.run_as_user() == Some(0))?;
     violation("runAsUser=0", format!("{by} must not set runAsUser=0"))
-}
-
-fn root_user_with_host_users(pod: &PodView<'_>) -> Option<Violation> {
-    if pod.has_own_users() { None } else { root_user(pod) }
 }
 
 fn seccomp(pod: &PodView<'_>) -> Option<Violation> {

@@ -190,64 +190,6 @@ fn violations_of_both_levels_are_reported_once() {
 }
 
 #[test]
-fn the_restricted_level_allows_image_volumes_and_the_other_sources_of_kubernetes() {
-    let allowed = [
-        "configMap",
-        "csi",
-        "downwardAPI",
-        "emptyDir",
-        "ephemeral",
-        "image",
-        "persistentVolumeClaim",
-        "projected",
-        "secret",
-    ];
-    let judged = |volume: Value| violation(Level::Restricted, &pod(&[("/spec/volumes/-", volume)]));
-    for source in allowed {
-        assert_eq!(judged(json!({ "name": "v", source: {} })), None, "{source}");
-        assert!(judged(json!({ "name": "v", source: {}, "hostPath": {} })).is_some(), "{source}");
-    }
-}
-
-fn standard(level: Level, version: Version) -> Standard {
-    Standard { level, version, ..Standard::default() }
-}
-
-#[test]
-fn from_v1_35_on_a_pod_with_a_user_namespace_may_do_more() {
-    let cases = [
-        (Level::Baseline, "procMount", json!("Unmasked"), true),
-        (Level::Restricted, "procMount", json!("Unmasked"), false),
-        (Level::Restricted, "runAsUser", json!(0), true),
-        (Level::Restricted, "runAsNonRoot", json!(false), true),
-        (Level::Baseline, "privileged", json!(true), false),
-    ];
-    for (level, field, value, is_relaxed) in cases {
-        let conforms = |version: Version, host_users: Value| {
-            let pointer = format!("{OWN}/{field}");
-            let pod = pod(&[(pointer.as_str(), value.clone()), ("/spec/hostUsers", host_users)]);
-            standard(level, version).violation(&PodView::of(&pod).unwrap()).is_none()
-        };
-        for version in [Version::Minor(35), Version::Minor(36), Version::Latest] {
-            assert_eq!(conforms(version, json!(false)), is_relaxed, "{field} at {level}:{version}");
-            assert!(!conforms(version, json!(true)), "{field} at {level}:{version}");
-            assert!(!conforms(version, Value::Null), "{field} at {level}:{version}");
-        }
-        assert!(!conforms(Version::Minor(34), json!(false)), "{field} at {level}");
-    }
-}
-
-#[test]
-fn a_standard_implies_those_that_allow_as_much() {
-    let latest = standard(Level::Restricted, Version::Latest);
-    let pinned = standard(Level::Restricted, Version::Minor(34));
-    let baseline = standard(Level::Baseline, Version::Minor(36));
-    assert!(pinned.implies(&latest) && !latest.implies(&pinned));
-    assert!(latest.implies(&baseline) && !baseline.implies(&latest));
-    assert!(latest.implies(&standard(Level::Privileged, Version::Minor(34))));
-}
-
-#[test]
 fn no_probe_or_hook_of_any_container_may_name_a_host() {
     for list in ["containers", "initContainers", "ephemeralContainers"] {
         for field in ["livenessProbe", "readinessProbe", "startupProbe", "postStart", "preStop"] {
@@ -335,4 +277,24 @@ fn templates_are_judged_as_the_pods_that_they_make() {
     }
     let service = json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": "web" } });
     assert!(PodView::of(&Object::from_value(service).unwrap()).is_none());
+}
+
+#[test]
+fn the_restricted_level_allows_image_volumes_and_the_other_sources_of_kubernetes() {
+    let allowed = [
+        "configMap",
+        "csi",
+        "downwardAPI",
+        "emptyDir",
+        "ephemeral",
+        "image",
+        "persistentVolumeClaim",
+        "projected",
+        "secret",
+    ];
+    let judged = |volume: Value| violation(Level::Restricted, &pod(&[("/spec/volumes/-", volume)]));
+    for source in allowed {
+        assert_eq!(judged(json!({ "name": "v", source: {} })), None, "{source}");
+        assert!(judged(json!({ "name": "v", source: {}, "hostPath": {} })).is_some(), "{source}");
+    }
 }

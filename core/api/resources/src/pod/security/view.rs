@@ -80,12 +80,6 @@ impl<'o> PodView<'o> {
         }
     }
 
-    /// Whether it has a user namespace, in which root has no rights on the node. An executor that cannot provide one
-    /// refuses the pod.
-    pub(super) fn has_own_users(&self) -> bool {
-        self.spec.host_users() == Some(false)
-    }
-
     /// Whether it can run only on Windows nodes, to which some rules do not apply.
     pub(super) fn is_windows(&self) -> bool {
         self.spec.os().name() == Some("windows")
