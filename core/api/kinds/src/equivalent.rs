@@ -76,6 +76,21 @@ pub fn same_resources(pod: &Object, present: &Object) -> bool {
     }
 }
 
+/// Whether two versions of a pod have the same `spec.resources`. The first one need not have its defaults.
+#[must_use]
+pub fn same_pod_level_resources(pod: &Object, present: &Object) -> bool {
+    let agree = |pod: &Object| {
+        let specs = [pod, present].map(|pod| pod.body.get("spec"));
+        let [Some(new), Some(old)] = specs else { return true };
+        fields("resources", &new["resources"], &old["resources"])
+    };
+    agree(pod) || {
+        let mut pod = pod.clone();
+        crate::default::pod(&mut pod);
+        agree(&pod)
+    }
+}
+
 /// Whether two values mean the same. Both have their defaults.
 pub(crate) fn equivalent(one: &Value, other: &Value) -> bool {
     fields("", one, other)

@@ -79,7 +79,7 @@ mod warn;
 mod warning_list;
 
 pub use defined::defined;
-pub use equivalent::{same_resources, same_template};
+pub use equivalent::{same_pod_level_resources, same_resources, same_template};
 pub use given::keep_given;
 pub use info::registry;
 pub use k8s_openapi;

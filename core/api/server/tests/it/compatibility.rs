@@ -284,6 +284,11 @@ async fn resources_change_only_through_the_resize_subresource() {
         (&one, with("a", "a:1", cpu("3")), "subresource resize"),
         (&resize, with("b", "a:1", cpu("3")), "may not be renamed"),
         (&resize, with("a", "a:1", guaranteed), "QOS Class may not change"),
+        (
+            &resize,
+            json!({ "spec": { "resources": cpu("3") } }),
+            "pod-level resources cannot be resized",
+        ),
     ] {
         assert_refused(client.patch(path, pod).await, 422, words);
     }

@@ -30,6 +30,9 @@ pub(super) fn confine(
     if part != PART {
         return Ok(());
     }
+    if !quorate_kinds::same_pod_level_resources(pod, live) {
+        return Err(forbidden(live, "spec.resources", "pod-level resources cannot be resized"));
+    }
     let wanted = pod.clone();
     reset(pod, live);
     for list in LISTS {
