@@ -2,7 +2,8 @@
 
 use crate::{
     Error, Event, ExecConfig, ExecSession, ExecSpec, Found, JobSession, Observed, PodResources,
-    Pull, Resources, Started, Stop, TaskConfig, TaskId, TaskResources, Usage, job, legacy,
+    Pull, PullPolicy, Resources, Started, Stop, TaskConfig, TaskId, TaskResources, Usage, job,
+    legacy,
 };
 use async_trait::async_trait;
 use futures::stream::BoxStream;
@@ -126,6 +127,21 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// [`Error::Artifact`] if there is no such image, or if this pod may not use it.
     async fn pull(&self, image: &str, _how: &Pull) -> Result<(), Error> {
         legacy::prepare(self, image).await
+    }
+
+    /// Asks the registry whether these logins allow the pull of an image that is on this node already. The agent calls
+    /// this before a pod uses an image that was pulled with the Secrets of another. An image that comes from no
+    /// registry passes. By default, this pulls with [`PullPolicy::Always`].
+    ///
+    /// # Errors
+    /// The registry refuses them or cannot be reached, or the policy is [`PullPolicy::Never`].
+    async fn check_access(&self, image: &str, how: &Pull) -> Result<(), Error> {
+        if how.policy == PullPolicy::Never {
+            let reason = "is not present for this pod, and the pull policy is Never".to_owned();
+            return Err(Error::Artifact { image: image.to_owned(), reason });
+        }
+        let always = Pull { policy: PullPolicy::Always, logins: how.logins.clone() };
+        self.pull(image, &always).await
     }
 
     /// The digest of an image, for the `imageID` of containers; `None` if it is not on this node. Optional.

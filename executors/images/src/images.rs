@@ -1,5 +1,6 @@
 //! Fetches programs by reference and stores them as files on this node.
 
+mod access;
 mod resolve;
 mod tags;
 mod volume;

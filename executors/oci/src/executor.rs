@@ -194,6 +194,10 @@ impl Executor for OciExecutor {
         Ok(self.images.get(image).map(|it| it.id))
     }
 
+    async fn check_access(&self, image: &str, how: &Pull) -> Result<(), Error> {
+        self.images.check_access(image, how).await.map_err(|failure| failure.of_image(image))
+    }
+
     async fn pull_volume(&self, image: &str, how: &Pull) -> Result<String, Error> {
         let pulled = self.images.pull(image, how).await;
         pulled.map(|it| it.id).map_err(|failure| failure.of_image(image))

@@ -297,6 +297,13 @@ impl Executor for ProcessExecutor {
         image::pull(image, how, &self.shared).await
     }
 
+    async fn check_access(&self, image: &str, how: &Pull) -> Result<(), Error> {
+        if !image::is_fetched(image, &self.shared) {
+            return Ok(());
+        }
+        self.shared.images.check_access(image, how).await.map_err(|it| it.of_image(image))
+    }
+
     async fn pull_volume(&self, image: &str, how: &Pull) -> Result<String, Error> {
         self.shared.images.pull_volume(image, how).await
     }

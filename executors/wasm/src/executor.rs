@@ -275,6 +275,14 @@ impl Executor for WasmExecutor {
         }
     }
 
+    async fn check_access(&self, image: &str, how: &Pull) -> Result<(), Error> {
+        let (image, _) = invoke::split(image);
+        if crate::image::is_file(image) {
+            return Ok(());
+        }
+        self.shared.images.check_access(image, how).await.map_err(|it| it.of_image(image))
+    }
+
     async fn compile(&self, spec: &TaskConfig) {
         let was_compiled_by_pull = spec.command.is_empty() && !crate::image::is_file(&spec.image);
         // The creation reports what is wrong.

@@ -66,10 +66,12 @@ pub struct State {
     pub deadlines: BTreeMap<TaskId, Duration>,
     /// The executor lacks the capability `resize`.
     pub cannot_resize: bool,
-    /// The digests of the images for volumes in the registry, and on the node. The file `data/digest` of such a volume
-    /// contains its digest.
+    /// The digests of images in the registry, and on the node. The file `data/digest` of a volume contains its digest.
+    /// Containers can also have any image that is not in the registry.
     pub registry: BTreeMap<String, String>,
     pub pulled: BTreeMap<String, String>,
+    /// The only user for whom the registry serves an image, by the image.
+    pub private: BTreeMap<String, String>,
     /// How the image of a volume was last pulled, and how many were copied.
     pub volume_pull: Option<Pull>,
     pub volume_copies: u32,
@@ -173,8 +175,11 @@ impl Executor for FakeExecutor {
         self.reach().map_or_else(|error| Health::Unhealthy(error.to_string()), |_| Health::Healthy)
     }
 
-    async fn pull(&self, image: &str, _: &Pull) -> Result<(), Error> {
-        drop(self.reach()?);
+    async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error> {
+        let is_in_registry = self.reach()?.registry.contains_key(image);
+        if is_in_registry {
+            return self.pull_volume(image, how).await.map(drop);
+        }
         if image == "missing" {
             let reason = "there is none; put it there".to_owned();
             return Err(Error::Artifact { image: image.to_owned(), reason });
@@ -193,6 +198,12 @@ impl Executor for FakeExecutor {
             PullPolicy::IfMissing => !state.pulled.contains_key(image),
             PullPolicy::Never => false,
         };
+        if asks_registry
+            && let Some(user) = state.private.get(image)
+            && !how.logins.iter().any(|login| login.user == *user)
+        {
+            return Err(Error::Pull { image: image.to_owned(), reason: "denied".to_owned() });
+        }
         if asks_registry && let Some(digest) = state.registry.get(image).cloned() {
             state.pulled.insert(image.to_owned(), digest);
             state.volume_pull = Some(how.clone());

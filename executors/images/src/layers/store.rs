@@ -116,6 +116,38 @@ impl LayerStore {
         Ok(image)
     }
 
+    /// Does what [`Executor::check_access`](quorate_executor::Executor::check_access) asks for. The images of archives
+    /// are for all pods.
+    ///
+    /// # Errors
+    /// The registry refuses the logins or cannot be reached, or must not be asked.
+    #[quorate_macros::boxed]
+    pub async fn check_access(&self, image: &str, how: &Pull) -> Result<(), Failure> {
+        let name = Name::parse(image)?;
+        let version = self.find(&name).and_then(|it| it.version);
+        let known: Option<Digest> = version.as_ref().and_then(|it| it.parse().ok());
+        let archives = Arc::clone(&self.archives);
+        let collector = Arc::clone(&self.collector);
+        let wanted = name.clone();
+        let search =
+            move || archives.find(&wanted, version.as_deref(), &|bytes| collector.make_room(bytes));
+        let is_archived = !matches!(blocking(search).await?, Search::Missing(_));
+        if is_archived {
+            return Ok(());
+        }
+        if how.policy == PullPolicy::Never {
+            return Err(Failure::Never);
+        }
+        let Some(registries) = &self.registries else {
+            return Err(unfit("it", "is in no archive, and this node asks no registry"));
+        };
+        let client = registries.visit(&name.remote, &how.logins);
+        match &name.tag {
+            Some(tag) => client.tag(tag, known).await.map(drop),
+            None => client.manifest(&name.remote.digest).await.map(drop),
+        }
+    }
+
     async fn of_registry(
         &self,
         name: &Name,

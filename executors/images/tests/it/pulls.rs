@@ -366,3 +366,20 @@ async fn unused_images_make_room_before_a_download() {
     store.unpin("pod").unwrap();
     pull(&store, &name).await.unwrap();
 }
+
+#[tokio::test]
+async fn access_to_a_present_image_is_checked_at_its_registry() {
+    let registry = Repository::start(|asked, answer| match asked.authorization {
+        Some(_) => answer,
+        None => with_header(401, WWW_AUTHENTICATE, "Basic"),
+    })
+    .await;
+    let dir = tempdir().unwrap();
+    let store = open(&dir);
+    let image = registry.tag("1", &registry.manifest(&architecture(), &[layer("a", 1)]));
+    store.pull(&image, &login(&registry)).await.unwrap();
+    store.check_access(&image, &login(&registry)).await.unwrap();
+    assert!(store.check_access(&image, &Pull::default()).await.is_err());
+    let never = Pull { policy: PullPolicy::Never, ..login(&registry) };
+    assert!(matches!(store.check_access(&image, &never).await, Err(Failure::Never)));
+}

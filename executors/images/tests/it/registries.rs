@@ -137,6 +137,28 @@ async fn of_several_logins_for_a_registry_each_is_tried() {
 }
 
 #[tokio::test]
+async fn access_to_a_cached_artifact_is_checked_at_its_registry() {
+    let registry = Registry::start(move |asked| match asked.authorization.as_deref() {
+        Some("Basic dGVhbTpzZWNyZXQ=") => artefact(asked),
+        Some(_) => status(403),
+        None => challenge("Basic"),
+    })
+    .await;
+    let dir = tempfile::tempdir().unwrap();
+    let images = images(dir.path());
+    let image = registry.reference(&manifest(PROGRAM)).to_string();
+    let host = registry.address.to_string();
+    let right = login(&host, "secret");
+    images.artifact(&image, &right).await.unwrap();
+    images.check_access(&image, &right).await.unwrap();
+    for refused in
+        [Pull::default(), login(&host, "guess"), Pull { policy: PullPolicy::Never, ..right }]
+    {
+        assert!(images.check_access(&image, &refused).await.is_err(), "{refused:?}");
+    }
+}
+
+#[tokio::test]
 async fn credentials_are_not_sent_to_a_redirect_target() {
     let storage = Registry::of(&[Bytes::from_static(PROGRAM)]).await;
     let place = format!("http://{}/store/{}", storage.address, Digest::of(PROGRAM));

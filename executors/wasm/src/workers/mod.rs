@@ -262,6 +262,10 @@ impl Executor for WasmWorkers {
         self.compiler.pull(image, how).await
     }
 
+    async fn check_access(&self, image: &str, how: &Pull) -> Result<(), Error> {
+        self.compiler.check_access(image, how).await
+    }
+
     async fn compile(&self, spec: &TaskConfig) {
         self.compiler.compile(spec).await;
     }

@@ -18,6 +18,7 @@ use crate::network::{
 use crate::node::admission::{Admission, AllowedSysctls};
 use crate::node::eviction::{EvictionManager, LocalStorageLimits};
 use crate::node::images::ImageManager;
+use crate::node::logins::pull_records::PullRecords;
 use crate::node::logins::{CredentialProviders, docker_config};
 use crate::node::node_status::{Heartbeat, NodeStatusManager};
 use crate::node::stats::Stats;
@@ -395,6 +396,7 @@ impl AgentBuilder {
             logs_dir: self.logs_dir,
             login_files,
             credential_providers: self.credential_providers,
+            pull_records: PullRecords::new(node.seams.disk.clone(), &node.options.dir),
             lease,
             admission: Admission::new(node.clone(), gates.clone(), self.sysctls),
             crashes: CrashGuard::open(crashes, node.options.kernel(), clock),

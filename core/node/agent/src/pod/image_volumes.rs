@@ -88,10 +88,12 @@ impl ContainerStart {
                 CachedSources { snapshot: &snapshot, namespace: &task.namespace, storage };
             pull_with(spec, source.pull_policy.as_deref(), &sources)
         };
+        let access = self.image_access(executor, task, &how);
+        let present = Pull { policy: PullPolicy::Never, logins: Vec::new() };
         if how.policy != PullPolicy::Always {
-            let present = Pull { policy: PullPolicy::Never, logins: Vec::new() };
             match executor.pull_volume(image, &present).await {
                 Ok(digest) => {
+                    access.check().await?;
                     report(
                         "Pulled",
                         format!("Container image {image:?} already present on machine"),
@@ -109,7 +111,10 @@ impl ContainerStart {
         report("Pulling", format!("Pulling image {image:?}"));
         let began = clock.now();
         how.logins.extend(self.node_logins(task, false).await);
-        let digest = executor.pull_volume(image, &how).instrument(span::pull(image)).await?;
+        let is_present = async { executor.pull_volume(image, &present).await.is_ok() };
+        let pull = async { executor.pull_volume(image, &how).await };
+        let digest = access.pull(is_present, pull).instrument(span::pull(image)).await?;
+        access.check().await?;
         let seconds = (clock.now() - began).as_secs_f64();
         report("Pulled", format!("Successfully pulled image {image:?} in {seconds:.3}s"));
         Ok(digest)

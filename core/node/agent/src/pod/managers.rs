@@ -11,6 +11,7 @@ use crate::lifecycle::status_manager::StatusManager;
 use crate::network::NetworkManager;
 use crate::node::admission::Admission;
 use crate::node::logins::CredentialProviders;
+use crate::node::logins::pull_records::PullRecords;
 use crate::volumes::VolumeManager;
 use quorate_types::Uid;
 use std::path::PathBuf;
@@ -28,6 +29,7 @@ pub(crate) struct Managers {
     /// The files that may have the node's logins. They are read for each pull.
     pub(crate) login_files: Vec<PathBuf>,
     pub(crate) credential_providers: CredentialProviders,
+    pub(crate) pull_records: PullRecords,
     pub(crate) statuses: Arc<StatusManager>,
     pub(crate) lease: Arc<NodeLease>,
     pub(crate) admission: Admission,

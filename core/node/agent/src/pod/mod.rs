@@ -36,6 +36,7 @@ mod failover;
 mod former_runs;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
+mod image_access;
 mod image_volumes;
 mod isolation;
 mod keeper;

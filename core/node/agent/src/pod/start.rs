@@ -190,12 +190,17 @@ impl ContainerStart {
             if fetches {
                 self.report(task, "Pulling", format!("Pulling image {image:?}"));
             }
+            let access = self.image_access(&self.executor, task, &how);
             if fetches || (id.is_err() && how.policy != PullPolicy::Never) {
                 let may_have = !fetches && how.policy == PullPolicy::IfMissing;
                 how.logins.extend(Box::pin(self.node_logins(task, may_have)).await);
             }
-            self.executor.pull(image, &how).instrument(span::pull(image)).await?;
-            if fetches || matches!(id, Ok(None)) {
+            let present = Pull { policy: PullPolicy::Never, logins: Vec::new() };
+            let is_present = async { self.executor.pull(image, &present).await.is_ok() };
+            let pull = async { self.executor.pull(image, &how).await };
+            Box::pin(access.pull(is_present, pull)).instrument(span::pull(image)).await?;
+            let has_asked = Box::pin(access.check()).await?;
+            if fetches || has_asked || matches!(id, Ok(None)) {
                 id = self.executor.image_id(image).await;
             }
             let message = match (fetches, &id) {

@@ -186,6 +186,10 @@ impl Executor for Guarded {
         self.ask("image_id", image, self.executor.image_id(image)).await
     }
 
+    async fn check_access(&self, image: &str, how: &Pull) -> Result<(), Error> {
+        self.ask("pull", image, self.executor.check_access(image, how)).await
+    }
+
     async fn pull_volume(&self, image: &str, how: &Pull) -> Result<String, Error> {
         self.ask("pull", image, self.executor.pull_volume(image, how)).await
     }

@@ -6,5 +6,7 @@ mod provider_exec;
 #[cfg(test)]
 mod provider_tests;
 mod providers;
+pub(crate) mod pull_records;
 
 pub use providers::CredentialProviders;
+pub(crate) use providers::repository;

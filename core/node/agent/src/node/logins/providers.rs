@@ -107,7 +107,7 @@ impl fmt::Debug for Provider {
 
 /// An image as a kubelet names it to providers: with Docker's defaults, without tag or digest. `None` if it is in no
 /// registry.
-pub(super) fn repository(image: &str) -> Option<String> {
+pub(crate) fn repository(image: &str) -> Option<String> {
     let artifact = image.strip_prefix("oci://");
     let named = artifact.unwrap_or(image).split('@').next().filter(|it| !it.contains("://"))?;
     let is_host = |it: &str| artifact.is_some() || it.contains(['.', ':']) || it == "localhost";
