@@ -145,6 +145,16 @@ impl PodEntry {
             && pod::pending_resize(&self.info.object) == pod::pending_resize(object)
     }
 
+    /// The pod in the version that binds it, if admission has changed its labels in that write.
+    pub(crate) fn relabelled(&self, object: &Arc<Object>) -> Option<Self> {
+        if self.info.object.metadata.labels == object.metadata.labels {
+            return None;
+        }
+        let info = Arc::new(PodInfo { object: Arc::clone(object), ..PodInfo::clone(&self.info) });
+        let class = class(&mut Signer::new(), &info, &self.demand);
+        Some(Self { info, class, started: started(object), trimmed: None, ..self.clone() })
+    }
+
     /// Replaces the pod by a version that [`PodEntry::is_like`] considers the same.
     pub(crate) fn refresh(&mut self, object: &Arc<Object>) {
         self.started = started(object);

@@ -82,9 +82,13 @@ impl SchedulerState {
         let there = self.cluster.node_of(key);
         if there.is_some()
             && there == self.cluster.position(node)
-            && (planned || self.cluster.pod(key).is_some_and(|known| known.is_like(object)))
+            && let Some(known) = self.cluster.pod(key)
+            && (planned || known.is_like(object))
         {
-            self.cluster.refresh_pod(key, object);
+            match known.relabelled(object) {
+                Some(pod) => self.cluster.put_pod(Arc::new(pod), node),
+                None => self.cluster.refresh_pod(key, object),
+            }
             return planned.then_some(ClusterEvent::PodAdded);
         }
         let left = self.leave(key);

@@ -5,10 +5,13 @@ use crate::manifest::{
 };
 use crate::world::World;
 use quorate_kinds::Node;
-use quorate_resources::{DeleteOptions, Kind};
-use quorate_scheduler::SchedulerProfile;
+use quorate_resources::{
+    Admission, Claims, DeleteOptions, Error, Kind, Object, Objects, Operation,
+};
+use quorate_scheduler::{SchedulerOptions, SchedulerProfile};
 use quorate_types::ObjectKey;
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 /// Two nodes in zone `x`, one in zone `y`, one without a zone.
 fn nodes() -> Vec<Value> {
@@ -157,4 +160,42 @@ fn preferences_count_in_both_directions() {
             points(&cluster(&[on("x1", pod("db", theirs))]), &pod("web", own), "InterPodAffinity");
         assert_eq!(found[..2], first.map(|(node, points)| (node.to_owned(), points)), "{what}");
     }
+}
+
+/// Labels a pod in the write that binds it, as `PodTopologyLabels` does.
+#[derive(Debug)]
+struct ZoneLabel;
+
+#[quorate_macros::async_impl]
+impl Admission for ZoneLabel {
+    fn name(&self) -> &'static str {
+        "zone-label"
+    }
+
+    async fn admit(
+        &self,
+        _: &Objects,
+        _: Operation,
+        pod: &mut Object,
+        _: Option<&Object>,
+    ) -> Result<Claims, Error> {
+        if pod.pointer("/spec/nodeName").is_some() {
+            pod.metadata.labels.insert("zone".to_owned(), "x".to_owned());
+        }
+        Ok(Claims::default())
+    }
+}
+
+#[tokio::test]
+async fn affinity_sees_the_labels_that_a_pod_gets_with_its_node() {
+    let world = World::new(&[in_zone("a", "x")]).await;
+    let objects = world.objects.clone().with_admission(Arc::new(ZoneLabel));
+    let _scheduler =
+        world.schedule_through(&objects, SchedulerOptions::default(), SchedulerProfile::default());
+    let term =
+        json!({ "labelSelector": { "matchLabels": { "zone": "x" } }, "topologyKey": "zone" });
+    world.create(pod("web", affinity("podAffinity", json!([term])))).await;
+    world.waits("web").await;
+    world.create(pod("db", json!({}))).await;
+    assert_eq!(world.bound("web").await, "a");
 }
