@@ -1,5 +1,5 @@
 //! IP addresses and ranges as Kubernetes reads them: IPv4 addresses may have leading zeros, or be
-//! mapped to IPv6.
+//! mapped to IPv6. Stored objects may have such forms; validation refuses them in new values.
 
 use ipnet::IpNet;
 use std::net::{IpAddr, Ipv6Addr};
@@ -22,6 +22,27 @@ pub(crate) fn parse_cidr(text: &str) -> Option<IpNet> {
     let address = parse_ip(written)?;
     let mapped = if address.is_ipv4() && written.contains(':') { 96 } else { 0 };
     IpNet::new(address, decimal(length)?.saturating_sub(mapped)).ok()
+}
+
+/// The rule that an address violates if programs read it in different ways. `None` also for what is no address.
+pub(crate) fn ip_ambiguity(text: &str) -> Option<&'static str> {
+    match text.parse::<IpAddr>() {
+        Ok(ip) => (ip != ip.to_canonical()).then_some("must not be an IPv4-mapped IPv6 address"),
+        Err(_) => parse_ip(text).map(|_| "must not have leading 0s"),
+    }
+}
+
+/// The same for a range.
+pub(crate) fn cidr_ambiguity(text: &str) -> Option<&'static str> {
+    let cidr = parse_cidr(text)?;
+    let (written, length) = text.split_once('/')?;
+    if written.parse::<IpAddr>().is_err() || length != "0" && length.starts_with('0') {
+        Some("must not have leading 0s in IP or prefix length")
+    } else if cidr.addr().is_ipv4() && written.contains(':') {
+        Some("must not have an IPv4-mapped IPv6 address")
+    } else {
+        (cidr != cidr.trunc()).then_some("must not have bits set beyond the prefix length")
+    }
 }
 
 #[cfg(test)]

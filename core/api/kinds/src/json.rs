@@ -153,6 +153,20 @@ impl<'v> At<'v> {
         items.map(move |(index, value)| list.below(value, format_args!("[{index}]")))
     }
 
+    /// Visits the values at a path such as `subsets.addresses.ip`. Lists on the way stand for all their items.
+    pub(crate) fn visit(&self, path: &str, each: &mut dyn FnMut(&Self)) {
+        if self.value.is_array() {
+            for item in self.items() {
+                item.visit(path, each);
+            }
+        } else if path.is_empty() {
+            each(self);
+        } else {
+            let (name, rest) = path.split_once('.').unwrap_or((path, ""));
+            self.field(name).visit(rest, each);
+        }
+    }
+
     /// The number of items in a list.
     pub(crate) fn count(&self) -> usize {
         self.value.as_array().map_or(0, Vec::len)

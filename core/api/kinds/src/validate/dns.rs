@@ -3,11 +3,10 @@
 use super::Faults;
 use super::rule::Check::{Each, Fields, Items, Text, With};
 use super::rule::{Check, Rules, SUBDOMAIN, at_most, follow, if_set, optional, required};
-use crate::address::parse_ip;
+use crate::address::{ip_ambiguity, parse_ip};
 use crate::json::At;
 
-pub(super) const ADDRESS: Check =
-    Text(|text| parse_ip(text).is_some(), "must be a valid IP address, such as 10.9.8.7");
+pub(super) const ADDRESS: Check = With(ip_address);
 const SEARCH: Check = Text(is_search, "must be a lowercase domain name, in which '_' may occur");
 /// The longest search list that resolvers take, with the spaces between its domains.
 const SEARCH_CHARACTERS: usize = 2048;
@@ -69,4 +68,13 @@ fn option(option: &At<'_>, faults: &mut Faults) {
     if option.field("name").is_empty() {
         faults.push(option.required("must have a name"));
     }
+}
+
+fn ip_address(at: &At<'_>, faults: &mut Faults) {
+    let text = at.text();
+    let rule = match parse_ip(text) {
+        Some(_) => ip_ambiguity(text),
+        None => Some("must be a valid IP address, such as 10.9.8.7"),
+    };
+    faults.extend(rule.map(|rule| at.invalid(format!("{text:?}: {rule}"))));
 }

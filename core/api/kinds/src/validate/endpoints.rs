@@ -23,8 +23,10 @@ const SUBSET: Table = &[
     ("ports[].appProtocol?", &[QUALIFIED]),
 ];
 
-pub(crate) fn endpoints(object: &Object, _old: Option<&Object>) -> Faults {
-    table::check(object, &[("subsets[]", &[Fields(SUBSET)])])
+pub(crate) fn endpoints(object: &Object, old: Option<&Object>) -> Faults {
+    let mut faults = table::check(object, &[("subsets[]", &[Fields(SUBSET)])]);
+    super::addresses::unambiguous(object, old, &mut faults);
+    faults
 }
 
 fn subset(at: &At<'_>, faults: &mut Faults) {
@@ -60,6 +62,9 @@ pub(crate) fn endpoint_slice(object: &Object, old: Option<&Object>) -> Faults {
     for endpoint in At::top(object, "endpoints").items() {
         let list = endpoint.field("addresses");
         list.items().for_each(|one| address(&one, &list, family, &mut faults));
+    }
+    if family != "FQDN" {
+        super::addresses::unambiguous(object, old, &mut faults);
     }
     table::unchanged(object, old, &["addressType"], &mut faults);
     faults

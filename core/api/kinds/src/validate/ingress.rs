@@ -45,6 +45,7 @@ const INGRESS: Table = &[
 
 pub(crate) fn ingress(object: &Object, old: Option<&Object>) -> Faults {
     let mut faults = table::check(object, INGRESS);
+    super::addresses::unambiguous(object, old, &mut faults);
     let spec = At::top(object, "spec");
     if !spec.field("defaultBackend").is_set() && spec.field("rules").is_empty() {
         faults.push(spec.invalid("either `defaultBackend` or `rules` must be specified"));

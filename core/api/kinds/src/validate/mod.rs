@@ -4,6 +4,7 @@
 //! previous version of the object, if there is one.
 
 mod access;
+mod addresses;
 mod admission;
 mod annotations;
 mod autoscaler;

@@ -29,8 +29,10 @@ const POLICY: Table = &[
     ("spec.policyTypes[]", &[OneOf(&["Ingress", "Egress"])]),
 ];
 
-pub(crate) fn network_policy(object: &Object, _old: Option<&Object>) -> Faults {
-    table::check(object, POLICY)
+pub(crate) fn network_policy(object: &Object, old: Option<&Object>) -> Faults {
+    let mut faults = table::check(object, POLICY);
+    super::addresses::unambiguous(object, old, &mut faults);
+    faults
 }
 
 fn port_range(at: &At<'_>, faults: &mut Faults) {

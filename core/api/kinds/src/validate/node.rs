@@ -25,6 +25,7 @@ const NODE: Table = &[
 
 pub(crate) fn node(object: &Object, old: Option<&Object>) -> Faults {
     let mut faults = table::check(object, NODE);
+    super::addresses::unambiguous(object, old, &mut faults);
     let Some(old) = old else { return faults };
     for path in ["spec.podCIDRs", "spec.providerID"] {
         let (new, old) = (table::at(object, path), table::at(old, path));

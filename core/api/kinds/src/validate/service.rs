@@ -7,7 +7,7 @@ use super::table::Rule::{
 };
 use super::table::{self, Rule, Table};
 use super::{Faults, formats};
-use crate::address::parse_ip;
+use crate::address::{cidr_ambiguity, parse_ip};
 use crate::json::At;
 use quorate_resources::{FieldError, Object, field};
 use quorate_types::name::{NameError, check_dns_subdomain};
@@ -81,6 +81,7 @@ pub(crate) fn service(object: &Object, old: Option<&Object>) -> Faults {
         return faults;
     }
     table::fields(&spec, SPEC, &mut faults);
+    super::addresses::unambiguous(object, old, &mut faults);
     annotations(object, &mut faults);
     let Some(old) = old else { return faults };
     update(&spec, &At::top(old, "spec"), &mut faults);
@@ -112,6 +113,11 @@ fn external_name(text: &str) -> Result<(), NameError> {
 
 fn source_range(text: &str) -> Result<(), NameError> {
     formats::cidr(text.trim())
+}
+
+fn unambiguous_range(text: &str) -> Result<(), NameError> {
+    source_range(text)?;
+    cidr_ambiguity(text.trim()).map_or(Ok(()), |rule| formats::follows(false, text, rule))
 }
 
 /// Only a single port may do without a name.
@@ -216,7 +222,7 @@ fn annotations(object: &Object, faults: &mut Faults) {
     if !is_balancer(&spec) {
         refuse(name, "may only be used when `type` is 'LoadBalancer'".to_owned());
     } else if !ranges.is_empty()
-        && let Err(error) = ranges.split(',').try_for_each(source_range)
+        && let Err(error) = ranges.split(',').try_for_each(unambiguous_range)
     {
         refuse(name, error.to_string());
     }

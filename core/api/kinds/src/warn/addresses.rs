@@ -29,22 +29,11 @@ pub(super) fn addresses(object: &Object, found: &mut Warnings) {
     }
     for (_, path, check) in FIELDS.iter().filter(|(kind, ..)| *kind == object.kind) {
         let (first, rest) = path.split_once('.').unwrap_or_default();
-        visit(&At::top(object, first), rest, *check, found);
+        At::top(object, first).visit(rest, &mut |at| check(at, found));
     }
     let spec = At::top(object, "spec");
     if object.kind == "Node" && spec.field("podCIDRs").is_empty() {
         range(&At { path: "spec.podCIDRs[0]".to_owned(), ..spec.field("podCIDR") }, found);
-    }
-}
-
-fn visit(at: &At<'_>, path: &str, check: Check, found: &mut Warnings) {
-    if at.value.is_array() {
-        at.items().for_each(|item| visit(&item, path, check, found));
-    } else if path.is_empty() {
-        check(at, found);
-    } else {
-        let (name, rest) = path.split_once('.').unwrap_or((path, ""));
-        visit(&at.field(name), rest, check, found);
     }
 }
 
@@ -71,11 +60,10 @@ fn spelling(at: &At<'_>, what: &str, canonical: &str, found: &mut Warnings) {
     let (path, text) = (&at.path, at.text());
     if text != canonical {
         found.push(match what.starts_with("IPv6") {
-            true => format!("{path}: {what} {text:?} should be in RFC 5952 canonical format ({canonical:?})"),
-            false => format!(
-                "{path}: non-standard {what} {text:?} will be considered invalid in a future Kubernetes \
-                 release: use {canonical:?}"
+            true => format!(
+                "{path}: {what} {text:?} should be in RFC 5952 canonical format ({canonical:?})"
             ),
+            false => format!("{path}: non-standard {what} {text:?} is invalid: use {canonical:?}"),
         });
     }
 }
@@ -94,7 +82,7 @@ mod tests {
         let mut found = Warnings::default();
         addresses(&Object::from_value(service).unwrap(), &mut found);
         let expected = [
-            r#"spec.externalIPs[1]: non-standard IP address "010.0.0.1" will be considered invalid in a future Kubernetes release: use "10.0.0.1""#,
+            r#"spec.externalIPs[1]: non-standard IP address "010.0.0.1" is invalid: use "10.0.0.1""#,
             r#"spec.externalIPs[2]: IPv6 address "2001:DB8::1" should be in RFC 5952 canonical format ("2001:db8::1")"#,
             r#"spec.loadBalancerSourceRanges[1]: CIDR value "192.0.2.1/24" is ambiguous in this context (should be "192.0.2.0/24" or "192.0.2.1/32"?)"#,
         ];

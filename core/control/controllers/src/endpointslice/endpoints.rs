@@ -6,6 +6,7 @@ use super::{desired, layout};
 use crate::objects::{edit, field};
 use crate::workload::template;
 use quorate_kinds::Endpoints;
+use quorate_kinds::gate::Gate;
 use quorate_resources::{Change, Object};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -163,6 +164,7 @@ fn mirrored(service: &Object, subset: &Value) -> Vec<Object> {
     }
     let ready = list("addresses").into_iter().map(|address| (address, true));
     let all = ready.chain(list("notReadyAddresses").into_iter().map(|address| (address, false)));
+    let all = all.map(|(address, ready)| (canonical(address), ready));
     let (six, four): (Vec<_>, Vec<_>) =
         all.partition(|(address, _)| address["ip"].as_str().is_some_and(|ip| ip.contains(':')));
     let ports = json!(ports);
@@ -182,6 +184,14 @@ fn mirrored(service: &Object, subset: &Value) -> Vec<Object> {
     slices
 }
 
+/// `Endpoints` may have spellings of an address that a new slice must not have.
+fn canonical(mut address: Value) -> Value {
+    if let Some(ip) = address["ip"].as_str().and_then(Gate::parse) {
+        address["ip"] = ip.to_string().into();
+    }
+    address
+}
+
 fn endpoint(address: &Value, ready: bool) -> Value {
     let mut endpoint = json!({ "addresses": [address["ip"]], "conditions": { "ready": ready } });
     for name in ["nodeName", "targetRef", "hostname"] {
@@ -190,4 +200,25 @@ fn endpoint(address: &Value, ready: bool) -> Value {
         }
     }
     endpoint
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mirrored_addresses_are_canonical() {
+        let addresses =
+            ["010.9.0.1", "::ffff:10.9.0.2", "2001:DB8::1"].map(|ip| json!({ "ip": ip }));
+        let service = Object::new::<quorate_kinds::Service>(crate::testing::key("db"));
+        let slices = mirrored(&service, &json!({ "addresses": addresses }));
+        let [four, six] = &slices[..] else { panic!("{slices:?}") };
+        for (slice, pointer, expected) in [
+            (four, "/endpoints/0/addresses/0", "10.9.0.1"),
+            (four, "/endpoints/1/addresses/0", "10.9.0.2"),
+            (six, "/endpoints/0/addresses/0", "2001:db8::1"),
+        ] {
+            assert_eq!(slice.pointer(pointer), Some(&json!(expected)));
+        }
+    }
 }

@@ -68,7 +68,7 @@ async fn a_port_that_another_namespace_has_is_refused() {
 #[tokio::test]
 async fn a_node_cannot_name_a_subnet_around_those_of_others() {
     let objects = cluster().await;
-    for subnet in ["10.20.0.0/17", "10.20.3.0/23", "10.20.130.0/24", "10.0.0.0/8", "0.0.0.0/0"] {
+    for subnet in ["10.20.0.0/17", "10.20.2.0/23", "10.20.130.0/24", "10.0.0.0/8", "0.0.0.0/0"] {
         let refused = objects.create(node("b", subnet)).await.unwrap_err();
         assert_eq!(refused.causes()[0].path, "spec.podCIDR", "{subnet}: {refused}");
     }
