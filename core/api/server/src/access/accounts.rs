@@ -341,5 +341,14 @@ fn texts(value: Option<&Value>) -> Vec<String> {
     }
 }
 
+/// The node of the pod to which the token of a service account is bound.
+pub(super) fn associated_node(user: &User) -> Option<&str> {
+    user.as_service_account()?;
+    match user.extra.get(&format!("{EXTRA}node-name"))?.as_slice() {
+        [node] => Some(node.as_str()),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 //!
 //! | function | stages |
 //! |---|---|
-//! | `identify` | check the host and the incarnation, authenticate, impersonate, parse, route, assign a flow |
+//! | `identify` | check the host and the incarnation, authenticate, route, parse, impersonate, assign a flow |
 //! | `authorize` | authorize, open the session of a request that may last; from here on, streams into pods, proxied and aggregated requests go their own ways |
 //! | `execute` | read the body, wait for a permit, decode a large body, dispatch |
 //! | `handle` | turn a failure into a `Status`, audit, count, compress |
@@ -118,8 +118,7 @@ impl Api {
     ) -> Result<Reply, Failure> {
         self.inner.access.check_host(&parts)?;
         self.check_incarnation(&parts.headers)?;
-        let (caller, proof) = self.authenticate(&parts).await?;
-        span::record_user(span, &caller.user);
+        let (caller, mut proof) = self.authenticate(&parts).await?;
         let served = &self.current().await?;
         let backend = self.aggregator().backend(parts.uri.path());
         let route = match backend {
@@ -128,6 +127,9 @@ impl Api {
         };
         let head = self.parse(&mut parts, &route, backend.is_some())?;
         let action = access::action(&head, &route);
+        let (caller, impersonation) = access::impersonated(caller, &parts.headers, &action).await?;
+        proof.impersonation = impersonation;
+        span::record_user(span, &caller.user);
         let in_flight = self.inner.metrics.begin(metrics::labels(&head, &action, &route));
         let series = Arc::clone(&in_flight.0);
         if series.labels.is_custom {
@@ -188,8 +190,7 @@ impl Api {
         let (user, access) = (Arc::clone(&identity.user), Arc::clone(&self.inner.access));
         let mut caller = Caller::new(user, access, self.inner.objects.clone());
         caller.certificate.clone_from(&identity.validity.certificate);
-        let (caller, impersonation) = access::impersonated(caller, &parts.headers).await?;
-        Ok((caller, Proof { identity, impersonation, generation }))
+        Ok((caller, Proof { identity, impersonation: Vec::new(), generation }))
     }
 
     async fn verify(&self, parts: &Parts) -> Result<Arc<Identity>, Failure> {

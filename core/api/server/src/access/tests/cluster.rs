@@ -149,6 +149,16 @@ impl Cluster {
         self.user(&User::new(name))
     }
 
+    /// Gives a user these rules in all namespaces, by a role and a binding with this name.
+    pub(super) async fn grant(&self, user: &str, name: &str, rules: Value) {
+        let version = "rbac.authorization.k8s.io/v1";
+        let role = json!({ "apiVersion": version, "kind": "ClusterRole", "metadata": { "name": name }, "rules": rules });
+        self.create(role).await;
+        let bound = json!({ "apiVersion": version, "kind": "ClusterRoleBinding", "metadata": { "name": name },
+            "roleRef": { "kind": "ClusterRole", "name": name }, "subjects": [{ "kind": "User", "name": user }] });
+        self.create(bound).await;
+    }
+
     pub(super) fn user(&self, user: &User) -> Client {
         Client::certificate(self.authority.client(user, self.clock.wall()).unwrap().certificate)
     }

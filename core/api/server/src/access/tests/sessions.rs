@@ -164,6 +164,48 @@ async fn a_watch_ends_with_its_certificate_and_sends_nothing_later() {
 }
 
 #[tokio::test]
+async fn constrained_impersonation_holds_for_the_granted_users_and_requests_while_it_is_granted() {
+    let cluster = Cluster::new().await;
+    cluster.create(binding("alice")).await;
+    let bob = cluster.user(&User::new("bob"));
+    let as_alice = Client { impersonates: "alice".to_owned(), ..bob.clone() };
+    let requests = json!([{ "apiGroups": [""], "resources": ["secrets"], "verbs": ["impersonate-on:user-info:watch"] }]);
+    cluster.grant("bob", "requests", requests).await;
+    assert_eq!(cluster.get(&as_alice, SECRETS).await, 403);
+    let users = json!([{ "apiGroups": ["authentication.k8s.io"], "resources": ["users"],
+        "resourceNames": ["alice"], "verbs": ["impersonate:user-info"] }]);
+    cluster.grant("bob", "users", users).await;
+    let body = stream(&cluster, &as_alice, SECRETS).await;
+    for path in ["secrets", "secrets/keys", "pods?watch=true"] {
+        let path = format!("/api/v1/namespaces/default/{path}");
+        assert_eq!(cluster.get(&as_alice, &path).await, 403, "{path}");
+    }
+    let as_admin = Client { impersonates: "system:admin".to_owned(), ..bob };
+    let (_, refusal) = cluster.send(&as_admin, "GET", SECRETS, &Value::Null).await;
+    assert!(refusal["message"].as_str().unwrap().contains("cannot impersonate"), "{refusal}");
+    let granted = json!({ "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding",
+        "metadata": { "name": "requests" } });
+    cluster.delete(granted).await;
+    assert_aborted(body).await;
+}
+
+#[tokio::test]
+async fn a_node_that_is_impersonated_under_constraints_has_its_group() {
+    let cluster = Cluster::new().await;
+    let rules = json!([{ "apiGroups": ["authentication.k8s.io"], "resources": ["nodes", "selfsubjectreviews"],
+        "verbs": ["impersonate:arbitrary-node", "impersonate-on:arbitrary-node:create"] }]);
+    cluster.grant("bob", "nodes", rules).await;
+    cluster.node("a").await;
+    let as_node =
+        Client { impersonates: "system:node:a".to_owned(), ..cluster.user(&User::new("bob")) };
+    let path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
+    let review = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview" });
+    let (_, answer) = cluster.send(&as_node, "POST", path, &review).await;
+    let groups = json!(["system:nodes", "system:authenticated"]);
+    assert_eq!(answer["status"]["userInfo"]["groups"], groups, "{answer}");
+}
+
+#[tokio::test]
 async fn a_watch_ends_with_its_role_and_outlasts_other_changes() {
     let cluster = Cluster::new().await;
     let alice = cluster.owner("alice").await;
