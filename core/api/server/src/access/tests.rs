@@ -1,3 +1,4 @@
+mod claim_status;
 mod cluster;
 mod connections;
 mod nodes;

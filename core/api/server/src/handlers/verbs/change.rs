@@ -3,10 +3,11 @@
 use super::incoming::Incoming;
 use super::written::Written;
 use super::{Context, approval, ephemeral, incoming, managed, namespace, status, undecodable};
-use crate::access::may_write;
+use crate::access::{may_write, may_write_status};
 use crate::handlers::{conversion, versions};
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
+use hyper::Method;
 use quorate_resources::{Change, Error, KindInfo, Object, ObjectKey};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -203,6 +204,10 @@ pub(super) async fn store(
     }
     super::claim::keep_source(&mut object, live);
     may_write(&cx.call.caller, info, &object, Some(live)).await?;
+    if part == "status" {
+        let verb = if cx.call.method == Method::PUT { "update" } else { "patch" };
+        may_write_status(&cx.call.caller, verb, &object, live).await?;
+    }
     let versions = object.metadata.resource_version.zip(live.metadata.resource_version);
     if let Some((given, current)) = versions.filter(|(given, current)| given > current) {
         // The object may get that version meanwhile, and the change was not checked against it.
