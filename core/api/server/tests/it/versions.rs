@@ -240,6 +240,17 @@ async fn conditions_tell_of_approval_and_of_a_bundle_without_certificates() {
 }
 
 #[tokio::test]
+async fn a_definition_keeps_the_observed_generation_that_a_client_writes() {
+    let (_server, mut client) = define(json!([version("v1", json!({}))])).await;
+    let status = json!({ "status": { "observedGeneration": 1 } });
+    assert_eq!(client.patch(&format!("{DEFINITION}/status"), status).await.0, 200);
+    let short = json!({ "spec": { "names": { "shortNames": ["st"] } } });
+    let (_, changed) = client.patch(DEFINITION, short).await;
+    assert_eq!(changed["metadata"]["generation"], 2, "{changed}");
+    assert_eq!(changed["status"]["observedGeneration"], 1, "{changed}");
+}
+
+#[tokio::test]
 async fn a_changed_definition_ends_its_watches_and_renews_its_document() {
     let (server, mut client) = define(json!([version("v1", json!({}))])).await;
     let document = "/openapi/v3/apis/example.com/v1";
