@@ -4,6 +4,7 @@
 //! `impersonate:MODE` for the user, and `impersonate-on:MODE:VERB` for the request.
 
 use super::accounts::associated_node;
+use super::node::NODES;
 use super::{Action, Caller, User};
 use crate::protocol::request::query::decode;
 use crate::protocol::response::Failure;
@@ -14,9 +15,8 @@ const USER: &str = "impersonate-user";
 const GROUP: &str = "impersonate-group";
 const UID: &str = "impersonate-uid";
 const EXTRA: &str = "impersonate-extra-";
-/// How the user name of a node begins, and its group.
+/// How the user name of a node begins.
 const NODE: &str = "system:node:";
-const NODES: &str = "system:nodes";
 /// The API group of the resources `uids` and `userextras`, and of all those of constrained impersonation.
 const AUTHENTICATION: &str = "authentication.k8s.io";
 

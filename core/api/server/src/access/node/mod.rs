@@ -42,7 +42,7 @@ use super::{Action, Target, User};
 use quorate_resources::{GroupKind, ObjectKey};
 
 /// The group of all nodes.
-const NODES: &str = "system:nodes";
+pub(super) const NODES: &str = "system:nodes";
 /// The group of join tokens.
 const BOOTSTRAPPERS: &str = "system:bootstrappers";
 /// The user that nodes without a certificate share. With a colon and a name, it is one node.
