@@ -90,7 +90,7 @@ pub(crate) use node::{
 };
 pub(crate) use notes::Notes;
 pub(crate) use notifier::Notifier;
-pub(crate) use request::{action, attempted};
+pub(crate) use request::{action, attempted, entering};
 pub(crate) use revocation::revocations;
 pub(crate) use session::{Proof, Session};
 pub(crate) use validity::Validity;

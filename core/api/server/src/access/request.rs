@@ -42,6 +42,17 @@ pub(crate) fn attempted(method: &Method, uri: &Uri) -> Action {
     }
 }
 
+/// The further permission that a WebSocket into a pod needs. It begins with a GET, but the permission to read must not
+/// be enough to enter a pod.
+pub(crate) fn entering(action: &Action) -> Option<Action> {
+    let Target::Resource(target) = &action.target else { return None };
+    let enters = action.verb == "get"
+        && target.group.is_empty()
+        && target.resource == "pods"
+        && matches!(target.subresource.as_str(), "attach" | "exec" | "portforward");
+    enters.then(|| Action { verb: "create".to_owned(), target: action.target.clone() })
+}
+
 fn on_resource(method: &Method, query: &Query, target: ResourceAction) -> Action {
     let (verb, name) = verb(method, query, &target);
     Action { verb, target: Target::Resource(ResourceAction { name, ..target }) }

@@ -7,7 +7,7 @@
 
 use super::node::node_name;
 use super::notifier::{Generation, Listener, Notifier, Topic};
-use super::{Action, Caller, Credentials, FieldSelector, Identity, Target, Validity};
+use super::{Action, Caller, Credentials, FieldSelector, Identity, Target, Validity, entering};
 use crate::protocol::response::{BodyError, Failure, Reply};
 use futures::StreamExt;
 use futures::stream::unfold;
@@ -176,6 +176,9 @@ impl Session {
         }
         if let Some(nodes) = caller.access.nodes().filter(|_| request.node_with_pods().is_some()) {
             nodes.catch_up().await?;
+        }
+        if let Some(create) = entering(action) {
+            caller.may(&create).await?;
         }
         caller.may_select(action, fields).await
     }

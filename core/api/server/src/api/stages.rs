@@ -328,15 +328,10 @@ impl Api {
         parts: Parts,
     ) -> Result<Reply, Failure> {
         let served = request.served;
-        let (call, _) = self.call(request, Bytes::new(), DecodedBody::default());
-        // A WebSocket begins with a GET, but the permission to read must not be enough to enter a pod.
-        if call.method == Method::GET {
-            let create = Action::resource("create", "", "pods")
-                .part(target.subresource.as_deref().unwrap_or_default())
-                .in_namespace(target.namespace.as_deref().unwrap_or_default())
-                .on(target.name.as_deref().unwrap_or_default());
-            call.caller.may(&create).await?;
+        if let Some(create) = access::entering(&request.action) {
+            request.caller.may(&create).await?;
         }
+        let (call, _) = self.call(request, Bytes::new(), DecodedBody::default());
         self.inner.providers.streams.answer(served, &call, &target, parts).await
     }
 

@@ -299,6 +299,27 @@ async fn a_reader_of_everything_cannot_enter_a_pod() {
 }
 
 #[tokio::test]
+async fn a_command_in_a_pod_ends_with_the_permission_to_create_it() {
+    let cluster = Cluster::new().await;
+    cluster.create(binding(ACCOUNT)).await;
+    let reading = json!([{ "verbs": ["get"], "apiGroups": ["*"], "resources": ["*"] }]);
+    cluster.grant(ACCOUNT, "reader", reading).await;
+    cluster.create(pod("web", "a")).await;
+    let token = cluster.account(None).await.token;
+    let server = Server::start(cluster.api.clone().with_streams(Arc::new(Idle)), "127.0.0.1:0");
+    let server = server.await.unwrap();
+    let path = "api/v1/namespaces/default/pods/web/exec?command=sh&stdout=true";
+    let mut request = format!("ws://{}/{path}", server.address()).into_client_request().unwrap();
+    let headers = request.headers_mut();
+    headers.insert("authorization", format!("Bearer {token}").parse().unwrap());
+    headers.insert("sec-websocket-protocol", "v4.channel.k8s.io".parse().unwrap());
+    let connection = tokio::net::TcpStream::connect(server.address()).await.unwrap();
+    let mut socket = tokio_tungstenite::client_async(request, connection).await.unwrap().0;
+    cluster.delete(binding(ACCOUNT)).await;
+    while let Some(Ok(_)) = socket.next().await {}
+}
+
+#[tokio::test]
 async fn upgraded_connections_end_with_their_token() {
     let cluster = Cluster::new().await;
     cluster.create(binding(ACCOUNT)).await;
