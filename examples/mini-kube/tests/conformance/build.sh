@@ -8,11 +8,11 @@
 set -euo pipefail
 here="$(dirname "$(readlink -f "$0")")"
 cache="$(realpath -m "${1:?name the directory of the cache}")"
-version="$(cat "$here"/{build.sh,prune.py} | sha256sum)"
+version="$(cat "$here"/{build.sh,roots.sh,prune.py} | sha256sum)"
 sample="${2:+$cache/root/sample-apiserver/sample-apiserver}"
 if [[ "$(cat "$cache/built" 2>/dev/null)" == "$version" && (-z "$sample" || -x "$sample") ]]; then exit 0; fi
 echo "preparing: fetching and building Kubernetes' conformance suite in $cache"
-mkdir -p "$cache"/{bin,apt/lists/partial,apt/sources}
+mkdir -p "$cache"
 cd "$cache"
 rm -rf built root go
 
@@ -20,29 +20,10 @@ apt-get update -qq
 apt-get -o DPkg::Lock::Timeout=900 install -qq --no-install-recommends \
   golang-go golang-github-modern-go-reflect2-dev gcc libc6-dev openssl iproute2 nftables >/dev/null
 
-# A private apt, which also knows source packages and believes that nothing is installed.
-sed 's/^Types: deb$/Types: deb deb-src/' /etc/apt/sources.list.d/debian.sources >apt/sources/debian.sources
-get() {
-  apt-get -qq -o Dir::Etc::SourceList=/dev/null -o Dir::Etc::SourceParts="$cache/apt/sources" -o APT::Sandbox::User=root \
-    -o Dir::State::Lists="$cache/apt/lists" -o Dir::State::status=/dev/null -o Dir::Cache="$cache/apt" "$@"
-}
-# unpack NAME PACKAGE...: puts the files of the packages, and of all that they need, into root/NAME.
-unpack() {
-  local debs="$cache/apt/root/$1"
-  mkdir -p "$debs/partial" "root/$1"
-  get -o Dir::Cache::Archives="$debs" install --download-only --no-install-recommends "${@:2}"
-  for deb in "$debs"/*.deb; do dpkg -x "$deb" "root/$1"; done
-  rm -rf "root/$1"/usr/share/{doc,man,locale}
-}
-get update
+# shellcheck source-path=SCRIPTDIR source=roots.sh
+source "$here/roots.sh"
+unpack_roots busybox-static
 get source --download-only kubernetes
-unpack busybox busybox-static
-unpack tools busybox-static bash curl netcat-openbsd bind9-dnsutils iproute2 libc-bin mount util-linux conntrack
-unpack etcd libc6
-root="$cache/root"
-(cd apt && get download etcd-server && dpkg -x etcd-server_*.deb "$root/etcd" && rm etcd-server_*.deb)
-(cd apt && get download docker-registry && dpkg -x docker-registry_*.deb "$root/registry" && rm docker-registry_*.deb)
-install "$root"/registry/usr/bin/docker-registry bin/
 
 mkdir -p go/src/k8s.io/kubernetes
 cd go/src/k8s.io/kubernetes
@@ -93,7 +74,7 @@ export GO111MODULE=off CGO_ENABLED=0 GOPATH="$cache/go" GOCACHE="$cache/go-cache
 # By default, the compiler spends much of its time on collecting garbage.
 export GOGC=800 GOMEMLIMIT=2GiB
 quick=(-tags providerless -gcflags='k8s.io/...=-N -l -dwarf=false' -ldflags='-s -w')
-mkdir -p "$root"/{pause,sample-apiserver,etcd/usr/local/bin,tools/usr/local/bin}
+mkdir -p "$root/pause"
 # These need code that the next step deletes. Debian's own kubectl has the reflect2 that crashes.
 stamp=(-X=k8s.io/kubernetes/vendor/k8s.io/{component-base,client-go/pkg}/version.git{Version=v1.20.2,Major=1,Minor=20,TreeState=clean})
 go build "${quick[@]}" -ldflags="-s -w ${stamp[*]}" -o "$cache/bin/kubectl" ./cmd/kubectl
@@ -107,28 +88,8 @@ go build "${quick[@]}" -o "$root/tools/usr/local/bin/reset-server" ./test/images
 gcc -Os -static -o "$root/pause/pause" build/pause/linux/pause.c
 
 # The rest of the images' root directories.
-for dir in "$root"/{busybox,tools}; do
-  mkdir -p "$dir"/{etc,root,uploads,var/run}
-  install -d -m 1777 "$dir/tmp"
-  printf 'root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n' >"$dir/etc/passwd"
-  printf 'root:x:0:\nnogroup:x:65534:\n' >"$dir/etc/group"
-  for applet in $("$dir/bin/busybox" --list); do
-    [ -e "$dir/bin/$applet" ] || [ -e "$dir/usr/bin/$applet" ] || ln -s busybox "$dir/bin/$applet"
-  done
-done
-# shellcheck disable=SC2016  # for the script
-printf '#!/bin/sh\neval echo "\$$1"\n' | install /dev/stdin "$root/busybox/bin/printenv"
-mkdir -p "$root/busybox/usr/local/apache2/htdocs"
-echo 'It works!' >"$root/busybox/usr/local/apache2/htdocs/index.html"
+finish_roots
 chmod +s "$root/tools/usr/local/bin/nnp"
-ln -sf bash "$root/tools/bin/sh"
-# Debian's static wget crashes if it is given a timeout.
-# shellcheck disable=SC2016  # for the script
-printf '#!/bin/sh\n[ "$2" != -T ] || exec timeout "$3" busybox wget "$1" "${@:4}"\nexec busybox wget "$@"\n' |
-  install /dev/stdin "$root/tools/usr/local/bin/wget"
-ln -sf nc.openbsd "$root/tools/bin/nc"
-ln -s agnhost "$root/tools/agnhost-2"
-ln -s /usr/bin/etcd "$root/etcd/usr/local/bin/etcd"
 cp test/images/agnhost/porter/localhost.* test/images/nautilus/html/* "$root/tools/"
 
 echo "$version" >"$cache/built"
