@@ -36,7 +36,7 @@ help:
 	@echo "make torture      real processes of the store, KILLS=500 killed and FAULTS=200 with failing disks; crashes at every sync (as root)"
 	@echo "make faults       servers, agents and networks of a whole cluster fail (as root): SCENARIOS='calm mixed:7' JOBS=2"
 	@echo "make many-nodes   real agents in network namespaces join one cluster (as root): NODES=200"
-	@echo "make conformance  Kubernetes' conformance suite against mini-kube (as root): TESTS=regex JOBS=12 RESUME=1"
+	@echo "make conformance  Kubernetes' conformance suite against mini-kube (as root): TESTS=regex JOBS=12 RESUME=1 UPSTREAM=folder"
 	@echo "make api-differential the same requests to mini-kube and to kube-apiserver, compared (as root): API='--kinds Pod,Job'"
 	@echo "make upgrade      members, servers and a node of an earlier commit become this one under writes: FROM=c816afe"
 	@echo "make fuzz         fuzzes the parsers and network endpoints: FUZZ=600 seconds for each, INPUTS=10000000, TARGETS='manifest patch'"
@@ -164,7 +164,7 @@ many-nodes: prepare
 	$(BUILD) --release --package mini-kube --bins
 	@BIN=$(BUILT) examples/mini-kube/tests/faults/many_nodes.py $(NODES)
 
-# Fetches Kubernetes' suite as Debian packages it and builds it with Debian's Go.
+# Fetches Kubernetes' suite as Debian packages it and builds it with Debian's Go, unless UPSTREAM has the programs of a newer one.
 conformance: export PATTERN = $(value TESTS)
 conformance: prepare
 	$(BUILD) --release --package mini-kube --bins

@@ -9,11 +9,14 @@ Usage: BIN=DIRECTORY run.py [--resume] [REGEX]    runs the tests whose names mat
   BIN              the directory that contains mini-kube
   EXECUTOR         what runs the pods: `oci` or `docker` [oci]
   FORM             `server`, with two agents, or `dev` [server]
-  JOBS             how many tests run at once at most; fewer do while the CPUs are busy [24]
+  JOBS             how many tests run at once at most; fewer do while the CPUs are busy
+                   [24, or 12 with UPSTREAM]
   SERIAL_CLUSTERS  how many further clusters run the tests that need one to themselves [3]
   OUT              the directory of results and logs [`run` in the cache]
   REAL             the directory of Kubernetes' servers, to run the tests `cmd/` against those
   TIME_LIMIT       seconds after which a test is stopped; four times as many if `[Slow]` [600]
+  UPSTREAM         a folder with e2e.test, agnhost, kubectl and sample-apiserver of Kubernetes 1.36,
+                   to run the conformance tests of that release instead
 """
 
 import os
@@ -23,9 +26,9 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from harness import catalogue, exceptions, kubectl, results, suite
+from harness import catalogue, exceptions, kubectl, results, suite, upstream
 from harness.cluster import EXECUTOR, Cluster, isolated
-from harness.paths import OUT
+from harness.paths import OUT, UPSTREAM
 from harness.scheduling import Queue
 from support.processes import require
 
@@ -34,11 +37,18 @@ RUNTIMES = {"oci": "crun or runc", "docker": "dockerd"}
 PARALLEL = "parallel"
 
 
+def prepare(pattern: str | None = None) -> None:
+    if UPSTREAM:
+        upstream.prepare(Path(UPSTREAM))
+    else:
+        suite.build(pattern)
+
+
 def serve(name: str) -> None:
     """Starts a cluster in this process's namespaces, and runs tests of the queue on it."""
     cluster = Cluster(OUT / "clusters" / name)
     if name == PARALLEL:
-        Queue(serial=False).work(cluster, int(os.environ.get("JOBS", "24")))
+        Queue(serial=False).work(cluster, int(os.environ.get("JOBS", "12" if UPSTREAM else "24")))
     else:
         Queue(serial=True).work(cluster, 1)
 
@@ -75,11 +85,11 @@ def main(arguments: list[str]) -> int | str:
             kubectl.serve(function)
             return 0
         case ["--list"]:
-            suite.build()
+            prepare()
             for test in catalogue.matching(""):
                 print(*filter(None, [test.name, exceptions.reason(test.name)]), sep="\t")
             return 0
-        case ["--check", file]:
+        case ["--check", file] if not UPSTREAM:
             suite.build()
             return "\n".join(catalogue.disagreements(Path(file))) or 0
     patterns = [argument for argument in arguments if argument != "--resume"]
@@ -87,8 +97,9 @@ def main(arguments: list[str]) -> int | str:
         return str(__doc__)
     if EXECUTOR not in RUNTIMES:
         return "EXECUTOR must be oci or docker"
-    require(*PROGRAMS, RUNTIMES[EXECUTOR])
-    suite.build("".join(patterns))
+    # For the suite of 1.20, build.sh installs nft.
+    require(*PROGRAMS, RUNTIMES[EXECUTOR], *(["nft"] if UPSTREAM else []))
+    prepare("".join(patterns))
     return 0 if run("".join(patterns), resume="--resume" in arguments) else 1
 
 

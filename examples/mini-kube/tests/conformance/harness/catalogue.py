@@ -9,10 +9,10 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import NamedTuple, TextIO
 
-from harness import kubectl, suite
+from harness import kubectl, suite, upstream
 from harness.case import Case
 from harness.cluster import Cluster
-from harness.paths import HERE
+from harness.paths import HERE, UPSTREAM
 
 OURS = "newer/"
 WIDER = "wider/"
@@ -67,12 +67,18 @@ def ours(name: str) -> Test:
     return Test(name, run)
 
 
-def matching(pattern: str) -> list[Test]:
+def everything() -> list[Test]:
+    if UPSTREAM:
+        return [Test(name, functools.partial(upstream.run, name)) for name in upstream.names()]
     theirs = [Test(name, functools.partial(suite.run, name)) for name in suite.names()]
     theirs += [Test(WIDER + name, functools.partial(suite.run, name)) for name in suite.wider()]
     theirs += [Test(name, functools.partial(kubectl.run, name)) for name in kubectl.names()]
     names = sorted({row.test for row in requirements() if row.test.startswith(OURS)})
-    return [test for test in [*theirs, *map(ours, names)] if re.search(pattern, test.name)]
+    return [*theirs, *map(ours, names)]
+
+
+def matching(pattern: str) -> list[Test]:
+    return [test for test in everything() if re.search(pattern, test.name)]
 
 
 def untagged(name: str) -> str:
@@ -80,9 +86,9 @@ def untagged(name: str) -> str:
     return " ".join(re.sub(r"\[.*?\]", "", name).split())
 
 
-def disagreements(upstream: Path) -> Iterator[str]:
+def disagreements(file: Path) -> Iterator[str]:
     """Each test in upstream's list must be in the suite or in our table, and no other in that."""
-    wanted = set(map(untagged, suite.names(upstream)))
+    wanted = set(map(untagged, suite.names(file)))
     listed = {row.upstream for row in requirements()}
     old = set(map(untagged, suite.names()))
     yield from (f"left out: {name}" for name in sorted(wanted - old - listed))

@@ -143,7 +143,7 @@ class Cluster:
         return Client(url.removeprefix("https://"), self.tls)
 
     def keep_images_local(self) -> None:
-        """Some tests name images that `build.sh` has not seen."""
+        """Some tests name images that are not in the suite's table."""
         hook = self.webhooks.admission("local_images", "pods", "CREATE", "UPDATE")
         hook["reinvocationPolicy"] = "IfNeeded"
         metadata = {"name": "local-images"}

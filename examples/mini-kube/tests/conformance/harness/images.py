@@ -1,4 +1,4 @@
-"""Stand-ins for the suite's images, made of the directories that `build.sh` leaves in the cache."""
+"""Stand-ins for the suite's images, made of the root directories in the cache."""
 
 import hashlib
 import json
@@ -6,7 +6,7 @@ import subprocess
 import urllib.request
 from pathlib import Path
 
-from harness.paths import CACHE
+from harness.paths import CACHE, UPSTREAM
 
 # Each cluster has its own, in a network without a way out. See also build.sh.
 REGISTRY = "127.0.0.1:5000/"
@@ -45,11 +45,39 @@ IMAGES: dict[str, dict[str, Config]] = {
     "etcd": {"etcd:3.4.13-0": {"Cmd": ["/usr/local/bin/etcd"]}},
     "sample-apiserver": {"sample-apiserver:1.17": {"Entrypoint": SAMPLE_SERVER}},
 }
+# The same for the suite in UPSTREAM, which names the tags itself. See also upstream.sh.
+UPSTREAM_IMAGES: dict[str, dict[str, Config]] = {
+    "busybox": {
+        "busybox": {"Cmd": ["sh"]},
+        "nginx": WEB_SERVER,
+        "pause": {"Entrypoint": ["/pause"]},
+    },
+    "tools": {
+        "agnhost": {"Entrypoint": ["/agnhost"], "Cmd": ["pause"]},
+        "glibc-dns-testing": {"Cmd": ["bash"]},
+        "nautilus": {"Entrypoint": ["/agnhost"], "Cmd": ["test-webserver"]},
+    },
+    "kitten": {"kitten": {}},
+    "nonewprivs": {"nonewprivs": {"Cmd": ["/agnhost", "nonewprivs"]}},
+    "etcd": {"etcd": {"Cmd": ["/usr/local/bin/etcd"]}},
+    "sample-apiserver": {"sample-apiserver": {"Entrypoint": ["/sample-apiserver"]}},
+}
 MEDIA_TYPE = "application/vnd.oci.image."
 
 
 def local(image: str) -> str:
     return REGISTRY + image.split("/")[-1]
+
+
+def stand_ins() -> dict[str, dict[str, Config]]:
+    """For each root directory, the images of the suite that is to run."""
+    if not UPSTREAM:
+        return IMAGES
+    wanted = {image.split("/")[-1] for image in (CACHE / "images.txt").read_text().split()}
+    return {
+        root: {image: configs[name] for image in wanted if (name := image.split(":")[0]) in configs}
+        for root, configs in UPSTREAM_IMAGES.items()
+    }
 
 
 def registry(directory: Path) -> list[str | Path]:
@@ -78,7 +106,7 @@ def upload(repository: str, kind: str, blob: bytes) -> dict[str, str | int]:
 def push() -> None:
     """Uploads each directory once, as the layer of all its images."""
     architecture = subprocess.check_output(["dpkg", "--print-architecture"], text=True).strip()
-    for root, images in IMAGES.items():
+    for root, images in stand_ins().items():
         tar = subprocess.check_output(["tar", "--create", "."], cwd=CACHE / "root" / root)
         layer = upload(root, "layer.v1.tar", tar)
         rootfs = {"type": "layers", "diff_ids": [layer["digest"]]}

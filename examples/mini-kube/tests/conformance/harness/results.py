@@ -4,13 +4,13 @@ import shutil
 
 from harness import catalogue, exceptions, kubectl
 from harness.catalogue import OURS, WIDER, Test
-from harness.paths import OUT
+from harness.paths import OUT, UPSTREAM
 
 FILE = OUT / "results.tsv"
 LOGS = OUT / "logs"
 # Upstream's tests, by the beginning of their names.
 SUITES = {
-    "Kubernetes' conformance tests of 1.20": "[",
+    f"Kubernetes' conformance tests of {UPSTREAM or '1.20'}": "[",
     "its other end-to-end tests": WIDER,
     "its tests of kubectl": kubectl.PREFIX,
 }

@@ -7,10 +7,10 @@ import threading
 import time
 from pathlib import Path
 
-from harness import catalogue, results
+from harness import catalogue, results, upstream
 from harness.catalogue import Test
 from harness.cluster import Cluster
-from harness.paths import OUT
+from harness.paths import OUT, UPSTREAM
 
 QUEUE = OUT / "queue"
 # Tests that wait for minutes start first, in this order, so that they wait while others work.
@@ -27,6 +27,13 @@ MIN_JOBS = 3
 # margin, tests miss their deadlines.
 MIN_IDLE = 0.1
 SAMPLE_SECONDS = 0.5
+# A start of the suite in UPSTREAM costs more CPU than most of its tests, so one process runs up to
+# so many of them in turn.
+MAX_BATCH = 10 if UPSTREAM else 1
+# No batch has more than this share of the waiting tests, so that the last ones run side by side.
+MAX_BATCH_SHARE = 0.1
+# Tests of the first ranks of LONGEST are in no batch.
+UNBATCHED_RANKS = 3
 
 
 def key(test: Test) -> str:
@@ -63,7 +70,8 @@ class Queue:
 
     def __init__(self, serial: bool) -> None:
         tests = (test for test in catalogue.matching("") if test.serial == serial)
-        self.tests = iter(sorted(tests, key=position))
+        self.all = sorted(tests, key=position)
+        self.tests = iter(self.all)
 
     def take(self) -> Test | None:
         for test in self.tests:
@@ -74,6 +82,15 @@ class Queue:
             return test
         return None
 
+    def take_batch(self) -> list[Test]:
+        if not (first := self.take()):
+            return []
+        if MAX_BATCH == 1 or position(first)[0] < UNBATCHED_RANKS:
+            return [first]
+        waiting = sum((QUEUE / key(test)).exists() for test in self.all)
+        size = min(MAX_BATCH, int(waiting * MAX_BATCH_SHARE))
+        return [first, *filter(None, (self.take() for _ in range(size - 1)))]
+
     def work(self, cluster: Cluster, jobs: int) -> None:
         """Runs tests until none is left."""
         running: list[threading.Thread] = []
@@ -82,12 +99,27 @@ class Queue:
             running = [thread for thread in running if thread.is_alive()]
             if len(running) >= (jobs if idle >= MIN_IDLE else min(jobs, MIN_JOBS)):
                 continue
-            if not (test := self.take()):
+            if not (batch := self.take_batch()):
                 break
-            running.append(threading.Thread(target=run, args=(test, cluster), daemon=True))
+            running.append(threading.Thread(target=run_batch, args=(batch, cluster), daemon=True))
             running[-1].start()
         for thread in running:
             thread.join()
+
+
+def run_batch(tests: list[Test], cluster: Cluster) -> None:
+    """A test that its batch leaves without a verdict runs alone."""
+    log, verdicts = results.LOGS / f"batch-{key(tests[0])}-{time.time():.0f}.log", {}
+    if len(tests) > 1:
+        names = [test.name for test in tests]
+        with log.open("w") as file:
+            print(*names, f"on the cluster in {cluster.directory}", sep="\n", file=file, flush=True)
+            verdicts = upstream.run_together(names, cluster, file)
+    for name, verdict in verdicts.items():
+        results.record(name, verdict.has_passed, verdict.seconds, str(log.relative_to(OUT)))
+    for test in tests:
+        if test.name not in verdicts:
+            run(test, cluster)
 
 
 def run(test: Test, cluster: Cluster) -> None:

@@ -38,12 +38,16 @@ def wider() -> list[str]:
     return sorted(name for name in found if "[Conformance]" not in name)
 
 
+def time_limit(name: str) -> int:
+    """In seconds."""
+    return int(os.environ.get("TIME_LIMIT", "600")) * (4 if "[Slow]" in name else 1)
+
+
 def run(name: str, cluster: Cluster, log: TextIO) -> bool:
     """In a process of its own, so that a hang costs only this test. A skipped test fails."""
     focus = " +".join(map(re.escape, name.split())) + " *$"
-    limit = int(os.environ.get("TIME_LIMIT", "600")) * (4 if "[Slow]" in name else 1)
     command = [
-        *("timeout", "--signal=INT", "--kill-after=20", str(limit)),
+        *("timeout", "--signal=INT", "--kill-after=20", str(time_limit(name))),
         *(f"{CACHE}/bin/e2e.test", "--provider=skeleton", f"--repo-root={SOURCE}"),
         *(f"--kubeconfig={cluster.kubeconfig}", f"--kubectl-path={KUBECTL}"),
         *("--ginkgo.noColor", "--ginkgo.v", f"--ginkgo.focus={focus}"),

@@ -11,6 +11,9 @@ from harness import images
 from support.api import Object
 from support.tls import new_certificate
 
+# The test of a DaemonSet's rollback finds its pods by this name, and needs them not to start.
+MISSING_IMAGE = "foo:non-existent"
+
 
 def patched(operations: list[Object]) -> Object:
     patch = base64.b64encode(json.dumps(operations).encode()).decode()
@@ -21,7 +24,11 @@ def local_images(request: Object) -> Object:
     operations = []
     for kind in ("containers", "initContainers"):
         for index, container in enumerate(request["object"]["spec"].get(kind) or []):
-            if (image := container.get("image")) and image != images.local(image):
+            image = container.get("image")
+            if image == MISSING_IMAGE:
+                path = f"/spec/{kind}/{index}/imagePullPolicy"
+                operations.append({"op": "add", "path": path, "value": "Never"})
+            elif image and image != images.local(image):
                 path = f"/spec/{kind}/{index}/image"
                 operations.append({"op": "replace", "path": path, "value": images.local(image)})
     return patched(operations)
