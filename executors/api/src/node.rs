@@ -62,6 +62,9 @@ impl From<&TaskConfig> for TaskRef {
 pub struct ClusterAddresses {
     /// The ranges of pods and Services, each with its first and last address.
     pub workloads: Vec<(IpAddr, IpAddr)>,
+    /// The ranges among these in which no other node has an address: those of Services and of this node's pods.
+    #[serde(default)]
+    pub local_workloads: Vec<(IpAddr, IpAddr)>,
     /// The addresses of nodes, including those within these ranges.
     pub nodes: BTreeSet<IpAddr>,
     /// False until the agent has learned of the other nodes.

@@ -95,12 +95,11 @@ impl Egress {
         }
     }
 
-    /// Whether it could cover a node beyond the cluster's ranges without naming it.
+    /// Whether it could cover a node without naming it.
     pub(crate) fn needs_node_addresses(&self) -> bool {
         match &self.hosts {
-            Hosts::Cluster => false,
             Hosts::Range(first, last) => first != last,
-            Hosts::Public | Hosts::Name(_) | Hosts::Suffix(_) => true,
+            Hosts::Cluster | Hosts::Public | Hosts::Name(_) | Hosts::Suffix(_) => true,
         }
     }
 
@@ -142,12 +141,17 @@ impl FromStr for Egress {
 }
 
 impl EgressRules {
+    pub(crate) fn lacks_nodes(&self) -> bool {
+        self.has_node && !self.cluster.is_complete
+    }
+
     /// Whether the verdict on an allowed destination depends on a list of nodes that has not arrived.
     pub(crate) fn awaits_nodes(&self, to: &Destination) -> bool {
-        if !self.has_node || self.cluster.is_complete || to.is_workload {
+        let is_local = to.is_workload && contains(&self.cluster.local_workloads, to.address.ip());
+        if !self.lacks_nodes() || is_local {
             return false;
         }
-        let as_node = Destination { is_node: true, ..to.clone() };
+        let as_node = Destination { is_node: true, is_workload: false, ..to.clone() };
         !self.allowed.iter().any(|rule| rule.allows(&as_node))
     }
 
@@ -165,8 +169,7 @@ impl Destination {
     pub(crate) fn new(address: SocketAddr, cluster: &ClusterAddresses) -> Self {
         let ip = address.ip().to_canonical();
         let is_node = cluster.nodes.contains(&ip);
-        let is_inside =
-            cluster.workloads.iter().any(|(first, last)| (*first..=*last).contains(&ip));
+        let is_inside = contains(&cluster.workloads, ip);
         let address = SocketAddr::new(ip, address.port());
         Self { address, is_workload: is_inside && !is_node, is_node, names: Vec::new() }
     }
@@ -180,6 +183,10 @@ impl Destination {
 /// A host name in lower case, without a final dot.
 pub(crate) fn canonical_name(name: &str) -> String {
     name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
+}
+
+fn contains(ranges: &[(IpAddr, IpAddr)], ip: IpAddr) -> bool {
+    ranges.iter().any(|(first, last)| (*first..=*last).contains(&ip))
 }
 
 fn parse(text: &str) -> Option<Egress> {
@@ -262,8 +269,11 @@ mod tests {
     #[test]
     fn only_wide_rules_need_the_addresses_of_nodes() {
         let needs = |rule: &str| rule.parse::<Egress>().unwrap().needs_node_addresses();
-        assert_eq!(["cluster", "11.0.0.1:80"].map(needs), [false; 2]);
-        assert_eq!(["public", "11.0.0.0/24", "a.test", "*.a.test"].map(needs), [true; 4]);
+        assert!(!needs("11.0.0.1:80"));
+        assert_eq!(
+            ["cluster", "public", "11.0.0.0/24", "a.test", "*.a.test"].map(needs),
+            [true; 5]
+        );
     }
 
     #[test]

@@ -252,12 +252,21 @@ mod tests {
 
         let mut cluster = ClusterAddresses::default();
         cluster.workloads = vec![([11, 16, 0, 0].into(), [11, 16, 255, 255].into())];
-        assert_eq!(check(Some(&cluster), "11.0.0.2:80").await, Err(Denial::NodesUnknown));
+        cluster.local_workloads = vec![([11, 16, 1, 0].into(), [11, 16, 1, 255].into())];
+        for address in ["11.0.0.2:80", "11.16.2.1:80", "11.16.2.2:80"] {
+            assert_eq!(
+                check(Some(&cluster), address).await,
+                Err(Denial::NodesUnknown),
+                "{address}"
+            );
+        }
         assert_eq!(check(Some(&cluster), "11.0.0.9:80").await, Ok(()));
         assert_eq!(check(Some(&cluster), "11.16.1.2:80").await, Ok(()));
 
-        cluster.nodes.insert([11, 0, 0, 1].into());
+        cluster.nodes.extend([[11, 0, 0, 1], [11, 16, 2, 1]].map(IpAddr::from));
         cluster.is_complete = true;
+        assert_eq!(check(Some(&cluster), "11.16.2.2:80").await, Ok(()));
+        assert_eq!(check(Some(&cluster), "11.16.2.1:80").await, Err(Denial::NotNamed));
         assert_eq!(check(Some(&cluster), "11.0.0.2:80").await, Ok(()));
         assert_eq!(check(Some(&cluster), "11.0.0.1:80").await, Err(Denial::NotNamed));
     }

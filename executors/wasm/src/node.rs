@@ -20,6 +20,8 @@ use tokio::sync::Semaphore;
 
 /// For how long the addresses of the cluster are used before they are read again.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+/// The same while the list of nodes is missing, without which most connections are refused.
+const INCOMPLETE_REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// Each lookup takes a thread.
 const MAX_CONCURRENT_LOOKUPS: usize = 16;
 
@@ -81,7 +83,9 @@ impl Node {
     /// The current rules.
     pub(crate) async fn egress(&self) -> Arc<EgressRules> {
         let mut refreshed = self.refreshed.lock().await;
-        if refreshed.is_none_or(|at| at + REFRESH_INTERVAL <= self.clock.now()) {
+        let lacks_nodes = self.rules.lock().lacks_nodes();
+        let interval = if lacks_nodes { INCOMPLETE_REFRESH_INTERVAL } else { REFRESH_INTERVAL };
+        if refreshed.is_none_or(|at| at + interval <= self.clock.now()) {
             if let Some(mut new) = self.read_rules().await {
                 let mut rules = self.rules.lock();
                 new.inherit_nodes(&rules);

@@ -53,6 +53,26 @@ fn an_agent_with_fixed_pod_addresses_keeps_guests_from_other_nodes() {
 }
 
 #[test]
+fn the_default_egress_keeps_guests_from_the_gateways_of_other_nodes() {
+    let Some(dir) = TestDir::isolated() else { return };
+    let Some(guest) = build_shop(&dir) else { return };
+    let kube = dir.form(Form::Agent, "--pod-addresses 127.88.1.0/24");
+    let spec = json!({ "podCIDR": "127.88.2.0/24" });
+    let far =
+        json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "far" }, "spec": spec });
+    kube.ok("create -f -", &far.to_string());
+    let pod = start(&kube, "default", "one", &guest);
+
+    // Nothing listens at either address, so a connection that is allowed fails.
+    for (target, expected) in [("127.88.2.2", "failed"), ("127.88.2.1", "denied")] {
+        until(&format!("{target}: {expected}"), || {
+            let answer = http_get((pod.as_str(), 8080), &format!("/g/{target}:80"));
+            answer.is_ok_and(|answer| answer.contains(expected))
+        });
+    }
+}
+
+#[test]
 fn a_guest_has_its_pods_network_and_the_buckets_of_its_namespace() {
     let Some(dir) = TestDir::isolated() else { return };
     let Some(guest) = build_shop(&dir) else { return };

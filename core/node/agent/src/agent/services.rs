@@ -8,6 +8,7 @@ use quorate_executor::{ClusterAddresses, NodeServices, TaskRef, Traffic};
 use quorate_keyvalue::{Error, QUOTA_LABEL, Request, Response};
 use quorate_kinds::Node;
 use quorate_macros::async_impl;
+use quorate_network::Subnet;
 use quorate_pod_network::PodNetwork;
 use quorate_reconcile::{Snapshot, SyncingCache};
 use std::net::IpAddr;
@@ -36,8 +37,10 @@ impl NodeServices for Services {
         let (Some(node), Some(network)) = (self.node.upgrade(), self.network.upgrade()) else {
             return all;
         };
-        let ranges = network.workload_ranges().into_iter();
-        all.workloads = ranges.map(|it| (it.first().into(), it.last().into())).collect();
+        all.workloads = bounds(&network.workload_ranges());
+        let own = network.pod_addresses();
+        all.local_workloads = bounds(&[network.service_ranges(), vec![own.subnet()]].concat());
+        all.nodes.extend(gateways(own));
         let machine = PodNetwork::machine_addresses().unwrap_or_default();
         all.nodes.extend(machine.into_iter().map(IpAddr::V4));
         all.nodes.insert(node.options.host_ip());
@@ -49,7 +52,7 @@ impl NodeServices for Services {
             all.nodes.extend(published.filter_map(|it| it.address.parse::<IpAddr>().ok()));
             let range = other.spec.as_ref().and_then(|spec| spec.pod_cidr.as_ref());
             if let Some(pods) = range.and_then(|range| range.parse::<PodAddresses>().ok()) {
-                all.nodes.extend([pods.subnet().first(), pods.host()].map(IpAddr::V4));
+                all.nodes.extend(gateways(pods));
             }
         }
         all
@@ -72,4 +75,13 @@ impl NodeServices for Services {
         }
         outcome
     }
+}
+
+fn bounds(ranges: &[Subnet]) -> Vec<(IpAddr, IpAddr)> {
+    ranges.iter().map(|range| (range.first().into(), range.last().into())).collect()
+}
+
+/// The addresses that a node has in the range of its pods.
+fn gateways(pods: PodAddresses) -> [IpAddr; 2] {
+    [pods.subnet().first(), pods.host()].map(IpAddr::V4)
 }

@@ -121,6 +121,12 @@ impl NetworkManager {
         self.cidrs.lock().workloads(host)
     }
 
+    /// The ranges of the cluster's Services.
+    pub(crate) fn service_ranges(&self) -> Vec<quorate_network::Subnet> {
+        let own = self.pod_addresses().subnet();
+        self.cidrs.lock().around(own).services().to_vec()
+    }
+
     /// Changes the range of pod addresses.
     pub(crate) fn set_pod_addresses(&self, range: PodAddresses) {
         let range = self.reconnect(range);
