@@ -39,7 +39,8 @@ pub struct TaskConfig {
     /// on behalf of their tasks, or that let them listen only there.
     #[serde(default)]
     pub serves: Vec<SocketAddr>,
-    /// The paths of the container's HTTP probes. For executors that answer requests on behalf of
+    /// The paths of those HTTP probes of the container whose `User-Agent` begins with
+    /// [`TaskConfig::PROBE_AGENT`], as they are sent. For executors that answer requests on behalf of
     /// their tasks, and keep room for these.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub probe_paths: Vec<String>,
@@ -119,6 +120,8 @@ impl TaskConfig {
     /// The file in [`TaskConfig::pod_dir`] that is the pod's `/etc/resolv.conf`. If it is missing,
     /// the node's is used.
     pub const RESOLV_CONF: &str = "etc-resolv.conf";
+    /// How the `User-Agent` of a probe begins, unless the probe sets another.
+    pub const PROBE_AGENT: &str = "kube-probe/";
 
     /// A task that runs an image without changes or limits. Its log is in the pod's directory.
     #[must_use]

@@ -80,7 +80,7 @@ impl Admission {
     /// Whoever imitates a probe gets no more than the probe's own response.
     pub(crate) fn is_probe<B>(&self, request: &Request<B>) -> bool {
         let agent = request.headers().get(header::USER_AGENT);
-        agent.is_some_and(|agent| agent.as_bytes().starts_with(b"kube-probe/"))
+        agent.is_some_and(|agent| agent.as_bytes().starts_with(TaskConfig::PROBE_AGENT.as_bytes()))
             && self.probe_paths.iter().any(|path| path == bare(request.uri().path()))
     }
 

@@ -46,6 +46,7 @@ mod pod_volumes;
 mod ports;
 mod probe_grace;
 mod probe_manager;
+mod probe_paths;
 mod pull;
 mod reach;
 mod redact;

@@ -14,6 +14,7 @@ use super::isolation::{ipc_namespace, pid_namespace, set_propagation};
 use super::plan::enforceable;
 use super::pod_volumes::PodVolumes;
 use super::ports::warn_if_port_taken;
+use super::probe_paths::probe_paths;
 use super::pull::pull;
 use super::reach::objection;
 use super::relabel::relabel;
@@ -530,13 +531,6 @@ fn serves(container: &Container, ip: IpAddr) -> Vec<SocketAddr> {
     let tcp = ports.filter(|port| port.protocol.as_deref().is_none_or(|name| name == "TCP"));
     let numbers = tcp.filter_map(|port| u16::try_from(port.container_port).ok());
     numbers.map(|port| SocketAddr::new(ip, port)).collect()
-}
-
-/// The paths that the container's HTTP probes request.
-fn probe_paths(container: &Container) -> Vec<String> {
-    let probes = [&container.startup_probe, &container.readiness_probe, &container.liveness_probe];
-    let requests = probes.into_iter().flatten().filter_map(|probe| probe.http_get.as_ref());
-    requests.map(|request| request.path.clone().unwrap_or_default()).collect()
 }
 
 /// Converts an error of a pull to the container's waiting reason. This also covers executors that
