@@ -2,6 +2,7 @@
 
 use crate::Digest;
 use crate::failure::over_limit;
+use crate::layers::Hashed;
 use async_trait::async_trait;
 use std::fmt;
 use std::fs::File;
@@ -51,4 +52,13 @@ pub(crate) fn read_up_to(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     File::open(path)?.take(limit.saturating_add(1)).read_to_end(&mut bytes)?;
     let fits = u64::try_from(bytes.len()).is_ok_and(|length| length <= limit);
     fits.then_some(bytes).ok_or_else(|| over_limit(limit))
+}
+
+/// The digest of a file of at most `limit` bytes.
+pub(crate) fn digest_up_to(path: &Path, limit: u64) -> io::Result<Digest> {
+    let file = File::open(path)?;
+    if file.metadata()?.len() > limit {
+        return Err(over_limit(limit));
+    }
+    Hashed::new(file).finish()
 }

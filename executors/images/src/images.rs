@@ -2,10 +2,10 @@
 
 mod resolve;
 mod tags;
+mod transfer;
 
 use crate::artifact::{Files, Location, Trees};
-use crate::blobs::read_up_to;
-use crate::failure::over_limit;
+use crate::blobs::{digest_up_to, read_up_to};
 use crate::keep::ContentCache;
 use crate::layers::{Name, blocking};
 use crate::locks::Locks;
@@ -16,13 +16,17 @@ use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, spawn_blocking};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
-use std::future::ready;
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use transfer::Content;
 
 /// Beyond this many programs in trees, their digests are computed again.
 const MAX_REMEMBERED: usize = 1024;
+/// The default of [`ImageOptions::max_bytes`].
+const NO_LIMIT: u64 = u64::MAX;
+/// The largest program that is taken from a tree. A sparse file takes no room, but reading it takes time.
+const MAX_PROGRAM_BYTES: u64 = 2 << 30;
 
 /// Settings of [`Images`].
 #[derive(Clone, Debug)]
@@ -33,7 +37,8 @@ pub struct ImageOptions {
     pub platform: Platform,
     /// Where to find `blob://sha256:…`; if `None`, such references are an error.
     pub blobs: Option<Arc<dyn Blobs>>,
-    /// Maximum size of one download in bytes. 256 MiB by default. An artifact may unpack to eight times as much.
+    /// Maximum size of one download in bytes. An artifact may unpack to eight times as much. By default,
+    /// which is `u64::MAX`, only the free space of the disk limits both, and a blob has at most 256 MiB.
     pub max_bytes: u64,
     /// Maximum size of unpinned content in bytes. Beyond it, the least recently used is deleted.
     /// 4 GiB by default.
@@ -51,7 +56,7 @@ impl ImageOptions {
             dir: dir.into(),
             platform,
             blobs: None,
-            max_bytes: 256 << 20,
+            max_bytes: NO_LIMIT,
             cache_bytes: 4 << 30,
             authorities: None,
         }
@@ -144,15 +149,14 @@ impl Images {
             return Ok(digest);
         }
         let source = path.clone();
-        let limit = self.options.max_bytes;
+        let limit = self.limit_or(MAX_PROGRAM_BYTES);
         let failed = Failure::io(program.name.clone());
-        let (digest, bytes) = blocking(move || {
-            let bytes =
-                read_up_to(&source, limit).map_err(failed).map_err(Failure::with_size_advice)?;
-            Ok((Digest::of(&bytes), bytes))
+        let digest = blocking(move || {
+            digest_up_to(&source, limit).map_err(failed).map_err(Failure::with_size_advice)
         })
         .await?;
-        self.content(&digest, &Pull::default(), &mut artifact.needed, ready(Ok(bytes))).await?;
+        let copying = self.of_tree(path.clone(), artifact.needed.clone());
+        self.content(&digest, &Pull::default(), &mut artifact.needed, copying).await?;
         let mut digests = self.digests.lock();
         if digests.len() >= MAX_REMEMBERED {
             digests.clear();
@@ -209,12 +213,12 @@ impl Images {
     }
 
     /// Returns content by digest: from the cache, or else from `fetching`.
-    async fn content(
+    async fn content<C: Into<Content>>(
         &self,
         digest: &Digest,
         pull: &Pull,
         needed: &mut Vec<Digest>,
-        fetching: impl Future<Output = Result<Vec<u8>, Failure>>,
+        fetching: impl Future<Output = Result<C, Failure>>,
     ) -> Result<PathBuf, Failure> {
         needed.push(*digest);
         let turn = self.under_way.get(*digest);
@@ -225,33 +229,31 @@ impl Images {
         if pull.policy == PullPolicy::Never {
             return Err(Failure::Never);
         }
-        let bytes = fetching.await?;
-        let (keep, wanted, needed) = (Arc::clone(&self.keep), *digest, needed.clone());
-        let kept = spawn_blocking(move || {
-            let found = Digest::of(&bytes);
-            if found != wanted {
-                return Err(Failure::Damaged { what: wanted.to_string(), found });
-            }
-            keep.reserve(bytes.len() as u64, &needed);
-            keep.put(&wanted, &bytes).map_err(Failure::io(format!("storing {wanted}")))
-        });
-        kept.await.unwrap_or_else(|| Err(panicked()))
+        let content: Content = fetching.await?.into();
+        let keep = Arc::clone(&self.keep);
+        let wanted = *digest;
+        let needed = needed.clone();
+        blocking(move || {
+            let file = match content {
+                Content::File(file) => Ok(file),
+                Content::Bytes(bytes) => {
+                    let found = Digest::of(&bytes);
+                    if found != wanted {
+                        return Err(Failure::Damaged { what: wanted.to_string(), found });
+                    }
+                    keep.reserve(bytes.len() as u64, &needed);
+                    keep.new_file().and_then(|mut file| file.write_all(&bytes).map(|()| file))
+                }
+            };
+            let kept = file.and_then(|file| keep.put(&wanted, file, &needed));
+            kept.map_err(Failure::io(format!("storing {wanted}")))
+        })
+        .await
     }
 
     async fn find(&self, digest: Digest) -> Option<PathBuf> {
         let keep = Arc::clone(&self.keep);
         spawn_blocking(move || keep.find(&digest)).await.flatten()
-    }
-
-    async fn of_blobs(&self, digest: &Digest) -> Result<Vec<u8>, Failure> {
-        let none = "this node has no blobs; use file:///path or oci://host/name@sha256:<digest>";
-        let blobs = self.options.blobs.as_ref().ok_or_else(|| Failure::Source(none.to_owned()))?;
-        let limit = self.options.max_bytes;
-        let read = blobs.read(digest, limit).await.map_err(|error| {
-            if error.kind() == io::ErrorKind::FileTooLarge { over_limit(limit) } else { error }
-        });
-        let read = read.map_err(Failure::io(format!("the blob {digest}")))?;
-        read.ok_or_else(|| Failure::Missing(format!("the blob {digest}")))
     }
 
     /// Reads a manifest or a configuration, as [`Self::content`] finds it.

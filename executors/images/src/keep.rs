@@ -3,20 +3,25 @@
 //! Invariant: the content of a file matches the digest in its name. A file is written completely
 //! before it gets this name, and verified once after each start. The least recently used files are
 //! deleted to make room, except those that a pod has pinned: `pins/<pod>/<digest>` is an empty file.
+//! Unfinished files lie in `downloads/`, which is emptied at each start.
 
+use crate::blobs::digest_up_to;
 use crate::{Digest, make_room, mark_used};
-use quorate_seams::disk::{Disk, Open, OsDisk, replace_with_mode};
+use quorate_executor::remove_tree;
+use quorate_seams::disk::{Disk, Open, OsDisk, rename, sync_file};
 use quorate_seams::sync::Mutex;
 use std::collections::HashSet;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use tempfile::NamedTempFile;
 
 /// Only this user can enter the directory. The files are executable by everybody, because a task
 /// may run as another user.
 const FILE_MODE: u32 = 0o555;
 const PINS: &str = "pins";
+const DOWNLOADS: &str = "downloads";
 
 /// The cached content in one directory.
 #[derive(Debug)]
@@ -32,6 +37,7 @@ impl ContentCache {
     /// used content is deleted.
     pub(crate) fn open(dir: PathBuf, limit: u64) -> io::Result<Self> {
         OsDisk.create_dir_all(&dir)?;
+        remove_tree(&dir.join(DOWNLOADS))?;
         Ok(Self { dir, limit, whole: Mutex::default() })
     }
 
@@ -44,7 +50,7 @@ impl ContentCache {
             return None;
         }
         let known = self.whole.lock().contains(digest);
-        if !known && Digest::of(&fs::read(&path).ok()?) != *digest {
+        if !known && digest_up_to(&path, u64::MAX).ok()? != *digest {
             // If this fails, the file is rejected again next time.
             let _ = fs::remove_file(&path);
             return None;
@@ -68,16 +74,34 @@ impl ContentCache {
         content.collect()
     }
 
-    /// Stores content whose digest the caller has verified.
-    pub(crate) fn put(&self, digest: &Digest, bytes: &[u8]) -> io::Result<PathBuf> {
+    /// An empty file for [`Self::put`], open for appending.
+    pub(crate) fn new_file(&self) -> io::Result<NamedTempFile> {
+        let dir = self.dir.join(DOWNLOADS);
+        OsDisk::create_dir_unsynced(&dir)?;
+        tempfile::Builder::new().append(true).tempfile_in(dir)
+    }
+
+    /// Stores a file whose digest the caller has verified. Neither it nor `needed` is deleted to make room.
+    pub(crate) fn put(
+        &self,
+        digest: &Digest,
+        file: NamedTempFile,
+        needed: &[Digest],
+    ) -> io::Result<PathBuf> {
         let path = self.path(digest);
-        replace_with_mode(&path, bytes, FILE_MODE)?;
+        let length = file.as_file().metadata()?.len();
+        file.as_file().set_permissions(Permissions::from_mode(FILE_MODE))?;
+        sync_file(file.as_file())?;
+        // A file that is open for writing cannot be executed.
+        let closed = file.into_temp_path();
+        rename(&OsDisk, &closed, &path)?;
         self.whole.lock().insert(*digest);
-        // Never delete the new content, however large it is.
-        let limit = self.limit.saturating_sub(bytes.len() as u64);
-        make_room(&self.dir, limit, self.is_unused(&[*digest]));
+        let needed = [needed, &[*digest]].concat();
+        make_room(&self.dir, self.limit.saturating_sub(length), self.is_unused(&needed));
         // A pod can pin any number of images, one after the other.
-        make_room(&self.dir, self.limit.saturating_mul(2), |file| file != path && file.is_file());
+        let needed: HashSet<_> = needed.iter().map(|it| self.path(it)).collect();
+        let may_go = |other: &Path| other.is_file() && !needed.contains(other);
+        make_room(&self.dir, self.limit.saturating_mul(2), may_go);
         Ok(path)
     }
 
@@ -86,7 +110,7 @@ impl ContentCache {
         let Ok(disk) = rustix::fs::statvfs(&self.dir) else { return };
         let [all, free] = [disk.f_blocks, disk.f_bavail].map(|it| it.saturating_mul(disk.f_frsize));
         // One and a half times the agent's threshold of eviction.
-        let lacking = (bytes + (all / 10).min(1 << 30) / 2 * 3).saturating_sub(free);
+        let lacking = bytes.saturating_add((all / 10).min(1 << 30) / 2 * 3).saturating_sub(free);
         if lacking > 0 {
             let is_unused = self.is_unused(needed);
             let unused =
@@ -137,8 +161,15 @@ mod tests {
     use super::*;
     use quorate_test_support::loop_disk::LoopDisk;
     use std::fs::File;
+    use std::io::Write;
     use std::os::unix::fs::MetadataExt;
     use std::time::{Duration, SystemTime};
+
+    fn put(cache: &ContentCache, bytes: &[u8], needed: &[Digest]) -> PathBuf {
+        let mut file = cache.new_file().unwrap();
+        file.write_all(bytes).unwrap();
+        cache.put(&Digest::of(bytes), file, needed).unwrap()
+    }
 
     #[test]
     fn content_is_found_again_as_long_as_it_is_whole() {
@@ -146,7 +177,7 @@ mod tests {
         let open = || ContentCache::open(dir.path().join("keep"), 1 << 20).unwrap();
         let (keep, digest) = (open(), Digest::of(b"program"));
         assert_eq!(keep.find(&digest), None);
-        let path = keep.put(&digest, b"program").unwrap();
+        let path = put(&keep, b"program", &[]);
         assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o555);
         fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
         assert_eq!(open().find(&digest), Some(path.clone()));
@@ -165,7 +196,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let open = || ContentCache::open(dir.path().join("keep"), 1 << 20).unwrap();
         let digests = [b"a", b"b", b"c"].map(|bytes| {
-            open().put(&Digest::of(bytes), bytes).unwrap();
+            put(&open(), bytes, &[]);
             Digest::of(bytes)
         });
         let kept = || digests.map(|digest| open().path(&digest).exists());
@@ -187,7 +218,7 @@ mod tests {
         let mut digests = Vec::new();
         for (at, text) in ["0123456789", "abcdefghij", "ABCDEFGHIJ"].iter().enumerate() {
             let digest = Digest::of(text.as_bytes());
-            let path = keep.put(&digest, text.as_bytes()).unwrap();
+            let path = put(&keep, text.as_bytes(), &[]);
             let time = SystemTime::UNIX_EPOCH + Duration::from_secs(1000 + at as u64);
             File::open(path).unwrap().set_modified(time).unwrap();
             digests.push(digest);
@@ -195,16 +226,34 @@ mod tests {
         let kept = || Vec::from_iter(digests.iter().map(|digest| keep.path(digest).exists()));
         assert_eq!(kept(), [false, true, true]);
         keep.find(&digests[1]).unwrap();
-        keep.put(&Digest::of(b"0123"), b"0123").unwrap();
-        keep.put(&Digest::of(b"4567"), b"4567").unwrap();
+        put(&keep, b"0123", &[]);
+        put(&keep, b"4567", &[]);
         assert_eq!(kept(), [false, true, false], "what was used last stays");
+    }
+
+    #[test]
+    fn the_parts_of_an_artifact_may_exceed_the_cache() {
+        let dir = tempfile::tempdir().unwrap();
+        let keep = ContentCache::open(dir.path().join("keep"), 2).unwrap();
+        let first = put(&keep, b"first part", &[]);
+        put(&keep, b"second part", &[Digest::of(b"first part")]);
+        assert!(first.exists());
+    }
+
+    #[test]
+    fn an_unfinished_download_is_removed_at_the_next_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || ContentCache::open(dir.path().join("keep"), 1 << 20).unwrap();
+        let (_, unfinished) = open().new_file().unwrap().keep().unwrap();
+        open();
+        assert!(!unfinished.exists());
     }
 
     #[test]
     fn a_program_is_executable_after_a_power_cut() {
         let Some(disk) = LoopDisk::mount() else { return };
         let cache = ContentCache::open(disk.path().join("keep"), 1 << 20).unwrap();
-        let path = cache.put(&Digest::of(b"program"), b"program").unwrap();
+        let path = put(&cache, b"program", &[]);
         disk.cut_power();
         assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o555);
     }

@@ -5,7 +5,7 @@
 
 use super::layout::Site;
 use super::{Format, Layout, Part, Program, walk};
-use crate::blobs::read_up_to;
+use crate::blobs::digest_up_to;
 use crate::layers::documents::{parse, unfit};
 use crate::layers::{TreeWriter, normalized};
 use crate::registry::{Blob, Manifest};
@@ -22,6 +22,8 @@ use std::path::{Path, PathBuf};
 const APPLICATION: &str = "application/vnd.fermyon.spin.application.v1+config";
 /// The most that the templates of all variables may expand to. Further variables get no value.
 const MAX_EXPANDED_BYTES: usize = 1 << 20;
+/// The most that the files in all archives of an application may have.
+const MAX_BUNDLED_BYTES: u64 = 2 << 30;
 
 #[derive(Deserialize)]
 pub(crate) struct Application {
@@ -85,7 +87,7 @@ impl Application {
         };
         let bundle = site.root.with_file_name("bundle");
         // A sparse file takes no room, but reading it takes time.
-        let mut unread = site.limit;
+        let mut unread = site.limit.min(MAX_BUNDLED_BYTES);
         for part in parts {
             place(part.digest, &part.path)?;
             if part.format != Format::Tar {
@@ -94,9 +96,8 @@ impl Application {
             Site { root: &bundle, ..site }.writer()?.tar(&part.path)?;
             for (path, _) in walk(&bundle)?.iter().filter(|(_, kind)| kind.is_file()) {
                 let file = bundle.join(path);
-                let bytes = read_up_to(&file, unread)?;
-                unread -= bytes.len() as u64;
-                place(Digest::of(&bytes), &file)?;
+                place(digest_up_to(&file, unread)?, &file)?;
+                unread = unread.saturating_sub(file.metadata()?.len());
             }
             remove_tree(&bundle)?;
         }

@@ -93,14 +93,17 @@ impl Trees {
             .and_then(|()| OsDisk.create_dir_all(dir))
             .map_err(Failure::io("unpacking it"))?;
         let needed: Vec<Digest> = parts.iter().map(|part| part.digest).collect();
-        let make_room = |bytes| {
-            self.remove_unused(0);
-            self.cache.reserve(bytes, &needed);
-        };
+        let make_room = |bytes| self.make_room(bytes, &needed);
         let site = Site { root: &dir.join(FILES), limit: self.limit, make_room: &make_room };
         let index = layout.build(parts, site, &self.platform)?;
         finish(dir, &index).map_err(Failure::io("storing it"))?;
         Ok(index)
+    }
+
+    /// Frees space on a disk that lacks it: removes all unused trees, and content other than `needed`. Blocks.
+    pub(crate) fn make_room(&self, bytes: u64, needed: &[Digest]) {
+        self.remove_unused(0);
+        self.cache.reserve(bytes, needed);
     }
 
     /// Removes the trees that are neither pinned nor in use, except the `kept` most recently used. Blocks.

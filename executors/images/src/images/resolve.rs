@@ -1,5 +1,6 @@
 //! Follows the location of an artifact to its content, and fetches what the node lacks of that.
 
+use super::transfer::Content;
 use super::{Images, tags};
 use crate::artifact::{Files, Format, Layout, Location, Part, container, spin};
 use crate::layers::documents::{digest, unfit};
@@ -32,8 +33,7 @@ impl Images {
         let files = match location {
             Location::Blob(digest) => resolver.download(*digest, "", self.of_blobs(digest)).await?,
             Location::Url { url, digest, name } => {
-                let fetching = self.registries.download(url, *digest, self.options.max_bytes);
-                resolver.download(*digest, name, fetching).await?
+                resolver.download(*digest, name, self.of_url(url, *digest)).await?
             }
             Location::Registry(name) => {
                 let client = self.registries.visit(&name.remote, &pull.logins);
@@ -53,7 +53,7 @@ impl Resolver<'_> {
         &mut self,
         digest: Digest,
         name: &str,
-        fetching: impl Future<Output = Result<Vec<u8>, Failure>>,
+        fetching: impl Future<Output = Result<Content, Failure>>,
     ) -> Result<Files, Failure> {
         let path = self.images.content(&digest, self.pull, &mut self.needed, fetching).await;
         let path = path.map_err(Failure::with_size_advice)?;
@@ -137,7 +137,7 @@ impl Resolver<'_> {
         match &manifest.layers[..] {
             [only] if !only.is_archive() && spin::application(manifest).is_none() => {
                 let digest = digest(&only.digest)?;
-                let fetching = client.blob(&digest, images.options.max_bytes);
+                let fetching = images.of_registry(client, digest, self.needed.clone());
                 self.download(digest, only.title().unwrap_or_default(), fetching).await
             }
             layers if (1..=MAX_LAYERS).contains(&layers.len()) => {
@@ -192,7 +192,7 @@ impl Resolver<'_> {
         let mut parts = Vec::new();
         for layer in layers {
             let digest = digest(&layer.digest)?;
-            let fetching = client.blob(&digest, self.images.options.max_bytes);
+            let fetching = self.images.of_registry(client, digest, self.needed.clone());
             let path = self.images.content(&digest, self.pull, &mut self.needed, fetching).await;
             let path = path.map_err(Failure::with_size_advice)?;
             total += path.metadata().map_err(Failure::io("reading a layer"))?.len();

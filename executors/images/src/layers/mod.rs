@@ -28,7 +28,8 @@ mod zip;
 pub(crate) use copy::copy_for;
 pub(crate) use import::blocking;
 pub(crate) use name::Name;
-pub(crate) use stream::{compression, decompress};
+pub(crate) use space::Space;
+pub(crate) use stream::{Hashed, compression, decompress};
 pub(crate) use tree::TreeWriter;
 pub(crate) use unpack::normalized;
 

@@ -11,7 +11,7 @@ pub(super) const BLOCK_BYTES: u64 = 4096;
 
 /// The disk of a directory, down to the thresholds at which the agent evicts pods.
 #[derive(Clone)]
-pub(super) struct Space<'a> {
+pub(crate) struct Space<'a> {
     dir: &'a Path,
     make_room: &'a dyn Fn(u64),
     taken: u64,
@@ -22,12 +22,12 @@ pub(super) struct Space<'a> {
 
 impl<'a> Space<'a> {
     /// `make_room` is asked for the bytes that are lacking.
-    pub(super) fn new(dir: &'a Path, make_room: &'a dyn Fn(u64)) -> Self {
+    pub(crate) fn new(dir: &'a Path, make_room: &'a dyn Fn(u64)) -> Self {
         Self { dir, make_room, taken: 0, checked: 0, limit: u64::MAX }
     }
 
     /// Fails with [`io::ErrorKind::StorageFull`] unless this much more may be written.
-    pub(super) fn take(&mut self, bytes: u64) -> io::Result<()> {
+    pub(crate) fn take(&mut self, bytes: u64) -> io::Result<()> {
         self.taken = self.taken.saturating_add(bytes);
         if self.taken > self.limit {
             let reason =

@@ -8,18 +8,18 @@ use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use std::io::{self, BufRead, BufReader, Read};
 
 /// Hashes what is read.
-pub(super) struct Hashed<R> {
+pub(crate) struct Hashed<R> {
     inner: R,
     hash: Context,
 }
 
 impl<R: Read> Hashed<R> {
-    pub(super) fn new(inner: R) -> Self {
+    pub(crate) fn new(inner: R) -> Self {
         Self { inner, hash: Context::new(&SHA256) }
     }
 
     /// Reads the rest, and returns the digest of the whole.
-    pub(super) fn finish(mut self) -> io::Result<Digest> {
+    pub(crate) fn finish(mut self) -> io::Result<Digest> {
         io::copy(&mut self, &mut io::sink())?;
         <[u8; 32]>::try_from(self.hash.finish().as_ref()).map(Digest).map_err(io::Error::other)
     }

@@ -150,6 +150,7 @@ impl<'a> Endpoint<'a> {
         while total.max(download.length) <= wanted.limit {
             match answer.chunk().await.map_err(failed)? {
                 Some(data) => {
+                    download.check_room(total).await.map_err(Failure::io(STORING))?;
                     download.append(&data).map_err(Failure::io(STORING))?;
                     progress.add(data.len() as u64);
                 }

@@ -27,7 +27,7 @@ use std::io;
 use std::path::PathBuf;
 use url::RepositoryUrl;
 
-pub(crate) use download::Download;
+pub(crate) use download::{Download, MakeRoom};
 pub(crate) use manifest::{Blob, Manifest, nullable};
 
 /// Maximum size of a manifest in bytes, the limit of registries.
@@ -63,18 +63,18 @@ impl Registries {
         Self { mirrors, mirrors_only: only, ..self }
     }
 
-    /// Downloads content from a web server, without any login.
+    /// Downloads and verifies content from a web server, without any login.
     pub(crate) async fn download(
         &self,
         url: &Uri,
         digest: Digest,
         limit: u64,
-    ) -> Result<Vec<u8>, Failure> {
+        mut download: Download,
+    ) -> Result<(), Failure> {
         let server = Endpoint::new(Authorizer::new(&self.client, "", Vec::new()), false);
         let wanted = Wanted { digest: Some(digest), limit, ..Wanted::default() };
-        let mut download = Download::in_memory();
         match Box::pin(server.fetch(url, wanted, &mut download)).await {
-            Ok(_) => Ok(download.bytes),
+            Ok(_) => Ok(()),
             Err(Failure::Refused { registry, status, .. }) => {
                 let reason =
                     format!("denied access with status {status}; use a public or signed URL");
@@ -118,6 +118,17 @@ impl RepositoryClient<'_> {
     /// The blob with this digest.
     pub(crate) async fn blob(&self, digest: &Digest, limit: u64) -> Result<Vec<u8>, Failure> {
         self.read("blobs", *digest, limit).await
+    }
+
+    /// Downloads and verifies a blob that may be too large for memory.
+    pub(crate) async fn download(
+        &self,
+        digest: Digest,
+        limit: u64,
+        mut download: Download,
+    ) -> Result<(), Failure> {
+        let wanted = Wanted { digest: Some(digest), limit, ..Wanted::default() };
+        self.fetch(&format!("blobs/{digest}"), &[], wanted, &mut download).await.map(drop)
     }
 
     /// The manifest of a tag; `None` if that is still the `known` one.

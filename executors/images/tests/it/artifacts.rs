@@ -1,9 +1,10 @@
 //! Trees of files: from registries, from URLs, and packed for the cluster's store.
 
 use crate::containers::layer;
-use crate::fake::{Registry, held, images};
+use crate::fake::{Registry, held, images, status, with_header};
 use bytes::Bytes;
 use hyper::Response;
+use hyper::header::CONTENT_RANGE;
 use quorate_executor::{Pull, PullPolicy};
 use quorate_images::{Artifact, Digest, Failure, ImageOptions, Images, Platform, pack};
 use quorate_seams::SystemClock;
@@ -114,6 +115,35 @@ async fn an_unusable_download_is_refused_for_good_and_leaves_no_tree() {
         images.artifact(&image, &Pull::default()).await,
         Err(Failure::Damaged { .. })
     ));
+}
+
+#[tokio::test]
+async fn a_download_goes_to_the_disk_which_alone_limits_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let images = images(dir.path());
+    let downloads = dir.path().join("images/downloads");
+    for (total, why) in [(340_u64 << 20, "does not exist"), (1 << 60, "no space left on the disk")]
+    {
+        // The server sends five bytes of that total. When it is asked for the rest, it notes what the disk has.
+        let written = Arc::new(Mutex::new(Vec::new()));
+        let noted = Arc::clone(&written);
+        let folder = downloads.clone();
+        let server = Registry::start(move |asked| {
+            if asked.offset == 0 {
+                let range = format!("bytes 0-4/{total}");
+                return with_header(206, CONTENT_RANGE, &range).map(|_| "start".into());
+            }
+            let file = folder.read_dir().unwrap().next().unwrap().unwrap();
+            *noted.lock().unwrap() = fs::read(file.path()).unwrap();
+            status(404)
+        })
+        .await;
+        let image = format!("http://{}/a#sha256={}", server.address, Digest::of(b"a").hex());
+        let failure = images.artifact(&image, &Pull::default()).await.unwrap_err();
+        assert!(failure.to_string().contains(why), "{failure}");
+        assert_eq!(*written.lock().unwrap() == b"start", total < 1 << 60);
+        assert_eq!(downloads.read_dir().unwrap().count(), 0);
+    }
 }
 
 #[tokio::test]
