@@ -97,7 +97,7 @@ impl Instance {
 }
 
 /// The host that a request is for.
-pub(crate) fn authority(request: &Request<Incoming>) -> Option<&str> {
+pub(crate) fn authority<B>(request: &Request<B>) -> Option<&str> {
     match request.uri().authority() {
         Some(authority) => Some(authority.as_str()),
         None => request.headers().get(header::HOST)?.to_str().ok(),

@@ -105,6 +105,7 @@ mod serve;
 mod service;
 mod sessions;
 mod shipped;
+mod spin_headers;
 mod stall;
 mod tasks;
 mod ticker;

@@ -140,7 +140,8 @@ impl Server {
             let busy = busy.clone();
             let depth = self.service.context.reach.calls.depth_of((client, own));
             async move {
-                let (response, rest) = Arc::clone(&this.service).answer(request, depth).await;
+                let (response, rest) =
+                    Arc::clone(&this.service).answer(request, client, depth).await;
                 if let Some(rest) = rest {
                     this.tasks.spawn(async move {
                         rest.await;

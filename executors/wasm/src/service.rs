@@ -12,12 +12,14 @@ use crate::handler::{HandlerPre, Instance, Responder, authority};
 use crate::quota::Meter;
 use crate::request_slots::RequestSlots;
 use crate::run::{End, end_of};
+use crate::spin_headers::SpinRoutes;
 use crate::stall::{Stalled, Watchdog};
 use bytes::Bytes;
 use futures::future::{BoxFuture, Either, FutureExt, select};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -37,6 +39,7 @@ pub(crate) struct Service {
     admission: Admission,
     watchdog: Watchdog,
     slots: RequestSlots,
+    spin_routes: Option<SpinRoutes>,
 }
 
 impl Service {
@@ -51,7 +54,8 @@ impl Service {
         let memory = Arc::clone(&context.held);
         let admission = Admission::new(&context.spec, max_requests, memory, meter.clock.clone())?;
         let watchdog = Watchdog::new(meter.clock.clone());
-        Ok(Arc::new(Self { pre, engine, context, meter, admission, watchdog, slots }))
+        let spin_routes = SpinRoutes::of(&context.spec);
+        Ok(Arc::new(Self { pre, engine, context, meter, admission, watchdog, slots, spin_routes }))
     }
 
     /// Drops idle instances when their time has come. Never returns.
@@ -63,7 +67,8 @@ impl Service {
     /// do. Most have ended by then, and need no task of their own.
     pub(crate) async fn answer(
         self: Arc<Self>,
-        request: Request<Incoming>,
+        mut request: Request<Incoming>,
+        client: SocketAddr,
         depth: usize,
     ) -> (Response<Body>, Option<BoxFuture<'static, ()>>) {
         let log = Arc::clone(&self.context.log);
@@ -73,6 +78,9 @@ impl Service {
         if authority(&request).is_none() {
             note("the request has no valid Host header");
             return (refused(StatusCode::BAD_REQUEST), None);
+        }
+        if let Some(routes) = &self.spin_routes {
+            routes.set_headers(&mut request, client);
         }
         let (responder, answered) = oneshot::channel();
         let run = self.meter.around(Arc::clone(&self).handle(request, depth, responder).boxed());

@@ -20,6 +20,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 const APPLICATION: &str = "application/vnd.fermyon.spin.application.v1+config";
+/// The variable that tells the executor for WebAssembly a component's routes.
+const ROUTES: &str = "QUORATE_SPIN_ROUTES";
 /// The most that the templates of all variables may expand to. Further variables get no value.
 const MAX_EXPANDED_BYTES: usize = 1 << 20;
 /// The most that the files in all archives of an application may have.
@@ -30,6 +32,15 @@ pub(crate) struct Application {
     components: Vec<Component>,
     #[serde(default)]
     variables: BTreeMap<String, Variable>,
+    #[serde(default)]
+    triggers: Vec<Trigger>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Trigger {
+    trigger_type: String,
+    trigger_config: serde_json::Value,
 }
 
 #[derive(Deserialize)]
@@ -134,16 +145,36 @@ impl Application {
     pub(super) fn programs(&self) -> Vec<Program> {
         let mut budget = MAX_EXPANDED_BYTES;
         let mut programs = Vec::new();
+        let mut routes = self.routes();
         for (number, component) in self.components.iter().enumerate() {
+            let mut env = component.env.clone();
+            if let Some(routes) = routes.remove(component.id.as_str()) {
+                env.insert(ROUTES.to_owned(), routes.join(" "));
+            }
             programs.push(Program {
                 name: component.id.clone(),
-                env: component.env.clone().into_iter().collect(),
+                env: env.into_iter().collect(),
                 templates: self.templates(component, &mut budget),
                 assets: if component.files.is_empty() { None } else { Some(assets(number)) },
                 ..Program::at(module(number))
             });
         }
         programs
+    }
+
+    /// The HTTP routes by their components. A private endpoint has none, and answers at all paths.
+    fn routes(&self) -> BTreeMap<&str, Vec<&str>> {
+        let mut routes = BTreeMap::<_, Vec<_>>::new();
+        for trigger in self.triggers.iter().filter(|it| it.trigger_type == "http") {
+            let config = &trigger.trigger_config;
+            if let Some(component) = config["component"].as_str() {
+                routes
+                    .entry(component)
+                    .or_default()
+                    .push(config["route"].as_str().unwrap_or("/..."));
+            }
+        }
+        routes
     }
 
     fn templates(&self, component: &Component, budget: &mut usize) -> Templates {

@@ -238,6 +238,11 @@ async fn each_component_of_a_spin_application_has_its_own_assets_and_variables()
     let config = json!({ "url": "{{ host }}/a", "key": "{{secret}}" });
     let application = json!({
         "variables": { "host": { "default": "a.test" }, "secret": {} },
+        "triggers": [
+            { "trigger_type": "http", "trigger_config": { "component": "api", "route": "/api/..." } },
+            { "trigger_type": "redis", "trigger_config": { "component": "web", "channel": "news" } },
+            { "trigger_type": "http", "trigger_config": { "component": "api", "route": { "private": true } } },
+        ],
         "components": [
             { "id": "web", "source": named("", "module"), "files": files, "config": config },
             { "id": "api", "source": named("", "module") },
@@ -264,6 +269,8 @@ async fn each_component_of_a_spin_application_has_its_own_assets_and_variables()
     let web = artifact.program("web").unwrap();
     assert_eq!(images.extract(&mut artifact, &web).await.unwrap(), Digest::of(b"module"));
     let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
+    let routes = pair("QUORATE_SPIN_ROUTES", "/api/... /...");
+    assert_eq!(artifact.program("api").unwrap().env_beside(&[]), [routes]);
     assert_eq!(web.env_beside(&[]), [pair("url", "a.test/a")]);
     let own = [pair("SPIN_VARIABLE_HOST", "b.test"), pair("SPIN_VARIABLE_SECRET", "s")];
     assert_eq!(web.env_beside(&own), [pair("key", "s"), pair("url", "b.test/a")]);

@@ -1,7 +1,8 @@
 // A handler for WASI 0.2 that grows by 1 MiB for each request. The first letter of the path says what it answers:
 //   /c/KEY   the value of wasi:config          /i/KEY   "count N", after an increment in wasi:keyvalue
 //   /g/HOST  "reached", "denied" or "failed"   /s       "done", after 100 ms
-//   /o       "open", and it never ends         others   "hello"
+//   /o       "open", and it never ends         /H/NAME  the value of a header
+//   others   "hello"
 #include "abi.h"
 
 #define HTTP(name) IMPORT("wasi:http/types@0.2.12", name)
@@ -9,6 +10,8 @@
 enum { HTTP_REQUEST_DENIED = 15 };
 
 HTTP("[method]incoming-request.path-with-query") void path(int, void *);
+HTTP("[method]incoming-request.headers") int headers(int);
+HTTP("[method]fields.get") void values(int, char *, int, void *);
 HTTP("[constructor]fields") int fields(void);
 HTTP("[constructor]outgoing-response") int new_response(int);
 HTTP("[method]outgoing-response.body") void take_body(int, void *);
@@ -75,6 +78,10 @@ EXPORT("wasi:http/incoming-handler@0.2.12#handle") void handle(int request, int 
     case 'c':
       config(text + 3, length - 3, &out);
       if (out.bytes[4]) say((char *)out.words[2], out.words[3]);
+      break;
+    case 'H':
+      values(headers(request), text + 3, length - 3, &out);
+      if (out.words[1]) say(*(char **)out.words[0], ((int *)out.words[0])[1]);
       break;
     case 'i': count(text + 3, length - 3); break;
     case 'g': get(text + 3, length - 3); break;

@@ -92,6 +92,17 @@ async fn open_responses_leave_memory_for_a_probe() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn only_a_spin_component_gets_spins_headers() {
+    let bench = Bench::new();
+    let env = vec![("QUORATE_SPIN_ROUTES".to_owned(), "/H/...".to_owned())];
+    let Some(spin) = shop(&bench, |spec| spec.env = env).await else { return };
+    assert_eq!(get(&spin, "/H/spin-path-info").await, "/spin-path-info");
+    assert_eq!(get(&spin, "/H/spin-full-url").await, "http://shop/H/spin-full-url");
+    let Some(other) = shop(&bench, |_| {}).await else { return };
+    assert_eq!(get(&other, "/H/spin-full-url").await, "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_guest_reads_its_settings_and_the_buckets_of_its_namespace() {
     let bench =
         Bench::hosting(WasmHost::new().key_value(MemoryStore::new(SystemClock::shared()), 60));
