@@ -5,7 +5,7 @@
 
 use super::layout::Site;
 use super::{Format, Layout, Part, Program, walk};
-use crate::blobs::read_up_to;
+use crate::blobs::digest_up_to;
 use crate::layers::documents::{parse, unfit};
 use crate::layers::{TreeWriter, normalized};
 use crate::registry::{Blob, Manifest};
@@ -20,14 +20,27 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 const APPLICATION: &str = "application/vnd.fermyon.spin.application.v1+config";
+/// The variable that tells the executor for WebAssembly a component's routes.
+const ROUTES: &str = "QUORATE_SPIN_ROUTES";
 /// The most that the templates of all variables may expand to. Further variables get no value.
 const MAX_EXPANDED_BYTES: usize = 1 << 20;
+/// The most that the files in all archives of an application may have.
+const MAX_BUNDLED_BYTES: u64 = 2 << 30;
 
 #[derive(Deserialize)]
 pub(crate) struct Application {
     components: Vec<Component>,
     #[serde(default)]
     variables: BTreeMap<String, Variable>,
+    #[serde(default)]
+    triggers: Vec<Trigger>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Trigger {
+    trigger_type: String,
+    trigger_config: serde_json::Value,
 }
 
 #[derive(Deserialize)]
@@ -85,7 +98,7 @@ impl Application {
         };
         let bundle = site.root.with_file_name("bundle");
         // A sparse file takes no room, but reading it takes time.
-        let mut unread = site.limit;
+        let mut unread = site.limit.min(MAX_BUNDLED_BYTES);
         for part in parts {
             place(part.digest, &part.path)?;
             if part.format != Format::Tar {
@@ -94,9 +107,8 @@ impl Application {
             Site { root: &bundle, ..site }.writer()?.tar(&part.path)?;
             for (path, _) in walk(&bundle)?.iter().filter(|(_, kind)| kind.is_file()) {
                 let file = bundle.join(path);
-                let bytes = read_up_to(&file, unread)?;
-                unread -= bytes.len() as u64;
-                place(Digest::of(&bytes), &file)?;
+                place(digest_up_to(&file, unread)?, &file)?;
+                unread = unread.saturating_sub(file.metadata()?.len());
             }
             remove_tree(&bundle)?;
         }
@@ -133,16 +145,36 @@ impl Application {
     pub(super) fn programs(&self) -> Vec<Program> {
         let mut budget = MAX_EXPANDED_BYTES;
         let mut programs = Vec::new();
+        let mut routes = self.routes();
         for (number, component) in self.components.iter().enumerate() {
+            let mut env = component.env.clone();
+            if let Some(routes) = routes.remove(component.id.as_str()) {
+                env.insert(ROUTES.to_owned(), routes.join(" "));
+            }
             programs.push(Program {
                 name: component.id.clone(),
-                env: component.env.clone().into_iter().collect(),
+                env: env.into_iter().collect(),
                 templates: self.templates(component, &mut budget),
                 assets: if component.files.is_empty() { None } else { Some(assets(number)) },
                 ..Program::at(module(number))
             });
         }
         programs
+    }
+
+    /// The HTTP routes by their components. A private endpoint has none, and answers at all paths.
+    fn routes(&self) -> BTreeMap<&str, Vec<&str>> {
+        let mut routes = BTreeMap::<_, Vec<_>>::new();
+        for trigger in self.triggers.iter().filter(|it| it.trigger_type == "http") {
+            let config = &trigger.trigger_config;
+            if let Some(component) = config["component"].as_str() {
+                routes
+                    .entry(component)
+                    .or_default()
+                    .push(config["route"].as_str().unwrap_or("/..."));
+            }
+        }
+        routes
     }
 
     fn templates(&self, component: &Component, budget: &mut usize) -> Templates {
