@@ -8,7 +8,7 @@ KEEP ?= 0
 BUILD = $(if $(BIN),@:,$(CARGO) build)
 BUILT = $(or $(BIN),$(CARGO_TARGET_DIR)/release)
 
-.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-page bench-peers bench-runtime bench-scale bench-showcase bench-store sim sim-cluster sim-runtime mutants mutants-cluster mutants-runtime differential torture faults many-nodes conformance api-differential upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-page bench-peers bench-runtime bench-scale bench-showcase bench-store sim sim-cluster sim-runtime mutants mutants-cluster mutants-runtime differential torture faults many-nodes conformance api-differential wasi-testsuite upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -38,6 +38,7 @@ help:
 	@echo "make many-nodes   real agents in network namespaces join one cluster (as root): NODES=200"
 	@echo "make conformance  Kubernetes' conformance suite against mini-kube (as root): TESTS=regex JOBS=12 RESUME=1"
 	@echo "make api-differential the same requests to mini-kube and to kube-apiserver, compared (as root): API='--kinds Pod,Job'"
+	@echo "make wasi-testsuite WASI's test suite as pods of mini-kube (as root): SUITE=folder TESTS=regex"
 	@echo "make upgrade      members, servers and a node of an earlier commit become this one under writes: FROM=c816afe"
 	@echo "make fuzz         fuzzes the parsers and network endpoints: FUZZ=600 seconds for each, INPUTS=10000000, TARGETS='manifest patch'"
 	@echo "make semver       checks that the public API is compatible with an earlier release: FROM=c816afe, or the latest"
@@ -174,6 +175,11 @@ conformance: prepare
 api-differential: prepare
 	$(CARGO) build --package mini-kube --bins
 	@BIN=$(CARGO_TARGET_DIR)/debug examples/mini-kube/tests/differential/run $(API)
+
+wasi-testsuite: export PATTERN = $(value TESTS)
+wasi-testsuite: $(if $(BIN),,prepare)
+	$(BUILD) $(RELEASE)
+	@BIN=$(BUILT) examples/mini-kube/tests/wasi/run.py "$(SUITE)" "$$PATTERN"
 
 # FROM has a default of its own here: the latest release.
 OLDER = $(if $(filter file,$(origin FROM)),$(firstword $(shell tail -n 1 .ci/releases)),$(FROM))

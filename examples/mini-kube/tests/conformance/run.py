@@ -24,9 +24,10 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from harness import catalogue, exceptions, kubectl, results, suite
-from harness.cluster import EXECUTOR, Cluster, isolated
+from harness.cluster import EXECUTOR, Cluster
 from harness.paths import OUT
 from harness.scheduling import Queue
+from support.namespaces import isolated
 from support.processes import require
 
 PROGRAMS = ("ip", "mount", "openssl", "tar", "timeout", "unshare")

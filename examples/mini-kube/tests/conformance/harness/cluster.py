@@ -2,14 +2,10 @@
 
 import json
 import os
-import re
 import shutil
 import subprocess
-import uuid
-from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing
 from pathlib import Path
-from typing import TextIO
 
 from harness import images, webhooks
 from harness.paths import CACHE, HERE, OUT
@@ -18,36 +14,11 @@ from support.processes import Launcher, mini_kube, run
 from support.tls import admin_tls
 from support.waiting import check, eventually, expect, wait_for
 
-CGROUPS = Path("/sys/fs/cgroup")
 EXECUTOR = os.environ.get("EXECUTOR") or "oci"
 FORM = os.environ.get("FORM") or "server"
 SERVER = "192.168.7.1"
 NODES = ("node-1", "node-2")
 CLASS_ANNOTATION = "quorate.node.kubernetes.io/runtime-class"
-
-
-@contextmanager
-def isolated(command: list[str], log: TextIO | None = None) -> Iterator[subprocess.Popen[bytes]]:
-    """Starts a command that may create a `Cluster`. All that it starts ends with it."""
-    cgroup = f"conformance-{uuid.uuid4().hex[:8]}"
-    environment = {
-        name: value
-        for name, value in os.environ.items()
-        if not re.search("^DOCKER_|^MINI_KUBE_|_proxy$", name, re.IGNORECASE)
-    }
-    unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
-    init = ["bash", "-c", '"$@"; exit', "init"]  # reaps the processes that lose their parent
-    environment["CGROUP"] = cgroup
-    child = subprocess.Popen([*unshare, *init, *command], env=environment, stdout=log, stderr=log)
-    try:
-        yield child
-    finally:
-        child.kill()
-        child.wait()
-        for top in [*CGROUPS.glob(cgroup), *CGROUPS.glob(f"*/{cgroup}")]:
-            for directory, _, _ in os.walk(top, topdown=False):
-                with suppress(OSError):
-                    Path(directory).rmdir()
 
 
 def cover_tmp() -> None:

@@ -10,10 +10,11 @@ from pathlib import Path
 from typing import TextIO
 
 from harness import exceptions
-from harness.cluster import Cluster, isolated
+from harness.cluster import Cluster
 from harness.paths import HERE, KUBECTL, OUT, SOURCE
 from support import kube_apiserver, processes
 from support.api import Client
+from support.namespaces import isolated
 from support.processes import Launcher, mini_kube
 from support.tls import admin_tls, unverified_tls
 from support.waiting import wait_for
