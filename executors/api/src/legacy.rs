@@ -147,6 +147,7 @@ impl TaskSpec {
             app_armor: None,
             se_linux: None,
             strict_groups: false,
+            unmasked_proc: false,
         }
     }
 

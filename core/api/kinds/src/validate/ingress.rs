@@ -98,7 +98,7 @@ fn backend(at: &At<'_>, faults: &mut Faults) {
 
 const NO_NAMESPACE: Table =
     &[("namespace", &[Forbidden("may not be set when `scope` is 'Cluster'")])];
-const NAMESPACE: Table = &[("namespace", &[Required, super::common::DNS_LABEL])];
+const NAMESPACE: Table = &[("namespace", &[Required, DNS_LABEL])];
 
 const INGRESS_CLASS: Table = &[
     ("spec.controller", &[Required, AtMost(250), Text(formats::domain_prefixed_path)]),
