@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 const QUEUE: usize = 1024;
 /// Most events in one transaction.
 const BATCH: usize = 64;
-/// Wait after a full batch. If thousands of pods are scheduled at once, there is an event for each,
+/// Wait after a full batch while events keep coming. If thousands of pods are scheduled at once, there is an event for each,
 /// and the store has more urgent writes. Kubernetes' components write 50 events per second.
 const BATCH_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -80,8 +80,11 @@ impl Writer {
     async fn run(mut self, mut receiver: mpsc::Receiver<PendingEvent>) {
         let objects = self.cache.write_through(self.objects.clone());
         let mut events = Vec::with_capacity(BATCH);
+        let mut backlog = 0;
         while receiver.recv_many(&mut events, BATCH).await > 0 {
-            let is_full = events.len() == BATCH;
+            let has_grown = events.len() + receiver.len() > backlog;
+            let is_burst = has_grown && events.len() == BATCH;
+            backlog = receiver.len();
             let groups = self.changes(&events).into_iter().map(|change| vec![change]).collect();
             events.clear();
             let refused = match objects.write_each(groups).await {
@@ -91,7 +94,7 @@ impl Writer {
             for error in refused {
                 tracing::debug!(%error, "cannot record an event");
             }
-            if is_full {
+            if is_burst {
                 self.objects.seams().clock.sleep(BATCH_INTERVAL).await;
             }
         }
@@ -118,5 +121,27 @@ impl Writer {
             changes.insert(builder.key_at(begun), builder.change(&snapshot, begun));
         }
         changes.into_values().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{World, parent};
+    use quorate_seams::Clock;
+
+    #[tokio::test]
+    async fn a_burst_is_paced_and_what_it_leaves_is_written_without_pauses() {
+        let world = World::new().await;
+        let recorder = EventRecorder::start("test", world.cache.clone(), world.objects.clone());
+        let regarding = Arc::new(parent("a", 0));
+        for _ in 0..10 * BATCH {
+            recorder.event(Arc::clone(&regarding), EventType::Normal, "Seen", "again");
+        }
+        let pause = Some(world.clock.now() + BATCH_INTERVAL);
+        world.run_until("the writer pauses", || world.clock.next_deadline() == pause).await;
+        assert_eq!(QUEUE - recorder.events.capacity(), 9 * BATCH);
+        world.clock.advance(BATCH_INTERVAL);
+        world.run_until("the queue is empty", || recorder.events.capacity() == QUEUE).await;
     }
 }
