@@ -1,21 +1,18 @@
 //! Compresses large responses for clients that accept gzip.
 
+use super::gzip_encoder::Encoder;
 use crate::protocol::flow_control::{Client, CpuPool, Reservation};
 use crate::protocol::response::{BodyError, Reply, ResponseBody, Streamed};
 use bytes::Bytes;
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use futures::stream::{self, StreamExt};
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::{Body, Frame};
 use hyper::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, HeaderValue, VARY};
 use hyper::{HeaderMap, Method, StatusCode};
-use std::io::{self, Write};
+use std::io;
 
 /// Smaller responses are not compressed, as in Kubernetes.
 const MIN_BYTES: u64 = 128 * 1024;
-/// The fastest level, as in Kubernetes.
-const LEVEL: Compression = Compression::fast();
 /// The memory of an encoder, according to zlib's documentation.
 const ENCODER_BYTES: usize = 256 * 1024;
 
@@ -70,7 +67,7 @@ fn pack_pieces(reply: Reply, cpu_pool: CpuPool) -> Reply {
     head.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     head.headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
     let held = head.extensions.get::<Client>().map(|client| client.reserve_anyway(ENCODER_BYTES));
-    let encoder = Some((GzEncoder::new(Vec::new(), LEVEL), held));
+    let encoder = Some((Encoder::new(), held));
     let body_error = head.extensions.get_or_insert_default::<BodyError>().clone();
     let packing = GzipState { body, body_error: body_error.clone(), encoder, cpu_pool };
     let packed = body_error.record(stream::try_unfold(packing, pack_next));
@@ -82,7 +79,7 @@ struct GzipState {
     body: ResponseBody,
     body_error: BodyError,
     /// `None` after the end.
-    encoder: Option<(GzEncoder<Vec<u8>>, Option<Reservation>)>,
+    encoder: Option<(Encoder, Option<Reservation>)>,
     cpu_pool: CpuPool,
 }
 
@@ -97,8 +94,8 @@ async fn pack_next(mut packing: GzipState) -> io::Result<Option<(Frame<Bytes>, G
     };
     let piece = piece.into_data().unwrap_or_default();
     let packed = packing.cpu_pool.run(move || {
-        encoder.write_all(&piece).and_then(|()| encoder.flush())?;
-        io::Result::Ok((std::mem::take(encoder.get_mut()), encoder))
+        let packed = encoder.piece(&piece)?;
+        io::Result::Ok((packed, encoder))
     });
     let (packed, encoder) =
         packed.await.ok_or_else(|| io::Error::other("compression panicked"))??;
@@ -107,9 +104,10 @@ async fn pack_next(mut packing: GzipState) -> io::Result<Option<(Frame<Bytes>, G
 }
 
 fn compress(plain: &[u8]) -> Option<Bytes> {
-    let mut encoder = GzEncoder::new(Vec::with_capacity(plain.len() / 8), LEVEL);
-    encoder.write_all(plain).ok()?;
-    encoder.finish().ok().map(Bytes::from)
+    let mut encoder = Encoder::new();
+    let mut packed = encoder.piece(plain).ok()?;
+    packed.extend(encoder.finish().ok()?);
+    Some(packed.into())
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ pub(crate) mod action;
 pub(crate) mod field_selector;
 pub(crate) mod flow_control;
 pub(crate) mod gzip;
+mod gzip_encoder;
 pub(crate) mod headers;
 pub(crate) mod leader;
 pub(crate) mod media;
