@@ -44,6 +44,8 @@ pub(crate) struct Accepted {
     pub(crate) form: Form,
     /// Whether the client accepts tables and nothing else.
     pub(crate) needs_table: bool,
+    /// Whether the client's first choice is whole objects in protobuf.
+    pub(crate) prefers_protobuf: bool,
 }
 
 /// Parses the `Accept` header; `None` if nothing in it is supported.
@@ -55,7 +57,9 @@ pub(crate) fn accepted(headers: &HeaderMap) -> Option<Accepted> {
     let clauses = || text.split(',').filter_map(clause);
     // Objects are stored as JSON.
     let chosen = clauses().min_by_key(|one| one.encoding == Encoding::Protobuf)?;
-    Some(Accepted { needs_table: clauses().all(|one| one.needs_table), ..chosen })
+    let needs_table = clauses().all(|one| one.needs_table);
+    let prefers_protobuf = clauses().next()?.prefers_protobuf && chosen.form == Form::Object;
+    Some(Accepted { needs_table, prefers_protobuf, ..chosen })
 }
 
 /// Parses the `Accept` header for `/statusz`, which is text unless the client names its kind.
@@ -99,7 +103,12 @@ fn clause(text: &str) -> Option<Accepted> {
     };
     let is_encodable =
         encoding != Encoding::Protobuf || matches!(form, Form::Object | Form::Partial(_));
-    is_encodable.then_some(Accepted { encoding, form, needs_table: matches!(form, Form::Table(_)) })
+    is_encodable.then_some(Accepted {
+        encoding,
+        form,
+        needs_table: matches!(form, Form::Table(_)),
+        prefers_protobuf: encoding == Encoding::Protobuf && form == Form::Object,
+    })
 }
 
 fn split(text: &str) -> (&str, Vec<(&str, &str)>) {
@@ -135,7 +144,7 @@ mod tests {
         assert_eq!(of("application/yaml").unwrap().encoding, Encoding::Yaml);
         assert_eq!(
             of("application/vnd.kubernetes.protobuf,application/json"),
-            Some(Accepted::default())
+            Some(Accepted { prefers_protobuf: true, ..Accepted::default() })
         );
         assert_eq!(of("application/vnd.kubernetes.protobuf").unwrap().encoding, Encoding::Protobuf);
         assert_eq!(of("text/html"), None);

@@ -485,6 +485,29 @@ async fn an_event_is_converted_once_for_all_watchers() {
 }
 
 #[tokio::test]
+async fn lists_have_an_object_converted_once_for_each_change() {
+    let objects = world::objects(Seams::system()).await;
+    let hook = Hook::start(converted).await;
+    create(&objects, sites(&hook, "v2")).await;
+    let cache = quorate_reconcile::Cache::start(objects.clone()).await.unwrap();
+    let (_server, mut client) =
+        Client::with_server(Api::new(objects.clone()).with_cache(cache.clone())).await;
+    let [old, new] = ["v1", "v2"].map(|version| format!("/apis/example.com/{version}/sites"));
+    for name in ["a", "b"] {
+        client.create(&new, json!({ "metadata": { "name": name }, "spec": { "size": 3 } })).await;
+    }
+    for (size, expected) in [(4, 2), (5, 1), (5, 0)] {
+        client.patch(&format!("{new}/b"), json!({ "spec": { "size": size } })).await;
+        cache.wait_for(objects.store().status().revision).await;
+        let (_, list) = client.get(&old).await;
+        assert_eq!(json!([list["items"][0]["size"], list["items"][1]["size"]]), json!([3, size]));
+        let reviews = hook.asked();
+        let sent = reviews.iter().map(|review| review["objects"].as_array().unwrap().len());
+        assert_eq!(sent.sum::<usize>(), expected, "{reviews:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_page_is_converted_in_bounded_reviews() {
     let (world, mut client) = Client::with_world().await;
     let hook = Hook::start(converted).await;

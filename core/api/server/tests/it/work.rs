@@ -175,6 +175,26 @@ async fn a_list_in_protobuf_is_the_same_whether_it_is_streamed_or_one_page() {
 }
 
 #[tokio::test]
+async fn a_client_that_prefers_protobuf_gets_it_for_lists_and_watches_of_built_in_kinds() {
+    let server = Server::start().await;
+    server.add(pod(0, 1)).await;
+    let typed = format!("{PROTOBUF}, */*");
+    for (path, accept, expected) in [
+        (PODS, typed.as_str(), PROTOBUF),
+        (&format!("{PODS}?limit=500"), &typed, PROTOBUF),
+        (&format!("{PODS}?watch=true"), &typed, &format!("{PROTOBUF};stream=watch")),
+        (PODS, &format!("{JSON},{PROTOBUF}"), JSON),
+        (&format!("{PODS}/n0"), &typed, JSON),
+        ("/api/v1/secrets", &typed, JSON),
+        (SITES, &typed, JSON),
+    ] {
+        let response = server.ask(path, accept).await;
+        assert_eq!(response.headers()["content-type"], expected, "{path} as {accept}");
+    }
+    assert_eq!(server.bytes(PODS, &typed).await, server.bytes(PODS, PROTOBUF).await);
+}
+
+#[tokio::test]
 async fn a_page_of_long_metadata_has_each_object_once() {
     let server = Server::start().await;
     for number in 0..8 {

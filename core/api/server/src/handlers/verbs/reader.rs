@@ -2,10 +2,12 @@
 //! through here, whatever their kind and form.
 
 use super::chunks::{CHUNK_BYTES, ChunkReader, length};
-use super::render::{Source, View};
+use super::render::{Source, View, decode, unencodable};
 use super::{Context, undecodable};
 use crate::handlers::{Call, conversion};
 use crate::protocol::flow_control::CpuPool;
+use crate::protocol::media::Encoding;
+use crate::protocol::protobuf;
 use crate::protocol::request::Selection;
 use crate::protocol::response::Failure;
 use crate::served::storage::{EventType, Item};
@@ -26,7 +28,7 @@ pub(super) struct Reading {
 impl Reading {
     /// Takes over the request's permit.
     pub(super) fn new(cx: &Context<'_>, selection: Selection) -> Result<Arc<Self>, Failure> {
-        let call = Call {
+        let mut call = Call {
             head: cx.call.head.without_path(),
             body: Bytes::new(),
             flow: cx.call.flow.take(),
@@ -34,6 +36,11 @@ impl Reading {
             ..cx.call.clone()
         };
         let info = cx.api.registry().shared(&cx.target.info.group_kind())?;
+        if call.accepted.prefers_protobuf
+            && protobuf::is_worthwhile(&info, &call.api_version(&info))
+        {
+            call.head.accepted.encoding = Encoding::Protobuf;
+        }
         let reading = Self { objects: cx.api.objects(false).clone(), call, info, selection };
         reading.view()?;
         Ok(Arc::new(reading))
@@ -68,8 +75,10 @@ pub(super) struct Reader {
     pub(super) warnings: Vec<String>,
 }
 
-/// An object, and the result of its conversion if it needs one.
-type Candidate = (Item, Option<Object>);
+/// An object, and the JSON of its conversion if it needs one.
+type Candidate = (Item, Option<Bytes>);
+/// Objects for a webhook, each with its position among the candidates.
+type Unconverted = Vec<(usize, Object)>;
 
 impl Reader {
     pub(super) fn new(reading: Arc<Reading>, chunks: ChunkReader, framing: Framing) -> Self {
@@ -127,7 +136,7 @@ impl Reader {
                 self.chunks.resume_after(last, at);
                 break;
             }
-            let source = converted.as_ref().map_or(Source::Stored(item), Source::Decoded);
+            let source = converted.as_deref().map_or(Source::Stored(item), Source::Converted);
             match self.framing {
                 Framing::Items => view.item(source, self.count == 0, text)?,
                 Framing::Events => view.event(EventType::Added, source, self.count == 0, text)?,
@@ -143,7 +152,8 @@ impl Reader {
         self.chunks.selects(&self.reading.selection, item)
     }
 
-    /// The selected objects, of which a webhook has converted those of other versions.
+    /// The selected objects, of which a webhook has converted those of other versions. It is asked only about those
+    /// whose conversion is not kept.
     async fn converted(
         &self,
         items: Vec<Item>,
@@ -151,34 +161,56 @@ impl Reader {
     ) -> Result<Vec<Candidate>, Failure> {
         let bytes = length(&items);
         let reader = self.clone();
-        let decode = move || {
-            let view = reader.reading.view()?;
-            let mut candidates: Vec<Candidate> = Vec::new();
-            for item in items {
-                if !reader.selects(&item)? {
-                    continue;
-                }
-                let is_needed =
-                    reader.reading.selection.needs_conversion() || view.needs_webhook(&item);
-                let object = if is_needed { Some(item.decode()?) } else { None };
-                candidates.push((item, object));
+        let permit = cpu_pool.acquire().await;
+        let (candidates, unconverted) =
+            cpu_pool.process(bytes, move || reader.candidates(items)).await?;
+        drop(permit);
+        let (places, sent): (Vec<usize>, Vec<Object>) = unconverted.into_iter().unzip();
+        let Reading { objects, call, info, .. } = &*self.reading;
+        let version = call.api_version(info);
+        let received = conversion::convert(objects, &call.reach, info, &version, sent).await?;
+        let reading = Arc::clone(&self.reading);
+        let complete = move || {
+            let mut candidates = candidates;
+            for (at, object) in places.into_iter().zip(received) {
+                let json = serde_json::to_vec(&object).map_err(unencodable)?;
+                let json = Bytes::from(json.into_boxed_slice());
+                let (item, converted) = &mut candidates[at];
+                item.keep_conversion(&version, json.clone());
+                *converted = Some(json);
+            }
+            if reading.selection.needs_conversion() {
+                candidates.retain(|(_, converted)| {
+                    let object = converted.as_deref().and_then(|json| decode(json).ok());
+                    object.is_some_and(|object| reading.selection.matches_converted(&object))
+                });
             }
             Ok(candidates)
         };
-        let permit = cpu_pool.acquire().await;
-        let mut candidates = cpu_pool.process(bytes, decode).await?;
-        drop(permit);
-        let Reading { objects, call, info, selection } = &*self.reading;
-        let mut slots: Vec<&mut Object> =
-            candidates.iter_mut().filter_map(|it| it.1.as_mut()).collect();
-        let sent: Vec<Object> = slots.iter_mut().map(|slot| std::mem::take(&mut **slot)).collect();
+        let _permit = cpu_pool.acquire().await;
+        cpu_pool.process(bytes, complete).await
+    }
+
+    /// The selected objects with the conversions that are kept, and those that lack theirs, each with its position.
+    fn candidates(&self, items: Vec<Item>) -> Result<(Vec<Candidate>, Unconverted), Failure> {
+        let Reading { call, info, selection, .. } = &*self.reading;
+        let view = self.reading.view()?;
         let version = call.api_version(info);
-        let received = conversion::convert(objects, &call.reach, info, &version, sent).await?;
-        for (slot, object) in slots.into_iter().zip(received) {
-            *slot = object;
+        let mut candidates = Vec::new();
+        let mut unconverted = Vec::new();
+        for item in items {
+            if !self.selects(&item)? {
+                continue;
+            }
+            let mut converted = None;
+            if selection.needs_conversion() || view.needs_webhook(&item) {
+                converted = item.conversion(&version);
+                if converted.is_none() {
+                    unconverted.push((candidates.len(), item.decode()?));
+                }
+            }
+            candidates.push((item, converted));
         }
-        candidates
-            .retain(|it| it.1.as_ref().is_none_or(|object| selection.matches_converted(object)));
-        Ok(candidates)
+        Ok((candidates, unconverted))
     }
 }

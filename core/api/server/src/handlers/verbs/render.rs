@@ -19,6 +19,8 @@ pub(super) enum Source<'a> {
     Stored(&'a Item),
     /// An object that a webhook has converted, if the kind has one.
     Decoded(&'a Object),
+    /// The JSON of an object that a webhook has converted to the client's version.
+    Converted(&'a [u8]),
 }
 
 /// How the objects of a kind are presented to one client.
@@ -168,8 +170,8 @@ impl<'a> View<'a> {
         let encode = || {
             let mut json = Vec::new();
             self.alone(source, false, &mut json)?;
-            let value: Value = serde_json::from_slice(&json).map_err(unencodable)?;
-            protobuf::message(&value).ok_or(Failure::NotAcceptable)
+            let (version, kind) = self.types();
+            protobuf::transcode(&version, kind, &json).ok_or(Failure::NotAcceptable)
         };
         match source {
             Source::Stored(item) if self.call.wants_objects() => item.message(encode),
@@ -186,6 +188,7 @@ impl<'a> View<'a> {
         let revision = match source {
             Source::Stored(item) => Some(item.kv.mod_revision),
             Source::Decoded(object) => object.metadata.resource_version,
+            Source::Converted(json) => decode(json)?.metadata.resource_version,
         };
         let revision = revision.map(|it| it.to_string()).unwrap_or_default();
         let head = self.table_head(&json!({ "resourceVersion": revision }), headings);
@@ -204,6 +207,10 @@ impl<'a> View<'a> {
         let is_stored_version = self.call.served_version.is_none();
         let object = match source {
             Source::Decoded(object) => object,
+            Source::Converted(json) => {
+                out.extend_from_slice(json);
+                return Ok(());
+            }
             Source::Stored(item) => match item.text() {
                 Some(text) if is_stored_version && item.is_current() => {
                     text.write_object(with_types, out);
@@ -233,6 +240,7 @@ impl<'a> View<'a> {
         append(&[kind, version, r#"","metadata":"#], out);
         match source {
             Source::Decoded(object) => write(&object.metadata, out)?,
+            Source::Converted(json) => write(&decode(json)?.metadata, out)?,
             Source::Stored(item) => match item.text() {
                 // Only the defaults of a Rust type can reach into metadata.
                 Some(text) if !self.info.evolves() || item.is_current() => {
@@ -263,6 +271,9 @@ impl<'a> View<'a> {
         let cells = |object: &Object| table::cells(self.columns(), object, self.now);
         let cells = match source {
             Source::Decoded(object) => cells(object),
+            Source::Converted(json) => {
+                return self.row(Source::Decoded(&decode(json)?), version, out);
+            }
             // Another version has other columns than those of the outline.
             Source::Stored(item) if self.call.served_version.is_some() => cells(&item.decode()?),
             Source::Stored(item) => cells(item.outline()?.as_ref()),
@@ -304,6 +315,11 @@ pub(super) fn list(
         view.item(Source::Decoded(object), at == 0, &mut text)?;
     }
     view.list_reply(metadata, vec![text])
+}
+
+/// Decodes what a webhook has converted.
+pub(super) fn decode(json: &[u8]) -> Result<Object, Failure> {
+    serde_json::from_slice(json).map_err(unencodable)
 }
 
 fn append(parts: &[&str], out: &mut Vec<u8>) {

@@ -105,7 +105,7 @@ pub(super) async fn watch(cx: &Context<'_>, name: Option<&str>) -> Result<Reply,
         }
     };
     let mut lines = Lines::new(cx, within, &options)?;
-    let media_type = match call.accepted.encoding {
+    let media_type = match lines.format.encoding {
         Encoding::Protobuf => protobuf::WATCH_MEDIA_TYPE,
         Encoding::Json | Encoding::Yaml => "application/json",
     };

@@ -5,14 +5,13 @@
 //! format.
 
 use super::reader::Reading;
-use super::render::{Source, unencodable};
+use super::render::{Source, decode, unencodable};
 use crate::handlers::conversion;
 use crate::protocol::response::Failure;
 use crate::served::storage::EventType;
 use crate::served::storage::watch_cache::{CachedEvent, Format, FrameKey, State};
 use bytes::Bytes;
 use futures::FutureExt;
-use quorate_resources::Object;
 use std::sync::Arc;
 
 impl Reading {
@@ -44,8 +43,7 @@ impl Reading {
         let headings = is_first && view.is_table();
         let key = FrameKey { format: Arc::clone(format), event_type, headings, now: view.now };
         let encode = || -> Result<Bytes, Failure> {
-            let converted = converted.as_deref().map(decode).transpose()?;
-            let source = converted.as_ref().map_or(Source::Stored(item), Source::Decoded);
+            let source = converted.as_deref().map_or(Source::Stored(item), Source::Converted);
             let mut frame = Vec::new();
             view.event(event_type, source, headings, &mut frame)?;
             Ok(frame.into())
@@ -107,8 +105,4 @@ impl Reading {
         let result = state.converted(&version, convert).await;
         result.map_err(|failure| Failure::Internal(failure.to_string()))
     }
-}
-
-fn decode(json: &[u8]) -> Result<Object, Failure> {
-    serde_json::from_slice(json).map_err(unencodable)
 }

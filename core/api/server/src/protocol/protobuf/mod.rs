@@ -1,18 +1,20 @@
 //! Kubernetes' protobuf format, in which Go clients send the built-in kinds.
 //!
 //! A [table](quorate_resources::canonical::table) lists number, name and type of the fields of every message, and
-//! one decoder and one encoder convert them to and from JSON. Objects are stored as JSON, so responses are in this
-//! format only for clients that accept nothing else.
+//! one decoder and one encoder convert them to and from JSON. Objects are stored as JSON, so a client that accepts
+//! both formats gets protobuf only where that [spares it much work](is_worthwhile).
 //!
 //! Invariant: no input causes a panic, unbounded recursion, or memory use beyond a small multiple of its
 //! size.
 
 mod decode;
 mod encode;
+mod json;
 pub(crate) mod response;
 mod wire;
 
 use bytes::Bytes;
+use quorate_resources::KindInfo;
 use quorate_resources::canonical::table::{self, Message};
 use serde_json::{Value, json};
 use thiserror::Error;
@@ -61,10 +63,26 @@ pub(crate) fn object(bytes: &[u8]) -> Result<Value, ProtobufError> {
     Ok(Value::Object(fields))
 }
 
+/// Whether lists and watches of a kind, in this version, are sent in protobuf to clients that also accept JSON. A Go
+/// client decodes them in half the time. Secrets and `ConfigMap`s are mostly text, which is cheaper to copy as it is.
+pub(crate) fn is_worthwhile(info: &KindInfo, api_version: &str) -> bool {
+    let is_text = info.group.is_empty() && matches!(info.kind.as_str(), "Secret" | "ConfigMap");
+    info.is_built_in()
+        && info.custom.is_none()
+        && !is_text
+        && of_kind(api_version, &info.kind).is_some()
+}
+
+/// Encodes the JSON of an object without an envelope; `None` if the kind has no message.
+pub(crate) fn transcode(api_version: &str, kind: &str, json: &[u8]) -> Option<Bytes> {
+    let message = encode::message(of_kind(api_version, kind)?, json)?;
+    Some(message.into_boxed_slice().into())
+}
+
 /// Encodes an object without an envelope; `None` if the kind has no message.
 pub(crate) fn message(object: &Value) -> Option<Bytes> {
-    let message = of_kind(object["apiVersion"].as_str()?, object["kind"].as_str()?)?;
-    Some(encode::message(message, object).0.into_boxed_slice().into())
+    let json = object.to_string();
+    transcode(object["apiVersion"].as_str()?, object["kind"].as_str()?, json.as_bytes())
 }
 
 /// Encodes an object with its envelope; `None` if the kind has no message.
@@ -85,7 +103,7 @@ pub(crate) fn list_head(
 ) -> Option<Vec<u8>> {
     of_kind(api_version, kind)?;
     let mut list = Writer::default();
-    list.bytes(1, &encode::message(table::of_kind(META, "ListMeta")?, metadata).0);
+    list.bytes(1, &transcode(META, "ListMeta", metadata.to_string().as_bytes())?);
     let mut head = envelope_head(api_version, &format!("{kind}List"), list.0.len() + length);
     head.append(&mut list.0);
     Some(head)

@@ -76,6 +76,12 @@ fn objects_are_decoded_as_they_were_encoded() {
             "spec": { "storageClassName": "", "resources": { "requests": { "storage": "1Gi" } } } }),
         json!({ "apiVersion": "v1", "kind": "Pod", "spec": { "priority": -1, "hostUsers": false,
             "containers": [{ "name": "a", "livenessProbe": probe }] } }),
+        // Escapes, lengths of several bytes, and several members of an inlined message.
+        json!({ "apiVersion": "v1", "kind": "Pod",
+            "metadata": { "annotations": { "\"a\"": "b\n\u{1}é".repeat(4000) },
+                "managedFields": [{ "fieldsV1": { "k:{\"a\":1}": {} } }] },
+            "spec": { "ephemeralContainers": [
+                { "name": "a", "args": ["b", ""], "targetContainerName": "c", "tty": true }] } }),
         json!({ "apiVersion": "v1", "kind": "Secret", "data": { "a": "YQ==" } }),
         json!({ "apiVersion": "events.k8s.io/v1", "kind": "Event", "note": "up",
             "eventTime": "2026-01-02T03:04:05.000600Z" }),

@@ -141,6 +141,27 @@ impl Writer {
         self.0.extend_from_slice(bytes);
     }
 
+    /// Writes a field that is a message. The function writes the fields of that.
+    pub(super) fn nested(
+        &mut self,
+        number: u32,
+        fields: impl FnOnce(&mut Self) -> Option<()>,
+    ) -> Option<()> {
+        // Most messages are so short that their length takes one byte.
+        self.begin(number, 0);
+        let start = self.0.len();
+        fields(self)?;
+        let length = self.0.len() - start;
+        if let Ok(short @ ..0x80) = u8::try_from(length) {
+            self.0[start - 1] = short;
+        } else {
+            let mut long = Self::default();
+            long.push(length as u64);
+            self.0.splice(start - 1..start, long.0);
+        }
+        Some(())
+    }
+
     /// Writes what precedes this many bytes of a field.
     pub(super) fn begin(&mut self, number: u32, length: usize) {
         self.push(u64::from(number) << 3 | 2);

@@ -8,8 +8,10 @@ use crate::protocol::request::{Attributes, Selection};
 use bytes::Bytes;
 use quorate_reconcile::StoredEntry;
 use quorate_resources::{Error, Excerpt, KindInfo, Object, Revision, decode_unmanaged};
+use quorate_seams::sync::Mutex;
 use quorate_store::KeyValue;
 use serde::de::IgnoredAny;
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
 /// An outline is kept if the object is this many times as long.
@@ -34,6 +36,8 @@ struct Findings {
     /// As JSON; `None` if it would save too little.
     outline: OnceLock<Option<Bytes>>,
     message: OnceLock<Bytes>,
+    /// The JSON that a conversion webhook has returned, by API version.
+    conversions: Mutex<BTreeMap<String, Bytes>>,
 }
 
 impl Findings {
@@ -147,6 +151,16 @@ impl Item {
             kept.get_or_init(|| message.clone());
         }
         Ok(message)
+    }
+
+    /// Its JSON in another API version, if a webhook has converted it before.
+    pub(crate) fn conversion(&self, version: &str) -> Option<Bytes> {
+        self.findings().conversions.lock().get(version).cloned()
+    }
+
+    /// Keeps what a webhook has made of it, as Kubernetes' watch cache does.
+    pub(crate) fn keep_conversion(&self, version: &str, json: Bytes) {
+        self.findings().conversions.lock().insert(version.to_owned(), json);
     }
 
     /// The parts of its JSON; `None` unless that begins as this server writes it.
