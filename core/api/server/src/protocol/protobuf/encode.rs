@@ -54,10 +54,8 @@ fn variant(out: &mut Writer, message: &Message, json: &mut Cursor<'_>) -> Option
 fn member(out: &mut Writer, message: &Message, name: &str, json: &mut Cursor<'_>) -> Option<()> {
     for field in &message.fields {
         match (field.presence, field.kind) {
-            (Presence::Inline, FieldType::Message(id)) => {
-                if id.get().member(name).is_some() {
-                    return out.nested(field.number, |out| member(out, id.get(), name, json));
-                }
+            (Presence::Inline, FieldType::Message(id)) if id.get().member(name).is_some() => {
+                return out.nested(field.number, |out| member(out, id.get(), name, json));
             }
             _ if field.name == name => return values(out, field, json),
             _ => {}
