@@ -16,6 +16,7 @@ mod wire;
 use bytes::Bytes;
 use quorate_resources::KindInfo;
 use quorate_resources::canonical::table::{self, Message};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use thiserror::Error;
 pub(crate) use wire::Writer;
@@ -85,11 +86,17 @@ pub(crate) fn message(object: &Value) -> Option<Bytes> {
     transcode(object["apiVersion"].as_str()?, object["kind"].as_str()?, json.as_bytes())
 }
 
-/// Encodes an object with its envelope; `None` if the kind has no message.
-fn to_bytes(object: &Value) -> Option<Vec<u8>> {
-    let raw = message(object)?;
-    let mut bytes =
-        envelope_head(object["apiVersion"].as_str()?, object["kind"].as_str()?, raw.len());
+/// Encodes the JSON of an object with its envelope; `None` if the kind has no message.
+fn to_bytes(json: &[u8]) -> Option<Vec<u8>> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct TypeMeta {
+        api_version: String,
+        kind: String,
+    }
+    let TypeMeta { api_version, kind } = serde_json::from_slice(json).ok()?;
+    let raw = transcode(&api_version, &kind, json)?;
+    let mut bytes = envelope_head(&api_version, &kind, raw.len());
     bytes.extend_from_slice(&raw);
     Some(bytes)
 }

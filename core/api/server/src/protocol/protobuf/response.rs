@@ -5,7 +5,6 @@ use crate::protocol::response::{Failure, Reply};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
-use serde_json::Value;
 
 /// The response in protobuf. Lists and watches are in that format already.
 pub(crate) async fn convert(reply: Reply) -> Result<Reply, Failure> {
@@ -15,8 +14,7 @@ pub(crate) async fn convert(reply: Reply) -> Result<Reply, Failure> {
     }
     let (mut head, body) = reply.into_parts();
     let Ok(json) = body.collect().await;
-    let value: Option<Value> = serde_json::from_slice(&json.to_bytes()).ok();
-    let bytes = value.as_ref().and_then(to_bytes).ok_or(Failure::NotAcceptable)?;
+    let bytes = to_bytes(&json.to_bytes()).ok_or(Failure::NotAcceptable)?;
     head.headers.insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
     Ok(Reply::from_parts(head, Full::new(Bytes::from(bytes)).boxed_unsync()))
 }

@@ -88,7 +88,7 @@ fn objects_are_decoded_as_they_were_encoded() {
         json!({ "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
             "spec": { "versions": [{ "schema": { "openAPIV3Schema": schema } }] } }),
     ] {
-        assert_eq!(object(&to_bytes(&given).unwrap()), Ok(given));
+        assert_eq!(object(&to_bytes(given.to_string().as_bytes()).unwrap()), Ok(given));
     }
 }
 
