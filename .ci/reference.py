@@ -78,8 +78,10 @@ def reachable(*, with_hidden: bool) -> dict[Item, set[str]]:
     found: dict[Item, set[str]] = {root: set() for root in ROOTS.values()}
     for parent in (queue := list(found)):
         for name, item, is_shown in members(parent):
-            # What derives call has the names of their attributes.
-            if is_shown or (with_hidden and name != "derive"):
+            # What derives call has the names of their attributes, and the views of pods have
+            # those of k8s-openapi.
+            is_namesake = name == "derive" or (parent.data["name"], name) == ("pod", "view")
+            if is_shown or (with_hidden and not is_namesake):
                 if item not in found:
                     queue.append(item)
                 found.setdefault(item, set()).add(f"{parent.data['name']}::{name}")
