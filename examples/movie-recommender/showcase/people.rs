@@ -17,7 +17,9 @@ const ATTEMPTS: usize = 10;
 impl Stage {
     /// A new user rates films of one genre well and others badly, and then gets more recommendations of that genre.
     pub(crate) async fn visit(&self) -> Result<String, Failure> {
-        let page = self.caller.get(&format!("http://{}/", self.address("page")?)).await?;
+        let url = format!("http://{}/", self.address("page")?);
+        // The proxy learns of a ready pod a moment after the cache does.
+        let page = self.observe("the page", async || self.caller.get(&url).await.ok()).await?;
         if !String::from_utf8_lossy(&page.body).contains("<title>Films for you</title>") {
             return Err("there is no page".into());
         }
