@@ -121,7 +121,8 @@ async fn a_guest_gets_the_settings_and_files_of_its_image_and_a_process_is_refus
 
 #[tokio::test]
 async fn any_container_image_can_be_a_volume_and_is_still_refused_as_a_program() {
-    let (dir, volume) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let volume = tempfile::tempdir().unwrap();
     let layers =
         [layer(&[("gone", ""), ("model", "old")]), layer(&[(".wh.gone", ""), ("model", "new")])];
     let (_registry, reference) = push(&json!({}), &layers).await;

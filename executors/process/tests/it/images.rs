@@ -121,7 +121,8 @@ async fn a_mount_replaces_a_file_in_the_copy_of_an_artifact_for_any_user() {
 
 #[tokio::test]
 async fn the_files_of_an_artifact_fill_a_volume() {
-    let (dir, volume) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let volume = tempfile::tempdir().unwrap();
     let (node, image) = with_shop(dir.path());
     let digest = node.executor.pull_volume(&image, &Pull::default()).await.unwrap();
     node.executor.copy_volume(&image, &digest, volume.path()).await.unwrap();

@@ -117,7 +117,8 @@ fn no_field_is_dropped_without_a_warning() {
         ("ServiceAccount", "/secrets/0/"),
     ];
     let schemas = crate::schemas();
-    let (mut silent, mut warned) = (Vec::new(), 0);
+    let mut silent = Vec::new();
+    let mut warned = 0;
     for info in crate::registry().kinds() {
         let root = schemas.root_name(&info.group_kind()).unwrap();
         let message = table::of_kind(&info.api_version(), &info.kind);

@@ -95,7 +95,8 @@ async fn only_those_who_may_read_parameters_give_them_to_a_policy() {
     };
     for family in ["Mutating", "Validating"] {
         let root = format!("/apis/{VERSION}/{}admission", family.to_lowercase());
-        let (policies, bindings) = (format!("{root}policies"), format!("{root}policybindings"));
+        let policies = format!("{root}policies");
+        let bindings = format!("{root}policybindings");
         let policy = |kind: &str| {
             let mut policy = named(&format!("{family}AdmissionPolicy"), &kind.to_lowercase());
             policy["spec"]["paramKind"] = json!({ "apiVersion": "v1", "kind": kind });

@@ -82,7 +82,8 @@ fn a_service_may_publish_pods_that_are_not_ready() {
 
 #[test]
 fn a_traffic_distribution_gives_hints_to_ready_endpoints() {
-    let (zones, nodes) = (json!([{ "name": "north" }]), json!([{ "name": "n1" }]));
+    let zones = json!([{ "name": "north" }]);
+    let nodes = json!([{ "name": "n1" }]);
     for (distribution, zone, serving, expected) in [
         (None, Some("north"), true, None),
         (Some("PreferClose"), Some("north"), true, Some(json!({ "forZones": zones }))),

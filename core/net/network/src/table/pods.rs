@@ -187,7 +187,8 @@ impl Endpoints<'_> {
         more: usize,
     ) -> Option<BTreeSet<SocketAddr>> {
         self.budget = self.budget.checked_sub(more)?;
-        let (mut ready, mut serving) = (Vec::new(), BTreeSet::new());
+        let mut ready = Vec::new();
+        let mut serving = BTreeSet::new();
         let slices = self.ports.get(port.name.as_deref().unwrap_or_default());
         let slices = slices.zip(Protocol::of(port.protocol.as_deref())).into_iter();
         for ((_, at), number) in slices.flat_map(|(all, of)| all.range((of, 0)..=(of, usize::MAX)))

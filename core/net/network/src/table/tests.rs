@@ -99,7 +99,8 @@ fn node_ports_and_load_balancers_are_served_at_local_nodes() {
 fn hints_prefer_the_own_node_and_then_the_own_zone() {
     let hints = |node: &str, zone: &str| json!({ "forNodes": [{ "name": node }], "forZones": [{ "name": zone }] });
     let zone = |name: &str| json!({ "forZones": [{ "name": name }] });
-    let (first, second) = ("10.20.1.2:8080", "10.20.2.2:8080");
+    let first = "10.20.1.2:8080";
+    let second = "10.20.2.2:8080";
     for (of_first, of_second, policy, expected) in [
         (hints("here", "north"), hints("far", "north"), "Cluster", vec![first]),
         (hints("other", "south"), hints("far", "north"), "Cluster", vec![second]),

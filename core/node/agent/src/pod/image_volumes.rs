@@ -77,7 +77,8 @@ impl ContainerStart {
         task: &TaskConfig,
         executor: &SharedExecutor,
     ) -> Result<String, BoxError> {
-        let (image, clock) = (&task.image, &self.node.seams.clock);
+        let image = &task.image;
+        let clock = &self.node.seams.clock;
         let report = |reason: &'static str, message: String| {
             self.record(task, ContainerEvent::normal("", reason, message));
         };

@@ -50,7 +50,8 @@ impl ImageVolumes {
     /// # Errors
     /// The disk cannot be written.
     pub(crate) async fn is_provided(pod_dir: &Path, volume: &str) -> io::Result<bool> {
-        let (all, link) = (pod_dir.join("volumes"), path_of(pod_dir, volume));
+        let all = pod_dir.join("volumes");
+        let link = path_of(pod_dir, volume);
         blocking(move || own_dir(&all).map(|_| Descriptor::open(link).is_ok())).await
     }
 
@@ -74,7 +75,8 @@ impl ImageVolumes {
         let fresh = scratch.join(FILES);
         let files = dir.join(FILES);
         let is_missing = blocking({
-            let (files, scratch) = (files.clone(), scratch.clone());
+            let files = files.clone();
+            let scratch = scratch.clone();
             move || prepare(&files, &scratch)
         })
         .await?;
@@ -82,7 +84,8 @@ impl ImageVolumes {
             blocking(move || remove(&scratch)).await?;
             return Err(error.into());
         }
-        let (all, volume) = (pod_dir.join("volumes"), volume.to_owned());
+        let all = pod_dir.join("volumes");
+        let volume = volume.to_owned();
         // The thread has the lock, because it goes on if this is cancelled.
         let finish = move || {
             let _turn = turn;

@@ -89,7 +89,8 @@ async fn nodes_get_their_settings_and_workers_stop() {
     let cluster = builder.serve(ServeOptions::new("127.0.0.1:0").tls()).start().await.unwrap();
     is_as_configured(&cluster, "node-1").await;
 
-    let (url, token) = (cluster.api_url().unwrap(), cluster.join_token().unwrap());
+    let url = cluster.api_url().unwrap();
+    let token = cluster.join_token().unwrap();
     let join = async |name: &str| {
         let builder = Worker::builder(name, dir.path().join(name))
             .executor(|_| Ok(FakeExecutor::new()))

@@ -48,7 +48,8 @@ async fn allocating_a_claim_and_reporting_its_devices_need_their_own_permissions
 
     let report =
         |driver: &str| json!({ "devices": [{ "driver": driver, "pool": "p", "device": "d" }] });
-    let (own, foreign) = (report("a.example.com"), report("b.example.com"));
+    let own = report("a.example.com");
+    let foreign = report("b.example.com");
     assert_eq!(refused(&cluster, &on_node, &own).await, "status.devices");
     cluster
         .grant(ACCOUNT, "near", rule("associated-node:patch", "driver", &["a.example.com"]))

@@ -113,8 +113,12 @@ impl ValidatingPolicy {
         scope: &Scope<'_>,
         violation: &Violation,
     ) {
-        let (policy, bound, reason) = (&self.policy.name, &binding.name, &violation.message);
-        if let Some(request) = change.objects.request().filter(|_| binding.does("Warn")) {
+        let policy = &self.policy.name;
+        let bound = &binding.name;
+        let reason = &violation.message;
+        if binding.does("Warn")
+            && let Some(request) = change.objects.request()
+        {
             request.warn(format!(
                 "Validation failed for ValidatingAdmissionPolicy '{policy}' with binding '{bound}': {reason}"
             ));

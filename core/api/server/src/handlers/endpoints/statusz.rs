@@ -13,7 +13,8 @@ const PATHS: [&str; 5] = ["/healthz", "/livez", "/metrics", "/readyz", "/version
 
 pub(crate) fn statusz(served: &Served, call: &Call) -> Reply {
     let (started, uptime) = served.uptime();
-    let (started, seconds) = (timestamp::format(started), uptime.as_secs());
+    let started = timestamp::format(started);
+    let seconds = uptime.as_secs();
     let version = format!("1.{MINOR}.0+quorate-{}", env!("CARGO_PKG_VERSION"));
     if call.accepted.form == Form::Text {
         let paths = PATHS.join(" ");
