@@ -22,7 +22,7 @@ help:
 	@echo "make demo KEEP=1  the same, with the pods left running at the end"
 	@echo "make showcase     a movie recommender of five services, autoscaled under load"
 	@echo "make test         every test and doctest: CRATE=quorate-dns for those of one crate, DOCTESTS=0 for no doctests"
-	@echo "make install      installs mini-kube, its shim and quorate-etcd into ~/.cargo/bin, or BINDIR; make uninstall removes them"
+	@echo "make install      installs mini-kube, its shim and WebAssembly worker, and quorate-etcd into ~/.cargo/bin, or BINDIR; make uninstall removes them"
 	@echo "make dist         archives and Debian packages: ARCHS=x86_64 for one processor, BIN=folder for programs that are built"
 	@echo "make vm-test      the package in an emulated machine with systemd and firewalls (as root): STEPS='ufw reboot'"
 	@echo "make lint         formatting and clippy"
@@ -112,8 +112,9 @@ release-check:
 
 # One build for all programs: `cargo install` would resolve the features of each package alone, and compile their common
 # crates again. They go where it puts them.
-PROGRAMS = mini-kube quorate-shim quorate-etcd quorate-etcdutl
-RELEASE = --locked --release --package mini-kube --package quorate-process --package quorate-etcd --features mini-kube/wasm --bins
+PROGRAMS = mini-kube quorate-shim quorate-wasm-worker quorate-etcd quorate-etcdutl
+RELEASE = --locked --release --package mini-kube --package quorate-process --package quorate-wasm --package quorate-etcd \
+  --features mini-kube/wasm,quorate-wasm/mimalloc --bins
 BINDIR ?= $(or $(CARGO_INSTALL_ROOT),$(CARGO_HOME),$(HOME)/.cargo)/bin
 install: export QUORATE_COMMIT = $(shell git rev-parse HEAD 2>/dev/null)
 install: prepare

@@ -15,7 +15,7 @@ PODS = 100
 
 
 async def size(options: Options) -> None:
-    for name in ("mini-kube", "quorate-shim", "quorate-etcd"):
+    for name in ("mini-kube", "quorate-shim", "quorate-wasm-worker", "quorate-etcd"):
         subprocess.run(["strip", "-o", options.work / name, OURS / name], check=True)
         report(f"{name}, stripped: MB", [(options.work / name).stat().st_size / 1e6])
 

@@ -16,6 +16,7 @@ from support.api import Json
 
 TESTS = Path(__file__).resolve().parents[2] / "executors/wasm/tests"
 PORT, FURTHER_PODS = 8080, 50
+OWN_NETWORK = Path("/proc/self/ns/net")
 # Requests for each instance.
 INSTANCES = {"new": 1, "reused": 1000}
 
@@ -49,8 +50,8 @@ class Load:
     rate: list[float] = field(default_factory=list)
     cpu: list[float] = field(default_factory=list)
 
-    async def round(self, server: Processes, host: str, seconds: int) -> None:
-        url = f"http://{host}:{PORT}/"
+    async def round(self, server: Processes, address: str, seconds: int) -> None:
+        url = f"http://{address}/"
         await server.until("it answers", lambda: asyncio.to_thread(urllib.request.urlopen, url))
         processes = pids(server)
         before = cpu(processes)
@@ -62,16 +63,23 @@ class Load:
         self.rate.append(float(re.findall(r"Requests/sec: *(\S+)", said)[0]))
 
 
-def serve(folder: Path, compiled: str, requests: int) -> Processes:
+def serve(folder: Path, compiled: str, requests: int, network: Path, address: str) -> Processes:
     server = Processes(folder)
-    options = f"-Scli --allow-precompiled --addr=127.0.0.1:{PORT} --max-instance-reuse-count"
-    server.start("wasmtime", "serve", *options.split(), requests, compiled)
+    options = f"-Scli --allow-precompiled --addr={address} --max-instance-reuse-count={requests}"
+    server.start("nsenter", f"--net={network}", "wasmtime", "serve", *options.split(), compiled)
     return server
+
+
+def pod_network(processes: set[int]) -> Path:
+    """The network namespace of the pod that has these processes."""
+    networks = (Path(f"/proc/{pid}/ns/net") for pid in processes)
+    return next(network for network in networks if not network.samefile(OWN_NETWORK))
 
 
 async def measure(options: Options, file: Path) -> None:
     first, compiling, further, sizes = Cost(), Cost(), Cost(), []
-    loads, compiled = {kind: (Load(), Load()) for kind in INSTANCES}, f"{file}.cwasm"
+    loads = {kind: (Load(), Load(), Load()) for kind in INSTANCES}
+    compiled = f"{file}.cwasm"
     for _ in range(options.rounds):
         async with compiling.round(1):
             subprocess.run(["wasmtime", "compile", file, "-o", compiled], check=True)
@@ -79,11 +87,16 @@ async def measure(options: Options, file: Path) -> None:
             pods = Pods(plane.api)
             async with first.round(1):
                 await pods.start(guest(file))
-            for kind, (ours, peer) in loads.items():
-                address = await pods.start(guest(file, INSTANCES[kind]))
-                await ours.round(plane, address, options.seconds)
-                with serve(options.work, compiled, INSTANCES[kind]) as server:
-                    await peer.round(server, "127.0.0.1", options.seconds)
+            for kind, (ours, in_pod, on_loopback) in loads.items():
+                earlier = set(pids(plane))
+                host = await pods.start(guest(file, INSTANCES[kind]))
+                await ours.round(plane, f"{host}:{PORT}", options.seconds)
+                for peer, network, address in (
+                    (in_pod, pod_network(set(pids(plane)) - earlier), f"{host}:{PORT + 1}"),
+                    (on_loopback, OWN_NETWORK, f"127.0.0.1:{PORT}"),
+                ):
+                    with serve(options.work, compiled, INSTANCES[kind], network, address) as server:
+                        await peer.round(server, address, options.seconds)
             # Last, because the allocator takes a while to give back what the compiler has freed.
             held = memory(pids(plane), "Pss")
             async with further.round(FURTHER_PODS):
@@ -93,9 +106,11 @@ async def measure(options: Options, file: Path) -> None:
     report(f"{file.name}, first pod, beside its compilation: ms", first.time, compiling.time)
     report(f"{file.name}, each of {FURTHER_PODS} further pods: ms of CPU", further.cpu)
     report(f"{file.name}, each of {FURTHER_PODS} further pods: MiB", sizes)
-    for kind, (ours, peer) in loads.items():
-        report(f"{file.name}, {kind} instances: requests a second", ours.rate, peer.rate)
-        report(f"{file.name}, {kind} instances: µs of CPU for a request", ours.cpu, peer.cpu)
+    for kind, (ours, in_pod, on_loopback) in loads.items():
+        what = f"{file.name}, {kind} instances"
+        report(f"{what}: requests a second", ours.rate, in_pod.rate)
+        report(f"{what}: µs of CPU for a request", ours.cpu, in_pod.cpu)
+        report(f"{what}, the peer on loopback: requests a second", ours.rate, on_loopback.rate)
 
 
 async def wasm(options: Options) -> None:

@@ -107,20 +107,22 @@ impl Admission {
         if depth > 0 {
             self.deepest.fetch_max(depth, Ordering::Relaxed);
         }
-        let _head = if is_probe { None } else { Some(self.heads[depth].lock().await) };
         let usual = if is_probe { Claim::Probe } else { Claim::Request };
+        // If all requests queued, two that meet by chance would make each later one wait for its predecessor's thread.
+        if !self.memory.is_awaited()
+            && let Some(room) = self.try_room(usual, depth, is_probe)
+        {
+            return room;
+        }
         let mut changes = self.memory.changes();
+        let _head = if is_probe { None } else { Some(self.heads[depth].lock().await) };
         let mut claim = usual;
         let mut overdue = None;
         let mut times_overdue = 0;
         loop {
-            if let Some(instance) = self.idle.take() {
-                return Room::Reused(instance);
-            }
             let takes_all = is_probe || (claim == Claim::Overdue && times_overdue >= MAX_OVERDUE);
-            let deeper = self.deepest.load(Ordering::Relaxed).saturating_sub(depth);
-            if let Some(limiter) = self.memory.reserve(claim, if takes_all { 0 } else { deeper }) {
-                return Room::New(limiter);
+            if let Some(room) = self.try_room(claim, depth, takes_all) {
+                return room;
             }
             let timer = overdue.get_or_insert_with(|| self.clock.sleep(OVERDUE_AFTER));
             claim = tokio::select! {
@@ -132,6 +134,15 @@ impl Admission {
                 times_overdue += 1;
             }
         }
+    }
+
+    /// With `takes_all`, no memory is left for deeper self-requests.
+    fn try_room(&self, claim: Claim, depth: usize, takes_all: bool) -> Option<Room> {
+        if let Some(instance) = self.idle.take() {
+            return Some(Room::Reused(instance));
+        }
+        let deeper = self.deepest.load(Ordering::Relaxed).saturating_sub(depth);
+        self.memory.reserve(claim, if takes_all { 0 } else { deeper }).map(Room::New)
     }
 
     /// Takes back an instance that has answered its request.
@@ -158,8 +169,8 @@ mod tests {
     use std::pin::pin;
     use wasmtime::ResourceLimiterAsync;
 
-    #[tokio::test]
-    async fn self_requests_pass_a_burst_that_has_filled_the_queue() {
+    /// The queue of a task whose memory holds four instances.
+    async fn admission() -> Admission {
         let id = TaskId { pod: Uid::from_random(1), name: "main".to_owned(), attempt: 0 };
         let mut spec = TaskConfig::new(id, "", "/nowhere");
         spec.resources.memory_bytes = Some(100);
@@ -167,7 +178,23 @@ mod tests {
         let memory = TaskMemory::new(&spec, Arc::clone(&clock));
         memory.limiter().memory_growing(0, 25, None).await.unwrap();
         memory.record_request(25);
-        let admission = Admission::new(&spec, 1, memory, clock).unwrap();
+        Admission::new(&spec, 1, memory, clock).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_new_request_does_not_overtake_one_that_waits_for_memory() {
+        let admission = admission().await;
+        let running = [(); 4].map(|()| admission.room(false, 0).now_or_never().unwrap());
+        let mut waiting = pin!(admission.room(false, 0));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        drop(running);
+        assert!(admission.room(false, 0).now_or_never().is_none());
+        assert!(waiting.now_or_never().is_some());
+    }
+
+    #[tokio::test]
+    async fn self_requests_pass_a_burst_that_has_filled_the_queue() {
+        let admission = admission().await;
         let admit = |depth| {
             let place = admission.place(false, depth).now_or_never().unwrap().unwrap();
             (place, admission.room(false, depth).now_or_never().unwrap())

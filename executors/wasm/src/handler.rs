@@ -20,6 +20,10 @@ use wasmtime_wasi_http::p2::body::HostOutgoingBody;
 use wasmtime_wasi_http::p2::types::HostResponseOutparam;
 use wasmtime_wasi_http::{Error, WasiBody, WasiHttpView, p2, p3};
 
+/// Epochs until a request first yields. Most end before that, so few instances are in use at once, and those stay in the
+/// processor's caches.
+const FIRST_EPOCHS: u64 = 4;
+
 /// Takes the head of the response, or the component's error code.
 pub(crate) type Responder = oneshot::Sender<Result<Response<WasiBody>, Error>>;
 
@@ -58,6 +62,7 @@ impl HandlerPre {
         slot: Option<OwnedSemaphorePermit>,
     ) -> wasmtime::Result<Box<Instance>> {
         let mut store = store(engine, guest);
+        store.set_epoch_deadline(FIRST_EPOCHS);
         let handler = match self {
             Self::P2(pre) => pre.instantiate_async(&mut store).await.map(Handler::P2),
             Self::P3(pre) => pre.instantiate_async(&mut store).await.map(Handler::P3),
@@ -78,9 +83,10 @@ impl Instance {
         self.requests += 1;
         self.store.data_mut().set_depth(depth);
         let store = &mut self.store;
+        store.set_epoch_deadline(FIRST_EPOCHS);
         let ended = match &self.handler {
             Handler::P2(proxy) => handle_p2(store, proxy, request, responder).await,
-            Handler::P3(service) => handle_p3(store, service, request, responder).await,
+            Handler::P3(service) => Box::pin(handle_p3(store, service, request, responder)).await,
         };
         ended.map_err(|error| store.data_mut().limiter().explain(error))
     }

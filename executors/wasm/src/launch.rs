@@ -224,12 +224,14 @@ impl Launcher {
 
     /// Measures the CPU time of a task whose guests run on at most this many threads at the same
     /// time.
-    pub(crate) fn meter(&self, host: &Host, context: &TaskContext, threads: usize) -> Meter {
+    pub(crate) fn meter(&self, host: &Host, context: &TaskContext, threads: usize) -> Arc<Meter> {
         let clock = self.shared.seams.clock.clone();
         let share = context.spec.resources.cpu_milli;
         let bucket = share.and_then(|milli| Bucket::new(milli, threads, clock.now()));
-        let bucket = bucket.map(|bucket| Arc::new(Mutex::new(bucket)));
-        Meter { bucket, spent: Arc::clone(&context.spent), clock, ticker: Arc::clone(&host.ticker) }
+        let bucket = bucket.map(Mutex::new);
+        let spent =
+            if self.shared.node.is_worker() { None } else { Some(Arc::clone(&context.spent)) };
+        Arc::new(Meter { bucket, spent, clock, ticker: Arc::clone(&host.ticker) })
     }
 
     /// Runs a task to its end. `tasks` are its background tasks.

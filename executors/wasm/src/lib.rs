@@ -55,6 +55,10 @@
 //! // Hand `executor` to the agent.
 //! # drop(executor); Ok(()) }
 //! ```
+//!
+//! # Features
+//!
+//! - `mimalloc`: The program `quorate-wasm-worker` allocates with mimalloc. The library is the same.
 
 mod admission;
 mod aot;

@@ -106,6 +106,11 @@ impl TaskMemory {
         self.account.subscribe()
     }
 
+    /// Whether anyone follows [`Self::changes`].
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.account.receiver_count() > 0
+    }
+
     /// Waits until a guest lacks memory.
     pub(crate) async fn shortage(&self) {
         while self.account.borrow().waiting == 0 {
@@ -145,6 +150,9 @@ impl TaskMemory {
 
     /// Records how much a finished request has needed.
     pub(crate) fn record_request(&self, bytes: u64) {
+        if self.limit.is_none() {
+            return;
+        }
         self.announce(|account| {
             account.smallest = Some(account.smallest().min(bytes));
             account.decay_towards(bytes);

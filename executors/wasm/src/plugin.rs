@@ -39,7 +39,7 @@ enum Instance {
 }
 
 struct Limits {
-    meter: Meter,
+    meter: Arc<Meter>,
     timeout: Duration,
 }
 

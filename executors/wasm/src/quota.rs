@@ -72,18 +72,18 @@ impl CpuUsage {
 }
 
 /// Measures and limits the CPU time of one task's guests.
-#[derive(Clone)]
 pub(crate) struct Meter {
-    pub(crate) bucket: Option<Arc<Mutex<Bucket>>>,
-    pub(crate) spent: Arc<CpuUsage>,
+    pub(crate) bucket: Option<Mutex<Bucket>>,
+    /// `None` in a worker, whose usage the kernel counts.
+    pub(crate) spent: Option<Arc<CpuUsage>>,
     pub(crate) clock: SharedClock,
     pub(crate) ticker: Arc<Ticker>,
 }
 
 impl Meter {
     /// Measures and limits this guest.
-    pub(crate) fn around<'f, T>(&self, inner: BoxFuture<'f, T>) -> Metered<'f, T> {
-        Metered { inner, meter: self.clone(), rest: None }
+    pub(crate) fn around<'f, T>(self: &Arc<Self>, inner: BoxFuture<'f, T>) -> Metered<'f, T> {
+        Metered { inner, meter: Arc::clone(self), rest: None }
     }
 
     /// Charges a poll. Returns how long to pause before the next one.
@@ -96,17 +96,14 @@ impl Meter {
 /// A future whose CPU time is measured and, if there is a bucket, limited.
 pub(crate) struct Metered<'f, T> {
     inner: BoxFuture<'f, T>,
-    meter: Meter,
+    meter: Arc<Meter>,
     rest: Option<BoxFuture<'static, ()>>,
 }
 
 impl<T> Metered<'_, T> {
-    fn turn(&mut self, cx: &mut Context<'_>) -> (Poll<T>, Duration) {
-        let begin = thread_time();
-        let ticking = self.meter.ticker.enter();
-        let polled = self.inner.as_mut().poll(cx);
-        drop(ticking);
-        (polled, thread_time().saturating_sub(begin))
+    fn turn(&mut self, cx: &mut Context<'_>) -> Poll<T> {
+        let _ticking = self.meter.ticker.enter();
+        self.inner.as_mut().poll(cx)
     }
 }
 
@@ -114,6 +111,10 @@ impl<T> Future for Metered<'_, T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
+        // Each reading of the thread's time is a system call.
+        if self.meter.bucket.is_none() && self.meter.spent.is_none() {
+            return self.turn(cx);
+        }
         // Check again after each pause, because other guests of the task may have emptied the
         // bucket.
         loop {
@@ -127,8 +128,12 @@ impl<T> Future for Metered<'_, T> {
             }
             self.rest = Some(self.meter.clock.sleep(owed));
         }
-        let (polled, used) = self.turn(cx);
-        self.meter.spent.add(used);
+        let begin = thread_time();
+        let polled = self.turn(cx);
+        let used = thread_time().saturating_sub(begin);
+        if let Some(spent) = &self.meter.spent {
+            spent.add(used);
+        }
         self.meter.charge(used);
         polled
     }

@@ -40,6 +40,9 @@ impl IdleInstances {
 
     /// The instance that was used last, so that those left over from a burst expire.
     pub(crate) fn take(&self) -> Option<Box<Instance>> {
+        if self.max_requests == NonZeroU64::MIN {
+            return None;
+        }
         self.waiting.lock().pop_back().map(|(_, instance)| instance)
     }
 

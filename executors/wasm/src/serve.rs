@@ -8,7 +8,10 @@
 
 use crate::run::End;
 use crate::service::Service;
+use futures::FutureExt;
+use hyper::body::Incoming;
 use hyper::service::service_fn;
+use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use quorate_http::{Http2Limits, NonEmptyFrames};
@@ -23,6 +26,7 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use wasmtime::error::Context as _;
+use wasmtime_wasi_http::WasiBody;
 
 /// Maximum number of connections per port; others wait.
 const MAX_CONNECTIONS: usize = 4096;
@@ -50,6 +54,14 @@ struct Spawner(Weak<TaskSet>);
 
 /// Held by everything that has work to do for the task. Nothing is ever sent over this channel.
 type Busy = mpsc::Sender<Infallible>;
+
+/// What the requests of one connection share, so that they do not contend for the server's reference counts.
+struct Connection {
+    server: Arc<Server>,
+    busy: Busy,
+    client: SocketAddr,
+    own: SocketAddr,
+}
 
 /// Listens at all these addresses.
 ///
@@ -134,22 +146,10 @@ impl Server {
         // This avoids delays between small responses. If it fails, they are only slower.
         let _ = stream.set_nodelay(true);
         let is_used = AtomicBool::new(false);
+        let origin = Arc::new(Connection { server: Arc::clone(&self), busy, client, own });
         let answer = service_fn(|request| {
             is_used.store(true, Ordering::Relaxed);
-            let this = Arc::clone(&self);
-            let busy = busy.clone();
-            let depth = self.service.context.reach.calls.depth_of((client, own));
-            async move {
-                let (response, rest) =
-                    Arc::clone(&this.service).answer(request, client, depth).await;
-                if let Some(rest) = rest {
-                    this.tasks.spawn(async move {
-                        rest.await;
-                        drop(busy);
-                    });
-                }
-                Ok::<_, Infallible>(response.map(NonEmptyFrames::new))
-            }
+            Arc::clone(&origin).answer(request).map(Ok::<_, Infallible>)
         });
         // Hyper's own time limits begin only once it knows the version.
         let unused = async {
@@ -166,6 +166,22 @@ impl Server {
             () = self.left() => connection.as_mut().graceful_shutdown(),
         }
         let _ = connection.await;
+    }
+}
+
+impl Connection {
+    async fn answer(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+    ) -> Response<NonEmptyFrames<WasiBody>> {
+        let service = &self.server.service;
+        let depth = service.context.reach.calls.depth_of((self.client, self.own));
+        let (response, rest) = service.answer(request, self.client, depth).await;
+        if let Some(rest) = rest {
+            let busy = self.busy.clone();
+            self.server.tasks.spawn(rest.map(|()| drop(busy)));
+        }
+        response.map(NonEmptyFrames::new)
     }
 }
 

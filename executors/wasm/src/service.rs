@@ -9,6 +9,7 @@
 use crate::admission::{Admission, Room};
 use crate::guest::TaskContext;
 use crate::handler::{HandlerPre, Instance, Responder, authority};
+use crate::output::Log;
 use crate::quota::Meter;
 use crate::request_slots::RequestSlots;
 use crate::run::{End, end_of};
@@ -35,7 +36,7 @@ pub(crate) struct Service {
     pre: HandlerPre,
     engine: Engine,
     pub(crate) context: TaskContext,
-    pub(crate) meter: Meter,
+    pub(crate) meter: Arc<Meter>,
     admission: Admission,
     watchdog: Watchdog,
     slots: RequestSlots,
@@ -47,7 +48,7 @@ impl Service {
         pre: HandlerPre,
         engine: Engine,
         context: TaskContext,
-        meter: Meter,
+        meter: Arc<Meter>,
         max_requests: usize,
         slots: RequestSlots,
     ) -> wasmtime::Result<Arc<Self>> {
@@ -66,24 +67,25 @@ impl Service {
     /// Has a guest answer a request. Returns when the response begins, with what the guest still has to
     /// do. Most have ended by then, and need no task of their own.
     pub(crate) async fn answer(
-        self: Arc<Self>,
+        self: &Arc<Self>,
         mut request: Request<Incoming>,
         client: SocketAddr,
         depth: usize,
     ) -> (Response<Body>, Option<BoxFuture<'static, ()>>) {
-        let log = Arc::clone(&self.context.log);
+        let log = &self.context.log;
         let method = request.method().clone();
         let url = request.uri().clone();
-        let note = move |text: &str| log.note(&format!("{method} {}: {text}", url.path()));
+        let note =
+            move |log: &Arc<Log>, text: &str| log.note(&format!("{method} {}: {text}", url.path()));
         if authority(&request).is_none() {
-            note("the request has no valid Host header");
+            note(log, "the request has no valid Host header");
             return (refused(StatusCode::BAD_REQUEST), None);
         }
         if let Some(routes) = &self.spin_routes {
             routes.set_headers(&mut request, client);
         }
         let (responder, answered) = oneshot::channel();
-        let run = self.meter.around(Arc::clone(&self).handle(request, depth, responder).boxed());
+        let run = self.meter.around(Arc::clone(self).handle(request, depth, responder).boxed());
         let (answer, rest) = match select(run, answered).await {
             Either::Left((ended, mut answered)) => {
                 (answered.try_recv().ok(), Either::Left(std::future::ready(ended)))
@@ -92,11 +94,13 @@ impl Service {
         };
         let refusal = match (answer, rest) {
             (Some(Ok(response)), Either::Left(ended)) => {
-                note_late_failure(ended.await, note);
+                note_late_failure(ended.await, |text| note(log, text));
                 return (response, None);
             }
             (Some(Ok(response)), Either::Right(run)) => {
-                return (response, Some(run.map(|ended| note_late_failure(ended, note)).boxed()));
+                let log = Arc::clone(log);
+                let rest = run.map(move |ended| note_late_failure(ended, |text| note(&log, text)));
+                return (response, Some(rest.boxed()));
             }
             (Some(Err(code)), _) => {
                 Refusal::broken(format!("the component returned the error {code:?}"))
@@ -106,7 +110,7 @@ impl Service {
                 Err(error) => Refusal::of(&error),
             },
         };
-        note(&refusal.reason);
+        note(log, &refusal.reason);
         (refused(refusal.status), None)
     }
 
@@ -141,7 +145,9 @@ impl Service {
                 };
             let slot =
                 if is_probe { None } else { Some(self.slots.take(&*self.meter.clock).await?) };
-            match self.pre.instantiate(&self.engine, self.context.component(limiter)?, slot).await {
+            let guest = self.context.component(limiter)?;
+            // This future is large, and a request for a reused instance need not carry it.
+            match Box::pin(self.pre.instantiate(&self.engine, guest, slot)).await {
                 Err(error)
                     if error.is::<PoolConcurrencyLimitError>() && attempts < POOL_ATTEMPTS => {}
                 made => return made,

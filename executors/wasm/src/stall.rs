@@ -7,6 +7,7 @@ use crate::calls::Calls;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock, timeout};
 use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 use thiserror::Error;
 
@@ -57,8 +58,11 @@ impl Watchdog {
         calls: &Calls,
         admission: F,
     ) -> Result<F::Output, Stalled> {
-        let arrival = self.clock.now();
         let mut admission = pin!(admission);
+        if let Poll::Ready(output) = futures::poll!(admission.as_mut()) {
+            return Ok(output);
+        }
+        let arrival = self.clock.now();
         loop {
             if let Some(output) = timeout(&*self.clock, CHECK_INTERVAL, admission.as_mut()).await {
                 return Ok(output);

@@ -3,6 +3,10 @@
 use std::io::Write;
 use std::process::ExitCode;
 
+#[cfg(feature = "mimalloc")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     quorate_wasm::maybe_worker();
     // If this fails, there is no other way to report it.

@@ -88,12 +88,13 @@ impl WasmWorkers {
         Ok(Arc::new(Self { compiler, processes, program: program.into(), orders, turns, listener }))
     }
 
-    /// The usual program for workers: the running one if it has called [`maybe_worker`], and otherwise
-    /// `quorate-wasm-worker` beside it, which may be missing.
+    /// The usual program for workers: `quorate-wasm-worker` beside the running one. If that is missing, it is the running
+    /// program, provided that this has called [`maybe_worker`]. Each worker of a large program takes some MiB more.
     #[must_use]
     pub fn default_program() -> PathBuf {
         let running = std::env::current_exe().unwrap_or_default();
-        if IS_OFFERED.load(Ordering::Relaxed) { running } else { running.with_file_name(MARKER) }
+        let beside = running.with_file_name(MARKER);
+        if IS_OFFERED.load(Ordering::Relaxed) && !beside.is_file() { running } else { beside }
     }
 
     /// The process task that runs the worker.
