@@ -254,18 +254,56 @@ impl KindInfo {
     #[doc(hidden)]
     pub fn decode_stored(&self, kv: &KeyValue) -> Result<Object, Error> {
         let mut object = storage::decode_stored(kv)?;
+        self.renew(&mut object);
+        Ok(object)
+    }
+
+    /// Like [`KindInfo::decode_stored`], for clients of the API: the object lacks the fields that its definition has
+    /// dropped since. They stay in the store until the object is changed.
+    ///
+    /// # Errors
+    /// It is damaged.
+    #[doc(hidden)]
+    pub fn decode_served(&self, kv: &KeyValue) -> Result<Object, Error> {
+        let mut object = storage::decode_stored(kv)?;
+        self.prune_and_renew(&mut object);
+        Ok(object)
+    }
+
+    /// Whether [`KindInfo::decode_served`] would change nothing.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_served_as_stored(&self, kv: &KeyValue) -> bool {
+        if !self.is_defined() {
+            return self.renewed(kv).is_none();
+        }
+        crate::decode_unmanaged(kv, crate::Excerpt::Whole).is_ok_and(|stored| {
+            let mut served = stored.clone();
+            self.prune_and_renew(&mut served);
+            served == stored
+        })
+    }
+
+    fn prune_and_renew(&self, object: &mut Object) {
+        let own = self.in_version(&object.api_version);
+        if self.is_defined() && own.api_version() == object.api_version {
+            own.coerce(object);
+        }
+        self.renew(object);
+    }
+
+    fn renew(&self, object: &mut Object) {
         if self.evolves() {
-            self.present(&mut object);
-            return Ok(object);
+            self.present(object);
+            return;
         }
         let own = self.in_version(&object.api_version);
-        if let Some(custom) = own.schema_of(&object).filter(|custom| custom.has_defaults) {
-            custom.fill(&mut object);
+        if let Some(custom) = own.schema_of(object).filter(|custom| custom.has_defaults) {
+            custom.fill(object);
         }
         if self.is_defined() && !self.has_webhook() {
             object.api_version = self.api_version();
         }
-        Ok(object)
     }
 
     /// Decodes a stored object for a list. A damaged one is logged and left out, so that the others can be used.

@@ -40,9 +40,9 @@ pub(crate) fn restore(info: &KindInfo, next: &mut Object, renewed: &Object, stor
     }
 }
 
-/// Undoes what defaults have changed besides the status of a built-in kind.
+/// Undoes what defaults have changed besides the status, for built-in kinds and those of definitions.
 pub(crate) fn restore_spec(info: &KindInfo, next: &mut Object, stored: &Object) {
-    if info.is_built_in() && !desires_same(info, next, stored) {
+    if (info.is_built_in() || info.is_defined()) && !desires_same(info, next, stored) {
         let status = next.body.remove_entry("status");
         next.body.clone_from(&stored.body);
         next.body.extend(status);

@@ -299,6 +299,9 @@ pub(super) fn finish(step: &mut PlannedChange<'_>) -> Result<Effect, Error> {
         if let Some(old) = old.as_deref().filter(|_| step.operation.is_some()) {
             step.next.metadata.generation = generation::next(info, &step.next, old);
         }
+    }
+    // A transition rule may demand a change.
+    if effect == Effect::Put || (effect == Effect::Keep && info.is_defined()) {
         let faults = if sets_metadata || !info.is_built_in() { faults(step) } else { Vec::new() };
         if !faults.is_empty() {
             return Err(Error::invalid(&step.next, faults));

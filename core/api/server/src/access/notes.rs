@@ -1,6 +1,9 @@
-//! Warnings and audit annotations of a request.
+//! Warnings, audit annotations and denials of a request.
 
+use crate::protocol::response::Failure;
+use quorate_resources::Error;
 use quorate_seams::sync::Mutex;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 
@@ -12,6 +15,8 @@ pub(crate) struct Notes(Arc<Mutex<Noted>>);
 struct Noted {
     warnings: Vec<String>,
     annotations: BTreeMap<String, String>,
+    /// The `Status` of each denial, by its message. Several webhooks may deny at once.
+    denials: BTreeMap<String, Value>,
 }
 
 impl Notes {
@@ -30,6 +35,22 @@ impl Notes {
     /// Adds an annotation to the audit log, with the name that Kubernetes uses, unless it has that one already.
     pub(crate) fn annotate(&self, name: impl Into<String>, text: String) {
         self.noted().annotations.entry(name.into()).or_insert(text);
+    }
+
+    /// Keeps the `Status` of a denial by admission, for which [`Error::Rejected`] has no field.
+    pub(crate) fn deny(&self, message: String, status: Value) {
+        self.noted().denials.insert(message, status);
+    }
+
+    /// A failure with the `Status` that was kept for it, if any.
+    pub(crate) fn explain(&self, failure: Failure) -> Failure {
+        let Failure::Objects(error) = failure else { return failure };
+        if let Error::Rejected { message, .. } = &error
+            && let Some(status) = self.noted().denials.remove(message)
+        {
+            return Failure::Denied { error: Box::new(error), status };
+        }
+        Failure::Objects(error)
     }
 
     /// Takes the warnings for the user.

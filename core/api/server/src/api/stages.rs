@@ -20,7 +20,7 @@ use crate::metrics::{self, InFlight, Labels, Series};
 use crate::protocol::flow_control::{Client, CpuPool, Flow, LARGE_BYTES, LargeBodyPermit};
 use crate::protocol::gzip;
 use crate::protocol::headers::is_websocket;
-use crate::protocol::media::{Encoding, Form};
+use crate::protocol::media::{self, Encoding, Form};
 use crate::protocol::request::min_rate::MinRate;
 use crate::protocol::request::route::route;
 use crate::protocol::request::targets::ProxyTarget;
@@ -68,6 +68,7 @@ impl Api {
     {
         let begun = self.clock().now();
         let accepts_gzip = gzip::wanted(request.method(), request.headers());
+        let accept = request.headers().get(ACCEPT).cloned();
         let (parts, body) = request.into_parts();
         let span = span::request(&parts.method, self.from);
         let audit = self.inner.providers.audit.as_ref();
@@ -86,7 +87,8 @@ impl Api {
             // secrets.
             let request = in_flight.as_ref().map(|it| &it.0.labels);
             tracing::debug!(parent: &span, code = failure.code(), ?request, "request failed");
-            reply::failure(&failure, self.served().registry())
+            let encoding = media::parse(accept.as_ref()).unwrap_or_default().encoding;
+            reply::failure(&failure, self.served().registry(), encoding)
         });
         if let Some(trail) = trail {
             reply = Box::pin(trail.answered(reply)).await;
@@ -317,7 +319,8 @@ impl Api {
             false => Box::pin(self.dispatch(served, &call, route)).await,
         };
 
-        Ok(reply::warn(reply?, &call.warnings()))
+        let reply = reply.map_err(|failure| call.caller.notes.explain(failure))?;
+        Ok(reply::warn(reply, &call.warnings()))
     }
 
     /// Connects the client with a pod. There is no body to read.

@@ -136,7 +136,7 @@ impl WebhookClient {
         let quote =
             || String::from_utf8_lossy(&body[..body.len().min(MAX_QUOTED_BYTES)]).into_owned();
         if !status.is_success() {
-            return Err(format!("the server returned {status}: {}", quote()).into());
+            return Err(format!("{}: {}", describe(status), quote()).into());
         }
         serde_json::from_slice(&body).map_err(|error| format!("{error} in {:?}", quote()).into())
     }
@@ -201,6 +201,20 @@ fn clean(path: &str) -> String {
         }
     }
     format!("/{}", segments.join("/"))
+}
+
+/// What client-go says of a status code.
+fn describe(status: hyper::StatusCode) -> String {
+    let words = match status.as_u16() {
+        400 => "rejected our request for an unknown reason",
+        401 => "has asked for the client to provide credentials",
+        404 => "could not find the requested resource",
+        405 => "does not allow this method on the requested resource",
+        422 => "rejected our request due to an error in our request",
+        503 => "is currently unable to handle the request",
+        _ => return format!("the server returned {status}"),
+    };
+    format!("the server {words} ({status})")
 }
 
 #[cfg(test)]

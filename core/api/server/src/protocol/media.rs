@@ -44,13 +44,20 @@ pub(crate) struct Accepted {
     pub(crate) form: Form,
     /// Whether the client accepts tables and nothing else.
     pub(crate) needs_table: bool,
+    /// Whether the client accepts YAML and nothing else.
+    pub(crate) needs_yaml: bool,
     /// Whether the client's first choice is whole objects in protobuf.
     pub(crate) prefers_protobuf: bool,
 }
 
 /// Parses the `Accept` header; `None` if nothing in it is supported.
 pub(crate) fn accepted(headers: &HeaderMap) -> Option<Accepted> {
-    let text = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    parse(headers.get(ACCEPT))
+}
+
+/// Like [`accepted`], for the value of the header.
+pub(crate) fn parse(accept: Option<&hyper::header::HeaderValue>) -> Option<Accepted> {
+    let text = accept.and_then(|value| value.to_str().ok()).unwrap_or_default();
     if text.trim().is_empty() {
         return Some(Accepted::default());
     }
@@ -59,7 +66,8 @@ pub(crate) fn accepted(headers: &HeaderMap) -> Option<Accepted> {
     let chosen = clauses().min_by_key(|one| one.encoding == Encoding::Protobuf)?;
     let needs_table = clauses().all(|one| one.needs_table);
     let prefers_protobuf = clauses().next()?.prefers_protobuf && chosen.form == Form::Object;
-    Some(Accepted { needs_table, prefers_protobuf, ..chosen })
+    let needs_yaml = clauses().all(|one| one.needs_yaml);
+    Some(Accepted { needs_table, needs_yaml, prefers_protobuf, ..chosen })
 }
 
 /// Parses the `Accept` header for `/statusz`, which is text unless the client names its kind.
@@ -107,6 +115,7 @@ fn clause(text: &str) -> Option<Accepted> {
         encoding,
         form,
         needs_table: matches!(form, Form::Table(_)),
+        needs_yaml: encoding == Encoding::Yaml,
         prefers_protobuf: encoding == Encoding::Protobuf && form == Form::Object,
     })
 }

@@ -166,7 +166,9 @@ fn parts(info: &KindInfo, group: &str, version: &str) -> Vec<Part> {
         parts.push(part("scale", "autoscaling", "v1", "Scale", PART_VERBS));
     }
     if info.status {
-        parts.push(own("status", PART_VERBS));
+        // Kubernetes lists it first for custom kinds, and sorts the subresources of the others.
+        let at = if info.is_defined() { 0 } else { parts.len() };
+        parts.insert(at, own("status", PART_VERBS));
     }
     parts
 }

@@ -46,3 +46,4 @@ mod watches;
 mod webhooks;
 mod work;
 mod world;
+mod yaml;

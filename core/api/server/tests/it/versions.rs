@@ -89,7 +89,7 @@ async fn each_version_has_its_columns_subresources_and_documents() {
 
     assert_eq!(client.get(V1).await.0, 404);
     assert_eq!(client.get("/apis/example.com").await.1["versions"].as_array().unwrap().len(), 1);
-    assert_eq!(client.get("/apis/example.com/v2").await.1["resources"][2]["name"], "sites/status");
+    assert_eq!(client.get("/apis/example.com/v2").await.1["resources"][1]["name"], "sites/status");
     let (_, document) = client.get("/openapi/v3/apis/example.com/v2").await;
     let published = &document["components"]["schemas"]["com.example.v2.Site"];
     assert_eq!(published["x-kubernetes-selectable-fields"], json!([{ "fieldPath": "spec.size" }]));
@@ -112,6 +112,8 @@ async fn each_version_has_its_columns_subresources_and_documents() {
         );
     }
 
+    let strategic = ("content-type", "application/strategic-merge-patch+json");
+    assert_eq!(client.ask("PATCH", &format!("{V2}/a/scale"), &[strategic], "{}").await.0, 415);
     let scale =
         json!({ "apiVersion": "autoscaling/v1", "kind": "Scale", "spec": { "replicas": 4 } });
     for (force, code, size) in [(false, 409, 3), (true, 200, 4)] {
@@ -261,4 +263,67 @@ async fn a_changed_definition_ends_its_watches_and_renews_its_document() {
     redefine(&mut client, json!([version("v1", json!({ "colour": { "type": "string" } }))])).await;
     assert_eq!(events(&watch.into_body().collect().await.unwrap().to_bytes()).count(), 1);
     assert!(client.get(document).await.1.to_string().contains("colour"));
+}
+
+#[tokio::test]
+async fn a_field_is_hidden_while_the_schema_lacks_it() {
+    let text = json!({ "type": "string" });
+    let both = json!([version("v1", json!({ "a": text, "b": text }))]);
+    let (_server, mut client) = define(both.clone()).await;
+    let created = client.create(V1, site(json!({ "a": "x", "b": "y" }))).await;
+    redefine(&mut client, json!([version("v1", json!({ "a": text }))])).await;
+    assert_eq!(client.get(&format!("{V1}/a")).await.1["spec"], json!({ "a": "x" }));
+    assert_eq!(client.get(V1).await.1["items"][0]["spec"], json!({ "a": "x" }));
+    redefine(&mut client, both).await;
+    assert_eq!(client.get(&format!("{V1}/a")).await.1, created);
+}
+
+#[tokio::test]
+async fn a_write_of_the_status_stores_no_default_in_the_spec() {
+    let one = version("v1", json!({ "a": { "type": "string" } }));
+    let mut two = version("v2", json!({ "a": { "type": "string", "default": "x" } }));
+    two["subresources"] = json!({ "status": {} });
+    let (_server, mut client) = define(json!([one, two])).await;
+    client.create(V1, site(json!({}))).await;
+    let (_, written) =
+        client.patch(&format!("{V2}/a/status"), json!({ "status": { "count": 1 } })).await;
+    assert_eq!(written["spec"], json!({}));
+    assert_eq!(written["status"]["count"], 1);
+}
+
+#[tokio::test]
+async fn defaults_add_no_unknown_field_to_embedded_metadata() {
+    let default =
+        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "b", "odd": 1 } });
+    let pod = json!({ "type": "object", "default": default,
+        "x-kubernetes-embedded-resource": true, "x-kubernetes-preserve-unknown-fields": true });
+    let (_server, mut client) = define(json!([version("v1", json!({ "pod": pod }))])).await;
+    let created = client.create(V1, site(json!({}))).await;
+    assert_eq!(created["spec"]["pod"]["metadata"], json!({ "name": "b" }));
+}
+
+#[tokio::test]
+async fn an_update_without_a_change_obeys_transition_rules_and_the_schema_of_its_type() {
+    let rising =
+        json!({ "type": "integer", "x-kubernetes-validations": [{ "rule": "self > oldSelf" }] });
+    let mut two = version("v2", json!({ "size": { "type": "integer" } }));
+    two["schema"]["openAPIV3Schema"]["properties"]["apiVersion"] =
+        json!({ "type": "string", "pattern": "v1$" });
+    let (_server, mut client) =
+        define(json!([version("v1", json!({ "size": rising })), two])).await;
+    client.create(V1, site(json!({ "size": 1 }))).await;
+    assert_refused(client.patch(&format!("{V1}/a"), json!({})).await, 422, "failed rule");
+    assert_refused(client.patch(&format!("{V2}/a"), json!({})).await, 422, "apiVersion in body");
+}
+
+#[tokio::test]
+async fn a_namespaced_kind_is_only_listed_without_a_namespace() {
+    let (_server, mut client) = Client::with_server(Api::new(admitted_objects())).await;
+    let mut definition = sites(Value::Null);
+    definition["spec"]["versions"] = json!([version("v1", json!({}))]);
+    definition["spec"]["scope"] = json!("Namespaced");
+    client.create(DEFINITIONS, definition).await;
+    assert_eq!(client.get(V1).await.0, 200);
+    assert_eq!(client.post(V1, site(json!({}))).await.0, 404);
+    assert_eq!(client.delete(V1).await.0, 404);
 }

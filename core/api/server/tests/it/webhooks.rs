@@ -227,6 +227,12 @@ async fn a_policy_judges_by_its_expressions_and_parameters() {
     let message = "deployments.apps \"web\" is forbidden: ValidatingAdmissionPolicy 'few' with binding 'few' \
                    denied request: at most 3";
     assert_eq!((code, &status["message"]), (422, &json!(message)));
+    let (_, cause) = message.split_once("is forbidden: ").unwrap();
+    assert_eq!(
+        status["details"]["causes"],
+        json!([{ "message": cause }]),
+        "kubectl shows only this"
+    );
     client.create(DEPLOYMENTS, deployment(3)).await;
 }
 
@@ -601,4 +607,41 @@ async fn a_conversion_must_not_change_the_identity_of_an_object() {
     let refused =
         client.post("/apis/example.com/v1/sites", json!({ "metadata": { "name": "a" } })).await;
     crate::client::assert_refused(refused, 500, "must have the same UID");
+}
+
+#[tokio::test]
+async fn a_denial_has_the_details_of_its_webhook() {
+    let (world, mut client) = Client::with_world().await;
+    let hook = Hook::start(|request| {
+        let mut status = json!({ "code": 422, "reason": "Invalid", "message": "no" });
+        if request["name"] == "detailed" {
+            status["details"] = json!({ "causes": [{ "field": "data", "message": "too short" }] });
+        }
+        json!({ "allowed": false, "status": status })
+    })
+    .await;
+    create(&world.objects, configuration(VALIDATING, &hook.client, &json!({}))).await;
+    let (_, status) = client.post(MAPS, map("detailed")).await;
+    assert_eq!(
+        status["details"],
+        json!({ "causes": [{ "field": "data", "message": "too short" }] })
+    );
+    let (code, status) = client.post(MAPS, map("plain")).await;
+    assert_eq!((code, status.get("details")), (422, None), "kubectl would not show the message");
+}
+
+#[tokio::test]
+async fn a_deletion_whose_conversion_fails_deletes_nothing() {
+    let (world, mut client) = Client::with_world().await;
+    let hook = Hook::start(|_| json!({ "result": { "status": "Success" } })).await;
+    create(&world.objects, sites(&hook, "v2")).await;
+    client.create("/apis/example.com/v2/sites", json!({ "metadata": { "name": "a" } })).await;
+    for path in ["/apis/example.com/v1/sites/a", "/apis/example.com/v1/sites"] {
+        crate::client::assert_refused(
+            client.delete(path).await,
+            500,
+            "returned 0 objects, expected 1",
+        );
+    }
+    assert_eq!(client.delete("/apis/example.com/v2/sites/a").await.0, 200);
 }

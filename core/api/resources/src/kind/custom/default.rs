@@ -1,6 +1,7 @@
 //! Sets the defaults of structural schemas in every existing object and list, and removes the nulls
 //! that a schema does not allow. Integers and times get the spelling that Go can read.
 
+use crate::canonical::table;
 use crate::timestamp;
 use quorate_types::limits::MAX_OBJECT_BYTES;
 use serde_json::{Map, Value};
@@ -70,6 +71,13 @@ fn fields(schema: &Value, object: &mut Fields) {
             replace_nulls(schema, value);
             any(schema, value, fields);
         }
+    }
+    // Defaults are checked for unknown fields everywhere but here.
+    if let Some(Value::Object(metadata)) = object.get_mut("metadata")
+        && schema["x-kubernetes-embedded-resource"] == true
+        && let Some(known) = table::of_kind("meta.k8s.io/v1", "ObjectMeta")
+    {
+        metadata.retain(|name, _| known.member(name).is_some());
     }
 }
 

@@ -78,10 +78,10 @@ impl Hook {
         if !Condition::match_request(&self.conditions, change, &request).await? {
             return Ok(None);
         }
-        let question = json!({
+        let mut question = json!({
             "kind": "AdmissionReview", "apiVersion": format!("admission.k8s.io/{}", self.review),
-            "request": request,
         });
+        question["request"] = request;
         let client = self.client.as_ref().map_err(Clone::clone)?;
         let answer = client.ask(change.objects, change.reach, &question, self.timeout).await?;
         review::read(&self.name, &answer, &uid, &self.review).map(Some)

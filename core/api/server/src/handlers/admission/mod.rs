@@ -23,6 +23,7 @@ mod validations;
 pub(crate) use subresource::{admit_proxy, admit_token};
 
 use crate::BoxError;
+use crate::access::Caller;
 use crate::outbound::PodReach;
 use configured::{Configured, Hooks};
 use futures::future::join_all;
@@ -299,7 +300,7 @@ impl Change<'_> {
             answer.warnings.into_iter().for_each(|warning| request.warn(warning));
         }
         match answer.refusal {
-            Some((code, message)) => Err(self.rejected(code, message)),
+            Some((code, message)) => Err(self.denied(code, message, answer.status)),
             None => Ok(Some(answer.patch)),
         }
     }
@@ -366,6 +367,15 @@ impl Change<'_> {
             500,
             format!("Internal error occurred: failed calling webhook {name:?}: {reason}"),
         )
+    }
+
+    /// A refusal whose client also gets the reason and the details of a `Status`. Of an `Invalid` one that has details,
+    /// kubectl shows only the causes.
+    fn denied(&self, code: u16, message: String, status: serde_json::Value) -> Error {
+        if let Some(caller) = self.objects.request().and_then(|it| it.extension::<Caller>()) {
+            caller.notes.deny(message.clone(), status);
+        }
+        self.rejected(code, message)
     }
 
     fn rejected(&self, code: u16, message: String) -> Error {

@@ -55,11 +55,12 @@ pub(super) fn request(
         "uid": uid, "kind": kind, "resource": resource, "requestKind": kind,
         "requestResource": resource, "name": metadata.name, "operation": subject.operation,
         "userInfo": user.unwrap_or(system),
-        "object": if is_deletion { Value::Null } else { shown(subject.object) },
-        "oldObject": subject.old.map_or(Value::Null, shown),
         "dryRun": request.is_some_and(|request| request.dry_run),
         "options": options,
     });
+    // `json!` would copy them.
+    value["object"] = if is_deletion { Value::Null } else { shown(subject.object) };
+    value["oldObject"] = subject.old.map_or(Value::Null, shown);
     if info.is_defined() {
         value["requestResource"]["version"] = json!(subject.version);
         if !is_part {
@@ -81,6 +82,8 @@ pub(super) fn request(
 pub(super) struct Answer {
     /// The status code and message of a refusal; `None` if the change is allowed.
     pub(super) refusal: Option<(u16, String)>,
+    /// The `Status` of a refusal, as the webhook has sent it.
+    pub(super) status: Value,
     /// Changes of the object, as a JSON patch.
     pub(super) patch: Option<Value>,
     pub(super) warnings: Vec<String>,
@@ -117,6 +120,7 @@ pub(super) fn read(
     if response["allowed"] != true {
         return Ok(Answer {
             refusal: Some(refusal(name, &response["status"])),
+            status: response["status"].clone(),
             warnings,
             patch: None,
         });
@@ -132,7 +136,7 @@ pub(super) fn read(
             Some(patch.context("response.patch")?)
         }
     };
-    Ok(Answer { refusal: None, patch, warnings })
+    Ok(Answer { patch, warnings, ..Answer::default() })
 }
 
 fn refusal(name: &str, status: &Value) -> (u16, String) {
@@ -161,7 +165,7 @@ mod tests {
         let patched = json!({ "uid": "7", "allowed": true, "patchType": "JSONPatch",
             "patch": STANDARD.encode(patch.to_string()), "warnings": ["old"] });
         let expected =
-            Answer { refusal: None, patch: Some(patch), warnings: vec!["old".to_owned()] };
+            Answer { patch: Some(patch), warnings: vec!["old".to_owned()], ..Answer::default() };
         assert_eq!(answer(patched.clone()), Ok(expected));
         let by = "admission webhook \"a.example.com\" denied the request";
         for (status, code, words) in [

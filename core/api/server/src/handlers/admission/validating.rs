@@ -52,15 +52,18 @@ impl ValidatingPolicy {
             annotate(&scope, format!("{}/{key}", self.policy.name), values.join(", "));
         }
         let Some((binding, code, reason)) = outcome.denial else { return Ok(()) };
-        let (policy, plural, name) =
-            (&self.policy.name, subject.info.qualified_plural(), &subject.object.metadata.name);
-        Err(change.rejected(
-            code,
-            format!(
-                "{plural} {name:?} is forbidden: ValidatingAdmissionPolicy '{policy}' with binding \
-             '{binding}' denied request: {reason}"
-            ),
-        ))
+        let policy = &self.policy.name;
+        let name = &subject.object.metadata.name;
+        let cause = format!(
+            "ValidatingAdmissionPolicy '{policy}' with binding '{binding}' denied request: {reason}"
+        );
+        let mut details =
+            json!({ "name": name, "kind": subject.info.plural, "causes": [{ "message": cause }] });
+        if !subject.info.group.is_empty() {
+            details["group"] = json!(subject.info.group);
+        }
+        let message = format!("{} {name:?} is forbidden: {cause}", subject.info.qualified_plural());
+        Err(change.denied(code, message, json!({ "details": details })))
     }
 
     /// Evaluates the policy with each set of parameters of a binding.

@@ -128,7 +128,7 @@ async fn ask(
         return Err(format!("expected response.uid={uid:?}, got {}", response["uid"]).into());
     }
     if converted.len() != count {
-        return Err(format!("expected {count} objects, got {}", converted.len()).into());
+        return Err(format!("returned {} objects, expected {count}", converted.len()).into());
     }
     Ok(converted)
 }

@@ -38,6 +38,12 @@ pub(super) async fn delete(cx: &Context<'_>, key: &ObjectKey) -> Result<Reply, F
     namespace::may_go(target.info, key)?;
     let options = options(call)?;
     let kind = target.info.group_kind();
+    // A client must not learn of a failed conversion when the object is gone already. A damaged one needs none.
+    if conversion::is_shown_converted(call, target.info)
+        && let Ok(live) = api.objects(false).get(&kind, key).await
+    {
+        conversion::shown(api, call, target.info, vec![live]).await?;
+    }
     let (object, code) =
         match remove(api, &deleting(api, call, &kind)?, &kind, key, options).await? {
             Deleted::Removed(object) if !returns_object(target.info) => {
@@ -135,6 +141,7 @@ pub(super) async fn collection(cx: &Context<'_>) -> Result<Reply, Failure> {
     let objects = deleting(api, call, &kind)?;
     let (revision, found) = list::all(cx, &selection).await?;
     let found = conversion::selected(api, call, target.info, &selection, found).await?;
+    let found = conversion::shown(api, call, target.info, found).await?;
     for object in &found {
         match remove(api, &objects, &kind, &object.key(), options.clone()).await {
             Ok(_) | Err(Failure::Objects(Error::NotFound { .. })) => {}
@@ -142,7 +149,6 @@ pub(super) async fn collection(cx: &Context<'_>) -> Result<Reply, Failure> {
         }
     }
     let metadata = json!({ "resourceVersion": revision.to_string() });
-    let found = conversion::shown(api, call, target.info, found).await?;
     render::list(api, call, target.info, &found, &metadata)
 }
 

@@ -149,6 +149,7 @@ async fn collection(cx: &Context<'_>) -> Result<Reply, Failure> {
         Method::DELETE if scoped && !namespace::is_one(cx.target.info) => {
             Box::pin(delete::collection(cx)).await
         }
+        _ if !scoped && cx.target.info.is_defined() => Err(Failure::NoSuchPath),
         _ => Err(Failure::NoSuchVerb),
     }
 }

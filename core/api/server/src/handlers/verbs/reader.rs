@@ -57,10 +57,12 @@ impl Reading {
 }
 
 /// What the objects are encoded as.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Framing {
     Items,
     Events,
+    /// Nothing is written: see [`Reader::measure`].
+    Length,
 }
 
 /// Encodes the selected objects from a position on.
@@ -73,6 +75,8 @@ pub(super) struct Reader {
     pub(super) count: usize,
     /// Warnings about the first of them.
     pub(super) warnings: Vec<String>,
+    /// Their length, with [`Framing::Length`].
+    measured: usize,
 }
 
 /// An object, and the JSON of its conversion if it needs one.
@@ -82,7 +86,19 @@ type Unconverted = Vec<(usize, Object)>;
 
 impl Reader {
     pub(super) fn new(reading: Arc<Reading>, chunks: ChunkReader, framing: Framing) -> Self {
-        Self { reading, chunks, framing, count: 0, warnings: Vec::new() }
+        Self { reading, chunks, framing, count: 0, warnings: Vec::new(), measured: 0 }
+    }
+
+    /// The length of the remaining objects as items in protobuf. They are read twice rather than kept in memory.
+    pub(super) async fn measure(&mut self) -> Result<usize, Failure> {
+        self.chunks.pin().await?;
+        let flow = &self.reading.call.flow;
+        let mut ahead = Self { framing: Framing::Length, ..self.clone() };
+        while !ahead.chunks.is_over() {
+            let _memory = flow.reserve(ahead.chunks.expected()).await;
+            ahead.next(usize::MAX, &flow.cpu_pool).await?;
+        }
+        Ok(ahead.measured)
     }
 
     /// Encodes the next objects, up to a number. To answer a client, reserve memory first.
@@ -102,7 +118,8 @@ impl Reader {
         };
         let mut reader = self.clone();
         let encode = move || {
-            let is_copy = !is_brief && reader.chunks.is_exact();
+            let is_copy =
+                !is_brief && reader.chunks.is_exact() && reader.framing != Framing::Length;
             let mut text =
                 Vec::with_capacity(if is_copy { bytes + 128 * candidates.len() } else { 0 });
             let max_bytes = if is_brief { CHUNK_BYTES } else { usize::MAX };
@@ -140,6 +157,7 @@ impl Reader {
             match self.framing {
                 Framing::Items => view.item(source, self.count == 0, text)?,
                 Framing::Events => view.event(EventType::Added, source, self.count == 0, text)?,
+                Framing::Length => self.measured += protobuf::item_length(&view.message(source)?),
             }
             undecodable::warn(&self.reading.info, item, &mut self.warnings);
             self.count += 1;

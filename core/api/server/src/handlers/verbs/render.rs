@@ -1,12 +1,12 @@
-//! Presents an object as the client has requested: whole, as metadata or as a row; in JSON or protobuf; alone, in a list
+//! Presents an object as the client has requested: whole, as metadata or as a row; in JSON, YAML or protobuf; alone, in a list
 //! or as an event. Stored bytes are copied wherever they say what the client is to see.
 
 use super::Context;
 use super::table::{self, Include};
 use crate::handlers::{Call, conversion};
 use crate::protocol::media::{Encoding, Form};
-use crate::protocol::protobuf;
 use crate::protocol::response::{Failure, Reply, reply};
+use crate::protocol::{protobuf, yaml};
 use crate::served::Served;
 use crate::served::storage::{EventType, Item};
 use quorate_resources::{KindInfo, Object, Objects};
@@ -77,7 +77,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The response with one object, in JSON.
+    /// The response with one object, in JSON or YAML.
     pub(super) fn reply(&self, code: u16, source: Source<'_>) -> Result<Reply, Failure> {
         let mut text = Vec::new();
         self.alone(source, true, &mut text)?;
@@ -92,18 +92,29 @@ impl<'a> View<'a> {
             return protobuf::list_head(&version, kind, metadata, length)
                 .ok_or(Failure::NotAcceptable);
         }
-        let kind = match self.call.accepted.form {
-            Form::Table(_) => return Ok(self.table_head(metadata, true).into_bytes()),
-            Form::Partial(_) => json!("PartialObjectMetadataList"),
-            _ => json!(self.info.list_kind()),
+        let items_of = |kind: &str| {
+            let kind = json!(kind);
+            format!(r#"{{"kind":{kind},"apiVersion":"{version}","metadata":{metadata},"items":["#)
         };
-        let head =
-            format!(r#"{{"kind":{kind},"apiVersion":"{version}","metadata":{metadata},"items":["#);
+        let head = match self.call.accepted.form {
+            Form::Table(_) => self.table_head(metadata, true),
+            Form::Partial(_) => items_of("PartialObjectMetadataList"),
+            _ => items_of(&self.info.list_kind()),
+        };
+        if self.call.accepted.encoding == Encoding::Yaml {
+            let mut empty = yaml::from_json(format!("{head}]}}").as_bytes());
+            empty.truncate(empty.len() - self.list_end(true).len());
+            return Ok(empty);
+        }
         Ok(head.into_bytes())
     }
 
-    pub(super) fn list_end(&self) -> &'static [u8] {
-        if self.is_protobuf() { b"" } else { b"]}\n" }
+    pub(super) fn list_end(&self, is_empty: bool) -> &'static [u8] {
+        match self.call.accepted.encoding {
+            Encoding::Json => b"]}\n",
+            Encoding::Yaml if is_empty => b" []\n",
+            Encoding::Yaml | Encoding::Protobuf => b"",
+        }
     }
 
     /// The response with a list whose items are encoded, in any number of pieces.
@@ -114,15 +125,16 @@ impl<'a> View<'a> {
     ) -> Result<Reply, Failure> {
         let length: usize = pieces.iter().map(Vec::len).sum();
         let mut text = self.list_head(metadata, length)?;
-        text.reserve_exact(length + self.list_end().len());
+        let end = self.list_end(length == 0);
+        text.reserve_exact(length + end.len());
         for piece in pieces {
             text.extend_from_slice(&piece);
         }
-        text.extend_from_slice(self.list_end());
+        text.extend_from_slice(end);
         if self.is_protobuf() {
             return Ok(reply::bytes(protobuf::MEDIA_TYPE, text.into()));
         }
-        Ok(reply::written(200, text, self.call.accepted.encoding))
+        Ok(reply::bytes(reply::media_type(self.call.accepted.encoding), text.into()))
     }
 
     /// Appends an item of a list.
@@ -136,9 +148,23 @@ impl<'a> View<'a> {
             protobuf::write_item(&self.message(source)?, out);
             return Ok(());
         }
+        if self.call.accepted.encoding == Encoding::Yaml {
+            let mut list = vec![b'['];
+            self.json_item(source, &mut list)?;
+            list.push(b']');
+            if is_first {
+                out.push(b'\n');
+            }
+            out.extend(yaml::from_json(&list));
+            return Ok(());
+        }
         if !is_first {
             out.push(b',');
         }
+        self.json_item(source, out)
+    }
+
+    fn json_item(&self, source: Source<'_>, out: &mut Vec<u8>) -> Result<(), Failure> {
         match self.call.accepted.form {
             Form::Table(version) => self.row(source, version, out),
             Form::Partial(version) => self.partial(source, version, out),
@@ -166,7 +192,8 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    fn message(&self, source: Source<'_>) -> Result<bytes::Bytes, Failure> {
+    /// An object in protobuf, without an envelope.
+    pub(super) fn message(&self, source: Source<'_>) -> Result<bytes::Bytes, Failure> {
         let encode = || {
             let mut json = Vec::new();
             self.alone(source, false, &mut json)?;
@@ -244,7 +271,7 @@ impl<'a> View<'a> {
             Source::Stored(item) => match item.text() {
                 // Only the defaults of a Rust type can reach into metadata.
                 Some(text) if !self.info.evolves() || item.is_current() => {
-                    text.write_metadata(out).map_err(unencodable)?;
+                    item.write_metadata(text, out).map_err(unencodable)?;
                 }
                 _ => write(&item.decode()?.metadata, out)?,
             },

@@ -24,7 +24,7 @@ pub(super) async fn scale(cx: &Context<'_>, key: &ObjectKey) -> Result<Reply, Fa
             change::edit(cx, key, "scale", &[], edit).await?.0
         }
         Method::PATCH => {
-            let (patch, _) = super::patch::read(call)?;
+            let (patch, _) = super::patch::read(cx)?;
             let edit = |live: change::Present<'_>| {
                 let live = live.unmanaged();
                 let wanted = patch.apply(of_value(&live, paths)?, None)?;

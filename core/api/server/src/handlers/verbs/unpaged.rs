@@ -16,7 +16,7 @@ use std::sync::Arc;
 pub(super) async fn list(mut reader: Reader) -> Result<Reply, Failure> {
     let reading = Arc::clone(&reader.reading);
     let view = reading.view()?;
-    let length = if view.is_protobuf() { measure(&mut reader).await? } else { 0 };
+    let length = if view.is_protobuf() { reader.measure().await? } else { 0 };
     let (first, memory) = read(&mut reader).await?;
     reading.call.flow.release();
     let warnings = reader.warnings.clone();
@@ -28,19 +28,6 @@ pub(super) async fn list(mut reader: Reader) -> Result<Reply, Failure> {
     let rest = stream::try_unfold(reader, next);
     let pieces = stream::iter([Ok(to_pack(first, memory))]).chain(rest);
     Ok(reply::warn(reply::pieces(pieces, reading.call.accepted.encoding), &warnings))
-}
-
-/// The length of all items, with which a list in protobuf begins. They are read twice rather than kept in memory.
-async fn measure(reader: &mut Reader) -> Result<usize, Failure> {
-    reader.chunks.pin().await?;
-    let flow = &reader.reading.call.flow;
-    let mut ahead = reader.clone();
-    let mut length = 0;
-    while !ahead.chunks.is_over() {
-        let _memory = flow.reserve(ahead.chunks.expected()).await;
-        length += ahead.next(usize::MAX, &flow.cpu_pool).await?.len();
-    }
-    Ok(length)
 }
 
 /// Encodes the next objects. If they will be compressed, their memory stays reserved until then.
@@ -57,7 +44,7 @@ async fn next(mut reader: Reader) -> io::Result<Option<(Bytes, Reader)>> {
     }
     let piece = read(&mut reader).await.and_then(|(mut text, memory)| {
         if reader.chunks.is_over() {
-            text.extend_from_slice(reader.reading.view()?.list_end());
+            text.extend_from_slice(reader.reading.view()?.list_end(reader.count == 0));
         }
         Ok(to_pack(text, memory))
     });

@@ -107,6 +107,7 @@ pub(super) async fn watch(cx: &Context<'_>, name: Option<&str>) -> Result<Reply,
     let mut lines = Lines::new(cx, within, &options)?;
     let media_type = match lines.format.encoding {
         Encoding::Protobuf => protobuf::WATCH_MEDIA_TYPE,
+        Encoding::Yaml if call.accepted.needs_yaml => return Err(Failure::NotAcceptable),
         Encoding::Json | Encoding::Yaml => "application/json",
     };
     if let Some(from) = options.from

@@ -4,8 +4,8 @@
 //! The functions return `None` if the JSON is malformed. They recurse as deep as it is nested, so it has to be that of
 //! an object that was accepted.
 
-use super::json::Cursor;
 use super::wire::Writer;
+use crate::protocol::json_cursor::Cursor;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_resources::canonical::table::{Field, FieldType, Message, Presence, Shape};
@@ -28,7 +28,7 @@ fn fields(out: &mut Writer, message: &Message, json: &mut Cursor<'_>) -> Option<
     if first != b'{' {
         return skip(json);
     }
-    json.members(|name, json| member(out, message, str::from_utf8(name).ok()?, json))
+    json.members(|name, json| member(out, message, name, json))
 }
 
 fn variant(out: &mut Writer, message: &Message, json: &mut Cursor<'_>) -> Option<()> {
@@ -51,17 +51,21 @@ fn variant(out: &mut Writer, message: &Message, json: &mut Cursor<'_>) -> Option
 }
 
 /// An inlined message is written once for each of its members. Readers merge these.
-fn member(out: &mut Writer, message: &Message, name: &str, json: &mut Cursor<'_>) -> Option<()> {
+fn member(out: &mut Writer, message: &Message, name: &[u8], json: &mut Cursor<'_>) -> Option<()> {
     for field in &message.fields {
         match (field.presence, field.kind) {
-            (Presence::Inline, FieldType::Message(id)) if id.get().member(name).is_some() => {
+            (Presence::Inline, FieldType::Message(id)) if has_member(id.get(), name) => {
                 return out.nested(field.number, |out| member(out, id.get(), name, json));
             }
-            _ if field.name == name => return values(out, field, json),
+            _ if field.name.as_bytes() == name => return values(out, field, json),
             _ => {}
         }
     }
     skip(json)
+}
+
+fn has_member(message: &Message, name: &[u8]) -> bool {
+    str::from_utf8(name).is_ok_and(|name| message.member(name).is_some())
 }
 
 fn values(out: &mut Writer, field: &Field, json: &mut Cursor<'_>) -> Option<()> {

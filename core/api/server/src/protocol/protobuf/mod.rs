@@ -9,7 +9,6 @@
 
 mod decode;
 mod encode;
-mod json;
 pub(crate) mod response;
 mod wire;
 
@@ -121,6 +120,13 @@ pub(crate) fn write_item(message: &[u8], out: &mut Vec<u8>) {
     let mut list = Writer(std::mem::take(out));
     list.bytes(2, message);
     *out = list.0;
+}
+
+/// How many bytes [`write_item`] appends.
+pub(crate) fn item_length(message: &[u8]) -> usize {
+    let mut head = Writer::default();
+    head.begin(2, message.len());
+    head.0.len() + message.len()
 }
 
 /// Appends a message as an event of a watch, preceded by its length.

@@ -1,5 +1,6 @@
 //! Finds the fields that occur twice in an object of a JSON text. Parsers keep the last one without a word.
 
+use crate::protocol::json_cursor::string_length;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -17,14 +18,11 @@ pub(super) fn find(json: &[u8], parsed: &Value) -> Vec<String> {
 
 /// The number of colons outside of strings, each of which follows the name of a field.
 fn colons(json: &[u8]) -> usize {
-    let (mut count, mut is_quoted, mut bytes) = (0, false, json.iter());
-    while let Some(byte) = bytes.next() {
-        match byte {
-            b'"' => is_quoted = !is_quoted,
-            b'\\' => _ = bytes.next(),
-            b':' if !is_quoted => count += 1,
-            _ => {}
-        }
+    let mut count = 0;
+    let mut at = 0;
+    while let Some(byte) = json.get(at) {
+        count += usize::from(*byte == b':');
+        at += if *byte == b'"' { string_length(&json[at..]).unwrap_or(json.len()) } else { 1 };
     }
     count
 }

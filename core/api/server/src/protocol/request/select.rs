@@ -262,7 +262,9 @@ fn field(object: &Object, path: &str) -> String {
     // Selectors for Jobs have a name of their own for this field.
     let path =
         if path == "status.successful" && object.kind == "Job" { "status.succeeded" } else { path };
-    match object.pointer(&["/", &path.replace('.', "/")].concat()) {
+    let mut names = path.split('.');
+    let top = names.next().and_then(|name| object.body.get(name));
+    match top.and_then(|top| names.try_fold(top, |value, name| value.get(name))) {
         Some(Value::String(text)) => text.clone(),
         None | Some(Value::Null) => match path {
             "spec.unschedulable" | "spec.hostNetwork" => "false".to_owned(),

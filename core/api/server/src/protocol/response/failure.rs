@@ -16,6 +16,9 @@ pub(crate) enum Failure {
     /// The request is invalid for the objects, or the store failed.
     #[error(transparent)]
     Objects(#[from] Error),
+    /// A webhook or a policy has denied the request. `status` has the fields of the `Status` that it has chosen.
+    #[error("{error}")]
+    Denied { error: Box<Error>, status: Value },
     /// The patch is invalid or cannot be applied.
     #[error(transparent)]
     Patch(#[from] PatchError),
@@ -126,6 +129,7 @@ impl Failure {
     fn class(&self) -> (u16, &'static str) {
         match self {
             Self::Objects(error) => object_class(error),
+            Self::Denied { error, .. } => object_class(error),
             Self::Patch(PatchError::Inapplicable(_)) => (422, "Invalid"),
             Self::Patch(_) | Self::BadRequest(_) => (400, "BadRequest"),
             Self::NoSuchPath => (404, "NotFound"),
@@ -146,8 +150,13 @@ impl Failure {
 
     /// The `Status` object.
     pub(crate) fn status(&self, registry: &Registry) -> Value {
-        let (code, reason) = self.class();
+        let (code, mut reason) = self.class();
         let (message, details) = match self {
+            Self::Denied { error, status } => {
+                reason = status["reason"].as_str().unwrap_or(reason);
+                let details = status["details"].as_object().cloned().unwrap_or_default();
+                (object_message(error, registry), details)
+            }
             Self::Objects(error) => {
                 (object_message(error, registry), object_details(error, registry))
             }

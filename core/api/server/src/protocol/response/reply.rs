@@ -1,8 +1,8 @@
 //! Responses: status, headers and body.
 
 use crate::protocol::media::Encoding;
-use crate::protocol::protobuf;
 use crate::protocol::response::{BodyError, Failure};
+use crate::protocol::{protobuf, yaml};
 use bytes::Bytes;
 use futures::Stream;
 use futures::StreamExt;
@@ -66,7 +66,7 @@ pub(crate) fn tagged(
     reply
 }
 
-/// A value as JSON, also if the client accepts only YAML, because JSON is valid YAML.
+/// A value as JSON or YAML.
 pub(crate) fn value(code: u16, value: &Value, encoding: Encoding) -> Reply {
     let mut text = value.to_string().into_bytes();
     text.push(b'\n');
@@ -96,6 +96,7 @@ pub(crate) fn line<T: Serialize>(content: &T) -> Result<Vec<u8>, Failure> {
 
 /// Text that is JSON already.
 pub(crate) fn written(code: u16, text: Vec<u8>, encoding: Encoding) -> Reply {
+    let text = if encoding == Encoding::Yaml { yaml::from_json(&text) } else { text };
     with(code, media_type(encoding), Full::new(text.into()).boxed_unsync())
 }
 
@@ -124,7 +125,8 @@ pub(crate) fn pieces(
     reply
 }
 
-fn media_type(encoding: Encoding) -> &'static str {
+/// The media type of text. A client that wants protobuf gets JSON where there is no message.
+pub(crate) fn media_type(encoding: Encoding) -> &'static str {
     match encoding {
         Encoding::Json | Encoding::Protobuf => "application/json",
         Encoding::Yaml => "application/yaml",
@@ -137,9 +139,9 @@ pub(crate) fn text_stream(parts: impl Stream<Item = io::Result<Bytes>> + Send + 
 }
 
 /// A failure.
-pub(crate) fn failure(failure: &Failure, registry: &Registry) -> Reply {
+pub(crate) fn failure(failure: &Failure, registry: &Registry, encoding: Encoding) -> Reply {
     let status = failure.status(registry);
-    let mut reply = value(failure.code(), &status, Encoding::Json);
+    let mut reply = value(failure.code(), &status, encoding);
     if let Some(seconds) = status.pointer("/details/retryAfterSeconds").and_then(Value::as_u64) {
         reply.headers_mut().insert(RETRY_AFTER, HeaderValue::from(seconds));
     }

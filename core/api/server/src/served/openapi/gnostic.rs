@@ -204,10 +204,10 @@ fn one(out: &mut Writer, place: &[u32], kind: &FieldType, value: &Value) {
     }
 }
 
-/// A value as YAML text, which includes JSON.
+/// A value as YAML text.
 fn any(value: &Value) -> Vec<u8> {
     let mut out = Writer::default();
-    out.bytes(2, value.to_string().as_bytes());
+    out.bytes(2, &crate::protocol::yaml::from_json(value.to_string().as_bytes()));
     out.0
 }
 
@@ -255,7 +255,8 @@ mod tests {
         let open = json!({ "additionalProperties": true });
         assert_eq!(message(&SCHEMA, &open), [0xaa, 1, 2, 0x10, 1]);
         let extended = json!({ "x-a": [1] });
-        let expected = [&[0xfa, 1, 12, 0x0a, 3][..], b"x-a", &[0x12, 5, 0x12, 3], b"[1]"].concat();
+        let expected =
+            [&[0xfa, 1, 13, 0x0a, 3][..], b"x-a", &[0x12, 6, 0x12, 4], b"- 1\n"].concat();
         assert_eq!(message(&SCHEMA, &extended), expected);
     }
 }

@@ -36,6 +36,7 @@ struct Findings {
     /// As JSON; `None` if it would save too little.
     outline: OnceLock<Option<Bytes>>,
     message: OnceLock<Bytes>,
+    metadata_length: OnceLock<usize>,
     /// The JSON that a conversion webhook has returned, by API version.
     conversions: Mutex<BTreeMap<String, Bytes>>,
 }
@@ -97,9 +98,9 @@ impl Item {
         Ok(kept.get_or_init(|| Attributes::of(&self.info, &object)))
     }
 
-    /// The whole object, with the present defaults of its kind.
+    /// The whole object, with the present defaults and fields of its kind.
     pub(crate) fn decode(&self) -> Result<Object, Error> {
-        self.info.decode_stored(&self.kv)
+        self.info.decode_served(&self.kv)
     }
 
     /// The object, or at least its [outline].
@@ -136,7 +137,7 @@ impl Item {
         let has_version =
             || self.text().is_some_and(|text| text.api_version == info.api_version().as_bytes());
         let is_current =
-            || has_version() && info.renewed(&self.kv).is_none() && (!info.evolves() || fits());
+            || has_version() && info.is_served_as_stored(&self.kv) && (!info.evolves() || fits());
         *self.findings().is_current.get_or_init(is_current)
     }
 
@@ -172,6 +173,18 @@ impl Item {
         let types = &json[1..json.len() - rest.len()];
         let rest = rest.strip_prefix(METADATA).filter(|rest| rest.starts_with(b"{\""))?;
         Some(Text { api_version, types, rest, revision: self.kv.mod_revision })
+    }
+
+    /// Appends the metadata from its own [`Item::text`].
+    pub(crate) fn write_metadata(
+        &self,
+        text: Text<'_>,
+        out: &mut Vec<u8>,
+    ) -> serde_json::Result<()> {
+        let kept = &self.findings().metadata_length;
+        let length = kept.get().copied().map_or_else(|| text.metadata_length(), Ok)?;
+        text.write_until(*kept.get_or_init(|| length), out);
+        Ok(())
     }
 
     fn findings(&self) -> &Findings {
@@ -213,12 +226,11 @@ impl Text<'_> {
         self.write_until(self.rest.len(), out);
     }
 
-    /// Appends the metadata. The rest of the object is not looked at.
-    pub(crate) fn write_metadata(self, out: &mut Vec<u8>) -> serde_json::Result<()> {
+    /// The rest of the object is not looked at.
+    fn metadata_length(self) -> serde_json::Result<usize> {
         let mut values = serde_json::Deserializer::from_slice(self.rest).into_iter::<IgnoredAny>();
         values.next().transpose()?;
-        self.write_until(values.byte_offset(), out);
-        Ok(())
+        Ok(values.byte_offset())
     }
 
     fn write_until(self, end: usize, out: &mut Vec<u8>) {

@@ -38,12 +38,18 @@ pub(super) fn object(
     scope: Scope,
 ) -> Result<Vec<FieldError>, FieldError> {
     let schema = &kind.schema;
-    if old.is_some_and(|old| are_unchanged(schema, &object.body, &old.body)) {
-        return Ok(Vec::new());
-    }
-    let extensions = Extensions::of_object(kind, object, old)?;
     let enums = RefCell::default();
     let mut validator = SchemaValidator::new(&kind.compiled.patterns, &enums, "");
+    if matches!(scope, Scope::Object) {
+        // As in Kubernetes, these two are checked even if they are unchanged.
+        for (name, text) in [("apiVersion", &object.api_version), ("kind", &object.kind)] {
+            validator.value(&schema["properties"][name], &json!(text), None, name);
+        }
+    }
+    if old.is_some_and(|old| are_unchanged(schema, &object.body, &old.body)) {
+        return Ok(validator.faults.into());
+    }
+    let extensions = Extensions::of_object(kind, object, old)?;
     if kind.has_defaults && !default::fit(schema, &object.body) {
         let message = format!("the schema's defaults would add more than {MAX_OBJECT_BYTES} bytes");
         validator.fault("", FieldReason::TooLong, message);
@@ -133,9 +139,6 @@ impl<'k> SchemaValidator<'k> {
         let schema = &kind.schema;
         if combined::is_combined(schema) {
             self.combined(schema, &Value::Object(object.body.clone()), "");
-        }
-        for (name, text) in [("apiVersion", &object.api_version), ("kind", &object.kind)] {
-            self.value(&schema["properties"][name], &json!(text), None, name);
         }
         if old.is_none() {
             let metadata = &kind.limits.metadata;
