@@ -14,7 +14,7 @@ Usage: BIN=DIRECTORY run.py [--resume] [REGEX]    runs the tests whose names mat
   SERIAL_CLUSTERS  how many further clusters run the tests that need one to themselves [3]
   OUT              the directory of results and logs [`run` in the cache]
   REAL             the directory of Kubernetes' servers, to run the tests `cmd/` against those
-  TIME_LIMIT       seconds after which a test is stopped; four times as many if `[Slow]` [600]
+  TIME_LIMIT       seconds after which a test is stopped; four times as many if `[Slow]` [900]
   UPSTREAM         a folder with e2e.test, agnhost, kubectl and sample-apiserver of Kubernetes 1.36,
                    to run the conformance tests of that release instead
 """

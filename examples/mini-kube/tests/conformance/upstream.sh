@@ -28,8 +28,15 @@ rm -rf built root names.txt
 source "$here/roots.sh"
 unpack_roots busybox bash
 finish_roots
-# The shell of Debian's BusyBox, static or not, hides variables with a hyphen in their names from its commands.
-ln -sf bash "$root/busybox/bin/sh"
+# The shell of Debian's BusyBox, static or not, hides variables with a hyphen in their names from its commands, so bash
+# stands in where there are such. Elsewhere, a test expects BusyBox's messages.
+rm "$root/busybox/bin/sh"
+install /dev/stdin "$root/busybox/bin/sh" <<'END'
+#!/bin/bash
+shell=/bin/busybox
+while IFS== read -rd '' name _; do [[ $name =~ ^[A-Za-z_][A-Za-z0-9_]*$ ]] || shell=/bin/bash; done </proc/$$/environ
+exec -a /bin/sh "$shell" "$@"
+END
 
 install "$folder"/{e2e.test,kubectl} bin/
 install "$folder/agnhost" "$root/tools/"

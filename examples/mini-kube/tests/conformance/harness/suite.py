@@ -39,8 +39,8 @@ def wider() -> list[str]:
 
 
 def time_limit(name: str) -> int:
-    """In seconds."""
-    return int(os.environ.get("TIME_LIMIT", "600")) * (4 if "[Slow]" in name else 1)
+    """In seconds. One test waits for ten minutes to see that a pod is not scheduled."""
+    return int(os.environ.get("TIME_LIMIT", "900")) * (4 if "[Slow]" in name else 1)
 
 
 def run(name: str, cluster: Cluster, log: TextIO) -> bool:
