@@ -6,7 +6,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-#[global_allocator]
+#[cfg_attr(not(feature = "system-allocator"), global_allocator)]
+#[used]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const PERIOD: Duration = Duration::from_secs(30);

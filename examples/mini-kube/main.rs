@@ -11,6 +11,7 @@
 //! # Features
 //!
 //! - `wasm`: Also runs WebAssembly pods.
+//! - `system-allocator`: Allocates with `malloc` instead of mimalloc, so that a heap profiler can be preloaded.
 
 mod agent;
 mod allocator;

@@ -9,10 +9,11 @@ use std::path::Path;
 /// Features that no test of their own package depends on.
 const WITHOUT_TESTS: &[(&str, &[&str])] = &[
     ("*", &["aws-lc-rs", "fuzzing", "mutants", "ring"]),
-    ("mini-kube", &["wasm"]),
+    ("mini-kube", &["system-allocator", "wasm"]),
     ("quorate", &["dashboard", "docker", "kube", "oci", "plugins", "s3", "wasm"]),
     ("quorate-client", &["tls"]),
     ("quorate-runtime", &["s3"]),
+    ("quorate-wasm", &["mimalloc"]),
 ];
 
 fn text(value: &Value) -> &str {
