@@ -38,6 +38,9 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 const LINGER: Duration = Duration::from_millis(500);
 /// Pause after a failed `accept`, which is mostly due to a lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// After an answer that took less than this, the other requests that have arrived run before it is sent. Guests then run back
+/// to back, and so do the writes, which saves a quarter of the CPU under load. Slower guests would only wait longer.
+const QUICK_ANSWER: Duration = Duration::from_micros(500);
 
 /// The server of one task.
 pub(crate) struct Server {
@@ -176,10 +179,13 @@ impl Connection {
     ) -> Response<NonEmptyFrames<WasiBody>> {
         let service = &self.server.service;
         let depth = service.context.reach.calls.depth_of((self.client, self.own));
+        let arrival = service.meter.clock.now();
         let (response, rest) = service.answer(request, self.client, depth).await;
         if let Some(rest) = rest {
             let busy = self.busy.clone();
             self.server.tasks.spawn(rest.map(|()| drop(busy)));
+        } else if service.meter.clock.now() - arrival < QUICK_ANSWER {
+            tokio::task::yield_now().await;
         }
         response.map(NonEmptyFrames::new)
     }
