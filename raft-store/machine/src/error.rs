@@ -19,7 +19,9 @@ pub enum Error {
         reason: &'static str,
     },
     /// No machine of this type has been registered.
-    #[error("the machine {machine:?} is not registered: add it on every member before the start")]
+    #[error(
+        "the machine {machine:?} is not registered: add it on every member before the start, with the builder's `machine`"
+    )]
     NotRegistered {
         /// The machine's name.
         machine: &'static str,
@@ -154,8 +156,8 @@ pub enum Error {
     InvalidCursor,
     /// A fence of the client no longer holds. The command had no effect.
     #[error(
-        "the machine {machine:?} refuses the command, because the fence {key} no longer holds: stop \
-         the work that it protects"
+        "the machine {machine:?} refuses the command, because the fence {key} no longer holds: its \
+         grant, lock or term has ended, so stop the work that it protects"
     )]
     #[non_exhaustive]
     Fenced {

@@ -10,7 +10,7 @@ use crate::tls::{AuthorityKey, ClientTls, TlsError, error_text, tls_error};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use quorate_seams::sync::Mutex;
-use quorate_seams::{SharedClock, WallTime, timeout};
+use quorate_seams::{Monotonic, SharedClock, WallTime, timeout};
 use quorate_tls::HTTP2;
 use rustls::{AlertDescription, ClientConfig, Error, ServerConfig};
 use std::net::SocketAddr;
@@ -24,6 +24,8 @@ use tonic::transport::server::Connected;
 
 /// The name of the services' protocol in ALPN.
 const SERVICES: &[u8] = b"quorate/1";
+/// A rejected member calls again with each heartbeat.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A port that outlives the members which serve on it. Clones share it.
 #[derive(Clone)]
@@ -43,6 +45,8 @@ struct Inner {
     member: Mutex<mpsc::Sender<Socket>>,
     /// Ends the connections that are open at that time.
     disconnect: watch::Sender<()>,
+    /// When a rejected connection may next be logged as a warning.
+    next_warning: Mutex<Monotonic>,
 }
 
 struct Credentials {
@@ -73,6 +77,7 @@ impl SharedPort {
             services_tls: client_tls(&client, SERVICES, &disconnect),
             member: Mutex::new(mpsc::channel(1).0),
             disconnect,
+            next_warning: Mutex::new(clock.now()),
         }));
         let accepting = port.clone();
         // Only file descriptors limit the handshakes, so that silent ones delay nobody.
@@ -159,7 +164,7 @@ impl SharedPort {
         }
         let handshake = TlsAcceptor::from(Arc::new(config)).accept(plain);
         let outcome = timeout(&*self.0.clock, HANDSHAKE, handshake).await?;
-        let stream = outcome.inspect_err(|error| log_rejection(&caller, error)).ok()?;
+        let stream = outcome.inspect_err(|error| self.0.log_rejection(&caller, error)).ok()?;
         let is_for_services = stream.get_ref().1.alpn_protocol() == Some(SERVICES);
         let socket = Socket::new(Box::new(stream), caller, disconnect);
         if is_for_services {
@@ -182,16 +187,29 @@ fn client_tls(config: &ClientConfig, protocol: &[u8], disconnect: &watch::Sender
     ClientTls::of_shared_port(config, disconnect.clone())
 }
 
-fn log_rejection(caller: &Caller, error: &io::Error) {
-    let remote = caller.addr.map(|addr| addr.to_string()).unwrap_or_default();
-    match tls_error(error) {
-        // Port checks hang up, and members also call instances that are none at the moment.
-        None | Some(Error::NoApplicationProtocol) => {
-            tracing::debug!(%remote, %error, "a TLS handshake was not completed");
+impl Inner {
+    fn log_rejection(&self, caller: &Caller, error: &io::Error) {
+        let remote = caller.addr.map(|addr| addr.to_string()).unwrap_or_default();
+        match tls_error(error) {
+            // Port checks hang up, and members also call instances that are none at the moment.
+            None | Some(Error::NoApplicationProtocol) => {
+                tracing::debug!(%remote, %error, "a TLS handshake was not completed");
+            }
+            Some(_) if !self.may_warn() => tracing::debug!(%remote, %error, "rejected connection"),
+            Some(Error::AlertReceived(AlertDescription::UnknownCA)) => {
+                tracing::warn!(%remote, "rejected connection: the caller has another secret");
+            }
+            Some(_) => tracing::warn!(%remote, error = %error_text(error), "rejected connection"),
         }
-        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => {
-            tracing::warn!(%remote, "rejected connection: the caller has another secret");
+    }
+
+    fn may_warn(&self) -> bool {
+        let now = self.clock.now();
+        let mut next = self.next_warning.lock();
+        let is_due = now >= *next;
+        if is_due {
+            *next = now + WARNING_INTERVAL;
         }
-        Some(_) => tracing::warn!(%remote, error = %error_text(error), "rejected connection"),
+        is_due
     }
 }

@@ -116,6 +116,7 @@ impl InstanceBuilder {
         let mut own =
             AutopilotSettings::new(address, network.secret.unwrap_or_else(Secret::generate));
         self.profile.describe(&mut own);
+        own.is_standalone = self.network.address.is_none();
         own.listen = network.listen;
         own.seeds = network.seeds.unwrap_or_default();
         own.dns = network.dns;
@@ -130,7 +131,7 @@ impl InstanceBuilder {
 impl NetworkSettings {
     fn check(&self) -> Result<()> {
         if self.seeds.as_ref().is_some_and(Vec::is_empty) && self.dns.is_none() {
-            let reason = "are missing, so every instance would found a cluster of its own: list the \
+            let reason = "none are set, so every instance would found a cluster of its own: list the \
                           founders (QUORATE_SEEDS), which may be this instance alone";
             return Err(Error::setting("seeds", reason));
         }

@@ -63,6 +63,13 @@ impl Autopilot {
     #[boxed]
     pub async fn start(own: AutopilotSettings, settings: MemberSettings) -> Result<Self, Error> {
         let context = Arc::new(Context::open(own, settings).await?);
+        // A forced cluster still has the addresses of its former peers.
+        let is_original = context.lineage().is_some_and(|lineage| !lineage.is_restored);
+        if context.own.is_standalone && is_original && context.state().has_peers() {
+            let reason = "must be set, with the seeds and the secret (QUORATE_ADDRESS, QUORATE_SEEDS, QUORATE_SECRET), \
+                          because the data directory belongs to a cluster of several instances";
+            return Err(Error::Setting { field: "address", reason: reason.to_owned() });
+        }
         context.save()?;
         let tasks = TaskSet::new();
         tasks.spawn(Driver::new(Arc::clone(&context)).run());

@@ -93,6 +93,10 @@ impl Driver {
             timeout(self.context.clock(), self.context.interval(), self.context.search()).await;
             self.read_greetings().await?;
         }
+        if self.context.state().has_run_alone() && self.context.own.founder != Some(self.context.id)
+        {
+            self.meet_new_seeds().await?;
+        }
         let state = self.context.state();
         if state.member.is_none() {
             return self.context.dispose_of_member().await;

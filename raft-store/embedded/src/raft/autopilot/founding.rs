@@ -53,6 +53,15 @@ pub(super) enum Obstacle {
          elsewhere: spell the seed like the address, or use `dns` for a name that stands for several instances"
     )]
     AmbiguousSeed(String),
+    #[error(
+        "this instance has run alone, and goes on once all seeds say that they have no other cluster: {0}"
+    )]
+    Unconfirmed(String),
+    #[error(
+        "this instance has run alone before, so it has a cluster of its own, and the seed {0} has another. Clusters \
+         never merge: empty the data directory of the one that you give up"
+    )]
+    TwoClusters(String),
 }
 
 /// The next state of an instance that founds together with all seeds.
@@ -89,6 +98,21 @@ pub(super) fn alone(state: &State, answers: &Answers) -> Result<State, Obstacle>
     }
     let mut next = state.clone();
     next.found(Founders([(state.id, state.as_founder.clone())].into()));
+    Ok(next)
+}
+
+/// The next state of an instance that has run alone, and may have been given further seeds since.
+pub(super) fn adopt_seeds(state: &State, answers: &Answers) -> Result<State, Obstacle> {
+    let has_another = |it: &Greeting| it.lineage.is_some() && it.lineage != state.lineage;
+    if let Some((seed, _)) = answered(answers).find(|(_, it)| has_another(it)) {
+        return Err(Obstacle::TwoClusters(seed.clone()));
+    }
+    if let Some(failure) = answers.values().find_map(|it| it.as_ref().err()) {
+        return Err(Obstacle::Unconfirmed(failure.clone()));
+    }
+    let mut next = state.clone();
+    let others = answered(answers).filter(|(_, it)| it.id != state.id);
+    next.seeds.extend(others.map(|(seed, it)| (seed.clone(), it.id)));
     Ok(next)
 }
 

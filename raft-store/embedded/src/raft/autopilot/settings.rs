@@ -34,6 +34,8 @@ pub struct AutopilotSettings {
     /// Whether it takes no new vote before [`super::Autopilot::allow_vote`], so that a start which fails later costs no
     /// quorum.
     pub defers_vote: bool,
+    /// Whether no address or secret was chosen for it, so that it can only be a cluster of its own.
+    pub is_standalone: bool,
     /// How many instances vote, and when one is replaced.
     pub voters: VoterPolicy,
     /// How long a voter may be silent before this instance sends its requests to another one.
@@ -60,6 +62,7 @@ impl AutopilotSettings {
             zone: String::new(),
             may_vote: true,
             defers_vote: false,
+            is_standalone: false,
             voters: VoterPolicy::default(),
             silence: Duration::from_secs(2),
             network: None,

@@ -65,7 +65,7 @@ pub(super) struct State {
     pub as_founder: Founder,
     /// The instances with which it has promised to found the cluster, or has founded it.
     pub founders: Founders,
-    /// Which founder answered at each seed, at the time of the promise.
+    /// Which founder answered at each seed, at the time of the promise. A lone founder adds the seeds that it is given later.
     pub seeds: BTreeMap<String, InstanceId>,
     pub lineage: Option<Lineage>,
     pub member: Option<MemberId>,
@@ -127,6 +127,16 @@ impl Founders {
 }
 
 impl State {
+    /// Whether other instances were in its cluster when it last heard from the leader.
+    pub(super) fn has_peers(&self) -> bool {
+        self.lineage.is_some() && (self.member.is_none() || self.contacts.len() > 1)
+    }
+
+    /// Whether it has founded its cluster as the only seed, and is still alone in it.
+    pub(super) fn has_run_alone(&self) -> bool {
+        self.lineage == Some(self.founders.lineage()) && self.seeds.len() == 1 && !self.has_peers()
+    }
+
     /// Reads the file, or returns the state of a new instance.
     pub(super) fn read(own: &AutopilotSettings, settings: &MemberSettings) -> Result<Self, Error> {
         let MemberSettings { layout, seams, .. } = settings;

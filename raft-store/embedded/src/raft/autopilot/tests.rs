@@ -290,3 +290,38 @@ async fn a_new_cluster_is_not_forced_on_a_learner_that_has_not_caught_up() {
     let forced = Autopilot::force_new_cluster(&cluster.own[1], &cluster.settings(1)).await;
     assert!(forced.unwrap_err().to_string().contains("no complete copy"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn of_two_seeds_that_have_each_run_alone_neither_serves_until_one_is_emptied() {
+    let mut cluster = Fixture::new(2, 0);
+    cluster.start(&[0, 1]).await;
+    cluster.put(0, "key").await;
+    cluster.kill(&[0, 1]).await;
+    let seeds: Vec<_> = cluster.own.iter().map(|own| own.address.clone()).collect();
+    let mut cluster = cluster.with(|own| own.seeds.clone_from(&seeds));
+    let starts =
+        [0, 1].map(|at| Box::pin(Autopilot::start(cluster.own[at].clone(), cluster.settings(at))));
+    let (first, _, waiting) = soon(futures::future::select_all(starts)).await;
+    assert!(matches!(first, Err(Error::Setting { field: "data_dir", .. })), "{first:?}");
+    drop(waiting);
+    eventually("the ports are free", async || {
+        seeds.iter().all(|it| std::net::TcpListener::bind(it).is_ok())
+    })
+    .await;
+
+    cluster.wipe(1);
+    cluster.start(&[0, 1]).await;
+    cluster.expect_key("key", true).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_directory_with_peers_does_not_start_without_an_address() {
+    let mut cluster = Fixture::new(2, 2);
+    cluster.start(&[0, 1]).await;
+    cluster.kill(&[0, 1]).await;
+    let mut own = crate::AutopilotSettings::new("127.0.0.1:0", Secret::generate());
+    own.is_standalone = true;
+    let started = soon(Autopilot::start(own, cluster.settings(0))).await;
+    assert!(matches!(started, Err(Error::Setting { field: "address", .. })), "{started:?}");
+}

@@ -80,7 +80,10 @@ impl Driver {
         self.last_contact = self.context.clock().now();
         self.context.sightings.lock().clear();
         self.context.update(|state| state.lineage = Some(sent.lineage))?;
-        if let Err(error) = self.context.update(|state| state.contacts = contacts) {
+        // A standalone instance would only record its own ports, of which it gets a new one at each start.
+        if !self.context.own.is_standalone
+            && let Err(error) = self.context.update(|state| state.contacts = contacts)
+        {
             self.warn(format_args!("cannot save the addresses of other instances: {error}"));
         }
         // A voter's own member serves its requests from the start.

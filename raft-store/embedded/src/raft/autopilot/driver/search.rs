@@ -128,6 +128,26 @@ impl Driver {
         Ok(())
     }
 
+    /// Waits until all seeds have said that they have no other cluster. Each of them may have run alone, too.
+    pub(super) async fn meet_new_seeds(&mut self) -> Result<(), Error> {
+        let context = Arc::clone(&self.context);
+        loop {
+            let answers = ask_seeds(&context).await?;
+            self.read_greetings().await?;
+            if !context.state().has_run_alone() {
+                return Ok(());
+            }
+            match founding::adopt_seeds(&context.state(), &answers) {
+                Ok(next) => return context.update(|state| *state = next),
+                Err(obstacle @ Obstacle::TwoClusters(_)) => {
+                    return Err(Error::Setting { field: "data_dir", reason: obstacle.to_string() });
+                }
+                Err(obstacle) => self.warn_of_waiting(&obstacle.to_string()),
+            }
+            self.pause().await;
+        }
+    }
+
     pub(super) fn answer_founding_requests(&self, answer: &Result<Lineage, String>) {
         for caller in self.context.founding_requests.lock().drain(..) {
             // The caller may have given up.
