@@ -42,13 +42,13 @@ impl Notes {
         self.noted().denials.insert(message, status);
     }
 
-    /// A failure with the `Status` that was kept for it, if any.
-    pub(crate) fn explain(&self, failure: Failure) -> Failure {
+    /// A failure with the `Status` that was kept for it, if any, and then also with the warnings of admission.
+    pub(crate) fn explain(&self, failure: Failure, warnings: Vec<String>) -> Failure {
         let Failure::Objects(error) = failure else { return failure };
         if let Error::Rejected { message, .. } = &error
             && let Some(status) = self.noted().denials.remove(message)
         {
-            return Failure::Denied { error: Box::new(error), status };
+            return Failure::Denied { error: Box::new(error), status, warnings };
         }
         Failure::Objects(error)
     }

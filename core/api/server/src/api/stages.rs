@@ -319,7 +319,7 @@ impl Api {
             false => Box::pin(self.dispatch(served, &call, route)).await,
         };
 
-        let reply = reply.map_err(|failure| call.caller.notes.explain(failure))?;
+        let reply = reply.map_err(|failure| call.caller.notes.explain(failure, call.warnings()))?;
         Ok(reply::warn(reply, &call.warnings()))
     }
 

@@ -610,7 +610,7 @@ async fn a_conversion_must_not_change_the_identity_of_an_object() {
 }
 
 #[tokio::test]
-async fn a_denial_has_the_details_of_its_webhook() {
+async fn a_denial_has_the_details_and_warnings_of_its_webhook() {
     let (world, mut client) = Client::with_world().await;
     let hook = Hook::start(|request| {
         let mut status = json!({ "code": 422, "reason": "Invalid", "message": "no" });
@@ -626,7 +626,9 @@ async fn a_denial_has_the_details_of_its_webhook() {
         status["details"],
         json!({ "causes": [{ "field": "data", "message": "too short" }] })
     );
-    let (code, status) = client.post(MAPS, map("plain")).await;
+    let response = client.send("POST", MAPS, &[JSON], map("plain").to_string()).await;
+    assert_eq!(response.headers()["warning"], "299 - \"careful\"");
+    let (code, status) = crate::client::read(response).await;
     assert_eq!((code, status.get("details")), (422, None), "kubectl would not show the message");
 }
 

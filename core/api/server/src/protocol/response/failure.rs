@@ -18,7 +18,7 @@ pub(crate) enum Failure {
     Objects(#[from] Error),
     /// A webhook or a policy has denied the request. `status` has the fields of the `Status` that it has chosen.
     #[error("{error}")]
-    Denied { error: Box<Error>, status: Value },
+    Denied { error: Box<Error>, status: Value, warnings: Vec<String> },
     /// The patch is invalid or cannot be applied.
     #[error(transparent)]
     Patch(#[from] PatchError),
@@ -152,7 +152,7 @@ impl Failure {
     pub(crate) fn status(&self, registry: &Registry) -> Value {
         let (code, mut reason) = self.class();
         let (message, details) = match self {
-            Self::Denied { error, status } => {
+            Self::Denied { error, status, .. } => {
                 reason = status["reason"].as_str().unwrap_or(reason);
                 let details = status["details"].as_object().cloned().unwrap_or_default();
                 (object_message(error, registry), details)

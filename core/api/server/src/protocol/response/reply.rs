@@ -145,7 +145,7 @@ pub(crate) fn failure(failure: &Failure, registry: &Registry, encoding: Encoding
     if let Some(seconds) = status.pointer("/details/retryAfterSeconds").and_then(Value::as_u64) {
         reply.headers_mut().insert(RETRY_AFTER, HeaderValue::from(seconds));
     }
-    reply
+    if let Failure::Denied { warnings, .. } = failure { warn(reply, warnings) } else { reply }
 }
 
 /// Marks a response of a server that shares its capacity fairly among users.
