@@ -617,7 +617,7 @@ async fn a_denial_has_the_details_and_warnings_of_its_webhook() {
         if request["name"] == "detailed" {
             status["details"] = json!({ "causes": [{ "field": "data", "message": "too short" }] });
         }
-        json!({ "allowed": false, "status": status })
+        json!({ "allowed": false, "status": status, "warnings": ["careful"] })
     })
     .await;
     create(&world.objects, configuration(VALIDATING, &hook.client, &json!({}))).await;

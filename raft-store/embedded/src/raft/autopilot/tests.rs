@@ -272,6 +272,8 @@ async fn a_restored_cluster_does_not_end_one_that_was_founded_later() {
     Autopilot::force_new_cluster(&cluster.own[0], &cluster.settings(0)).await.unwrap();
     cluster.start(&[0, 1]).await;
     let founded = cluster.running[&1].cluster_id();
+    // Any other lone instance refuses to start beside a seed of another cluster.
+    cluster.own[1].founder = Some(cluster.running[&1].context.id);
     cluster.kill(&[1]).await;
     cluster.own[1].seeds = vec![cluster.own[0].address.clone()];
     cluster.start(&[1]).await;
