@@ -43,14 +43,14 @@ async fn a_cluster_of_one_process_grows_with_its_data_its_pods_and_its_certifica
     let before = first.until(LIMIT, running).await.unwrap();
     let token = first.join_token().unwrap().clone();
     let kubeconfig = std::fs::read_to_string(first.kubeconfig().unwrap()).unwrap();
-    let kubeconfig = kubeconfig.replace(first.api_url().unwrap(), "URL");
+    let kubeconfig = kubeconfig.replace(first.api_url().unwrap(), "<url>");
     first.shutdown().await.unwrap();
 
     let a = alone().server_name("a").advertise(crate::servers::host()).start().await.unwrap();
     let b = joining(server(dir.path(), "b").agents(1), &a).start().await.unwrap();
     assert_eq!((read(&b).await, b.join_token()), ("alone".to_owned(), Some(&token)));
     let old = dir.path().join("old-kubeconfig");
-    std::fs::write(&old, kubeconfig.replace("URL", b.api_url().unwrap())).unwrap();
+    std::fs::write(&old, kubeconfig.replace("<url>", b.api_url().unwrap())).unwrap();
     assert_eq!(AdminClient::open(&old).unwrap().members().await.unwrap().len(), 2);
     a.ready(LIMIT).await.unwrap();
     b.ready(LIMIT).await.unwrap();
