@@ -58,7 +58,7 @@ pub(super) enum Obstacle {
     )]
     Unconfirmed(String),
     #[error(
-        "this instance has run alone before, so it has a cluster of its own, and the seed {0} has another. Clusters \
+        "this instance has run alone before, so it has a cluster of its own, and {0} has another. Clusters \
          never merge: empty the data directory of the one that you give up"
     )]
     TwoClusters(String),
@@ -102,13 +102,25 @@ pub(super) fn alone(state: &State, answers: &Answers) -> Result<State, Obstacle>
 }
 
 /// The next state of an instance that has run alone, and may have been given further seeds since.
-pub(super) fn adopt_seeds(state: &State, answers: &Answers) -> Result<State, Obstacle> {
+///
+/// An empty seed joins the first cluster that it hears of. So it must have heard of one, and the `referrals`, which are
+/// the answers of its contacts, must show that this is no other.
+pub(super) fn adopt_seeds(
+    state: &State,
+    answers: &Answers,
+    referrals: &Answers,
+) -> Result<State, Obstacle> {
     let has_another = |it: &Greeting| it.lineage.is_some() && it.lineage != state.lineage;
-    if let Some((seed, _)) = answered(answers).find(|(_, it)| has_another(it)) {
-        return Err(Obstacle::TwoClusters(seed.clone()));
+    let mut greetings = answered(answers).chain(answered(referrals));
+    if let Some((address, _)) = greetings.find(|(_, it)| has_another(it)) {
+        return Err(Obstacle::TwoClusters(address.clone()));
     }
-    if let Some(failure) = answers.values().find_map(|it| it.as_ref().err()) {
+    let mut all = answers.values().chain(referrals.values());
+    if let Some(failure) = all.find_map(|it| it.as_ref().err()) {
         return Err(Obstacle::Unconfirmed(failure.clone()));
+    }
+    if let Some((seed, _)) = answered(answers).find(|(_, it)| !knows_a_cluster(it)) {
+        return Err(Obstacle::Unconfirmed(format!("{seed} has not recorded this one yet")));
     }
     let mut next = state.clone();
     let others = answered(answers).filter(|(_, it)| it.id != state.id);
@@ -129,9 +141,12 @@ pub(super) fn learn(state: &mut State, other: &Greeting) {
     }
 }
 
+fn knows_a_cluster(instance: &Greeting) -> bool {
+    instance.lineage.is_some() || !instance.contacts.is_empty()
+}
+
 fn check_no_cluster(state: &State, answers: &Answers) -> Result<(), Obstacle> {
-    let knows_one = |it: &Greeting| it.lineage.is_some() || !it.contacts.is_empty();
-    let seed = answered(answers).find(|(_, it)| knows_one(it)).map(|(seed, _)| seed);
+    let seed = answered(answers).find(|(_, it)| knows_a_cluster(it)).map(|(seed, _)| seed);
     match state.contacts.first().or(seed) {
         Some(address) => Err(Obstacle::ClusterExists(address.clone())),
         None => Ok(()),

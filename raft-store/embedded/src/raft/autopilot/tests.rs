@@ -3,7 +3,9 @@ mod fixture;
 use super::state::{Founders, State};
 use crate::{Autopilot, Error, MemberLauncher, SeedLauncher};
 use fixture::{Fixture, addresses};
+use futures::StreamExt;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 use quorate_remote::Secret;
 use quorate_seams::Seams;
 use quorate_store::Store;
@@ -315,6 +317,26 @@ async fn of_two_seeds_that_have_each_run_alone_neither_serves_until_one_is_empti
     cluster.start(&[0, 1]).await;
     cluster.expect_key("key", true).await;
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn of_two_instances_that_have_each_run_alone_an_empty_seed_lets_only_one_go_on() {
+    let mut cluster = Fixture::new(3, 0);
+    cluster.start(&[0, 1]).await;
+    cluster.kill(&[0, 1]).await;
+    let seeds = vec![cluster.own[2].address.clone()];
+    let cluster = cluster.with(|own| own.seeds.clone_from(&seeds));
+    let start =
+        |at: usize| Box::pin(Autopilot::start(cluster.own[at].clone(), cluster.settings(at)));
+    let mut starts: FuturesUnordered<_> = (0..3).map(start).collect();
+    let mut running = Vec::new();
+    let refusal = loop {
+        match soon(starts.next()).await.expect("one of them is refused") {
+            Ok(instance) => running.push(instance),
+            Err(error) => break error,
+        }
+    };
+    assert!(matches!(refusal, Error::Setting { field: "data_dir", .. }), "{refusal}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,6 +8,7 @@ use crate::raft::autopilot::protocol::{CallError, Greeting};
 use crate::raft::autopilot::state::Lineage;
 use futures::future::join_all;
 use quorate_seams::bug;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// For how many intervals a new instance listens before it promises or founds. This never permits founding; it only lets
@@ -36,9 +37,9 @@ impl Driver {
                 Some(own) if own.supersedes(theirs) => continue,
                 Some(own) => {
                     self.warn(format_args!(
-                        "there are two clusters with one secret: this instance is in {}, and {} is in {}. Stop the \
+                        "there are two clusters with one secret: this instance is in {:x}, and {} is in {:x}. Stop the \
                          instances of one of them, and empty their directories",
-                        own.cluster, greeting.address, theirs.cluster
+                        own.cluster.0, greeting.address, theirs.cluster.0
                     ));
                     continue;
                 }
@@ -109,7 +110,7 @@ impl Driver {
                 context.update(|state| *state = next)?;
                 context.wake_driver.notify_one();
                 if let Some(lineage) = context.lineage() {
-                    tracing::info!(cluster = %lineage.cluster, "founded the cluster");
+                    tracing::info!("founded the cluster {:x}", lineage.cluster.0);
                     if context.own.founder.is_none() && !context.own.seeds.is_empty() {
                         tracing::info!(
                             "set `founder` to {} on all seeds, so that they found no second cluster if all lose their disks",
@@ -133,11 +134,12 @@ impl Driver {
         let context = Arc::clone(&self.context);
         loop {
             let answers = ask_seeds(&context).await?;
+            let referrals = ask_referrals(&context, &answers).await;
             self.read_greetings().await?;
             if !context.state().has_run_alone() {
                 return Ok(());
             }
-            match founding::adopt_seeds(&context.state(), &answers) {
+            match founding::adopt_seeds(&context.state(), &answers, &referrals) {
                 Ok(next) => return context.update(|state| *state = next),
                 Err(obstacle @ Obstacle::TwoClusters(_)) => {
                     return Err(Error::Setting { field: "data_dir", reason: obstacle.to_string() });
@@ -172,11 +174,20 @@ async fn ask_seeds(context: &Context) -> Result<Answers, Error> {
     let refusals = answers.iter().filter(|it| it.as_ref().is_err_and(CallError::is_wrong_secret));
     if 2 * refusals.count() > seeds.len() {
         let reason = format!(
-            "is refused by the seeds ({}): give all instances the same secret",
+            "the seeds ({}) have another one: give all instances the same secret",
             seeds.join(", ")
         );
         return Err(Error::Setting { field: "secret", reason });
     }
     let answers = answers.into_iter().map(|it| it.map_err(|error| error.to_string()));
     Ok(seeds.iter().cloned().zip(answers).collect())
+}
+
+/// Greets the instances whose cluster a seed is about to join.
+async fn ask_referrals(context: &Context, seeds: &Answers) -> Answers {
+    let joining = seeds.values().flatten().filter(|seed| seed.lineage.is_none());
+    let addresses: BTreeSet<&String> = joining.flat_map(|seed| &seed.contacts).collect();
+    let answers = join_all(addresses.iter().map(|address| context.greet(address))).await;
+    let answers = answers.into_iter().map(|it| it.map_err(|error| error.to_string()));
+    addresses.into_iter().cloned().zip(answers).collect()
 }
