@@ -69,7 +69,9 @@ impl Drop for CloseOnDrop {
         members.remote = None;
         members.proposers.remove(&REMOTE);
         drop(members);
-        self.0.status.send_modify(|_| {});
+        // Otherwise the last status would say for ever that it leads, and a leader's tasks would go on.
+        drop(self.0.follower.lock().take());
+        self.0.status.send_modify(|status| status.leader = None);
     }
 }
 
@@ -393,6 +395,15 @@ mod tests {
         over([&one, &two]).txn(Txn::put("key", "value")).await.unwrap();
         assert_eq!(two.range(RangeRequest::key("key")).await.unwrap().kvs.len(), 1);
         assert_eq!(one.range(RangeRequest::key("key")).await.unwrap().kvs.len(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_closed_store_no_longer_leads() {
+        let store = over([&member(), &member()]);
+        let mut status = store.status_watch();
+        status.wait_for(|status| status.leading().is_some()).await.unwrap();
+        drop(CloseOnDrop(Arc::clone(&store)));
+        assert_eq!(status.borrow().leading(), None);
     }
 
     #[tokio::test]

@@ -171,11 +171,15 @@ fn of_leader(own: MemberId, before: &ClusterState, all: &ClusterState) -> Option
     let (own, term) = (Hex(own), now.term);
     match (before.leader, now.leader) {
         (None, None) => None,
-        (Some(old), None) => Some(Line::Warning(format!(
-            "raft.node: {own} lost leader {} at term {term}{}",
-            Hex(old),
-            all.named(old)
-        ))),
+        (Some(old), None) => {
+            let text = format!(
+                "raft.node: {own} lost leader {} at term {term}{}",
+                Hex(old),
+                all.named(old)
+            );
+            // A new term is an election under way, as in every planned handover.
+            Some(if term > before.term { Line::Info(text) } else { Line::Warning(text) })
+        }
         (Some(old), Some(new)) if old != new => Some(Line::Info(format!(
             "raft.node: {own} changed leader from {} to {} at term {term}{}",
             Hex(old),
@@ -281,6 +285,7 @@ mod tests {
         assert_eq!(logged(&none, &b), "I raft.node: a elected leader b at term 2");
         assert_eq!(logged(&b, &b), "");
         assert_eq!(logged(&b, &none), "W raft.node: a lost leader b at term 2");
+        assert_eq!(logged(&b, &led(None, 3)), "I raft.node: a lost leader b at term 3");
         assert_eq!(logged(&b, &c), "I raft.node: a changed leader from b to c at term 3");
         let again = led(Some(0xb), 4);
         assert_eq!(logged(&b, &again), "I raft.node: a elected leader b at term 4");

@@ -79,7 +79,9 @@ where
 }
 
 pub(crate) fn log_failure(error: &Error, failures: u32) {
-    let is_expected = error.is_transient() || matches!(error, Error::LeaseNotFound(_));
+    // A store that has ended for good was either shut down, or has logged its own failure.
+    let is_expected =
+        error.is_transient() || matches!(error, Error::LeaseNotFound(_) | Error::Fatal { .. });
     if !is_expected && failures.is_power_of_two() {
         tracing::warn!(%error, failures, "the store refuses a request of placement; retrying");
     } else {
