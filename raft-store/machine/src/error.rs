@@ -156,7 +156,7 @@ pub enum Error {
     InvalidCursor,
     /// A fence of the client no longer holds. The command had no effect.
     #[error(
-        "the machine {machine:?} refuses the command, because the fence {key} no longer holds: its \
+        "the machine {machine:?} refuses the command, because a fence no longer holds: its \
          grant, lock or term has ended, so stop the work that it protects"
     )]
     #[non_exhaustive]

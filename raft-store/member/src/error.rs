@@ -36,8 +36,8 @@ pub enum Error {
     },
     /// The directory belongs to another member. Nothing in it was changed.
     #[error(
-        "data directory {} belongs to member {:x} of cluster {found_cluster}, not to member {:x} of cluster {cluster}: choose another directory, or give the member its own cluster and id",
-        path.display(), found_member.0, member.0
+        "data directory {} belongs to member {:x} of cluster {:x}, not to member {:x} of cluster {:x}: choose another directory, or give the member its own cluster and id",
+        path.display(), found_member.0, found_cluster.0, member.0, cluster.0
     )]
     Foreign {
         /// The directory.

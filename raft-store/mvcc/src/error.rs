@@ -40,7 +40,7 @@ pub enum Error {
         expected: String,
     },
     /// The state belongs to another cluster.
-    #[error("state belongs to cluster {found}, not to {expected}: use another data directory")]
+    #[error("state belongs to cluster {:x}, not to {:x}: use another data directory", found.0, expected.0)]
     Cluster {
         /// The cluster it belongs to.
         found: ClusterId,

@@ -33,9 +33,9 @@ impl Identity {
         let from = number(metadata, FROM)?;
         if cluster != self.cluster.0 {
             return Err(Status::failed_precondition(format!(
-                "member {from:x} belongs to cluster {cluster}, but this is member {:x} of cluster \
-                 {}: check the peer addresses",
-                self.member.0, self.cluster
+                "member {from:x} belongs to cluster {cluster:x}, but this is member {:x} of cluster \
+                 {:x}: check the peer addresses",
+                self.member.0, self.cluster.0
             )));
         }
         if to != self.member.0 {

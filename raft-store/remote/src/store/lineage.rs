@@ -23,6 +23,6 @@ impl Lineage {
 
 impl fmt::Display for Lineage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "incarnation {} of cluster {}", self.incarnation, self.cluster)
+        write!(f, "incarnation {} of cluster {:x}", self.incarnation, self.cluster.0)
     }
 }
