@@ -38,9 +38,10 @@ pub const BALANCER_PORT: &str = "quorate/balancer-port";
 pub(crate) const SELECTOR_PATH: &str = "quorate/selector-path";
 /// Objects by [`field_key`] of their field in [`SELECTABLE`].
 pub(crate) const FIELD: &str = "quorate/field";
-/// The kinds of the core group that clients list by a field, and that field. Pods have [`NODE`].
-pub(crate) const SELECTABLE: [(&str, [&str; 2]); 3] = [
+/// The kinds of the core group that clients list by a field, and that field. Pods also have [`NODE`].
+pub(crate) const SELECTABLE: [(&str, [&str; 2]); 4] = [
     ("Event", ["involvedObject.name", "/involvedObject/name"]),
+    ("Pod", ["status.phase", "/status/phase"]),
     ("Secret", ["type", "/type"]),
     ("Service", ["spec.clusterIP", "/spec/clusterIP"]),
 ];
@@ -164,13 +165,15 @@ fn node(object: &Object) -> Option<String> {
     (!name.is_empty()).then(|| name.to_owned())
 }
 
-pub(crate) fn field_key(kind: &str, value: &str) -> String {
-    [kind, "=", value].concat()
+/// `None` for running pods, which are left out: most pods are, so an index would spare a list little, and cost memory and
+/// time with each change of a status.
+pub(crate) fn field_key(kind: &str, value: &str) -> Option<String> {
+    (kind != "Pod" || value != "Running").then(|| [kind, "=", value].concat())
 }
 
 fn field(object: &Object) -> Option<String> {
     let (kind, [_, pointer]) = SELECTABLE.iter().find(|(kind, _)| is_core(object, kind))?;
-    Some(field_key(kind, object.pointer(pointer)?.as_str()?))
+    field_key(kind, object.pointer(pointer)?.as_str()?)
 }
 
 fn host_port(object: &Object) -> Option<String> {
@@ -372,6 +375,30 @@ mod tests {
         };
         assert_eq!(found("shop"), ["any", "service", "web"]);
         assert!(found("elsewhere").is_empty());
+    }
+
+    #[test]
+    fn pods_that_do_not_run_are_found_by_their_phase() {
+        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
+        let put = |namespace: &str, name: &str, phase: &str| {
+            let pod = json!({ "apiVersion": "v1", "kind": "Pod", "status": { "phase": phase },
+                "metadata": { "namespace": namespace, "name": name } });
+            feeder.put(Object::from_value(pod).unwrap());
+        };
+        let found = |namespace: Option<&str>, phase: &str| {
+            let snapshot = cache.snapshot();
+            let kind = quorate_types::GroupKind::new("", "Pod");
+            let keys = snapshot.keys_by_field_in(&kind, namespace, "status.phase", phase)?;
+            Some(keys.map(|key| key.name.as_str()).collect::<Vec<_>>().join(" "))
+        };
+        for (namespace, name) in [("a", "one"), ("b", "two"), ("b", "started"), ("c", "three")] {
+            put(namespace, name, "Pending");
+        }
+        put("b", "started", "Running");
+        assert_eq!(found(None, "Pending").unwrap(), "one two three");
+        assert_eq!(found(Some("b"), "Pending").unwrap(), "two");
+        assert_eq!(found(None, "Failed").unwrap(), "");
+        assert_eq!(found(None, "Running"), None);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use crate::cache::with_feeder;
 use crate::event_recorder::PendingEvent;
 use crate::{Cache, CacheBuilder, EventBuilder, EventRecorder, Feeder, Snapshot};
 use quorate_resources::Registry;
+use quorate_types::{GroupKind, ObjectKey};
 use std::sync::Arc;
 
 /// The former name of [`EventBuilder`].
@@ -34,5 +35,20 @@ impl CacheBuilder {
     )]
     pub fn fed(self, registry: Arc<Registry>) -> (Arc<Cache>, Feeder) {
         with_feeder(Snapshot::empty(self.definitions.into(), registry).kind_by_kind())
+    }
+}
+
+impl Snapshot {
+    /// Like [`Snapshot::keys_by_field_in`], in all namespaces.
+    #[must_use]
+    #[doc(hidden)]
+    #[deprecated(note = "call keys_by_field_in")]
+    pub fn keys_by_field(
+        &self,
+        kind: &GroupKind,
+        field: &str,
+        value: &str,
+    ) -> Option<impl Iterator<Item = &Arc<ObjectKey>> + use<'_>> {
+        self.keys_by_field_in(kind, None, field, value)
     }
 }

@@ -86,9 +86,10 @@ impl CachedObject {
         Self { stored: Some(Stored { json, woken }), ..self }
     }
 
-    /// A value that is less than all objects of a kind, for range searches.
-    pub(super) fn before_all(kind: GroupKind) -> Self {
-        Self::new(Arc::new(kind), Arc::new(ObjectKey::cluster("")), Object::default())
+    /// A value just below the objects of a kind, in one namespace or all, for range searches.
+    pub(super) fn before_all(kind: GroupKind, namespace: Option<String>) -> Self {
+        let key = ObjectKey { namespace, name: String::new() };
+        Self::new(Arc::new(kind), Arc::new(key), Object::default())
     }
 
     pub(super) fn kind(&self) -> &GroupKind {

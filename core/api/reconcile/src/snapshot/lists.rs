@@ -21,26 +21,27 @@ impl Snapshot {
         self.tables.labelled(kind, namespace, selector)
     }
 
-    /// The keys of the objects whose selectable field has a value, sorted; `None` if that field has no index, or the
-    /// value is empty.
+    /// The keys of the objects whose selectable field has a value, in one namespace or all, sorted; `None` if no index
+    /// has that field and value.
     #[must_use]
     #[doc(hidden)]
-    pub fn keys_by_field(
+    pub fn keys_by_field_in(
         &self,
         kind: &GroupKind,
+        namespace: Option<&str>,
         field: &str,
         value: &str,
     ) -> Option<impl Iterator<Item = &Arc<ObjectKey>> + use<'_>> {
         let is_indexed = |(of, [name, _]): &(&str, [&str; 2])| *of == kind.kind && *name == field;
-        let found = match (kind.kind.as_str(), field) {
+        let (index, value) = match (kind.kind.as_str(), field) {
             _ if value.is_empty() || !kind.group.is_empty() => return None,
-            ("Pod", "spec.nodeName") => self.tables.by(index::NODE, value),
+            ("Pod", "spec.nodeName") => (index::NODE, value.to_owned()),
             _ if index::SELECTABLE.iter().any(is_indexed) => {
-                self.tables.by(index::FIELD, &index::field_key(&kind.kind, value))
+                (index::FIELD, index::field_key(&kind.kind, value)?)
             }
             _ => return None,
         };
-        Some(found.map(|entry| entry.shared_key()))
+        Some(self.tables.by_in(index, &value, kind, namespace).map(|entry| entry.shared_key()))
     }
 
     /// The value of an object as it would be stored now, and the revision of its last change. The other fields are

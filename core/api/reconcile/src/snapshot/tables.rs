@@ -190,7 +190,7 @@ impl Tables {
             .get(owner)
             .into_iter()
             .flat_map(move |group| {
-                group.range::<CachedObject, _>(CachedObject::before_all(first.clone())..)
+                group.range::<CachedObject, _>(CachedObject::before_all(first.clone(), None)..)
             })
             .take_while(move |entry| *entry.kind() == kind)
     }
@@ -205,6 +205,24 @@ impl Tables {
         }
         let group = self.indexes.get(index).and_then(|values| values.get(value));
         group.into_iter().flat_map(RedBlackTreeSetSync::iter)
+    }
+
+    /// The objects with a value in an index that has only this kind, in one namespace or all.
+    pub(super) fn by_in(
+        &self,
+        index: &'static str,
+        value: &str,
+        kind: &GroupKind,
+        namespace: Option<&str>,
+    ) -> impl Iterator<Item = &Arc<CachedObject>> + use<'_> {
+        let namespace = namespace.map(str::to_owned);
+        let first = CachedObject::before_all(kind.clone(), namespace.clone());
+        let group = self.indexes.get(index).and_then(|values| values.get(value));
+        let entries = group.map(|group| group.range::<CachedObject, _>(first..));
+        entries
+            .into_iter()
+            .flatten()
+            .take_while(move |entry| namespace.is_none() || entry.key().namespace == namespace)
     }
 
     pub(super) fn has_prefix(&self, index: &'static str, prefix: &str) -> bool {

@@ -5,17 +5,17 @@ use std::borrow::Cow;
 
 /// The JSON that has not been read yet. Methods return `None` if it is cut short, or has another type.
 #[derive(Debug)]
-pub(super) struct Cursor<'j>(pub(super) &'j [u8]);
+pub(crate) struct Cursor<'j>(pub(crate) &'j [u8]);
 
 impl<'j> Cursor<'j> {
     /// The first byte of the next value, which tells its type.
-    pub(super) fn peek(&mut self) -> Option<u8> {
+    pub(crate) fn peek(&mut self) -> Option<u8> {
         self.0 = self.0.trim_ascii_start();
         self.0.first().copied()
     }
 
     /// The next value, as it is written.
-    pub(super) fn raw(&mut self) -> Option<&'j [u8]> {
+    pub(crate) fn raw(&mut self) -> Option<&'j [u8]> {
         let length = match self.peek()? {
             b'"' => string_length(self.0)?,
             b'{' | b'[' => nested_length(self.0)?,
@@ -42,7 +42,7 @@ impl<'j> Cursor<'j> {
     }
 
     /// Reads an object. The function gets each name, and reads its value.
-    pub(super) fn members(
+    pub(crate) fn members(
         &mut self,
         mut member: impl FnMut(&[u8], &mut Self) -> Option<()>,
     ) -> Option<()> {

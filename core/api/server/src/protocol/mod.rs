@@ -6,7 +6,7 @@ pub(crate) mod flow_control;
 pub(crate) mod gzip;
 mod gzip_encoder;
 pub(crate) mod headers;
-mod json_cursor;
+pub(crate) mod json_cursor;
 pub(crate) mod leader;
 pub(crate) mod media;
 pub(crate) mod protobuf;

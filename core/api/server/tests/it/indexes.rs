@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 /// In the store, the second comes before the first.
 const NAMESPACES: [&str; 2] = ["a", "a-b"];
-const LISTS: [&str; 9] = [
+const LISTS: [&str; 13] = [
     "pods?labelSelector=app%3D0",
     "pods?labelSelector=app+in+(0,1,1)",
     "pods?fieldSelector=spec.nodeName%3Dn1",
@@ -24,6 +24,10 @@ const LISTS: [&str; 9] = [
     "namespaces/a-b/pods?fieldSelector=spec.nodeName%3Dn2",
     "pods?fieldSelector=spec.nodeName!%3Dn0&labelSelector=tier!%3D1",
     "pods?labelSelector=",
+    "pods?fieldSelector=status.phase%3DFailed",
+    "pods?fieldSelector=status.phase%3DRunning",
+    "namespaces/a/pods?fieldSelector=status.phase%3DPending",
+    "pods?fieldSelector=status.phase%3DPending,spec.nodeName%3Dn1&labelSelector=tier%3D0",
 ];
 
 /// A store, an API with indexes and one without.
@@ -51,7 +55,8 @@ impl Servers {
         let name = format!("p{}", self.pick(12));
         let padding = "x".repeat(if self.pick(12) == 0 { 200_000 } else { 1 });
         let labels = json!({ "app": self.pick(3).to_string(), "tier": self.pick(2).to_string() });
-        let pod = json!({ "apiVersion": "v1", "kind": "Pod",
+        let phase = ["Pending", "Running", "Failed"][usize::try_from(self.pick(3)).unwrap()];
+        let pod = json!({ "apiVersion": "v1", "kind": "Pod", "status": { "phase": phase },
             "metadata": { "name": name, "namespace": namespace, "labels": labels },
             "spec": { "nodeName": format!("n{}", self.pick(3)), "hostname": padding } });
         let key = format!("/registry/core/pods/{namespace}/{name}");
@@ -127,13 +132,13 @@ async fn lists_are_current_and_equal_a_scan_at_their_revision() {
 
 /// The other tests would also pass if no index were used. Here the cache follows another store, which tells them apart.
 #[tokio::test]
-async fn lists_by_label_and_by_node_come_from_the_cache() {
+async fn lists_by_label_node_and_phase_come_from_the_cache() {
     let (cached, empty) = (Servers::new(0).await, Servers::new(0).await);
     for _ in 0..40 {
         cached.change().await;
     }
     let api = empty.plain.with_cache(Cache::start(cached.objects.clone()).await.unwrap());
-    for path in [LISTS[1], LISTS[2], LISTS[7]] {
+    for path in [LISTS[1], LISTS[2], LISTS[7], LISTS[9]] {
         let (found, expected) = (list(&api, path).await, list(&cached.plain, path).await);
         assert_ne!(identities(&expected["items"]), []);
         assert_eq!(identities(&found["items"]), identities(&expected["items"]));
@@ -210,6 +215,7 @@ async fn watches_tell_each_change_of_the_selection_once_and_in_order() {
 fn is_selected(path: &str, pod: &Value) -> bool {
     let (app, tier) = (&pod["metadata"]["labels"]["app"], &pod["metadata"]["labels"]["tier"]);
     let (namespace, node) = (&pod["metadata"]["namespace"], &pod["spec"]["nodeName"]);
+    let phase = &pod["status"]["phase"];
     [
         app == "0",
         app != "2",
@@ -220,6 +226,10 @@ fn is_selected(path: &str, pod: &Value) -> bool {
         namespace == "a-b" && node == "n2",
         node != "n0" && tier != "1",
         true,
+        phase == "Failed",
+        phase == "Running",
+        namespace == "a" && phase == "Pending",
+        phase == "Pending" && node == "n1" && tier == "0",
     ][LISTS.iter().position(|it| *it == path).unwrap()]
 }
 

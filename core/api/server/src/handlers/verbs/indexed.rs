@@ -54,7 +54,8 @@ impl Indexed {
         let namespace = if info.namespaced { request.namespace.clone() } else { None };
         let mut found = candidates(&snapshot, &info, namespace.as_deref(), selection);
         let mut is_exact = selection.requirements() == 1;
-        if found.is_none() {
+        // Further requirements may leave few enough of an index's objects.
+        if found.as_ref().is_none_or(|keys| keys.len() > MAX_KEYS && !is_exact) {
             is_exact = !selection.needs_conversion();
             let info = Arc::clone(&info);
             let selection = selection.clone();
@@ -109,8 +110,8 @@ async fn snapshot_for(
     Ok(Some(snapshot))
 }
 
-/// The keys of the objects that meet one of the requirements, up to one more than a list keeps; `None` if none of the
-/// requirements has an index.
+/// The keys of the objects that meet one requirement, by the index that has the fewest, up to one more than a list
+/// keeps; `None` if none of the requirements has an index.
 fn candidates(
     snapshot: &Snapshot,
     info: &KindInfo,
@@ -118,15 +119,32 @@ fn candidates(
     selection: &Selection,
 ) -> Option<Vec<Arc<ObjectKey>>> {
     let kind = info.group_kind();
-    let by_field = selection
-        .equalities()
-        .find_map(|(field, value)| snapshot.keys_by_field(&kind, field, value));
-    if let Some(keys) = by_field {
-        let keys = keys.filter(|key| namespace.is_none() || key.namespace.as_deref() == namespace);
-        return Some(keys.take(MAX_KEYS + 1).cloned().collect());
+    let mut indexes: Vec<Keys<'_>> = Vec::new();
+    for (field, value) in selection.equalities() {
+        if let Some(keys) = snapshot.keys_by_field_in(&kind, namespace, field, value) {
+            indexes.push(Box::new(keys));
+        }
     }
-    let keys = snapshot.keys_by_label(&kind, namespace, selection.labels())?;
-    Some(keys.take(MAX_KEYS + 1).cloned().collect())
+    if let Some(keys) = snapshot.keys_by_label(&kind, namespace, selection.labels()) {
+        indexes.push(Box::new(keys));
+    }
+    Some(shortest(indexes)?.into_iter().cloned().collect())
+}
+
+type Keys<'a> = Box<dyn Iterator<Item = &'a Arc<ObjectKey>> + 'a>;
+
+/// Reads the iterators in turn, and returns the items of the first that ends or has more than a list keeps.
+fn shortest<I: Iterator>(iterators: Vec<I>) -> Option<Vec<I::Item>> {
+    let mut read: Vec<_> = iterators.into_iter().map(|rest| (rest, Vec::new())).collect();
+    for _ in 0..=MAX_KEYS {
+        for (rest, items) in &mut read {
+            match rest.next() {
+                Some(item) => items.push(item),
+                None => return Some(std::mem::take(items)),
+            }
+        }
+    }
+    read.pop().map(|(_, items)| items)
 }
 
 /// The keys of the objects whose attributes match; `None` if they are too many, or the cache cannot tell.
@@ -151,4 +169,22 @@ fn matching(
 /// The end of an object's key in the store. There the namespace `a-b` comes before `a`.
 fn stored_order(key: &ObjectKey) -> impl Iterator<Item = u8> {
     key.namespace.iter().flat_map(|name| name.bytes().chain([b'/'])).chain(key.name.bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_index_is_read_much_further_than_the_shortest() {
+        let mut long = 0..1_000_000;
+        assert_eq!(shortest(vec![&mut long, &mut (7..9)]), Some(vec![7, 8]));
+        assert_eq!(long.start, 3);
+    }
+
+    #[test]
+    fn reading_ends_once_all_indexes_have_too_many_keys() {
+        let length = |end: usize| shortest(vec![0..end, 0..usize::MAX]).unwrap().len();
+        assert_eq!([length(MAX_KEYS), length(usize::MAX)], [MAX_KEYS, MAX_KEYS + 1]);
+    }
 }

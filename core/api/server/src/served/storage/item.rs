@@ -4,7 +4,7 @@
 //! Invariant: findings are used only with the definition of the kind under which they were made.
 
 use super::outline;
-use crate::protocol::request::{Attributes, Selection};
+use crate::protocol::request::{Attributes, Selection, selectable};
 use bytes::Bytes;
 use quorate_reconcile::StoredEntry;
 use quorate_resources::{Error, Excerpt, KindInfo, Object, Revision, decode_unmanaged};
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
 /// An outline is kept if the object is this many times as long.
-const OUTLINE_RATIO: usize = 8;
+const OUTLINE_RATIO: usize = 4;
 /// The longest protobuf message that is kept. Longer objects are mostly text, which is quick to encode.
 const MAX_MESSAGE_BYTES: usize = 64 * 1024;
 
@@ -94,7 +94,12 @@ impl Item {
         if let Some(attributes) = kept.get() {
             return Ok(attributes);
         }
-        let object = self.outline()?;
+        let object = match self.known_outline() {
+            Some(object) => object,
+            // Selectors read far less of a pod than its outline has.
+            None if self.info.kind == "Pod" => Arc::new(selectable(&self.info, &self.kv)?),
+            None => self.outline()?,
+        };
         Ok(kept.get_or_init(|| Attributes::of(&self.info, &object)))
     }
 
@@ -105,25 +110,33 @@ impl Item {
 
     /// The object, or at least its [outline].
     pub(crate) fn outline(&self) -> Result<Arc<Object>, Error> {
-        let Some(entry) = &self.entry else {
-            return outline::decode(&self.info, &self.kv).map(Arc::new);
-        };
-        let kept = &self.findings().outline;
-        if let Some(Some(json)) = kept.get() {
-            let kv = KeyValue { value: json.clone(), ..self.kv.clone() };
-            return decode_unmanaged(&kv, Excerpt::Whole).map(Arc::new);
+        if let Some(object) = self.known_outline() {
+            return Ok(object);
         }
-        let object = match entry.if_decoded() {
-            // Objects of other kinds may lack the latest defaults there.
-            Some(object) if outline::is_fixed(&self.info) => object,
-            _ => Arc::new(outline::decode(&self.info, &self.kv)?),
-        };
-        kept.get_or_init(|| {
+        if self.entry.is_none() {
+            return outline::decode(&self.info, &self.kv).map(Arc::new);
+        }
+        let object = outline::decode_valid(&self.info, &self.kv)?;
+        self.findings().outline.get_or_init(|| {
             let json = serde_json::to_vec(&outline::of(&self.info, &object)?).ok()?;
             let is_short = json.len() * OUTLINE_RATIO <= self.kv.value.len();
             if is_short { Some(json.into_boxed_slice().into()) } else { None }
         });
-        Ok(object)
+        Ok(Arc::new(object))
+    }
+
+    /// The object or its outline, if that takes no pass over all of its bytes.
+    fn known_outline(&self) -> Option<Arc<Object>> {
+        let entry = self.entry.as_ref()?;
+        // Objects of other kinds may lack the latest defaults there.
+        if outline::is_fixed(&self.info)
+            && let Some(object) = entry.if_decoded()
+        {
+            return Some(object);
+        }
+        let json = self.findings().outline.get()?.clone()?;
+        let kv = KeyValue { value: json, ..self.kv.clone() };
+        decode_unmanaged(&kv, Excerpt::Whole).ok().map(Arc::new)
     }
 
     /// Whether its bytes say what [`Item::decode`] returns, and that fits the Rust type of its kind.

@@ -1,13 +1,15 @@
 //! The outline of an object: what the selectors and the columns of its kind read. For a release of Helm, that is a few
 //! hundred bytes of a megabyte.
 
+use crate::protocol::json_cursor::Cursor;
 use crate::protocol::request::select::selectable_fields;
 use quorate_resources::Excerpt::{self, Fields, Nothing, Whole};
 use quorate_resources::{Error, KindInfo, Metadata, Object, decode_unmanaged};
 use quorate_store::KeyValue;
+use serde::de::DeserializeSeed;
 use serde_json::{Map, Value};
 
-/// Pods are more numerous, and change more often, than all other objects.
+/// Pods are more numerous than all other objects, so a table of them should not read each whole.
 const POD: Excerpt = {
     const CONTAINER: Excerpt = Fields(&[("name", Whole), ("restartPolicy", Whole)]);
     const SPEC: Excerpt = Fields(&[
@@ -20,7 +22,31 @@ const POD: Excerpt = {
         ("schedulerName", Whole),
         ("serviceAccountName", Whole),
     ]);
-    Fields(&[("spec", SPEC), ("status", Whole)])
+    const ENDED: Excerpt =
+        Fields(&[("exitCode", Whole), ("finishedAt", Whole), ("reason", Whole), ("signal", Whole)]);
+    const STATE: Excerpt = Fields(&[
+        ("running", Fields(&[])),
+        ("terminated", ENDED),
+        ("waiting", Fields(&[("reason", Whole)])),
+    ]);
+    const CONTAINER_STATUS: Excerpt = Fields(&[
+        ("lastState", STATE),
+        ("name", Whole),
+        ("ready", Whole),
+        ("restartCount", Whole),
+        ("started", Whole),
+        ("state", STATE),
+    ]);
+    const STATUS: Excerpt = Fields(&[
+        ("conditions", Fields(&[("reason", Whole), ("status", Whole), ("type", Whole)])),
+        ("containerStatuses", CONTAINER_STATUS),
+        ("initContainerStatuses", CONTAINER_STATUS),
+        ("nominatedNodeName", Whole),
+        ("phase", Whole),
+        ("podIP", Whole),
+        ("reason", Whole),
+    ]);
+    Fields(&[("spec", SPEC), ("status", STATUS)])
 };
 
 /// Whether reading an object of the kind never changes it.
@@ -38,6 +64,35 @@ pub(super) fn decode(info: &KindInfo, kv: &KeyValue) -> Result<Object, Error> {
     }
 }
 
+/// Like [`decode`], for bytes that have been decoded before. The values in a Secret or `ConfigMap` are then passed over
+/// without a check.
+pub(super) fn decode_valid(info: &KindInfo, kv: &KeyValue) -> Result<Object, Error> {
+    let is_text = is_fixed(info) && matches!(info.kind.as_str(), "ConfigMap" | "Secret");
+    if is_text && let Some(object) = without_values(&kv.value) {
+        return Ok(object);
+    }
+    decode(info, kv)
+}
+
+fn without_values(json: &[u8]) -> Option<Object> {
+    let mut fields = Map::new();
+    Cursor(json).members(|name, json| {
+        let value = if matches!(name, b"data" | b"binaryData") && json.peek()? == b'{' {
+            let mut keys = Map::new();
+            json.members(|key, json| {
+                keys.insert(str::from_utf8(key).ok()?.to_owned(), Value::Null);
+                json.raw().map(drop)
+            })?;
+            Value::Object(keys)
+        } else {
+            serde_json::from_slice(json.raw()?).ok()?
+        };
+        fields.insert(str::from_utf8(name).ok()?.to_owned(), value);
+        Some(())
+    })?;
+    Object::from_value(Value::Object(fields)).ok()
+}
+
 /// The outline of an object, for the kinds of which it is known and may be much smaller.
 pub(super) fn of(info: &KindInfo, object: &Object) -> Option<Object> {
     let body = match info.kind.as_str() {
@@ -46,12 +101,17 @@ pub(super) fn of(info: &KindInfo, object: &Object) -> Option<Object> {
             object.body.iter().map(|(name, value)| (name.clone(), keys_of(value))).collect()
         }
         "CustomResourceDefinition" => Map::new(),
+        "Pod" => match POD.deserialize(&object.body).ok()? {
+            Value::Object(body) => body,
+            _ => return None,
+        },
         _ => return None,
     };
     let metadata = Metadata {
         name: object.metadata.name.clone(),
         namespace: object.metadata.namespace.clone(),
         creation_timestamp: object.metadata.creation_timestamp.clone(),
+        deletion_timestamp: object.metadata.deletion_timestamp.clone(),
         labels: object.metadata.labels.clone(),
         ..Metadata::default()
     };
@@ -117,15 +177,19 @@ mod tests {
     fn check(info: &KindInfo, mut object: Value) {
         object["apiVersion"] = json!(info.api_version());
         object["kind"] = json!(info.kind);
-        object["metadata"] = json!({ "name": "a", "namespace": "b", "labels": { "c": "d" },
-            "creationTimestamp": "1970-01-01T00:00:00Z" });
+        let metadata = &mut object["metadata"];
+        metadata["name"] = json!("a");
+        metadata["namespace"] = json!("b");
+        metadata["labels"] = json!({ "c": "d" });
+        metadata["creationTimestamp"] = json!("1970-01-01T00:00:00Z");
         let kv = KeyValue { value: object.to_string().into(), ..KeyValue::default() };
         let whole = info.decode_stored(&kv).unwrap();
-        let decoded = decode(info, &kv).unwrap();
-        let outline = of(info, &decoded).unwrap_or(decoded);
-        assert_eq!(cells(info, &outline, 9), cells(info, &whole, 9));
-        assert_eq!(Attributes::of(info, &outline), Attributes::of(info, &whole));
-        assert!(!json!(outline).to_string().contains("bulk"), "{outline:?}");
+        for decoded in [decode(info, &kv).unwrap(), decode_valid(info, &kv).unwrap()] {
+            let outline = of(info, &decoded).unwrap_or(decoded);
+            assert_eq!(cells(info, &outline, 9), cells(info, &whole, 9));
+            assert_eq!(Attributes::of(info, &outline), Attributes::of(info, &whole));
+            assert!(!json!(outline).to_string().contains("bulk"), "{outline:?}");
+        }
     }
 
     #[test]
@@ -146,6 +210,44 @@ mod tests {
             pod[part][name] = json!("x");
         }
         check(info("pods"), pod);
+    }
+
+    #[test]
+    fn the_outline_of_a_pod_has_what_its_columns_read_in_any_state() {
+        let registry = quorate_kinds::registry();
+        let info = registry.by_name("pods").unwrap();
+        let states = [
+            json!({ "running": { "startedAt": "bulk" } }),
+            json!({ "waiting": { "reason": "CrashLoopBackOff", "message": "bulk" } }),
+            json!({ "terminated": { "exitCode": 0, "reason": "Completed", "message": "bulk" } }),
+            json!({ "terminated": { "exitCode": 3 } }),
+            json!({ "terminated": { "exitCode": 137, "signal": 9 } }),
+        ];
+        let status = |name: &str, state: &Value| {
+            json!({ "name": name, "image": "bulk", "ready": true, "started": true,
+                "restartCount": 2, "state": state,
+                "lastState": { "terminated": { "finishedAt": "1970-01-01T00:00:05Z" } } })
+        };
+        let mut statuses = vec![
+            json!({ "phase": "Failed", "reason": "NodeLost", "message": "bulk" }),
+            json!({ "conditions": [{ "type": "PodScheduled", "reason": "SchedulingGated" }] }),
+        ];
+        for first in &states {
+            for second in &states {
+                let both = [status("a", first), status("b", second)];
+                let ready = json!({ "type": "Ready", "status": "True", "message": "bulk" });
+                statuses.push(json!({ "containerStatuses": both, "conditions": [ready] }));
+                statuses.push(json!({ "initContainerStatuses": both }));
+            }
+        }
+        let containers = json!([{ "name": "a", "restartPolicy": "Always" }, { "name": "b" }]);
+        let spec = json!({ "containers": containers, "initContainers": containers,
+            "readinessGates": [{ "conditionType": "Ready" }] });
+        for status in statuses {
+            for metadata in [json!({}), json!({ "deletionTimestamp": "1970-01-01T00:00:07Z" })] {
+                check(info, json!({ "metadata": metadata, "spec": spec, "status": status }));
+            }
+        }
     }
 
     #[test]
