@@ -17,6 +17,7 @@
 //! not run; the API stops before the parts that it uses.
 
 mod access;
+mod api_services;
 mod audit;
 mod bound;
 mod bundle;

@@ -8,6 +8,7 @@ mod credentials;
 mod endpoint_lease;
 pub(crate) mod published;
 
+use crate::api_services::LocalApiServices;
 use crate::certificate::ServerCertificate;
 use crate::keys::Keys;
 use crate::machine::{AdvertiseAddress, NodeAddress};
@@ -16,11 +17,10 @@ use crate::system_objects::SystemObjects;
 use crate::{Cause, Error, Reserve, Storage, bundle, front_proxy};
 use credentials::Credentials;
 use endpoint_lease::{EndpointLease, remove_if_dead};
-use published::{Published, concerns, servers, service_address};
-use quorate_kinds::Secret;
+use published::{Published, Unconfirmed, concerns, servers, service_address};
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
 use quorate_reconcile::{Snapshot, Subscription};
-use quorate_resources::{Error as ObjectError, Kind, Objects};
+use quorate_resources::{Error as ObjectError, Object, Objects};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
 use quorate_server::access::{Access, AccountTokens, Rbac, TokenError};
 use quorate_server::pki::Authority;
@@ -112,14 +112,22 @@ impl PodApi {
             front_proxy::certify(api.aggregator().clone(), &reserve).await?;
         let system = SystemObjects { client_authority, front_proxy_authority };
 
-        let written = published.write(&reserve, &cache.snapshot()).await?;
+        let written = published.write_all(&reserve, &cache.snapshot()).await?;
         let server = SocketAddr::new(reachable.last(), address.port());
         let (lease, listed) = EndpointLease::acquire(objects.clone(), &reserve, server).await?;
         // Pods that start from now on see the Service.
         cache.wait_for(written.max(listed)).await;
+        let (snapshot, definition_changes) = cache.subscribe();
+        let definition_changes = definition_changes.only_if(LocalApiServices::concerns);
+        let mut api_services = LocalApiServices::read(objects.registry(), &snapshot);
+        let written = tokio::join!(
+            system.write(&reserve, &snapshot),
+            api_services.write(&reserve, &snapshot)
+        );
+        drop(snapshot);
         // If this fails, the server must start nevertheless. It is tried again, and reported then.
-        if let Ok(written) = system.write(&reserve, &cache.snapshot()).await {
-            cache.wait_for(written).await;
+        for revision in [written.0, written.1].into_iter().flatten() {
+            cache.wait_for(revision).await;
         }
         let (system_objects, system_changes) = (objects.clone(), cache.changes());
         let publisher =
@@ -139,6 +147,7 @@ impl PodApi {
                 () = serve => {}
                 () = api.run_aggregator() => {}
                 () = system.keep(&system_objects, system_changes) => {}
+                () = api_services.keep(&system_objects, definition_changes) => {}
                 () = lease.keep(&*reserve, reachable, server.port()) => {}
                 _ = stopped => {}
             }
@@ -285,33 +294,33 @@ impl Publisher {
     /// Runs until the cache is gone. `own` is the address of this server.
     async fn run(mut self, own: IpAddr) {
         let mut own = Some(own);
+        let mut unconfirmed = Unconfirmed::all(&self.changes.catch_up());
         loop {
-            let snapshot = self.changes.catch_up();
-            let written = self.published.write(&self.objects, &snapshot).await;
+            let snapshot = self.changes.seen();
+            let written = self.published.write(&self.objects, &snapshot, &mut unconfirmed).await;
             if let Err(error) = &written {
                 tracing::warn!(%error, "cannot publish the API to pods, retrying");
             }
-            let filled = self.fill_secrets(&snapshot).await;
+            let filled = self.fill_secrets(unconfirmed.awaited_secrets(&snapshot)).await;
             let removed = self.remove_dead(&snapshot, own.take()).await;
             // If so, there is nothing to check until something changes.
             let settled = written.is_ok() && filled && removed;
             let clock = Arc::clone(self.clock());
             drop(snapshot);
-            let concerned = async { self.changes.next().await.is_some() };
-            let goes_on = match settled {
-                true => concerned.await,
-                false => timeout(&*clock, RETRY_INTERVAL, concerned).await.unwrap_or(true),
+            let next = self.changes.next_merged();
+            let update = if settled {
+                next.await
+            } else {
+                let Some(update) = timeout(&*clock, RETRY_INTERVAL, next).await else { continue };
+                update
             };
-            if !goes_on {
-                return;
-            }
+            let Some(update) = update else { return };
+            unconfirmed.note(&update.changes);
         }
     }
 
     /// Fills Secrets that wait for a token of a service account; `false` if one must be retried.
-    async fn fill_secrets(&self, snapshot: &Snapshot) -> bool {
-        let secrets = snapshot.objects(&Secret::group_kind());
-        let awaited: Vec<_> = secrets.filter(|secret| AccountTokens::is_awaited(secret)).collect();
+    async fn fill_secrets(&self, awaited: Vec<Arc<Object>>) -> bool {
         let mut filled = true;
         for secret in awaited {
             if let Err(error) = self.accounts.fill(&secret, &self.published.authority).await {

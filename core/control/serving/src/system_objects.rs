@@ -1,6 +1,6 @@
 //! The objects that clients expect in every cluster: the namespaces `kube-system` and `kube-public`, the ConfigMap by
-//! which aggregated servers authenticate requests, an APIService for each local group and version, the Endpoints of
-//! the Service `kubernetes`, and the ServiceCIDR of that name.
+//! which aggregated servers authenticate requests, the Endpoints of the Service `kubernetes`, and the ServiceCIDR of
+//! that name.
 //!
 //! Every server keeps them, and all want the same. Except for `kube-public` they are written without admission: the pods
 //! of a webhook may need them to start.
@@ -8,13 +8,11 @@
 use crate::front_proxy::CLIENT_NAME;
 use crate::pod_api::published::{is_transient, object, servers};
 use futures::future::join_all;
-use quorate_kinds::{APIService, ConfigMap, Namespace, Service};
+use quorate_kinds::{ConfigMap, Namespace, Service};
 use quorate_network::DeclaredCidrs;
 use quorate_reconcile::{CacheChange, Changes, Snapshot};
-use quorate_resources::custom::definition_kind;
 use quorate_resources::{DeleteOptions, Error, Kind, Object, Objects};
 use quorate_seams::timeout;
-use quorate_server::Aggregator;
 use quorate_types::{GroupKind, ObjectKey, Revision};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,10 +20,8 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 const AUTHENTICATION: &str = "extension-apiserver-authentication";
-/// The label of local APIServices: `onstart` for built-in groups, `true` for those of CustomResourceDefinitions.
-const MANAGED: &str = "kube-aggregator.kubernetes.io/automanaged";
 /// Interval of retries after a failure.
-const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the other objects wait for a webhook to admit `kube-public`.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -74,14 +70,6 @@ impl SystemObjects {
         let public = timeout(clock, ADMISSION_TIMEOUT, public).await;
         let public = public.unwrap_or_else(|| Err(quorate_store::Error::Timeout.into()));
 
-        let services = local_services(objects, snapshot);
-        for old in snapshot.objects(&APIService::group_kind()) {
-            let is_defined = old.metadata.labels.get(MANAGED).is_some_and(|by| by == "true");
-            let is_local = old.pointer("/spec/service").is_none();
-            if is_defined && is_local && !services.contains_key(&old.metadata.name) {
-                remove(direct, &old).await?;
-            }
-        }
         let kind = GroupKind::new("networking.k8s.io", "ServiceCIDR");
         let range = service_cidr(snapshot).filter(|_| objects.registry().kind(&kind).is_some());
         let known = snapshot.object(&kind, &ObjectKey::cluster("kubernetes"));
@@ -94,7 +82,7 @@ impl SystemObjects {
             }
         }
         let wanted = [self.authentication(snapshot), endpoints(snapshot)];
-        let wanted = wanted.into_iter().chain(services.into_values()).chain(range);
+        let wanted = wanted.into_iter().chain(range);
         let written = wanted.map(|it| async move { ensure(direct, snapshot, object(it)?).await });
         let mut written = join_all(written).await.into_iter().chain([system, public]);
         written.try_fold(snapshot.revision(), |latest, one| Ok(latest.max(one?)))
@@ -130,7 +118,11 @@ impl SystemObjects {
 }
 
 /// Creates an object, or restores its `data` and `subsets`.
-async fn ensure(objects: &Objects, snapshot: &Snapshot, wanted: Object) -> Result<Revision, Error> {
+pub(crate) async fn ensure(
+    objects: &Objects,
+    snapshot: &Snapshot,
+    wanted: Object,
+) -> Result<Revision, Error> {
     let written = match snapshot.object(&wanted.group_kind(), &wanted.key()) {
         None => objects.create(wanted).await,
         Some(known) => {
@@ -153,7 +145,7 @@ async fn ensure(objects: &Objects, snapshot: &Snapshot, wanted: Object) -> Resul
 }
 
 /// Deletes an object, unless it has changed.
-async fn remove(objects: &Objects, old: &Object) -> Result<(), Error> {
+pub(crate) async fn remove(objects: &Objects, old: &Object) -> Result<(), Error> {
     let resource_version = old.metadata.resource_version;
     let options = DeleteOptions { resource_version, ..DeleteOptions::default() };
     match objects.delete(&old.group_kind(), &old.key(), options).await {
@@ -186,39 +178,6 @@ fn service_cidr(snapshot: &Snapshot) -> Option<Value> {
     }))
 }
 
-/// The APIServices of the built-in groups and of those that definitions add, by name.
-fn local_services(objects: &Objects, snapshot: &Snapshot) -> BTreeMap<String, Value> {
-    let service = |group: &str, version: &str, by: &str| {
-        let name = format!("{version}.{group}");
-        let (first, priority) = match (group, by) {
-            ("", _) => (18_000, 1),
-            (_, "onstart") => (17_000, 15),
-            _ => (1000, 100),
-        };
-        let mut service = json!({
-            "apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService",
-            "metadata": { "name": name, "labels": { (MANAGED): by } },
-            "spec": { "version": version, "groupPriorityMinimum": first, "versionPriority": priority },
-        });
-        if !group.is_empty() {
-            service["spec"]["group"] = json!(group);
-        }
-        (name, service)
-    };
-    let mut all = BTreeMap::new();
-    let mut defined = BTreeSet::new();
-    for info in snapshot.registry().kinds().filter(|info| info.is_defined()) {
-        // A kind stays in the registry for a while after its definition is deleted.
-        if snapshot.contains(&definition_kind(), &ObjectKey::cluster(info.qualified_plural())) {
-            defined.extend(info.served_versions().map(|version| (&info.group, version)));
-        }
-    }
-    all.extend(defined.into_iter().map(|(group, version)| service(group, version, "true")));
-    let built_in = Aggregator::local_versions(objects.registry());
-    all.extend(built_in.iter().map(|(group, version)| service(group, version, "onstart")));
-    all
-}
-
 /// The addresses in the servers' EndpointSlices, for older clients.
 fn endpoints(snapshot: &Snapshot) -> Value {
     let mut by_port: BTreeMap<u16, BTreeSet<String>> = BTreeMap::new();
@@ -244,7 +203,7 @@ fn endpoints(snapshot: &Snapshot) -> Value {
 fn concerns(change: &CacheChange) -> bool {
     let name = change.key.name.as_str();
     match (change.kind.kind.as_str(), change.key.namespace.as_deref()) {
-        ("APIService" | "CustomResourceDefinition" | "ServiceCIDR", None) => true,
+        ("ServiceCIDR", None) => true,
         ("ConfigMap", Some("kube-system")) => name == AUTHENTICATION,
         ("Endpoints" | "EndpointSlice" | "Service", Some("default")) => {
             name.starts_with("kubernetes")
@@ -273,10 +232,6 @@ mod tests {
         create(json!({ "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
             "metadata": { "name": "kubernetes-a", "namespace": "default", "labels": { "kubernetes.io/service-name": "kubernetes" } },
             "endpoints": [{ "addresses": ["10.0.0.1"] }], "ports": [{ "port": 6444 }] })).await;
-        let version = json!({ "name": "v2", "served": true, "storage": true, "schema": { "openAPIV3Schema": { "type": "object" } } });
-        let definition = create(json!({ "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-            "metadata": { "name": "sites.example.com" }, "spec": { "group": "example.com", "scope": "Cluster",
-                "names": { "plural": "sites", "kind": "Site" }, "versions": [version] } })).await;
         create(json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": "kubernetes", "namespace": "default" },
             "spec": { "clusterIP": "10.16.200.7", "ports": [{ "port": 443 }] } })).await;
         let cache = Cache::start(objects.clone()).await.unwrap();
@@ -307,24 +262,6 @@ mod tests {
         assert_eq!(field("Endpoints", "default", "kubernetes", "/subsets"), subsets);
         assert!(snapshot.contains(&Namespace::group_kind(), &ObjectKey::cluster("kube-public")));
         assert_eq!(service_cidr(&snapshot).unwrap()["spec"]["cidrs"], json!(["10.16.128.0/17"]));
-        let has = |snapshot: &Snapshot, name: &str| {
-            snapshot.contains(&APIService::group_kind(), &ObjectKey::cluster(name))
-        };
-        for name in
-            ["v1.", "v1.apps", "v1.autoscaling", "v1.authorization.k8s.io", "v2.example.com"]
-        {
-            assert!(has(&snapshot, name), "{name}");
-        }
-        assert!(
-            !has(&snapshot, "v1beta1.metrics.k8s.io"),
-            "the chart of metrics-server creates it"
-        );
         assert_eq!(write(None).await.revision(), snapshot.revision(), "another server agrees");
-
-        objects
-            .delete(&definition_kind(), &definition.key(), DeleteOptions::default())
-            .await
-            .unwrap();
-        assert!(!has(&write(None).await, "v2.example.com"));
     }
 }

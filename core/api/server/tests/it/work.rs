@@ -9,9 +9,10 @@ use http_body_util::{BodyExt, Full};
 use hyper::Response;
 use quorate_reconcile::Cache;
 use quorate_resources::Objects;
-use quorate_seams::Seams;
+use quorate_seams::{Seams, spawn};
 use quorate_server::access::{Action, Authorizer, Rbac, User, Verdict};
 use quorate_server::{Api, ResponseBody};
+use quorate_test_support::soon;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -143,6 +144,34 @@ async fn objects_that_are_not_selected_are_not_read() {
     }
 }
 
+/// A cache that starts with more than 512 objects keeps only their JSON.
+#[tokio::test]
+async fn a_table_of_objects_that_are_not_decoded_is_that_of_the_store() {
+    let objects = world::objects(Seams::system()).await;
+    for number in 0..260 {
+        create(&objects, pod(number, 100)).await;
+        let secret = json!({ "apiVersion": "v1", "kind": "Secret",
+            "metadata": { "name": format!("n{number}"), "namespace": "default" },
+            "stringData": { "a": "x".repeat(3000), "b": "" } });
+        create(&objects, secret).await;
+    }
+    let server = Server::over(objects.clone()).await;
+    let uncached = Server { api: Api::new(objects.clone()), objects, cache: server.cache.clone() };
+    for path in [PODS, "/api/v1/secrets"] {
+        let rows = async |server: &Server| {
+            let (_, mut table) = read(server.ask(path, TABLE).await).await;
+            for row in table["rows"].as_array_mut().unwrap() {
+                // The age may change between two requests.
+                row["cells"].as_array_mut().unwrap().remove(if path == PODS { 4 } else { 3 });
+            }
+            table["rows"].take()
+        };
+        let expected = rows(&uncached).await;
+        assert!(rows(&server).await == expected, "{path}");
+        assert!(rows(&server).await == expected, "{path}, from the outlines");
+    }
+}
+
 #[tokio::test]
 async fn only_the_first_watcher_encodes_an_event() {
     let server = Server::start().await;
@@ -255,6 +284,31 @@ async fn a_new_role_binding_costs_the_same_beside_many() {
     }
     assert_level(work[0], work[1], "a binding");
     assert!(work[1] < 300, "{work:?}: are the default roles read again?");
+}
+
+#[tokio::test]
+async fn a_new_api_service_costs_the_same_beside_many() {
+    let mut work = Vec::new();
+    for count in [10, 100] {
+        let server = Server::start().await;
+        let api = server.api.clone();
+        let _aggregator = spawn(async move { api.run_aggregator().await });
+        let mut last = 0;
+        for group in (0..count).map(|number| format!("g{number}.example.com")) {
+            let service = json!({ "apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService",
+                "metadata": { "name": format!("v1.{group}") },
+                "spec": { "group": group, "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1 } });
+            // The aggregator answers each with one write, that of its condition.
+            let register = async {
+                let created = create(&server.objects, service).await;
+                soon(server.cache.wait_for(created.metadata.resource_version.unwrap().next()))
+                    .await;
+            };
+            last = counted(register).await;
+        }
+        work.push(last);
+    }
+    assert_level(work[0], work[1], "an APIService");
 }
 
 #[tokio::test]

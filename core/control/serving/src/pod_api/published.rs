@@ -7,10 +7,13 @@ use quorate_kinds::{
 };
 use quorate_reconcile::{CacheChange, Snapshot};
 use quorate_resources::{Error, Kind, Object, Objects};
+use quorate_server::access::AccountTokens;
 use quorate_types::{GroupKind, ObjectKey, Revision, Selector};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 const NAMESPACE: &str = "default";
 const SERVICE: &str = "kubernetes";
@@ -25,6 +28,46 @@ const SERVICE_NAME: &str = "kubernetes.io/service-name";
 pub(super) struct Published {
     /// The certificates of their authorities, beginning with that of the port for pods.
     pub(super) authority: String,
+}
+
+/// What may have to be written. Each entry stays until a snapshot shows that its object is as it should be, so that a
+/// change costs a look at one object, however many there are.
+#[derive(Debug, Default)]
+pub(super) struct Unconfirmed {
+    /// The namespaces, for their ConfigMaps.
+    namespaces: BTreeSet<String>,
+    token_secrets: BTreeSet<ObjectKey>,
+}
+
+impl Unconfirmed {
+    /// All namespaces, and all Secrets of tokens.
+    pub(super) fn all(snapshot: &Snapshot) -> Self {
+        let namespaces =
+            snapshot.keys(&Namespace::group_kind()).map(|it| it.name.clone()).collect();
+        let secrets = snapshot.keys_by_field_in(&Secret::group_kind(), None, "type", TOKEN_SECRET);
+        let token_secrets = secrets.into_iter().flatten().map(|it| ObjectKey::clone(it)).collect();
+        Self { namespaces, token_secrets }
+    }
+
+    pub(super) fn note(&mut self, changes: &[CacheChange]) {
+        for change in changes {
+            let CacheChange { kind, key, .. } = change;
+            if *kind == Namespace::group_kind() {
+                self.namespaces.insert(key.name.clone());
+            } else if *kind == ConfigMap::group_kind() && key.name == ROOT_CA_CONFIG_MAP {
+                self.namespaces.extend(key.namespace.clone());
+            } else if change.new.as_deref().is_some_and(is_token_secret) {
+                self.token_secrets.insert(key.clone());
+            }
+        }
+    }
+
+    /// The Secrets that wait for their tokens.
+    pub(super) fn awaited_secrets(&self, snapshot: &Snapshot) -> Vec<Arc<Object>> {
+        let kind = Secret::group_kind();
+        let secrets = self.token_secrets.iter().filter_map(|key| snapshot.object(&kind, key));
+        secrets.filter(|secret| AccountTokens::is_awaited(secret)).collect()
+    }
 }
 
 /// The address of the Service, which is created if there is none.
@@ -90,8 +133,17 @@ pub(crate) fn servers(snapshot: &Snapshot) -> Vec<(ObjectKey, Vec<SocketAddr>)> 
 }
 
 impl Published {
-    /// Creates or updates the objects that are missing or different. Returns the revision at which all of them are in
-    /// place.
+    /// Like [`Published::write`], with a look at all objects.
+    pub(super) async fn write_all(
+        &self,
+        objects: &Objects,
+        snapshot: &Snapshot,
+    ) -> Result<Revision, Error> {
+        self.write(objects, snapshot, &mut Unconfirmed::all(snapshot)).await
+    }
+
+    /// Creates or updates the unconfirmed objects that are missing or different. Returns the revision at which all of
+    /// them are in place.
     ///
     /// # Errors
     /// The last error; the other objects are written nevertheless.
@@ -99,12 +151,13 @@ impl Published {
         &self,
         objects: &Objects,
         snapshot: &Snapshot,
+        unconfirmed: &mut Unconfirmed,
     ) -> Result<Revision, Error> {
         if snapshot.object(&Service::group_kind(), &service_key()).is_none() {
             service_address(objects).await?;
         }
         let mut written = Ok(snapshot.revision());
-        for wanted in self.outdated(snapshot)? {
+        for wanted in self.outdated(snapshot, unconfirmed) {
             let outcome = match wanted.metadata.resource_version {
                 Some(_) => objects.update(wanted).await,
                 None => objects.create(wanted).await,
@@ -122,20 +175,38 @@ impl Published {
         written
     }
 
-    /// The objects that have to be written, with their new contents.
-    fn outdated(&self, snapshot: &Snapshot) -> Result<Vec<Object>, Error> {
+    /// The objects that have to be written, with their new contents. The others are confirmed.
+    fn outdated(&self, snapshot: &Snapshot, unconfirmed: &mut Unconfirmed) -> Vec<Object> {
         let mut outdated = Vec::new();
-        let spaces = snapshot.objects(&Namespace::group_kind());
-        for space in spaces.filter(|space| !space.metadata.is_deleting()) {
-            let key = ObjectKey::namespaced(space.metadata.name.as_str(), ROOT_CA_CONFIG_MAP);
-            match snapshot.object(&ConfigMap::group_kind(), &key) {
-                Some(known) => outdated.extend(self.updated_roots(&known)),
-                None => outdated.push(self.roots(&space.metadata.name)?),
-            }
+        unconfirmed.namespaces.retain(|namespace| {
+            let Some(roots) = self.outdated_roots(snapshot, namespace) else { return false };
+            outdated.push(roots);
+            true
+        });
+        unconfirmed.token_secrets.retain(|key| {
+            let Some(known) = snapshot.object(&Secret::group_kind(), key) else { return false };
+            let Some(secret) = self.updated_secret(&known) else {
+                return AccountTokens::is_awaited(&known);
+            };
+            outdated.push(secret);
+            true
+        });
+        outdated
+    }
+
+    /// The ConfigMap of a namespace, if it has to be written.
+    fn outdated_roots(&self, snapshot: &Snapshot, namespace: &str) -> Option<Object> {
+        let space = snapshot.object(&Namespace::group_kind(), &ObjectKey::cluster(namespace))?;
+        if space.metadata.is_deleting() {
+            return None;
         }
-        let secrets = snapshot.scan(&Secret::group_kind());
-        outdated.extend(secrets.filter_map(|secret| self.updated_secret(&secret)));
-        Ok(outdated)
+        let key = ObjectKey::namespaced(namespace, ROOT_CA_CONFIG_MAP);
+        if let Some(known) = snapshot.object(&ConfigMap::group_kind(), &key) {
+            return self.updated_roots(&known);
+        }
+        let mut roots = Object::new::<ConfigMap>(key);
+        roots.body.insert("data".to_owned(), json!({ "ca.crt": self.authority }));
+        Some(roots)
     }
 
     fn updated_roots(&self, known: &Object) -> Option<Object> {
@@ -155,14 +226,6 @@ impl Published {
         let mut secret = known.clone();
         secret.body.get_mut("data")?["ca.crt"] = json!(ByteString(bundle.into_bytes()));
         Some(secret)
-    }
-
-    fn roots(&self, namespace: &str) -> Result<Object, Error> {
-        object(json!({
-            "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": { "name": ROOT_CA_CONFIG_MAP, "namespace": namespace },
-            "data": { "ca.crt": self.authority },
-        }))
     }
 }
 
@@ -240,13 +303,13 @@ mod tests {
         objects.create(slice(server).unwrap()).await.unwrap();
         let cache = Cache::start(objects.clone()).await.unwrap();
         let published = Published { authority: pem("a") };
-        let written = published.write(&objects, &cache.snapshot()).await.unwrap();
+        let written = published.write_all(&objects, &cache.snapshot()).await.unwrap();
         let snapshot = cache.wait_for(written).await;
         let roots = ObjectKey::namespaced("shop", ROOT_CA_CONFIG_MAP);
         let found = snapshot.get::<ConfigMap>(&roots).unwrap();
         assert_eq!(found.data.as_ref().unwrap()["ca.crt"], pem("a"));
         assert!(snapshot.get::<Service>(&ObjectKey::namespaced(NAMESPACE, SERVICE)).is_some());
-        assert_eq!(published.write(&objects, &snapshot).await.unwrap(), snapshot.revision());
+        assert_eq!(published.write_all(&objects, &snapshot).await.unwrap(), snapshot.revision());
 
         let slice = ObjectKey::namespaced(NAMESPACE, "kubernetes-127-0-0-1-6444");
         assert_eq!(servers(&snapshot), [(slice, vec![server])]);
@@ -263,7 +326,7 @@ mod tests {
         objects.delete(&ConfigMap::group_kind(), &roots, Default::default()).await.unwrap();
         let renewed = Published { authority: pem("ab") };
         let gone = cache.wait_for(objects.store().status().revision).await;
-        let written = renewed.write(&objects, &gone).await.unwrap();
+        let written = renewed.write_all(&objects, &gone).await.unwrap();
         let snapshot = cache.wait_for(written).await;
         for namespace in [NAMESPACE, "shop"] {
             let found = snapshot
@@ -274,7 +337,50 @@ mod tests {
         let data = snapshot.get::<Secret>(&secret.key()).unwrap().data.clone().unwrap();
         assert_eq!(data["ca.crt"].0, pem("ab").into_bytes());
         assert_eq!(data["token"].0, b"t");
-        let kept = published.write(&objects, &snapshot).await.unwrap();
+        let kept = published.write_all(&objects, &snapshot).await.unwrap();
         assert_eq!(kept, snapshot.revision(), "a server that started earlier does not undo that");
+    }
+
+    #[tokio::test]
+    async fn a_new_namespace_costs_one_look_beside_many_namespaces_and_secrets() {
+        for count in [3, 30] {
+            let seams = Seams::system();
+            let store = MemoryStore::new(seams.clock.clone());
+            let objects = Objects::new(store, quorate_kinds::registry().into(), seams);
+            let add_namespace = async |name: &str| {
+                objects.create(Object::new::<Namespace>(ObjectKey::cluster(name))).await.unwrap();
+                objects
+                    .create(Object::new::<Secret>(ObjectKey::namespaced(name, "a")))
+                    .await
+                    .unwrap();
+            };
+            add_namespace(NAMESPACE).await;
+            for at in 0..count {
+                add_namespace(&format!("team-{at}")).await;
+            }
+            let cache = Cache::start(objects.clone()).await.unwrap();
+            let published = Published { authority: pem("a") };
+            let mut seen = cache.snapshot();
+            let mut unconfirmed = Unconfirmed::all(&seen);
+            // Notes the latest changes, writes once, and returns at how many objects it has looked.
+            let mut write = async || {
+                let now = cache.wait_for(objects.store().status().revision).await;
+                unconfirmed.note(&seen.changes_to(&now));
+                seen = now;
+                let looked_at = unconfirmed.namespaces.len() + unconfirmed.token_secrets.len();
+                published.write(&objects, &seen, &mut unconfirmed).await.unwrap();
+                looked_at
+            };
+            assert_eq!([write().await, write().await, write().await], [count + 1, count + 1, 0]);
+            add_namespace("shop").await;
+            assert_eq!(write().await, 1);
+
+            // No snapshot has had this ConfigMap.
+            let kind = ConfigMap::group_kind();
+            let roots = ObjectKey::namespaced("shop", ROOT_CA_CONFIG_MAP);
+            objects.delete(&kind, &roots, Default::default()).await.unwrap();
+            assert_eq!(write().await, 1);
+            objects.get(&kind, &roots).await.unwrap();
+        }
     }
 }

@@ -8,7 +8,7 @@ use futures::StreamExt;
 use quorate_kinds::{APIService, Namespace};
 use quorate_resources::{Error, Kind, Object, Objects, Revision, Selector, decode_stored};
 use quorate_seams::{Task, spawn};
-use quorate_store::{EventKind, WatchRequest};
+use quorate_store::{Event, EventKind, WatchRequest};
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,14 +26,22 @@ struct Registration<'a> {
     built_in: BTreeSet<String>,
     /// By the name of the APIService, each with the task that looks after it.
     servers: BTreeMap<String, (Arc<Backend>, Task<()>)>,
+    /// The other APIServices by name, as long as their condition may have to be written.
+    unreported: BTreeMap<String, (Object, Availability)>,
 }
 
 impl Aggregator {
     pub(crate) async fn run(&self, objects: &Objects, reach: &PodReach) {
         let local = Self::local_versions(objects.registry());
         let built_in = local.into_iter().map(|(group, _)| group).collect();
-        let mut own =
-            Registration { aggregator: self, objects, reach, built_in, servers: BTreeMap::new() };
+        let mut own = Registration {
+            aggregator: self,
+            objects,
+            reach,
+            built_in,
+            servers: BTreeMap::new(),
+            unreported: BTreeMap::new(),
+        };
         loop {
             match own.follow().await {
                 // The store reports its own outages.
@@ -57,7 +65,8 @@ impl Drop for Registration<'_> {
 impl Registration<'_> {
     /// Returns when a watch ends.
     async fn follow(&mut self) -> Result<(), Error> {
-        let (objects, mut read) = (self.objects, self.read().await?);
+        let objects = self.objects;
+        let read = self.read().await?;
         let since = |range| WatchRequest::new(range).from(read.next());
         let services = since(objects.key_range(&APIService::group_kind(), None)?);
         let namespaces = since(objects.key_range(&Namespace::group_kind(), None)?);
@@ -67,8 +76,8 @@ impl Registration<'_> {
             tokio::select! {
                 batch = services.next() => {
                     let Some(batch) = batch.transpose()? else { return Ok(()) };
-                    if batch.revision > read && !batch.events.is_empty() {
-                        read = self.read().await?;
+                    if !batch.events.is_empty() {
+                        self.apply(&batch.events).await?;
                     }
                 }
                 batch = namespaces.next() => {
@@ -88,40 +97,67 @@ impl Registration<'_> {
     async fn read(&mut self) -> Result<Revision, Error> {
         let (kind, everything) = (APIService::group_kind(), Selector::everything());
         let all = self.objects.list(&kind, None, &everything).await?;
-        let (mut before, mut local) = (std::mem::take(&mut self.servers), Vec::new());
+        let names: BTreeSet<&String> = all.items.iter().map(|it| &it.metadata.name).collect();
+        self.servers.retain(|name, _| names.contains(name));
+        self.unreported.clear();
         for service in all.items {
-            if let Some(condition) = self.if_local(&service) {
-                local.push((service, condition));
-                continue;
-            }
-            let spec = service.body.get("spec").cloned().unwrap_or_default();
-            let server = match before.remove(&service.metadata.name) {
-                Some(same) if same.0.spec == spec => same,
-                earlier => {
-                    let (certificate, earlier) =
-                        (&self.aggregator.0.certificate, earlier.map(|it| it.0));
-                    start(Backend::new(
-                        spec,
-                        self.objects,
-                        self.reach,
-                        certificate,
-                        earlier.as_deref(),
-                    ))
-                }
-            };
-            self.servers.insert(service.metadata.name, server);
+            self.put(service);
         }
+        self.publish().await;
+        Ok(all.revision)
+    }
+
+    /// Reads only the APIServices that have changed: a cluster has one for each group and version of its definitions.
+    async fn apply(&mut self, events: &[Event]) -> Result<(), Error> {
+        for event in events {
+            if event.kind == EventKind::Put {
+                self.put(decode_stored(&event.kv)?);
+            } else if let Some((_, key)) = self.objects.registry().parse_storage_key(&event.kv.key)
+            {
+                self.servers.remove(&key.name);
+                self.unreported.remove(&key.name);
+            }
+        }
+        self.publish().await;
+        Ok(())
+    }
+
+    fn put(&mut self, service: Object) {
+        let name = service.metadata.name.clone();
+        let before = self.servers.remove(&name);
+        if let Some(condition) = self.if_local(&service) {
+            self.unreported.insert(name, (service, condition));
+            return;
+        }
+        self.unreported.remove(&name);
+        let spec = service.body.get("spec").cloned().unwrap_or_default();
+        let server = match before {
+            Some(same) if same.0.spec == spec => same,
+            earlier => {
+                let certificate = &self.aggregator.0.certificate;
+                let earlier = earlier.map(|(backend, _)| backend);
+                start(Backend::new(spec, self.objects, self.reach, certificate, earlier.as_deref()))
+            }
+        };
+        self.servers.insert(name, server);
+    }
+
+    /// Gives requests the present servers, and writes the conditions of the other APIServices. A write that fails is tried
+    /// again after the next change.
+    async fn publish(&mut self) {
         let mut backends: Vec<_> = self.servers.values().map(|it| Arc::clone(&it.0)).collect();
         backends.sort_by_key(|it| {
             Reverse((it.spec["groupPriorityMinimum"].as_i64(), it.spec["versionPriority"].as_i64()))
         });
         *self.aggregator.0.backends.write() = backends;
-        for (service, condition) in local {
-            if let Err(error) = condition.write(self.objects, service).await {
-                tracing::debug!(%error, "cannot write the status of an APIService");
+        for (name, (service, condition)) in std::mem::take(&mut self.unreported) {
+            let Err(error) = condition.write(self.objects, service.clone()).await else { continue };
+            tracing::debug!(%error, name, "cannot write the status of an APIService");
+            // If the APIService has changed meanwhile, the watch brings that change.
+            if !error.is_conflict() && !error.is_not_found() {
+                self.unreported.insert(name, (service, condition));
             }
         }
-        Ok(all.revision)
     }
 
     /// The condition of an APIService whose requests are not passed on.
