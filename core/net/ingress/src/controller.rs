@@ -16,10 +16,11 @@ use quorate_network::{
 };
 use quorate_pod_network::PodNetwork;
 use quorate_reconcile::{Cache, CacheChange, Changes, EventRecorder, Snapshot};
-use quorate_resources::Objects;
+use quorate_resources::{Object, Objects};
 use quorate_seams::sync::RwLock;
 use quorate_seams::{Seams, Task, TaskSet, spawn};
 use quorate_types::ObjectKey;
+use serde_json::Value;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -248,7 +249,7 @@ impl Follower {
             self.listen(&BTreeSet::new(), false);
         } else if self.is_gate_stale
             || is_secure != self.is_secure
-            || changes.iter().any(concerns_gate)
+            || changes.iter().any(|change| concerns_gate(&self.gate, change))
         {
             let policies = Arc::clone(&self.policies.borrow());
             let gate = ProxyGate::read(snapshot, &is_local).isolating(&policies);
@@ -398,15 +399,26 @@ impl Follower {
     }
 }
 
-fn concerns_gate(change: &CacheChange) -> bool {
+fn concerns_gate(gate: &ProxyGate, change: &CacheChange) -> bool {
     match change.kind.kind.as_str() {
-        "Node" => true,
+        // Reading the gate takes a look at all nodes, and each of them updates its status from time to time.
+        "Node" => {
+            gate.is_here(&change.key.name)
+                || change.new.as_deref().is_some_and(has_local_address)
+                || ProxyGate::concerns(change)
+        }
         // The cluster's ranges follow from the address of the API's Service.
         "Service" => change.key.name == "kubernetes",
         // They only reserve ports, which matters to the proxy of Services.
         "Ingress" => false,
         _ => ProxyGate::concerns(change),
     }
+}
+
+fn has_local_address(node: &Object) -> bool {
+    let addresses =
+        node.pointer("/status/addresses").and_then(Value::as_array).into_iter().flatten();
+    addresses.filter_map(|it| it["address"].as_str()?.parse().ok()).any(is_local)
 }
 
 /// Listens on an address until the task is dropped.
@@ -426,4 +438,39 @@ async fn serve(
     let listener = bind_when_free(bind, &clock, RETRY, failed).await;
     listening.send_modify(|all| drop(all.insert(address, Ok(()))));
     server.accept(listener, address, tls).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::Revision;
+    use serde_json::json;
+
+    #[test]
+    fn the_status_of_a_node_elsewhere_does_not_concern_the_gate() {
+        let node = |address: &str| {
+            let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "a" },
+                "status": { "addresses": [{ "type": "InternalIP", "address": address }] } });
+            Object::from_value(node).unwrap()
+        };
+        let here = "127.0.0.1";
+        let elsewhere = "192.0.2.1";
+        for (old, new, expected) in [
+            (elsewhere, elsewhere, false),
+            (elsewhere, here, true),
+            (here, here, true),
+            (here, elsewhere, true),
+        ] {
+            let before = Cache::builder().synced(Arc::default(), [node(old)]).0.snapshot();
+            let change = CacheChange {
+                kind: node(new).group_kind(),
+                key: node(new).key(),
+                old: Some(Arc::new(node(old))),
+                new: Some(Arc::new(node(new))),
+                revision: Revision::NONE,
+            };
+            let gate = ProxyGate::read(&before, &is_local);
+            assert_eq!(concerns_gate(&gate, &change), expected, "from {old} to {new}");
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 use quorate_kinds::{ClusterRole, PolicyRule, label_selector};
 use quorate_reconcile::Error;
+use std::collections::BTreeSet;
 
 /// The rules that the role should have; `None` if it has no aggregation rule.
 pub(super) fn rules<'r>(
@@ -18,9 +19,11 @@ pub(super) fn rules<'r>(
         let fits = selectors.iter().any(|selector| selector.matches_map(&labels));
         fits && other.metadata.name != role.metadata.name
     });
-    let mut rules: Vec<PolicyRule> = Vec::new();
+    let mut seen = BTreeSet::new();
+    let mut rules = Vec::new();
     for rule in chosen.flat_map(|other| other.rules.iter().flatten()) {
-        if !rules.contains(rule) {
+        let PolicyRule { api_groups, non_resource_urls, resource_names, resources, verbs } = rule;
+        if seen.insert((api_groups, non_resource_urls, resource_names, resources, verbs)) {
             rules.push(rule.clone());
         }
     }

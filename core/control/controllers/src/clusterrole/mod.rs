@@ -8,12 +8,12 @@ mod desired;
 
 use quorate_kinds::{ClusterRole, label_selector};
 use quorate_macros::async_impl;
-use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Watch};
+use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
 use quorate_resources::{Kind, Typed};
 use quorate_seams::sync::Mutex;
 use quorate_types::{ObjectKey, Selector};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The controller.
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ impl Reconciler for ClusterRoles {
 
     async fn reconcile(&self, cx: &Context, key: &ObjectKey) -> Result<Next, Error> {
         let Some(role) = cx.snapshot().get::<ClusterRole>(key) else { return Ok(Next::Done) };
-        let others: Vec<Typed<ClusterRole>> = cx.snapshot().list().collect();
+        let others = candidates(cx.snapshot(), &role);
         let others = others.iter().map(|role| &**role);
         let Some(rules) = desired::rules(&role, others)? else { return Ok(Next::Done) };
         let mut new = (*role.object).clone();
@@ -44,6 +44,25 @@ impl Reconciler for ClusterRoles {
     }
 }
 
+/// The valid selectors by which a role aggregates others.
+fn selectors(role: &ClusterRole) -> impl Iterator<Item = Selector> {
+    let all = role.aggregation_rule.iter().flat_map(|rule| &rule.cluster_role_selectors).flatten();
+    all.filter_map(|selector| label_selector(selector).ok())
+}
+
+/// The roles that a role may aggregate, sorted by name. They are all roles only if a selector requires no value of a label.
+fn candidates(snapshot: &Snapshot, role: &ClusterRole) -> Vec<Typed<ClusterRole>> {
+    let mut keys = BTreeSet::new();
+    for selector in selectors(role) {
+        let Some(found) = snapshot.keys_by_label(&ClusterRole::group_kind(), None, &selector)
+        else {
+            return snapshot.list().collect();
+        };
+        keys.extend(found);
+    }
+    keys.into_iter().filter_map(|key| snapshot.get(key)).collect()
+}
+
 /// The selectors of the few roles that aggregate others.
 type Aggregating = BTreeMap<ObjectKey, Vec<Selector>>;
 
@@ -51,10 +70,8 @@ type Aggregating = BTreeMap<ObjectKey, Vec<Selector>>;
 fn concerned(aggregating: &mut Aggregating, change: &CacheChange) -> Vec<ObjectKey> {
     let role = change.new.as_ref().and_then(|role| role.decode::<ClusterRole>().ok());
     aggregating.remove(&change.key);
-    if let Some(rule) = role.and_then(|role| role.aggregation_rule) {
-        let selectors = rule.cluster_role_selectors.iter().flatten();
-        let selectors = selectors.filter_map(|it| label_selector(it).ok()).collect();
-        aggregating.insert(change.key.clone(), selectors);
+    if let Some(role) = role.filter(|role| role.aggregation_rule.is_some()) {
+        aggregating.insert(change.key.clone(), selectors(&role).collect());
     }
     let selects =
         |selector: &Selector| change.versions().any(|it| selector.matches_map(&it.metadata.labels));

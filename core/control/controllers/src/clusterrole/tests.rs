@@ -1,7 +1,7 @@
 use super::*;
 use crate::objects::field::items;
 use crate::testing::{World, find, object};
-use quorate_reconcile::Snapshot;
+use quorate_reconcile::Cache;
 use quorate_resources::Object;
 use serde_json::Value;
 use std::sync::Arc;
@@ -40,4 +40,15 @@ async fn an_aggregated_cluster_role_gains_and_loses_rules_transitively() {
     assert_eq!(resources(&world.settled().await, "others"), ["nodes"]);
     world.delete(ROLE, None, "pods").await;
     world.wait("one is less", |s| resources(s, "admin") == ["roles"]).await;
+}
+
+#[test]
+fn only_the_roles_with_a_selected_label_are_read() {
+    let others = (0..20).map(|at| role(&format!("other-{at}"), "none", None, "nodes"));
+    let roles = others.chain([role("pods", "edit", None, "pods")]);
+    let snapshot = Cache::builder().synced(Arc::default(), roles).0.snapshot();
+    let mut edit = role("edit", "none", Some("edit"), "stale");
+    assert_eq!(candidates(&snapshot, &edit.decode().unwrap()).len(), 1);
+    edit.body["aggregationRule"]["clusterRoleSelectors"] = json!([{}]);
+    assert_eq!(candidates(&snapshot, &edit.decode().unwrap()).len(), 21, "it selects all");
 }

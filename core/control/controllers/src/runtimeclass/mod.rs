@@ -19,7 +19,9 @@ use quorate_kinds::runtime_class::{self, DOCKER, IS_DEFAULT, ImageSource, OCI, P
 use quorate_kinds::{Node, Pod, RuntimeClass};
 use quorate_macros::async_impl;
 use quorate_reconcile::{CacheChange, Context, Error, Next, Reconciler, Snapshot, Watch};
+use quorate_resources::derived::Multimap;
 use quorate_resources::{Change, Error as ObjectError, Kind, Object, Objects, PageRequest};
+use quorate_seams::sync::Mutex;
 use quorate_types::ObjectKey;
 use serde_json::json;
 use std::sync::Arc;
@@ -44,10 +46,10 @@ impl Reconciler for DefaultRuntimeClass {
 
     fn watches(&self) -> Vec<Watch> {
         let keys = |name, wanted: bool| Vec::from_iter(wanted.then(|| ObjectKey::cluster(name)));
+        let nodes = Mutex::new(NodesByMeans::default());
         vec![
             Watch::map(Node::group_kind(), move |_, change| {
-                let [old, new] = [&change.old, &change.new].map(|it| it.as_deref().map(means));
-                keys(NODES, old != new || change.new.is_none())
+                keys(NODES, is_first_or_last(&mut nodes.lock(), change))
             }),
             Watch::map(RuntimeClass::group_kind(), |_, _| {
                 [NODES, PODS].map(ObjectKey::cluster).into()
@@ -112,6 +114,24 @@ async fn expect_class(objects: &Objects, name: &str) -> Result<(), ObjectError> 
 /// The source of a node, and whether it has the executor `oci`.
 fn means(node: &Object) -> (Option<ImageSource>, bool) {
     (ImageSource::of(node), node.metadata.labels.contains_key(HAS_OCI))
+}
+
+/// The nodes by their [`means`], with the source as its label.
+type NodesByMeans = Multimap<(Option<&'static str>, bool), ObjectKey>;
+
+/// Records a change. Returns whether the node is the first with its new means, or was the last with its old ones. Only
+/// that can change the default, so the other nodes of a large cluster do not each cause a look at all.
+fn is_first_or_last(nodes: &mut NodesByMeans, change: &CacheChange) -> bool {
+    let [old, new] = [&change.old, &change.new].map(|node| {
+        let (source, has_oci) = means(node.as_deref()?);
+        Some((source.map(ImageSource::as_str), has_oci))
+    });
+    if old == new {
+        return false;
+    }
+    let was_last = old.is_some_and(|old| nodes.remove(&old, &change.key));
+    let is_first = new.is_some_and(|new| nodes.insert(new, change.key.clone()));
+    was_last || is_first
 }
 
 /// The class that plain image names stand for on nodes with these sources, if that is certain.

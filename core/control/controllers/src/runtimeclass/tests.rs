@@ -39,6 +39,30 @@ fn plain_names_are_containers_only_if_no_node_could_mean_something_else() {
     }
 }
 
+#[test]
+fn only_the_first_and_the_last_node_with_a_source_cause_a_look_at_all() {
+    let mut nodes = NodesByMeans::default();
+    for (name, old, new, expected) in [
+        ("a", None, Some("engine"), true),
+        ("b", None, Some("engine"), false),
+        ("b", Some("engine"), Some("engine"), false),
+        ("b", Some("engine"), Some("none"), true),
+        ("c", None, Some("none"), false),
+        ("b", Some("none"), None, false),
+        ("c", Some("none"), None, true),
+    ] {
+        let with = |source: &str| Arc::new(node(name, &json!({ IMAGE_SOURCE: source })));
+        let change = CacheChange {
+            kind: Node::group_kind(),
+            key: ObjectKey::cluster(name),
+            old: old.map(with),
+            new: new.map(with),
+            revision: quorate_types::Revision::NONE,
+        };
+        assert_eq!(is_first_or_last(&mut nodes, &change), expected, "{name}: {old:?} to {new:?}");
+    }
+}
+
 #[tokio::test]
 async fn oci_is_the_default_until_there_is_an_engine_or_a_folder() {
     for (source, name, expected) in [("engine", DOCKER, Some(DOCKER)), ("directory", PROCESS, None)]
