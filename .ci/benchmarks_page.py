@@ -25,10 +25,21 @@ PAGE = ROOT / "docs/reference/benchmarks.md"
 SECTION = re.compile(
     r"```sh\n(?P<commands>(?:make .*\n)+)```\n\n(?:\|.*\n){2}(?P<rows>(?:\|.*\n)+)"
 )
+# A figure that is negative, or whose range begins below zero.
+NEGATIVE = re.compile(r"(^|\()-\d")
 
 
 def cells(row: str) -> tuple[str, ...]:
     return tuple(cell.strip() for cell in row.split("|")[1:-1])
+
+
+def above_noise(figure: str) -> str:
+    """The figure, unless it is an added cost that some round has measured as less than nothing.
+
+    >>> [above_noise(it) for it in ("2 ms (1 to 3)", "3 % (-14 to 27)", "-0.7 us", "1.0-2")]
+    ['2 ms (1 to 3)', 'below the noise', 'below the noise', '1.0-2']
+    """
+    return "below the noise" if NEGATIVE.search(figure) else figure
 
 
 def filled(page: str, output: str) -> str:
@@ -53,7 +64,9 @@ def filled(page: str, output: str) -> str:
         found = [figure for figure in printed if figure[:1] == old[:1]]
         if len(found) != 1:
             raise SystemExit(f"{len(found)} figures have the name {old[0]!r}")
-        return f"| {' | '.join(found[0] + ('',) * (len(old) - len(found[0])))} |\n"
+        name, *figures = found[0]
+        padding = [""] * (len(old) - len(found[0]))
+        return f"| {' | '.join([name, *map(above_noise, figures), *padding])} |\n"
 
     def new_section(section: re.Match[str]) -> str:
         rows = section["rows"]
