@@ -56,12 +56,12 @@ edition = "2024"
 [workspace]
 
 [dependencies]
-quorate = { version = "0.3", features = ["dashboard", "docker", "oci", "server", "simulated", "wasm", "worker"] }
-quorate-client = "0.3"
-quorate-conformance = "0.3"
-quorate-etcd = "0.3"
-quorate-runtime = "0.3"
-quorate-testing = "0.3"
+quorate = { version = "0.4", features = ["dashboard", "docker", "oci", "server", "simulated", "wasm", "worker"] }
+quorate-client = "0.4"
+quorate-conformance = "0.4"
+quorate-etcd = "0.4"
+quorate-runtime = "0.4"
+quorate-testing = "0.4"
 "#;
 
 /// The files that the sources in a directory include by name. Tests are left out, because users do not compile them.
