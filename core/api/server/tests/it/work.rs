@@ -294,11 +294,12 @@ async fn a_new_api_service_costs_the_same_beside_many() {
         let api = server.api.clone();
         let _aggregator = spawn(async move { api.run_aggregator().await });
         let mut last = 0;
-        for group in (0..count).map(|number| format!("g{number}.example.com")) {
+        for version in (0..count).map(|number| format!("v1alpha{number}")) {
             let service = json!({ "apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService",
-                "metadata": { "name": format!("v1.{group}") },
-                "spec": { "group": group, "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1 } });
-            // The aggregator answers each with one write, that of its condition.
+                "metadata": { "name": format!("{version}.apps") },
+                "spec": { "group": "apps", "version": version, "groupPriorityMinimum": 1, "versionPriority": 1,
+                    "service": { "namespace": "default", "name": "other" } } });
+            // The aggregator answers each with one write: the condition that a built-in group is not passed on.
             let register = async {
                 let created = create(&server.objects, service).await;
                 soon(server.cache.wait_for(created.metadata.resource_version.unwrap().next()))
