@@ -14,6 +14,7 @@ use quorate_reconcile::{Cache, Snapshot};
 use quorate_resources::{Error, KindInfo, ObjectKey, Objects, PageRequest, Revision};
 use quorate_seams::timeout;
 use quorate_store::RangeRequest;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -120,7 +121,9 @@ fn candidates(
 ) -> Option<Vec<Arc<ObjectKey>>> {
     let kind = info.group_kind();
     let mut indexes: Vec<Keys<'_>> = Vec::new();
-    for (field, value) in selection.equalities() {
+    // One for each field, however often a selector repeats it.
+    let equalities: BTreeMap<&str, &str> = selection.equalities().collect();
+    for (field, value) in equalities {
         if let Some(keys) = snapshot.keys_by_field_in(&kind, namespace, field, value) {
             indexes.push(Box::new(keys));
         }
