@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 /// In the store, the second comes before the first.
 const NAMESPACES: [&str; 2] = ["a", "a-b"];
-const LISTS: [&str; 13] = [
+const LISTS: [&str; 15] = [
     "pods?labelSelector=app%3D0",
     "pods?labelSelector=app+in+(0,1,1)",
     "pods?fieldSelector=spec.nodeName%3Dn1",
@@ -28,6 +28,8 @@ const LISTS: [&str; 13] = [
     "pods?fieldSelector=status.phase%3DRunning",
     "namespaces/a/pods?fieldSelector=status.phase%3DPending",
     "pods?fieldSelector=status.phase%3DPending,spec.nodeName%3Dn1&labelSelector=tier%3D0",
+    "pods?fieldSelector=status.phase%3DFailed,status.phase%3DFailed",
+    "pods?fieldSelector=status.phase%3DFailed,status.phase%3DRunning",
 ];
 
 /// A store, an API with indexes and one without.
@@ -230,6 +232,8 @@ fn is_selected(path: &str, pod: &Value) -> bool {
         phase == "Running",
         namespace == "a" && phase == "Pending",
         phase == "Pending" && node == "n1" && tier == "0",
+        phase == "Failed",
+        false,
     ][LISTS.iter().position(|it| *it == path).unwrap()]
 }
 
