@@ -8,7 +8,7 @@ KEEP ?= 0
 BUILD = $(if $(BIN),@:,$(CARGO) build)
 BUILT = $(or $(BIN),$(CARGO_TARGET_DIR)/release)
 
-.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-page bench-peers bench-runtime bench-scale bench-showcase bench-store sim sim-cluster sim-runtime mutants mutants-cluster mutants-runtime differential torture faults many-nodes conformance api-differential wasi-testsuite upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-hiqlite bench-page bench-peers bench-runtime bench-scale bench-showcase bench-store sim sim-cluster sim-runtime mutants mutants-cluster mutants-runtime differential torture faults many-nodes conformance api-differential wasi-testsuite upgrade fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -51,6 +51,7 @@ help:
 	@echo "make bench-showcase the movie recommender under 2,000 requests a second"
 	@echo "make bench-scale  thousands of simulated nodes: SCALE='sustained idle' for some of it"
 	@echo "make bench-runtime tables and placement: RUNTIME='planning' for some of it"
+	@echo "make bench-hiqlite inserts into a table, compared with hiqlite"
 	@echo "make bench-store  the store in process: STORE='put range' for some of it"
 
 prepare:
@@ -247,6 +248,12 @@ e2e: prepare
 bench-runtime: prepare
 	$(BUILD) --release --package quorate-benches --no-default-features
 	@$(BUILT)/quorate-bench runtime $(RUNTIME)
+
+# hiqlite's side is a workspace of its own, so its dependencies stay out of ours.
+bench-hiqlite: prepare
+	$(BUILD) --release --package quorate-benches --no-default-features
+	cargo build --locked --release --manifest-path benches/hiqlite/Cargo.toml --target-dir $(CARGO_TARGET_DIR)/hiqlite
+	@$(BUILT)/quorate-bench runtime inserts --hiqlite $(CARGO_TARGET_DIR)/hiqlite/release/hiqlite-inserts
 
 bench-store: prepare
 	$(BUILD) --release --package quorate-benches --no-default-features
