@@ -4,6 +4,7 @@ import asyncio
 import gzip
 import re
 import select
+import statistics
 import subprocess
 import time
 from collections import defaultdict
@@ -27,6 +28,8 @@ PAGES = {
 }
 # Seconds after which a node has forgotten permissions and the usage of disks.
 REST = 61
+# Seconds after a response in which CPU still counts towards its scrape.
+AFTERMATH = 0.05
 
 
 class Scraper:
@@ -56,8 +59,13 @@ class Scraper:
             raise SystemExit(f"{path} does not have {PODS} pods: {answer.status} {text[:500]}")
 
 
-async def measure(scraper: Scraper, pids: list[int], rounds: int) -> dict[str, list[float]]:
-    figures = defaultdict(list)
+def above_noise(costs: list[float], noise: float) -> str:
+    return spread(costs) if statistics.median(costs) > noise else "below the noise"
+
+
+async def measure(scraper: Scraper, pids: list[int], rounds: int) -> dict[str, str]:
+    cores_at_rest = []
+    costs = defaultdict(list)
     # The first scrape pays for what is set up once.
     for path in PAGES:
         scraper.get(path)
@@ -65,19 +73,22 @@ async def measure(scraper: Scraper, pids: list[int], rounds: int) -> dict[str, l
         before = cpu(pids)
         await asyncio.sleep(REST)
         idle = (cpu(pids) - before) / REST
-        figures["nobody scrapes: % of a core"].append(100 * idle)
+        cores_at_rest.append(idle)
         for when in ["after a minute", *["again"] * 5]:
             for path in PAGES:
                 before, began = cpu(pids), time.monotonic()
                 scraper.get(path)
                 # After 2 s a node answers with what it has, and goes on measuring.
-                await asyncio.sleep(0.05 if time.monotonic() - began < 2 else 20)
+                await asyncio.sleep(AFTERMATH if time.monotonic() - began < 2 else 20)
                 used = cpu(pids) - before - idle * (time.monotonic() - began)
-                figures[f"{path}, {when}: ms of CPU"].append(1000 * used)
-    return figures
+                costs[f"{path}, {when}: ms of CPU"].append(1000 * used)
+    # Work at rest comes in bursts, so subtracting its mean can be wrong by as much as it subtracts.
+    noise = 1000 * max(cores_at_rest) * AFTERMATH
+    figures = {"nobody scrapes: % of a core": spread([100 * it for it in cores_at_rest])}
+    return figures | {what: above_noise(values, noise) for what, values in costs.items()}
 
 
-async def of_class(options: Options, name: str, image: str, flags: str) -> dict[str, list[float]]:
+async def of_class(options: Options, name: str, image: str, flags: str) -> dict[str, str]:
     # Other probes would keep the node from resting.
     probe = {"exec": {"command": ["/bin/busybox", "true"]}, "periodSeconds": 1}
     pod = spec(
@@ -107,4 +118,4 @@ async def scrape(options: Options) -> None:
         docker = await of_class(options, "docker", IMAGE, "--docker=/var/run/docker.sock")
     row("page", "oci", "process", "docker")
     for what in oci:
-        row(what, *(spread(figures[what]) for figures in (oci, process, docker)))
+        row(what, oci[what], process[what], docker[what])
