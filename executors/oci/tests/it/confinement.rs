@@ -74,10 +74,10 @@ impl Node {
 
     /// Runs a task to its end, and returns its log.
     async fn run(&self, spec: &TaskConfig) -> String {
-        let code = run_out(&*self.executor, spec).await.code;
+        let exit = run_out(&*self.executor, spec).await;
         let log = fs::read_to_string(&spec.log_path).unwrap();
         self.executor.remove_pod(&spec.id.pod).await.unwrap();
-        assert_eq!(code, Some(0), "{}: {log}", self.name);
+        assert!(exit.succeeded(), "{}: {exit:?}: {log}", self.name);
         log
     }
 

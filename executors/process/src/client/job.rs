@@ -1,7 +1,8 @@
 //! The caller's side of a job: its pipes, and the socket to its reaper.
 
-use super::job_shim::{JobShim, socket_pair};
+use super::job_shim::JobShim;
 use super::session::{End, input};
+use crate::os::seqpacket;
 use crate::protocol::launch::Launch;
 use crate::protocol::records::lost;
 use crate::shared::Shared;
@@ -92,7 +93,7 @@ fn connect(launch: &Launch) -> io::Result<(Streams, End, [OwnedFd; 5])> {
     };
     let (stdout, their_stdout) = pipe_with(PipeFlags::CLOEXEC)?;
     let (stderr, their_stderr) = pipe_with(PipeFlags::CLOEXEC)?;
-    let (reaper, control) = socket_pair()?;
+    let (reaper, control) = seqpacket::pair()?;
     let streams = Streams { stdin, stdout: End::new(stdout)?, stderr: End::new(stderr)? };
     Ok((
         streams,
@@ -114,7 +115,7 @@ fn chunks(end: End, event: fn(Bytes) -> JobEvent) -> impl Stream<Item = Result<J
 /// `None` if the reaper is gone.
 async fn next_report(reaper: &End) -> Option<Report> {
     loop {
-        match reaper.read().await {
+        match reaper.receive().await {
             // A reaper that exits with an unread order causes one reset, before its last reports.
             Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
             read => return serde_json::from_slice(&read.ok()?).ok(),

@@ -1,7 +1,7 @@
 //! Starts the shim for jobs when it is first needed, and hands jobs to it.
 
 use super::pod::blocking;
-use crate::os::scm_rights;
+use crate::os::{scm_rights, seqpacket};
 use crate::protocol::convert::unreachable;
 use crate::protocol::wire::JOB_VERSION;
 use crate::shared::Shared;
@@ -9,8 +9,6 @@ use crate::shim::{CGROUP_VARIABLE, JOBS, MARKER};
 use quorate_executor::Error;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
-use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
-use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
@@ -55,16 +53,10 @@ impl JobShim {
     }
 }
 
-/// Two connected sockets that keep the boundaries of messages, and do not block.
-pub(super) fn socket_pair() -> io::Result<(OwnedFd, OwnedFd)> {
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    Ok(socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, flags, None)?)
-}
-
 fn start(shared: &Shared) -> Result<OwnedFd, Error> {
     let program = shared.options.shim.program();
     let failed = |error| Error::io(format!("starting the shim {}", program.display()), error);
-    let (ours, theirs) = socket_pair().map_err(failed)?;
+    let (ours, theirs) = seqpacket::pair().map_err(|errno| failed(errno.into()))?;
     // The spawned process starts the shim in the background and exits immediately.
     let output = Command::new(&program)
         .arg0(MARKER)

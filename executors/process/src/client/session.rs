@@ -6,7 +6,7 @@
 //! also goes to the log, and hands over the descriptor of the input.
 
 use super::pod::Pod;
-use crate::os::terminal;
+use crate::os::{seqpacket, terminal};
 use crate::protocol::convert::unreachable;
 use crate::protocol::exec_request::ExecStatus;
 use crate::protocol::wire::{Inbox, Reply, decode};
@@ -41,7 +41,7 @@ const STDIN_BUFFER_CHUNKS: usize = 8;
 /// holds, and limits the output of processes that it has left running.
 const MAX_DRAIN_BYTES: usize = 1 << 20;
 
-/// One end of a pipe or terminal.
+/// One end of a pipe, a terminal or a [`seqpacket::pair`].
 #[derive(Clone, Debug)]
 pub(super) struct End(Arc<AsyncFd<OwnedFd>>);
 
@@ -56,6 +56,15 @@ impl End {
     /// Waits for bytes; returns none at the end.
     pub(super) async fn read(&self) -> io::Result<Bytes> {
         self.0.async_io(Interest::READABLE, read).await
+    }
+
+    /// Waits for the next message of a socket; returns no bytes at the end.
+    pub(super) async fn receive(&self) -> io::Result<Vec<u8>> {
+        let mut message = vec![0; READ_BYTES];
+        let receive = |socket: &OwnedFd| Ok(seqpacket::receive(socket, &mut message)?);
+        let (length, _) = self.0.async_io(Interest::READABLE, receive).await?;
+        message.truncate(length);
+        Ok(message)
     }
 
     /// Returns the available bytes; none at the end or if there are none now.

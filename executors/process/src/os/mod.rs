@@ -3,6 +3,7 @@
 pub(crate) mod accounts;
 pub(crate) mod context;
 pub(crate) mod scm_rights;
+pub(crate) mod seqpacket;
 pub(crate) mod systemd;
 pub(crate) mod terminal;
 pub(crate) mod usage;

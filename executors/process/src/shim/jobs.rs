@@ -11,7 +11,7 @@ use super::reaper;
 use super::setup::Inherited;
 use super::sys;
 use crate::os::context::Context;
-use crate::os::scm_rights;
+use crate::os::seqpacket;
 use crate::procfs::kill_descendants;
 use crate::protocol::launch::Launch;
 use crate::protocol::wire::{JOB_VERSION, decode};
@@ -51,7 +51,7 @@ pub(super) fn serve() -> io::Result<()> {
         let _ = rustix::io::read(&exits, &mut [0; 512]);
         let Some(socket) = &requests else { continue };
         let mut version = [0];
-        match scm_rights::receive(socket, &mut version) {
+        match seqpacket::receive(socket, &mut version) {
             Ok((1, descriptors)) => {
                 reapers.extend(fork(version[0], descriptors).map(Pid::as_raw_pid));
             }

@@ -17,7 +17,7 @@ use super::sys;
 use super::watchdog::Watchdog;
 use crate::cgroup::Group;
 use crate::os::context::Context;
-use crate::os::scm_rights;
+use crate::os::{scm_rights, seqpacket};
 use crate::procfs::{Process, descendants, kill_command, kill_descendants};
 use crate::protocol::exec_request::{ExecRequest, ExecStatus, MAX_REQUEST_BYTES};
 use crate::protocol::launch::Launch;
@@ -25,7 +25,7 @@ use crate::protocol::records::lost;
 use quorate_executor::{ExitCause, ExitRecord};
 use quorate_seams::{Monotonic, SharedClock, SystemClock};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType, send, socketpair};
+use rustix::net::{SendFlags, send};
 use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, WaitOptions, WaitStatus, getpid, set_child_subreaper, wait, waitpid};
 use serde::{Deserialize, Serialize};
@@ -110,8 +110,7 @@ pub(super) fn fork(
     inherited: &Inherited,
     watchdog: Option<&Watchdog>,
 ) -> io::Result<(Pid, OwnedFd)> {
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let (ours, theirs) = socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, flags, None)?;
+    let (ours, theirs) = seqpacket::pair()?;
     let fork = || match sys::fork()? {
         Some(pid) => Ok((pid, ours)),
         None => run(program, streams, inherited, watchdog, theirs),
@@ -376,7 +375,7 @@ impl<'p> Reaper<'p> {
 
     fn handle_request(&mut self) {
         let mut message = vec![0; MAX_REQUEST_BYTES];
-        match scm_rights::receive(&self.control, &mut message) {
+        match seqpacket::receive(&self.control, &mut message) {
             Ok((1, _)) if message[0] == TERMINATE => self.terminate = true,
             Err(rustix::io::Errno::AGAIN | rustix::io::Errno::INTR) => {}
             Ok((1, _)) => self.ending = true,

@@ -11,7 +11,7 @@ use super::setup::Inherited;
 use super::watchdog::Watchdog;
 use crate::cgroup::Group;
 use crate::os::context::Context;
-use crate::os::scm_rights;
+use crate::os::seqpacket;
 use crate::procfs::Process;
 use crate::protocol::exec_request::ExecRequest;
 use crate::protocol::launch::{Launch, candidates, is_executable};
@@ -156,7 +156,7 @@ impl Active {
     /// Reads the next message of the reaper.
     pub(super) fn receive(&mut self) -> Message {
         let mut buffer = [0; reaper::MAX_REPORT];
-        match scm_rights::receive(&self.control, &mut buffer) {
+        match seqpacket::receive(&self.control, &mut buffer) {
             // A reaper that exits with an unread order causes one reset, before its last reports.
             Err(Errno::AGAIN | Errno::INTR | Errno::CONNRESET) => Message::Nothing,
             Ok((length @ 1.., mut descriptors)) => {
