@@ -185,8 +185,12 @@ wasi-testsuite: $(if $(BIN),,prepare)
 
 # FROM has a default of its own here: the latest release.
 OLDER = $(if $(filter file,$(origin FROM)),$(firstword $(shell tail -n 1 .ci/releases)),$(FROM))
-# The first release knows cluster version 3, those up to 0.2.0 know 4, and 0.3.0 knows 5.
-upgrade: export QUORATE_OLDER_VERSION = $(if $(filter c816afe%,$(OLDER)),3,$(if $(filter 08fbc13% v0.3.0,$(OLDER)),5,4))
+# The cluster version of each release, by its commit or tag. Later ones have version 6.
+upgrade: export QUORATE_OLDER_VERSION = $(or \
+  $(if $(filter c816afe% v0.1.0,$(OLDER)),3), \
+  $(if $(filter 90ea89c% a803e65% 938d2fc% v0.2.0%,$(OLDER)),4), \
+  $(if $(filter 08fbc13% v0.3.0,$(OLDER)),5), \
+  6)
 upgrade: prepare-tests
 	@older="$$(.ci/older $(OLDER))" && \
 	  QUORATE_OLDER="$$older" $(CARGO) test --package quorate-member --package quorate-workspace --test it -- --nocapture upgrade::

@@ -24,6 +24,9 @@ fn older_version() -> String {
     std::env::var("QUORATE_OLDER_VERSION").unwrap_or_else(|_| "3".to_owned())
 }
 
+/// The cluster version of this release.
+const NEWER_VERSION: &str = "6";
+
 /// Number of writes that must be acknowledged between two steps.
 const WRITES_PER_STEP: usize = 20;
 
@@ -74,7 +77,7 @@ async fn members_are_upgraded_one_at_a_time_and_may_go_back_until_all_are() {
     exchange(&trial, third, &newer).await;
     for at in [first, second, third] {
         let member = trial.member(at);
-        let version = async || member.must("version").await == "6";
+        let version = async || member.must("version").await == NEWER_VERSION;
         eventually("all members speak the new version", version).await;
     }
 
@@ -83,6 +86,11 @@ async fn members_are_upgraded_one_at_a_time_and_may_go_back_until_all_are() {
         match at == first {
             true => trial.member(at).stop().await,
             false => trial.member(at).kill().await,
+        }
+        if older_version() == NEWER_VERSION {
+            // No format has changed, so a downgrade stays possible.
+            trial.start(at, &older).must("ready").await;
+            continue;
         }
         let refused = trial.start(at, &older);
         eventually("the older release ends", async || refused.ended().await.is_some()).await;

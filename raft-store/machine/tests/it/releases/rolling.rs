@@ -21,6 +21,11 @@ enum Release {
     Newer,
 }
 
+/// The cluster version of the older release.
+fn older_version() -> u64 {
+    std::env::var("QUORATE_OLDER_VERSION").map_or(5, |version| version.parse().unwrap())
+}
+
 /// A member, which is killed when this is dropped.
 struct Process(Child);
 
@@ -108,7 +113,7 @@ impl Processes {
         self.replace(1, Release::Newer);
         self.replace(1, Release::Older);
         self.replace(1, Release::Newer);
-        assert_eq!(self.ask(0, "version"), Some(5));
+        assert_eq!(self.ask(0, "version"), Some(older_version()));
         self.replace(2, Release::Newer);
         until("the cluster's version rises", || self.ask(0, "version") == Some(6));
         self.replace(0, Release::Newer);
