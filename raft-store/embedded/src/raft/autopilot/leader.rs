@@ -81,7 +81,7 @@ impl Roster {
 impl Context {
     pub(super) async fn answer_heartbeat(
         &self,
-        heartbeat: Heartbeat,
+        mut heartbeat: Heartbeat,
     ) -> Result<HeartbeatAnswer, String> {
         let leader = self.leader().ok_or("it does not lead")?;
         if self.lineage() != Some(heartbeat.lineage) {
@@ -107,6 +107,11 @@ impl Context {
             }
             None => Standing::NotNeeded,
         };
+        // With this answer the offer is taken. If it stood until the next heartbeat, a learner that is removed in the
+        // meantime would be admitted again.
+        if standing == Standing::Learner && !is_running {
+            heartbeat.progress = Progress::CatchingUp;
+        }
         let mut roster = self.roster.lock();
         roster.record(heartbeat, self.clock().now());
         if is_running || roster.voters.is_empty() {

@@ -1,5 +1,6 @@
 mod fixture;
 
+use super::protocol::{Heartbeat, Progress, Standing};
 use super::state::{Founders, State};
 use crate::{Autopilot, Error, MemberLauncher, SeedLauncher};
 use fixture::{Fixture, addresses};
@@ -10,6 +11,7 @@ use quorate_remote::Secret;
 use quorate_seams::Seams;
 use quorate_store::Store;
 use quorate_test_support::{eventually, soon};
+use quorate_types::MemberId;
 use std::time::Duration;
 
 const SHORT_DELAY: Duration = Duration::from_secs(3);
@@ -255,6 +257,37 @@ async fn servers_form_by_seeds_and_a_standby_takes_the_vote_of_a_dead_one() {
     standby.remove(returned.id()).await.unwrap();
     assert!(soon(servers[0].failed()).await.to_string().contains("was removed"));
     join_all(servers.iter().map(|it| it.kill())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_learner_that_is_removed_before_its_next_heartbeat_is_not_admitted_again() {
+    let mut cluster = Fixture::new(3, 0);
+    cluster.start(&[0]).await;
+    let context = &cluster.running[&0].context;
+    let leader = eventually("a leader", async || context.leader()).await;
+    let [first, second] = [1, 2].map(|at| Heartbeat {
+        lineage: context.lineage().unwrap(),
+        address: cluster.own[at].address.clone(),
+        zone: String::new(),
+        member: MemberId(at as u64),
+        progress: Progress::Offered,
+        may_vote: true,
+    });
+    eventually("the admission", async || {
+        let answer = context.answer_heartbeat(first.clone()).await;
+        answer.is_ok_and(|it| it.standing == Standing::Learner)
+    })
+    .await;
+    leader.remove(first.member).await.unwrap();
+
+    // Of two offers, the one with the lower id would be taken.
+    let admitted = eventually("the next admission", async || {
+        context.answer_heartbeat(second.clone()).await.unwrap();
+        leader.members().into_iter().find(|it| it.id != leader.id())
+    })
+    .await;
+    assert_eq!(admitted.id, second.member);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
