@@ -8,6 +8,7 @@ use quorate_runtime::{
     Assignment, Client, Instance, Placement, Policy, State, StateMachine, Table, TaskError,
 };
 use std::sync::atomic::{AtomicU64, Ordering};
+use tokio::net::TcpListener;
 
 const MESSAGES: Table<(u8, u64), String> = Table::new("messages");
 
@@ -60,12 +61,7 @@ fn unavailable(error: impl ToString) -> (StatusCode, String) {
     (StatusCode::SERVICE_UNAVAILABLE, error.to_string())
 }
 
-#[tokio::main]
-async fn main() -> quorate_runtime::Result<()> {
-    tracing_subscriber::fmt::init();
-    let http = std::env::args().nth(1).ok_or("usage: sharded HOST:PORT")?;
-    let listener = tokio::net::TcpListener::bind(&http).await?;
-    let instance = Instance::from_env()?.label("http", http).machine(Messages).start().await?;
+async fn serve(instance: Instance, listener: TcpListener) -> quorate_runtime::Result<()> {
     let store = instance.machine::<Messages>()?;
     let partitions = instance.placement("partitions", Policy::new()).await?;
     partitions.insert_all((0..16).map(|partition| (partition, ()))).await?;
@@ -76,5 +72,14 @@ async fn main() -> quorate_runtime::Result<()> {
         .route("/{partition}", post(append))
         .route("/{partition}/{number}", get(read))
         .layer(Extension(app));
-    instance.run_until(axum::serve(listener, routes)).await
+    Ok(axum::serve(listener, routes).with_graceful_shutdown(instance.shutdown_signal()).await?)
+}
+
+#[tokio::main]
+async fn main() -> quorate_runtime::Result<()> {
+    tracing_subscriber::fmt::init();
+    let http = std::env::args().nth(1).ok_or("usage: sharded HOST:PORT")?;
+    let listener = TcpListener::bind(&http).await?;
+    let builder = Instance::from_env()?.label("http", http).machine(Messages);
+    builder.run(async |instance| serve(instance, listener).await).await
 }

@@ -9,6 +9,7 @@
 //! | to | use |
 //! |---|---|
 //! | form a cluster | [`Instance::builder`] or [`Instance::from_env`], with a [`Secret`] |
+//! | stop in order at SIGTERM | [`InstanceBuilder::run`], with [`Instance::shutdown_signal`] |
 //! | keep replicated state | a [`StateMachine`] with [`Table`]s, [`Index`]es and [`Timer`]s |
 //! | change and query it | the [`Client`] from [`Instance::machine`] |
 //! | read it without a round trip | a [`Mirror`] |
@@ -23,8 +24,8 @@
 //! # How it works
 //!
 //! Instances talk over one port, with mutual TLS. Three of them vote and have the data on disk. The
-//! others send their requests to those, through the same handles, and take over the vote of one
-//! that stays silent. A write is acknowledged once a majority of the voters has synced it.
+//! others send their requests to those, through the same handles. Two of these stand by with a copy
+//! of the data, and take over the vote of a voter that stops or stays silent. A write is acknowledged once a majority of the voters has synced it.
 //! Commands, timers and reconcilers run on the voter that leads.
 //!
 //! # Features

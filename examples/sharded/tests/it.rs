@@ -20,21 +20,24 @@ async fn joins_drains_kills_and_pauses_lose_no_write() -> Result<(), BoxError> {
     fleet.served_by(&ALL).await?;
     fleet.write_through(4).await?;
 
-    // Each fault hits a founder, which votes, and an instance that does not.
-    for (signal, victims) in [(Signal::TERM, [1, 3]), (Signal::KILL, [0, 4])] {
+    // At first the founders vote. Then the votes wander, and only orderly stops can be afforded two at a time.
+    for (signal, victims) in
+        [(Signal::KILL, &[0, 4][..]), (Signal::TERM, &[1, 2]), (Signal::KILL, &[1])]
+    {
         for victim in victims {
-            fleet.stop(victim, signal).await?;
+            fleet.stop(*victim, signal).await?;
         }
-        fleet.served_by(&all_but(&victims)).await?;
-        victims.into_iter().try_for_each(|victim| fleet.start(victim))?;
+        fleet.served_by(&all_but(victims)).await?;
+        victims.iter().try_for_each(|victim| fleet.start(*victim))?;
         fleet.served_by(&ALL).await?;
     }
 
-    let paused = [2, 3];
-    paused.into_iter().try_for_each(|victim| fleet.signal(victim, Signal::STOP))?;
-    fleet.served_by(&all_but(&paused)).await?;
-    paused.into_iter().try_for_each(|victim| fleet.signal(victim, Signal::CONT))?;
-    fleet.served_by(&ALL).await?;
+    for paused in [2, 3] {
+        fleet.signal(paused, Signal::STOP)?;
+        fleet.served_by(&all_but(&[paused])).await?;
+        fleet.signal(paused, Signal::CONT)?;
+        fleet.served_by(&ALL).await?;
+    }
 
     for instance in ALL {
         fleet.stop(instance, Signal::KILL).await?;
@@ -68,8 +71,8 @@ async fn partitions_lose_no_write() -> Result<(), BoxError> {
     }
     fleet.served_by(&ALL).await?;
 
-    // Every voter has its turn, so the leader is among them.
-    for isolated in [&[0, 3][..], &[1, 4], &[2]] {
+    // Everybody has a turn, so the leader is among them. After the first, a standby may have a vote.
+    for isolated in [&[0, 3][..], &[1], &[2], &[4]] {
         forward(isolated, false)?;
         fleet.served_by(&all_but(isolated)).await?;
         forward(isolated, true)?;

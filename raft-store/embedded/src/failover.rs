@@ -56,6 +56,10 @@ struct Members {
     revision_at_removal: Revision,
     /// Whether no member will run again.
     is_closed: bool,
+    /// Whether its instance has stopped in order, or is about to.
+    refuses_writes: bool,
+    /// Each write that is under way holds a receiver.
+    writes: watch::Sender<()>,
 }
 
 /// When it is dropped, its store refuses new watches and retries no request, so that nobody waits for a member to return.
@@ -146,6 +150,31 @@ impl FailoverStore {
                 self.forward_status(&**remote);
             }
         }
+    }
+
+    /// Refuses all further writes as not applied, and all other requests once the store is closed.
+    #[doc(hidden)]
+    pub fn refuse_writes(&self) {
+        self.members.lock().refuses_writes = true;
+    }
+
+    /// Waits until the writes that are under way now have been answered.
+    #[doc(hidden)]
+    pub async fn finish_writes(&self) {
+        let writes = std::mem::take(&mut self.members.lock().writes);
+        writes.closed().await;
+    }
+
+    /// Counts a write as under way, until the result is dropped.
+    fn begin_write(&self) -> Option<watch::Receiver<()>> {
+        let members = self.members.lock();
+        (!members.refuses_writes).then(|| members.writes.subscribe())
+    }
+
+    /// The error is transient, so it comes after a pause: a caller that repeats its request must not spin.
+    async fn refusal(&self) -> Error {
+        self.seams.clock.sleep(RETRY_INTERVAL).await;
+        Unavailability::ShutDown.error()
     }
 
     /// The status of each member in this process.
@@ -245,7 +274,10 @@ impl FailoverStore {
                 },
                 None => Error::unavailable("no member of the store runs in this process"),
             };
-            self.check_open()?;
+            if let Err(closed) = self.check_open() {
+                let is_orderly = self.members.lock().refuses_writes;
+                return Err(if is_orderly { self.refusal().await } else { closed });
+            }
             if self.seams.clock.now() >= give_up {
                 return Err(self.explain(error));
             }
@@ -295,6 +327,7 @@ fn may_move_on(error: &Error) -> bool {
 #[async_impl]
 impl Proposer for FailoverStore {
     async fn propose(&self, machine: &str, command: Bytes) -> Result<(Revision, Bytes), Error> {
+        let Some(_under_way) = self.begin_write() else { return Err(self.refusal().await) };
         self.ask_member(|id, _| {
             let (proposer, command) =
                 (self.members.lock().proposers.get(&id).cloned(), command.clone());
@@ -320,6 +353,10 @@ impl Store for FailoverStore {
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
+        let under_way = self.begin_write();
+        if under_way.is_none() && !txn.is_read_only() {
+            return Err(self.refusal().await);
+        }
         let txn = &txn;
         self.ask(|store| async move { store.txn(txn.clone()).await }).await
     }

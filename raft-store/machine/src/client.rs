@@ -8,6 +8,7 @@ use crate::{Error, Event, Fence, Proposer, RequestId, RuntimeMetrics, StateMachi
 use bytes::{Buf, Bytes};
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use quorate_coordination::Map;
+use quorate_coordination::retry::may_pass;
 use quorate_seams::{Backoff, Seams, SharedClock, timeout};
 use quorate_store::{Certainty, Consistency, RangeRequest, SharedStore};
 use std::collections::BTreeMap;
@@ -120,7 +121,7 @@ impl<M: StateMachine> Client<M> {
                 Err(Error::Store(error)) => error,
                 Err(error) => return Err(error),
             };
-            if !error.is_transient() || clock.now() >= deadline {
+            if !may_pass(&error) || clock.now() >= deadline {
                 return Err(unknown.unwrap_or(error).into());
             }
             failures += 1;

@@ -306,6 +306,13 @@ impl Member {
     #[quorate_macros::boxed]
     pub async fn shutdown(&self) -> Result<(), Error> {
         self.inner.core.hand_over().await;
+        self.close().await
+    }
+
+    /// As [`Member::shutdown`], without handing leadership over.
+    #[doc(hidden)]
+    #[quorate_macros::boxed]
+    pub async fn close(&self) -> Result<(), Error> {
         let Some(running) = self.take_running() else { return Ok(()) };
         let state = Arc::clone(&running.state);
         let dir = self.stop(running).await;

@@ -282,20 +282,35 @@ impl MemberStore {
     /// Checkpoints the leases and hands leadership to another voter. Does nothing if this member
     /// does not lead.
     pub async fn transfer_leadership(&self, to: MemberId) {
-        self.inner.leases.hand_over(&self.inner.consensus).await;
-        self.inner.consensus.transfer_leadership(to).await;
+        let Inner { leases, consensus, .. } = &*self.inner;
+        let mut leadership = consensus.leadership();
+        tokio::select! {
+            biased;
+            () = leases.hand_over(consensus) => {}
+            // Without a majority, the checkpoint is never committed.
+            _ = leadership.wait_for(|view| view.leader != Some(self.id())) => return,
+        }
+        consensus.transfer_leadership(to).await;
     }
 
     /// If this member leads, hands leadership to another voter and waits until one has taken over,
     /// at most one election timeout.
     #[quorate_macros::boxed]
     pub async fn hand_over(&self) {
+        let voters: Vec<_> = self.inner.consensus.voters().into_keys().collect();
+        self.hand_over_to(&voters).await;
+    }
+
+    /// As [`MemberStore::hand_over`], to one of these voters.
+    #[doc(hidden)]
+    #[quorate_macros::boxed]
+    pub async fn hand_over_to(&self, voters: &[MemberId]) {
         let inner = &self.inner;
         if self.status().leading().is_none() {
             return;
         }
         let own = self.id();
-        let others = inner.consensus.voters().into_keys().filter(|id| *id != own);
+        let others = voters.iter().copied().filter(|id| *id != own);
         let Some(transferee) = transferee(others, &inner.consensus.followers()) else { return };
         self.transfer_leadership(transferee).await;
         let mut leadership = inner.consensus.leadership();

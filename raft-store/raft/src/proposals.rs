@@ -213,7 +213,7 @@ fn is_write(command: &Command) -> bool {
     }
 }
 
-fn timed_out() -> Attempt<Answer> {
+pub(crate) fn timed_out<T>() -> Attempt<T> {
     Attempt::Unknown("timed out waiting for the outcome".to_owned())
 }
 

@@ -16,12 +16,14 @@ pub struct Services(Arc<Mutex<BTreeMap<String, Weak<Service>>>>);
 /// Dropping it withdraws a service, and ends the calls to it.
 #[must_use = "dropping it withdraws the service"]
 pub struct Registration {
-    _service: Arc<Service>,
+    service: Arc<Service>,
 }
 
 struct Service {
     handler: Box<dyn Fn(Bytes) -> BoxStream<'static, Bytes> + Send + Sync>,
     alive: watch::Sender<()>,
+    /// Each call holds a receiver until its first reply.
+    is_closing: watch::Sender<bool>,
 }
 
 impl Services {
@@ -31,10 +33,20 @@ impl Services {
         name: &str,
         handler: impl Fn(Bytes) -> BoxStream<'static, Bytes> + Send + Sync + 'static,
     ) -> Registration {
-        let service =
-            Arc::new(Service { handler: Box::new(handler), alive: watch::Sender::new(()) });
+        self.insert_closable(name, watch::Sender::new(false), handler)
+    }
+
+    /// For a handler that needs to know when [`Registration::close`] is called.
+    pub(crate) fn insert_closable(
+        &self,
+        name: &str,
+        is_closing: watch::Sender<bool>,
+        handler: impl Fn(Bytes) -> BoxStream<'static, Bytes> + Send + Sync + 'static,
+    ) -> Registration {
+        let alive = watch::Sender::new(());
+        let service = Arc::new(Service { handler: Box::new(handler), alive, is_closing });
         self.0.lock().insert(name.to_owned(), Arc::downgrade(&service));
-        Registration { _service: service }
+        Registration { service }
     }
 
     /// Offers a service that replies once to each request.
@@ -53,8 +65,23 @@ impl Services {
     #[must_use]
     pub fn dispatch(&self, name: &str, request: Bytes) -> Option<BoxStream<'static, Bytes>> {
         let service = self.0.lock().get(name)?.upgrade()?;
+        let is_closing = service.is_closing.subscribe();
+        if *is_closing.borrow() {
+            return None;
+        }
+        let mut unanswered = Some(is_closing);
         let mut alive = service.alive.subscribe();
-        Some((service.handler)(request).take_until(async move { alive.changed().await }).boxed())
+        let replies = (service.handler)(request).inspect(move |_| drop(unanswered.take()));
+        Some(replies.take_until(async move { alive.changed().await }).boxed())
+    }
+}
+
+impl Registration {
+    /// Refuses new calls, and withdraws the service once each call under way has had its first reply.
+    #[doc(hidden)]
+    pub async fn close(self) {
+        self.service.is_closing.send_replace(true);
+        self.service.is_closing.closed().await;
     }
 }
 

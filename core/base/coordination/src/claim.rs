@@ -8,7 +8,7 @@
 //! the key is gone, it gives up the session.
 
 use crate::map::first;
-use crate::retry::{back_off, commit, commit_unconditional, retry};
+use crate::retry::{back_off, commit, commit_unconditional, may_pass, retry};
 use crate::{Error, Session};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -18,7 +18,7 @@ use quorate_store::{
     OpResponse, PutOp, RangeRequest, RevisionFilter, SortTarget, Txn, TxnResponse, WatchRequest,
 };
 use quorate_types::{LeaseId, Revision};
-use tokio::sync::{OwnedMutexGuard, oneshot};
+use tokio::sync::{OwnedMutexGuard, oneshot, watch};
 
 /// A claim that is in the store. Dropping it deletes the key in the background.
 #[derive(Debug)]
@@ -32,6 +32,7 @@ pub(crate) struct Claim {
     was_first: bool,
     release: oneshot::Sender<()>,
     task: Detached<Result<(), StoreError>>,
+    _counted: watch::Receiver<()>,
 }
 
 /// The prefix of the claims to a name.
@@ -75,7 +76,16 @@ impl Claim {
         let done = response.await.unwrap_or_else(|_| Err(stopped()))?;
         let (session, name, token) = (session.clone(), name.to_owned(), done.revision);
         let was_first = done.responses.last().and_then(first).is_some_and(|kv| kv.key == key);
-        Ok(Self { session, name, key, token, was_first, release, task })
+        Ok(Self {
+            _counted: session.count_claim(),
+            session,
+            name,
+            key,
+            token,
+            was_first,
+            release,
+            task,
+        })
     }
 
     /// Waits until all older claims are gone.
@@ -85,7 +95,7 @@ impl Claim {
                 Ok(None) => return Ok(()),
                 Ok(Some((key, existed))) => self.deletion(&key, existed).await,
                 // The session decides how long the store may be away.
-                Err(error) if error.is_transient() => {}
+                Err(Error::Store(error)) if may_pass(&error) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -196,8 +206,10 @@ async fn own(
     let _ = released.await;
     // With its request id, a late copy of the deletion cannot hit the session's next claim.
     commit_unconditional(session.store(), Txn::delete(key)).await.map(drop).inspect_err(|error| {
-        tracing::warn!(lease = %session.lease(), %error, "cannot release a lock: ending its session");
-        session.abandon();
+        if !session.is_lost() {
+            tracing::warn!(lease = %session.lease(), %error, "cannot release a lock: ending its session");
+            session.abandon();
+        }
     })
 }
 

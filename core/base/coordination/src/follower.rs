@@ -3,7 +3,7 @@
 //! Invariant: whoever applies the changes in order has the ranges as they were at their revision.
 
 use crate::leader_loss::leader_lost;
-use crate::retry::{back_off, retry};
+use crate::retry::{back_off, may_pass, retry};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use quorate_seams::{Moment, sleep_until};
@@ -118,7 +118,7 @@ impl Follower {
                 self.receive_from_leader().await
             };
             if let Err(error) = received {
-                self.has_ended = !error.is_transient();
+                self.has_ended = !may_pass(&error);
                 self.contact = Contact::Lost;
                 return Some(Err(error));
             }

@@ -1,7 +1,7 @@
 //! Repeats requests while the store is briefly unavailable, as it is during an election.
 
 use quorate_seams::{Backoff, Moment, entropy, sleep_until};
-use quorate_store::{Certainty, Error, RequestId, SharedStore, Txn, TxnResponse};
+use quorate_store::{Certainty, Error, RequestId, SharedStore, Txn, TxnResponse, Unavailability};
 use std::time::Duration;
 
 /// How long a request is repeated before its error is returned.
@@ -11,6 +11,13 @@ const BACKOFF: Backoff = Backoff { base: Duration::from_millis(5), limit: Durati
 /// Waits after so many failures in a row.
 pub async fn back_off(failures: u32) {
     sleep_until(Moment::now() + BACKOFF.delay(failures, entropy())).await;
+}
+
+/// Whether a later attempt on the same store may succeed.
+#[doc(hidden)]
+#[must_use]
+pub fn may_pass(error: &Error) -> bool {
+    error.is_transient() && Unavailability::of(error) != Some(Unavailability::ShutDown)
 }
 
 /// Repeats a request that is safe to repeat. If it fails in the end, the error says whether any of
@@ -26,7 +33,7 @@ where
             Ok(response) => return Ok(response),
             Err(error) => error,
         };
-        let gives_up = !error.is_transient() || Moment::now() >= deadline;
+        let gives_up = !may_pass(&error) || Moment::now() >= deadline;
         if error.certainty() == Certainty::Unknown {
             unknown = Some(error.clone());
         }

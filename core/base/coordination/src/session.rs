@@ -15,6 +15,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
+/// How long the holders of locks and leaderships have to drop them, once they are told that their instance stops.
+const NOTICE: Duration = Duration::from_secs(1);
+
 /// When a renewal was sent, and its answer. The store counts from when it receives the request, which is later.
 type Renewal = (Monotonic, Option<Result<Duration, StoreError>>);
 
@@ -44,6 +47,8 @@ struct Lease {
     ttl: Duration,
     /// The boot time until which it lives for certain; `None` once it is lost.
     deadline: watch::Sender<Option<Monotonic>>,
+    /// Each claim holds a receiver.
+    claims: watch::Sender<()>,
 }
 
 impl Session {
@@ -65,6 +70,21 @@ impl Session {
         ttl: Duration,
         clock: SharedClock,
     ) -> Result<Self, Error> {
+        Self::start_until(store, ttl, clock, watch::channel(false).1).await
+    }
+
+    /// As [`Session::start_with_clock`], for a session that ends with its instance, when `is_ending`
+    /// becomes true. That receiver is dropped once the lease is revoked.
+    ///
+    /// # Errors
+    /// As [`Session::start`].
+    #[doc(hidden)]
+    pub async fn start_until(
+        store: SharedStore,
+        ttl: Duration,
+        clock: SharedClock,
+        is_ending: watch::Receiver<bool>,
+    ) -> Result<Self, Error> {
         // The lease of an attempt whose response was lost has no keys, and expires.
         let grant = || async {
             let sent = clock.boot_time();
@@ -72,9 +92,10 @@ impl Session {
         };
         let (sent, granted) = retry(grant).await?;
         let deadline = watch::Sender::new(Some(sent + granted.ttl));
-        let lease = Lease { store, clock, id: granted.id, ttl: granted.ttl, deadline };
+        let claims = watch::Sender::new(());
+        let lease = Lease { store, clock, id: granted.id, ttl: granted.ttl, deadline, claims };
         let (owner, dropped) = oneshot::channel();
-        spawn_detached(lease.clone().run(dropped));
+        spawn_detached(lease.clone().run(dropped, is_ending));
         Ok(Self { inner: Arc::new(Inner { lease, turns: Mutex::default(), _owner: owner }) })
     }
 
@@ -116,6 +137,11 @@ impl Session {
         &self.inner.lease.store
     }
 
+    /// Counts as a claim until it is dropped.
+    pub(crate) fn count_claim(&self) -> watch::Receiver<()> {
+        self.inner.lease.claims.subscribe()
+    }
+
     /// Gives the session up, so that its keys are deleted.
     #[doc(hidden)]
     pub fn abandon(&self) {
@@ -152,11 +178,16 @@ impl Session {
 }
 
 impl Lease {
-    async fn run(self, dropped: oneshot::Receiver<()>) {
+    async fn run(self, dropped: oneshot::Receiver<()>, mut is_ending: watch::Receiver<bool>) {
+        let ending = async { is_ending.wait_for(|is_ending| *is_ending).await.is_ok() };
         tokio::select! {
             biased;
             _ = dropped => {}
             () = self.lost() => {}
+            true = ending => {
+                self.deadline.send_replace(None);
+                timeout(&*self.clock, NOTICE, self.claims.closed()).await;
+            }
             () = self.keep_alive() => {}
         }
         self.deadline.send_replace(None);

@@ -226,6 +226,13 @@ impl Registration {
         }
     }
 
+    /// The longest grace period of the placements that are open.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn grace_period(&self) -> Duration {
+        self.placements().iter().map(|it| it.item_type.grace_period()).max().unwrap_or_default()
+    }
+
     /// Stops as a crash would.
     #[doc(hidden)]
     pub fn kill(&self) {

@@ -16,10 +16,12 @@ pub enum Unavailability {
     Corrupt,
     /// The member has stopped, or is stopping.
     Stopped,
+    /// The caller's own instance has been shut down, so only another one can take the request.
+    ShutDown,
 }
 
 impl Unavailability {
-    const ALL: [Self; 3] = [Self::TooManyRequests, Self::Corrupt, Self::Stopped];
+    const ALL: [Self; 4] = [Self::TooManyRequests, Self::Corrupt, Self::Stopped, Self::ShutDown];
 
     /// The `reason` of the error.
     #[must_use]
@@ -30,6 +32,7 @@ impl Unavailability {
                 "corrupt cluster: replace the member that the alarm CORRUPT names, and disarm it"
             }
             Self::Stopped => "the member has stopped",
+            Self::ShutDown => "this instance has been shut down: send the request to another one",
         }
     }
 

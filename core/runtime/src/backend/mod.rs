@@ -52,6 +52,22 @@ pub(crate) trait Backend: Send + Sync {
     }
     /// Waits for a failure that only a restart repairs.
     async fn failed(&self) -> Error;
+    /// Gives up its vote and its data for good.
+    async fn leave(&self) -> Result<()> {
+        Ok(())
+    }
+    /// Tells the leader of an orderly stop, so that the vote moves.
+    fn begin_stop(&self) {}
+    /// Waits until the vote has moved, or cannot.
+    async fn vote_moved(&self) {}
+    /// Waits until no leader has answered for longer than a failover takes.
+    async fn leader_lost(&self) {
+        std::future::pending::<()>().await;
+    }
+    /// Makes the last writes of its own.
+    async fn withdraw(&self) {}
+    /// Waits until the cluster can do without this instance, or until the limit.
+    async fn await_release(&self, _limit: Duration) {}
     async fn shut_down(&self) -> Result<()>;
     async fn kill(&self);
 }

@@ -1,4 +1,4 @@
-//! An instance that finds its cluster by seeds, and is a Raft member only while it has a vote.
+//! An instance that finds its cluster by seeds, and is a Raft member only while it votes or stands by.
 
 use super::{Backend, retry};
 use crate::assembly::StoreSettings;
@@ -118,8 +118,31 @@ impl Backend for Networked {
         }
     }
 
-    async fn shut_down(&self) -> Result<()> {
+    async fn leave(&self) -> Result<()> {
+        Ok(self.autopilot.leave().await?)
+    }
+
+    fn begin_stop(&self) {
+        self.autopilot.begin_stop();
+    }
+
+    async fn vote_moved(&self) {
+        self.autopilot.vote_moved().await;
+    }
+
+    async fn leader_lost(&self) {
+        self.autopilot.leader_lost().await;
+    }
+
+    async fn withdraw(&self) {
         timeout(&*self.clock, WITHDRAW_TIMEOUT, self.joined.announcement.withdraw()).await;
+    }
+
+    async fn await_release(&self, limit: Duration) {
+        self.autopilot.await_release(limit).await;
+    }
+
+    async fn shut_down(&self) -> Result<()> {
         let stopped = self.autopilot.shutdown().await;
         *self.lock.lock() = None;
         Ok(stopped?)

@@ -29,7 +29,10 @@ const VARIABLES: &[(&str, Apply)] = &[
     ("QUORATE_CAPACITY", |builder, text| Ok(builder.capacity(parse(text, "a whole number")?))),
     ("QUORATE_LEASE", |builder, text| Ok(builder.lease(duration(text)?))),
     ("QUORATE_VOTERS", |builder, text| Ok(builder.voters(parse(text, "a whole number")?))),
-    ("QUORATE_MAY_VOTE", |builder, text| Ok(builder.may_vote(parse(text, "true or false")?))),
+    ("QUORATE_STANDBYS", |builder, text| Ok(builder.standbys(parse(text, "a whole number")?))),
+    ("QUORATE_DRAIN_TIMEOUT", |builder, text| Ok(builder.drain_timeout(duration(text)?))),
+    ("QUORATE_LEAVE_ON_STOP", |builder, text| Ok(builder.leave_on_stop(flag(text)?))),
+    ("QUORATE_MAY_VOTE", |builder, text| Ok(builder.may_vote(flag(text)?))),
     ("QUORATE_REPLACE_VOTER_AFTER", |builder, text| {
         Ok(builder.replace_voter_after(duration(text)?))
     }),
@@ -49,9 +52,9 @@ impl Instance {
     /// | `QUORATE_FOUNDER` | the id that a waiting instance logs |
     /// | `QUORATE_NAME`, `QUORATE_ZONE` | `shop-1` |
     /// | `QUORATE_LABELS` | `disk=ssd,http=10.0.0.1:8080` |
-    /// | `QUORATE_CAPACITY`, `QUORATE_VOTERS` | `5` |
-    /// | `QUORATE_MAY_VOTE` | `false` |
-    /// | `QUORATE_LEASE`, `QUORATE_REPLACE_VOTER_AFTER` | `10s`, `1m30s` |
+    /// | `QUORATE_CAPACITY`, `QUORATE_VOTERS`, `QUORATE_STANDBYS` | `5` |
+    /// | `QUORATE_MAY_VOTE`, `QUORATE_LEAVE_ON_STOP` | `false` |
+    /// | `QUORATE_LEASE`, `QUORATE_DRAIN_TIMEOUT`, `QUORATE_REPLACE_VOTER_AFTER` | `10s`, `1m30s` |
     /// | `QUORATE_ENCRYPTION_KEYS_FILE` | the file of a [`Keyring`] |
     ///
     /// An empty variable counts as unset. Without any, the instance is a cluster of its own. With an
@@ -101,6 +104,11 @@ fn duration(text: &str) -> Result<Duration> {
     go_duration::parse(text).ok_or_else(|| invalid(text, "a duration such as 10s or 1m30s"))
 }
 
+/// In any letter case, as YAML allows.
+fn flag(text: &str) -> Result<bool> {
+    text.to_ascii_lowercase().parse().map_err(|_| invalid(text, "true or false"))
+}
+
 fn parse<T: FromStr>(text: &str, expected: &str) -> Result<T> {
     text.parse().map_err(|_| invalid(text, expected))
 }
@@ -127,12 +135,17 @@ mod tests {
             ("QUORATE_LABELS", "disk = ssd, url=/?a=b"),
             ("QUORATE_LEASE", "1m30s"),
             ("QUORATE_MAY_VOTE", "false"),
+            ("QUORATE_LEAVE_ON_STOP", "True"),
+            ("QUORATE_DRAIN_TIMEOUT", "5s"),
+            ("QUORATE_STANDBYS", "0"),
             ("QUORATE_ZONE", ""),
         ])
         .unwrap();
         let own = builder.autopilot_settings().unwrap();
         assert_eq!(own.seeds, ["a:1", "b:1", "c:1", "d:1"]);
-        assert!(!own.may_vote);
+        assert!(!own.may_vote && builder.profile.leaves_on_stop);
+        assert_eq!(own.standbys, Some(0));
+        assert_eq!(builder.profile.drain_timeout, Duration::from_secs(5));
         assert_eq!(builder.profile.lease, Duration::from_secs(90));
         let info =
             crate::InstanceInfo::default().with_label("disk", "ssd").with_label("url", "/?a=b");

@@ -83,7 +83,8 @@ impl InstanceBuilder {
     }
 
     /// Founds the cluster, joins it or returns to it. It waits without a limit until the cluster
-    /// works, and logs what it is waiting for, so start the founders at the same time.
+    /// works, and logs what it is waiting for, so start the founders at the same time. It leaves
+    /// signals as it finds them: [`run`](Self::run) also handles those.
     ///
     /// # Errors
     /// A setting is invalid, the port or the data directory is in use, or the cluster needs an
@@ -136,6 +137,22 @@ impl InstanceBuilder {
     /// at least one. It also gives them up itself if it reaches no leader for almost that long.
     pub fn lease(mut self, lease: Duration) -> Self {
         self.profile.lease = lease;
+        self
+    }
+
+    /// How long a stop waits for its items to move, and for your tasks and servers to finish: 20
+    /// seconds by default. The items that are left then get their
+    /// [`grace_period`](crate::Policy::grace_period). Keep the sum below the time after which your
+    /// supervisor kills the process.
+    pub fn drain_timeout(mut self, limit: Duration) -> Self {
+        self.profile.drain_timeout = limit;
+        self
+    }
+
+    /// Makes [`run`](Self::run) and [`Instance::run_until`] stop as [`Instance::leave`] does, for a
+    /// disk that does not outlive the process. A voter that cannot leave stops as usual.
+    pub fn leave_on_stop(mut self, leaves: bool) -> Self {
+        self.profile.leaves_on_stop = leaves;
         self
     }
 

@@ -22,6 +22,8 @@ pub(super) struct NetworkSettings {
     founder: Option<InstanceId>,
     secret: Option<Secret>,
     voters: VoterPolicy,
+    standbys: Option<usize>,
+    promote_after: Option<Duration>,
     never_votes: bool,
     simulated: Option<SharedNetwork>,
 }
@@ -76,15 +78,24 @@ impl InstanceBuilder {
         self
     }
 
-    /// Whether this instance may be given a vote, as it may by default.
+    /// How many further instances have the data without a vote, so that they can take one at once: up
+    /// to 9. The default is 2, or a majority of the voters if that is more.
+    pub fn standbys(mut self, count: usize) -> Self {
+        self.network.standbys = Some(count);
+        self
+    }
+
+    /// Whether this instance may be given the data and a vote, as it may by default.
     pub fn may_vote(mut self, may_vote: bool) -> Self {
         self.network.never_votes = !may_vote;
         self
     }
 
-    /// How long a voter may be silent before another instance gets its vote; a minute by default.
+    /// How long a voter may be silent before another instance gets its vote. By default, a standby gets
+    /// it after five seconds, and an instance without the data after a minute.
     pub fn replace_voter_after(mut self, delay: Duration) -> Self {
         self.network.voters.replace_after = delay;
+        self.network.promote_after = Some(delay);
         self
     }
 
@@ -122,6 +133,8 @@ impl InstanceBuilder {
         own.dns = network.dns;
         own.founder = network.founder;
         own.voters = network.voters;
+        own.standbys = network.standbys;
+        own.promote_after = network.promote_after;
         own.may_vote = !network.never_votes;
         own.network = network.simulated;
         Ok(own)

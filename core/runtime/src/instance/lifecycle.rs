@@ -1,95 +1,21 @@
-//! The ways in which an instance ends.
-//!
-//! Invariant: the tasks that hold grants end before the store does, so that an orderly stop can
-//! still release them.
+//! What keeps an instance running, and how it ends when it fails or crashes.
 
 use super::Instance;
 use crate::backend::{Backend, retry};
 use crate::{Error, Result};
 use futures::FutureExt;
-use futures::future::join;
 use quorate_embedded::{CloseOnDrop, MemberLauncher};
 use quorate_placement::Registration;
-use quorate_seams::{Task, spawn, timeout};
+use quorate_seams::{Task, spawn};
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::Notify;
 
 /// Interval of the checks that the data directory still exists, and that a full store has room.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long an instance drains after a signal. Kubernetes kills a pod after 30 seconds by default.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// # Stopping
+/// # Failing
 impl Instance {
-    /// Runs until the process receives SIGINT (Ctrl-C) or SIGTERM, [`drain`](Self::drain)s for up
-    /// to 20 seconds, and shuts down. The drain includes tasks with a [`stop_guard`](Self::stop_guard).
-    /// A second signal cuts it short.
-    ///
-    /// # Errors
-    /// The instance has [`failed`](Self::failed), or as for [`shutdown`](Self::shutdown).
-    #[quorate_macros::boxed]
-    pub async fn run_until_signal(&self) -> Result<()> {
-        self.run_until(pending::<Result<()>>()).await
-    }
-
-    /// Like [`run_until_signal`](Self::run_until_signal), beside the application's own work, such as
-    /// its HTTP server. The work goes on during the drain, and is dropped after it. If it ends by
-    /// itself, the instance drains and shuts down, too.
-    ///
-    /// # Errors
-    /// The error of `work`, or as for [`run_until_signal`](Self::run_until_signal).
-    pub async fn run_until<E: Into<Error>>(
-        &self,
-        work: impl IntoFuture<Output = Result<(), E>>,
-    ) -> Result<()> {
-        self.check_owner()?;
-        let work_has_ended = Notify::new();
-        let mut worked = Ok(());
-        let work = async {
-            worked = work.await.map_err(Into::into);
-            work_has_ended.notify_one();
-            pending().await
-        };
-        let drained = tokio::select! {
-            biased;
-            drained = self.drain_on_signal(&work_has_ended) => drained,
-            never = work => never,
-        };
-        let stopped = self.shutdown().await;
-        drained.and(worked).and(stopped)
-    }
-
-    /// Stops the instance and all its clones, for a restart: ends the tasks of its items, releases
-    /// their grants, and closes its store. A voter keeps its vote. [`drain`](Self::drain) first, so
-    /// that the next owners can prepare.
-    ///
-    /// # Errors
-    /// The store could not be closed in order; the instance has stopped nevertheless. Or it belongs
-    /// to a `Cluster`, and stops only with that.
-    #[quorate_macros::boxed]
-    pub async fn shutdown(&self) -> Result<()> {
-        self.check_owner()?;
-        self.stop_in_order().await
-    }
-
-    /// Stops the instance for good: drains it, hands its vote over, and shuts it down.
-    ///
-    /// # Errors
-    /// As for [`drain`](Self::drain), or it is the last voter. It then keeps running, drained.
-    #[quorate_macros::boxed]
-    pub async fn leave(&self) -> Result<()> {
-        self.check_owner()?;
-        self.drain().await?;
-        #[cfg(feature = "raft")]
-        if let Some(autopilot) = self.backend()?.autopilot() {
-            autopilot.leave().await?;
-        }
-        self.stop_in_order().await
-    }
-
     /// For tests: stops the instance and all its clones as a crash would. Its items get new owners
     /// when its lease has expired.
     #[quorate_macros::boxed]
@@ -172,24 +98,10 @@ impl Instance {
         }
     }
 
-    pub(crate) async fn stop_in_order(&self) -> Result<()> {
-        let _transition = self.shared.transition.lock().await;
-        let Ok(backend) = self.backend() else { return Ok(()) };
-        // A shutdown that is cancelled must not leave half an instance running.
-        let _stop = StopOnDrop::new(self);
-        self.shared.is_stopping.send_replace(true);
-        for task in self.with_running(|running| std::mem::take(&mut running.tasks))? {
-            task.stop().await;
-        }
-        if let Some(registration) = self.registration() {
-            registration.shutdown().await;
-        }
-        backend.shut_down().await
-    }
-
-    fn abort(&self) {
+    pub(super) fn abort(&self) {
         let Some(running) = self.shared.running.lock().take() else { return };
         self.shared.is_stop_requested.send_replace(true);
+        self.shared.is_drained.send_replace(true);
         self.shared.is_stopping.send_replace(true);
         if let Some(registration) = &running.registration {
             registration.kill();
@@ -197,47 +109,6 @@ impl Instance {
         // A store in memory lives on for other instances, and would still answer this one.
         for id in self.shared.memory.iter().flat_map(|launcher| launcher.ids()) {
             self.shared.endpoints.remove(id);
-        }
-    }
-
-    fn check_owner(&self) -> Result<()> {
-        if self.owner.is_none() {
-            let reason = "belongs to a Cluster, and stops with it: call `Cluster::shutdown`";
-            return Err(Error::setting("instance", reason));
-        }
-        Ok(())
-    }
-
-    /// Drains after a signal or after `stop`. Returns at once if the instance fails or is shut down.
-    #[quorate_macros::boxed]
-    async fn drain_on_signal(&self, stop: &Notify) -> Result<()> {
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let mut terminate = signal(SignalKind::terminate())?;
-        tokio::select! {
-            biased;
-            failure = self.failed() => return match failure {
-                Error::Stopped => Ok(()),
-                failure => Err(failure),
-            },
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            () = stop.notified() => {}
-        }
-        tokio::select! {
-            biased;
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            () = self.drain_if_possible() => {}
-        }
-        Ok(())
-    }
-
-    async fn drain_if_possible(&self) {
-        let drain = join(self.finish_guarded_tasks(), self.drain());
-        match timeout(&*self.clock(), DRAIN_TIMEOUT, drain).await {
-            Some(((), Ok(()))) => {}
-            Some(((), Err(error))) => tracing::warn!(%error, "stopping without a complete drain"),
-            None => tracing::warn!("stopping: items or stop guards remain after {DRAIN_TIMEOUT:?}"),
         }
     }
 
@@ -266,7 +137,7 @@ impl Instance {
 
 /// What an instance has only until it stops, in the order in which that is dropped.
 pub(super) struct Running {
-    tasks: Vec<Task<()>>,
+    pub(super) tasks: Vec<Task<()>>,
     pub(super) registration: Option<Registration>,
     _close: CloseOnDrop,
     pub(super) backend: Arc<dyn Backend>,

@@ -4,7 +4,9 @@ mod lifecycle;
 mod metrics;
 mod placement;
 mod profile;
+mod signals;
 mod state;
+mod stop;
 mod stop_guard;
 
 pub(crate) use lifecycle::StopOnDrop;
@@ -18,11 +20,12 @@ use futures::future::BoxFuture;
 use lifecycle::Running;
 use quorate_embedded::{FailoverStore, MemoryLauncher};
 use quorate_machine::Machines;
-use quorate_seams::SharedClock;
 use quorate_seams::sync::Mutex;
+use quorate_seams::{Monotonic, SharedClock};
 use quorate_store::SharedStore;
 use quorate_types::ClusterId;
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{OnceCell, watch};
 
@@ -63,6 +66,13 @@ pub(crate) struct Shared {
     is_stopping: watch::Sender<bool>,
     /// Its receivers are the [`StopGuard`]s.
     is_stop_requested: watch::Sender<bool>,
+    stop_began: OnceLock<Monotonic>,
+    /// Whether a stop has moved the items, or has given up on that.
+    is_drained: watch::Sender<bool>,
+    /// Whether the application's work ends by itself after that.
+    awaits_work: AtomicBool,
+    /// Each session holds a receiver until its lease is revoked.
+    are_sessions_ending: watch::Sender<bool>,
     /// A failure is reported once, but many may wait for it.
     failure: OnceCell<Arc<Error>>,
     /// Held while the instance registers for placement, and while it shuts down.
@@ -96,10 +106,17 @@ impl Instance {
         self.shared.cluster_id
     }
 
-    /// Whether it votes in Raft at the moment, and so has the data on its disk.
+    /// Whether it votes in Raft at the moment. Voters and standbys have the data on their disks.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.backend().is_ok_and(|backend| backend.is_voter())
+    }
+
+    /// Whether it runs a member that has caught up, as a voter or a standby.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_data(&self) -> bool {
+        self.backend().is_ok_and(|backend| !backend.members().is_empty())
     }
 
     /// The addresses of the voters, as far as it knows; none in memory.
@@ -155,6 +172,10 @@ impl Instance {
             running: Mutex::new(Some(Running::new(backend))),
             is_stopping: watch::Sender::new(false),
             is_stop_requested: watch::Sender::new(false),
+            stop_began: OnceLock::new(),
+            is_drained: watch::Sender::new(false),
+            awaits_work: AtomicBool::new(false),
+            are_sessions_ending: watch::Sender::new(false),
             failure: OnceCell::new(),
             transition: tokio::sync::Mutex::default(),
             before_backup: OnceLock::new(),

@@ -1,4 +1,4 @@
-//! How an instance presents itself to placements.
+//! How an instance presents itself to placements, and how it withdraws from them.
 
 use crate::{Error, InstanceInfo, Result};
 use quorate_placement::Observer;
@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const DEFAULT_LEASE: Duration = Duration::from_secs(10);
+/// Kubernetes kills a pod after 30 seconds by default, which leaves ten for the grace period.
+const DEFAULT_DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// The longest that an instance waits for a silent voter before it turns to another one.
 const MAX_SILENCE: Duration = Duration::from_secs(2);
 const MAX_NAME_BYTES: usize = 128;
@@ -17,13 +19,21 @@ pub struct Profile {
     pub info: InstanceInfo,
     /// How long its grants outlive its last renewal.
     pub lease: Duration,
+    pub(crate) drain_timeout: Duration,
+    pub(crate) leaves_on_stop: bool,
     /// Set in a simulation.
     pub(crate) observer: Option<Arc<dyn Observer>>,
 }
 
 impl Default for Profile {
     fn default() -> Self {
-        Self { info: InstanceInfo::default(), lease: DEFAULT_LEASE, observer: None }
+        Self {
+            info: InstanceInfo::default(),
+            lease: DEFAULT_LEASE,
+            drain_timeout: DEFAULT_DRAIN_TIMEOUT,
+            leaves_on_stop: false,
+            observer: None,
+        }
     }
 }
 

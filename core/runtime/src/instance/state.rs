@@ -49,13 +49,15 @@ impl Instance {
     }
 
     /// Starts a session for locks and elections. It is renewed in the background, and ends `ttl`
-    /// after the last renewal.
+    /// after the last renewal, or with an orderly stop of this instance: it is then lost, and its
+    /// locks are free once their holders have dropped them, or after a second.
     ///
     /// # Errors
     /// The store does not answer.
     #[quorate_macros::boxed]
     pub async fn session(&self, ttl: Duration) -> Result<Session> {
-        Ok(Session::start_with_clock(self.store(), ttl, self.clock()).await?)
+        let is_ending = self.shared.are_sessions_ending.subscribe();
+        Ok(Session::start_until(self.store(), ttl, self.clock(), is_ending).await?)
     }
 
     /// Runs a future while this instance leads, again for every term, until the task is dropped.

@@ -4,7 +4,8 @@ use super::Instance;
 use tokio::sync::watch;
 
 /// Tells a task that its instance is about to stop, and gives it time to finish:
-/// [`Instance::run_until`] shuts down once all guards are dropped, or after 20 seconds.
+/// [`Instance::run_until`] shuts down once all guards are dropped, or after the
+/// [`drain_timeout`](crate::InstanceBuilder::drain_timeout).
 #[derive(Clone, Debug)]
 #[must_use = "the instance waits only while the guard exists"]
 pub struct StopGuard {

@@ -18,3 +18,12 @@ mod memory;
 mod notes;
 #[cfg(feature = "raft")]
 mod quota;
+#[cfg(feature = "raft")]
+mod relay;
+#[cfg(feature = "raft")]
+mod rollouts;
+#[cfg(feature = "raft")]
+mod standbys;
+#[cfg(feature = "raft")]
+mod stop_all;
+mod stop_work;

@@ -111,7 +111,7 @@ async fn a_shutdown_stops_all_clones_and_can_be_repeated() {
     assert!(matches!(failure, Error::Stopped));
     assert!(matches!(clone.drain().await, Err(Error::Stopped)));
     let error = Error::from(clone.map::<u8>("/a/").put("b", &1).await.unwrap_err());
-    assert!(!error.is_transient(), "{error}");
+    assert!(error.to_string().contains("has been shut down"), "{error}");
     clone.shutdown().await.unwrap();
 }
 

@@ -2,8 +2,8 @@
 
 use quorate_runtime::seams::{RuntimeClock, timeout};
 use quorate_runtime::{
-    Client, Instance, Next, Placement, Policy, Schema, Serving, State, StateMachine, Table, Task,
-    Timer,
+    Client, Error, Instance, Next, Placement, Policy, Schema, Serving, State, StateMachine, Table,
+    Task, Timer,
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -66,6 +66,11 @@ pub(crate) async fn write(instance: &Instance, id: u32, text: &str) {
     let notes = client(instance);
     let command = Command::Write(id, text.to_owned());
     notes.execute_once(notes.request_id(), command).await.unwrap().unwrap();
+}
+
+/// Does what `run_until_signal` does after SIGTERM.
+pub(crate) async fn stop(instance: &Instance) {
+    instance.run_until(async { Ok::<_, Error>(()) }).await.unwrap();
 }
 
 pub(crate) async fn wait_for_text(instance: &Instance, id: u32, text: &str) {

@@ -7,8 +7,11 @@
 //! context     what the tasks of one instance share
 //! discovery   greets seeds, DNS addresses and contacts, to find the leader or to be found
 //! founding    decides whether a new cluster may be founded; pure
-//! leader      takes the instances' heartbeats, and keeps the voters
+//! roster      the instances that the leader hears from
+//! leader      takes the instances' heartbeats, and keeps the voters and the standbys
 //! member      starts this instance's member, and disposes of its data
+//! serving     when that member takes requests
+//! stop        this instance's side of an orderly stop
 //! driver      the loop that founds or joins, sends heartbeats, and does what the answers say
 //! service     answers other instances
 //! recovery    begins a new lineage, from a backup or from one member
@@ -27,9 +30,12 @@ mod leader;
 mod member;
 mod protocol;
 mod recovery;
+mod roster;
 mod service;
+mod serving;
 mod settings;
 mod state;
+mod stop;
 #[cfg(test)]
 mod tests;
 
@@ -95,7 +101,7 @@ impl Autopilot {
         Arc::clone(&self.context.store)
     }
 
-    /// The member that this instance runs at the moment, once it has caught up.
+    /// The member that this instance runs at the moment, as a voter or a standby, once it has caught up.
     #[must_use]
     pub fn member(&self) -> Option<Arc<dyn RunningMember>> {
         self.context.status.borrow().ready_member().map(|member| member as _)
@@ -178,21 +184,6 @@ impl Autopilot {
     /// Waits until the instance has stopped because of a failure, and returns that.
     pub async fn failed(&self) -> Error {
         self.context.failed().await
-    }
-
-    /// Stops in order. A voter hands over its leadership, but keeps its vote for the next start.
-    #[boxed]
-    pub async fn shutdown(&self) -> Result<(), Error> {
-        if let Some(member) = self.context.member() {
-            member.hand_over().await;
-        }
-        self.stop_tasks().await;
-        let stopped = match self.context.take_member() {
-            Some(member) => member.shut_down().await,
-            None => Ok(()),
-        };
-        self.context.close().await;
-        stopped
     }
 
     /// Stops as a crash would. The directory and the port are free when it returns.

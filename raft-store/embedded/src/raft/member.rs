@@ -110,6 +110,12 @@ impl DurableMember {
         *self.versions.lock() = Some(task);
         Ok(())
     }
+
+    /// Shuts down without handing leadership over.
+    pub(crate) async fn close(&self) -> Result<(), Error> {
+        drop(self.versions.lock().take());
+        self.member.close().await.map_err(|error| Error::member(self.member.id(), &error))
+    }
 }
 
 /// Stops a member that was neither shut down nor killed. Its directory stays locked until nothing uses it any more, so

@@ -91,6 +91,11 @@ impl PeerMember {
         self.member.member.core()
     }
 
+    /// Shuts down without handing leadership over.
+    pub(super) async fn close(&self) -> Result<(), Error> {
+        self.member.close().await.map_err(|error| error.named(&self.name))
+    }
+
     async fn superseded(&self) -> Error {
         let Some(server) = &self.server else { return std::future::pending().await };
         server.superseded().await

@@ -1,27 +1,36 @@
 //! How a leader keeps the wanted number of voters, for instances and for servers that join with a token.
 //!
 //! ```text
-//! observe   what the leader knows of each member from replication
-//! decide    the next step, as a pure function
-//! change    admits, promotes and removes members
+//! observe     what the leader knows of each member from replication
+//! situation   all that a decision depends on
+//! decide      the next step, as a pure function
+//! exit        whether a voter that stops has to wait, and what its exit costs; pure
+//! change      admits, promotes, demotes and removes members
 //! ```
 //!
 //! Invariants: there is one change at a time, and none without a live majority; a silent voter is removed only after
-//! another has got a vote, unless its removal lowers the quorum or its address has a new owner.
+//! another has got a vote, unless its removal lowers the quorum or its address has a new owner; a vote goes only to a
+//! learner that has caught up; no voter that stops is counted on for the majority without another.
 
 mod change;
 mod decide;
+mod exit;
 mod observe;
+mod situation;
+#[cfg(test)]
+mod tests;
 
 pub(super) use change::{admit, apply, remove};
-pub(super) use decide::{Candidate, MemberState, Situation, Step};
+pub(super) use decide::{Cause, Step};
+pub(super) use exit::{Cost, Exit};
 pub(super) use observe::Observer;
+pub(super) use situation::{Candidate, MemberState, Phase, Situation};
 
 use crate::Error;
 use std::time::Duration;
 
 /// The most voters that can be asked for.
-const MAX_VOTERS: usize = 9;
+pub(super) const MAX_VOTERS: usize = 9;
 /// How long a server without a vote may be silent before it is removed. Until then it holds up the rotation of the
 /// authority, and new versions of formats and state machines.
 pub(super) const STANDBY_TIMEOUT: Duration = Duration::from_secs(600);

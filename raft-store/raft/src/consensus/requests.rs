@@ -8,6 +8,7 @@ use crate::consensus::{Consensus, Inner};
 use crate::leader_client::{LeaderClient, LeaderRequest};
 use crate::linearizer::Linearizer;
 use crate::proposals::queue::Answer;
+use crate::proposals::timed_out;
 use crate::span;
 use crate::transport::{CallError, Lane, Method, Peer};
 use crate::types::attempt::Attempt;
@@ -90,14 +91,19 @@ impl Consensus {
         self.inner.proposals.propose(command, deadline).await
     }
 
-    /// Proposes a command only if this member leads in exactly this term.
+    /// Proposes a command only if this member leads in exactly this term. It waits as long for the
+    /// outcome as [`Consensus::propose`] does.
     pub fn propose_in_term(
         &self,
         command: Bytes,
         term: Term,
     ) -> impl Future<Output = Attempt<Outcome>> + Send {
-        let proposals = &self.inner.proposals;
-        async move { proposals.propose_in_term(&command, term).await }
+        let Inner { node, proposals, .. } = &*self.inner;
+        async move {
+            let deadline = node.deadline_of(&command);
+            let attempt = node.within(deadline, proposals.propose_in_term(&command, term)).await;
+            attempt.unwrap_or_else(timed_out)
+        }
     }
 
     /// Waits until this member has applied every write that was acknowledged before the call.

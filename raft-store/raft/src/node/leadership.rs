@@ -42,6 +42,7 @@ pub(crate) struct LeadershipWatch {
     leading: Arc<AtomicBool>,
     /// The last term in which this member has given up leading.
     resigned: watch::Sender<Option<Term>>,
+    votes: watch::Receiver<bool>,
 }
 
 impl LeadershipWatch {
@@ -58,6 +59,7 @@ impl LeadershipWatch {
         let (publish, known) = watch::channel(leadership_of(raft, &fault));
         let leading = Arc::new(AtomicBool::new(false));
         let resigned = watch::Sender::new(None);
+        let (publish_votes, votes) = watch::channel(false);
         let observer = Observer {
             raft: raft.clone(),
             own,
@@ -67,13 +69,19 @@ impl LeadershipWatch {
             peers,
             lone,
             leading: Arc::clone(&leading),
+            votes: publish_votes,
         };
-        (Self { own, known, leading, resigned }, observer.run(publish))
+        (Self { own, known, leading, resigned, votes }, observer.run(publish))
     }
 
     /// Watches leadership from now on.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Leadership> {
         self.known.clone()
+    }
+
+    /// Watches whether this member is a voter.
+    pub(crate) fn votes(&self) -> watch::Receiver<bool> {
+        self.votes.clone()
     }
 
     /// Whether this member leads, as far as it knows: cheap enough to call for every request.
@@ -168,11 +176,13 @@ struct Observer {
     peers: Arc<Peers>,
     lone: Arc<LoneEntries>,
     leading: Arc<AtomicBool>,
+    votes: watch::Sender<bool>,
 }
 
 impl Observer {
     async fn run(self, publish: watch::Sender<Leadership>) {
-        let Self { raft, own, mut replaced, mut resigned, fault, peers, lone, leading } = self;
+        let Self { raft, own, mut replaced, mut resigned, fault, peers, lone, leading, votes } =
+            self;
         let mut metrics = raft.server_metrics();
         let mut noted = None;
         loop {
@@ -181,6 +191,7 @@ impl Observer {
             let members = &seen.membership_config;
             if *members.log_id() != noted {
                 peers.set_members(own, members.membership());
+                votes.send_replace(members.voter_ids().any(|id| id == own.0));
                 noted.clone_from(members.log_id());
             }
             let mut now = leadership_of(&raft, &fault);

@@ -18,6 +18,7 @@ use quorate_types::{LeaseId, MemberId, Revision};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 
 type Answers = BoxStream<'static, Result<Answer, Error>>;
 
@@ -33,8 +34,9 @@ pub fn serve_store(
         lineage,
         clock: Arc::clone(&seams.clock),
         watches: Mutex::default(),
+        is_closing: watch::Sender::new(false),
     });
-    network.services().insert(STORE, move |request| {
+    network.services().insert_closable(STORE, server.is_closing.clone(), move |request| {
         let server = Arc::clone(&server);
         let answers = Arc::clone(&server).serve(request).try_flatten_stream();
         answers.map(move |answer| server.encode(answer)).boxed()
@@ -47,6 +49,7 @@ struct Server {
     clock: SharedClock,
     /// The open watches, by the random ids that their callers gave them.
     watches: Mutex<BTreeMap<u64, ProgressRequester>>,
+    is_closing: watch::Sender<bool>,
 }
 
 impl Server {
@@ -134,7 +137,13 @@ impl Server {
                 std::future::pending::<()>().await;
             }
         };
-        timeout(&*self.clock, Duration::from_millis(poll.wait_millis.into()), changed).await;
+        let mut is_closing = self.is_closing.subscribe();
+        tokio::select! {
+            biased;
+            _ = timeout(&*self.clock, Duration::from_millis(poll.wait_millis.into()), changed) => {}
+            // The caller's next poll is refused, and so it turns to another voter.
+            _ = is_closing.wait_for(|is_closing| *is_closing) => {}
+        }
         let status = self.member.status();
         wire::Report {
             member: status.member.0,

@@ -1,10 +1,11 @@
 //! What the tasks of one instance share.
 
-use super::leader::Roster;
 use super::protocol::{self, CallError, Greeting, Request};
+use super::roster::Roster;
 use super::settings::split;
 use super::state::{InstanceId, Lineage, State};
 use crate::raft::peer_member::PeerMember;
+use crate::raft::voters::{Exit, Phase};
 use crate::{AutopilotSettings, Error, FailoverStore, MemberSettings, RunningMember};
 use quorate_member::MemberStore;
 use quorate_remote::{Port, SharedNetwork};
@@ -45,6 +46,9 @@ pub(super) struct Context {
     /// Callers that wait for this instance to found the cluster.
     pub founding_requests: Mutex<Vec<oneshot::Sender<Result<Lineage, String>>>>,
     pub roster: Mutex<Roster>,
+    /// Changes whenever this instance, as the leader, has decided on the exits in its roster.
+    pub rounds: watch::Sender<()>,
+    pub wake_leader: Notify,
     pub wake_driver: Notify,
     pub wake_discovery: Notify,
     /// As it is on disk. Only the driver changes it.
@@ -60,12 +64,22 @@ pub(super) struct Status {
     pub joined: Option<Lineage>,
     /// The address of the leader, if it has answered the latest heartbeat.
     pub leader: Option<String>,
+    /// Whether no leader has answered for longer than a failover takes.
+    pub is_leaderless: bool,
     pub voters: Vec<String>,
     /// True from before the member starts until its data is deleted.
     pub is_member: bool,
     pub member: Option<Arc<PeerMember>>,
     /// Whether the member has caught up.
     pub is_ready: bool,
+    /// Whether the member takes requests, or still has some under way.
+    pub is_serving: bool,
+    /// Whether the member is to take no more requests.
+    pub is_closing: bool,
+    /// How far an orderly stop has come.
+    pub stop: Option<Phase>,
+    /// What the leader has last answered to a heartbeat in that phase.
+    pub exit: Option<Exit>,
     /// Set when the instance is asked to leave; an error once that is refused.
     pub departure: Option<Result<(), &'static str>>,
     pub is_vote_allowed: bool,
@@ -76,6 +90,15 @@ pub(super) struct Status {
 impl Status {
     pub(super) fn ready_member(&self) -> Option<Arc<PeerMember>> {
         if self.is_ready { self.member.clone() } else { None }
+    }
+
+    /// Whether a stop waits for the leader to change its answer.
+    pub(super) fn awaits_leader(&self) -> bool {
+        match self.stop {
+            Some(Phase::Draining) => self.is_member && self.exit.is_none_or(|it| it.is_moving),
+            Some(Phase::Done) => true,
+            None => false,
+        }
     }
 
     pub(super) fn is_leaving(&self) -> bool {
@@ -124,6 +147,8 @@ impl Context {
             search_failures: Mutex::default(),
             founding_requests: Mutex::default(),
             roster: Mutex::default(),
+            rounds: watch::Sender::default(),
+            wake_leader: Notify::new(),
             wake_driver: Notify::new(),
             wake_discovery: Notify::new(),
             state: Mutex::new(state),
@@ -142,6 +167,11 @@ impl Context {
 
     pub(super) fn call_timeout(&self) -> Duration {
         MIN_CALL_TIMEOUT.max(2 * self.interval())
+    }
+
+    /// Within this time, an instance gives up on a silent leader and finds the next one.
+    pub(super) fn failover_time(&self) -> Duration {
+        self.call_timeout() + 2 * self.interval()
     }
 
     pub(super) async fn call<R: Request>(
@@ -198,6 +228,7 @@ impl Context {
         let mut member = None;
         self.status.send_modify(|status| {
             status.is_ready = false;
+            status.is_serving = false;
             member = status.member.take();
         });
         member.inspect(|it| self.store.remove(it.core().id()))

@@ -2,6 +2,7 @@
 
 mod heartbeat;
 mod search;
+mod withdrawal;
 
 use super::context::Context;
 use super::service;
@@ -14,6 +15,7 @@ use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+use withdrawal::Withdrawal;
 
 /// How often the log repeats what an instance waits for.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -26,6 +28,10 @@ pub(super) struct Driver {
     offer: MemberId,
     /// Ends when the member fails.
     serving: Option<Task<Error>>,
+    /// A standby that has failed, until its removal is committed.
+    withdrawal: Option<Withdrawal>,
+    /// After such a failure, the instance offers no member for a while.
+    next_offer: Monotonic,
     /// Calls to members that have moved.
     relocations: TaskSet,
     remote: Option<Arc<RemoteStore>>,
@@ -41,6 +47,8 @@ impl Driver {
             leader: None,
             offer: MemberId(random_id(&context.settings.seams)),
             serving: None,
+            withdrawal: None,
+            next_offer: now,
             relocations: TaskSet::new(),
             remote: None,
             last_contact: now,
@@ -78,10 +86,9 @@ impl Driver {
             self.pause().await;
             if let Some(ended) = self.serving.take_if(|it| it.is_finished()) {
                 let reason = "the task of the member has panicked".to_owned();
-                return Err(ended
-                    .join()
-                    .await
-                    .unwrap_or(quorate_store::Error::Fatal { reason }.into()));
+                let failure = ended.join().await;
+                self.withdraw(failure.unwrap_or(quorate_store::Error::Fatal { reason }.into()))
+                    .await?;
             }
         }
     }
@@ -114,21 +121,31 @@ impl Driver {
         let context = &self.context;
         let state = context.state();
         let has_promised = state.lineage.is_none() && !state.seeds.is_empty();
-        let interval = if has_promised { context.interval() / 4 } else { context.interval() };
+        let interval = if context.status.borrow().awaits_leader() {
+            context.interval() / 20
+        } else if has_promised {
+            context.interval() / 4
+        } else {
+            context.interval()
+        };
         timeout(context.clock(), interval, context.wake_driver.notified()).await;
     }
 
     /// Starts the member that the state names, if any.
     async fn start_member(&mut self) -> Result<(), Error> {
         if let State { lineage: Some(lineage), member: Some(id), .. } = self.context.state() {
-            let member = self.context.start_member(lineage, id).await?;
+            let member = match self.context.start_member(lineage, id).await {
+                Ok(member) => member,
+                Err(failure) => return self.withdraw(failure).await,
+            };
             self.serving = Some(spawn(Arc::clone(&self.context).serve_member(member, lineage)));
         }
         Ok(())
     }
 
-    /// Stops a member that the state no longer names, and disposes of its data.
+    /// Stops a member that the cluster no longer has, and disposes of its data.
     async fn retire_member(&mut self) -> Result<(), Error> {
+        self.withdrawal = None;
         if let Some(serving) = self.serving.take() {
             serving.stop().await;
         }

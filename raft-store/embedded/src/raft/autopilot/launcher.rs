@@ -46,7 +46,7 @@ impl SeedLauncher {
     #[must_use]
     pub fn new(own: AutopilotSettings, settings: MemberSettings) -> Self {
         let own =
-            AutopilotSettings { keeps_standbys: true, may_vote: true, defers_vote: false, ..own };
+            AutopilotSettings { needs_members: true, may_vote: true, defers_vote: false, ..own };
         let settings = settings.short_lease_extension();
         Self { own, settings, identity: OnceLock::new(), settled: Mutex::default() }
     }

@@ -9,7 +9,6 @@ use crate::raft::{scratch, staging};
 use crate::{Error, MemberSettings, RunningMember};
 use quorate_coordination::while_leading;
 use quorate_member::{MemberOptions, owner};
-use quorate_remote::serve_store;
 use quorate_seams::spawn_blocking;
 use quorate_types::{ClusterId, MemberId};
 use std::net::Ipv4Addr;
@@ -57,7 +56,7 @@ impl Context {
         Ok(member)
     }
 
-    /// Puts a member into service once it has caught up, and runs until it fails.
+    /// Runs a member until it fails.
     pub(super) async fn serve_member(
         self: Arc<Self>,
         member: Arc<PeerMember>,
@@ -74,16 +73,7 @@ impl Context {
                     return error;
                 }
             }
-            let _serving = serve_store(
-                &*self.network,
-                member.core().clone(),
-                lineage.into(),
-                &self.settings.seams,
-            );
-            self.store.insert(member.core().id(), &*member);
-            self.status.send_modify(|status| status.is_ready = true);
-            self.wake_driver.notify_one();
-            std::future::pending().await
+            match self.serve_requests(&member, lineage).await {}
         };
         tokio::select! {
             biased;

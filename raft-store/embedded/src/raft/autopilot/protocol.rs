@@ -1,6 +1,7 @@
 //! The messages between instances. They are JSON; an answer is a `Result` whose error is a text.
 
 use super::state::{Founder, Founders, InstanceId, Lineage, State};
+use crate::raft::voters::{Exit, Phase};
 use bytes::Bytes;
 use quorate_remote::{CallErrorKind, Network};
 use quorate_seams::{Clock, timeout};
@@ -53,7 +54,7 @@ impl Request for Greeting {
 }
 
 /// What every instance tells the leader, once in each election timeout.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Heartbeat {
     pub lineage: Lineage,
     pub address: String,
@@ -62,6 +63,12 @@ pub(super) struct Heartbeat {
     pub member: MemberId,
     pub progress: Progress,
     pub may_vote: bool,
+    /// Whether its member may have requests under way.
+    #[serde(default)]
+    pub is_serving: bool,
+    /// How far its orderly stop has come.
+    #[serde(default)]
+    pub stop: Option<Phase>,
 }
 
 /// How far an instance's member has come.
@@ -82,6 +89,9 @@ pub(super) struct HeartbeatAnswer {
     pub standing: Standing,
     pub voters: Vec<String>,
     pub contacts: BTreeSet<String>,
+    /// For an instance that stops. Leaders of release 0.4 move no vote for that, and leave it out.
+    #[serde(default)]
+    pub exit: Option<Exit>,
 }
 
 /// What the cluster makes of the member in a heartbeat.

@@ -1,6 +1,7 @@
 //! The settings of an instance, and their checks.
 
 use super::InstanceId;
+use crate::raft::voters::MAX_VOTERS;
 use crate::{Error, VoterPolicy};
 use quorate_remote::{Secret, SharedNetwork};
 use std::net::SocketAddr;
@@ -8,6 +9,8 @@ use std::time::Duration;
 
 /// Every instance that looks for the leader calls all seeds.
 const MAX_SEEDS: usize = 64;
+/// One of them is still there while the other restarts.
+const MIN_STANDBYS: usize = 2;
 
 /// How an instance finds its cluster. All instances can have the same settings, except for address, name and zone.
 #[derive(Clone, Debug)]
@@ -38,13 +41,20 @@ pub struct AutopilotSettings {
     pub is_standalone: bool,
     /// How many instances vote, and when one is replaced.
     pub voters: VoterPolicy,
+    /// How many instances without a vote have the data. The default is a majority of the voters, and at least two.
+    #[doc(hidden)]
+    pub standbys: Option<usize>,
+    /// How long a voter may be silent before a standby gets its vote, if that is less than the policy allows. The
+    /// default is five election timeouts.
+    #[doc(hidden)]
+    pub promote_after: Option<Duration>,
     /// How long a voter may be silent before this instance sends its requests to another one.
     pub silence: Duration,
     /// Takes the place of sockets, TLS and DNS in a simulation.
     #[doc(hidden)]
     pub network: Option<SharedNetwork>,
     /// Whether every instance runs a member, also without a vote.
-    pub(super) keeps_standbys: bool,
+    pub(super) needs_members: bool,
 }
 
 impl AutopilotSettings {
@@ -64,15 +74,23 @@ impl AutopilotSettings {
             defers_vote: false,
             is_standalone: false,
             voters: VoterPolicy::default(),
+            standbys: None,
+            promote_after: None,
             silence: Duration::from_secs(2),
             network: None,
-            keeps_standbys: false,
+            needs_members: false,
         }
     }
 
     /// Checks the settings, and gives each address one spelling.
     pub(super) fn normalized(mut self) -> Result<Self, Error> {
         self.voters.check()?;
+        if self.wanted_standbys() > MAX_VOTERS {
+            let reason = format!(
+                "must be at most {MAX_VOTERS}, because the leader sends every write to each of them"
+            );
+            return Err(Error::Setting { field: "standbys", reason });
+        }
         if self.seeds.len() > MAX_SEEDS {
             let reason =
                 format!("at most {MAX_SEEDS} are allowed: name only the founders, usually three");
@@ -84,6 +102,11 @@ impl AutopilotSettings {
             *seed = normalize("seeds", seed)?;
         }
         Ok(self)
+    }
+
+    /// With a majority's worth of them, all voters can stop at once.
+    pub(super) fn wanted_standbys(&self) -> usize {
+        self.standbys.unwrap_or(MIN_STANDBYS.max(self.voters.count / 2 + 1))
     }
 
     pub(super) fn listen_address(&self) -> String {

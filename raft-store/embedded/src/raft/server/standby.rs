@@ -39,12 +39,15 @@ impl Server {
                     member.is_ready = registry.all(&[member.id], |record| record.standby);
                 }
             }
+            let policy = self.0.voters.unwrap_or(NO_POLICY);
             let situation = Situation {
-                policy: self.0.voters.unwrap_or(NO_POLICY),
+                policy,
                 members,
                 candidates: Vec::new(),
                 knows_all_candidates: true,
-                keeps_standbys: true,
+                needs_members: true,
+                standbys: 0,
+                promote_after: policy.replace_after,
                 learner_timeout: STANDBY_TIMEOUT,
             };
             if let Some(step) = situation.decide() {

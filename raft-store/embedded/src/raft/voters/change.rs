@@ -1,13 +1,14 @@
 //! Changes of the membership. Each of them can be repeated.
 
-use super::Step;
+use super::{Cause, Step};
 use crate::Error;
 use quorate_member::{MemberStore, MembershipError, Role};
 use quorate_store::Error as StoreError;
 use quorate_types::MemberId;
 
-/// Takes a step on the leader. A step that fails is decided anew in the next round.
-pub(in crate::raft) async fn apply(leader: &MemberStore, step: &Step) {
+/// Takes a step on the leader, and returns whether it has changed the membership. A step that fails is decided anew in
+/// the next round.
+pub(in crate::raft) async fn apply(leader: &MemberStore, step: &Step) -> bool {
     let members = leader.members();
     let label = |id| {
         members.iter().find(|it| it.id == id).map(|it| format!("{} at {}", it.label(), it.addr))
@@ -19,14 +20,31 @@ pub(in crate::raft) async fn apply(leader: &MemberStore, step: &Step) {
         Step::Promote(id) => leader.promote(*id).await.map_err(classify).map(|_| {
             tracing::info!(member = label(*id), "promoted a learner to voter");
         }),
-        // The next leader comes to the same decision.
-        Step::Remove(id, _) if *id == leader.id() => return leader.hand_over().await,
-        Step::Remove(id, cause) => remove(leader, *id).await.map(|()| {
-            tracing::warn!(member = label(*id), ?cause, "removed a member");
-        }),
+        Step::Demote(id, cause) => {
+            let demoted = leader.consensus().demote(*id).await.map_err(classify);
+            demoted.map(|()| log_loss(label(*id), *cause, "demoted a voter to learner"))
+        }
+        Step::Remove(id, cause) => {
+            let removed = remove(leader, *id).await;
+            removed.map(|()| log_loss(label(*id), *cause, "removed a member"))
+        }
+        Step::HandOver(heirs) => {
+            leader.hand_over_to(heirs).await;
+            return false;
+        }
     };
-    if let Err(error) = applied {
-        tracing::debug!(?step, %error, "the membership is not changed yet");
+    applied
+        .inspect_err(|error| tracing::debug!(?step, %error, "the membership is not changed yet"))
+        .is_ok()
+}
+
+/// What has been asked for is no reason to warn.
+fn log_loss(member: Option<String>, cause: Cause, message: &str) {
+    match cause {
+        Cause::Lost | Cause::Silent => tracing::warn!(member, ?cause, "{message}"),
+        Cause::Stopping | Cause::Leaving | Cause::Surplus => {
+            tracing::info!(member, ?cause, "{message}");
+        }
     }
 }
 

@@ -1,95 +1,46 @@
 //! Decides on the next change of the membership, without a clock or any I/O.
 
-#[cfg(test)]
-mod tests;
-
-use super::VoterPolicy;
+use super::situation::majority;
+use super::{Candidate, MemberState, Phase, Situation};
 use quorate_types::MemberId;
-use std::time::Duration;
-
-/// All that a decision depends on.
-#[derive(Clone, Debug)]
-pub(in crate::raft) struct Situation {
-    pub policy: VoterPolicy,
-    pub members: Vec<MemberState>,
-    pub candidates: Vec<Candidate>,
-    /// Whether the leader has led long enough to have heard from every candidate.
-    pub knows_all_candidates: bool,
-    /// Whether every process needs a member. Spare ones then stay learners, and no healthy voter is removed.
-    pub keeps_standbys: bool,
-    /// How long a learner may be silent.
-    pub learner_timeout: Duration,
-}
-
-/// A member, as the leader sees it.
-#[derive(Clone, Debug, Default)]
-pub(in crate::raft) struct MemberState {
-    pub id: MemberId,
-    pub address: String,
-    pub is_voter: bool,
-    pub is_leader: bool,
-    /// `None` while it answers.
-    pub silent_for: Option<Duration>,
-    /// `None` until it has reported to this leader.
-    pub zone: Option<String>,
-    /// Whether it has applied the log, and completed its start.
-    pub is_ready: bool,
-    pub is_leaving: bool,
-    /// Whether there is no point in waiting for it.
-    pub is_lost: bool,
-}
-
-/// A process that offers to run a member.
-#[derive(Clone, Debug)]
-pub(in crate::raft) struct Candidate {
-    pub id: MemberId,
-    pub address: String,
-    pub zone: String,
-    /// How often it has failed as a learner.
-    pub failures: u32,
-}
 
 /// One change of the membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::raft) enum Step {
-    Admit { id: MemberId, address: String },
+    Admit {
+        id: MemberId,
+        address: String,
+    },
     Promote(MemberId),
+    /// A voter becomes a learner, and keeps its data.
+    Demote(MemberId, Cause),
     Remove(MemberId, Cause),
+    /// One of these voters becomes the leader.
+    HandOver(Vec<MemberId>),
 }
 
-/// Why a member is removed.
+/// Why a member is demoted or removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::raft) enum Cause {
     Lost,
     Silent,
+    Stopping,
     Leaving,
     Surplus,
-}
-
-impl MemberState {
-    pub(in crate::raft) fn is_live(&self) -> bool {
-        self.silent_for.is_none()
-    }
-
-    pub(in crate::raft) fn is_silent_for(&self, time: Duration) -> bool {
-        self.silent_for.is_some_and(|silence| silence >= time)
-    }
-
-    fn zone(&self) -> &str {
-        self.zone.as_deref().unwrap_or_default()
-    }
 }
 
 impl Situation {
     /// The next step, if one is due.
     pub(in crate::raft) fn decide(&self) -> Option<Step> {
-        if !has_live_majority(self.voters()) {
+        if !majority(self.voters(), MemberState::is_live) {
             return None;
         }
         self.remove_dead_member()
+            .or_else(|| self.demote_replaced_voter())
             .or_else(|| self.remove_leaving_member())
             .or_else(|| self.remove_surplus_voter())
             .or_else(|| self.promote_learner())
+            .or_else(|| self.hand_over())
             .or_else(|| self.remove_surplus_learner())
             .or_else(|| self.admit_candidate())
     }
@@ -99,6 +50,18 @@ impl Situation {
         self.voters()
             .filter(|it| it.is_leaving && self.lacks_successors() && !self.works_without(it))
             .map(|it| it.id)
+    }
+
+    /// Whether another standby is wanted. One that is down keeps its place as long as there is another, so that its
+    /// restart copies no data.
+    pub(in crate::raft) fn lacks_standby(&self) -> bool {
+        let has_none = !self.learners().any(MemberState::is_available);
+        let places_taken = if has_none && self.knows_all_candidates {
+            0
+        } else {
+            self.learners().filter(|it| !it.is_leaving).count()
+        };
+        places_taken < self.standbys
     }
 
     fn remove_dead_member(&self) -> Option<Step> {
@@ -111,77 +74,136 @@ impl Situation {
             if it.is_voter {
                 is_replaced && self.is_overdue(it)
             } else {
-                it.is_silent_for(self.learner_timeout)
+                // The heartbeats tell how long an instance that is down is waited for.
+                (self.needs_members || it.is_available()) && it.is_silent_for(self.learner_timeout)
             }
         })?;
         Some(Step::Remove(silent.id, Cause::Silent))
     }
 
+    /// Takes the vote from a voter that is silent or stops, once another has got one in its place.
+    pub(super) fn demote_replaced_voter(&self) -> Option<Step> {
+        if self.needs_members || !self.has_surplus() {
+            return None;
+        }
+        let is_replaced =
+            |it: &&MemberState| it.stop.is_some() || it.is_silent_for(self.promote_after);
+        let replaced = self.voters().filter(is_replaced).filter(|it| self.works_without(it));
+        let first = replaced.min_by_key(|it| (it.is_live(), it.is_leader, !is_done(it)))?;
+        if first.is_leader {
+            return self.hand_over();
+        }
+        let cause = if first.stop.is_some() { Cause::Stopping } else { Cause::Silent };
+        Some(Step::Demote(first.id, cause))
+    }
+
     fn remove_leaving_member(&self) -> Option<Step> {
         let is_due = self.has_surplus() || self.lacks_successors();
-        let may_go = |it: &&MemberState| !it.is_voter || is_due && self.works_without(it);
+        let may_go = |it: &&MemberState| {
+            if it.is_voter { is_due && self.works_without(it) } else { !it.is_serving }
+        };
         let leaving = self.members.iter().filter(|it| it.is_leaving).filter(may_go);
-        leaving.min_by_key(|it| it.is_leader).map(|it| Step::Remove(it.id, Cause::Leaving))
+        leaving.min_by_key(|it| it.is_leader).map(|it| self.dismiss(it, Cause::Leaving))
     }
 
     fn remove_surplus_voter(&self) -> Option<Step> {
-        if self.keeps_standbys || !self.has_surplus() || !self.is_steady() {
+        if self.needs_members || !self.has_surplus() || !self.is_steady() {
             return None;
         }
         let surplus = self.voters().max_by_key(|it| (self.votes_in(it.zone()), !it.is_leader))?;
-        Some(Step::Remove(surplus.id, Cause::Surplus))
+        Some(self.dismiss(surplus, Cause::Surplus))
+    }
+
+    /// An instance's voter is demoted first, so that it can finish the requests that it has under way.
+    fn dismiss(&self, member: &MemberState, cause: Cause) -> Step {
+        if member.is_leader {
+            let mut heirs = self.heirs();
+            if heirs.is_empty() {
+                heirs = self.voters().filter(|it| !is_done(it)).map(|it| it.id).collect();
+            }
+            // The next leader comes to the same decision.
+            Step::HandOver(heirs)
+        } else if member.is_voter && !self.needs_members {
+            Step::Demote(member.id, cause)
+        } else {
+            Step::Remove(member.id, cause)
+        }
     }
 
     fn promote_learner(&self) -> Option<Step> {
-        let ready = self.learners().filter(|it| it.is_live() && it.is_ready);
+        let ready = self.learners().filter(|it| it.can_take_over());
         let best = ready.min_by_key(|it| self.votes_in(it.zone()))?;
-        self.wants_voter_in(best.zone()).then_some(Step::Promote(best.id))
+        let is_wanted = self.present().count() < self.policy.count || self.spreads_to(best.zone());
+        is_wanted.then_some(Step::Promote(best.id))
+    }
+
+    /// A leader that stops leads on while its successor catches up, because the next one would begin the copy again.
+    fn hand_over(&self) -> Option<Step> {
+        let leader = self.voters().find(|it| it.is_leader && it.stop.is_some())?;
+        let is_due = is_done(leader) || self.has_surplus() || !self.has_successor();
+        let heirs = self.heirs();
+        (is_due && !heirs.is_empty()).then_some(Step::HandOver(heirs))
     }
 
     fn remove_surplus_learner(&self) -> Option<Step> {
-        if self.keeps_standbys || !self.is_steady() {
+        if self.needs_members || !self.is_steady() || !self.knows_all_candidates {
             return None;
         }
-        let surplus =
-            self.learners().find(|it| it.zone.is_some() && !self.wants_voter_in(it.zone()))?;
-        Some(Step::Remove(surplus.id, Cause::Surplus))
+        let is_spare = |it: &&MemberState| it.is_available() && !self.wants_voter_in(it.zone());
+        let spares: Vec<_> = self.learners().filter(is_spare).collect();
+        if spares.len() > self.standbys {
+            let rank = |it: &&MemberState| (!it.can_take_over(), self.copies_in(it.zone()));
+            return spares
+                .into_iter()
+                .max_by_key(rank)
+                .map(|it| Step::Remove(it.id, Cause::Surplus));
+        }
+        let are_complete = spares.iter().filter(|it| it.can_take_over()).count() == self.standbys;
+        let absent = self.learners().find(|it| it.zone.is_none() && !it.is_live())?;
+        are_complete.then_some(Step::Remove(absent.id, Cause::Surplus))
     }
 
+    /// Only one learner at a time copies the data.
     fn admit_candidate(&self) -> Option<Step> {
-        let has_learner = self.learners().next().is_some();
-        let is_wanted =
-            |it: &&Candidate| self.keeps_standbys || !has_learner && self.wants_voter_in(&it.zone);
-        let wanted = self.candidates.iter().filter(is_wanted);
-        let best = wanted.min_by_key(|it| (it.failures, self.votes_in(&it.zone), it.id))?;
+        let is_copying = |it: &MemberState| {
+            it.is_available() && !it.can_take_over() && !it.is_silent_for(self.promote_after)
+        };
+        if !self.needs_members && self.learners().any(is_copying) {
+            return None;
+        }
+        let lacks_standby = self.lacks_standby();
+        let is_wanted = |it: &&Candidate| {
+            self.needs_members || self.wants_voter_in(&it.zone) || lacks_standby && it.is_reachable
+        };
+        let wanted = self.candidates.iter().filter(|it| !it.is_blocked).filter(is_wanted);
+        let best = wanted.min_by_key(|it| {
+            (!self.wants_voter_in(&it.zone), it.failures, self.copies_in(&it.zone), it.id)
+        })?;
         Some(Step::Admit { id: best.id, address: best.address.clone() })
     }
 
-    /// Whether a vote is vacant, or moving one to this zone would spread the votes more evenly.
+    /// Whether a vote is vacant, or one should move to this zone.
     fn wants_voter_in(&self, zone: &str) -> bool {
-        if self.staying().count() < self.policy.count {
-            return true;
-        }
+        self.staying().count() < self.policy.count || self.spreads_to(zone)
+    }
+
+    /// Whether moving a vote to this zone would spread the votes more evenly.
+    fn spreads_to(&self, zone: &str) -> bool {
         let is_crowded = |it: &MemberState| self.votes_in(it.zone()) > self.votes_in(zone) + 1;
-        !self.keeps_standbys && self.is_steady() && self.voters().any(is_crowded)
+        !self.needs_members && self.is_steady() && self.voters().any(is_crowded)
     }
 
-    /// Whether all voters answer and have reported their zones.
+    /// Whether all voters answer and have reported their zones, and none stops.
     fn is_steady(&self) -> bool {
-        self.voters().all(|it| it.is_live() && it.zone.is_some())
-    }
-
-    fn has_surplus(&self) -> bool {
-        self.voters().count() > self.policy.count
+        self.voters().all(|it| it.is_live() && it.zone.is_some() && it.stop.is_none())
     }
 
     fn lacks_successors(&self) -> bool {
-        self.knows_all_candidates
-            && self.candidates.iter().all(|it| it.failures > 0)
-            && self.learners().next().is_none()
+        self.knows_all_candidates && !self.has_successor()
     }
 
     fn works_without(&self, voter: &MemberState) -> bool {
-        has_live_majority(self.voters().filter(|it| it.id != voter.id))
+        majority(self.voters().filter(|it| it.id != voter.id), |it| it.is_live() && !is_done(it))
     }
 
     fn is_overdue(&self, voter: &MemberState) -> bool {
@@ -189,22 +211,27 @@ impl Situation {
     }
 
     fn votes_in(&self, zone: &str) -> usize {
-        self.staying().filter(|it| it.zone() == zone).count()
+        self.present().filter(|it| it.zone() == zone).count()
     }
 
-    fn staying(&self) -> impl Iterator<Item = &MemberState> {
-        self.voters().filter(|it| !it.is_leaving && !self.is_overdue(it))
+    /// The votes in a zone, and then its standbys.
+    fn copies_in(&self, zone: &str) -> (usize, usize) {
+        let standbys = self.learners().filter(|it| it.is_available() && it.zone() == zone);
+        (self.votes_in(zone), standbys.count())
     }
 
-    fn voters(&self) -> impl Iterator<Item = &MemberState> + Clone {
-        self.members.iter().filter(|it| it.is_voter)
+    /// The voters that are not to be replaced by a candidate.
+    pub(super) fn staying(&self) -> impl Iterator<Item = &MemberState> {
+        self.voters().filter(|it| it.is_staying() && !self.is_overdue(it))
     }
 
-    fn learners(&self) -> impl Iterator<Item = &MemberState> {
-        self.members.iter().filter(|it| !it.is_voter)
+    /// Those of them that are not to be replaced by a standby either.
+    fn present(&self) -> impl Iterator<Item = &MemberState> {
+        self.staying().filter(|it| !it.is_silent_for(self.promote_after))
     }
 }
 
-fn has_live_majority<'a>(voters: impl Iterator<Item = &'a MemberState> + Clone) -> bool {
-    2 * voters.clone().filter(|it| it.is_live()).count() > voters.count()
+/// Whether a member may exit at any moment.
+fn is_done(member: &MemberState) -> bool {
+    member.stop == Some(Phase::Done)
 }

@@ -1,16 +1,22 @@
-//! Measures how long members have been silent.
+//! Measures how long members have been silent, and whether they lag.
 
 use super::MemberState;
 use quorate_member::{ClusterMember, MemberStore, Role};
 use quorate_seams::Monotonic;
 use quorate_types::MemberId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+/// How far a member may lag before it counts as behind, beyond the longest election timeout.
+const MAX_LAG: Duration = Duration::from_secs(1);
 
 /// Lives for one term of a leader.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Observer {
     /// The silence of a member that has never answered this leader counts from here.
     first_seen: BTreeMap<MemberId, Monotonic>,
+    /// The last entry that the leader had applied at earlier times, the oldest first.
+    applied: VecDeque<(Monotonic, Option<u64>)>,
 }
 
 impl Observer {
@@ -24,10 +30,12 @@ impl Observer {
         let followers = leader.consensus().followers();
         let silent_followers = leader.silent_followers();
         self.first_seen.retain(|id, _| members.iter().any(|it| it.id == *id));
+        let due = self.due_entry(leader, now);
         let state = |member: ClusterMember| {
             let id = member.id;
             let first_seen = *self.first_seen.entry(id).or_insert(now);
-            let silence = followers.iter().find(|it| it.id == id).and_then(|it| it.silent);
+            let follower = followers.iter().find(|it| it.id == id);
+            let silence = follower.and_then(|it| it.silent);
             let is_leader = id == leader.id();
             let is_live = is_leader || silence.is_some() && !silent_followers.contains(&id);
             MemberState {
@@ -36,10 +44,22 @@ impl Observer {
                 is_voter: member.role == Role::Voter,
                 is_leader,
                 silent_for: (!is_live).then(|| silence.unwrap_or(now - first_seen)),
+                is_behind: !is_leader && follower.and_then(|it| it.matched) < due,
                 ..MemberState::default()
             }
         };
         // A learner that an administrator has added to stay one is left alone.
         members.into_iter().filter(|it| it.role == Role::Voter || it.joining).map(state).collect()
+    }
+
+    /// The last entry that every member has had the time to get.
+    fn due_entry(&mut self, leader: &MemberStore, now: Monotonic) -> Option<u64> {
+        let applied = leader.consensus().applied().borrow().map(|index| index.0);
+        let lag = MAX_LAG + leader.consensus().timing().election_max;
+        self.applied.push_back((now, applied));
+        while self.applied.get(1).is_some_and(|(at, _)| *at + lag <= now) {
+            self.applied.pop_front();
+        }
+        self.applied.front().and_then(|(_, applied)| *applied)
     }
 }

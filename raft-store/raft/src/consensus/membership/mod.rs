@@ -7,6 +7,7 @@
 //! change that is requested twice is made once, even if other changes were made before the second
 //! request.
 
+mod demotion;
 mod forwarded;
 mod incarnations;
 mod joint;
@@ -37,7 +38,7 @@ use quorate_types::{LogIndex, MemberId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 /// The members as this one knows them, and the changes that it makes while it leads.
 #[derive(Debug)]
@@ -97,8 +98,8 @@ impl Members {
         if !self.node.raft.is_leader() {
             return Attempt::Refused("this member does not lead".to_owned());
         }
-        // A member is promoted once and removed once, so repeating these requests cannot undo
-        // anything.
+        // A member is removed once, so repeating that cannot undo anything. A late promotion can
+        // undo only a demotion, which the leader then decides on again.
         let once =
             matches!(change, MembershipChange::Promote { .. } | MembershipChange::Remove { .. });
         let outdated = !once && seen.is_some_and(|seen| self.log_id() != Some(seen));
@@ -136,7 +137,7 @@ impl Members {
     /// requested for an `outdated` membership is not made, but may have been made before.
     async fn decide(&self, change: &MembershipChange, outdated: bool) -> Attempt<Decision> {
         let (known, members) = (self.log_id(), self.list());
-        let answer = match self.plan_when_heard(change).await {
+        let answer = match self.when_heard(|since| self.plan(change, since)).await {
             Ok(Some(plan)) => {
                 return Attempt::Done(match self.log_id().filter(|_| outdated) {
                     Some(newest) => Decision::Answer(Answer::Outdated(newest)),
@@ -163,10 +164,10 @@ impl Members {
     /// Plans a change. Only voters that answer from now on count: one may have failed a moment ago.
     /// It waits for those that have answered lately, and briefly for the others, of which a newly
     /// elected leader knows nothing.
-    async fn plan_when_heard(
+    async fn when_heard<T>(
         &self,
-        change: &MembershipChange,
-    ) -> Result<Option<Plan>, MembershipError> {
+        plan: impl Fn(Moment) -> Result<T, MembershipError>,
+    ) -> Result<T, MembershipError> {
         let RaftNode { clock, options, .. } = &*self.node;
         let give_up = clock.now() + self.node.timing().election_min;
         let begun = Moment::now();
@@ -175,12 +176,10 @@ impl Members {
         let is_unhealthy =
             |plan: &Result<_, _>| matches!(plan, Err(MembershipError::Unhealthy { .. }));
         loop {
-            let plan = self.plan(change, begun);
+            let planned = plan(begun);
             let lately = Moment::now() - 2 * self.node.timing().election_max;
-            if !is_unhealthy(&plan)
-                || clock.now() >= give_up && is_unhealthy(&self.plan(change, lately))
-            {
-                return plan;
+            if !is_unhealthy(&planned) || clock.now() >= give_up && is_unhealthy(&plan(lately)) {
+                return planned;
             }
             clock.sleep(options.timing.heartbeat.min(Duration::from_millis(20))).await;
         }
@@ -222,6 +221,13 @@ impl Consensus {
         let addr = |id: u64| known.get_node(&id).map(|node| node.addr.clone());
         let voters = known.voter_ids().filter_map(|id| Some((MemberId(id), addr(id)?)));
         voters.collect()
+    }
+
+    /// Whether this member votes, as far as it knows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn votes(&self) -> watch::Receiver<bool> {
+        self.inner.leadership.votes()
     }
 
     /// Replication progress of the other members; empty unless this member leads.

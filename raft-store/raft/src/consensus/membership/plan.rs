@@ -97,7 +97,7 @@ impl Members {
     }
 
     /// Checks that a majority of the voters after a change has answered the leader since then.
-    fn check_majority(
+    pub(super) fn check_majority(
         &self,
         members: &[ClusterMember],
         since: Moment,

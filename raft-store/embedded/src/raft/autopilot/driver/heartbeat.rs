@@ -5,7 +5,9 @@ use crate::Error;
 use crate::raft::autopilot::member::removed;
 use crate::raft::autopilot::protocol::{Heartbeat, HeartbeatAnswer, Progress, Standing};
 use crate::raft::autopilot::state::{Lineage, random_id};
+use crate::raft::voters::Exit;
 use quorate_remote::RemoteStore;
+use quorate_seams::bug;
 use quorate_types::MemberId;
 use std::sync::Arc;
 
@@ -43,18 +45,23 @@ impl Driver {
         let own = &self.context.own;
         let status = self.context.status.borrow();
         let progress = match status.member {
+            None if self.withdrawal.is_some() => Progress::CatchingUp,
             None => Progress::Offered,
             Some(_) if status.is_ready => Progress::Ready,
             Some(_) => Progress::CatchingUp,
         };
         let is_deferred = own.defers_vote && !status.is_vote_allowed && !status.is_member;
+        let has_failed = self.withdrawal.is_some() || self.context.clock().now() < self.next_offer;
+        let idle = self.withdrawal.as_ref().map_or(self.offer, |it| it.member);
         Heartbeat {
             lineage,
             address: own.address.clone(),
             zone: own.zone.clone(),
-            member: status.member.as_ref().map_or(self.offer, |it| it.core().id()),
+            member: status.member.as_ref().map_or(idle, |it| it.core().id()),
             progress,
-            may_vote: own.may_vote && !is_deferred && !status.is_leaving(),
+            may_vote: own.may_vote && !is_deferred && !has_failed && !status.is_leaving(),
+            is_serving: status.is_serving,
+            stop: if bug("stop-keeps-the-vote") { None } else { status.stop },
         }
     }
 
@@ -64,6 +71,11 @@ impl Driver {
             self.context.wake_discovery.notify_one();
         }
         let silence = self.context.clock().now() - self.last_contact;
+        if silence > self.context.failover_time() {
+            self.context
+                .status
+                .send_if_modified(|it| !std::mem::replace(&mut it.is_leaderless, true));
+        }
         if silence > 5 * self.context.call_timeout() {
             self.refuse_departure(LEADERLESS);
         }
@@ -76,7 +88,7 @@ impl Driver {
     }
 
     async fn obey(&mut self, sent: &Heartbeat, answer: HeartbeatAnswer) -> Result<(), Error> {
-        let HeartbeatAnswer { standing, voters, contacts } = answer;
+        let HeartbeatAnswer { standing, voters, contacts, exit } = answer;
         self.last_contact = self.context.clock().now();
         self.context.sightings.lock().clear();
         self.context.update(|state| state.lineage = Some(sent.lineage))?;
@@ -86,9 +98,20 @@ impl Driver {
         {
             self.warn(format_args!("cannot save the addresses of other instances: {error}"));
         }
+        self.context.status.send_if_modified(|status| {
+            let was_leaderless = std::mem::take(&mut status.is_leaderless);
+            let is_answer = status.stop.is_some() && (sent.stop == status.stop || exit.is_none());
+            if is_answer {
+                status.exit = Some(exit.unwrap_or(Exit::FREE));
+            }
+            was_leaderless || is_answer
+        });
+        let is_voter = matches!(standing, Standing::Voter | Standing::Indispensable);
+        if is_voter && let Some(withdrawal) = self.withdrawal.take() {
+            return Err(withdrawal.failure);
+        }
         // A voter's own member serves its requests from the start.
-        let is_starting = matches!(standing, Standing::Voter | Standing::Indispensable)
-            && sent.progress != Progress::Ready;
+        let is_starting = is_voter && sent.progress != Progress::Ready;
         if !is_starting && standing != Standing::Removed {
             self.connect(sent.lineage, voters);
         }
@@ -99,11 +122,12 @@ impl Driver {
                 tracing::info!(
                     "this instance is no longer a member, and deletes its copy of the store"
                 );
-                self.context.update(|state| state.set_member(None))?;
                 // The member may have become ready since the heartbeat was sent.
                 let was_ready = self.context.status.borrow().is_ready;
+                // In this order, because the disk may be full.
                 self.retire_member().await?;
-                if self.context.own.keeps_standbys && was_ready {
+                self.context.update(|state| state.set_member(None))?;
+                if self.context.own.needs_members && was_ready {
                     return Err(removed(sent.member));
                 }
                 self.context.wake_driver.notify_one();
@@ -147,7 +171,7 @@ impl Driver {
             std::mem::replace(&mut self.offer, MemberId(random_id(&self.context.settings.seams)));
         // This is one step, so that no member starts after `leave` has returned.
         let is_accepted = self.context.status.send_if_modified(|status| {
-            status.is_member = !status.is_leaving();
+            status.is_member = !status.is_leaving() && status.stop.is_none();
             status.is_member
         });
         if !is_accepted {

@@ -18,7 +18,8 @@ pub(super) struct Fixture {
 }
 
 impl Fixture {
-    /// Settings for instances, of which the first ones are the seeds. No voter is replaced for its silence.
+    /// Settings for instances, of which the first ones are the seeds. No voter is replaced for its silence, and there are
+    /// no standbys.
     pub(super) fn new(instances: usize, seeds: usize) -> Self {
         let secret = Secret::generate();
         let addresses = addresses(instances);
@@ -26,6 +27,7 @@ impl Fixture {
             let mut own = AutopilotSettings::new(address, secret.clone());
             own.seeds = addresses[..seeds].to_vec();
             own.voters.replace_after = Duration::MAX;
+            own.standbys = Some(0);
             own
         };
         Self {

@@ -1,0 +1,75 @@
+//! Instances that have the data without a vote.
+
+use crate::loopback::{Loopback, leader, wait_for_roles};
+use crate::notes::{wait_for_text, write};
+use futures::future::try_join_all;
+use quorate_test_support::eventually;
+use quorate_test_support::loop_disk::LoopDisk;
+use std::time::Duration;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standby_takes_the_vote_of_a_crashed_voter_which_returns_with_its_data() {
+    let loopback = Loopback::new(3);
+    let mut all = loopback.start(0..4).await;
+    wait_for_roles(&all, 3, 1).await;
+    let identity = || std::fs::read(loopback.path("0/member/identity")).unwrap();
+    let before = identity();
+    all[0].kill().await;
+    eventually("the vote", async || {
+        all[3].is_voter() && !all[3].voters().iter().any(|it| it == loopback.address(0))
+    })
+    .await;
+    all[0] = loopback.builder(0).start().await.unwrap();
+    wait_for_roles(&all, 3, 1).await;
+    // After `replace_voter_after`, it would have been removed.
+    assert_eq!(identity(), before);
+    assert!(!all[0].is_voter());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standby_that_stays_away_is_removed() {
+    let loopback = Loopback::new(3);
+    let start = |it| loopback.builder(it).replace_voter_after(Duration::from_secs(8)).start();
+    let all = try_join_all((0..4).map(start)).await.unwrap();
+    wait_for_roles(&all, 3, 1).await;
+    all[3].shutdown().await.unwrap();
+    eventually("three members", async || {
+        let member = all[leader(&all).await].maintenance().any().unwrap();
+        member.durable().unwrap().members().len() == 3
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_instance_that_the_leader_cannot_call_gets_no_data() {
+    let loopback = Loopback::new(3);
+    let mut all = loopback.start(0..3).await;
+    all.push(loopback.builder(3).listen(loopback.address(9)).start().await.unwrap());
+    all.push(loopback.builder(4).start().await.unwrap());
+    wait_for_roles(&all, 3, 1).await;
+    assert!(!loopback.path("3/member").exists());
+}
+
+#[test]
+fn an_instance_whose_disk_is_too_small_for_the_data_goes_on_without_it() {
+    // Before the runtime, whose threads have to see the mount.
+    let Some(disk) = LoopDisk::mount() else { return };
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(async {
+        let loopback = Loopback::new(3);
+        let voters = loopback.start(0..3).await;
+        let dir = disk.path().join("data");
+        let small = loopback.builder(3).data_dir(&dir).start().await.unwrap();
+        let has_failed = || async {
+            let member = voters[leader(&voters).await].maintenance().any().unwrap();
+            member.durable().unwrap().members().len() == 3 && !dir.join("member").exists()
+        };
+        eventually("a member", async || dir.join("member").exists()).await;
+        for id in 1..40 {
+            write(&voters[0], id, &"x".repeat(1 << 19)).await;
+        }
+        eventually("its removal", has_failed).await;
+        write(&small, 0, "text").await;
+        wait_for_text(&small, 0, "text").await;
+    });
+}

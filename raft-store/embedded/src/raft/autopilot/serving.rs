@@ -1,0 +1,86 @@
+//! When an instance's member takes requests, from its own application and from other instances.
+//!
+//! A standby takes none, so it can be removed or fail at any time without a caller noticing. A member that is about to
+//! take no more answers those that it has, and new ones go to the voters.
+
+use super::context::Context;
+use super::state::Lineage;
+use crate::raft::peer_member::PeerMember;
+use futures::future::join;
+use quorate_member::MemberStore;
+use quorate_remote::serve_store;
+use quorate_seams::timeout;
+use quorate_store::Store;
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+/// Longer than a member lets a request wait, with the default timing.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(8);
+
+impl Context {
+    /// Declares a member that has caught up as ready, and lets it take requests whenever it should.
+    pub(super) async fn serve_requests(&self, member: &PeerMember, lineage: Lineage) -> Infallible {
+        let core = member.core();
+        loop {
+            if !self.should_serve(core) {
+                self.report_member(false);
+                self.until_should_serve(core, true).await;
+            }
+            let service =
+                serve_store(&*self.network, core.clone(), lineage.into(), &self.settings.seams);
+            self.store.insert(core.id(), member);
+            self.report_member(true);
+            self.until_should_serve(core, false).await;
+            // A closing instance has no other use for its store, and reads go on meanwhile.
+            if !self.status.borrow().is_closing {
+                self.store.remove(core.id());
+            }
+            self.while_answerable(core, join(service.close(), self.store.finish_writes())).await;
+        }
+    }
+
+    /// Waits for requests that are under way, unless they have no chance of an answer.
+    pub(super) async fn while_answerable(&self, store: &dyn Store, requests: impl Future) {
+        let mut status = store.status_watch();
+        let leader_lost = async {
+            while status.wait_for(|it| it.leader.is_none()).await.is_ok() {
+                let found = status.wait_for(|it| it.leader.is_some());
+                if timeout(self.clock(), self.interval(), found).await.is_none() {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            _ = timeout(self.clock(), FINISH_TIMEOUT, requests) => {}
+            () = leader_lost => {}
+        }
+    }
+
+    fn report_member(&self, is_serving: bool) {
+        self.status.send_modify(|status| {
+            status.is_ready = true;
+            status.is_serving = is_serving;
+        });
+        self.wake_driver.notify_one();
+    }
+
+    fn should_serve(&self, member: &MemberStore) -> bool {
+        let is_voter = *member.consensus().votes().borrow();
+        (is_voter || self.own.needs_members) && !self.status.borrow().is_closing
+    }
+
+    async fn until_should_serve(&self, member: &MemberStore, expected: bool) {
+        let mut votes = member.consensus().votes();
+        let mut status = self.status.subscribe();
+        while self.should_serve(member) != expected {
+            tokio::select! {
+                biased;
+                Ok(()) = votes.changed() => {}
+                Ok(()) = status.changed() => {}
+                else => pending().await,
+            }
+        }
+    }
+}
