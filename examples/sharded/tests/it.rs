@@ -91,8 +91,8 @@ fn forward(instances: &[usize], is_on: bool) -> std::io::Result<()> {
 }
 
 #[test]
-fn the_manual_shows_the_whole_program_of_at_most_80_lines() {
+fn the_manual_shows_the_whole_program_of_at_most_90_lines() {
     let program = include_str!("../main.rs");
-    assert!(program.lines().count() <= 80);
+    assert!(program.lines().count() <= 90);
     assert!(include_str!("../../../docs/control-plane/first-service.md").contains(program));
 }

@@ -3,6 +3,7 @@
 use crate::loopback::{Loopback, leader, wait_for_roles};
 use crate::notes::{wait_for_text, write};
 use futures::future::try_join_all;
+use quorate_runtime::{State, StateMachine};
 use quorate_test_support::eventually;
 use quorate_test_support::loop_disk::LoopDisk;
 use std::time::Duration;
@@ -48,6 +49,36 @@ async fn an_instance_that_the_leader_cannot_call_gets_no_data() {
     all.push(loopback.builder(4).start().await.unwrap());
     wait_for_roles(&all, 3, 1).await;
     assert!(!loopback.path("3/member").exists());
+}
+
+/// The same machine, in two releases.
+struct Release<const VERSION: u32>;
+
+impl<const VERSION: u32> StateMachine for Release<VERSION> {
+    const NAME: &'static str = "release";
+    const VERSION: u32 = VERSION;
+    type Command = ();
+    type Response = ();
+    type Rejection = String;
+    type Value = ();
+
+    fn apply(&self, _: &mut State<'_>, (): ()) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standby_holds_a_new_version_back_only_while_it_runs() {
+    let loopback = Loopback::new(1);
+    let builder = |it| loopback.builder(it).voters(1).replace_voter_after(Duration::MAX);
+    let old = builder(0).machine(Release::<1>).start().await.unwrap();
+    let new = builder(1).machine(Release::<2>).start().await.unwrap();
+    let client = new.machine::<Release<2>>().unwrap();
+    let all = [old, new];
+    wait_for_roles(&all, 1, 1).await;
+    assert!(client.version().await.unwrap() < 2);
+    all[0].shutdown().await.unwrap();
+    eventually("the new version", async || client.version().await.is_ok_and(|it| it == 2)).await;
 }
 
 #[test]

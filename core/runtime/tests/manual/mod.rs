@@ -4,6 +4,8 @@
 mod instances {}
 #[doc = include_str!("../../../../docs/control-plane/membership.md")]
 mod membership {}
+#[doc = include_str!("../../../../docs/control-plane/stopping.md")]
+mod stopping {}
 #[doc = include_str!("../../../../docs/control-plane/secret.md")]
 mod secret {}
 #[doc = include_str!("../../../../docs/control-plane/tables.md")]

@@ -3,14 +3,14 @@
 use crate::keys::{ACTIVE, INSTANCES};
 use crate::versions::Versions;
 use futures::StreamExt;
-use quorate_member::MemberStore;
+use quorate_member::{ClusterMember, MemberStore, Role};
 use quorate_seams::{Clock, SharedClock};
 use quorate_store::{
     Compare, CompareOp, CompareTarget, Error, KeyRange, KeyValue, Op, RangeRequest, RangeResponse,
     Store, Txn, Unavailability, WatchRequest,
 };
 use quorate_types::{MemberId, Term};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The pause after a failure.
@@ -39,9 +39,9 @@ async fn step(member: &MemberStore, clock: &dyn Clock, term: Term) -> Result<(),
     applied.mark_unchanged();
     let versions = Versions::read(member).await?;
     // After the read, so that everybody who has published is known.
-    let members = ids(member);
+    let members = member.members();
     let instances = member.range(RangeRequest::prefix(INSTANCES)).await?;
-    let (txn, raised) = plan(&versions, &members, &instances);
+    let (txn, raised) = plan(&versions, &counted(member.id(), &members, &instances), &instances);
     if !txn.success.is_empty() {
         // So that even the first command of a new cluster is replicated by its effects.
         member.update_cluster_version().await;
@@ -55,7 +55,7 @@ async fn step(member: &MemberStore, clock: &dyn Clock, term: Term) -> Result<(),
     let members_changed = async {
         loop {
             clock.sleep(MEMBERS_INTERVAL).await;
-            if ids(member) != members {
+            if member.members() != members {
                 return Ok(());
             }
             applied.changed().await.map_err(|_| Unavailability::Stopped.error())?;
@@ -75,24 +75,35 @@ async fn step(member: &MemberStore, clock: &dyn Clock, term: Term) -> Result<(),
     }
 }
 
-/// All members, learners included.
-fn ids(member: &MemberStore) -> BTreeSet<String> {
-    member.members().into_iter().map(|known| text(known.id)).collect()
+/// All members, and whether each has to support a version. In a cluster of instances, a learner counts by its
+/// announcement instead, so that one which has stopped holds nothing back.
+fn counted(
+    leader: MemberId,
+    members: &[ClusterMember],
+    instances: &RangeResponse,
+) -> BTreeMap<String, bool> {
+    let is_announced = |name: &str| {
+        instances.kvs.iter().any(|kv| kv.key == format!("{INSTANCES}{name}").as_bytes())
+    };
+    let are_instances = members.iter().any(|it| it.id == leader && is_announced(&it.name));
+    members.iter().map(|it| (text(it.id), it.role == Role::Voter || !are_instances)).collect()
 }
 
 /// The transaction that brings the versions up to date, and the versions that it activates.
 fn plan(
     versions: &Versions,
-    members: &BTreeSet<String>,
+    members: &BTreeMap<String, bool>,
     instances: &RangeResponse,
 ) -> (Txn, BTreeMap<String, u32>) {
-    let (current, removed): (Vec<_>, Vec<_>) =
-        versions.members().partition(|(id, _)| members.contains(*id));
+    let (mut current, removed): (Vec<_>, Vec<_>) =
+        versions.members().partition(|(id, _)| members.contains_key(*id));
+    current.retain(|(id, _)| members[*id]);
     let decode = |kv: &KeyValue| serde_json::from_slice(&kv.value).unwrap_or_default();
     let published: Vec<BTreeMap<String, u32>> =
         current.iter().map(|(_, kv)| *kv).chain(&instances.kvs).map(decode).collect();
     // A member that has published nothing has no machines, or has not started yet.
-    let candidates = if current.len() == members.len() { published.first() } else { None };
+    let have_all_published = current.len() == members.values().filter(|counts| **counts).count();
+    let candidates = if have_all_published { published.first() } else { None };
     let common = |name| published.iter().map(|all| all.get(name).copied().unwrap_or(0)).min();
     let raised: BTreeMap<String, u32> = candidates
         .into_iter()
@@ -125,7 +136,7 @@ mod tests {
     #[tokio::test]
     async fn a_version_is_not_activated_if_somebody_lacks_it_meanwhile() {
         let key = format!("{MEMBERS}1");
-        let members = BTreeSet::from(["1".to_owned()]);
+        let members = BTreeMap::from([("1".to_owned(), true)]);
         for (meanwhile, succeeds) in [
             (Txn::put("other", ""), true),
             (Txn::put(key.clone(), r#"{"m":1}"#), false),

@@ -110,7 +110,7 @@ async fn latest_beginning(context: &Context) -> Result<Revision, Error> {
     if let Some(running) = greetings.iter().find(|it| it.member.is_some()) {
         let reason = format!(
             "a member of the cluster still runs at {}, and this could make two clusters: to bring this instance back, \
-             just start it; to go on from here instead, stop all voters first",
+             just start it; to go on from here instead, stop all voters and standbys first",
             running.address
         );
         return Err(Error::Refused { reason });
