@@ -69,13 +69,13 @@ impl Autopilot {
                      until another instance has the data"
                 );
             }
-            std::future::pending().await
+            std::future::pending::<()>().await;
         };
         let limit = if bug("stop-waits-for-ever") { Duration::MAX } else { limit };
         tokio::select! {
             biased;
             _ = timeout(clock, limit, released) => {}
-            never = notice => never,
+            () = notice => {}
         }
         self.log_cost();
     }
