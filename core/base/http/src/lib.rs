@@ -6,6 +6,7 @@
 pub mod descriptors;
 mod dial;
 mod http2_limits;
+mod lookup;
 mod monitored;
 mod non_empty;
 #[doc(hidden)]
@@ -14,6 +15,8 @@ mod redirect;
 
 pub use dial::{dial, dial_any};
 pub use http2_limits::Http2Limits;
+#[doc(hidden)]
+pub use lookup::{awaits_lookup, look_up_peer};
 pub use monitored::Monitored;
 pub use non_empty::NonEmptyFrames;
 pub use redirect::{escape_url, resolve_location};

@@ -15,6 +15,8 @@ mod lifecycle;
 #[cfg(feature = "raft")]
 mod loopback;
 mod memory;
+#[cfg(feature = "raft")]
+mod names;
 mod notes;
 #[cfg(feature = "raft")]
 mod quota;

@@ -63,6 +63,14 @@ fn enter_new() -> bool {
     entered
 }
 
+/// Shows this thread, and everything that it starts from now on, another file at a path such as `/etc/hosts`. Returns
+/// whether that has succeeded.
+pub fn replace_file(path: &str, with: &std::path::Path) -> bool {
+    let script = r#"mount --make-rslave / && mount --bind "$0" "$1""#;
+    let mount = || Command::new("sh").args(["-c", script]).arg(with).arg(path).status();
+    crate::namespaces::unshare_mounts().is_ok() && mount().is_ok_and(|status| status.success())
+}
+
 /// The caller's namespace.
 pub fn current() -> File {
     File::open("/proc/thread-self/ns/net").unwrap()

@@ -37,7 +37,18 @@ impl Dialer {
 
     pub(crate) async fn connect(self) -> io::Result<TokioIo<Box<dyn Bytes>>> {
         let connected = timeout(&*SystemClock::shared(), self.limit, self.race()).await;
-        connected.ok_or(io::ErrorKind::TimedOut)?.map(TokioIo::new)
+        connected.ok_or_else(|| self.timed_out())?.map(TokioIo::new)
+    }
+
+    fn timed_out(&self) -> io::Error {
+        let mut hosts = self.urls.iter().filter_map(|url| Some(url.host_and_port()?.0));
+        match hosts.find(|host| quorate_http::awaits_lookup(host)) {
+            Some(host) => io::Error::new(
+                io::ErrorKind::TimedOut,
+                format!("the lookup of {host} has no answer yet: check the name servers"),
+            ),
+            None => io::ErrorKind::TimedOut.into(),
+        }
     }
 
     /// Tries the URLs in turn, without giving up the earlier attempts, until each has failed.
@@ -81,7 +92,7 @@ impl Dialer {
             };
         }
         let (host, port) = url.host_and_port().ok_or(io::ErrorKind::InvalidInput)?;
-        let tcp = quorate_http::dial(host, port).await?;
+        let tcp = quorate_http::dial_any(quorate_http::look_up_peer(host, port).await?).await?;
         // Ends the connection once nothing that was sent arrives, however much waits to be sent.
         #[cfg(target_os = "linux")]
         if let Err(error) =

@@ -194,12 +194,13 @@ async fn bind(url: &Url, reuse_port: bool) -> io::Result<Bound> {
     let mut addresses: Vec<_> = lookup_host((host, port)).await?.collect();
     addresses.sort_by_key(SocketAddr::is_ipv6);
     let first = addresses.first().copied().ok_or(io::ErrorKind::AddrNotAvailable)?;
-    if !reuse_port {
-        return TcpListener::bind(first).await.map(Bound::Tcp);
-    }
     let socket = if first.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     socket.set_reuseaddr(true)?;
-    socket.set_reuseport(true)?;
+    socket.set_reuseport(reuse_port)?;
+    if first.is_ipv6() && first.ip().is_unspecified() {
+        // Both families, whatever the machine's default is.
+        socket2::SockRef::from(&socket).set_only_v6(false)?;
+    }
     socket.bind(first)?;
     socket.listen(KERNEL_BACKLOG).map(Bound::Tcp)
 }

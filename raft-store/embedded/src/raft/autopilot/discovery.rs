@@ -3,14 +3,15 @@
 
 use super::context::Context;
 use super::protocol::{CallError, Greeting};
+use super::settings::split;
 use futures::StreamExt;
 use futures::future::{join, join_all};
 use futures::stream::FuturesUnordered;
+use quorate_http::look_up_peer;
 use quorate_seams::timeout;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io::ErrorKind;
-use tokio::net::lookup_host;
 
 /// The most addresses that one search takes from DNS, and from referrals. Hundreds of instances that have lost their
 /// leader must not all call each other.
@@ -143,8 +144,12 @@ impl Context {
             // A simulated network resolves names by itself.
             return Ok(vec![name.clone()]);
         }
-        match timeout(self.clock(), 2 * self.call_timeout(), lookup_host(name)).await {
-            Some(Ok(found)) => Ok(self.sample(found.map(|it| it.to_string()).collect(), SAMPLE)),
+        let (host, port) = split(name);
+        let port = port.parse().unwrap_or_default();
+        match timeout(self.clock(), 2 * self.call_timeout(), look_up_peer(host, port)).await {
+            Some(Ok(found)) => {
+                Ok(self.sample(found.iter().map(ToString::to_string).collect(), SAMPLE))
+            }
             Some(Err(error)) => Err(CallError::Resolve(name.clone(), error)),
             None => Err(CallError::Resolve(name.clone(), ErrorKind::TimedOut.into())),
         }

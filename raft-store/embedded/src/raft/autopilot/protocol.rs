@@ -1,5 +1,6 @@
 //! The messages between instances. They are JSON; an answer is a `Result` whose error is a text.
 
+use super::settings::split;
 use super::state::{Founder, Founders, InstanceId, Lineage, State};
 use crate::raft::voters::{Exit, Phase};
 use bytes::Bytes;
@@ -122,6 +123,8 @@ pub(super) enum CallError {
     Network(#[from] quorate_remote::CallError),
     #[error("{0} does not answer within {1:?}")]
     Timeout(String, Duration),
+    #[error("the lookup of {0} has no answer within {1:?}: check the name servers")]
+    SlowLookup(String, Duration),
     #[error("the answer is malformed: {0}")]
     Malformed(#[from] serde_json::Error),
     #[error("{0}")]
@@ -144,7 +147,14 @@ pub(super) async fn call<R: Request>(
     limit: Duration,
 ) -> Result<R::Answer, CallError> {
     let answer = timeout(clock, limit, network.ask(address, R::SERVICE, encode(request))).await;
-    let answer = answer.ok_or_else(|| CallError::Timeout(address.to_owned(), limit))??;
+    let (host, _) = split(address);
+    let answer = answer.ok_or_else(|| {
+        if quorate_http::awaits_lookup(host) {
+            CallError::SlowLookup(host.to_owned(), limit)
+        } else {
+            CallError::Timeout(address.to_owned(), limit)
+        }
+    })??;
     serde_json::from_slice::<Result<R::Answer, String>>(&answer)?.map_err(CallError::Refused)
 }
 

@@ -4,7 +4,7 @@ use super::InstanceId;
 use crate::raft::voters::MAX_VOTERS;
 use crate::{Error, VoterPolicy};
 use quorate_remote::{Secret, SharedNetwork};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 /// Every instance that looks for the leader calls all seeds.
@@ -115,9 +115,15 @@ impl AutopilotSettings {
             Some(listen) => listen.trim().to_owned(),
             None if is_loopback(&self.address) => self.address.clone(),
             None if host.starts_with('[') => format!("[::]:{port}"),
+            // A name may have addresses of either family, and other ones later.
+            None if host.parse::<Ipv4Addr>().is_err() && has_ipv6() => format!("[::]:{port}"),
             None => format!("0.0.0.0:{port}"),
         }
     }
+}
+
+fn has_ipv6() -> bool {
+    UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok()
 }
 
 /// The usual spelling of a `host:port` that others can call.
