@@ -11,11 +11,15 @@ use quorate_runtime::{Instance, InstanceBuilder, Result};
 use quorate_simulation::{Application, Fault, Process, Simulation};
 use std::time::Duration;
 
-/// Two releases of the application, with restores.
+/// Two releases of the application, with restores and all that operators do.
 pub fn simulation() -> Simulation {
     Simulation::new(Both::default)
         .releases(2)
         .with(Fault::Restore)
+        .with(Fault::Restart)
+        .with(Fault::Replace)
+        .with(Fault::Scale)
+        .with(Fault::StopAll)
         .duration(Duration::from_secs(20))
 }
 

@@ -20,6 +20,8 @@ const RUNTIME: Simulation<Counts> = Simulation {
         mutant("grant-outlives-lease", "an owner works on when its lease has ended"),
         mutant("ignore-fence", "a command is applied whatever its fence"),
         mutant("no-failover", "the items of a lost instance get no new owner"),
+        mutant("stop-keeps-the-vote", "a stopping voter does not ask the leader for a successor"),
+        mutant("stop-waits-for-ever", "a stopping voter waits for the leader without a limit"),
     ],
 };
 

@@ -1,9 +1,11 @@
-//! Injects faults. Those of processes, of their surroundings and of the membership overlap, and so do upgrades.
+//! Injects faults. Those of processes, of their surroundings and of the membership overlap, and so do restarts and
+//! upgrades.
 //!
 //! All of them stay within what Quorate assumes, so that every violation is a bug.
 
 mod links;
 mod membership;
+mod operations;
 mod processes;
 mod restore;
 
@@ -25,10 +27,12 @@ pub(crate) async fn run(cluster: &Arc<Cluster>) {
     if cluster.plan.has(Fault::Clocks) {
         cluster.hosts().into_iter().for_each(|host| processes::drift(cluster, host));
     }
+    // Whatever takes disks away happens in turn, so that each step knows what the others have left.
+    let of_disks = [Fault::OF_MEMBERSHIP, Fault::REPLACEMENTS].concat();
     join5(
         inject_in_turn(cluster, Fault::OF_PROCESSES),
         inject_in_turn(cluster, Fault::OF_SURROUNDINGS),
-        inject_in_turn(cluster, Fault::OF_MEMBERSHIP),
+        join(inject_in_turn(cluster, &of_disks), inject_in_turn(cluster, Fault::RESTARTS)),
         membership::upgrade(cluster),
         restore::back_up(cluster),
     )
@@ -83,7 +87,9 @@ async fn inject(cluster: &Arc<Cluster>, fault: Fault) {
         Fault::Partition => links::partition(cluster).await,
         Fault::BadNetwork => links::degrade(cluster).await,
         Fault::Clocks => processes::disturb_clock(cluster, victim).await,
-        Fault::Join if cluster.hosts().len() < 2 * cluster.plan.instances => host::add(cluster),
+        Fault::Join if cluster.has_room() => {
+            host::add(cluster);
+        }
         Fault::Drain => membership::drain(cluster, victim).await,
         Fault::Leave if membership::can_remove(cluster, victim).await => {
             membership::leave(cluster, victim).await;
@@ -94,6 +100,10 @@ async fn inject(cluster: &Arc<Cluster>, fault: Fault) {
         Fault::LostDisk if membership::can_wipe(cluster, victim).await => {
             membership::lose_disk(cluster, victim).await;
         }
+        Fault::Restart => operations::restart(cluster).await,
+        Fault::Replace => operations::replace(cluster).await,
+        Fault::Scale => operations::scale(cluster).await,
+        Fault::StopAll => operations::stop_all(cluster).await,
         _ => cluster.journal.counts.lock().faults -= 1,
     }
 }

@@ -1,10 +1,11 @@
 //! What all parts of a run share.
 
 use crate::application::DynApplication;
-use crate::check::{History, Owners};
+use crate::check::{Disturbance, Disturbances, History, Owners};
 use crate::host::{HostState, Started};
 use crate::journal::Journal;
 use crate::plan::{Plan, Settings};
+use quorate_runtime::Instance;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Host, SharedClock, SharedRandom, World, timeout};
 use quorate_sim_hosts::{Net, pick};
@@ -30,10 +31,13 @@ pub(crate) struct Cluster {
     pub(crate) journal: Arc<Journal>,
     pub(crate) history: Mutex<History>,
     pub(crate) owners: Mutex<Owners>,
+    pub(crate) disturbances: Mutex<Disturbances>,
     /// Every host that the run has had.
     pub(crate) states: Mutex<BTreeMap<Host, HostState>>,
     /// The release that new hosts get.
     pub(crate) release: AtomicU32,
+    /// While all instances are being stopped, nothing starts one.
+    pub(crate) is_stopping_all: AtomicBool,
     pub(crate) takes_requests: AtomicBool,
     pub(crate) last_request_error: Mutex<String>,
 }
@@ -57,8 +61,10 @@ impl Cluster {
             journal: Arc::new(Journal::new(world.control(), scratch)),
             history: Mutex::default(),
             owners: Mutex::default(),
+            disturbances: Mutex::default(),
             states: Mutex::default(),
             release: AtomicU32::new(1),
+            is_stopping_all: AtomicBool::new(false),
             takes_requests: AtomicBool::new(true),
             last_request_error: Mutex::default(),
         })
@@ -70,6 +76,17 @@ impl Cluster {
         states.iter().filter(|(_, state)| !state.is_removed).map(|(host, _)| *host).collect()
     }
 
+    pub(crate) fn shuffled_hosts(&self) -> Vec<Host> {
+        let mut hosts = self.hosts();
+        hosts.sort_by_cached_key(|_| self.random.next_u64());
+        hosts
+    }
+
+    /// Whether the cluster may grow.
+    pub(crate) fn has_room(&self) -> bool {
+        self.hosts().len() < 2 * self.plan.instances
+    }
+
     pub(crate) fn state<T>(&self, host: Host, access: impl FnOnce(&mut HostState) -> T) -> T {
         access(self.states.lock().get_mut(&host).expect("hosts are never forgotten"))
     }
@@ -77,6 +94,20 @@ impl Cluster {
     /// The process of a host, if it has started. Do not keep it across an `await`: it would outlive its crash.
     pub(crate) fn started(&self, host: Host) -> Option<Started> {
         self.state(host, |state| state.process.as_ref()?.started.clone())
+    }
+
+    /// The instance of a host, even if its application is still starting. Do not keep it across an `await` either.
+    pub(crate) fn instance(&self, host: Host) -> Option<Instance> {
+        self.state(host, |state| state.process.as_ref()?.instance.clone())
+    }
+
+    /// Tells the present process of a host from its other ones.
+    pub(crate) fn process_number(&self, host: Host) -> Option<u64> {
+        self.state(host, |state| Some(state.process.as_ref()?.number))
+    }
+
+    pub(crate) fn set_disturbed(&self, disturbance: Disturbance, lasts: bool) {
+        self.disturbances.lock().set(disturbance, lasts, self.control.now());
     }
 
     /// Runs work in the process of a host. `None` if that has not started, crashes meanwhile, or takes too long.

@@ -29,6 +29,15 @@ pub enum Fault {
     /// The voters are stopped, and the cluster goes on from a backup or from one voter's data. This loses acknowledged
     /// writes, so it is off by default: see [`Application::restored`](crate::Application::restored).
     Restore,
+    /// A rollout with disks: all instances get SIGTERM and start again, up to three at a time. Off by default.
+    Restart,
+    /// A rollout without disks: all instances get SIGTERM, up to three at a time, and new ones with empty directories
+    /// take their places. Off by default.
+    Replace,
+    /// Up to three instances are added at once, or get SIGTERM and never come back. Off by default.
+    Scale,
+    /// All instances get SIGTERM. When the last has exited, they start again in any order. Off by default.
+    StopAll,
 }
 
 impl Fault {
@@ -36,4 +45,13 @@ impl Fault {
     pub(crate) const OF_SURROUNDINGS: &[Self] = &[Self::Partition, Self::BadNetwork, Self::Clocks];
     pub(crate) const OF_MEMBERSHIP: &[Self] =
         &[Self::Join, Self::Drain, Self::Leave, Self::LostDisk, Self::LostHost];
+    /// The operations that keep all disks.
+    pub(crate) const RESTARTS: &[Self] = &[Self::Restart, Self::StopAll];
+    /// The operations that discard disks.
+    pub(crate) const REPLACEMENTS: &[Self] = &[Self::Replace, Self::Scale];
+
+    /// Whether it is an operation that consists of orderly stops and starts.
+    pub(crate) fn is_operation(self) -> bool {
+        Self::RESTARTS.contains(&self) || Self::REPLACEMENTS.contains(&self)
+    }
 }

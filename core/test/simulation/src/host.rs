@@ -3,14 +3,18 @@
 mod network;
 mod platform;
 mod program;
+mod stop;
 
 pub(crate) use network::address;
 pub(crate) use program::{Program, Started};
+pub(crate) use stop::stop;
 
 use crate::cluster::Cluster;
 use quorate_remote::Services;
+use quorate_runtime::Instance;
 use quorate_seams::{Crash, Host, SimDisk};
 use quorate_sim_hosts::{MemberDisk, copy_dir, remove_dir};
+use quorate_types::MemberId;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -27,6 +31,12 @@ pub(crate) struct HostState {
     pub(crate) is_removed: bool,
     /// Whether an instance has joined the cluster with its present disk.
     pub(crate) has_joined: bool,
+    /// The last member that has run with its present disk.
+    pub(crate) member: Option<MemberId>,
+    /// Whether it has the setting `founder`, as an instance needs whose disk is discarded.
+    pub(crate) may_not_found: bool,
+    /// How many processes it has had.
+    processes: u64,
     /// The true time until which its last pause lasted; `Duration::MAX` during one.
     pub(crate) paused_until: Duration,
     /// Why a process has last exited by itself.
@@ -37,10 +47,14 @@ pub(crate) struct HostState {
 }
 
 pub(crate) struct ProcessState {
+    pub(crate) number: u64,
     disk: Arc<MemberDisk>,
     services: Services,
+    pub(crate) instance: Option<Instance>,
     pub(crate) started: Option<Started>,
     pub(crate) has_ended_requests: bool,
+    /// Whether it has got SIGTERM.
+    pub(crate) is_signalled: bool,
     has_exited: bool,
 }
 
@@ -53,16 +67,18 @@ pub(crate) fn member_dir(cluster: &Cluster, host: Host) -> PathBuf {
 }
 
 /// Adds a host, and starts it.
-pub(crate) fn add(cluster: &Arc<Cluster>) {
+pub(crate) fn add(cluster: &Arc<Cluster>) -> Host {
     let host = Host(cluster.states.lock().last_key_value().map_or(1, |(last, _)| last.0 + 1));
     let release = cluster.release.load(Ordering::Relaxed);
     cluster.states.lock().insert(host, HostState { release, ..HostState::default() });
     cluster.control.jump_wall(host, CLOCK_AGE_SECONDS);
     start(cluster, host);
+    host
 }
 
 pub(crate) fn start(cluster: &Arc<Cluster>, host: Host) {
-    if cluster.state(host, |state| state.process.is_none() && !state.is_removed) {
+    let is_down = cluster.state(host, |state| state.process.is_none() && !state.is_removed);
+    if is_down && !cluster.is_stopping_all.load(Ordering::Relaxed) {
         cluster.journal.counts.lock().starts += 1;
         drop(cluster.control.spawn_on(host, Program::new(cluster, host).run()));
     }
@@ -70,7 +86,19 @@ pub(crate) fn start(cluster: &Arc<Cluster>, host: Host) {
 
 /// Ends a process at once. `crash` decides what happens to unsynced writes to its log and to the application's files.
 pub(crate) fn kill(cluster: &Cluster, host: Host, crash: Crash) {
+    note_sudden_end(cluster, host);
     try_kill(cluster, host, crash).expect("temporary files can be written");
+}
+
+/// Ends a process whose instance has stopped in order.
+fn exit(cluster: &Cluster, host: Host) {
+    try_kill(cluster, host, Crash::KeepAll).expect("temporary files can be written");
+}
+
+fn note_sudden_end(cluster: &Cluster, host: Host) {
+    if cluster.process_number(host).is_some() {
+        cluster.disturbances.lock().strike(cluster.control.now());
+    }
 }
 
 fn try_kill(cluster: &Cluster, host: Host, crash: Crash) -> io::Result<()> {
@@ -116,10 +144,12 @@ pub(crate) fn restart_exited(cluster: &Arc<Cluster>) {
 
 /// Ends the process, and empties the disk.
 pub(crate) fn wipe(cluster: &Cluster, host: Host) {
+    note_sudden_end(cluster, host);
     drop_process(cluster, host);
     remove_dir(&data_dir(cluster, host)).expect("temporary files can be removed");
     cluster.state(host, |state| {
         state.has_joined = false;
+        state.member = None;
         state.files = SimDisk::new();
     });
     cluster.history.lock().lose_disk(host);

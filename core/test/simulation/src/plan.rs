@@ -8,6 +8,8 @@ use std::time::Duration;
 
 /// With fewer instances or voters, the loss of one would stop the cluster for good.
 pub(crate) const MIN_VOTERS: usize = 3;
+/// The default drain timeout and grace period, and time to release the leases and to close the store.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20 + 10 + 15);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
@@ -16,6 +18,14 @@ pub(crate) struct Settings {
     pub(crate) faults: BTreeSet<Fault>,
     pub(crate) duration: Duration,
     pub(crate) settle_timeout: Duration,
+    pub(crate) stop_timeout: Duration,
+}
+
+impl Settings {
+    /// Whether orderly stops are under test. Otherwise one that takes too long is ended by a kill.
+    pub(crate) fn has_operations(&self) -> bool {
+        self.faults.iter().any(|fault| fault.is_operation())
+    }
 }
 
 impl Default for Settings {
@@ -27,6 +37,7 @@ impl Default for Settings {
             faults: faults.into_iter().collect(),
             duration: Duration::from_secs(40),
             settle_timeout: Duration::from_secs(180),
+            stop_timeout: STOP_TIMEOUT,
         }
     }
 }
@@ -51,13 +62,20 @@ impl Plan {
         let instances = settings.instances.unwrap_or_else(|| pick(random, &[3, 4, 5, 5, 6]));
         let mut faults = Vec::new();
         for fault in &settings.faults {
-            let percent = if *fault == Fault::Restore { 25 } else { 70 };
+            let percent = match fault {
+                Fault::Restore => 25,
+                _ if fault.is_operation() => 50,
+                _ => 70,
+            };
             if random.below(100) < percent {
                 faults.push(*fault);
             }
         }
         if faults.is_empty() {
             faults.extend(&settings.faults);
+        }
+        if faults.iter().any(|fault| fault.is_operation()) && random.below(6) == 0 {
+            faults.retain(|fault| fault.is_operation());
         }
         Self {
             instances,
@@ -73,5 +91,10 @@ impl Plan {
 
     pub(crate) fn has(&self, fault: Fault) -> bool {
         self.faults.contains(&fault)
+    }
+
+    /// Whether nothing happens but orderly stops and starts.
+    pub(crate) fn has_only_operations(&self) -> bool {
+        self.faults.iter().all(|fault| fault.is_operation())
     }
 }

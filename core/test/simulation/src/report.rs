@@ -48,6 +48,17 @@ pub enum Invariant {
     NoPanic,
     /// Some requests of the application succeed, all return, its check passes, and it reports no failure.
     Application,
+    /// Every process exits within [`stop_timeout`](crate::Simulation::stop_timeout) after SIGTERM, not counting the
+    /// time for which it is paused or its disk is slow.
+    ///
+    /// This and the next two are checked if the simulation allows [`Restart`](crate::Fault::Restart),
+    /// [`Replace`](crate::Fault::Replace), [`Scale`](crate::Fault::Scale) or [`StopAll`](crate::Fault::StopAll).
+    StopEnds,
+    /// No orderly stop costs the majority while the leader and enough spare instances with the data can be reached.
+    Majority,
+    /// In a run without other faults, no command of an instance that keeps running fails during an orderly stop, as
+    /// long as enough instances with the data keep running to be a majority.
+    Commands,
 }
 
 /// Statistics, which show whether a run did enough to prove anything. Those of several runs can be added.
@@ -62,6 +73,14 @@ pub struct Counts {
     pub lost_disks: u64,
     /// Restores.
     pub restores: u64,
+    /// Orderly stops that have ended.
+    pub stops: u64,
+    /// Those of voters that could reach the leader and enough spares, so that [`Invariant::Majority`] applied.
+    pub stops_with_spare: u64,
+    /// Commands to which [`Invariant::Commands`] applied.
+    pub commands_during_stops: u64,
+    /// Disks that were discarded after an orderly stop.
+    pub discarded_disks: u64,
     /// Grants that were acquired.
     pub grants: u64,
     /// Writes with the grant of a former owner that the simulation sent, and the store refused.
@@ -85,6 +104,10 @@ impl Add for Counts {
             starts: self.starts + other.starts,
             lost_disks: self.lost_disks + other.lost_disks,
             restores: self.restores + other.restores,
+            stops: self.stops + other.stops,
+            stops_with_spare: self.stops_with_spare + other.stops_with_spare,
+            commands_during_stops: self.commands_during_stops + other.commands_during_stops,
+            discarded_disks: self.discarded_disks + other.discarded_disks,
             grants: self.grants + other.grants,
             fenced: self.fenced + other.fenced,
             requests: self.requests + other.requests,

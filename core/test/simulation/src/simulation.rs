@@ -47,7 +47,8 @@ impl Simulation {
         self
     }
 
-    /// Allows only these faults. By default all are allowed, except [`Fault::Restore`].
+    /// Allows only these faults. By default all are allowed, except [`Fault::Restore`], [`Fault::Restart`],
+    /// [`Fault::Replace`], [`Fault::Scale`] and [`Fault::StopAll`].
     pub fn faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
         self.settings.faults = faults.into_iter().collect();
         self
@@ -75,6 +76,14 @@ impl Simulation {
     /// minutes of virtual time by default.
     pub fn settle_timeout(mut self, limit: Duration) -> Self {
         self.settings.settle_timeout = limit;
+        self
+    }
+
+    /// How long a process may take to exit after SIGTERM: 45 seconds of virtual time by default. If the application sets
+    /// its drain timeout or a grace period, use their sum and 15 seconds. See
+    /// [`Invariant::StopEnds`](crate::Invariant::StopEnds).
+    pub fn stop_timeout(mut self, limit: Duration) -> Self {
+        self.settings.stop_timeout = limit;
         self
     }
 

@@ -1,6 +1,7 @@
 //! A few seeds for every test run, and proof that each check can fail.
 
 mod files;
+mod operations;
 mod planted;
 mod seeds;
 

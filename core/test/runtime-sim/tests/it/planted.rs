@@ -1,5 +1,6 @@
 //! An application that breaks one invariant on purpose. `make mutants-runtime` breaks the runtime instead.
 
+use quorate_runtime::seams::spawn_detached;
 use quorate_runtime::seams::sync::Mutex;
 use quorate_runtime::store::Txn;
 use quorate_runtime::{Fence, Instance, InstanceBuilder, Policy, Result, Serving};
@@ -7,6 +8,9 @@ use quorate_simulation::{Application, Fault, Invariant, Process, Simulation};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+
+/// A grace period that is longer than a stop may take by default.
+const LINGERING: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Flaw {
@@ -20,6 +24,8 @@ enum Flaw {
     FailsRequests,
     FailsCheck,
     UsesStatic,
+    Lingers,
+    DiesOfSignal,
 }
 
 struct Flawed {
@@ -47,11 +53,23 @@ impl Application for Flawed {
         }
     }
 
-    async fn start(&self, instance: &Instance, _: &Process) -> Result<Self::Service> {
+    async fn start(&self, instance: &Instance, process: &Process) -> Result<Self::Service> {
         if self.flaw == Flaw::NeverStarts {
             return Err("no licence".into());
         }
-        let shards = instance.placement::<u8, ()>("shards", Policy::new()).await?;
+        if self.flaw == Flaw::DiesOfSignal {
+            let guard = instance.stop_guard();
+            let instance = instance.clone();
+            let delay = Duration::from_micros(process.random(2000));
+            drop(spawn_detached(async move {
+                guard.requested().await;
+                instance.clock().sleep(delay).await;
+                instance.kill().await;
+            }));
+        }
+        let lingers = self.flaw == Flaw::Lingers;
+        let policy = if lingers { Policy::new().grace_period(LINGERING) } else { Policy::new() };
+        let shards = instance.placement::<u8, ()>("shards", policy).await?;
         shards.insert_all((0..4).map(|shard| (shard, ()))).await?;
         let fences = self.fences.clone();
         let serving = shards.serve(move |assignment| {
@@ -59,6 +77,10 @@ impl Application for Flawed {
             async move {
                 let grant = assignment.acquire().await;
                 fences.lock().push(grant.fence());
+                if lingers {
+                    grant.revoked().await;
+                    std::future::pending::<()>().await;
+                }
                 Ok(())
             }
         });
@@ -137,6 +159,28 @@ fn a_write_of_a_former_owner_is_found() {
 #[test]
 fn an_item_without_an_owner_is_found() {
     assert_found(Flaw::HasNoCapacity, &[], Invariant::Placed, "shards");
+}
+
+#[test]
+fn a_stop_that_takes_too_long_is_found() {
+    assert_found(Flaw::Lingers, &[Fault::StopAll], Invariant::StopEnds, "after SIGTERM");
+}
+
+#[test]
+fn a_long_stop_passes_with_a_higher_limit_or_without_operations() {
+    let lingering = |faults| simulation(Flaw::Lingers, faults).settle_timeout(5 * LINGERING);
+    lingering(&[Fault::StopAll]).stop_timeout(2 * LINGERING).test([1]);
+    lingering(&[]).releases(2).test([1]);
+}
+
+#[test]
+fn a_stop_that_costs_the_majority_is_found() {
+    assert_found(Flaw::DiesOfSignal, &[Fault::Scale], Invariant::Majority, "exits with its vote");
+}
+
+#[test]
+fn a_command_that_fails_during_a_stop_is_found() {
+    assert_found(Flaw::DiesOfSignal, &[Fault::Restart], Invariant::Commands, "Unknown");
 }
 
 #[test]

@@ -7,11 +7,12 @@ use std::process::Command;
 #[test]
 fn seeds_are_clean_and_do_enough() {
     let mut total = Counts::default();
-    for seed in 1..=20 {
+    for seed in 1..=40 {
         let report = simulation().run(seed);
         assert!(report.violations.is_empty(), "{report}\nreplay with make sim-runtime SEED={seed}");
         total = total + report.counts;
-        if total.faults > 30 && total.fenced > 50 && total.lost_disks > 0 && total.restores > 0 {
+        let has_lost = total.lost_disks > 0 && total.discarded_disks > 0 && total.restores > 0;
+        if total.faults > 30 && total.fenced > 50 && total.stops_with_spare > 10 && has_lost {
             return;
         }
     }

@@ -1,6 +1,7 @@
 //! Faults of the network.
 
 use super::{last, victim};
+use crate::check::Disturbance;
 use crate::cluster::Cluster;
 use quorate_seams::Host;
 use quorate_sim_hosts::NetworkFaults;
@@ -34,9 +35,11 @@ pub(super) async fn degrade(cluster: &Cluster) {
     };
     cluster.journal.note(format_args!("the network is bad (per thousand): {faults:?}"));
     cluster.net.set_faults(faults);
+    cluster.set_disturbed(Disturbance::Network, true);
     last(cluster).await;
     cluster.journal.note("the network is good again");
     cluster.net.set_faults(NetworkFaults::default());
+    cluster.set_disturbed(Disturbance::Network, false);
 }
 
 /// The links between a group and all other hosts.
@@ -54,6 +57,7 @@ pub(super) fn set_cut(cluster: &Cluster, links: &[Link], is_cut: bool) {
     cluster.journal.note(format_args!("links are {change}: {}", names.join(" ")));
     for (from, to) in links {
         cluster.net.set_cut(*from, *to, is_cut);
+        cluster.set_disturbed(Disturbance::Link(*from, *to), is_cut);
     }
 }
 

@@ -1,6 +1,8 @@
 //! What an operator does to instances, and the losses after which one does not come back as it was.
 
 use super::{last, links};
+use crate::Fault;
+use crate::check::Disturbance;
 use crate::check::liveness::{intact_voters, serving};
 use crate::cluster::Cluster;
 use crate::host::{self, Started};
@@ -36,9 +38,7 @@ pub(super) async fn upgrade(cluster: &Arc<Cluster>) {
         cluster.sleep_up_to(cluster.settings.duration / releases).await;
         cluster.journal.note(format_args!("release {release} is rolled out"));
         cluster.release.store(release, Ordering::Relaxed);
-        let mut hosts = cluster.hosts();
-        hosts.sort_by_cached_key(|_| cluster.random.next_u64());
-        for host in hosts {
+        for host in cluster.shuffled_hosts() {
             if cluster.state(host, |state| state.is_removed) {
                 continue;
             }
@@ -53,6 +53,7 @@ pub(super) async fn upgrade(cluster: &Arc<Cluster>) {
 
 pub(super) async fn leave(cluster: &Arc<Cluster>, host: Host) {
     cluster.journal.log(host, "leaves");
+    cluster.set_disturbed(Disturbance::Host(host, Fault::Leave), true);
     let leave = |Started { instance, .. }| async move { instance.leave().await };
     if let Some(Ok(())) = cluster.on(host, 2 * STEP_TIMEOUT, leave).await {
         cluster.journal.log(host, "has left");
@@ -61,6 +62,7 @@ pub(super) async fn leave(cluster: &Arc<Cluster>, host: Host) {
         cluster.journal.log(host, "could not leave");
         host::restart(cluster, host);
     }
+    cluster.set_disturbed(Disturbance::Host(host, Fault::Leave), false);
 }
 
 pub(super) async fn lose_disk(cluster: &Arc<Cluster>, host: Host) {
@@ -102,11 +104,8 @@ pub(super) async fn can_wipe(cluster: &Cluster, host: Host) -> bool {
 }
 
 async fn restart_gracefully(cluster: &Arc<Cluster>, host: Host) {
-    try_to_drain(cluster, host).await;
-    cluster.journal.log(host, "shuts down");
-    let shutdown = |Started { instance, .. }| async move { instance.shutdown().await };
-    cluster.on(host, STEP_TIMEOUT, shutdown).await;
-    host::restart(cluster, host);
+    host::stop(cluster, host).await;
+    host::start(cluster, host);
 }
 
 async fn try_to_drain(cluster: &Cluster, host: Host) {

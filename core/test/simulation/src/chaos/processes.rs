@@ -1,8 +1,9 @@
 //! Faults of single hosts, from which they recover with their data.
 
 use super::{last, links};
+use crate::check::Disturbance;
 use crate::cluster::Cluster;
-use crate::host;
+use crate::{Fault, host};
 use quorate_seams::{Crash, Host, Latency};
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,10 +36,12 @@ pub(super) async fn crash(cluster: &Arc<Cluster>, hosts: &[Host]) {
 pub(super) async fn pause(cluster: &Cluster, host: Host) {
     cluster.journal.log(host, "is paused");
     cluster.control.pause(host);
+    cluster.set_disturbed(Disturbance::Host(host, Fault::Pause), true);
     cluster.state(host, |state| state.paused_until = Duration::MAX);
     last(cluster).await;
     cluster.journal.log(host, "is resumed");
     cluster.control.resume(host);
+    cluster.set_disturbed(Disturbance::Host(host, Fault::Pause), false);
     cluster.state(host, |state| state.paused_until = cluster.control.now());
 }
 
@@ -46,9 +49,11 @@ pub(super) async fn slow_disk(cluster: &Cluster, host: Host) {
     cluster.journal.log(host, "its disk is slow");
     let latency = Latency { min: Duration::from_millis(5), max: Duration::from_millis(300) };
     cluster.control.set_latency(host, latency);
+    cluster.set_disturbed(Disturbance::Host(host, Fault::SlowDisk), true);
     last(cluster).await;
     cluster.journal.log(host, "its disk is fast again");
     cluster.control.set_latency(host, Latency::default());
+    cluster.set_disturbed(Disturbance::Host(host, Fault::SlowDisk), false);
 }
 
 pub(super) async fn disturb_clock(cluster: &Cluster, host: Host) {

@@ -58,6 +58,7 @@ impl Platform for SimPlatform {
         // A restore starts members at a port that nobody knows.
         if options.listen.port() != 0 {
             journal.log(self.host, format_args!("runs member {member}"));
+            self.cluster.state(self.host, |state| state.member = Some(member));
             if let Err(message) = history.lock().add_member(self.host, cluster) {
                 journal.violation(Invariant::OneCluster, message);
             }

@@ -2,7 +2,7 @@
 
 use super::network::{SimNetwork, address};
 use super::platform::SimPlatform;
-use super::{ProcessState, data_dir, member_dir};
+use super::{ProcessState, data_dir, member_dir, note_sudden_end};
 use crate::application::Service;
 use crate::check::{Counter, Probe};
 use crate::cluster::Cluster;
@@ -22,6 +22,8 @@ const TIMING: MemberTiming =
     MemberTiming { heartbeat: Duration::from_millis(200), election: Duration::from_secs(1) };
 /// The longest pause of a client between two requests.
 const THINK_TIME: Duration = Duration::from_millis(1500);
+/// Stands for the id of an instance whose disk is gone. As the `founder`, it keeps all others from founding a cluster.
+const FORMER_INSTANCE: &str = "0000000000000001";
 
 /// A process whose application has started.
 #[derive(Clone)]
@@ -45,11 +47,15 @@ impl Program {
         let disk = Arc::new(MemberDisk::new(member_dir(cluster, host)));
         let services = Services::default();
         cluster.state(host, |state| {
+            state.processes += 1;
             state.process = Some(ProcessState {
+                number: state.processes,
                 disk: disk.clone(),
                 services: services.clone(),
+                instance: None,
                 started: None,
                 has_ended_requests: false,
+                is_signalled: false,
                 has_exited: false,
             });
         });
@@ -72,7 +78,7 @@ impl Program {
         let network =
             SimNetwork { cluster: cluster.clone(), host, services: self.services.clone() };
         let platform = SimPlatform { cluster: cluster.clone(), host };
-        let builder = Instance::builder(data_dir(cluster, host))
+        let mut builder = Instance::builder(data_dir(cluster, host))
             .name(format!("host-{}", host.0))
             .address(address(host))
             .seeds((1..=cluster.plan.founders).map(Host).map(address))
@@ -81,6 +87,9 @@ impl Program {
             .replace_voter_after(cluster.plan.replace_voter_after)
             .lease(cluster.plan.lease)
             .timing(TIMING);
+        if cluster.state(host, |state| state.may_not_found) {
+            builder = builder.founder(FORMER_INSTANCE.parse().expect("it has 16 digits"));
+        }
         let builder = cluster.application.configure(builder, process).machine(Counter);
         builder.simulated(seams, Arc::new(network), Arc::new(platform), self.probe.clone())
     }
@@ -93,11 +102,12 @@ impl Program {
         let Err(error) = program.serve().await else { return };
         program.process.log(format_args!("exits: {error}"));
         program.cluster.state(host, |state| state.last_exit = Some(error.to_string()));
+        note_sudden_end(&program.cluster, host);
         program.cluster.control.halt(host);
         let grants = program.cluster.owners.lock().take_grants(host);
         let started = program.update(|process| {
             process.has_exited = true;
-            process.started.take()
+            (process.instance.take(), process.started.take())
         });
         drop((started, grants));
     }
@@ -106,6 +116,7 @@ impl Program {
         let Self { cluster, process, probe, .. } = &**self;
         let instance = self.builder().start().await.inspect_err(|error| self.judge(error))?;
         cluster.state(process.host, |state| state.has_joined = true);
+        self.update(|process| process.instance = Some(instance.clone()));
         let _probing = spawn(probe.clone().run(instance.machine()?, instance.cluster_id()));
         let application = async {
             let service = cluster.application.start(&instance, process).await?;
