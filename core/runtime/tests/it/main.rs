@@ -23,6 +23,8 @@ mod quota;
 #[cfg(feature = "raft")]
 mod relay;
 #[cfg(feature = "raft")]
+mod releases;
+#[cfg(feature = "raft")]
 mod rollouts;
 #[cfg(feature = "raft")]
 mod standbys;
