@@ -2,6 +2,7 @@
 """Runs the commands of docs/reference/benchmarks.md, and writes their figures into its tables.
 
 Usage: BIN=DIRECTORY benchmarks_page.py [WORD...]
+       COMMAND | benchmarks_page.py -
 
 Benches print rows in Markdown. In each table that directly follows a block of commands, a row
 gets the cells that were printed under its name.
@@ -9,6 +10,8 @@ gets the cells that were printed under its name.
 The output of each command is kept for this build and this machine, so a run that has failed
 goes on where it stopped. With words, only the commands that contain one of them run, and anew.
 The page is written only when all commands have an output.
+
+With `-`, it runs nothing, and writes only the tables that its input has figures for.
 """
 
 import hashlib
@@ -75,6 +78,22 @@ def filled(page: str, output: str) -> str:
     return SECTION.sub(new_section, page)
 
 
+def partly_filled(page: str, output: str) -> str:
+    r"""Like `filled`, but a table stays as it is if the output has none of its figures.
+
+    >>> page = "```sh\nmake bench\n```\n\n| | ours |\n|---|--:|\n| get | 1 |\n"
+    >>> [partly_filled(page, it).splitlines()[-1] for it in ("| get | 3 |", "| put | 4 |")]
+    ['| get | 3 |', '| get | 1 |']
+    """
+    names = {cells(line)[:1] for line in output.splitlines()}
+
+    def new_section(section: re.Match[str]) -> str:
+        is_measured = any(cells(row)[:1] in names for row in section["rows"].splitlines())
+        return filled(section[0], output) if is_measured else section[0]
+
+    return SECTION.sub(new_section, page)
+
+
 def machine() -> str:
     models = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     model = models[0] if models else os.uname().machine
@@ -104,6 +123,11 @@ def run(command: str, output: Path) -> None:
 
 def main(words: list[str]) -> str | None:
     """Returns a message if the page was not written."""
+    if words == ["-"]:
+        before = PAGE.read_text()
+        after = partly_filled(before, sys.stdin.read())
+        PAGE.write_text(after)
+        return "The page is unchanged" if after == before else None
     if "BIN" not in os.environ:
         return __doc__
     folder = outputs_folder()

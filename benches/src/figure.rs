@@ -8,6 +8,11 @@ pub(crate) fn print(name: impl AsRef<str>, unit: &str, values: impl AsRef<[f64]>
     }
 }
 
+/// Prints how many of all had some property.
+pub(crate) fn print_count(name: impl AsRef<str>, count: usize, all: usize) {
+    println!("| {:<84} | {count} of {all} |", name.as_ref());
+}
+
 fn summary(unit: &str, values: &[f64]) -> String {
     let [least, median, most] = [0.0, 0.5, 1.0].map(|share| number(quantile(values, share)));
     match values.len() {

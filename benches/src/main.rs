@@ -58,6 +58,9 @@ enum Bench {
     Store(store::Options),
     /// Tables and placement, without Kubernetes.
     Runtime(runtime::Options),
+    /// One of the processes that `runtime` starts.
+    #[command(hide = true)]
+    RuntimeProcess,
     /// A control plane with thousands of simulated nodes.
     #[cfg(feature = "scale")]
     Scale(scale::Options),
@@ -93,6 +96,7 @@ fn main() -> ExitCode {
 fn run(bench: Bench) -> Outcome<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let _progress = match &bench {
+        Bench::RuntimeProcess => None,
         // Its parts show their own.
         #[cfg(feature = "scale")]
         Bench::Scale(options) if !options.is_part => None,
@@ -104,6 +108,7 @@ fn run(bench: Bench) -> Outcome<()> {
     let done = match bench {
         Bench::Store(options) => runtime.block_on(store::run(options)),
         Bench::Runtime(options) => runtime.block_on(runtime::run(options)),
+        Bench::RuntimeProcess => runtime.block_on(runtime::run_process()),
         #[cfg(feature = "scale")]
         Bench::Scale(options) => runtime.block_on(scale::run(options)),
         #[cfg(feature = "api")]
@@ -135,7 +140,9 @@ mod tests {
     fn help_names_each_bench_once() {
         Arguments::command().debug_assert();
         let help = Arguments::command().render_help().to_string();
-        for name in Arguments::command().get_subcommands().map(clap::Command::get_name) {
+        let command = Arguments::command();
+        let benches = command.get_subcommands().filter(|bench| !bench.is_hide_set());
+        for name in benches.map(clap::Command::get_name) {
             let lines = help.lines().filter(|line| line.starts_with(&format!("  {name} ")));
             assert_eq!(lines.count(), 1, "{name}: {help}");
         }

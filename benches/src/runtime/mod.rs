@@ -4,7 +4,10 @@ mod inserts;
 mod lookups;
 mod ownership;
 mod planning;
+mod stops;
 mod users;
+
+pub(crate) use stops::process::run as run_process;
 
 use crate::Outcome;
 use clap::ValueEnum;
@@ -22,6 +25,14 @@ enum Scenario {
     Ownership,
     /// Writes and traffic of an idle cluster, with 100 shards and with 100,000.
     Rest,
+    /// Five processes under writes restart in order, with their disks.
+    Restarts,
+    /// The same with empty disks and new addresses.
+    Rollout,
+    /// The same with empty disks and the former addresses.
+    Replacement,
+    /// How long shards have no owner after `kill -9` and an immediate restart.
+    Crashes,
 }
 
 #[derive(Debug, clap::Args)]
@@ -51,6 +62,10 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
             Scenario::Planning => planning::run(&options)?,
             Scenario::Ownership => ownership::run(&options).await?,
             Scenario::Rest => ownership::rest(&options).await?,
+            Scenario::Restarts => stops::restarts(&options).await?,
+            Scenario::Rollout => stops::rollout(&options).await?,
+            Scenario::Replacement => stops::replacement(&options).await?,
+            Scenario::Crashes => stops::crashes(&options).await?,
         }
     }
     Ok(())

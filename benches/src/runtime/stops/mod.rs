@@ -1,0 +1,85 @@
+//! `restarts`, `rollout`, `replacement` and `crashes`: five processes with the default settings are stopped and started while
+//! each of them writes.
+
+mod cluster;
+mod event;
+mod ledger;
+pub(crate) mod process;
+
+use super::Options;
+use crate::Outcome;
+use crate::figure::{print, print_count};
+use cluster::{Address, Cluster, PROCESSES};
+use event::Role;
+use process::SHARDS;
+
+const RESTARTS: usize = 30;
+
+/// Orderly restarts that keep the disks.
+pub(super) async fn restarts(options: &Options) -> Outcome<()> {
+    let mut cluster = Cluster::start(&options.dir).await?;
+    for slot in (0..PROCESSES).cycle().take(RESTARTS) {
+        cluster.restart(slot).await?;
+    }
+    let mut before = cluster.settle().await?;
+    print_writes(&format!("{RESTARTS} restarts"), &cluster);
+
+    let mut shares = Vec::new();
+    for _ in 0..options.rounds {
+        for slot in 0..PROCESSES {
+            cluster.restart(slot).await?;
+        }
+        let after = cluster.settle().await?;
+        let moved = after.iter().filter(|(shard, slot)| before.get(shard) != Some(slot)).count();
+        shares.push(100.0 * moved as f64 / f64::from(SHARDS));
+        before = after;
+    }
+    print("a rolling restart: shards that end on another instance", "%", shares);
+    Ok(())
+}
+
+/// Rollouts onto empty disks, at new addresses.
+pub(super) async fn rollout(options: &Options) -> Outcome<()> {
+    replace_all(options, Address::New, "rollouts onto empty disks, new addresses").await
+}
+
+/// Rollouts onto empty disks, at the same addresses.
+pub(super) async fn replacement(options: &Options) -> Outcome<()> {
+    replace_all(options, Address::Same, "rollouts onto empty disks, same addresses").await
+}
+
+async fn replace_all(options: &Options, address: Address, name: &str) -> Outcome<()> {
+    let mut cluster = Cluster::start(&options.dir).await?;
+    for _ in 0..options.rounds {
+        for slot in 0..PROCESSES {
+            cluster.replace(slot, address).await?;
+        }
+        cluster.settle().await?;
+    }
+    print_writes(name, &cluster);
+    Ok(())
+}
+
+/// The time from SIGKILL until all shards of the process have owners again.
+pub(super) async fn crashes(options: &Options) -> Outcome<()> {
+    let mut cluster = Cluster::start(&options.dir).await?;
+    for (role, victim) in
+        [(Role::Other, "a non-voter"), (Role::Voter, "a voter"), (Role::Leader, "the leader")]
+    {
+        let mut gaps = Vec::new();
+        for round in 0..options.rounds {
+            let slot = cluster.slots_of(role).into_iter().cycle().nth(round);
+            let slot = slot.ok_or_else(|| format!("no process is {victim}"))?;
+            gaps.push(cluster.crash(slot).await?.as_secs_f64());
+            cluster.settle().await?;
+        }
+        print(format!("no owner after kill -9 and a restart of {victim}"), "s", gaps);
+    }
+    Ok(())
+}
+
+fn print_writes(name: &str, cluster: &Cluster) {
+    let writes = cluster.writes();
+    print_count(format!("{name}: failed or unknown commands"), writes.failed, writes.all);
+    print(format!("{name}: longest pause of writes"), "s", [writes.longest_pause.as_secs_f64()]);
+}
