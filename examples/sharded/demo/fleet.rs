@@ -70,6 +70,11 @@ impl Fleet {
         })
     }
 
+    /// Sets the program of the instances that start from now on.
+    pub fn set_program(&mut self, program: impl Into<PathBuf>) {
+        self.program = program.into();
+    }
+
     /// Starts an instance, with the data that it has.
     pub fn start(&mut self, instance: usize) -> io::Result<()> {
         let Addresses { cluster, http } = self.addresses[instance];

@@ -1,5 +1,7 @@
 //! Real processes of the service fail while clients write, and no acknowledged write is lost.
 
+#![allow(clippy::print_stdout, reason = "a test that fails shows how far it has come")]
+
 use fleet::{Addresses, BoxError, Fleet, Signal};
 use quorate_test_support::{Need, netns, on_path, require};
 use std::net::SocketAddr;
@@ -46,6 +48,50 @@ async fn joins_drains_kills_and_pauses_lose_no_write() -> Result<(), BoxError> {
     fleet.served_by(&ALL).await?;
     fleet.read_back(3).await?;
     Ok(())
+}
+
+/// `make upgrade` names the program of an earlier release. Without one, this is a rolling restart.
+#[tokio::test]
+async fn instances_are_upgraded_one_at_a_time_and_lose_no_write() -> Result<(), BoxError> {
+    let older = std::env::var("QUORATE_OLDER").unwrap_or_else(|_| PROGRAM.to_owned());
+    let mut programs = [older.as_str(); 5];
+    let mut fleet = Fleet::new(&older, Addresses::on_loopback(5)?)?;
+    ALL.into_iter().try_for_each(|instance| fleet.start(instance))?;
+    fleet.served_by(&ALL).await?;
+
+    // Founders and others take turns, and two are rolled back on the way.
+    let upgrades = |instances: &'static [usize]| instances.iter().map(|it| (*it, PROGRAM));
+    let rollbacks = [(3, older.as_str()), (0, older.as_str())];
+    for (instance, program) in upgrades(&[0, 3]).chain(rollbacks).chain(upgrades(&[3, 1, 4, 0, 2]))
+    {
+        programs[instance] = program;
+        restart(&mut fleet, instance, Signal::TERM, program).await?;
+        if programs.iter().any(|other| *other != program) {
+            // The lead and the votes move, so each release stops and crashes under a leader of the other.
+            for other in ALL {
+                restart(&mut fleet, other, Signal::TERM, programs[other]).await?;
+            }
+            let next = (instance + 1) % ALL.len();
+            restart(&mut fleet, next, Signal::KILL, programs[next]).await?;
+        }
+    }
+    println!("{} acknowledged writes, none lost", fleet.read_back(3).await?);
+    Ok(())
+}
+
+/// Returns when all instances serve again, and this one finds the owner of each partition.
+async fn restart(
+    fleet: &mut Fleet,
+    instance: usize,
+    signal: Signal,
+    program: &str,
+) -> Result<(), BoxError> {
+    println!("instance {instance} gets {signal:?}, and starts as {program}");
+    fleet.stop(instance, signal).await?;
+    fleet.set_program(program);
+    fleet.start(instance)?;
+    fleet.served_by(&ALL).await?;
+    fleet.write_through(instance).await
 }
 
 /// Each instance has a network namespace, and the test's own is the router between them. So the clients still reach

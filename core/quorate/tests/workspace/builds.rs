@@ -11,7 +11,7 @@ fn builds(edges: &str) -> BTreeSet<String> {
     tree(&["--workspace", "--edges", edges, "--format", "{p} with {f}"])
 }
 
-fn tree(arguments: &[&str]) -> BTreeSet<String> {
+pub(crate) fn tree(arguments: &[&str]) -> BTreeSet<String> {
     let lines = output(cargo("tree").args(["--locked", "--prefix", "none"]).args(arguments));
     // The mark of a package whose dependencies were listed before.
     let lines = lines.lines().map(|line| line.trim_end_matches(" (*)"));
@@ -80,6 +80,12 @@ fn the_demo_compiles_only_what_it_runs() {
         let found = crates.iter().find(|name| name.split(' ').next() == Some(needless));
         assert_eq!(found, None, "the demo does not run it");
     }
+}
+
+/// The manual builds it with `cargo build -p sharded`, in which no other package turns on a feature.
+#[test]
+fn the_sharded_example_asks_for_the_store_on_disk() {
+    assert!(crates("sharded").iter().any(|name| name.starts_with("quorate-member ")));
 }
 
 /// Instances need no Kubernetes, no privileges and no code that runs before `main`.
