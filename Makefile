@@ -1,4 +1,4 @@
-# Two commands matter: `make demo` and `make test`. Both prepare what they need and say so.
+# Three commands matter: `make demo`, `make check` and `make test`. They prepare what they need and say so.
 
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate/target
 # cargo, with a RocksDB that is compiled once for this machine.
@@ -8,7 +8,7 @@ KEEP ?= 0
 BUILD = $(if $(BIN),@:,$(CARGO) build)
 BUILT = $(or $(BIN),$(CARGO_TARGET_DIR)/release)
 
-.PHONY: demo showcase test doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-hiqlite bench-page bench-peers bench-runtime bench-scale bench-showcase bench-store sim sim-cluster sim-runtime mutants mutants-cluster mutants-runtime differential torture faults many-nodes conformance api-differential wasi-testsuite upgrade fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test check doc release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-hiqlite bench-page bench-peers bench-runtime bench-scale bench-showcase bench-store sim sim-cluster sim-runtime mutants mutants-cluster mutants-runtime differential torture faults many-nodes conformance api-differential wasi-testsuite upgrade upgrade-runtime fuzz semver e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -22,6 +22,7 @@ help:
 	@echo "make demo KEEP=1  the same, with the pods left running at the end"
 	@echo "make showcase     a movie recommender of five services, autoscaled under load"
 	@echo "make test         every test and doctest: CRATE=quorate-dns for those of one crate, DOCTESTS=0 for no doctests"
+	@echo "make check        formats, lints and tests the crates that have changed: BASE=commit to compare with, or CRATE=quorate-dns"
 	@echo "make install      installs mini-kube, its shim and WebAssembly worker, and quorate-etcd into ~/.cargo/bin, or BINDIR; make uninstall removes them"
 	@echo "make dist         archives and Debian packages: ARCHS=x86_64 for one processor, BIN=folder for programs that are built"
 	@echo "make vm-test      the package in an emulated machine with systemd and firewalls (as root): STEPS='ufw reboot'"
@@ -39,7 +40,8 @@ help:
 	@echo "make conformance  Kubernetes' conformance suite against mini-kube (as root): TESTS=regex JOBS=12 RESUME=1 UPSTREAM=folder"
 	@echo "make api-differential the same requests to mini-kube and to kube-apiserver, compared (as root): API='--kinds Pod,Job'"
 	@echo "make wasi-testsuite WASI's test suite as pods of mini-kube (as root): SUITE=folder TESTS=regex"
-	@echo "make upgrade      members, servers and a node of an earlier commit become this one under writes: FROM=c816afe"
+	@echo "make upgrade      members, instances, servers and a node of an earlier commit become this one under writes: FROM=c816afe"
+	@echo "make upgrade-runtime only the instances of the sharded example"
 	@echo "make fuzz         fuzzes the parsers and network endpoints: FUZZ=600 seconds for each, INPUTS=10000000, TARGETS='manifest patch'"
 	@echo "make semver       checks that the public API is compatible with an earlier release: FROM=c816afe, or the latest"
 	@echo "make e2e          etcd's own end-to-end tests against quorate-etcd: TESTS picks some by name"
@@ -50,7 +52,7 @@ help:
 	@echo "make bench-api    the API server of mini-kube: a restore, and the cost of security; API='greedy --minutes 60' for clients that misbehave"
 	@echo "make bench-showcase the movie recommender under 2,000 requests a second"
 	@echo "make bench-scale  thousands of simulated nodes: SCALE='sustained idle' for some of it"
-	@echo "make bench-runtime tables and placement: RUNTIME='planning' for some of it"
+	@echo "make bench-runtime tables, placement and restarts: RUNTIME='planning' for some of it"
 	@echo "make bench-hiqlite inserts into a table, compared with hiqlite"
 	@echo "make bench-store  the store in process: STORE='put range' for some of it"
 
@@ -87,23 +89,37 @@ test: export QUORATE_SKIPPED = $(abspath $(CARGO_TARGET_DIR))/skipped-tests
 test: export QUORATE_PROBE_CACHE = $(abspath $(CARGO_TARGET_DIR))/probe
 # Otherwise nextest starts itself once more for each test.
 test: export NEXTEST_DOUBLE_SPAWN = 0
+# Where `scripts/prepare` puts nextest.
+test: export PATH := $(PATH):$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/quorate/nextest/bin
 test: prepare-tests
 	@mkdir -p $(CARGO_TARGET_DIR) && : >$(QUORATE_SKIPPED) && rm -rf "$(QUORATE_PROBE_CACHE)"
 ifdef CRATE
-	$(CARGO) test $(addprefix --package ,$(CRATE) quorate-workspace)
+	$(CARGO) test --no-fail-fast $(addprefix --package ,$(CRATE) quorate-workspace)
 else
 	$(CARGO) build --workspace --bins --tests
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
 	  GLIBC_TUNABLES=$(MALLOC) $(CARGO) nextest run --workspace --test-threads $$((3 * $$(nproc))); \
 	else \
-	  $(CARGO) test --workspace --lib --bins --tests; \
+	  echo "Without cargo-nextest, test programs run one after the other, no test has a time limit, and none gets processors of its own."; \
+	  echo "To get it: cargo install --locked cargo-nextest"; \
+	  $(CARGO) test --no-fail-fast --workspace --lib --bins --tests; \
 	fi
 ifneq ($(DOCTESTS),0)
-	$(CARGO) test --workspace --doc
+	$(CARGO) test --no-fail-fast --workspace --doc
 endif
 endif
 	@sort -u $(QUORATE_SKIPPED) | cut -c 1-200
 	@echo "$$(sort -u $(QUORATE_SKIPPED) | wc -l) tests or parts of tests were skipped"
+
+# Not --all-targets: the bench of .ci/workspace depends on everything.
+check: prepare-tests
+	$(CARGO) fmt --all
+	@crates="$(or $(CRATE),$$(scripts/changed $(BASE)))" || exit; \
+	crates=$$(echo $$crates); \
+	[ -n "$$crates" ] || { echo "No crate has changed."; exit; }; \
+	echo "Checking $$crates"; \
+	$(CARGO) clippy $$(printf -- '--package %s ' $$crates quorate-workspace) --bins --tests --examples -- --deny warnings && \
+	$(MAKE) --no-print-directory test CRATE="$$crates"
 
 doc: prepare
 	$(CARGO) doc --package quorate --all-features
@@ -191,13 +207,19 @@ upgrade: export QUORATE_OLDER_VERSION = $(or \
   $(if $(filter 90ea89c% a803e65% 938d2fc% v0.2.0%,$(OLDER)),4), \
   $(if $(filter 08fbc13% v0.3.0,$(OLDER)),5), \
   6)
-upgrade: prepare-tests
+upgrade: prepare-tests upgrade-runtime
 	@older="$$(.ci/older $(OLDER))" && \
 	  QUORATE_OLDER="$$older" $(CARGO) test --package quorate-member --package quorate-workspace --test it -- --nocapture upgrade::
 	@[ $$QUORATE_OLDER_VERSION -lt 5 ] || { older="$$(.ci/older $(OLDER) machine-harness)" && \
 	  QUORATE_OLDER="$$older" $(CARGO) test --package quorate-machine --package quorate-workspace --test it -- --nocapture releases::; }
 	@older="$$(.ci/older $(OLDER) mini-kube)" && \
 	  QUORATE_OLDER="$$older" $(CARGO) test --package mini-kube --package quorate-workspace --test it -- --nocapture upgrade::
+
+# Releases before 0.4.0 have no such example.
+upgrade-runtime: prepare
+	@source="$$(.ci/checkout $(OLDER))" && if [ -d "$$source/examples/sharded" ]; then older="$$(.ci/older $(OLDER) sharded)" && \
+	  QUORATE_OLDER="$$older" $(CARGO) test --package sharded --package quorate-workspace --test it -- --nocapture upgraded_; \
+	else echo "$(OLDER) has no sharded example"; fi
 
 fuzz: prepare-tests
 	@CARGO="$(CARGO)" fuzz/run $(FUZZ)

@@ -46,7 +46,7 @@ jobs:
           - name: release-check
             run: make release-check
           - name: plain cargo
-            run: .ci/plain-cargo each doc install
+            run: .ci/plain-cargo default each doc install
     steps:
       - uses: actions/checkout@v4
         with:

@@ -1,6 +1,7 @@
 //! Checks over the whole workspace: dependencies, what programs compile, what is published, and the tests of promises.
 
 mod builds;
+mod default_members;
 mod durability;
 mod layering;
 mod manifests;
