@@ -73,7 +73,12 @@ impl Instance {
             if !self.shared.profile.leaves_on_stop {
                 return;
             }
-            match timeout(&*clock, left().max(VOTE_HEAD_START), backend.leave()).await {
+            let outcome = tokio::select! {
+                biased;
+                outcome = timeout(&*clock, left().max(VOTE_HEAD_START), backend.leave()) => outcome,
+                () = backend.leader_lost() => None,
+            };
+            match outcome {
                 Some(Ok(())) => {}
                 Some(Err(error)) => tracing::info!(%error, "stopping without leaving"),
                 None => tracing::warn!("stopping without leaving: this instance is still a member"),

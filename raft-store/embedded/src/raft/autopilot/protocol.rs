@@ -64,9 +64,9 @@ pub(super) struct Heartbeat {
     pub member: MemberId,
     pub progress: Progress,
     pub may_vote: bool,
-    /// Whether its member may have requests under way.
+    /// Whether its member may have requests under way. Release 0.4 leaves it out.
     #[serde(default)]
-    pub is_serving: bool,
+    pub is_serving: Option<bool>,
     /// How far its orderly stop has come.
     #[serde(default)]
     pub stop: Option<Phase>,

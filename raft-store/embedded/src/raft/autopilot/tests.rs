@@ -272,7 +272,7 @@ async fn a_learner_that_is_removed_before_its_next_heartbeat_is_not_admitted_aga
         member: MemberId(at as u64),
         progress: Progress::Offered,
         may_vote: true,
-        is_serving: false,
+        is_serving: None,
         stop: None,
     });
     eventually("the admission", async || {

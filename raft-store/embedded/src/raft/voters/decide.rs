@@ -1,7 +1,7 @@
 //! Decides on the next change of the membership, without a clock or any I/O.
 
 use super::situation::majority;
-use super::{Candidate, MemberState, Phase, Situation};
+use super::{Candidate, MemberState, Situation};
 use quorate_types::MemberId;
 
 /// One change of the membership.
@@ -47,8 +47,11 @@ impl Situation {
 
     /// The voters that want to leave, but have no successor and are needed for a majority.
     pub(in crate::raft) fn indispensable(&self) -> impl Iterator<Item = MemberId> {
+        let is_needed = |voter: &MemberState| {
+            !self.has_majority_without(voter, |it| it.runs() && self.outlasts_leave(it))
+        };
         self.voters()
-            .filter(|it| it.is_leaving && self.lacks_successors() && !self.works_without(it))
+            .filter(move |it| it.is_leaving && self.lacks_successors() && is_needed(it))
             .map(|it| it.id)
     }
 
@@ -88,8 +91,14 @@ impl Situation {
         }
         let is_replaced =
             |it: &&MemberState| it.stop.is_some() || it.is_silent_for(self.promote_after);
-        let replaced = self.voters().filter(is_replaced).filter(|it| self.works_without(it));
-        let first = replaced.min_by_key(|it| (it.is_live(), it.is_leader, !is_done(it)))?;
+        // One that is done is about to go anyway, and without its vote the others have fewer to outnumber.
+        let may_go = |voter: &&MemberState| {
+            self.has_majority_without(voter, |it| {
+                it.is_live() && (voter.is_done() || !it.is_done())
+            })
+        };
+        let replaced = self.voters().filter(is_replaced).filter(may_go);
+        let first = replaced.min_by_key(|it| (it.is_live(), it.is_leader, !it.is_done()))?;
         if first.is_leader {
             return self.hand_over();
         }
@@ -99,8 +108,14 @@ impl Situation {
 
     fn remove_leaving_member(&self) -> Option<Step> {
         let is_due = self.has_surplus() || self.lacks_successors();
-        let may_go = |it: &&MemberState| {
-            if it.is_voter { is_due && self.works_without(it) } else { !it.is_serving }
+        let may_go = |member: &&MemberState| {
+            if member.is_voter {
+                is_due
+                    && self
+                        .has_majority_without(member, |it| it.is_live() && self.outlasts_leave(it))
+            } else {
+                !member.is_serving
+            }
         };
         let leaving = self.members.iter().filter(|it| it.is_leaving).filter(may_go);
         leaving.min_by_key(|it| it.is_leader).map(|it| self.dismiss(it, Cause::Leaving))
@@ -119,7 +134,7 @@ impl Situation {
         if member.is_leader {
             let mut heirs = self.heirs();
             if heirs.is_empty() {
-                heirs = self.voters().filter(|it| !is_done(it)).map(|it| it.id).collect();
+                heirs = self.voters().filter(|it| !it.is_done()).map(|it| it.id).collect();
             }
             // The next leader comes to the same decision.
             Step::HandOver(heirs)
@@ -140,7 +155,7 @@ impl Situation {
     /// A leader that stops leads on while its successor catches up, because the next one would begin the copy again.
     fn hand_over(&self) -> Option<Step> {
         let leader = self.voters().find(|it| it.is_leader && it.stop.is_some())?;
-        let is_due = is_done(leader) || self.has_surplus() || !self.has_successor();
+        let is_due = leader.is_done() || self.has_surplus() || !self.has_successor();
         let heirs = self.heirs();
         (is_due && !heirs.is_empty()).then_some(Step::HandOver(heirs))
     }
@@ -151,6 +166,10 @@ impl Situation {
         }
         let is_spare = |it: &&MemberState| it.is_available() && !self.wants_voter_in(it.zone());
         let spares: Vec<_> = self.learners().filter(is_spare).collect();
+        if spares.iter().any(|it| it.is_serving) {
+            // It has just been demoted, and is finishing its requests.
+            return None;
+        }
         if spares.len() > self.standbys {
             let rank = |it: &&MemberState| (!it.can_take_over(), self.copies_in(it.zone()));
             return spares
@@ -172,8 +191,13 @@ impl Situation {
             return None;
         }
         let lacks_standby = self.lacks_standby();
+        // A standby that is down may be about to even out the zones, without a copy.
+        let may_spread = self.learners().all(MemberState::is_available);
         let is_wanted = |it: &&Candidate| {
-            self.needs_members || self.wants_voter_in(&it.zone) || lacks_standby && it.is_reachable
+            self.needs_members
+                || self.has_vacancy()
+                || may_spread && self.spreads_to(&it.zone)
+                || lacks_standby && it.is_reachable
         };
         let wanted = self.candidates.iter().filter(|it| !it.is_blocked).filter(is_wanted);
         let best = wanted.min_by_key(|it| {
@@ -184,7 +208,11 @@ impl Situation {
 
     /// Whether a vote is vacant, or one should move to this zone.
     fn wants_voter_in(&self, zone: &str) -> bool {
-        self.staying().count() < self.policy.count || self.spreads_to(zone)
+        self.has_vacancy() || self.spreads_to(zone)
+    }
+
+    fn has_vacancy(&self) -> bool {
+        self.staying().count() < self.policy.count
     }
 
     /// Whether moving a vote to this zone would spread the votes more evenly.
@@ -202,8 +230,17 @@ impl Situation {
         self.knows_all_candidates && !self.has_successor()
     }
 
-    fn works_without(&self, voter: &MemberState) -> bool {
-        majority(self.voters().filter(|it| it.id != voter.id), |it| it.is_live() && !is_done(it))
+    fn has_majority_without(
+        &self,
+        voter: &MemberState,
+        counts: impl Fn(&MemberState) -> bool,
+    ) -> bool {
+        majority(self.voters().filter(|it| it.id != voter.id), counts)
+    }
+
+    /// Whether a voter that leaves can count on this one. If that is leaving too, it will have to ask in its turn.
+    fn outlasts_leave(&self, voter: &MemberState) -> bool {
+        voter.stop.is_none() || !voter.is_done() && (voter.is_leaving || self.has_surplus())
     }
 
     fn is_overdue(&self, voter: &MemberState) -> bool {
@@ -229,9 +266,4 @@ impl Situation {
     fn present(&self) -> impl Iterator<Item = &MemberState> {
         self.staying().filter(|it| !it.is_silent_for(self.promote_after))
     }
-}
-
-/// Whether a member may exit at any moment.
-fn is_done(member: &MemberState) -> bool {
-    member.stop == Some(Phase::Done)
 }

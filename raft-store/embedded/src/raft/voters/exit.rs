@@ -1,7 +1,7 @@
 //! Decides whether a member that stops has to wait, and what its exit costs, without a clock or any I/O.
 
 use super::situation::majority;
-use super::{MemberState, Phase, Situation};
+use super::{MemberState, Situation};
 use quorate_types::MemberId;
 use serde::{Deserialize, Serialize};
 
@@ -42,15 +42,12 @@ impl Situation {
             Some(tolerance) => Cost::Vote { tolerance },
             None => Cost::Majority { running },
         };
-        // A new leader may have a voter's heartbeat before it has an answer from its member.
-        let runs =
-            |it: &MemberState| it.is_live() || it.zone.is_some() && it.stop != Some(Phase::Done);
-        if !majority(self.voters(), runs) {
+        if !majority(self.voters(), MemberState::runs) {
             return Exit { is_moving: false, must_stay: !self.knows_all_candidates, cost };
         }
         let has_heir = voter.is_leader && !self.heirs().is_empty();
         let is_moving = has_heir || self.has_successor() || self.demote_replaced_voter().is_some();
-        let is_starting = |it: &MemberState| runs(it) && it.stop.is_none() && !counts(it);
+        let is_starting = |it: &MemberState| it.runs() && it.stop.is_none() && !counts(it);
         let may_be_relieved =
             is_moving || !self.knows_all_candidates || self.voters().any(is_starting);
         let is_needed = matches!(cost, Cost::Majority { .. });

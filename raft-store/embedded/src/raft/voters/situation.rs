@@ -41,6 +41,8 @@ pub(in crate::raft) struct MemberState {
     pub is_ready: bool,
     /// Whether it may have requests under way, which fail if it is removed.
     pub is_serving: bool,
+    /// Whether its release moves the votes of voters that stop.
+    pub knows_stops: bool,
     /// Whether it wants to be no member.
     pub is_leaving: bool,
     /// How far its orderly stop has come.
@@ -81,6 +83,16 @@ impl MemberState {
         self.silent_for.is_some_and(|silence| silence >= time)
     }
 
+    /// Whether it may exit at any moment.
+    pub(super) fn is_done(&self) -> bool {
+        self.stop == Some(Phase::Done)
+    }
+
+    /// A new leader may have an instance's heartbeat before it has an answer from its member.
+    pub(super) fn runs(&self) -> bool {
+        self.is_live() || self.zone.is_some() && !self.is_done()
+    }
+
     /// Whether its process runs, and neither stops nor leaves.
     pub(super) fn is_available(&self) -> bool {
         self.zone.is_some() && self.is_staying()
@@ -119,9 +131,11 @@ impl Situation {
             || self.candidates.iter().any(|it| it.failures == 0)
     }
 
-    /// The voters to which the leader can hand over.
+    /// The voters to which the leader can hand over: if possible those that would carry on with a stop.
     pub(super) fn heirs(&self) -> Vec<MemberId> {
-        self.voters().filter(|it| !it.is_leader && it.can_take_over()).map(|it| it.id).collect()
+        let able = self.voters().filter(|it| !it.is_leader && it.can_take_over());
+        let any_knows_stops = able.clone().any(|it| it.knows_stops);
+        able.filter(|it| it.knows_stops || !any_knows_stops).map(|it| it.id).collect()
     }
 }
 

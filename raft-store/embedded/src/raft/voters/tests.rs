@@ -40,7 +40,8 @@ fn situation(count: usize, words: &str) -> Situation {
             is_behind: flag == "lagging",
             zone: (flag != "absent").then_some(zone),
             is_ready: !["behind", "absent"].contains(&flag),
-            is_serving: flag == "serving",
+            is_serving: ["serving", "demoted"].contains(&flag),
+            knows_stops: flag != "old",
             stop: match flag {
                 "draining" => Some(Phase::Draining),
                 "done" => Some(Phase::Done),
@@ -171,7 +172,12 @@ fn standbys_are_kept_and_take_the_votes_of_voters_that_stop_or_crash() {
         ("Va:draining Va Va", ">2"),
         ("Va:draining Va:draining Va:done La La", "^4 v3 ^5 v2 >4"),
         ("Va:draining Va:draining Va:done La:done", ""),
+        ("Va:done Va:done Va:done La La", "^4 v2 ^5 v3 >4"),
         ("Va Vb Vb Lc La", "^4 v3"),
+        ("Va Vb Vc:draining La Lb Cc", "^4 v3"),
+        ("Va Va Va La La La:demoted", ""),
+        ("Va Va:leaving Va:draining", ""),
+        ("Va:draining Va:old Va La", "^4 >3 v1"),
     ] {
         assert_eq!(settle(&mut with_standbys(words)), steps, "{words}");
     }
@@ -204,7 +210,7 @@ fn stops_in_random_clusters_keep_the_majority_if_enough_instances_go_on() {
         let random = SeededRandom::new(seed);
         let below = |limit: usize| usize::try_from(random.next_u64() % limit as u64).unwrap();
         let count = 1 + 2 * below(3);
-        let voters = (0..count).map(|_| ["V_", "V_:draining"][below(2)]);
+        let voters = (0..count).map(|_| ["V_", "V_:draining", "V_:done"][below(3)]);
         let others = (0..below(5)).map(|_| ["L_", "L_:draining", "C_"][below(3)]);
         let words: Vec<_> =
             voters.chain(others).map(|it| it.replace('_', ["a", "b"][below(2)])).collect();

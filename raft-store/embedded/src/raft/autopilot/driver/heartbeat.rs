@@ -60,7 +60,7 @@ impl Driver {
             member: status.member.as_ref().map_or(idle, |it| it.core().id()),
             progress,
             may_vote: own.may_vote && !is_deferred && !has_failed && !status.is_leaving(),
-            is_serving: status.is_serving,
+            is_serving: Some(status.is_serving),
             stop: if bug("stop-keeps-the-vote") { None } else { status.stop },
         }
     }
