@@ -1,5 +1,6 @@
 //! How the replicas of one group are spread over the zones.
 
+use crate::crowding::Crowding;
 use crate::order::LoadOrder;
 use std::collections::BTreeMap;
 
@@ -12,17 +13,25 @@ pub(crate) struct Group {
     least: usize,
     /// How many open zones have that number.
     zones_with_least: usize,
+    pub(crate) crowding: Crowding,
 }
 
 impl Group {
     pub(crate) fn new(order: &LoadOrder) -> Self {
-        Self { counts: BTreeMap::new(), least: 0, zones_with_least: order.zones().len() }
+        Self {
+            counts: BTreeMap::new(),
+            least: 0,
+            zones_with_least: order.zones().len(),
+            crowding: Crowding::default(),
+        }
     }
 
-    pub(crate) fn add(&mut self, zone: usize, order: &LoadOrder) {
+    /// Returns the new number of replicas in the zone.
+    pub(crate) fn add(&mut self, zone: usize, order: &LoadOrder) -> usize {
         let count = self.counts.entry(zone).or_default();
         let had_least = *count == self.least && order.has_zone(zone);
         *count += 1;
+        let count = *count;
         if had_least && self.zones_with_least > 1 {
             self.zones_with_least -= 1;
         } else if had_least {
@@ -30,6 +39,7 @@ impl Group {
             self.zones_with_least =
                 order.zones().filter(|zone| self.count(*zone) == self.least).count();
         }
+        count
     }
 
     pub(crate) fn remove(&mut self, zone: usize, order: &LoadOrder) {

@@ -3,7 +3,8 @@
 //! [`plan`] is a pure function of the instances, the items and their present owners. A replica goes
 //! only to an instance that is not draining, has room for it, has no other replica of the item, and
 //! passes every [`Filter`]. Among those it prefers, in this order: a zone with fewer replicas of the
-//! item, a zone with fewer items of its group, a higher [`Score`], and a lower load.
+//! item, a zone with fewer items of its group, a higher [`Score`], fewer items of its group on the
+//! instance itself, and a lower load.
 //!
 //! Invariants: a replica leaves a live owner only for another one, unless it breaks a strict rule;
 //! every move improves on the order above, so nothing moves back and forth.
@@ -20,9 +21,11 @@
 //! assert_eq!(reason, "0/2 instances are available: 2 had too little capacity.");
 //! ```
 
+mod crowding;
 mod group;
 mod instance;
 mod loads;
+mod memory;
 mod order;
 mod plan;
 mod planner;
@@ -33,6 +36,8 @@ mod refusal;
 mod replica;
 
 pub use instance::InstanceInfo;
+#[doc(hidden)]
+pub use memory::Memory;
 pub use plan::{Item, Move, Plan, Reason, plan};
 pub use planner::Planner;
 pub use plugin::{Filter, MAX_SCORE, Score};

@@ -4,6 +4,7 @@
 //! must lower that sum, which is why moves come to an end.
 
 use crate::InstanceInfo;
+use crate::crowding::{Site, Steps};
 use crate::group::Group;
 use crate::order::{Entry, LoadOrder};
 use crate::policy::Demand;
@@ -15,6 +16,7 @@ pub(crate) struct Loads {
     /// The instances that are not draining.
     order: LoadOrder,
     groups: BTreeMap<u64, Group>,
+    steps: Steps,
 }
 
 #[derive(Clone, Debug)]
@@ -45,20 +47,25 @@ impl Loads {
         let mut open = vec![Vec::new(); instances.len()];
         // A zone has the number of its first instance.
         let mut zones = BTreeMap::new();
+        let mut shares = Vec::with_capacity(instances.len());
         for (at, instance) in instances.iter().enumerate() {
+            let share = instance.capacity.or(largest).unwrap_or(1).max(1);
             let load = Load {
                 zone: instance.zone.as_ref().map_or(at, |zone| *zones.entry(zone).or_insert(at)),
                 weight: 0,
                 unstable: 0,
                 capacity: instance.capacity.map_or(u128::MAX, u128::from),
-                share: instance.capacity.or(largest).unwrap_or(1).max(1) as f64,
+                share: share as f64,
             };
             if !instance.draining {
                 open[load.zone].push(load.entry(at));
             }
+            shares.push((load.zone, share));
             loads.push(load);
         }
-        Self { instances: loads, order: LoadOrder::new(open), groups: BTreeMap::new() }
+        let order = LoadOrder::new(open);
+        let steps = Steps::new(&shares, &order);
+        Self { instances: loads, order, groups: BTreeMap::new(), steps }
     }
 
     pub(crate) fn add(&mut self, instance: usize, demand: Demand) {
@@ -69,7 +76,10 @@ impl Loads {
         if let Some(group) = demand.group {
             let zone = self.zone(instance);
             let group = self.groups.entry(group).or_insert_with(|| Group::new(&self.order));
-            group.add(zone, &self.order);
+            let in_zone = group.add(zone, &self.order);
+            group
+                .crowding
+                .add(Site { instance, zone, steps: &self.steps, order: &self.order }, in_zone);
         }
     }
 
@@ -84,6 +94,7 @@ impl Loads {
         let Some(key) = demand.group else { return };
         let Some(group) = self.groups.get_mut(&key) else { return };
         group.remove(zone, &self.order);
+        group.crowding.remove(Site { instance, zone, steps: &self.steps, order: &self.order });
         if group.is_empty() {
             self.groups.remove(&key);
         }
@@ -109,6 +120,16 @@ impl Loads {
     /// A group, if it has a replica with an owner.
     pub(crate) fn group(&self, group: Option<u64>) -> Option<&Group> {
         self.groups.get(&group?)
+    }
+
+    /// What one replica of a group adds to an instance's [`crate::crowding::Crowding`].
+    #[inline]
+    pub(crate) fn crowding_step(&self, instance: usize) -> u64 {
+        self.steps.of(instance)
+    }
+
+    pub(crate) fn is_idle(&self, instance: usize) -> bool {
+        self.instances[instance].weight == 0
     }
 
     #[inline]

@@ -1,7 +1,7 @@
 //! The function [`plan`], with what it takes and returns.
 
 use crate::rebalance::Draft;
-use crate::{InstanceInfo, Planner, Policy, Unplaced};
+use crate::{InstanceInfo, Memory, Planner, Policy, Unplaced};
 use std::collections::BTreeMap;
 
 /// Decides where each replica of each item belongs, with few moves from where they are.
@@ -20,19 +20,27 @@ pub fn plan<T: 'static>(
 pub struct Item<'a, T> {
     pub(crate) value: &'a T,
     pub(crate) owners: &'a [Option<usize>],
+    pub(crate) memory: Memory<'a>,
 }
 
 impl<'a, T> Item<'a, T> {
     /// An item that has no owner.
     #[must_use]
     pub fn new(value: &'a T) -> Self {
-        Self { value, owners: &[] }
+        Self { value, owners: &[], memory: Memory::default() }
     }
 
     /// Gives the position of each replica's instance. Replicas beyond those of the policy are ignored.
     #[must_use]
     pub fn owned_by(self, owners: &'a [Option<usize>]) -> Self {
         Self { owners, ..self }
+    }
+
+    /// Adds what is known of its former owners.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn remembering(self, memory: Memory<'a>) -> Self {
+        Self { memory, ..self }
     }
 }
 
@@ -104,7 +112,7 @@ pub enum Reason {
     Drain,
     /// Its owner is over its capacity, or no longer passes a filter.
     Unfit,
-    /// Another instance spreads it better, or has a higher score.
+    /// Another instance spreads it better, has a higher score, or had it before.
     Preference,
     /// Another instance has less load.
     Balance,

@@ -4,7 +4,7 @@ use crate::loads::Loads;
 use crate::order::Entry;
 use crate::policy::Demand;
 use crate::replica::{Replica, SHARED_ZONE};
-use crate::{InstanceInfo, Policy, Refusal, Unplaced};
+use crate::{InstanceInfo, Memory, Policy, Refusal, Unplaced};
 use quorate_guard::Call;
 use std::fmt;
 use std::time::Duration;
@@ -29,12 +29,27 @@ impl<T: 'static> Planner<T> {
     /// # Errors
     /// Why a replica has no owner, or cannot leave one that it should. The others are placed.
     pub fn place(&mut self, item: &T, owners: &mut Vec<Option<usize>>) -> Result<(), Unplaced> {
+        self.place_remembering(item, owners, Memory::default())
+    }
+
+    /// As [`Planner::place`], for an item with former owners.
+    #[doc(hidden)]
+    pub fn place_remembering(
+        &mut self,
+        item: &T,
+        owners: &mut Vec<Option<usize>>,
+        memory: Memory<'_>,
+    ) -> Result<(), Unplaced> {
         *owners = self.known_owners(owners).collect();
         let demand = self.add(item, owners)?;
+        let waiting = self.waiting(owners, memory);
+        while let Some(next) = self.next_return(item, demand, owners, memory) {
+            self.assign(demand, &mut owners[next.replica], next.to);
+        }
         let mut result = Ok(());
-        for at in 0..owners.len() {
+        for at in (0..owners.len()).filter(|at| !waiting.contains(at)) {
             let replica = Replica::new(self, item, demand, owners, at);
-            match replica.better_owner() {
+            match replica.better_owner(memory.was_owned) {
                 Ok(Some((to, _))) => self.assign(demand, &mut owners[at], to),
                 Ok(None) => {}
                 Err(unplaced) => {

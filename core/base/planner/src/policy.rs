@@ -15,6 +15,7 @@ pub struct Policy<T> {
     max_moves: usize,
     prepare_timeout: Duration,
     grace_period: Duration,
+    wait_for_return: Duration,
     tolerance: Option<u32>,
     has_primary: bool,
     restarts_on_change: bool,
@@ -47,6 +48,7 @@ impl<T: 'static> Policy<T> {
             max_moves: 16,
             prepare_timeout: Duration::from_secs(300),
             grace_period: Duration::from_secs(10),
+            wait_for_return: Duration::ZERO,
             tolerance: None,
             has_primary: false,
             restarts_on_change: false,
@@ -92,7 +94,8 @@ impl<T: 'static> Policy<T> {
         Self { weight: Some(Arc::new(weight)), ..self }
     }
 
-    /// Spreads the items of each group, such as the shards of a tenant, evenly over the zones.
+    /// Spreads the items of each group, such as the shards of a tenant, evenly over the zones, and
+    /// over the instances of each zone.
     pub fn spread_by<G: Hash>(self, group: impl Fn(&T) -> G + Send + Sync + 'static) -> Self {
         let hasher = BuildHasherDefault::<DefaultHasher>::new();
         Self { group: Some(Arc::new(move |item| hasher.hash_one(group(item)))), ..self }
@@ -132,6 +135,13 @@ impl<T: 'static> Policy<T> {
         Self { grace_period, ..self }
     }
 
+    /// How long the replicas of an instance that has stopped or failed stay without an owner, so that
+    /// it gets them back without a move. By default others take them at once, until it returns.
+    /// Nothing waits for an instance that has left for good or was drained.
+    pub fn wait_for_return(self, wait_for_return: Duration) -> Self {
+        Self { wait_for_return, ..self }
+    }
+
     /// The value of [`Policy::replicas`].
     #[must_use]
     pub fn get_replicas(&self) -> usize {
@@ -168,6 +178,13 @@ impl<T: 'static> Policy<T> {
         self.grace_period
     }
 
+    /// The value of [`Policy::wait_for_return`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn get_wait_for_return(&self) -> Duration {
+        self.wait_for_return
+    }
+
     /// The weight of one replica of an item.
     #[doc(hidden)]
     pub fn weight_of(&self, item: &T) -> u64 {
@@ -194,6 +211,7 @@ impl<T: 'static> Policy<T> {
             max_moves: self.max_moves,
             prepare_timeout: self.prepare_timeout,
             grace_period: self.grace_period,
+            wait_for_return: self.wait_for_return,
             tolerance: self.tolerance,
             has_primary: self.has_primary,
             restarts_on_change: self.restarts_on_change,

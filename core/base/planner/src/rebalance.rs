@@ -9,13 +9,19 @@ use std::collections::{BTreeMap, BinaryHeap};
 /// Two or three rounds are usual. The limit is for a score that is not a function of its arguments.
 const MAX_ROUNDS: usize = 32;
 
+/// One return may make room for another. Longer chains of that kind are left to later plans.
+const MAX_RETURN_ROUNDS: usize = 4;
+
 /// A plan in the making. A slot is the position of a replica among those of all items.
 pub(crate) struct Draft<'a, T> {
     planner: Planner<T>,
     items: &'a [Item<'a, T>],
     replicas: usize,
-    /// Each slot whose item has a demand, the heaviest first, since light ones fill gaps better.
+    /// Each slot whose item has a demand, unless it waits for an instance. The heaviest are first,
+    /// since light ones fill gaps better.
     slots: Vec<(usize, Demand)>,
+    /// The items that are not with all their former owners.
+    returning: Vec<(usize, Demand)>,
     /// The present owner, by slot.
     before: Vec<Option<usize>>,
     /// The planned owner, by slot.
@@ -36,21 +42,41 @@ impl<'a, T: 'static> Draft<'a, T> {
         let replicas = policy.get_replicas();
         let mut owners = Vec::with_capacity(items.len() * replicas);
         let mut slots = Vec::with_capacity(items.len() * replicas);
+        let mut returning = Vec::new();
         let mut failed = BTreeMap::new();
         for (at, item) in items.iter().enumerate() {
             let first = owners.len();
             owners.extend(planner.known_owners(item.owners));
-            match planner.add(item.value, &owners[first..]) {
-                Ok(demand) => slots.extend((first..owners.len()).map(|slot| (slot, demand))),
+            let present = &owners[first..];
+            match planner.add(item.value, present) {
+                Ok(demand) => {
+                    let waiting = planner.waiting(present, item.memory);
+                    let placed = (0..replicas).filter(|replica| !waiting.contains(replica));
+                    slots.extend(placed.map(|replica| (first + replica, demand)));
+                    if item.memory.former.iter().any(|former| !present.contains(&Some(*former))) {
+                        returning.push((at, demand));
+                    }
+                }
                 Err(unplaced) => drop(failed.insert(at, unplaced)),
             }
         }
         slots.sort_by_key(|(_, demand)| Reverse(demand.weight));
         let before = owners.clone();
-        Self { planner, items, replicas, slots, before, owners, steps: Vec::new(), failed }
+        Self {
+            planner,
+            items,
+            replicas,
+            slots,
+            returning,
+            before,
+            owners,
+            steps: Vec::new(),
+            failed,
+        }
     }
 
     pub(crate) fn settle(mut self) -> Plan<T> {
+        self.return_to_former_owners();
         let mut unplaced = BTreeMap::new();
         let mut is_balanced = false;
         for _ in 0..MAX_ROUNDS {
@@ -76,11 +102,32 @@ impl<'a, T: 'static> Draft<'a, T> {
         }
     }
 
+    fn return_to_former_owners(&mut self) {
+        let mut returning = std::mem::take(&mut self.returning);
+        // Replicas without an owner get room first.
+        returning.sort_by_key(|(item, _)| !self.owners_of(*item).contains(&None));
+        for _ in 0..MAX_RETURN_ROUNDS {
+            let steps = self.steps.len();
+            for &(at, demand) in &returning {
+                let Item { value, memory, .. } = self.items[at];
+                while let Some(next) =
+                    self.planner.next_return(value, demand, self.owners_of(at), memory)
+                {
+                    self.assign(at * self.replicas + next.replica, demand, next.to, next.reason);
+                }
+            }
+            if self.steps.len() == steps {
+                break;
+            }
+        }
+    }
+
     /// Makes the moves that are not for balance, and returns why items cannot make theirs.
     fn find_better_owners(&mut self) -> BTreeMap<usize, Unplaced> {
         let mut unplaced = BTreeMap::new();
         for (slot, demand) in self.by_urgency() {
-            match self.replica(slot, demand).better_owner() {
+            let was_owned = self.items[slot / self.replicas].memory.was_owned;
+            match self.replica(slot, demand).better_owner(was_owned) {
                 Ok(Some((to, reason))) => self.assign(slot, demand, to, reason),
                 Ok(None) => {}
                 Err(why) => {
@@ -133,6 +180,7 @@ impl<'a, T: 'static> Draft<'a, T> {
             }
             while let Some((slot, demand)) = offers[source].pop() {
                 if let Some(to) = self.replica(slot, demand).less_loaded_owner() {
+                    let to = self.call_off_return(slot, demand).unwrap_or(to);
                     self.assign(slot, demand, to, Reason::Balance);
                     sources.push(self.source(source));
                     break;
@@ -140,6 +188,13 @@ impl<'a, T: 'static> Draft<'a, T> {
             }
         }
         self.steps.len() > steps
+    }
+
+    /// The present owner of a returning replica, if balance is served by leaving it there.
+    fn call_off_return(&self, slot: usize, demand: Demand) -> Option<usize> {
+        let former = self.items[slot / self.replicas].memory.former;
+        let is_returning = self.owners[slot].is_some_and(|owner| former.contains(&owner));
+        self.before[slot].filter(|to| is_returning && self.replica(slot, demand).evens_out(*to))
     }
 
     /// An instance after a key that sorts by load.
@@ -179,8 +234,12 @@ impl<'a, T: 'static> Draft<'a, T> {
 
     fn replica(&self, slot: usize, demand: Demand) -> Replica<'_, T> {
         let item = slot / self.replicas;
-        let owners = &self.owners[item * self.replicas..][..self.replicas];
+        let owners = self.owners_of(item);
         Replica::new(&self.planner, self.items[item].value, demand, owners, slot % self.replicas)
+    }
+
+    fn owners_of(&self, item: usize) -> &[Option<usize>] {
+        &self.owners[item * self.replicas..][..self.replicas]
     }
 
     fn assign(&mut self, slot: usize, demand: Demand, to: usize, reason: Reason) {

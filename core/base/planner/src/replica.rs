@@ -26,12 +26,23 @@ struct Rank {
     siblings_in_zone: usize,
     group_in_zone: usize,
     missed_score: i64,
+    /// The [`crate::crowding::Crowding`] of the instance by the rest of the group.
+    crowding: u64,
 }
 
 impl Rank {
     /// Worse than the rank of any instance.
-    const UNPLACED: Self =
-        Self { misses_pin: true, siblings_in_zone: usize::MAX, group_in_zone: 0, missed_score: 0 };
+    const UNPLACED: Self = Self {
+        misses_pin: true,
+        siblings_in_zone: usize::MAX,
+        group_in_zone: 0,
+        missed_score: 0,
+        crowding: 0,
+    };
+
+    fn without_group(self) -> Self {
+        Self { group_in_zone: 0, crowding: 0, ..self }
+    }
 }
 
 impl<'a, T: 'static> Replica<'a, T> {
@@ -58,7 +69,10 @@ impl<'a, T: 'static> Replica<'a, T> {
     }
 
     /// Where the replica should go for any reason but balance; `None` if it should stay.
-    pub(crate) fn better_owner(&self) -> Result<Option<(usize, Reason)>, Unplaced> {
+    pub(crate) fn better_owner(
+        &self,
+        was_owned: bool,
+    ) -> Result<Option<(usize, Reason)>, Unplaced> {
         self.planner.guarded(|| {
             let reason = match self.owner {
                 None => Reason::NoOwner,
@@ -70,20 +84,41 @@ impl<'a, T: 'static> Replica<'a, T> {
                 }
             };
             let to = self.best(Rank::UNPLACED).ok_or_else(|| self.explain())?;
-            Ok(Some((to, reason)))
+            Ok(Some((if was_owned { self.last_as_idle(to) } else { to }, reason)))
         })?
+    }
+
+    /// Why the replica would go back to a former owner; `None` if it cannot, or is better off where
+    /// it is. Its group does not count, since the other items of that may be about to return, too.
+    pub(crate) fn reason_to_return(&self, to: usize) -> Option<Reason> {
+        let reason = self.planner.guarded(|| {
+            let rank = self.rank_as_destination(to)?.without_group();
+            match self.owner {
+                None => Some(Reason::NoOwner),
+                Some(owner) if self.planner.instances[owner].draining => Some(Reason::Drain),
+                Some(owner) if !self.can_stay(owner) => Some(Reason::Unfit),
+                Some(owner) => {
+                    (rank <= self.present_rank(owner).without_group()).then_some(Reason::Preference)
+                }
+            }
+        });
+        reason.ok()?
+    }
+
+    /// Whether [`Self::less_loaded_owner`] might have chosen this instance.
+    pub(crate) fn evens_out(&self, to: usize) -> bool {
+        let Some(owner) = self.owner else { return false };
+        let suits =
+            || self.rank_as_destination(to).is_some_and(|it| it <= self.present_rank(owner));
+        self.planner.loads.cost_of_adding(to, self.demand.weight) < self.gain_of_leaving(owner)
+            && self.planner.guarded(suits).unwrap_or(false)
     }
 
     /// An instance that suits the replica as well as its owner, and evens out the load by taking it.
     pub(crate) fn less_loaded_owner(&self) -> Option<usize> {
         let owner = self.owner?;
         let weight = self.demand.weight;
-        let gain = if self.demand.is_unstable {
-            self.planner.loads.gain_of_removing(owner, weight)
-        } else {
-            self.planner.loads.lasting_gain_of_removing(owner, weight)
-        };
-        let gain = gain / self.planner.policy.tolerated_ratio();
+        let gain = self.gain_of_leaving(owner);
         let bound = Entry::bound(gain);
         if !self.planner.loads.order().has_any_below(bound) {
             return None;
@@ -101,6 +136,38 @@ impl<'a, T: 'static> Replica<'a, T> {
             })
         });
         found.ok()?
+    }
+
+    /// A move for balance must cost less than this.
+    #[inline]
+    fn gain_of_leaving(&self, owner: usize) -> f64 {
+        let gain = if self.demand.is_unstable {
+            self.planner.loads.gain_of_removing(owner, self.demand.weight)
+        } else {
+            self.planner.loads.lasting_gain_of_removing(owner, self.demand.weight)
+        };
+        gain / self.planner.policy.tolerated_ratio()
+    }
+
+    /// The last instance that is as good as `best`, if that one is idle. Instances are listed by
+    /// age, and a rollout does not stop again one that it has just started.
+    fn last_as_idle(&self, best: usize) -> usize {
+        let loads = &self.planner.loads;
+        if !loads.is_idle(best) {
+            return best;
+        }
+        let cost = |instance| loads.cost_of_adding(instance, self.demand.weight);
+        let rank = self.rank_as_destination(best);
+        let is_as_good = |other: &usize| {
+            cost(*other) <= cost(best) && rank.is_some() && self.rank_as_destination(*other) == rank
+        };
+        (best + 1..self.planner.instances.len()).rfind(is_as_good).unwrap_or(best)
+    }
+
+    /// `None` if the instance cannot take the replica.
+    fn rank_as_destination(&self, to: usize) -> Option<Rank> {
+        let spread = self.allowed_spread(self.planner.loads.zone(to))?;
+        (!self.planner.instances[to].draining && self.can_take(to)).then(|| self.rank(to, spread))
     }
 
     /// The least loaded of the instances with the best rank, if that is better than `to_beat`.
@@ -138,16 +205,19 @@ impl<'a, T: 'static> Replica<'a, T> {
     }
 
     fn present_rank(&self, owner: usize) -> Rank {
-        self.rank(owner, self.spread(self.planner.loads.zone(owner)))
+        let rank = self.rank(owner, self.spread(self.planner.loads.zone(owner)));
+        let itself = self.planner.loads.crowding_step(owner);
+        Rank { crowding: rank.crowding.saturating_sub(itself), ..rank }
     }
 
     /// The rank of an instance, given the [`Self::spread`] of its zone.
     #[inline]
     fn rank(&self, instance: usize, spread: Rank) -> Rank {
+        let crowding = self.group.map_or(0, |group| group.crowding.of(instance));
         let instance = &self.planner.instances[instance];
         let missed_score = self.planner.policy.missed_score(self.item, instance);
         let misses_pin = !self.pins.is_empty() && !self.pins.contains(&instance.name);
-        Rank { misses_pin, missed_score, ..spread }
+        Rank { misses_pin, missed_score, crowding, ..spread }
     }
 
     /// The [`Self::spread`] of a zone, unless strict zones keep the replica out of it.
@@ -165,6 +235,7 @@ impl<'a, T: 'static> Replica<'a, T> {
             siblings_in_zone: replicas - itself,
             group_in_zone: self.group.map_or(0, |group| group.count(zone).saturating_sub(itself)),
             missed_score: 0,
+            crowding: self.group.map_or(0, |group| group.crowding.least(zone)),
         }
     }
 
