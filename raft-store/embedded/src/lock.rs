@@ -1,15 +1,20 @@
 //! The lock of a data directory: only one cluster or node uses it at a time.
 
+mod signature;
+
 use crate::Error;
 use crate::layout::unusable;
-use quorate_seams::{Disk, OsDisk};
+use quorate_seams::{Disk, OsDisk, Seams};
+use signature::Signature;
 use std::fs::{File, TryLockError};
-use std::io::{ErrorKind, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::{ErrorKind, Read};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
-/// The file that is locked; it contains the process id of the holder.
+/// The file that is locked; it contains the process id of the holder, and may have a [`Signature`] in a second line.
 const LOCK_FILE: &str = "lock";
+/// No more of the file is read.
+const MAX_LOCK_BYTES: u64 = 1024;
 
 /// All names of any group together show that a cluster or node has used the directory before.
 const MARKER_FILES: [&[&str]; 4] =
@@ -18,7 +23,11 @@ const MARKER_FILES: [&[&str]; 4] =
 /// An exclusive lock on a directory, held until the value is dropped or the process ends, however it ends.
 #[derive(Debug)]
 pub struct DirLock {
-    _file: File,
+    /// `None` only while it is dropped.
+    file: Option<File>,
+    /// What the previous holder has left in the file.
+    former: Option<Signature>,
+    is_signed: bool,
 }
 
 impl DirLock {
@@ -48,19 +57,54 @@ impl DirLock {
         let mut options = File::options();
         let file =
             options.create(true).truncate(false).read(true).write(true).mode(0o600).open(&path);
-        let mut file = file.map_err(io)?;
+        let file = file.map_err(io)?;
         if is_ours && let Err(error) = OsDisk::restrict(dir).and_then(|()| OsDisk::restrict(&path))
         {
             tracing::warn!("other users may be able to read {}: {error}", dir.display());
         }
         match file.try_lock() {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(in_use(dir, file)),
+            Err(TryLockError::WouldBlock) => return Err(in_use(dir, &file)),
             Err(TryLockError::Error(source)) => return Err(io(source)),
         }
-        file.set_len(0).and_then(|()| write!(file, "{}", std::process::id())).map_err(io)?;
-        Ok(Self { _file: file })
+        let former = read(&file).split_once('\n').and_then(|(_, line)| Signature::parse(line));
+        let pid = std::process::id().to_string();
+        file.set_len(0).and_then(|()| file.write_all_at(pid.as_bytes(), 0)).map_err(io)?;
+        Ok(Self { file: Some(file), former, is_signed: false })
     }
+
+    /// Returns a random number that this process shares only with earlier holders of the lock whose
+    /// processes have ended. `None` if the system cannot tell that.
+    #[doc(hidden)]
+    pub fn succession(&mut self) -> Option<u64> {
+        let file = self.file.as_ref()?;
+        let mut own = Signature::new(file, Seams::system().random.next_u64())?;
+        if let Some(former) = self.former.take().filter(|former| own.succeeds(former)) {
+            own.succession = former.succession;
+        }
+        self.is_signed = true;
+        let text = format!("{}\n{}", std::process::id(), own.to_line());
+        file.write_all_at(text.as_bytes(), 0).ok()?;
+        Some(own.succession)
+    }
+}
+
+impl Drop for DirLock {
+    fn drop(&mut self) {
+        let Some(file) = self.file.take().filter(|_| self.is_signed) else { return };
+        if let Err(error) = file.set_len(0) {
+            // The signature would tell the next holder that this process has ended.
+            tracing::warn!(%error, "cannot clear the lock file: it stays locked until the process ends");
+            std::mem::forget(file);
+        }
+    }
+}
+
+/// The text of the lock file; empty if it cannot be read.
+fn read(file: &File) -> String {
+    let mut text = String::new();
+    let _ = file.take(MAX_LOCK_BYTES).read_to_string(&mut text);
+    text
 }
 
 /// The names that show that a directory has been used.
@@ -69,11 +113,9 @@ fn markers(dir: &Path) -> impl Iterator<Item = &'static str> {
     MARKER_FILES.into_iter().filter(is_complete).flatten().copied()
 }
 
-fn in_use(dir: &Path, mut file: File) -> Error {
-    let mut holder = String::new();
+fn in_use(dir: &Path, file: &File) -> Error {
     // The process id is only for the error message: the holder may not have written it yet.
-    let _ = file.read_to_string(&mut holder);
-    let holder = match holder.parse::<u32>() {
+    let holder = match read(file).lines().next().unwrap_or_default().parse::<u32>() {
         Ok(pid) if pid == std::process::id() => {
             "this process, which has started it already".to_owned()
         }

@@ -2,17 +2,18 @@
 
 use crate::explanation::ReasonCache;
 use crate::follow::{find, follow, until};
-use crate::instance::Instance;
+use crate::instance::{Instance, State};
 use crate::item_type::ItemType;
 use crate::keys::Keys;
 use crate::metrics::Counters;
+use crate::roster::{self, Absences};
 use crate::view::{ControlSink, RowSink, View};
-use crate::{Error, Grant, controller, worker};
+use crate::{Error, Grant, InstanceInfo, controller, worker};
 use bytes::Bytes;
 use quorate_coordination::retry::retry;
 use quorate_seams::TaskSet;
 use quorate_seams::sync::RwLock;
-use quorate_store::{RangeRequest, SharedStore};
+use quorate_store::{RangeRequest, SharedStore, Txn};
 use quorate_types::{LeaseId, Revision};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,6 +75,21 @@ impl Context {
         Ok(view)
     }
 
+    /// The view, with the instances that it lacks at this moment.
+    pub(crate) fn view_with_absences(&self) -> (watch::Ref<'_, View>, Absences) {
+        let state = self.instance.state.borrow();
+        let view = self.view.borrow();
+        let wait = self.item_type.wait_for_return();
+        let absences =
+            view.roster.absences(&state, &view.servers, wait, self.instance.clock().now());
+        (view, absences)
+    }
+
+    /// Whether items are to leave this instance.
+    pub(crate) fn is_draining(&self, state: &State) -> bool {
+        state.is_draining(!self.item_type.wait_for_return().is_zero())
+    }
+
     /// Waits for a condition on behalf of a handle, which may outlive the instance.
     pub(crate) async fn wait(&self, condition: impl Fn(&View) -> bool) -> Result<(), Error> {
         tokio::select! {
@@ -110,7 +126,11 @@ impl Context {
                 store,
                 keys.control.clone(),
                 view,
-                ControlSink { keys, epoch_offset: self.instance.options.epoch_offset },
+                ControlSink {
+                    keys,
+                    epoch_offset: self.instance.options.epoch_offset,
+                    clock: self.instance.clock(),
+                },
             ),
         )
         .await;
@@ -130,21 +150,58 @@ impl Context {
 
     /// Keeps this instance among the servers for as long as it has a handler.
     async fn publish_server(self: Arc<Self>, lease: LeaseId) {
-        let key = self.keys.server(lease);
         loop {
-            let info = self.instance.state.borrow().info.clone();
+            let draining = self.is_draining(&self.instance.state.borrow());
+            let mut info = self.instance.options.info.clone();
+            info.draining = draining;
             let correction = find(&self.view, |view| {
                 let wanted = view.handler.is_some().then_some(&info);
-                Some((view.servers.correction(&key, lease, wanted)?, view.control.revision))
+                Some((self.server_correction(view, lease, wanted)?, view.control.revision))
             });
             tokio::select! {
                 biased;
-                () = until(&self.instance.state, |state| state.info != info) => {}
+                () = until(&self.instance.state, |state| self.is_draining(state) != draining) => {}
                 (txn, seen) = correction => {
+                    self.notice_start(lease);
                     self.instance.write(txn).await;
                     until(&self.view, |view| view.control.revision > seen).await;
                 }
             }
         }
+    }
+
+    /// The transaction that makes this server's record what it should be, and tends the roster.
+    fn server_correction(
+        &self,
+        view: &View,
+        lease: LeaseId,
+        wanted: Option<&InstanceInfo>,
+    ) -> Option<Txn> {
+        let mut txn = view.servers.correction(&self.keys.server(lease), lease, wanted)?;
+        let wait = self.item_type.wait_for_return();
+        let own = &self.instance.options.info.name;
+        txn.success.extend(view.roster.removals(
+            &self.keys,
+            own,
+            wait,
+            self.instance.clock().now(),
+        ));
+        if wanted.is_some_and(|info| !info.draining) {
+            txn.success.push(roster::enrolment(&self.keys, own, lease));
+        }
+        Some(txn)
+    }
+
+    /// The first instance to serve becomes the controller, and gives the others time to arrive.
+    fn notice_start(&self, lease: LeaseId) {
+        let own = &self.instance.options.info.name;
+        self.view.send_if_modified(|view| {
+            let is_first = view.servers.get(lease).is_none()
+                && view.servers.iter().all(|other| other.info.draining || other.info.name == *own);
+            if is_first {
+                view.roster.begin_start(self.instance.clock().now());
+            }
+            is_first
+        });
     }
 }

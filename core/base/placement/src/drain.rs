@@ -3,8 +3,8 @@
 use crate::Error;
 use crate::context::Context;
 use crate::follow::until;
+use crate::records::Records;
 use bytes::Bytes;
-use quorate_seams::timeout;
 use quorate_types::LeaseId;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,6 +22,7 @@ impl Context {
         })
         .await;
         let mut view = self.view.subscribe();
+        let mut state = self.instance.state.subscribe();
         let changes = view.borrow().subscribe();
         let mut left = BTreeSet::new();
         let clock = self.instance.clock();
@@ -37,12 +38,24 @@ impl Context {
             if left.is_empty() {
                 return Ok(());
             }
-            if clock.now() >= next_check {
+            if clock.now() >= next_check || self.is_everybody_draining() {
                 self.check_can_move(&left).await?;
                 next_check = clock.now() + CHECK_INTERVAL;
             }
-            timeout(clock, CHECK_INTERVAL, view.changed()).await;
+            tokio::select! {
+                biased;
+                _ = view.changed() => {}
+                _ = state.changed() => {}
+                () = clock.sleep(CHECK_INTERVAL) => {}
+            }
         }
+    }
+
+    /// While this is false, an instance may be about to serve the placement.
+    fn is_everybody_draining(&self) -> bool {
+        let is_drained = |records: &Records| records.iter().all(|record| record.info.draining);
+        let is_cluster_draining = is_drained(&self.instance.state.borrow().instances);
+        is_cluster_draining && is_drained(&self.view.borrow().servers)
     }
 
     async fn check_can_move(&self, left: &BTreeSet<Bytes>) -> Result<(), Error> {

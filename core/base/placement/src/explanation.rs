@@ -4,6 +4,7 @@ use crate::context::Context;
 use crate::controller::{Problems, Snapshot, Targets};
 use crate::follow::until;
 use crate::item::Item;
+use crate::roster::Absences;
 use crate::view::View;
 use crate::{Error, Owner};
 use quorate_types::Revision;
@@ -67,6 +68,7 @@ pub(crate) struct ReasonCache(tokio::sync::Mutex<Reasons>);
 #[derive(Default)]
 struct Reasons {
     revisions: [Revision; 2],
+    absences: Absences,
     by_item: Arc<Problems>,
 }
 
@@ -90,7 +92,7 @@ impl Context {
         } else if self.view.borrow().servers.iter().next().is_none() {
             Some("no instance serves this placement: call `serve`".to_owned())
         } else {
-            problems.unplaced.get(key).cloned()
+            problems.waiting.get(key).or_else(|| problems.unplaced.get(key)).cloned()
         };
         let view = self.current()?;
         Ok(Explanation { unplaced, misplaced, ..describe(&view, &view.item(key)) })
@@ -99,13 +101,19 @@ impl Context {
     /// The items that cannot go where they should, with the reasons.
     pub(crate) async fn problems(&self) -> Result<Arc<Problems>, Error> {
         let mut reasons = self.reasons.0.lock().await;
-        let revisions = self.view.borrow().progress().map(|progress| progress.revision);
-        if reasons.revisions != revisions {
-            let snapshot = Snapshot::of(&self.view.borrow());
+        let (revisions, absences, snapshot) = {
+            let (view, absences) = self.view_with_absences();
+            let revisions = view.progress().map(|progress| progress.revision);
+            let is_current =
+                reasons.revisions == revisions && reasons.absences.has_same_waits(&absences);
+            let snapshot = (!is_current).then(|| Snapshot::of(&view, absences.clone()));
+            (revisions, absences, snapshot)
+        };
+        if let Some(snapshot) = snapshot {
             let item_type = self.item_type.clone();
             let plan = move || Targets::plan(item_type, snapshot).into_problems();
             let by_item = quorate_seams::spawn_blocking(plan).await.ok_or(Error::Stopped)?;
-            *reasons = Reasons { revisions, by_item: Arc::new(by_item) };
+            *reasons = Reasons { revisions, absences, by_item: Arc::new(by_item) };
         }
         Ok(reasons.by_item.clone())
     }

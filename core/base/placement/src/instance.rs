@@ -3,14 +3,14 @@
 use crate::follow::{Progress, Sink, find, follow, until};
 use crate::lease::Lease;
 use crate::records::Records;
-use crate::writes::persist;
-use crate::{Error, InstanceInfo, Options, keys};
-use bytes::Bytes;
+use crate::writes::{persist, put};
+use crate::{Error, InstanceInfo, Options, keys, known_names};
+use bytes::{Buf, Bytes};
 use quorate_coordination::retry::{back_off, commit};
 use quorate_seams::Clock;
-use quorate_store::{KeyValue, SharedStore, Txn, TxnResponse};
+use quorate_store::{KeyValue, Op, SharedStore, Txn, TxnResponse};
 use quorate_types::{LeaseId, Revision};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -31,6 +31,11 @@ pub(crate) struct State {
     pub(crate) instances: Records,
     /// Whether this process has asked to be drained.
     wants_drain: bool,
+    /// Whether it is about to stop, and to return.
+    is_restarting: bool,
+    /// The keys below [`keys::NAMES`], and when they were written.
+    pub(crate) names: BTreeMap<Bytes, Revision>,
+    pub(crate) successions: BTreeMap<LeaseId, u64>,
     /// The keys below [`keys::DRAINS`].
     drains: BTreeSet<Bytes>,
     /// The instances to whose names another has objected.
@@ -43,7 +48,18 @@ pub(crate) struct State {
 impl State {
     pub(crate) fn set_wants_drain(&mut self, wants_drain: bool) {
         self.wants_drain = wants_drain;
+        self.is_restarting &= wants_drain;
         self.update_draining();
+    }
+
+    pub(crate) fn set_restarting(&mut self) {
+        self.is_restarting = true;
+        self.update_draining();
+    }
+
+    /// Whether items are to leave this instance, given whether they would wait for it to return.
+    pub(crate) fn is_draining(&self, items_wait: bool) -> bool {
+        self.wants_drain || self.has_drain(&self.info.name) || (self.is_restarting && !items_wait)
     }
 
     /// Whether the store says that an instance is to stay drained.
@@ -52,7 +68,7 @@ impl State {
     }
 
     fn update_draining(&mut self) {
-        self.info.draining = self.wants_drain || self.has_drain(&self.info.name);
+        self.info.draining = self.is_draining(false);
     }
 
     /// The lease, if it is valid and has a record, by which a restore would find it.
@@ -97,7 +113,7 @@ impl Instance {
     }
 
     pub(crate) async fn follow_cluster(self: Arc<Self>) {
-        follow(&self.store, keys::CLUSTER.into(), &self.state, ClusterSink).await;
+        follow(&self.store, keys::CLUSTER.into(), &self.state, ClusterSink(self.clock())).await;
     }
 
     /// Keeps the instance registered, under a new lease whenever one is lost.
@@ -137,7 +153,10 @@ impl Instance {
         let key = keys::instance(lease);
         loop {
             let (txn, seen) = find(&self.state, |state| {
-                let txn = state.instances.correction(&key, lease, Some(&state.info))?;
+                let mut txn = state.instances.correction(&key, lease, Some(&state.info))?;
+                if state.instances.get(lease).is_none() {
+                    txn.success.extend(self.introduction(lease));
+                }
                 Some((txn, state.progress.revision))
             })
             .await;
@@ -145,11 +164,19 @@ impl Instance {
             until(&self.state, |state| state.progress.revision > seen).await;
         }
     }
+
+    /// What is written along with the first record of a lease.
+    fn introduction(&self, lease: LeaseId) -> impl Iterator<Item = Op> {
+        let succession = self.options.succession.map(|succession| {
+            put(keys::succession(lease), succession.to_be_bytes().to_vec().into(), lease)
+        });
+        succession.into_iter().chain([known_names::record(&self.options.info.name)])
+    }
 }
 
-struct ClusterSink;
+struct ClusterSink<'a>(&'a dyn Clock);
 
-impl Sink<State> for ClusterSink {
+impl Sink<State> for ClusterSink<'_> {
     fn progress<'a>(&self, state: &'a mut State) -> &'a mut Progress {
         &mut state.progress
     }
@@ -158,6 +185,8 @@ impl Sink<State> for ClusterSink {
         state.instances = Records::default();
         state.is_on_hold = false;
         state.duplicates.clear();
+        state.names.clear();
+        state.successions.clear();
         state.drains.clear();
         state.update_draining();
     }
@@ -166,7 +195,16 @@ impl Sink<State> for ClusterSink {
         if key == keys::HOLD.as_bytes() {
             state.is_on_hold = kv.is_some();
         } else if key.starts_with(keys::INSTANCES.as_bytes()) {
-            state.instances.apply(key, kv);
+            state.instances.apply(key, kv, self.0.now());
+        } else if key.starts_with(keys::NAMES.as_bytes()) {
+            state.names.remove(key);
+            state.names.extend(kv.map(|kv| (Bytes::copy_from_slice(key), kv.mod_revision)));
+        } else if key.starts_with(keys::SUCCESSIONS.as_bytes())
+            && let Some((_, lease)) = keys::split_lease(key)
+        {
+            let succession = kv.and_then(|kv| kv.value.clone().try_get_u64().ok());
+            state.successions.remove(&lease);
+            state.successions.extend(succession.map(|succession| (lease, succession)));
         } else if key.starts_with(keys::DRAINS.as_bytes()) {
             if kv.is_some() {
                 state.drains.insert(Bytes::copy_from_slice(key));

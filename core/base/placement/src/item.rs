@@ -6,6 +6,7 @@ use bytes::Bytes;
 use quorate_seams::Moment;
 use quorate_types::{LeaseId, Revision};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// The row has a watch of its own, so it may be ahead of the other fields or behind them.
 #[derive(Clone, Default)]
@@ -22,6 +23,14 @@ pub(crate) struct Item {
     /// When this instance last saw a failure begin or end.
     pub(crate) failed_at: Option<Moment>,
     pub(crate) pin: Option<Box<Pin>>,
+    pub(crate) claims: Option<StoredClaims>,
+}
+
+/// The item's present and former owners. Only the controller decodes them.
+#[derive(Clone)]
+pub(crate) struct StoredClaims {
+    pub(crate) modified: Revision,
+    pub(crate) value: Arc<[u8]>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -83,6 +92,7 @@ impl Item {
             && self.failures.is_empty()
             && self.primary.is_none()
             && self.pin.is_none()
+            && self.claims.is_none()
     }
 
     pub(crate) fn grant(&self, replica: u8) -> Option<&StoredGrant> {

@@ -97,6 +97,10 @@ impl ItemType {
         self.policy.get_prepare_timeout().min(FOREVER)
     }
 
+    pub(crate) fn wait_for_return(&self) -> Duration {
+        self.policy.get_wait_for_return().min(FOREVER)
+    }
+
     pub(crate) fn grace_period(&self) -> Duration {
         self.policy.get_grace_period().min(FOREVER)
     }

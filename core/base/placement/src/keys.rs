@@ -5,13 +5,18 @@
 use bytes::Bytes;
 use quorate_types::LeaseId;
 
-/// What every instance follows: [`INSTANCES`], [`DRAINS`], [`DUPLICATES`] and [`HOLD`].
+/// What every instance follows: [`INSTANCES`], [`DRAINS`], [`DUPLICATES`], [`NAMES`],
+/// [`SUCCESSIONS`] and [`HOLD`].
 pub(crate) const CLUSTER: &str = "/quorate/placement/cluster/";
 pub(crate) const INSTANCES: &str = "/quorate/placement/cluster/instances/";
 /// The names of the instances that are to stay drained.
 pub(crate) const DRAINS: &str = "/quorate/placement/cluster/drains/";
 /// The leases of the instances that have taken the name of a running one.
 pub(crate) const DUPLICATES: &str = "/quorate/placement/cluster/duplicates/";
+/// The names of present and past instances.
+pub(crate) const NAMES: &str = "/quorate/placement/cluster/names/";
+/// The [`crate::Options::succession`] of each lease that has one.
+pub(crate) const SUCCESSIONS: &str = "/quorate/placement/cluster/successions/";
 /// While it exists, nothing is granted.
 pub(crate) const HOLD: &str = "/quorate/placement/cluster/hold";
 /// Written once a restore has been dealt with: the offset of epochs since.
@@ -39,6 +44,8 @@ pub(crate) struct Keys {
     pub(crate) moves: Bytes,
     pub(crate) failures: Bytes,
     pub(crate) pins: Bytes,
+    pub(crate) claims: Bytes,
+    pub(crate) roster: Bytes,
 }
 
 impl Keys {
@@ -55,6 +62,8 @@ impl Keys {
             moves: control("moves/"),
             failures: control("failures/"),
             pins: control("pins/"),
+            claims: control("claims/"),
+            roster: control("roster/"),
         }
     }
 
@@ -86,6 +95,14 @@ impl Keys {
         join(&self.pins, item)
     }
 
+    pub(crate) fn claims_of(&self, item: &[u8]) -> Bytes {
+        join(&self.claims, item)
+    }
+
+    pub(crate) fn roster_entry(&self, name: &str) -> Bytes {
+        join(&self.roster, name.as_bytes())
+    }
+
     pub(crate) fn move_of(&self, item: &[u8]) -> Bytes {
         join(&self.moves, item)
     }
@@ -101,6 +118,14 @@ pub(crate) fn instance(lease: LeaseId) -> Bytes {
 
 pub(crate) fn duplicate(lease: LeaseId) -> Bytes {
     with_lease(DUPLICATES.as_bytes(), lease)
+}
+
+pub(crate) fn succession(lease: LeaseId) -> Bytes {
+    with_lease(SUCCESSIONS.as_bytes(), lease)
+}
+
+pub(crate) fn name(name: &str) -> Bytes {
+    join(NAMES.as_bytes(), name.as_bytes())
 }
 
 pub(crate) fn drain(name: &str) -> Bytes {

@@ -15,6 +15,7 @@ pub struct Options {
     pub(crate) clock: SharedClock,
     pub(crate) restored_at: Revision,
     pub(crate) epoch_offset: i64,
+    pub(crate) succession: Option<u64>,
     pub(crate) observer: Option<Arc<dyn Observer>>,
 }
 
@@ -27,6 +28,7 @@ impl Options {
             clock: SystemClock::shared(),
             restored_at: Revision::NONE,
             epoch_offset: 0,
+            succession: None,
             observer: None,
         }
     }
@@ -53,6 +55,13 @@ impl Options {
     /// repeat after a restore. The offset of the instance that voids the grants holds for all.
     pub fn epoch_offset(self, epoch_offset: i64) -> Self {
         Self { epoch_offset, ..self }
+    }
+
+    /// A random number that a process shares only with earlier ones that are certain to have ended.
+    /// The start revokes their leases.
+    #[doc(hidden)]
+    pub fn succession(self, succession: Option<u64>) -> Self {
+        Self { succession, ..self }
     }
 
     /// Reports grants to a simulation.

@@ -5,6 +5,7 @@
 
 use crate::{InstanceInfo, keys, writes};
 use bytes::Bytes;
+use quorate_seams::Monotonic;
 use quorate_store::{Compare, KeyValue, Op, Txn};
 use quorate_types::{LeaseId, Revision};
 use serde::Serialize;
@@ -18,22 +19,36 @@ pub(crate) struct Record {
     pub(crate) lease: LeaseId,
     pub(crate) created: Revision,
     pub(crate) modified: Revision,
+    /// When this instance first saw it.
+    pub(crate) seen: Monotonic,
 }
 
 #[derive(Clone, Default)]
 pub(crate) struct Records(BTreeMap<LeaseId, Record>);
 
 impl Records {
-    pub(crate) fn apply(&mut self, key: &[u8], kv: Option<&KeyValue>) {
-        let Some((_, lease)) = keys::split_lease(key) else { return };
-        self.0.remove(&lease);
-        if let Some(kv) = kv
-            && let Some(info) = decode(kv)
-        {
-            let record =
-                Record { info, lease, created: kv.create_revision, modified: kv.mod_revision };
-            self.0.insert(lease, record);
-        }
+    /// Takes the change of a key. Returns the instance, if its record is new or gone.
+    pub(crate) fn apply(
+        &mut self,
+        key: &[u8],
+        kv: Option<&KeyValue>,
+        now: Monotonic,
+    ) -> Option<Arc<InstanceInfo>> {
+        let (_, lease) = keys::split_lease(key)?;
+        let old = self.0.remove(&lease);
+        let Some((kv, info)) = kv.and_then(|kv| Some((kv, decode::<Arc<InstanceInfo>>(kv)?)))
+        else {
+            return old.map(|old| old.info);
+        };
+        let record = Record {
+            info: info.clone(),
+            lease,
+            created: kv.create_revision,
+            modified: kv.mod_revision,
+            seen: old.as_ref().map_or(now, |old| old.seen),
+        };
+        self.0.insert(lease, record);
+        old.is_none().then_some(info)
     }
 
     pub(crate) fn get(&self, lease: LeaseId) -> Option<&Record> {

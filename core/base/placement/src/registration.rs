@@ -2,7 +2,7 @@
 
 use crate::context::{Context, Rows};
 use crate::follow::{find, until};
-use crate::instance::Instance;
+use crate::instance::{Instance, State};
 use crate::item_type::ItemType;
 use crate::keys::{self, MAX_REPLICAS};
 use crate::lease::Lease;
@@ -62,9 +62,14 @@ impl Registration {
             .await
             .ok_or(quorate_store::Error::Timeout)?;
         let registration = Self(Arc::new(inner));
-        if let Err(error) = registration.0.instance.check_name(lease).await {
+        let instance = registration.0.instance.clone();
+        instance.end_predecessors(lease).await;
+        if let Err(error) = instance.check_name(lease).await {
             registration.shutdown().await;
             return Err(error);
+        }
+        if let Some(tasks) = &*registration.0.tasks.lock() {
+            tasks.spawn(async move { instance.forget_old_names().await });
         }
         Ok(registration)
     }
@@ -131,10 +136,36 @@ impl Registration {
     /// lease is lost meanwhile.
     #[quorate_macros::boxed]
     pub async fn drain(&self) -> Result<(), Error> {
+        self.0.instance.state.send_modify(|state| state.set_wants_drain(true));
+        self.drained().await
+    }
+
+    /// As [`Registration::drain`], before a shutdown from which the instance is expected to return.
+    /// Items whose policy lets them wait for it stay here.
+    #[doc(hidden)]
+    #[quorate_macros::boxed]
+    pub async fn drain_for_restart(&self) -> Result<(), Error> {
+        self.0.instance.state.send_modify(State::set_restarting);
+        self.drained().await
+    }
+
+    /// Says that this instance will not return, so that nothing waits for it. Call it after a drain.
+    #[doc(hidden)]
+    #[quorate_macros::boxed]
+    pub async fn retire(&self) -> Result<(), Error> {
+        let instance = &self.0.instance;
+        for placement in self.placements() {
+            let entry = placement.keys.roster_entry(&instance.options.info.name);
+            instance.commit(Txn::delete(entry)).await?;
+        }
+        Ok(())
+    }
+
+    async fn drained(&self) -> Result<(), Error> {
         let state = &self.0.instance.state;
-        state.send_modify(|state| state.set_wants_drain(true));
         let lease = state.borrow().registered()?.clone();
-        let placements = self.placements();
+        let mut placements = self.placements();
+        placements.retain(|placement| placement.is_draining(&state.borrow()));
         let drained = async {
             until(state, |it| it.instances.get(lease.id).is_some_and(|own| own.info.draining))
                 .await;
@@ -153,19 +184,18 @@ impl Registration {
         self.0.instance.state.send_modify(|state| state.set_wants_drain(false));
     }
 
-    /// Drains any instance until [`Registration::undrain_instance`], across its restarts, even if this
-    /// call is cancelled or blocked. Returns when it owns nothing in the placements that are open here.
+    /// Drains any instance until [`Registration::undrain_instance`], across its restarts, even if it
+    /// is down or this call is cancelled or blocked. Returns when it owns nothing in the placements that are open here.
     ///
     /// # Errors
-    /// No instance has this name, the store failed, or as [`Registration::drain`].
+    /// No instance has had this name, the store failed, or as [`Registration::drain`].
     #[quorate_macros::boxed]
     pub async fn drain_instance(&self, name: &str) -> Result<(), Error> {
         let state = &self.0.instance.state;
         let lease = state.borrow().registered()?.clone();
-        let is_live = state.borrow().instances.named(name).next().is_some();
-        if !is_live && !state.borrow().has_drain(name) {
+        if !state.borrow().knows(name) {
             return Err(Error::invalid(format!(
-                "cannot drain {name:?}: no instance has this name"
+                "cannot drain {name:?}: no instance has this name, or has had it lately"
             )));
         }
         let written = self.0.instance.commit(Txn::put(keys::drain(name), Bytes::new())).await?;

@@ -4,13 +4,14 @@
 use crate::Error;
 use crate::assignment::Handler;
 use crate::follow::{Progress, Sink};
-use crate::item::{Failure, Item, Move, Row, StoredGrant};
+use crate::item::{Failure, Item, Move, Row, StoredClaims, StoredGrant};
 use crate::keys::{self, Keys};
 use crate::pin::Pin;
 use crate::records::{Records, decode};
+use crate::roster::{Roster, Sighting};
 use bytes::Bytes;
-use quorate_seams::Moment;
 use quorate_seams::sync::Mutex;
+use quorate_seams::{Clock, Moment};
 use quorate_store::KeyValue;
 use quorate_types::{LeaseId, Revision};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,7 @@ pub(crate) struct View {
     pub(crate) servers: Records,
     /// When `servers` last changed.
     pub(crate) servers_revision: Revision,
+    pub(crate) roster: Roster,
     pub(crate) controller: Option<Claim>,
     /// What this instance serves the placement with, if it does.
     pub(crate) handler: Option<Handler>,
@@ -129,6 +131,13 @@ impl Sink<View> for RowSink<'_> {
 pub(crate) struct ControlSink<'a> {
     pub(crate) keys: &'a Keys,
     pub(crate) epoch_offset: i64,
+    pub(crate) clock: &'a dyn Clock,
+}
+
+impl ControlSink<'_> {
+    fn now(&self, view: &View) -> Sighting {
+        Sighting { revision: view.control.revision, time: self.clock.now() }
+    }
 }
 
 impl Sink<View> for ControlSink<'_> {
@@ -138,11 +147,13 @@ impl Sink<View> for ControlSink<'_> {
 
     fn clear(&self, view: &mut View) {
         view.servers = Records::default();
+        view.roster.clear();
         view.controller = None;
         view.update_all(|item| {
             item.grants.clear();
             item.primary = None;
             item.pin = None;
+            item.claims = None;
             item.moving = None;
             item.failures.clear();
         });
@@ -152,8 +163,18 @@ impl Sink<View> for ControlSink<'_> {
         if key == self.keys.controller {
             view.controller = kv.map(|kv| Claim { lease: kv.lease, modified: kv.mod_revision });
         } else if key.starts_with(&self.keys.servers) {
-            view.servers.apply(key, kv);
+            let now = self.now(view);
+            if let Some(info) = view.servers.apply(key, kv, now.time) {
+                view.roster.update(&info.name, &view.servers, now);
+            }
             view.servers_revision = view.control.revision;
+        } else if let Some(name) = key.strip_prefix(&*self.keys.roster) {
+            let now = self.now(view);
+            view.roster.apply(&String::from_utf8_lossy(name), kv, &view.servers, now);
+        } else if let Some(key) = key.strip_prefix(&*self.keys.claims) {
+            let claims =
+                kv.map(|kv| StoredClaims { modified: kv.mod_revision, value: kv.value[..].into() });
+            view.update(key, |item| item.claims = claims);
         } else if let Some([key @ .., replica]) = key.strip_prefix(&*self.keys.grants) {
             let grant = kv.map(|kv| StoredGrant {
                 replica: *replica,

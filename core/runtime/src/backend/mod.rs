@@ -42,6 +42,10 @@ pub(crate) trait Backend: Send + Sync {
     fn epoch_offset(&self) -> i64 {
         0
     }
+    /// See [`quorate_placement::Options::succession`].
+    fn succession(&self) -> Option<u64> {
+        None
+    }
     fn is_voter(&self) -> bool;
     /// The addresses of all voters.
     fn voters(&self) -> Vec<String>;

@@ -21,6 +21,7 @@ pub(crate) struct Networked {
     joined: Joined,
     autopilot: Autopilot,
     clock: SharedClock,
+    succession: Option<u64>,
     /// Declared last, so that the directory stays locked until everything else has stopped.
     lock: Mutex<Option<DirLock>>,
 }
@@ -41,7 +42,11 @@ impl Networked {
         settings: &StoreSettings,
         lease: Duration,
     ) -> Result<Self> {
-        let lock = Mutex::new(settings.open_data_dir()?);
+        let mut lock = settings.open_data_dir()?;
+        // The processes of a simulation are not those of the machine.
+        let is_real = settings.platform.is_none();
+        let succession = lock.as_mut().filter(|_| is_real).and_then(DirLock::succession);
+        let lock = Mutex::new(lock);
         let clock = settings.seams.clock.clone();
         // A start that fails after it has been given a vote could cost the cluster its majority.
         own.defers_vote = true;
@@ -57,7 +62,7 @@ impl Networked {
         {
             tracing::warn!(%error, "the instance did not shut down cleanly");
         }
-        Ok(Self { joined: joined?, autopilot, clock, lock })
+        Ok(Self { joined: joined?, autopilot, clock, succession, lock })
     }
 }
 
@@ -96,6 +101,10 @@ impl Backend for Networked {
 
     fn restored_at(&self) -> Option<Revision> {
         self.autopilot.restored_at()
+    }
+
+    fn succession(&self) -> Option<u64> {
+        self.succession
     }
 
     fn is_voter(&self) -> bool {

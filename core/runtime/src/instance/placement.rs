@@ -76,11 +76,12 @@ impl Instance {
     }
 
     /// Drains the instance of this name until [`undrain_instance`](Self::undrain_instance), across
-    /// its restarts. Returns when it owns nothing in the placements that are open on this instance;
-    /// [`Placement::loads`] shows the progress. The drain goes on if the call is cancelled.
+    /// its restarts, and also if it is down. Returns when it owns nothing in the placements that are
+    /// open on this instance; [`Placement::loads`] shows the progress. The drain goes on if the call
+    /// is cancelled.
     ///
     /// # Errors
-    /// No instance has this name, or as for [`drain`](Self::drain).
+    /// No instance has had this name, or as for [`drain`](Self::drain).
     #[quorate_macros::boxed]
     pub async fn drain_instance(&self, name: &str) -> Result<()> {
         Ok(self.register().await?.drain_instance(name).await?)
@@ -93,6 +94,21 @@ impl Instance {
     #[quorate_macros::boxed]
     pub async fn undrain_instance(&self, name: &str) -> Result<()> {
         Ok(self.register().await?.undrain_instance(name).await?)
+    }
+
+    /// The drain before a stop from which the instance is expected to return. Items whose policy
+    /// lets them wait for it stay.
+    #[quorate_macros::boxed]
+    pub(super) async fn drain_for_restart(&self) -> Result<()> {
+        Ok(self.register().await?.drain_for_restart().await?)
+    }
+
+    /// The drain before a stop for good, after which nothing waits for this instance.
+    #[quorate_macros::boxed]
+    pub(super) async fn drain_for_good(&self) -> Result<()> {
+        let registration = self.register().await?;
+        let drained = registration.drain().await;
+        Ok(drained.and(registration.retire().await)?)
     }
 
     /// Writes this instance's record and takes its lease, unless that has been done.
@@ -127,6 +143,7 @@ impl Instance {
         let mut options =
             Options::new(profile.info.clone()).lease(profile.lease).clock(self.clock());
         let backend = self.backend()?;
+        options = options.succession(backend.succession());
         if let Some(revision) = backend.restored_at() {
             options = options.restored_at(revision).epoch_offset(backend.epoch_offset());
         }

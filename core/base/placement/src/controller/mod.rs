@@ -1,16 +1,18 @@
 //! Carries out what the planner decides. One server of each placement does so (`election`).
 //!
 //! `targets` keeps the plan up to date as items change, `step` says what brings one item closer to
-//! it, and `run` writes those steps in batches.
+//! it, and `run` writes those steps in batches. `claims` remembers where an item has been.
 //!
 //! Invariant: the controller never changes or deletes a grant, so no mistake of it, and no second
 //! controller, can give a replica two owners.
 
+mod claims;
 mod election;
 mod primaries;
 mod run;
 mod servers;
 mod step;
+mod target;
 mod targets;
 
 pub(crate) use election::campaign;

@@ -3,6 +3,7 @@
 use super::targets::{Snapshot, Targets};
 use crate::context::Context;
 use crate::follow::until;
+use crate::roster::Absences;
 use crate::view::Subscription;
 use crate::{keys, writes};
 use futures::future::OptionFuture;
@@ -24,6 +25,8 @@ struct Controller<'a> {
     changes: Subscription,
     /// The revision of the servers for which the plan was made.
     servers_revision: Revision,
+    /// As of the latest look at the view.
+    absences: Absences,
     /// The plan knows all moves up to this revision.
     moves_revision: Revision,
     rebalance_at: Option<Monotonic>,
@@ -37,12 +40,14 @@ struct Controller<'a> {
 /// Runs until it is dropped, or planning panics.
 pub(super) async fn control(context: &Context, lease: LeaseId) -> Option<()> {
     let mut view = context.view.subscribe();
+    let mut state = context.instance.state.subscribe();
     let changes = view.borrow().subscribe();
     let mut controller = Controller {
         context,
         lease,
         changes,
         servers_revision: Revision::NONE,
+        absences: Absences::default(),
         moves_revision: Revision::NONE,
         rebalance_at: None,
         max_ops: writes::BATCH_OPS,
@@ -53,16 +58,18 @@ pub(super) async fn control(context: &Context, lease: LeaseId) -> Option<()> {
     loop {
         until(&context.instance.state, |state| !state.is_on_hold).await;
         view.mark_unchanged();
+        state.mark_unchanged();
         let targets = controller.plan(previous).await?;
         let is_idle = !controller.advance(&targets).await;
         previous = Some(targets);
         if is_idle {
             let clock = context.instance.clock();
-            let rebalance = controller.rebalance_at.map(|at| clock.sleep_until(at));
+            let due = controller.rebalance_at.into_iter().chain(controller.absences.until).min();
             tokio::select! {
                 biased;
                 _ = view.changed() => {}
-                Some(()) = OptionFuture::from(rebalance) => {}
+                _ = state.changed() => {}
+                Some(()) = OptionFuture::from(due.map(|at| clock.sleep_until(at))) => {}
             }
         }
     }
@@ -84,12 +91,14 @@ impl Controller<'_> {
 
     /// Takes from the view what the next plan needs.
     fn planning(&mut self, previous: Option<Targets>) -> Box<dyn FnOnce() -> Targets + Send> {
-        let view = self.context.view.borrow();
+        let (view, absences) = self.context.view_with_absences();
         let changed = self.changes.take();
         self.moves_revision = view.control.revision;
         let now = self.context.instance.clock().now();
         let is_due = self.rebalance_at.is_some_and(|at| at <= now)
+            || !self.absences.has_same_waits(&absences)
             || (self.servers_revision != view.servers_revision && !bug("no-failover"));
+        self.absences = absences;
         match previous {
             Some(mut targets) if !is_due => {
                 let items: Vec<_> = changed.iter().map(|key| view.item(key)).collect();
@@ -104,7 +113,7 @@ impl Controller<'_> {
                 self.servers_revision = view.servers_revision;
                 self.rebalance_at = None;
                 self.context.counters.plans.fetch_add(1, Ordering::Relaxed);
-                let snapshot = Snapshot::of(&view);
+                let snapshot = Snapshot::of(&view, self.absences.clone());
                 let item_type = self.context.item_type.clone();
                 Box::new(move || {
                     let mut targets = Targets::plan(item_type, snapshot);
@@ -124,7 +133,11 @@ impl Controller<'_> {
         let grants = targets.grants(keys, self.max_ops);
         let moves = targets.moves(keys, self.max_ops);
         if grants.is_empty() && moves.is_empty() {
-            return false;
+            let claims = targets.claims(keys, self.max_ops);
+            if !claims.is_empty() {
+                self.write(writes::batch(&claims, self.max_ops)).await;
+            }
+            return !claims.is_empty();
         }
         self.has_granted = moves.is_empty() || (!grants.is_empty() && !self.has_granted);
         if self.has_granted {

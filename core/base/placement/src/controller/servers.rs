@@ -10,6 +10,8 @@ pub(super) struct Servers {
     pub(super) records: Vec<Record>,
     pub(super) infos: Vec<InstanceInfo>,
     positions: BTreeMap<LeaseId, usize>,
+    /// The position of the newest record of each name.
+    names: BTreeMap<String, usize>,
     /// A replica that moves counts on both sides.
     loads: Vec<u128>,
 }
@@ -27,7 +29,17 @@ impl Servers {
             infos.push(info);
         }
         let positions = records.iter().map(|record| record.lease).zip(0..).collect();
-        Self { loads: vec![0; records.len()], records, infos, positions }
+        let names = infos.iter().map(|info| info.name.clone()).zip(0..).collect();
+        Self { loads: vec![0; records.len()], records, infos, positions, names }
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.names.contains_key(name)
+    }
+
+    /// The server of this name, unless it is draining.
+    pub(super) fn accepting(&self, name: &str) -> Option<usize> {
+        self.names.get(name).copied().filter(|server| !self.infos[*server].draining)
     }
 
     pub(super) fn position(&self, lease: LeaseId) -> Option<usize> {

@@ -5,6 +5,7 @@ use crate::item::{Item, Move, Phase};
 use crate::keys::{Keys, PRIMARY};
 use crate::records::encode;
 use crate::writes;
+use bytes::Bytes;
 use quorate_store::{Compare, CompareTarget, Op, Txn};
 use quorate_types::{LeaseId, Revision};
 
@@ -150,6 +151,18 @@ impl Step {
         };
         Txn { compares, success, ..Txn::default() }
     }
+}
+
+/// Writes an item's claims by themselves, or with `None` deletes those of a removed item.
+pub(super) fn claims_txn(key: &[u8], item: &Item, claims: Option<Bytes>, keys: &Keys) -> Txn {
+    let txn = match claims {
+        Some(claims) => {
+            Txn::put(keys.claims_of(key), claims).when(Compare::present(keys.item(key)))
+        }
+        None => Txn::delete(keys.claims_of(key)).when(Compare::absent(keys.item(key))),
+    };
+    let modified = item.claims.as_ref().map_or(Revision::NONE, |claims| claims.modified);
+    txn.when(Compare::mod_revision(keys.claims_of(key), modified))
 }
 
 /// The planned owners that have nothing to do with the item yet.

@@ -1,15 +1,18 @@
 //! The planned owners of all items, and which items are not with them yet. Pure.
 
+use super::claims::Attendance;
 use super::primaries::Primaries;
 use super::servers::Servers;
-use super::step::Step;
+use super::step::{Step, claims_txn};
+use super::target::{Priority, Target};
 use crate::item::Item;
 use crate::item_type::{Candidate, ItemType};
-use crate::keys::{Keys, PRIMARY};
+use crate::keys::Keys;
 use crate::records::Records;
+use crate::roster::Absences;
 use crate::view::View;
 use bytes::Bytes;
-use quorate_planner::{Planner, Reason, Refusal, plan};
+use quorate_planner::{Memory, Planner, plan};
 use quorate_store::Txn;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,13 +20,14 @@ use std::sync::Arc;
 /// What a plan is made from.
 pub(crate) struct Snapshot {
     servers: Records,
+    absences: Absences,
     items: Vec<(Bytes, Arc<Item>)>,
 }
 
 impl Snapshot {
-    pub(crate) fn of(view: &View) -> Self {
+    pub(crate) fn of(view: &View, absences: Absences) -> Self {
         let items = view.items.iter().map(|(key, item)| (key.clone(), item.clone()));
-        Self { servers: view.servers.clone(), items: items.collect() }
+        Self { servers: view.servers.clone(), absences, items: items.collect() }
     }
 }
 
@@ -31,6 +35,8 @@ impl Snapshot {
 #[derive(Default)]
 pub(crate) struct Problems {
     pub(crate) unplaced: BTreeMap<Bytes, String>,
+    /// For whom replicas wait.
+    pub(crate) waiting: BTreeMap<Bytes, String>,
     /// The reasons, by the names of the owners.
     pub(crate) misplaced: BTreeMap<Bytes, BTreeMap<String, String>>,
 }
@@ -38,6 +44,7 @@ pub(crate) struct Problems {
 pub(crate) struct Targets {
     item_type: ItemType,
     servers: Servers,
+    absences: Absences,
     planner: Planner<Candidate>,
     primaries: Primaries,
     targets: BTreeMap<Bytes, Target>,
@@ -45,6 +52,8 @@ pub(crate) struct Targets {
     to_grant: BTreeSet<Bytes>,
     /// The items with a replica that can begin to move, by [`Target::priority`].
     to_move: BTreeSet<(Priority, Bytes)>,
+    /// The items whose claims are outdated, and have no grant or move to go along with.
+    to_remember: BTreeSet<Bytes>,
     moves_in_flight: usize,
     /// The number of replicas that have their planned owners for want of better ones.
     pub(super) misplaced: usize,
@@ -52,35 +61,24 @@ pub(crate) struct Targets {
     pub(super) is_outdated: bool,
 }
 
-/// The reason and the position of an item's move in the plan. Moves decided since then come first.
-type Priority = Option<(Reason, usize)>;
-
-#[derive(Default)]
-struct Target {
-    item: Arc<Item>,
-    /// `None` if the item is removed or cannot be decoded. Its owners are then left alone.
-    candidate: Option<Candidate>,
-    weight: u64,
-    owners: Vec<Option<usize>>,
-    unplaced: Option<String>,
-    misplaced: Vec<(usize, Refusal)>,
-    primary: Option<usize>,
-    priority: Priority,
-}
-
 impl Targets {
     /// Plans all items. Moves in flight count as done.
     pub(crate) fn plan(item_type: ItemType, snapshot: Snapshot) -> Self {
         let servers = Servers::new(&snapshot.servers);
+        let absences = snapshot.absences;
+        let attendance = Attendance { servers: &servers, absences: &absences };
         let mut targets = Vec::with_capacity(snapshot.items.len());
         for (key, item) in snapshot.items {
-            let target = Target::new(&key, item, &item_type, &servers);
+            let target = Target::new(&key, item, &item_type, attendance);
             targets.push((key, target));
         }
         let mut planned: Vec<&mut Target> = targets.iter_mut().map(|(_, target)| target).collect();
         planned.retain(|target| target.candidate.is_some());
+        // Balance moves the first items first, and those of stand-ins have less reason to stay.
+        planned.sort_by_key(|target| !target.has_stand_in);
         let items = planned.iter().filter_map(|target| {
-            Some(quorate_planner::Item::new(target.candidate.as_ref()?).owned_by(&target.owners))
+            let item = quorate_planner::Item::new(target.candidate.as_ref()?);
+            Some(item.owned_by(&target.owners).remembering(target.memory()))
         });
         let plan = plan(&item_type.policy, &servers.infos, &items.collect::<Vec<_>>());
         for (at, target) in planned.iter_mut().enumerate() {
@@ -95,10 +93,12 @@ impl Targets {
             primaries: Primaries::new(&servers),
             misplaced: 0,
             servers,
+            absences,
             planner: plan.into_planner(),
             targets: BTreeMap::new(),
             to_grant: BTreeSet::new(),
             to_move: BTreeSet::new(),
+            to_remember: BTreeSet::new(),
             moves_in_flight: 0,
             is_outdated: false,
         };
@@ -111,6 +111,7 @@ impl Targets {
                 // Other items may move once this one has proved stable.
                 this.is_outdated |= candidate.is_unstable;
             }
+            target.update_claims(this.attendance());
             this.track(key, target);
         }
         Self { targets: targets.into_iter().collect(), ..this }
@@ -119,8 +120,8 @@ impl Targets {
     /// After the first round, each change evens out the numbers of primaries, so the rounds end.
     fn plan_primaries(&mut self, targets: &mut [&mut Target]) {
         for target in &mut *targets {
-            let present = self.servers.owner(&target.item, PRIMARY);
-            target.primary = present.filter(|server| target.owners.contains(&Some(*server)));
+            let preferred = target.preferred_primary(self.attendance());
+            target.primary = preferred.filter(|server| target.owners.contains(&Some(*server)));
             self.primaries.add(target.primary);
         }
         // Roles that have to move anyway fill the gaps first.
@@ -140,6 +141,11 @@ impl Targets {
     pub(crate) fn into_problems(self) -> Problems {
         let mut problems = Problems::default();
         for (key, target) in self.targets {
+            if target.awaited > 0 {
+                let names = target.claimants.awaited.join(" and ");
+                let names = if names.is_empty() { "other instances" } else { &names };
+                problems.waiting.insert(key.clone(), format!("it waits for {names} to return"));
+            }
             for (server, reason) in target.misplaced {
                 let name = self.servers.infos[server].name.clone();
                 problems.misplaced.entry(key.clone()).or_default().insert(name, reason.0);
@@ -182,11 +188,12 @@ impl Targets {
         };
         if self.item_type.policy.has_primary() {
             self.primaries.remove(planned_primary);
-            let present = self.servers.owner(&new.item, PRIMARY).or(planned_primary);
+            let present = new.preferred_primary(self.attendance()).or(planned_primary);
             new.primary = self.primaries.choose(&new.item, &new.owners, present, &self.servers);
             self.is_outdated |= new.primary != planned_primary;
         }
         if !new.item.is_empty() {
+            new.update_claims(self.attendance());
             self.track(&key, &new);
             self.targets.insert(key, new);
         }
@@ -196,9 +203,10 @@ impl Targets {
     pub(super) fn grants(&self, keys: &Keys, limit: usize) -> Vec<Txn> {
         let mut room = self.servers.room();
         let txns = self.to_grant.iter().filter_map(|key| {
-            let Target { item, owners, primary, weight, .. } = &self.targets[key];
+            let target @ Target { item, owners, primary, weight, .. } = &self.targets[key];
             let step = Step::grant(item, owners, &self.servers)?.reserve(&mut room, *weight)?;
-            Some(step.with_primary(item, *primary).txn(key, item, &self.servers, keys))
+            let txn = step.with_primary(item, *primary).txn(key, item, &self.servers, keys);
+            Some(target.with_claims(txn, key, keys))
         });
         txns.take(limit).collect()
     }
@@ -214,12 +222,25 @@ impl Targets {
         txns
     }
 
+    /// The next transactions that write only claims.
+    pub(super) fn claims(&self, keys: &Keys, limit: usize) -> Vec<Txn> {
+        let txns = self.to_remember.iter().map(|key| {
+            let Target { item, new_claims, .. } = &self.targets[key];
+            claims_txn(key, item, new_claims.clone(), keys)
+        });
+        txns.take(limit).collect()
+    }
+
+    fn attendance(&self) -> Attendance<'_> {
+        Attendance { servers: &self.servers, absences: &self.absences }
+    }
+
     fn moves_within(&self, mut room: Vec<u128>, keys: &Keys, limit: usize) -> Vec<Txn> {
         let txns = self.to_move.iter().filter_map(|(_, key)| {
-            let Target { item, owners, primary, weight, .. } = &self.targets[key];
+            let target @ Target { item, owners, primary, weight, .. } = &self.targets[key];
             let step = Step::relocate(item, owners, *primary, &self.servers)?
                 .reserve(&mut room, *weight)?;
-            Some(step.txn(key, item, &self.servers, keys))
+            Some(target.with_claims(step.txn(key, item, &self.servers, keys), key, keys))
         });
         txns.take(limit).collect()
     }
@@ -246,19 +267,22 @@ impl Targets {
         if let Some(candidate) = &old.candidate {
             self.planner.remove(candidate, &old.owners);
         }
-        let mut new = Target::new(key, item, &self.item_type, &self.servers);
+        let mut new = Target::new(key, item, &self.item_type, self.attendance());
         let Some(candidate) = &new.candidate else {
             self.is_outdated |= old.candidate.is_some();
             // It takes up room until its tasks have ended.
             return Target { weight: old.weight, ..new };
         };
         if let Some(preferred) = preferred
-            && self.place_at(candidate, preferred)
+            && self.place_at(candidate, preferred, new.awaited)
         {
             new.owners = preferred.to_vec();
             new.priority = old.priority;
-        } else if let Err(unplaced) = self.planner.place(candidate, &mut new.owners) {
-            new.unplaced = Some(unplaced.to_string());
+        } else {
+            let mut owners = new.owners.clone();
+            let placed = self.planner.place_remembering(candidate, &mut owners, new.memory());
+            new.unplaced = placed.err().map(|unplaced| unplaced.to_string());
+            new.owners = owners;
         }
         new.misplaced = self.planner.misplaced(candidate, &new.owners);
         self.is_outdated |= new.weight != old.weight
@@ -269,12 +293,19 @@ impl Targets {
     }
 
     /// Adds an item to the planned loads only if the planner leaves it with these owners.
-    fn place_at(&mut self, candidate: &Candidate, wanted: &[Option<usize>]) -> bool {
+    fn place_at(
+        &mut self,
+        candidate: &Candidate,
+        wanted: &[Option<usize>],
+        awaited: usize,
+    ) -> bool {
         if wanted.is_empty() {
             return false;
         }
         let mut owners = wanted.to_vec();
-        let stays = self.planner.place(candidate, &mut owners).is_ok() && owners == wanted;
+        let memory = Memory { awaited, ..Memory::default() };
+        let placed = self.planner.place_remembering(candidate, &mut owners, memory);
+        let stays = placed.is_ok() && owners == wanted;
         if !stays {
             self.planner.remove(candidate, &owners);
         }
@@ -286,11 +317,16 @@ impl Targets {
         self.servers.add_load(item, target.weight);
         self.misplaced += target.misplaced.len();
         self.moves_in_flight += usize::from(item.moving.is_some());
-        if Step::grant(item, owners, &self.servers).is_some() {
+        let needs_grant = Step::grant(item, owners, &self.servers).is_some();
+        let needs_move = Step::relocate(item, owners, *primary, &self.servers).is_some();
+        if needs_grant {
             self.to_grant.insert(key.clone());
         }
-        if Step::relocate(item, owners, *primary, &self.servers).is_some() {
+        if needs_move {
             self.to_move.insert((target.priority, key.clone()));
+        }
+        if !needs_grant && !needs_move && target.has_outdated_claims() {
+            self.to_remember.insert(key.clone());
         }
     }
 
@@ -299,27 +335,7 @@ impl Targets {
         self.misplaced -= target.misplaced.len();
         self.moves_in_flight -= usize::from(target.item.moving.is_some());
         self.to_grant.remove(key);
+        self.to_remember.remove(key);
         self.to_move.remove(&(target.priority, key.clone()));
-    }
-}
-
-impl Target {
-    /// An item with its present owners.
-    fn new(key: &[u8], item: Arc<Item>, item_type: &ItemType, servers: &Servers) -> Self {
-        let candidate = match item_type.candidate(key, &item) {
-            Ok(Some(candidate)) => candidate,
-            Ok(None) => return Self { item, ..Self::default() },
-            Err(reason) => return Self { item, unplaced: Some(reason), ..Self::default() },
-        };
-        Self {
-            weight: item_type.weight(&candidate),
-            candidate: Some(candidate),
-            owners: servers.owners(&item, item_type.policy.get_replicas()),
-            item,
-            unplaced: None,
-            misplaced: Vec::new(),
-            primary: None,
-            priority: None,
-        }
     }
 }
