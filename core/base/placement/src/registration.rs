@@ -149,16 +149,17 @@ impl Registration {
         self.drained().await
     }
 
-    /// Says that this instance will not return, so that nothing waits for it. Call it after a drain.
+    /// As [`Registration::drain`], for an instance that will not return. Nothing waits for it.
     #[doc(hidden)]
     #[quorate_macros::boxed]
-    pub async fn retire(&self) -> Result<(), Error> {
+    pub async fn drain_for_good(&self) -> Result<(), Error> {
         let instance = &self.0.instance;
+        instance.state.send_modify(|state| state.set_wants_drain(true));
         for placement in self.placements() {
             let entry = placement.keys.roster_entry(&instance.options.info.name);
             instance.commit(Txn::delete(entry)).await?;
         }
-        Ok(())
+        self.drained().await
     }
 
     async fn drained(&self) -> Result<(), Error> {

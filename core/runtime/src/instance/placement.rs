@@ -96,19 +96,19 @@ impl Instance {
         Ok(self.register().await?.undrain_instance(name).await?)
     }
 
-    /// The drain before a stop from which the instance is expected to return. Items whose policy
-    /// lets them wait for it stay.
+    /// The drain after a signal. Items whose policy lets them wait stay, if the instance is to return.
     #[quorate_macros::boxed]
-    pub(super) async fn drain_for_restart(&self) -> Result<()> {
+    pub(super) async fn drain_before_stop(&self) -> Result<()> {
+        if self.shared.profile.leaves_on_stop {
+            return self.drain_for_good().await;
+        }
         Ok(self.register().await?.drain_for_restart().await?)
     }
 
     /// The drain before a stop for good, after which nothing waits for this instance.
     #[quorate_macros::boxed]
     pub(super) async fn drain_for_good(&self) -> Result<()> {
-        let registration = self.register().await?;
-        let drained = registration.drain().await;
-        Ok(drained.and(registration.retire().await)?)
+        Ok(self.register().await?.drain_for_good().await?)
     }
 
     /// Writes this instance's record and takes its lease, unless that has been done.

@@ -47,7 +47,7 @@ impl Instance {
     #[quorate_macros::boxed]
     pub async fn leave(&self) -> Result<()> {
         self.check_owner()?;
-        self.drain().await?;
+        self.drain_for_good().await?;
         self.backend()?.leave().await?;
         self.stop_in_order().await
     }
@@ -156,7 +156,7 @@ impl Instance {
     async fn move_items(&self, backend: &dyn Backend) {
         let drained = tokio::select! {
             biased;
-            drained = self.drain() => drained,
+            drained = self.drain_before_stop() => drained,
             () = backend.leader_lost() => {
                 return tracing::info!("stopping without a drain, because no leader answers");
             }
