@@ -143,6 +143,14 @@ impl Loads {
         self.instances[instance].marginal_cost(weight as f64)
     }
 
+    /// The cost of adding a small weight to any open instance, were the loads perfectly balanced.
+    pub(crate) fn mean_cost(&self) -> f64 {
+        let open = self.order.zones().flat_map(|zone| self.order.instances_in(zone));
+        let shares: f64 = open.map(|instance| self.instances[instance].share).sum();
+        let weight: u128 = self.instances.iter().map(|load| load.weight).sum();
+        2.0 * weight as f64 / shares
+    }
+
     /// The gain that is left if the instance's unstable items go away.
     pub(crate) fn lasting_gain_of_removing(&self, instance: usize, weight: u64) -> f64 {
         let load = &self.instances[instance];

@@ -173,6 +173,7 @@ impl<'a, T: 'static> Draft<'a, T> {
                 }
             }
         }
+        let mean_cost = self.planner.loads.mean_cost();
         let mut sources: BinaryHeap<_> = (0..offers.len()).map(|at| self.source(at)).collect();
         while let Some((_, source)) = sources.pop() {
             if !self.planner.has_excess_load(source) {
@@ -180,7 +181,7 @@ impl<'a, T: 'static> Draft<'a, T> {
             }
             while let Some((slot, demand)) = offers[source].pop() {
                 if let Some(to) = self.replica(slot, demand).less_loaded_owner() {
-                    let to = self.call_off_return(slot, demand).unwrap_or(to);
+                    let to = self.call_off_return(slot, demand, mean_cost).unwrap_or(to);
                     self.assign(slot, demand, to, Reason::Balance);
                     sources.push(self.source(source));
                     break;
@@ -190,11 +191,16 @@ impl<'a, T: 'static> Draft<'a, T> {
         self.steps.len() > steps
     }
 
-    /// The present owner of a returning replica, if balance is served by leaving it there.
-    fn call_off_return(&self, slot: usize, demand: Demand) -> Option<usize> {
+    /// The present owner of a returning replica, if balance is served by leaving it there, and
+    /// that instance stays within its share.
+    fn call_off_return(&self, slot: usize, demand: Demand, mean_cost: f64) -> Option<usize> {
         let former = self.items[slot / self.replicas].memory.former;
         let is_returning = self.owners[slot].is_some_and(|owner| former.contains(&owner));
-        self.before[slot].filter(|to| is_returning && self.replica(slot, demand).evens_out(*to))
+        self.before[slot].filter(|to| {
+            is_returning
+                && self.planner.loads.cost_of_adding(*to, demand.weight) <= mean_cost
+                && self.replica(slot, demand).evens_out(*to)
+        })
     }
 
     /// An instance after a key that sorts by load.

@@ -6,6 +6,7 @@
 mod backup;
 #[cfg(feature = "raft")]
 mod cluster;
+mod fleet;
 #[cfg(feature = "raft")]
 mod hosted;
 #[cfg(feature = "jobs")]
@@ -22,6 +23,7 @@ mod notes;
 mod quota;
 #[cfg(feature = "raft")]
 mod relay;
+mod returns;
 #[cfg(feature = "raft")]
 mod releases;
 #[cfg(feature = "raft")]
@@ -31,3 +33,6 @@ mod standbys;
 #[cfg(feature = "raft")]
 mod stop_all;
 mod stop_work;
+#[cfg(all(feature = "raft", target_os = "linux"))]
+mod succession;
+mod waits;

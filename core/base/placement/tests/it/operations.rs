@@ -2,6 +2,7 @@
 
 use crate::cluster::{LEASE, Node, hold, simulate, sleep};
 use quorate_placement::{Error, InstanceInfo, Policy};
+use quorate_store::{RangeRequest, Txn};
 
 /// The owners of item 0, once it has had time to move.
 async fn owners(node: &Node) -> Vec<String> {
@@ -69,6 +70,22 @@ fn a_drain_from_afar_reports_to_its_caller_and_outlasts_a_restart() {
         assert_eq!(a.metric("grants_total"), 0);
         admin.instance.undrain_instance("a").await.unwrap();
         cluster.until(|| a.owned() == 1).await;
+    });
+}
+
+#[test]
+fn only_the_latest_names_of_past_instances_are_kept() {
+    simulate(1, async |cluster| {
+        const NAMES: &str = "/quorate/placement/cluster/names/";
+        let admin = cluster.open(InstanceInfo::new("admin")).await;
+        for number in 0..1050 {
+            cluster.store.txn(Txn::put(format!("{NAMES}{number}"), "")).await.unwrap();
+        }
+        let _a = cluster.join("a").await;
+        assert!(matches!(admin.instance.drain_instance("0").await, Err(Error::Invalid { .. })));
+        admin.instance.drain_instance("1049").await.unwrap();
+        let names = cluster.store.range(RangeRequest::prefix(NAMES)).await.unwrap().kvs;
+        assert!(names.len() <= 1024 && names.iter().any(|kv| kv.key.ends_with(b"/admin")));
     });
 }
 

@@ -134,6 +134,43 @@ fn the_items_of_a_group_are_spread_over_zones() {
 }
 
 #[test]
+fn a_new_group_is_spread_over_the_instances_of_a_zone_although_one_is_empty() {
+    let policy = Policy::new().spread_by(|item: &u64| (*item).min(30));
+    let mut cluster = Cluster::new(policy, 3, 30).in_zones(1);
+    cluster.plan();
+    cluster.instances.push(InstanceInfo::new("new").with_zone("0"));
+    cluster.items.extend(30..34);
+    cluster.plan();
+    let mut owners = cluster.owners[30..].concat();
+    owners.sort_unstable();
+    assert_eq!(owners, [0, 1, 2, 3].map(Some));
+    assert!(cluster.counts().iter().all(|count| (8..=9).contains(count)));
+}
+
+#[test]
+fn a_group_that_has_piled_up_is_spread_over_the_instances_of_each_zone() {
+    let policy = Policy::new().spread_by(|item: &u64| item / 12);
+    let mut cluster = Cluster::new(policy, 6, 36).in_zones(2);
+    cluster.owners = (0..36).map(|item| vec![Some(item / 6)]).collect();
+    cluster.plan();
+    for group in cluster.owners.chunks(12) {
+        for instance in 0..6 {
+            assert_eq!(group.iter().filter(|owners| owners[0] == Some(instance)).count(), 2);
+        }
+    }
+    assert_eq!(cluster.plan().moves(), []);
+}
+
+#[test]
+fn a_large_group_follows_capacity_within_a_zone() {
+    let mut cluster = Cluster::new(Policy::new().spread_by(|_: &u64| ()), 2, 40).in_zones(1);
+    cluster.instances[0].capacity = Some(100);
+    cluster.instances[1].capacity = Some(300);
+    cluster.plan();
+    assert_eq!(cluster.counts(), [10, 30]);
+}
+
+#[test]
 fn a_score_wins_over_load_but_not_over_capacity() {
     let first = |_: &u64, instance: &InstanceInfo| i64::from(instance.name == "0");
     let mut cluster = Cluster::new(Policy::new().score(1, first), 3, 12);
