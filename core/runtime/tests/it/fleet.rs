@@ -20,6 +20,8 @@ pub(crate) struct Fleet {
     pub(crate) nodes: BTreeMap<usize, Node>,
     /// Adds settings to the instance with a number.
     pub(crate) configure: fn(InstanceBuilder, usize) -> InstanceBuilder,
+    /// How long a task prepares, on the instances that start from now on.
+    pub(crate) preparation: Duration,
     policy: Policy<u32>,
     acquired: Arc<AtomicUsize>,
 }
@@ -67,6 +69,7 @@ impl Fleet {
             shards,
             nodes: BTreeMap::new(),
             configure: |builder, _| builder,
+            preparation: Duration::ZERO,
             policy,
             acquired: Arc::default(),
         }
@@ -88,9 +91,15 @@ impl Fleet {
         let instance = (self.configure)(builder, number).start().await.unwrap();
         let shards = instance.placement("shards", self.policy.clone()).await.unwrap();
         let acquired = self.acquired.clone();
+        let clock = instance.clock();
+        let preparation = self.preparation;
         let serving = shards.serve(move |assignment| {
             let acquired = acquired.clone();
+            let clock = clock.clone();
             async move {
+                if !preparation.is_zero() {
+                    clock.sleep(preparation).await;
+                }
                 assignment.acquire().await;
                 acquired.fetch_add(1, Relaxed);
                 Ok(())

@@ -23,9 +23,9 @@ mod notes;
 mod quota;
 #[cfg(feature = "raft")]
 mod relay;
-mod returns;
 #[cfg(feature = "raft")]
 mod releases;
+mod returns;
 #[cfg(feature = "raft")]
 mod rollouts;
 #[cfg(feature = "raft")]

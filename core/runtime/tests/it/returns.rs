@@ -63,6 +63,45 @@ async fn a_rolling_restart_need_not_wait_for_the_items_to_return() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn items_return_although_restarts_overtake_their_moves() {
+    for end in End::ALL {
+        for kind in KINDS {
+            let mut fleet = fleet(kind).await;
+            fleet.preparation = 2 * SECOND;
+            let before = fleet.layout();
+            for (number, pause) in
+                [4, 3, 2, 1, 0, 2, 4, 0].into_iter().zip([0, 1, 3].iter().cycle())
+            {
+                fleet.end(number, end).await;
+                fleet.start(number).await;
+                fleet.sleep(SECOND * *pause).await;
+            }
+            fleet.sleep(2 * SETTLE).await;
+            assert_eq!(fleet.changed_since(&before), NONE, "{kind}, {end:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn items_return_after_several_instances_were_down_together() {
+    for end in End::ALL {
+        for kind in KINDS {
+            let mut fleet = fleet(kind).await;
+            let before = fleet.layout();
+            for number in [0, 3, 1] {
+                fleet.end(number, end).await;
+                fleet.sleep(SETTLE).await;
+            }
+            for number in [3, 1, 0] {
+                fleet.start(number).await;
+                fleet.sleep(SETTLE).await;
+            }
+            assert_eq!(fleet.changed_since(&before), NONE, "{kind}, {end:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_crashed_instance_gets_its_items_back_within_its_lease_and_after_it() {
     for downtime in [SECOND, SETTLE] {
         roll(End::Kill, downtime, SETTLE).await;
