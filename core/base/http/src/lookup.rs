@@ -42,15 +42,14 @@ pub async fn look_up_peer(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> 
     }
     let mut name = begin(host)?;
     let patience = if name.borrow().addresses.is_empty() { Duration::MAX } else { PATIENCE };
-    timeout(&*SystemClock::shared(), patience, async {
-        drop(name.wait_for(|it| !it.is_pending).await)
-    })
-    .await;
+    drop(timeout(&*SystemClock::shared(), patience, name.wait_for(|it| !it.is_pending)).await);
     let name = name.borrow();
     if name.addresses.is_empty() {
         let kind = name.failure.as_ref().map_or(io::ErrorKind::NotFound, io::Error::kind);
-        let cause =
-            name.failure.as_ref().map_or("it has no address".to_owned(), ToString::to_string);
+        let cause = name
+            .failure
+            .as_ref()
+            .map_or_else(|| "it has no address".to_owned(), ToString::to_string);
         return Err(io::Error::new(kind, format!("cannot look up {host}: {cause}")));
     }
     let mut addresses = name.addresses.clone();
