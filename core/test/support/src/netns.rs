@@ -68,7 +68,7 @@ fn enter_new() -> bool {
 pub fn replace_file(path: &str, with: &std::path::Path) -> bool {
     let script = r#"mount --make-rslave / && mount --bind "$0" "$1""#;
     let mount = || Command::new("sh").args(["-c", script]).arg(with).arg(path).status();
-    crate::namespaces::unshare_mounts().is_ok() && mount().is_ok_and(|status| status.success())
+    namespaces::unshare_mounts().is_ok() && mount().is_ok_and(|status| status.success())
 }
 
 /// The caller's namespace.
