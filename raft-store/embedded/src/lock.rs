@@ -91,8 +91,10 @@ impl DirLock {
 
 impl Drop for DirLock {
     fn drop(&mut self) {
-        let Some(file) = self.file.take().filter(|_| self.is_signed) else { return };
-        if let Err(error) = file.set_len(0) {
+        if self.is_signed
+            && let Some(file) = self.file.take()
+            && let Err(error) = file.set_len(0)
+        {
             // The signature would tell the next holder that this process has ended.
             tracing::warn!(%error, "cannot clear the lock file: it stays locked until the process ends");
             std::mem::forget(file);

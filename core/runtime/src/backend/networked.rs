@@ -45,7 +45,7 @@ impl Networked {
         let mut lock = settings.open_data_dir()?;
         // The processes of a simulation are not those of the machine.
         let is_real = settings.platform.is_none();
-        let succession = lock.as_mut().filter(|_| is_real).and_then(DirLock::succession);
+        let succession = if is_real { lock.as_mut().and_then(DirLock::succession) } else { None };
         let lock = Mutex::new(lock);
         let clock = settings.seams.clock.clone();
         // A start that fails after it has been given a vote could cost the cluster its majority.

@@ -33,7 +33,7 @@ impl Exit {
 }
 
 impl Situation {
-    /// `running` counts the instances that do not stop. `is_awaited` says whether others that stop still need the store.
+    /// The answer to a member that stops. `running` counts the instances that do not. `is_awaited` says whether others that stop still need the store.
     pub(in crate::raft) fn exit(&self, id: MemberId, running: usize, is_awaited: bool) -> Exit {
         let Some(voter) = self.voters().find(|it| it.id == id) else { return Exit::FREE };
         let counts = |it: &MemberState| it.is_live() && it.is_ready && it.stop.is_none();

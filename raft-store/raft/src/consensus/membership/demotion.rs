@@ -32,7 +32,9 @@ impl Members {
     async fn demote(&self, id: MemberId) -> Result<(), MembershipError> {
         let _one = self.changing.lock().await;
         if !self.node.raft.is_leader() || id == self.node.id() {
-            return Err(Error::unavailable("only another member's leader demotes it").into());
+            return Err(
+                Error::unavailable("only the leader demotes a voter, and never itself").into()
+            );
         }
         let plan = self.when_heard(|since| self.plan_demotion(id, since)).await?;
         let changed = self.node.change_membership(plan, true).await;
@@ -41,10 +43,9 @@ impl Members {
 
     fn plan_demotion(&self, id: MemberId, since: Moment) -> Result<Plan, MembershipError> {
         let known = self.node.membership();
-        let is_voter = known.voter_ids().any(|voter| voter == id.0);
-        let (true, Some(node)) = (is_voter, known.get_node(&id.0)) else {
-            return Err(MembershipError::NotFound { id });
-        };
+        let voter = known.voter_ids().find(|voter| *voter == id.0);
+        let node = voter.and_then(|voter| known.get_node(&voter));
+        let node = node.ok_or(MembershipError::NotFound { id })?;
         self.check_majority(&self.list(), since, |voters| voters.remove(&id))?;
         let learner = Node { joining: true, ..node.clone() };
         Ok(ChangeMembers::Batch(vec![

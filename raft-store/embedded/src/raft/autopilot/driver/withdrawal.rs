@@ -27,8 +27,10 @@ impl Driver {
             || members.iter().any(|it| Some(it.id) == state.member && it.role == Role::Learner);
         let concerns_instance =
             matches!(&failure, Error::Machine(quorate_machine::Error::Unsupported { .. }));
-        let is_dispensable = is_learner && !context.own.needs_members && !concerns_instance;
-        let (true, Some(member)) = (is_dispensable, state.member) else { return Err(failure) };
+        if !is_learner || context.own.needs_members || concerns_instance {
+            return Err(failure);
+        }
+        let Some(member) = state.member else { return Err(failure) };
         tracing::warn!(
             %failure,
             "this instance cannot keep a copy of the store: it goes on without one, and tries again in {OFFER_PAUSE:?}"
