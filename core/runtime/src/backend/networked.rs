@@ -54,7 +54,11 @@ impl Networked {
             Autopilot::start(own, settings.member_settings(dir).short_lease_extension()).await?;
         let joined = tokio::select! {
             biased;
-            joined = retry(&*clock, || Joined::start(&autopilot, settings, lease)) => joined,
+            joined = retry(&*clock, || Joined::start(&autopilot, settings, lease)) => match joined {
+                // A failure closes the store before its cause is known.
+                Err(_) if autopilot.store().is_closed() => Err(autopilot.failed().await.into()),
+                joined => joined,
+            },
             failure = autopilot.failed() => Err(failure.into()),
         };
         if joined.is_err()

@@ -58,7 +58,11 @@ impl Instance {
         let clock = self.clock();
         let registered = tokio::select! {
             biased;
-            registered = retry(&*clock, || self.register_unless_full()) => registered,
+            registered = retry(&*clock, || self.register_unless_full()) => match registered {
+                // A failure closes the store before its cause is known.
+                Err(_) if self.shared.endpoints.is_closed() => Err(self.failed().await),
+                registered => registered,
+            },
             failure = self.failed() => Err(failure),
         };
         if registered.is_err()

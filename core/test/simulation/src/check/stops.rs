@@ -9,7 +9,7 @@
 use super::{Counter, Membership};
 use crate::Invariant;
 use crate::cluster::Cluster;
-use quorate_runtime::Client;
+use quorate_runtime::{Client, machine};
 use quorate_seams::Host;
 use std::sync::Arc;
 use std::time::Duration;
@@ -136,6 +136,10 @@ impl Stop {
             if self.staying_with_data(&cluster).is_none()
                 || !self.staying(&cluster).contains(&caller)
             {
+                return;
+            }
+            // No stop is to blame if a voter that died during the founding keeps the machine from becoming active.
+            if matches!(outcome, Err(machine::Error::Inactive { .. })) {
                 return;
             }
             if let Err(error) = outcome {
