@@ -114,7 +114,7 @@ impl Shared {
         let call_metrics =
             CallMetrics::new(&descriptors, SharedClock::clone(&clock), options.extensive_metrics);
         let call_metrics = Arc::new(call_metrics);
-        let election = member.timing().election_min;
+        let election = member.core().election_timeout();
         let rules = Arc::new(Rules::new(member, SharedClock::clone(&clock), election));
         let (counts, checks) = (Counts::default(), checks::counts());
         Arc::new(Self {

@@ -9,11 +9,12 @@ use crate::types::{Done, Entry, Identity, LogId, LogState, Options, Stats};
 use crate::view::Planned;
 use crate::writer::SharedWriter;
 use bytes::Bytes;
-use quorate_seams::{DiskFile, SharedDisk, Thread, bug, may_block};
+use quorate_seams::{DiskFile, Moment, SharedDisk, Thread, bug, may_block};
 use quorate_types::LogIndex;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A raft log on disk. The handle is cheap to clone.
 ///
@@ -85,6 +86,14 @@ impl RaftLog {
     #[must_use]
     pub fn durable(&self) -> Option<LogId> {
         self.handle.shared.lock().durable
+    }
+
+    /// For how long calls have waited without any of them being completed; zero if none waits.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn waiting_for(&self) -> Duration {
+        let since = self.handle.shared.lock().waiting_since;
+        since.map(|since| Moment::now() - since).unwrap_or_default()
     }
 
     /// The last saved vote, including queued calls.

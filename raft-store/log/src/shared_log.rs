@@ -8,8 +8,8 @@ use crate::metainfo_file::MetainfoFile;
 use crate::types::{Done, LogId, LogState, MAX_CALL_BYTES, MAX_QUEUED_BYTES, Stats};
 use crate::view::LogView;
 use bytes::Bytes;
-use quorate_seams::DiskFile;
 use quorate_seams::sync::Mutex;
+use quorate_seams::{DiskFile, Moment};
 use quorate_types::LogIndex;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -46,6 +46,8 @@ pub(crate) struct LogContents {
     queue: VecDeque<QueuedCall>,
     queued_bytes: usize,
     waiting: usize,
+    /// Since when callers have waited without a group being completed.
+    pub(crate) waiting_since: Option<Moment>,
     closing: bool,
     /// Waker of the log's thread while it waits for calls.
     thread: Option<Waker>,
@@ -78,6 +80,7 @@ impl LogContents {
             queue,
             queued_bytes: 0,
             waiting: 0,
+            waiting_since: None,
             closing: false,
             thread: None,
         }
@@ -94,7 +97,10 @@ impl LogContents {
 
     fn push(&mut self, op: QueuedCall) {
         self.queued_bytes += op.bytes;
-        self.waiting += usize::from(op.done.is_some());
+        if op.done.is_some() {
+            self.waiting += 1;
+            self.waiting_since.get_or_insert_with(Moment::now);
+        }
         self.queue.push_back(op);
     }
 
@@ -229,6 +235,12 @@ impl SharedLog {
     pub(crate) fn next_group(&self, max_bytes: usize) -> Vec<QueuedCall> {
         let mut inner = self.lock();
         if inner.is_wanted() { inner.take_group(max_bytes) } else { Vec::new() }
+    }
+
+    /// Records that the callers of a group have their answers.
+    pub(crate) fn complete_group(&self) {
+        let mut inner = self.lock();
+        inner.waiting_since = (inner.waiting > 0).then(Moment::now);
     }
 
     /// Whether no caller waits for the writer.

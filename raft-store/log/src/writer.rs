@@ -82,6 +82,7 @@ impl Writer {
         let found = !ops.is_empty();
         if found {
             self.guarded(|writer| writer.commit(ops));
+            self.shared.complete_group();
         }
         found
     }

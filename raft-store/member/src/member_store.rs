@@ -47,6 +47,8 @@ pub(crate) struct Inner {
     /// Held while this member's alarm is being raised, so that only one request does it.
     pub(crate) raising: tokio::sync::Mutex<()>,
     pub(crate) request_limit: RequestLimit,
+    /// See [`MemberStore::election_timeout`].
+    election_timeout: OnceLock<Duration>,
     pub(crate) seams: Seams,
     pub(crate) consensus: Consensus,
     pub(crate) contact: Arc<LeaderContact>,
@@ -166,6 +168,7 @@ impl MemberStore {
             maintenance,
             raising,
             request_limit: RequestLimit::default(),
+            election_timeout: OnceLock::new(),
             seams,
             consensus,
             contact,
@@ -311,7 +314,12 @@ impl MemberStore {
         }
         let own = self.id();
         let others = voters.iter().copied().filter(|id| *id != own);
-        let Some(transferee) = transferee(others, &inner.consensus.followers()) else { return };
+        let followers = inner.consensus.followers();
+        let silent = self.silent_followers();
+        let fit =
+            others.clone().filter(|id| !silent.contains(id) && !inner.consensus.is_poor_heir(*id));
+        let best = transferee(fit, &followers).or_else(|| transferee(others, &followers));
+        let Some(transferee) = best else { return };
         self.transfer_leadership(transferee).await;
         let mut leadership = inner.consensus.leadership();
         let moved = leadership.wait_for(|view| view.leader.is_some() && view.leader != Some(own));
@@ -321,6 +329,19 @@ impl MemberStore {
                 "no other member took over leadership in time; the others will elect a leader"
             );
         }
+    }
+
+    /// The election timeout to which etcd's rules refer: the shortest one, unless another was set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn election_timeout(&self) -> Duration {
+        self.inner.election_timeout()
+    }
+
+    /// Sets it, once, to the one that was given to `Timing::with_election_timeout`.
+    #[doc(hidden)]
+    pub fn set_election_timeout(&self, election: Duration) {
+        self.inner.election_timeout.get_or_init(|| election);
     }
 
     /// Takes the state out, so that every later request is refused.
@@ -381,10 +402,14 @@ impl Inner {
         }
     }
 
+    fn election_timeout(&self) -> Duration {
+        self.election_timeout.get().copied().unwrap_or(self.options.timing.election_min)
+    }
+
     /// The shortest TTL of a lease in seconds: one and a half election timeouts, so that no lease
     /// expires merely because there is no leader (etcd's rule).
     pub(crate) fn min_lease_seconds(&self) -> i64 {
-        let millis = self.options.timing.election_min.as_millis() * 3 / 2;
+        let millis = self.election_timeout().as_millis() * 3 / 2;
         i64::try_from(millis.div_ceil(1000)).unwrap_or(i64::MAX).max(1)
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::member_store::{Inner, MemberStore};
 use quorate_metrics::{Buckets, Page, Type};
-use quorate_raft::{Follower, SnapshotTraffic};
+use quorate_raft::{Follower, SnapshotTraffic, Vitals};
 use quorate_seams::spawn_blocking;
 use quorate_store::{Certainty, Error, Status, Store};
 use quorate_types::{LogIndex, MemberId};
@@ -107,6 +107,7 @@ pub struct Metrics {
     pub cluster_version: u8,
     /// Log entries whose commands had another result on this member than the one that counted.
     pub divergences: u64,
+    vitals: Vitals,
 }
 
 /// Counts one kind of request.
@@ -206,6 +207,7 @@ impl MemberStore {
             followers: inner.consensus.followers(),
             cluster_version: self.cluster_version(),
             divergences: inner.consensus.divergences(),
+            vitals: inner.consensus.vitals(),
         })
     }
 }
@@ -271,6 +273,7 @@ impl Metrics {
         requests(&mut page, "quorate_writes", &self.writes);
         requests(&mut page, "quorate_reads", &self.reads);
         followers(&mut page, &self.followers);
+        vitals(&mut page, self.vitals);
         page.into_text()
     }
 }
@@ -292,6 +295,15 @@ fn requests(page: &mut Page, name: &str, requests: &Requests) {
     page.value(&total, &[("outcome", "failed")], requests.failed);
     page.value(&total, &[("outcome", "unknown")], requests.unknown);
     page.histogram(&format!("{name}_duration_seconds"), "", &requests.took.to_buckets());
+}
+
+fn vitals(page: &mut Page, vitals: Vitals) {
+    let offset = Duration::from_millis(vitals.clock_offset_millis.unsigned_abs()).as_secs_f64();
+    let offset = if vitals.clock_offset_millis < 0 { -offset } else { offset };
+    page.one("quorate_clock_offset_seconds", Type::Gauge, "", offset);
+    page.one("quorate_log_wait_seconds", Type::Gauge, "", vitals.log_wait.as_secs_f64());
+    page.one("quorate_stands_aside", Type::Gauge, "", u64::from(vitals.stands_aside));
+    page.one("quorate_resignations_total", Type::Counter, "", vitals.resignations);
 }
 
 fn followers(page: &mut Page, followers: &[Follower]) {

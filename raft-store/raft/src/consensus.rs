@@ -4,7 +4,7 @@
 pub(crate) mod admission;
 pub(crate) mod announcement;
 pub(crate) mod bootstrap;
-mod check_quorum;
+pub(crate) mod check_quorum;
 mod fetches;
 pub(crate) mod inbound;
 mod log_damage;
@@ -18,6 +18,8 @@ mod survey;
 
 use crate::backlog::Backlog;
 use crate::error::{Error, start_error};
+use crate::fitness::monitor::{Monitor, Subject};
+use crate::fitness::probe::probe_voters;
 use crate::incarnation::LogIncarnation;
 use crate::leader_client::LeaderClient;
 use crate::lineage::{Fence, FencedTransport};
@@ -127,6 +129,7 @@ impl Consensus {
         let weak_state = state.downgrade();
         let (mut machine, applied) = StateMachine::new(state.clone(), scratch.clone());
         machine.check_against(log.clone());
+        machine.time_flushes(peers.fitness.flush.clone());
         let (made_durable, fault) = (machine.durable(), machine.fault());
         let backlog = Arc::new(options.retention.backlog());
         let mut store =
@@ -186,6 +189,14 @@ impl Consensus {
         let proposals =
             Proposals::start(&tasks, &node, &backlog, machines, weak_state.clone(), random.clone());
         tasks.spawn(check_quorum(Arc::clone(&node), leadership.clone()).in_current_span());
+        let monitor = Monitor::new(Subject {
+            node: Arc::clone(&node),
+            leadership: leadership.clone(),
+            log: network.log.clone(),
+            backlog: Arc::clone(&backlog),
+            applied: applied.clone(),
+        });
+        tasks.spawn(monitor.run().in_current_span());
         let purge = retention::drive(
             raft.clone(),
             Arc::clone(&network),
@@ -204,6 +215,7 @@ impl Consensus {
         let members = start_members(&tasks, &node, &incarnation, &linearizer);
         bootstrap(&node, &incarnation, &leadership, &tasks).await?;
         tasks.spawn(probe_all(Arc::clone(&node)).in_current_span());
+        tasks.spawn(probe_voters(Arc::clone(&node)).in_current_span());
         let survey = Arc::new(Survey {
             node: Arc::clone(&node),
             fence,

@@ -17,6 +17,7 @@
 //! | `node` | the openraft instance: stores and applies entries, compares results, follows leadership |
 //! | `network` | calls other members, and detects a log that was rolled back |
 //! | `proposals`, `linearizer` | at the leader, batch commands into entries, and confirm reads |
+//! | `fitness` | finds a leader that makes no progress, and lets it give way |
 //! | `leader_client` | sends requests to the current leader |
 //! | `consensus` | assembles a member, serves its requests, changes the membership, purges the log |
 //! | `starting`, `backup`, `rebuild`, `force_new_cluster` | back a member up, and act before it runs |
@@ -51,6 +52,7 @@ mod backlog;
 mod backup;
 mod consensus;
 mod error;
+mod fitness;
 mod force_new_cluster;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
@@ -83,6 +85,8 @@ pub use consensus::admission::AdmittedCall;
 pub use consensus::inbound::decode_description;
 pub use consensus::{Consensus, Parts};
 pub use error::Error;
+#[doc(hidden)]
+pub use fitness::Vitals;
 pub use force_new_cluster::force_new_cluster;
 #[allow(deprecated, reason = "the released names stay")]
 pub use legacy::{found, leader_reply, make_alone};

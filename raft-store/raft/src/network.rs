@@ -120,6 +120,10 @@ impl Link {
         Peer { id: MemberId(self.target), addr: self.node.addr.clone(), lane }
     }
 
+    pub(crate) fn record_failure(&self) {
+        self.network.peers.fitness.record_replication_failure(self.target);
+    }
+
     pub(crate) fn lost(&self, reason: String) -> CallError {
         CallError::Lost { peer: self.peer(self.lane).to_string(), reason }
     }
@@ -189,6 +193,8 @@ impl Link {
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Rpc<AppendResult<TypeConfig>> {
         let reply = self.call(Method::Append, self.encode_append(&request)).await?;
+        let report = wire::fitness::decode_report(reply.clone()).map_err(|it| wire_error(&it))?;
+        self.network.peers.fitness.record_report(self.target, report);
         self.append_reply(request.vote, reply)
     }
 
@@ -351,6 +357,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         };
         let span = span::send_snapshot(MemberId(self.target));
         let sent = async {
+            let _in_flight = self.network.peers.fitness.begin_snapshot(self.target);
             let copied = self.network.snapshots.copy(state, vote, self.node.incarnation).await;
             let outgoing = copied.map_err(|error| Unreachable::new(&error))?;
             let reply = tokio::select! {

@@ -17,15 +17,15 @@ use std::time::Duration;
 pub struct Timing {
     /// Interval between the heartbeats of a leader.
     pub heartbeat: Duration,
-    /// Minimum election timeout: a member starts an election after hearing nothing from the leader
-    /// for this long.
+    /// Minimum election timeout. A member starts an election once it has heard nothing from the
+    /// leader for `election_max`, which is the leader's lease, and then for a random timeout.
     pub election_min: Duration,
     /// Maximum election timeout.
     pub election_max: Duration,
 }
 
 impl Default for Timing {
-    /// etcd's defaults: heartbeats every 100 ms, elections after 1 to 2 s.
+    /// Heartbeats every 100 ms, timeouts of 1 to 2 s, and so elections after 3 to 4 s.
     fn default() -> Self {
         Self {
             heartbeat: Duration::from_millis(100),
@@ -36,7 +36,7 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// For members on the same machine: heartbeats every 30 ms, elections after 150 to 300 ms.
+    /// For members on the same machine: heartbeats every 30 ms, elections after 450 to 600 ms.
     #[must_use]
     pub fn fast() -> Self {
         Self {
@@ -44,6 +44,14 @@ impl Timing {
             election_min: Duration::from_millis(150),
             election_max: Duration::from_millis(300),
         }
+    }
+
+    /// The timing for an election timeout as etcd means it: a dead leader is replaced after one to
+    /// two of them, the lease included.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_election_timeout(heartbeat: Duration, election: Duration) -> Self {
+        Self { heartbeat, election_min: election * 2 / 5, election_max: election * 9 / 10 }
     }
 
     /// The default time limit of a request: 5 s plus two election timeouts (etcd's rule).

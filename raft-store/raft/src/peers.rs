@@ -6,6 +6,7 @@
 //!
 //! Invariants: no limit is shorter than configured. Safety depends on none of them.
 
+use crate::fitness::Fitness;
 use crate::options::Timing;
 use crate::transport::{PeerTraffic, Transport};
 use quorate_seams::sync::Mutex;
@@ -46,6 +47,7 @@ pub struct PeerHealth {
 
 #[derive(Debug)]
 pub(crate) struct Peers {
+    pub(crate) fitness: Fitness,
     configured: Timing,
     known: Mutex<BTreeMap<u64, Measured>>,
     /// Microseconds to the farthest voter that answers; derived from `known`.
@@ -74,7 +76,12 @@ impl Measured {
 
 impl Peers {
     pub(crate) fn new(configured: Timing) -> Self {
-        Self { configured, known: Mutex::default(), farthest: AtomicU32::new(0) }
+        Self {
+            fitness: Fitness::default(),
+            configured,
+            known: Mutex::default(),
+            farthest: AtomicU32::new(0),
+        }
     }
 
     /// Adopts a membership.

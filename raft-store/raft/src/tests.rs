@@ -2,6 +2,8 @@
 //! RocksDB and in memory.
 
 mod distance;
+mod election;
+mod line;
 pub(crate) mod member;
 
 use crate::backlog::Backlog;

@@ -9,6 +9,7 @@ mod append;
 mod digests;
 mod entries;
 mod entry;
+pub(crate) mod fitness;
 mod hello;
 mod leader;
 pub(crate) mod lineage;

@@ -28,4 +28,5 @@ mod shim;
 mod shutdown;
 #[allow(dead_code, reason = "some helpers are only for the tests of a feature")]
 mod support;
+mod unfit;
 mod watch;

@@ -35,4 +35,6 @@ mod stop_all;
 mod stop_work;
 #[cfg(all(feature = "raft", target_os = "linux"))]
 mod succession;
+#[cfg(feature = "raft")]
+mod unfit;
 mod waits;

@@ -5,10 +5,12 @@
 pub mod certificates;
 pub mod chromium;
 pub mod etcd;
+pub mod failing_disk;
 #[cfg(target_os = "linux")]
 #[allow(missing_docs, reason = "tests set the fields, whose names say what they do")]
 pub mod fake_executor;
 pub mod faults;
+pub mod firewall;
 pub mod fuzz;
 pub mod hung_mount;
 pub mod loop_disk;

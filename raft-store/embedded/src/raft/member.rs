@@ -32,14 +32,8 @@ pub fn raft_member<'a>(
     })
 }
 
-/// A Raft member waits for the old leader's lease, which is as long as the longest election timeout, before its own
-/// random timeout starts.
 pub(super) fn raft_timing(timing: MemberTiming) -> Timing {
-    Timing {
-        heartbeat: timing.heartbeat,
-        election_min: timing.election * 2 / 5,
-        election_max: timing.election * 9 / 10,
-    }
+    Timing::with_election_timeout(timing.heartbeat, timing.election)
 }
 
 /// As [`Error::member`], for a member that does not start.

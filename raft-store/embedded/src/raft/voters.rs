@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! observe     what the leader knows of each member from replication
+//! restarts    whether a voter keeps crashing
 //! situation   all that a decision depends on
 //! decide      the next step, as a pure function
 //! exit        whether a voter that stops has to wait, and what its exit costs; pure
@@ -16,6 +17,7 @@ mod change;
 mod decide;
 mod exit;
 mod observe;
+mod restarts;
 mod situation;
 #[cfg(test)]
 mod tests;

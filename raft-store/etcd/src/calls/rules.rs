@@ -66,7 +66,7 @@ impl Rules {
             let leader = self.status.borrow().leader.filter(|id| *id != self.member.id());
             let limit = leader
                 .map_or_else(|| consensus.timing().election_min, |id| consensus.time_limit(id));
-            let answered = self.member.wait_ready(limit).await.is_ok();
+            let answered = self.member.wait_ready(limit.max(self.election)).await.is_ok();
             self.missed.send_if_modified(|missed| {
                 let before = *missed;
                 *missed = if answered { 0 } else { missed.saturating_add(1) };

@@ -81,6 +81,7 @@ impl Etcd {
             force_new_cluster(options_of_member.clone(), addr, seams.clone()).await?;
         }
         let member = Member::start(options_of_member, seams).await?;
+        member.core().set_election_timeout(config.election);
         if known && config.initial_corrupt_check {
             let limit = Duration::from_secs(5) + 2 * config.election;
             if let Err(error) = integrity::check_at_start(&member, limit).await {
@@ -294,11 +295,7 @@ fn member_options(config: &Config, bootstrap: Bootstrap, sockets: PeerSockets) -
     options.snapshot_after = config.snapshot_count;
     options.keep_entries = config.catchup_entries.max(1);
     options.quota_bytes = u64::try_from(config.quota_bytes).unwrap_or(u64::MAX);
-    options.timing(Timing {
-        heartbeat: config.heartbeat,
-        election_min: config.election,
-        election_max: 2 * config.election,
-    })
+    options.timing(Timing::with_election_timeout(config.heartbeat, config.election))
 }
 
 fn server_options(config: &Config) -> Result<ServerOptions, LaunchError> {

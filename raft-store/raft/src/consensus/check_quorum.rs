@@ -8,6 +8,7 @@
 //! a term, such as deadlines of leases and fenced writes, ends with it.
 
 use crate::consensus::Consensus;
+use crate::fitness::STALL;
 use crate::linearizer::is_quorum;
 use crate::node::RaftNode;
 use crate::node::leadership::LeadershipWatch;
@@ -19,9 +20,6 @@ use quorate_types::{MemberId, Term};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// A busy machine may stand still for this long, however short the election timeouts are.
-const STALL: Duration = Duration::from_millis(1200);
 
 impl Consensus {
     /// If this member has just stepped down from this term, the members that did not answer it.
@@ -109,15 +107,18 @@ fn last_quorum(node: &RaftNode) -> Option<Moment> {
     None
 }
 
+async fn step_down(node: &RaftNode, term: Term) {
+    tracing::warn!("{:x} stepped down to follower since quorum is not active", node.id().0);
+    if !bug("raft-resigns-only-in-its-status") {
+        abstain(node, term).await;
+    }
+}
+
 /// Becomes a follower. openraft has no call for that, so this member abstains in the next term: it
 /// votes for a candidate that does not exist, which is always safe. It still follows a leader of
 /// that term, and so disturbs nobody when it returns.
-async fn step_down(node: &RaftNode, term: Term) {
+pub(crate) async fn abstain(node: &RaftNode, term: Term) {
     let own = node.id().0;
-    tracing::warn!("{own:x} stepped down to follower since quorum is not active");
-    if bug("raft-resigns-only-in-its-status") {
-        return;
-    }
     let nobody = !own;
     let abstention = VoteRequest {
         vote: Vote::new(term.0 + 1, nobody),

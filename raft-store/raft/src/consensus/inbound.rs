@@ -17,6 +17,7 @@ use crate::wire::{self, HelloResponse};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
+use openraft::raft::AppendError;
 use quorate_seams::sync::Mutex;
 use quorate_types::ClusterId;
 use std::sync::Arc;
@@ -142,18 +143,24 @@ impl Consensus {
     }
 
     async fn serve_hello(&self, body: Bytes) -> Result<Bytes, String> {
-        let request = wire::decode_hello_request(body).map_err(text)?;
+        let request = wire::decode_hello_request(body.clone()).map_err(text)?;
         let seen = self.inner.rollback.seen(request.member, request.incarnation);
         let initialized = self.inner.node.raft.is_initialized().await.map_err(text)?;
         let response = HelloResponse::new(self.inner.incarnation.own(), initialized, seen);
-        Ok(wire::encode_hello_response(&response))
+        let wall = self.inner.node.clock.wall();
+        wire::fitness::complete_hello(&wire::encode_hello_response(&response), body, wall)
+            .map_err(text)
     }
 
     async fn serve_append(&self, body: Bytes) -> Result<Bytes, String> {
         let (envelope, request) = wire::decode_append(body).map_err(text)?;
         self.check_envelope(&envelope, &request.vote)?;
         let reply = self.inner.node.raft.append_entries(request).await.map_err(text)?;
-        Ok(wire::encode_append_reply(&reply))
+        let fitness = &self.inner.node.peers.fitness;
+        if !matches!(reply, Err(AppendError::HigherVote(_))) {
+            fitness.record_leader_contact();
+        }
+        Ok(wire::fitness::append_report(&wire::encode_append_reply(&reply), fitness.own_report()))
     }
 
     async fn serve_offer(&self, body: Bytes) -> Result<Bytes, String> {
@@ -220,7 +227,6 @@ mod tests {
     use crate::tests::member::{NoPeers, heartbeat, simulate};
     use crate::transport::Inbound;
     use crate::wire::Envelope;
-    use openraft::raft::AppendError;
 
     #[test]
     fn a_stream_of_appends_ends_with_the_first_that_is_refused() {

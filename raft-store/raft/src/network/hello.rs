@@ -2,7 +2,7 @@
 //! cluster, what it remembers of the caller's log, and which version of the formats it supports.
 //!
 //! [`Method::Hello`] is sent when a cluster forms, when incarnations are recorded, when a member
-//! starts, to measure round trips, and to decide whether the cluster's version may rise.
+//! starts, to measure round trips and clocks, and to decide whether the cluster's version may rise.
 
 use crate::node::RaftNode;
 use crate::peers::PROBE_TIMEOUT;
@@ -56,9 +56,14 @@ pub(crate) async fn probe_all(node: Arc<RaftNode>) {
 async fn probe(node: &RaftNode, peer: Peer) -> MemberId {
     for _ in 0..2 {
         let sent = Moment::now();
+        let sent_at = node.clock.wall();
         let reply = node.transport.call(&peer, Method::Hello, Bytes::new(), PROBE_TIMEOUT).await;
         node.peers.record(peer.id, reply.is_ok().then(|| Moment::now() - sent));
-        if reply.is_err() || node.peers.round_trip(peer.id).is_some() {
+        let Ok(reply) = reply else { break };
+        if let Ok(Some(wall)) = wire::fitness::decode_wall(reply) {
+            node.peers.fitness.record_clock(peer.id.0, wall, [sent_at, node.clock.wall()]);
+        }
+        if node.peers.round_trip(peer.id).is_some() {
             break;
         }
     }

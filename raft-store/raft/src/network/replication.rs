@@ -65,6 +65,7 @@ pub(crate) async fn replicate<'a>(
         opened = link.network.transport.append(&peer, requests) => opened,
         reason = &mut given_up => Err(link.lost(reason)),
     };
+    let replies = replies.inspect_err(|_| link.record_failure());
     // After this kind of error, openraft pauses before it tries again.
     let replies = replies.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
     unanswered.lock().is_open = true;
@@ -83,6 +84,7 @@ pub(crate) async fn replicate<'a>(
             link.append_reply(unanswered.requests.pop_front().ok_or_else(unasked)?.vote, reply)
         });
         if reply.is_err() {
+            link.record_failure();
             open = None;
         }
         Poll::Ready(Some(reply))

@@ -5,6 +5,7 @@
 //! openraft's point of view and not written yet: a new snapshot ends with the last written entry,
 //! and everything else that openraft requests from the state waits until all are written.
 
+use crate::fitness::wait::Stopwatch;
 use crate::node::Snapshot;
 use crate::node::applier::{Applier, Fault};
 use crate::node::comparison::Comparison;
@@ -32,6 +33,7 @@ pub(crate) struct StateMachine {
     scratch: Scratch,
     applier: Applier,
     durable: Arc<Notify>,
+    flushing: Stopwatch,
 }
 
 impl StateMachine {
@@ -42,12 +44,18 @@ impl StateMachine {
     ) -> (Self, watch::Receiver<Option<LogIndex>>) {
         let applier = Applier::new(state.clone());
         let applied = applier.applied();
-        (Self { state, scratch, applier, durable: Arc::default() }, applied)
+        let flushing = Stopwatch::default();
+        (Self { state, scratch, applier, durable: Arc::default(), flushing }, applied)
     }
 
     /// From now on, refuses to apply entries that are not committed in this log.
     pub(crate) fn check_against(&mut self, log: RaftLog) {
         self.applier.check_against(log);
+    }
+
+    /// From now on, runs this stopwatch during flushes.
+    pub(crate) fn time_flushes(&mut self, stopwatch: Stopwatch) {
+        self.flushing = stopwatch;
     }
 
     /// From now on, compares the results of the application's commands with the other members.
@@ -130,7 +138,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
-        Flush { state: self.state.clone(), durable: self.durable() }
+        Flush {
+            state: self.state.clone(),
+            durable: self.durable(),
+            stopwatch: self.flushing.clone(),
+        }
     }
 
     async fn install_snapshot(
@@ -175,12 +187,14 @@ fn install(
 pub(crate) struct Flush {
     state: StateHandle,
     durable: Arc<Notify>,
+    stopwatch: Stopwatch,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for Flush {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
+        let _running = self.stopwatch.start();
         // Entries applied during the flush may or may not be durable after it: both are fine.
         let applied = self.state.applied();
         #[cfg(test)]

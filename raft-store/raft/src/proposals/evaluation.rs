@@ -46,7 +46,9 @@ pub(super) async fn drive(
         let clock = Arc::clone(&node.clock);
         let mut evaluator = idle.take().unwrap_or_else(|| Evaluator::new(random.next_u64()));
         let commands = std::mem::take(&mut gathered);
+        let stopwatch = node.peers.fitness.commands.start();
         let running = spawn_blocking(move || {
+            let _stopwatch = stopwatch;
             let batch = evaluate(&mut evaluator, &state, &commands, &*clock);
             (batch, evaluator, commands)
         });

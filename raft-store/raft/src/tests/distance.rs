@@ -1,133 +1,22 @@
 //! Three members with a round trip between them that is longer than their election timeouts. All
 //! times are virtual.
 
-use super::member::{options_of, simulate};
-use crate::{
-    CallError, Consensus, Inbound, MembershipChange, Method, Options, Peer, Retention, Timing,
-    Transport,
-};
-use bytes::Bytes;
-use futures::StreamExt;
-use futures::future::{join_all, pending};
-use futures::stream::BoxStream;
+use super::line::{Cluster, LOG_BYTES, connect, sleep};
+use super::member::simulate;
+use crate::{MembershipChange, Timing};
+use futures::future::join_all;
 use openraft::ChangeMembers;
-use quorate_log::RaftLog;
-use quorate_mvcc::{Command, MemoryDb};
-use quorate_seams::sync::Mutex;
-use quorate_seams::{Moment, SharedClock, sleep_until, timeout};
-use quorate_store::Txn;
+use quorate_seams::{Moment, timeout};
 use quorate_types::MemberId;
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 const TRIP: Duration = Duration::from_millis(400);
-const LOG_BYTES: u64 = 64 * 1024;
-
-#[derive(Debug, Default)]
-struct Cluster {
-    members: Mutex<BTreeMap<u64, (Consensus, RaftLog)>>,
-    /// Messages from and to this member vanish without an error.
-    cut_off: AtomicU64,
-    /// What each message takes in addition.
-    congestion: Mutex<Duration>,
-}
-
-impl Cluster {
-    fn member(&self, id: u64) -> Consensus {
-        self.members.lock()[&id].0.clone()
-    }
-
-    async fn carry<T>(self: Arc<Self>, ends: [u64; 2], message: T) -> T {
-        if ends.contains(&self.cut_off.load(Relaxed)) {
-            pending::<()>().await;
-        }
-        let congestion = *self.congestion.lock();
-        sleep(TRIP / 2 + congestion).await;
-        message
-    }
-
-    async fn put(&self, at: u64, bytes: usize) {
-        let put = Command::Txn(Txn::put("k", vec![7; bytes])).encode().unwrap();
-        self.member(at).propose(put).await.unwrap();
-    }
-}
-
-async fn sleep(time: Duration) {
-    sleep_until(Moment::now() + time).await;
-}
-
-#[derive(Debug)]
-struct Line(u64, Arc<Cluster>, SharedClock);
-
-impl Line {
-    fn delayed<T: Send + 'static>(
-        &self,
-        to: &Peer,
-        messages: BoxStream<'static, T>,
-    ) -> BoxStream<'static, T> {
-        let (cluster, ends) = (self.1.clone(), [self.0, to.id.0]);
-        messages.map(move |it| cluster.clone().carry(ends, it)).buffered(1024).boxed()
-    }
-}
-
-fn lost(reason: String) -> CallError {
-    CallError::Lost { peer: String::new(), reason }
-}
-
-#[quorate_macros::async_impl]
-impl Transport for Line {
-    async fn call(
-        &self,
-        to: &Peer,
-        method: Method,
-        body: Bytes,
-        limit: Duration,
-    ) -> Result<Bytes, CallError> {
-        let ends = [self.0, to.id.0];
-        let call = async {
-            let body = self.1.clone().carry(ends, body).await;
-            let reply = self.1.member(to.id.0).call(method, body).await;
-            self.1.clone().carry(ends, reply).await
-        };
-        timeout(&*self.2, limit, call).await.unwrap_or_else(|| Err("late".into())).map_err(lost)
-    }
-
-    async fn append(
-        &self,
-        to: &Peer,
-        requests: BoxStream<'static, Bytes>,
-    ) -> Result<BoxStream<'static, Result<Bytes, CallError>>, CallError> {
-        let replies = self.1.member(to.id.0).append(self.delayed(to, requests));
-        Ok(self.delayed(to, replies).map(|reply| reply.map_err(lost)).boxed())
-    }
-
-    async fn snapshot(
-        &self,
-        to: &Peer,
-        frames: BoxStream<'static, Bytes>,
-    ) -> Result<Bytes, CallError> {
-        let frames = self.delayed(to, frames).map(Ok).boxed();
-        self.1.member(to.id.0).snapshot(frames).await.map_err(lost)
-    }
-}
 
 /// Runs a test with the ids of the leader and a follower.
 fn far_apart(test: impl AsyncFnOnce(&Cluster, u64, u64)) {
     simulate(1, async |stage| {
-        let cluster = Arc::<Cluster>::default();
-        for id in [3, 2, 1] {
-            let options = Options {
-                id: MemberId(id),
-                timing: Timing { heartbeat: TRIP / 4, ..Timing::fast() },
-                retention: Retention { snapshot_bytes: LOG_BYTES, keep_bytes: LOG_BYTES },
-                ..options_of(3, &stage.scratch.path().join(id.to_string()))
-            };
-            let line = Line(id, cluster.clone(), stage.clock());
-            let started = stage.start(options, MemoryDb::new(), line).await;
-            cluster.members.lock().insert(id, started);
-        }
+        let cluster = connect(stage, TRIP, Timing { heartbeat: TRIP / 4, ..Timing::fast() }).await;
         sleep(20 * TRIP).await;
         cluster.put(1, 1).await;
         let leader = cluster.member(1).leadership().borrow().leader.unwrap().0;

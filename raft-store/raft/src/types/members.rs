@@ -172,6 +172,7 @@ pub struct Follower {
     pub id: MemberId,
     /// The last entry that it is known to have.
     pub matched: Option<u64>,
-    /// How long ago it last answered; `None` if it never has.
+    /// How long ago it last answered; `None` if it never has. While it fails to store entries,
+    /// answers to heartbeats do not count.
     pub silent: Option<Duration>,
 }

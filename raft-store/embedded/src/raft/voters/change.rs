@@ -41,7 +41,9 @@ pub(in crate::raft) async fn apply(leader: &MemberStore, step: &Step) -> bool {
 /// What has been asked for is no reason to warn.
 fn log_loss(member: Option<String>, cause: Cause, message: &str) {
     match cause {
-        Cause::Lost | Cause::Silent => tracing::warn!(member, ?cause, "{message}"),
+        Cause::Lost | Cause::Silent | Cause::Restarts => {
+            tracing::warn!(member, ?cause, "{message}")
+        }
         Cause::Stopping | Cause::Leaving | Cause::Surplus => {
             tracing::info!(member, ?cause, "{message}");
         }

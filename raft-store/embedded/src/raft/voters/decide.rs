@@ -24,6 +24,7 @@ pub(in crate::raft) enum Step {
 pub(in crate::raft) enum Cause {
     Lost,
     Silent,
+    Restarts,
     Stopping,
     Leaving,
     Surplus,
@@ -125,8 +126,11 @@ impl Situation {
         if self.needs_members || !self.has_surplus() || !self.is_steady() {
             return None;
         }
-        let surplus = self.voters().max_by_key(|it| (self.votes_in(it.zone()), !it.is_leader))?;
-        Some(self.dismiss(surplus, Cause::Surplus))
+        let rank =
+            |it: &&MemberState| (it.keeps_restarting, self.votes_in(it.zone()), !it.is_leader);
+        let surplus = self.voters().max_by_key(rank)?;
+        let cause = if surplus.keeps_restarting { Cause::Restarts } else { Cause::Surplus };
+        Some(self.dismiss(surplus, cause))
     }
 
     /// An instance's voter is demoted first, so that it can finish the requests that it has under way.
@@ -147,9 +151,11 @@ impl Situation {
 
     fn promote_learner(&self) -> Option<Step> {
         let ready = self.learners().filter(|it| it.can_take_over());
-        let best = ready.min_by_key(|it| self.votes_in(it.zone()))?;
-        let is_wanted = self.present().count() < self.policy.count || self.spreads_to(best.zone());
-        is_wanted.then_some(Step::Promote(best.id))
+        let best = ready.min_by_key(|it| (it.keeps_restarting, self.votes_in(it.zone())))?;
+        let is_needed = self.present().count() < self.policy.count;
+        let stable = self.present().filter(|it| self.needs_members || !it.keeps_restarting);
+        let is_better = stable.count() < self.policy.count || self.spreads_to(best.zone());
+        (is_needed || is_better && !best.keeps_restarting).then_some(Step::Promote(best.id))
     }
 
     /// A leader that stops leads on while its successor catches up, because the next one would begin the copy again.

@@ -1,6 +1,7 @@
-//! Measures how long members have been silent, and whether they lag.
+//! Measures how long members have been silent, and whether they lag or keep restarting.
 
 use super::MemberState;
+use super::restarts::Restarts;
 use quorate_member::{ClusterMember, MemberStore, Role};
 use quorate_seams::Monotonic;
 use quorate_types::MemberId;
@@ -17,6 +18,7 @@ pub(in crate::raft) struct Observer {
     first_seen: BTreeMap<MemberId, Monotonic>,
     /// The last entry that the leader had applied at earlier times, the oldest first.
     applied: VecDeque<(Monotonic, Option<u64>)>,
+    restarts: BTreeMap<MemberId, Restarts>,
 }
 
 impl Observer {
@@ -30,6 +32,7 @@ impl Observer {
         let followers = leader.consensus().followers();
         let silent_followers = leader.silent_followers();
         self.first_seen.retain(|id, _| members.iter().any(|it| it.id == *id));
+        self.restarts.retain(|id, _| members.iter().any(|it| it.id == *id));
         let due = self.due_entry(leader, now);
         let state = |member: ClusterMember| {
             let id = member.id;
@@ -38,13 +41,17 @@ impl Observer {
             let silence = follower.and_then(|it| it.silent);
             let is_leader = id == leader.id();
             let is_live = is_leader || silence.is_some() && !silent_followers.contains(&id);
+            let is_voter = member.role == Role::Voter;
+            let restarts = self.restarts.entry(id).or_default();
+            restarts.observe(now, leader.consensus().uptime_of(id), is_voter);
             MemberState {
                 id,
                 address: member.addr,
-                is_voter: member.role == Role::Voter,
+                is_voter,
                 is_leader,
                 silent_for: (!is_live).then(|| silence.unwrap_or(now - first_seen)),
                 is_behind: !is_leader && follower.and_then(|it| it.matched) < due,
+                keeps_restarting: restarts.are_frequent(),
                 ..MemberState::default()
             }
         };

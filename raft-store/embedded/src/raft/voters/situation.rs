@@ -35,6 +35,8 @@ pub(in crate::raft) struct MemberState {
     pub silent_for: Option<Duration>,
     /// Whether it lacks entries that the leader has had for a while.
     pub is_behind: bool,
+    /// Whether it has crashed again and again while it voted.
+    pub keeps_restarting: bool,
     /// `None` unless it has reported to this leader lately.
     pub zone: Option<String>,
     /// Whether it has applied the log, and completed its start.

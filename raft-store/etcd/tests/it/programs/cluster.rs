@@ -4,6 +4,7 @@
 use super::etcd::{everything_in, start};
 use quorate_seams::{Random, SeededRandom};
 use quorate_test_support::etcd::{Etcd, free_url};
+use quorate_test_support::firewall::Firewall;
 use quorate_test_support::until;
 use serde_json::{Value, json};
 use std::os::unix::fs::FileExt;
@@ -101,6 +102,28 @@ fn a_lost_leader_is_in_the_logs_and_a_removed_member_ends() {
     let ended = until("its process ends", || servers[goes].ended());
     assert!(ended.success(), "another start would not help: {ended}");
     assert!(three.log(goes).contains("permanently removed from the cluster"));
+}
+
+#[test]
+fn a_leader_whose_peer_port_is_closed_gives_way() {
+    let Some(firewall) = Firewall::in_own_network() else { return };
+    let three = Cluster::new();
+    let servers = three.start_all();
+    let leader = leader(&servers);
+    firewall.close(&three.peers[leader]);
+    three.tells(leader, 0, "gives up leading, because too few voters can call it");
+    let put = json!({ "key": "a2V5", "value": "dg==" });
+    until("a write", || {
+        ask(&servers[(leader + 1) % 3], "/v3/kv/put", &put)?.get("header").map(drop)
+    });
+}
+
+#[test]
+fn the_shortest_lease_is_one_and_a_half_election_timeouts() {
+    let root = tempfile::tempdir().unwrap();
+    let server = start(root.path(), &free_url(), &["--election-timeout", "2000"]);
+    let grant = || Some(ask(&server, "/v3/lease/grant", &json!({ "TTL": 1 }))?.get("TTL")?.clone());
+    assert_eq!(until("a lease", grant), "3");
 }
 
 #[test]

@@ -241,11 +241,12 @@ impl Consensus {
             .filter(|(id, _)| **id != self.inner.node.id().0)
             .map(|(id, matched)| {
                 let at = heard.and_then(|heard| heard.get(id)).cloned().flatten();
-                let stalled = self.inner.node.peers.stalled(MemberId(*id)).unwrap_or_default();
+                let peers = &self.inner.node.peers;
+                let stalled = peers.stalled(MemberId(*id)).max(peers.fitness.failing_for(*id));
                 Follower {
                     id: MemberId(*id),
                     matched: matched.as_ref().map(|id| id.index),
-                    silent: at.map(|at| at.elapsed().max(stalled)),
+                    silent: at.map(|at| at.elapsed().max(stalled.unwrap_or_default())),
                 }
             })
             .collect()
