@@ -31,7 +31,6 @@ use crate::node::applier::Fault;
 use crate::node::comparison::{Comparison, ComparisonContext};
 use crate::node::leadership::{Leadership, LeadershipWatch};
 use crate::node::log_store::LogStore;
-use crate::node::lone_entries::LoneEntries;
 use crate::node::sole_leader::SoleLeader;
 use crate::node::state_machine::StateMachine;
 use crate::node::{Raft, RaftNode};
@@ -94,7 +93,6 @@ pub(crate) struct Inner {
     pub(crate) incarnation: Arc<LogIncarnation>,
     pub(crate) rollback: Arc<RollbackDetector>,
     pub(crate) leader_check: LeaderCheck,
-    pub(crate) lone: Arc<LoneEntries>,
     pub(crate) sole: Arc<SoleLeader>,
     pub(crate) fetches: Fetches,
     pub(crate) comparison: Arc<Comparison>,
@@ -134,7 +132,7 @@ impl Consensus {
         let backlog = Arc::new(options.retention.backlog());
         let mut store =
             LogStore::new(log.clone(), Arc::clone(&fence), state, options.id, Arc::clone(&backlog));
-        let (lone, sole) = (store.lone(), store.sole());
+        let sole = store.sole();
         let members = rollback::refuse_rolled_back_log(
             &options,
             &mut store,
@@ -177,14 +175,8 @@ impl Consensus {
         with_distance(peers, async { bundled(|| raft.run()) }).await;
 
         let tasks = TaskSet::new();
-        let (leadership, observe) = LeadershipWatch::new(
-            raft,
-            options.id,
-            &incarnation,
-            fault.clone(),
-            Arc::clone(peers),
-            lone.clone(),
-        );
+        let (leadership, observe) =
+            LeadershipWatch::new(raft, options.id, &incarnation, fault.clone(), Arc::clone(peers));
         tasks.spawn(observe.in_current_span());
         let proposals =
             Proposals::start(&tasks, &node, &backlog, machines, weak_state.clone(), random.clone());
@@ -240,7 +232,6 @@ impl Consensus {
             incarnation,
             rollback,
             leader_check,
-            lone,
             sole,
             fetches: Fetches::default(),
             comparison,

@@ -7,7 +7,6 @@ pub(crate) mod comparison;
 pub(crate) mod invariants;
 pub(crate) mod leadership;
 pub(crate) mod log_store;
-pub(crate) mod lone_entries;
 pub(crate) mod sole_leader;
 pub(crate) mod state_machine;
 

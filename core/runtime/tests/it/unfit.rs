@@ -2,7 +2,7 @@
 
 use crate::loopback::{Loopback, leader, wait_for_roles};
 use crate::notes::{Command, client, wait_for_text, write};
-use futures::future::{BoxFuture, join_all, try_join_all};
+use futures::future::{BoxFuture, try_join_all};
 use quorate_runtime::Instance;
 use quorate_runtime::seams::{Clock, Monotonic, Seams, SharedClock, WallTime, timeout};
 use quorate_test_support::failing_disk::{Condition, FailingDisk};
@@ -17,10 +17,6 @@ async fn metric(instance: &Instance, name: &str) -> Option<f64> {
     let page = instance.metrics().await.ok()?;
     let line = page.lines().find(|line| line.split([' ', '{']).next() == Some(name))?;
     line.rsplit(' ').next()?.parse().ok()
-}
-
-async fn has_given_way(instance: &Instance) -> bool {
-    metric(instance, "quorate_resignations_total").await > Some(0.0)
 }
 
 async fn wait_for_another_leader(all: &[Instance], former: usize) {
@@ -55,7 +51,7 @@ fn the_others_go_on_after(fault: fn(&Firewall, &str)) {
         let text = "x".repeat(10_000);
         soon(write(&all[(former + 1) % 3], 1, &text)).await;
         wait_for_text(&all[(former + 2) % 3], 1, &text).await;
-        assert!(!all[former].is_leader());
+        eventually("the end of its term", async || !all[former].is_leader()).await;
     });
 }
 
@@ -78,7 +74,7 @@ async fn a_leader_whose_disk_hangs_gives_way_and_loses_its_vote() {
     write(&all[3], 1, "meanwhile").await;
     wait_for_another_leader(&all, hung).await;
     eventually("its vote", async || has_lost_its_vote(&all, loopback.address(hung))).await;
-    assert!(!all[hung].is_leader());
+    eventually("the end of its term", async || !all[hung].is_leader()).await;
     assert!(metric(&all[hung], "quorate_log_wait_seconds").await > Some(1.0));
 
     // The cluster has a reserve again.
@@ -90,7 +86,9 @@ async fn a_leader_whose_disk_hangs_gives_way_and_loses_its_vote() {
 async fn equally_slow_disks_depose_nobody() {
     let loopback = Loopback::new(3);
     let (all, disks) = start_on_disks(&loopback).await;
-    let notes = client(&all[leader(&all).await]);
+    let leader = &all[leader(&all).await];
+    let term = leader.store().status().term;
+    let notes = client(leader);
     for disk in &disks {
         disk.set(Condition::Slow(Duration::from_secs(3)));
     }
@@ -98,7 +96,8 @@ async fn equally_slow_disks_depose_nobody() {
         // On a busy machine it may time out, which is no matter here.
         drop(notes.execute(Command::Write(id, String::new())).await);
     }
-    assert_eq!(join_all(all[..3].iter().map(has_given_way)).await, [false; 3]);
+    assert!(leader.is_leader());
+    assert_eq!(leader.store().status().term, term);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -66,7 +66,7 @@ impl Consensus {
         &self,
         requests: BoxStream<'static, Bytes>,
     ) -> BoxStream<'static, Result<Bytes, String>> {
-        let (consensus, lone) = (self.clone(), Arc::clone(&self.inner.lone));
+        let consensus = self.clone();
         let backlog = Arc::clone(&self.inner.backlog);
         let comparison = Arc::clone(&self.inner.comparison);
         let refused = Arc::new(Mutex::new(None));
@@ -80,7 +80,6 @@ impl Consensus {
                 {
                     return Err("its log takes no more entries until its state is flushed".into());
                 }
-                lone.receive(&request);
                 Ok(request)
             });
             std::future::ready(match request {

@@ -8,7 +8,6 @@ use crate::error::Error;
 use crate::incarnation::LogIncarnation;
 use crate::node::Raft;
 use crate::node::applier::Fault;
-use crate::node::lone_entries::LoneEntries;
 use crate::peers::Peers;
 use crate::types::TypeConfig;
 use openraft::async_runtime::WatchReceiver;
@@ -54,7 +53,6 @@ impl LeadershipWatch {
         incarnation: &LogIncarnation,
         fault: Fault,
         peers: Arc<Peers>,
-        lone: Arc<LoneEntries>,
     ) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let (publish, known) = watch::channel(leadership_of(raft, &fault));
         let leading = Arc::new(AtomicBool::new(false));
@@ -67,7 +65,6 @@ impl LeadershipWatch {
             resigned: resigned.subscribe(),
             fault,
             peers,
-            lone,
             leading: Arc::clone(&leading),
             votes: publish_votes,
         };
@@ -174,15 +171,13 @@ struct Observer {
     resigned: watch::Receiver<Option<Term>>,
     fault: Fault,
     peers: Arc<Peers>,
-    lone: Arc<LoneEntries>,
     leading: Arc<AtomicBool>,
     votes: watch::Sender<bool>,
 }
 
 impl Observer {
     async fn run(self, publish: watch::Sender<Leadership>) {
-        let Self { raft, own, mut replaced, mut resigned, fault, peers, lone, leading, votes } =
-            self;
+        let Self { raft, own, mut replaced, mut resigned, fault, peers, leading, votes } = self;
         let mut metrics = raft.server_metrics();
         let mut noted = None;
         loop {
@@ -202,7 +197,6 @@ impl Observer {
                 now = Leadership { leader: None, addr: None, ..now };
             }
             let leads = now.failed.is_none() && now.leader == Some(own);
-            lone.lead_others(leads && members.membership().voter_ids().any(|id| id != own.0));
             leading.store(leads, Ordering::Relaxed);
             // A leader without other members need not wake up for heartbeats.
             raft.runtime_config().tick(!leads || members.nodes().any(|(id, _)| *id != own.0));

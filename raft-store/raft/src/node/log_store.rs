@@ -8,7 +8,6 @@
 use crate::backlog::Backlog;
 use crate::lineage::Fence;
 use crate::node::invariants::{check_committed, check_truncation, check_vote};
-use crate::node::lone_entries::LoneEntries;
 use crate::node::sole_leader::SoleLeader;
 use crate::state_handle::StateHandle;
 use crate::task_bundle::may_wait_for_disk;
@@ -32,6 +31,9 @@ const READ_BYTES: usize = 4 * 1024 * 1024;
 /// The same for an append request. Requests are pipelined, and each reply is a sign of progress.
 const REQUEST_BYTES: usize = 256 * 1024;
 
+/// Larger entries take too long to be written inline.
+const INLINE_BYTES: usize = 64 * 1024;
+
 /// The newest entries are in the cache of the log, or were written a moment ago, so reading them
 /// does not wait for the disk. Older entries are read on a thread that may block.
 const TAIL_ENTRIES: u64 = 1024;
@@ -42,7 +44,6 @@ pub(crate) struct LogStore {
     log: RaftLog,
     fence: Arc<Fence>,
     state: StateHandle,
-    lone: Arc<LoneEntries>,
     sole: Arc<SoleLeader>,
     backlog: Arc<Backlog>,
 }
@@ -56,21 +57,26 @@ impl LogStore {
         backlog: Arc<Backlog>,
     ) -> Self {
         let sole = Arc::new(SoleLeader::new(own.0));
-        Self { log, fence, state, lone: Arc::default(), sole, backlog }
+        Self { log, fence, state, sole, backlog }
     }
 
     pub(crate) fn log(&self) -> &RaftLog {
         &self.log
     }
 
-    /// Decides which entries are written and synced inline.
-    pub(crate) fn lone(&self) -> Arc<LoneEntries> {
-        Arc::clone(&self.lone)
-    }
-
     /// Knows whether this member leads alone.
     pub(crate) fn sole(&self) -> Arc<SoleLeader> {
         Arc::clone(&self.sole)
+    }
+
+    /// Whether to write and sync inline, which on many disks is quicker than a switch to the log's
+    /// thread. It stops openraft for as long as the disk takes, so nobody else may be waiting: no
+    /// other request, and no other voter for a heartbeat or its answer.
+    fn is_lone(&self, entries: &[quorate_log::Entry]) -> bool {
+        let [only] = entries else { return false };
+        self.sole.term().is_some()
+            && only.payload.len() <= INLINE_BYTES
+            && self.state.applied().index.is_some_and(|applied| applied.0 + 1 == only.id.index.0)
     }
 
     fn committed(&self) -> Option<LogIndex> {
@@ -283,8 +289,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         let done: Done =
             Box::new(move |result| callback.io_completed(result.map_err(io::Error::other)));
-        let alone = || self.lone.is_one(&entries, self.state.applied().index);
-        let appended = if may_wait_for_disk() && alone() {
+        let appended = if may_wait_for_disk() && self.is_lone(&entries) {
             self.log.append_at_once(entries, done)
         } else {
             self.log.append(entries, done)
@@ -310,8 +315,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 .ok_or_else(|| io::Error::other("flushing the state panicked"))?
                 .map_err(io::Error::other)?;
         }
+        let is_beyond_log = self.log.durable().is_none_or(|last| last.index.0 < upto.index);
         let (done, durable) = completion();
         self.log.purge(to_log(&upto), done).map_err(io::Error::other)?;
-        durable.await
+        // openraft sends and answers no heartbeat while it waits here. If a crash undoes an ordinary
+        // purge, the log merely has more entries, and if the write fails, so does the next one.
+        if is_beyond_log { durable.await } else { Ok(()) }
     }
 }

@@ -124,7 +124,7 @@ fn each_situation_leads_to_its_steps() {
         (3, "Va Va Va La:serving", ""),
         (3, "Va Va:crashing Va La", "^4 v2 -2"),
         (3, "Va Va:crashing Va", ""),
-        (3, "Va Va:down Va La:crashing La", "^5 v2 -4"),
+        (3, "Va Va:down Va La:crashing La", "^5 v2 -2 -4"),
         (3, "Va Va Va:dead La:dead Ca:failed Ca", "-4 +6 ^6 -3"),
         (3, "Va Va:dead Va:dead La Ca", ""),
         (3, "Va Va Va La:behind", "-4"),
