@@ -106,9 +106,11 @@ impl Authorities {
         self.trusted.iter().map(|authority| authority.generation).collect()
     }
 
-    /// Whether the only authority is old enough to be replaced.
+    /// Whether the only authority is old enough to be replaced. One from a clock that was far ahead is replaced, too,
+    /// because it would not grow old until then.
     pub(super) fn is_due(&self, now: WallTime) -> bool {
-        matches!(&self.trusted[..], [only] if now.0 > Duration::from_secs(only.created) + YEAR)
+        let [only] = &self.trusted[..] else { return false };
+        now.0 >= EARLIEST && now.0.abs_diff(Duration::from_secs(only.created)) > YEAR
     }
 
     pub(super) fn keep_only_newest(&mut self) {

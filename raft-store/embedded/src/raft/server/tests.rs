@@ -64,4 +64,9 @@ fn certificates_are_renewed_monthly_and_the_authority_yearly() {
     }
     let is_due = |days| identity.authorities.is_due(WallTime(NOW.0 + DAY * days));
     assert_eq!((is_due(364), is_due(366)), (false, true));
+
+    let mut from_the_future = Authorities::default();
+    from_the_future.add(WallTime(NOW.0 + DAY * 3650)).unwrap();
+    assert!(from_the_future.is_due(NOW));
+    assert!(!from_the_future.is_due(WallTime(Duration::ZERO)), "a clock that is not set");
 }
