@@ -1,10 +1,12 @@
 //! A command in progress, without its types: its writes, its time and its first failure.
 //!
 //! Invariant: the time that a command has seen is stored with its effects, so no later command sees
-//! an earlier one, whichever member leads.
+//! an earlier one, whichever member leads. Only a reset sets it back.
 
 use crate::apply::Registered;
 use crate::overlay::Overlay;
+use crate::pace::MachineTime;
+use crate::reset::{Origin, Reset};
 use crate::schema::Catalog;
 use crate::source::{Source, Writes};
 use crate::time::Timestamp;
@@ -20,7 +22,8 @@ pub(crate) struct Draft<'a> {
     /// The active version of the machine.
     pub(crate) version: u32,
     pub(crate) overlay: Overlay<'a>,
-    time: OnceCell<Timestamp>,
+    time: OnceCell<MachineTime>,
+    has_read_time: Cell<bool>,
     catalog: RefCell<Option<Rc<Catalog>>>,
     failure: OnceCell<Outcome>,
     failed_inserts: Cell<usize>,
@@ -33,6 +36,7 @@ impl<'a> Draft<'a> {
             version,
             overlay: Overlay::new(source),
             time: OnceCell::new(),
+            has_read_time: Cell::new(false),
             catalog: RefCell::new(None),
             failure: OnceCell::new(),
             failed_inserts: Cell::new(0),
@@ -42,17 +46,38 @@ impl<'a> Draft<'a> {
     /// The command's time, for the application to see.
     pub(crate) fn now(&self) -> Timestamp {
         self.require_leader();
-        let time = self.time();
-        if time > self.stored_time() {
-            self.overlay.write(self.machine.keys.time.clone(), Some(time.to_bytes()));
-        }
-        time
+        self.has_read_time.set(true);
+        self.store_time();
+        self.time()
     }
 
     /// The command's time, without storing it.
     pub(crate) fn time(&self) -> Timestamp {
-        let wall = || Timestamp::from(self.overlay.wall_time().unwrap_or_default());
-        *self.time.get_or_init(|| wall().max(self.stored_time()))
+        self.machine_time().time
+    }
+
+    /// The same, and whether it is ahead of the leader's clock.
+    pub(crate) fn machine_time(&self) -> MachineTime {
+        *self.time.get_or_init(|| self.overlay.time_after(self.stored_time()))
+    }
+
+    pub(crate) fn store_time(&self) {
+        let own = self.machine_time();
+        let stored = self.stored_time();
+        // In a step of maintenance, a call of the application may have stored a later one.
+        if own != stored && own.time >= stored.time {
+            self.overlay.write(self.machine.keys.time.clone(), Some(own.encode()));
+        }
+    }
+
+    pub(crate) fn stored_time(&self) -> MachineTime {
+        MachineTime::decode(&self.overlay.get(&self.machine.keys.time).unwrap_or_default())
+    }
+
+    /// What is recorded with the deadlines that the command sets.
+    pub(crate) fn origin(&self) -> Origin {
+        let resets = Reset::read(&self.overlay, &self.machine.keys).count;
+        Origin { time: self.time(), resets, has_read_time: self.has_read_time.get() }
     }
 
     /// Fails a command that runs on every member.
@@ -119,10 +144,5 @@ impl<'a> Draft<'a> {
     /// The writes, or the first failure.
     pub(crate) fn finish(self) -> Result<Writes, Outcome> {
         self.failure.into_inner().map_or(Ok(self.overlay.into_writes()), Err)
-    }
-
-    fn stored_time(&self) -> Timestamp {
-        let stored = self.overlay.get(&self.machine.keys.time);
-        stored.and_then(|bytes| Timestamp::read(&bytes)).unwrap_or_default()
     }
 }

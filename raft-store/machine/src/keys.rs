@@ -1,5 +1,6 @@
 //! Where machines and their versions are stored.
 
+use crate::time::Timestamp;
 use bytes::Bytes;
 
 const MAX_NAME_BYTES: usize = 63;
@@ -24,12 +25,16 @@ pub(crate) struct Keys {
     pub(crate) state: String,
     /// The prefix of the rows of all its tables.
     pub(crate) tables: String,
+    /// The prefix of the deadlines of all its timers.
+    pub(crate) timers: Bytes,
     /// The prefix of the queues of all its timers.
     pub(crate) timer_queues: Bytes,
     /// The key of its catalog of indexes and migrations.
     pub(crate) catalog: Bytes,
     /// The key of the latest time that a command has seen.
     pub(crate) time: Bytes,
+    /// The key of the latest reset of that time.
+    pub(crate) reset: Bytes,
 }
 
 impl Keys {
@@ -39,9 +44,11 @@ impl Keys {
             active: format!("{ACTIVE}{name}"),
             state: format!("{root}state/"),
             tables: format!("{root}tables/"),
+            timers: format!("{root}timers/").into(),
             timer_queues: format!("{root}due/").into(),
             catalog: format!("{root}schema").into(),
             time: format!("{root}time").into(),
+            reset: format!("{root}reset").into(),
             root,
         }
     }
@@ -64,12 +71,19 @@ impl Keys {
 
     /// The prefix of a timer's deadlines by key.
     pub(crate) fn deadlines(&self, timer: &str) -> Bytes {
-        [&self.root, "timers/", timer, "/"].concat().into()
+        [&self.timers, timer.as_bytes(), b"/"].concat().into()
     }
 
     /// The prefix of a timer's keys by deadline.
     pub(crate) fn timer_queue(&self, timer: &str) -> Bytes {
         [&self.timer_queues, timer.as_bytes(), b"/"].concat().into()
+    }
+
+    /// The entry in its timer's queue for the key of a deadline.
+    pub(crate) fn queue_entry(&self, key: &[u8], deadline: Timestamp) -> Option<Bytes> {
+        let relative = key.strip_prefix(&self.timers[..])?;
+        let (timer, key) = relative.split_at(relative.iter().position(|byte| *byte == b'/')? + 1);
+        Some([&self.timer_queues, timer, &deadline.to_bytes(), key].concat().into())
     }
 }
 

@@ -62,6 +62,7 @@ mod memory;
 pub mod mirror;
 mod outdated;
 mod overlay;
+mod pace;
 mod proposer;
 mod query;
 #[cfg(feature = "raft")]
@@ -69,6 +70,7 @@ mod raft;
 mod readiness;
 mod reconcile;
 mod requests;
+mod reset;
 mod schema;
 mod source;
 mod span;

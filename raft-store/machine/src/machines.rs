@@ -2,6 +2,7 @@
 
 use crate::apply::Registered;
 use crate::keys::is_name;
+use crate::maintenance::Monitors;
 use crate::{Client, Error, Proposer, RuntimeMetrics, StateMachine};
 use quorate_encryption::Encryption;
 use quorate_seams::{Seams, SharedClock, SharedRandom, SystemClock};
@@ -20,6 +21,7 @@ pub struct Machines {
     clock: Option<SharedClock>,
     pub(crate) cipher: Option<Cipher>,
     metrics: RuntimeMetrics,
+    pub(crate) monitors: Monitors,
 }
 
 /// The keys for encryption at rest, and the source of salts.

@@ -7,6 +7,7 @@
 
 use crate::apply::{Registered, Unsupported, ops};
 use crate::machines::Cipher;
+use crate::pace::{MachineTime, Pace};
 use crate::source::{Source, Writes};
 use crate::span::{Direction, Span};
 use crate::versions::Versions;
@@ -15,7 +16,7 @@ use crate::{Error, Machines, Proposer};
 use bytes::Bytes;
 use quorate_encryption::EncryptedStore;
 use quorate_macros::async_impl;
-use quorate_seams::{SharedClock, Task, WallTime, spawn};
+use quorate_seams::{Monotonic, SharedClock, Task, WallTime, spawn};
 use quorate_store::{
     Compare, Error as StoreError, KeyValue, Op, OpResponse, RangeRequest, SharedStore, Txn,
 };
@@ -53,15 +54,12 @@ impl Machines {
         let machines = self.all.iter().map(|it| (Arc::clone(it), Mutex::default())).collect();
         let proposer: Arc<dyn Proposer> =
             Arc::new(InMemory { store: Arc::clone(&store), clock: self.clock(), machines });
-        if self.all.iter().all(|machine| machine.schema.is_empty()) {
-            return Ok(proposer);
-        }
         Ok(Arc::new(Maintained { _maintenance: spawn(self.maintain(&store, &proposer)), proposer }))
     }
 }
 
 /// Keys in memory.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct Replica {
     pub(crate) keys: BTreeMap<Bytes, Bytes>,
     /// The keys of the current command's fences, which are not the machine's own.
@@ -69,6 +67,8 @@ pub(crate) struct Replica {
     /// The create revisions of their subjects.
     pub(crate) subjects: BTreeMap<Bytes, Revision>,
     pub(crate) time: WallTime,
+    pub(crate) monotonic: Monotonic,
+    pub(crate) pace: Pace,
     pub(crate) revision: Revision,
 }
 
@@ -101,6 +101,10 @@ impl Source for Replica {
 
     fn wall_time(&self) -> Option<WallTime> {
         Some(self.time)
+    }
+
+    fn time_after(&self, stored: MachineTime) -> MachineTime {
+        self.pace.next(stored, self.time, self.monotonic)
     }
 
     fn revision(&self) -> Revision {
@@ -151,6 +155,7 @@ impl Proposer for InMemory {
             cached.replica.revision = cached.replica.revision.max(self.store.status().revision);
             let fences = self.load_fences(&command, &mut cached.replica).await?;
             cached.replica.time = self.clock.wall();
+            cached.replica.monotonic = self.clock.now();
             let effects =
                 machine.apply(&cached.replica, &command).map_err(|Unsupported(version)| {
                     invalid(format!("this program lacks version {version} of the machine {name:?}"))
@@ -224,10 +229,8 @@ impl InMemory {
         let (marker, active) = (changed(marker), changed(&keys.active));
         let replica = Replica {
             keys: kvs.into_iter().map(entry).collect(),
-            fences: BTreeMap::new(),
-            subjects: BTreeMap::new(),
-            time: self.clock.wall(),
             revision: done.revision,
+            ..Replica::default()
         };
         Ok(Cached { replica, marker, active })
     }

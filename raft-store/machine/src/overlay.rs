@@ -3,6 +3,7 @@
 //! Invariants: a scan returns no key that was created after the scan began, so a loop that inserts
 //! ahead of itself ends. Scans step over a run of deletions once, and jump over it from then on.
 
+use crate::pace::MachineTime;
 use crate::source::{Source, Writes};
 use crate::span::{Direction, Span, successor};
 use bytes::Bytes;
@@ -111,6 +112,10 @@ impl Source for Overlay<'_> {
 
     fn wall_time(&self) -> Option<WallTime> {
         self.source.wall_time()
+    }
+
+    fn time_after(&self, stored: MachineTime) -> MachineTime {
+        self.source.time_after(stored)
     }
 
     fn revision(&self) -> Revision {

@@ -1,5 +1,6 @@
 //! What a command reads from, and what it returns to be written.
 
+use crate::pace::MachineTime;
 use crate::span::{Direction, Span, prefixed};
 use bytes::Bytes;
 use quorate_seams::WallTime;
@@ -33,6 +34,11 @@ pub(crate) trait Source {
 
     /// The leader's time; `None` if the command runs on every member.
     fn wall_time(&self) -> Option<WallTime>;
+
+    /// The time of a command that finds `stored`. It goes on only on the leader.
+    fn time_after(&self, stored: MachineTime) -> MachineTime {
+        stored
+    }
 
     fn runs_on_leader(&self) -> bool {
         self.wall_time().is_some()

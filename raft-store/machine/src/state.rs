@@ -33,7 +33,9 @@ impl<'a, V: Serialize + DeserializeOwned> State<'a, V> {
     }
 
     /// The time of this command: the leader's, in whole milliseconds. It is never before that of an
-    /// earlier command of this machine, even if the clock is set back or another member leads.
+    /// earlier command of this machine, even if the clock is set back or another member leads. If that
+    /// leaves it more than a minute ahead of the clock, it goes on a little slower than real time,
+    /// until they agree or [`crate::Client::reset_time`] sets it back.
     #[must_use]
     pub fn now(&self) -> SystemTime {
         self.draft.now().into()

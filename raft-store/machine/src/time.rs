@@ -1,6 +1,6 @@
 //! Wall time as machines store it.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use quorate_seams::WallTime;
 use serde::{Deserialize, Serialize};
 use std::ops::{Add, Sub};
@@ -22,6 +22,16 @@ impl Timestamp {
     /// Reads the timestamp that some bytes begin with.
     pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
         bytes.first_chunk().map(|bytes| Self(u64::from_be_bytes(*bytes)))
+    }
+
+    /// Removes the timestamp that some bytes begin with.
+    pub(crate) fn take(bytes: &mut Bytes) -> Option<Self> {
+        bytes.try_get_u64().ok().map(Self)
+    }
+
+    /// The timestamp that is so much earlier, or the epoch.
+    pub(crate) fn before(self, duration: Duration) -> Self {
+        Self(self.0.saturating_sub((Self::EPOCH + duration).0))
     }
 
     /// Bytes that sort as the timestamps do.

@@ -3,6 +3,7 @@
 use crate::AsKey;
 use crate::draft::Draft;
 use crate::keys::assert_name;
+use crate::reset::Reset;
 use crate::schema::DeclaredTimer;
 use crate::time::Timestamp;
 use bytes::Bytes;
@@ -54,9 +55,14 @@ impl<'a, K: Key> TimerHandle<'a, K> {
         if let Some(timer) = self.declared
             && let Some(key) = self.draft.check(timer.deadlines.encode_checked(&key.to_owned()))
         {
+            let mut deadline = Timestamp::ceiling(deadline);
             // A timer that sets itself to a time in the past would otherwise starve all others.
-            let deadline = Timestamp::ceiling(deadline).max(self.draft.time());
-            timer.set(&self.draft.overlay, &key, deadline, 0);
+            if deadline < self.draft.time() {
+                deadline = self.draft.time();
+                // It has to stay due, even if the leader's clock is set back.
+                self.draft.store_time();
+            }
+            timer.set(self.draft, &key, deadline, 0);
         }
     }
 
@@ -69,7 +75,10 @@ impl<'a, K: Key> TimerHandle<'a, K> {
     #[must_use]
     pub fn get(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<SystemTime> {
         let (_, key) = self.locate(key)?;
-        DeclaredTimer::deadline(&self.draft.overlay, &key).map(SystemTime::from)
+        let stored = DeclaredTimer::deadline(&self.draft.overlay, &key)?;
+        // A reset of the time may not have come to this key yet.
+        let moved = Reset::read(&self.draft.overlay, &self.draft.machine.keys).moved(stored);
+        Some(moved.unwrap_or(stored).time.into())
     }
 
     pub(crate) fn new(draft: &'a Draft<'a>, timer: Timer<K>) -> Self {

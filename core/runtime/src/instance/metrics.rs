@@ -24,6 +24,7 @@ impl Instance {
         }
         page.one("quorate_voters", Type::Gauge, "Voters of the cluster.", self.voters().len());
         self.write_placement_metrics(&mut page);
+        self.write_machine_metrics(&mut page);
         quorate_guard::write_metrics(&mut page);
         let text = page.into_text() + &self.shared.machines.reconciler_metrics().to_string();
         #[cfg(feature = "raft")]
@@ -37,6 +38,12 @@ impl Instance {
         if let Some(registration) = self.registration() {
             registration.write_metrics(page);
         }
+    }
+
+    /// Writes nothing unless the instance leads.
+    #[doc(hidden)]
+    pub fn write_machine_metrics(&self, page: &mut Page) {
+        self.shared.machines.write_metrics(page);
     }
 
     /// For simulations: the items that have no owner or are moving, as far as this instance knows.

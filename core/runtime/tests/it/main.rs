@@ -36,3 +36,4 @@ mod stop_work;
 #[cfg(all(feature = "raft", target_os = "linux"))]
 mod succession;
 mod waits;
+mod wrong_clock;

@@ -1,8 +1,10 @@
 //! Proposes the steps of maintenance. Between them it waits for a deadline or a watch, so a machine
-//! at rest causes neither reads nor writes.
+//! at rest causes neither reads nor writes, unless its time is ahead of the clock.
 
-use super::{Maintenance, Report};
+use super::monitor::Monitor;
+use super::{Forecast, Maintenance, Report};
 use crate::apply::Registered;
+use crate::pace::MachineTime;
 use crate::time::Timestamp;
 use crate::versions::Versions;
 use crate::wire::Outcome;
@@ -21,8 +23,9 @@ use std::time::Duration;
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// A lasting failure is logged this often.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// A long wait looks at the wall clock this often, because that may have been set.
-const CLOCK_INTERVAL: Duration = Duration::from_secs(60);
+/// A wait looks at the wall clock, because that may have been set: often at first, then less so.
+const MIN_CLOCK_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_CLOCK_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Machines {
     /// Maintains all machines until it is dropped. It should run only on the leader.
@@ -34,12 +37,14 @@ impl Machines {
         let mut drivers = Vec::new();
         for machine in &self.all {
             for command in [Maintenance::Timers, Maintenance::Schema] {
+                let monitor = || self.monitors.add(machine.name, self.clock());
                 let driver = Driver {
                     machine: Arc::clone(machine),
                     command,
                     store: Arc::clone(store),
                     proposer: Arc::clone(proposer),
                     clock: self.clock(),
+                    monitor: (command == Maintenance::Timers).then(monitor),
                 };
                 drivers.push(driver.run());
             }
@@ -56,6 +61,8 @@ struct Driver {
     store: SharedStore,
     proposer: Arc<dyn Proposer>,
     clock: SharedClock,
+    /// The driver of the timers also looks after the machine's time.
+    monitor: Option<Arc<Monitor>>,
 }
 
 impl Driver {
@@ -78,28 +85,53 @@ impl Driver {
         }
         self.activation().await?;
         loop {
-            let (revision, answer) = self.proposer.propose(machine, self.command.encode()).await?;
-            let report = Report::decode(machine, &Outcome(answer))?;
+            let (revision, report) = self.step(self.command).await?;
             if let Some(first) = report.failures.first() {
                 tracing::error!(machine, failures = report.failures.len(), "{first}");
             }
+            let forecast = Forecast::new(report.time, self.clock.now());
+            if let Some(monitor) = &self.monitor {
+                monitor.after_step(forecast);
+                if report.is_resetting {
+                    self.step(Maintenance::Shift).await?;
+                    continue;
+                }
+            }
             if report.next != Some(Timestamp::EPOCH) {
-                self.wait(revision, report.next).await?;
+                self.wait(revision, report.next, forecast).await?;
             }
         }
     }
 
+    async fn step(&self, command: Maintenance) -> Result<(Revision, Report), Error> {
+        let (revision, answer) = self.proposer.propose(self.machine.name, command.encode()).await?;
+        Ok((revision, Report::decode(self.machine.name, &Outcome(answer))?))
+    }
+
     async fn is_needed(&self) -> Result<bool, StoreError> {
         let Registered { schema, keys, .. } = &*self.machine;
-        match self.command {
-            Maintenance::Timers => Ok(!schema.timers.is_empty()),
-            Maintenance::Schema if !schema.is_empty() => Ok(true),
-            // Another release may have left indexes to drop.
-            Maintenance::Schema => {
-                let catalog = RangeRequest::key(keys.catalog.clone()).count_only();
-                Ok(self.store.range(catalog).await?.count > 0)
+        if self.command == Maintenance::Timers {
+            if schema.timers.is_empty() {
+                self.first_time().await?;
             }
+            return Ok(true);
         }
+        // Another release may have left indexes to drop.
+        let catalog = RangeRequest::key(keys.catalog.clone()).count_only();
+        Ok(!schema.is_empty() || self.store.range(catalog).await?.count > 0)
+    }
+
+    /// Waits until a command has read the time.
+    async fn first_time(&self) -> Result<(), StoreError> {
+        let key = &self.machine.keys.time;
+        let stored = self.store.range(RangeRequest::key(key.clone()).count_only()).await?;
+        if stored.count > 0 {
+            return Ok(());
+        }
+        let request = WatchRequest::new(KeyRange::Key(key.clone())).from(stored.revision.next());
+        let mut changes = self.store.watch(request).await?;
+        while changes.next().await.ok_or_else(watch_ended)??.events.is_empty() {}
+        Ok(())
     }
 
     /// Waits until all members have the machine.
@@ -113,23 +145,32 @@ impl Driver {
         }
     }
 
-    /// Waits until a timer is due, or the catalog or the active version changes after `revision`.
+    /// Waits until a timer or the time needs a step, or until the catalog, the active version or a
+    /// reset changes after `revision`.
     async fn wait(
         &self,
         revision: Revision,
         mut next: Option<Timestamp>,
+        mut forecast: Forecast,
     ) -> Result<(), StoreError> {
         let Registered { schema, keys, .. } = &*self.machine;
         let mut changes = self.watch(revision.next()).await?;
         loop {
             let batch = tokio::select! {
                 biased;
-                () = self.sleep_until(next) => return Ok(()),
+                () = self.sleep_until(next, forecast) => return Ok(()),
                 batch = changes.next() => batch,
             };
-            let batch = batch.ok_or_else(|| StoreError::unavailable("the watch has ended"))??;
+            let batch = batch.ok_or_else(watch_ended)??;
             for event in batch.events.iter() {
                 let key = &event.kv.key;
+                if let Some(monitor) = &self.monitor
+                    && *key == keys.time
+                {
+                    forecast.stored = MachineTime::decode(&event.kv.value);
+                    monitor.after_write(forecast.stored);
+                    continue;
+                }
                 if !key.starts_with(&keys.timer_queues) {
                     return Ok(());
                 }
@@ -145,6 +186,7 @@ impl Driver {
             vec![KeyRange::Key(keys.catalog.clone()), KeyRange::Key(keys.active.clone().into())];
         if self.command == Maintenance::Timers {
             ranges.push(KeyRange::prefix(keys.timer_queues.clone()));
+            ranges.extend([keys.time.clone(), keys.reset.clone()].map(KeyRange::Key));
         }
         // `SelectAll` polls in the order of waking, which a simulation cannot replay.
         let mut watches = stream::empty().boxed();
@@ -155,17 +197,29 @@ impl Driver {
         Ok(watches)
     }
 
-    async fn sleep_until(&self, deadline: Option<Timestamp>) {
-        let Some(deadline) = deadline else { return std::future::pending().await };
+    async fn sleep_until(&self, deadline: Option<Timestamp>, forecast: Forecast) {
+        let watches_time = self.monitor.is_some() && forecast.stored != MachineTime::default();
+        if deadline.is_none() && !watches_time {
+            return std::future::pending().await;
+        }
+        let start = self.clock.now();
         loop {
             let now = self.clock.now();
-            let left = deadline - Timestamp::from(self.clock.wall());
-            if left.is_zero() {
+            let wall = self.clock.wall();
+            let due = deadline.map(|deadline| forecast.until(deadline, wall, now));
+            let check = if watches_time { forecast.until_check(wall, now) } else { None };
+            let interval = (now - start).clamp(MIN_CLOCK_INTERVAL, MAX_CLOCK_INTERVAL);
+            let pause = due.into_iter().chain(check).fold(interval, Duration::min);
+            if pause.is_zero() {
                 return;
             }
-            self.clock.sleep_until(now + left.min(CLOCK_INTERVAL)).await;
+            self.clock.sleep_until(now + pause).await;
         }
     }
+}
+
+fn watch_ended() -> StoreError {
+    StoreError::unavailable("the watch has ended")
 }
 
 #[cfg(test)]

@@ -35,12 +35,13 @@ pub(super) fn advance(draft: &Draft<'_>) -> Report {
         tasks(draft, &catalog).partition(|(_, progress)| progress.obstacle.is_some());
     let advances = |(task, progress): &(Task<'_>, &Progress)| task.advance(draft, progress);
     if running.iter().any(advances) || drop_entries(draft, &catalog) || stuck.iter().any(advances) {
-        return Report { next: Some(Timestamp::EPOCH), failures: Vec::new() };
+        return Report { next: Some(Timestamp::EPOCH), ..Report::default() };
     }
     let obstacles = stuck.iter().filter_map(|(_, progress)| progress.obstacle.as_ref());
     let waits_for_room = draft.overlay.source.is_full() && !running.is_empty();
     let next = waits_for_room.then(|| draft.time() + RETRY_WHEN_FULL);
-    Report { next, failures: obstacles.map(|obstacle| obstacle.reason.clone()).collect() }
+    let failures = obstacles.map(|obstacle| obstacle.reason.clone()).collect();
+    Report { next, failures, ..Report::default() }
 }
 
 /// The unfinished tasks. Migrations come first, because they may prepare the rows for an index.

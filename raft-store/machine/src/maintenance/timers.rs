@@ -13,6 +13,10 @@ const FIRST_DELAY: Duration = Duration::from_secs(1);
 const MAX_DELAY: Duration = Duration::from_secs(300);
 
 pub(super) fn fire(draft: &Draft<'_>) -> Report {
+    // The next leader goes on from the stored time, so one that is ahead must not grow old.
+    if draft.machine_time().ahead.is_some() || draft.stored_time().ahead.is_some() {
+        draft.store_time();
+    }
     let mut step = Step::new(draft);
     let mut failures = Vec::new();
     if draft.check_blocking_migrations().is_err() {
@@ -48,7 +52,7 @@ pub(super) fn fire(draft: &Draft<'_>) -> Report {
             }
         }
     };
-    Report { next, failures }
+    Report { next, failures, ..Report::default() }
 }
 
 fn earliest<'a>(draft: &Draft<'a>) -> Option<(&'a DeclaredTimer, Due)> {
@@ -61,7 +65,7 @@ fn earliest<'a>(draft: &Draft<'a>) -> Option<(&'a DeclaredTimer, Due)> {
 fn postpone(step: &Step<'_>, timer: &DeclaredTimer, due: &Due, failure: &Outcome) -> String {
     let delay = FIRST_DELAY.saturating_mul(2_u32.saturating_pow(due.failures)).min(MAX_DELAY);
     let deadline = step.draft.time() + delay;
-    timer.set(&step.draft.overlay, &due.key, deadline, due.failures.saturating_add(1));
+    timer.set(step.draft, &due.key, deadline, due.failures.saturating_add(1));
     format!(
         "the timer {:?} has failed for the key {}, and fires again in {delay:?}: {}",
         timer.name,

@@ -5,6 +5,7 @@ use super::encryption::{Decryptor, encrypt};
 use crate::apply::Unsupported;
 use crate::growth::needs_room;
 use crate::maintenance::Maintenance;
+use crate::pace::{MachineTime, Pace};
 use crate::source::Source;
 use crate::span::{Direction, Span};
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use quorate_types::Revision;
 impl LeaderMachine for Installed {
     fn evaluate(&self, state: &LeaderView<'_>, command: &[u8]) -> Result<Evaluation, Error> {
         let decryptor = Decryptor::new(self.cipher.as_ref(), &self.machine.keys);
-        let source = LeaderSource { view: state, clock: &*self.clock, decryptor };
+        let source = LeaderSource { view: state, clock: &*self.clock, pace: &self.pace, decryptor };
         let applied = self.machine.apply(&source, command);
         let mut effects = applied.map_err(|Unsupported(needed)| {
             Error::unavailable(format!(
@@ -41,6 +42,7 @@ impl LeaderMachine for Installed {
 struct LeaderSource<'v, 'a> {
     view: &'v LeaderView<'a>,
     clock: &'v dyn Clock,
+    pace: &'v Pace,
     decryptor: Decryptor<'v>,
 }
 
@@ -65,6 +67,10 @@ impl Source for LeaderSource<'_, '_> {
 
     fn wall_time(&self) -> Option<WallTime> {
         Some(self.clock.wall())
+    }
+
+    fn time_after(&self, stored: MachineTime) -> MachineTime {
+        self.pace.next(stored, self.clock.wall(), self.clock.now())
     }
 
     fn revision(&self) -> Revision {

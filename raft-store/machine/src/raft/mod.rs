@@ -8,6 +8,7 @@ mod publish;
 use crate::apply::{Registered, Unsupported, ops};
 use crate::machines::Cipher;
 use crate::memory::entry;
+use crate::pace::Pace;
 use crate::source::Source;
 use crate::span::{Direction, Span};
 use crate::wire::{Envelope, Kind, Outcome};
@@ -42,7 +43,12 @@ impl Machines {
     fn installed(&self) -> impl Iterator<Item = Arc<dyn Machine>> {
         let all = self.all.iter().cloned();
         all.map(|machine| {
-            Arc::new(Installed { machine, clock: self.clock(), cipher: self.cipher.clone() }) as _
+            Arc::new(Installed {
+                machine,
+                clock: self.clock(),
+                pace: Pace::default(),
+                cipher: self.cipher.clone(),
+            }) as _
         })
     }
 }
@@ -52,6 +58,7 @@ impl Machines {
 struct Installed {
     machine: Arc<Registered>,
     clock: SharedClock,
+    pace: Pace,
     cipher: Option<Cipher>,
 }
 

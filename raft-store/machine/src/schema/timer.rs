@@ -6,6 +6,7 @@
 use crate::draft::Draft;
 use crate::keys::Keys;
 use crate::overlay::Overlay;
+use crate::reset::Deadline;
 use crate::source::Source;
 use crate::tables::Keyspace;
 use crate::time::Timestamp;
@@ -62,19 +63,15 @@ impl DeclaredTimer {
         }
     }
 
-    pub(crate) fn deadline(overlay: &Overlay<'_>, key: &[u8]) -> Option<Timestamp> {
-        Timestamp::read(&overlay.get(key)?)
+    pub(crate) fn deadline(overlay: &Overlay<'_>, key: &[u8]) -> Option<Deadline> {
+        Deadline::decode(overlay.get(key)?)
     }
 
-    pub(crate) fn set(
-        &self,
-        overlay: &Overlay<'_>,
-        key: &Bytes,
-        deadline: Timestamp,
-        failures: u32,
-    ) {
+    pub(crate) fn set(&self, draft: &Draft<'_>, key: &Bytes, deadline: Timestamp, failures: u32) {
+        let overlay = &draft.overlay;
         self.cancel(overlay, key);
-        overlay.write(key.clone(), Some(deadline.to_bytes()));
+        let stored = Deadline { time: deadline, origin: Some(draft.origin()) };
+        overlay.write(key.clone(), Some(stored.encode()));
         let failures = Bytes::copy_from_slice(&failures.to_be_bytes());
         overlay.write(self.queue_key(deadline, key), Some(failures));
     }
@@ -82,7 +79,7 @@ impl DeclaredTimer {
     /// Returns whether the key had a deadline.
     pub(crate) fn cancel(&self, overlay: &Overlay<'_>, key: &Bytes) -> bool {
         let Some(deadline) = Self::deadline(overlay, key) else { return false };
-        self.remove(overlay, key, deadline);
+        self.remove(overlay, key, deadline.time);
         true
     }
 

@@ -2,7 +2,7 @@
 
 use crate::apply::{Effects, Registered, Unsupported, ops};
 use crate::draft::Draft;
-use crate::maintenance::{Maintenance, Report};
+use crate::maintenance::{Forecast, Maintenance, Report};
 use crate::memory::Replica;
 use crate::source::{Source, Writes};
 use crate::time::Timestamp;
@@ -16,7 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
 use std::marker::PhantomData;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// How many steps of timers may follow each other without the time advancing.
 const MAX_STEPS_AT_ONCE: usize = 10_000;
@@ -75,7 +75,26 @@ impl<M: StateMachine> Harness<M> {
     /// The time of the next command. It begins on 1 January 2026.
     #[must_use]
     pub fn now(&self) -> SystemTime {
-        Timestamp::from(self.replica.time).into()
+        Draft::new(&self.replica, &self.machine, self.active()).time().into()
+    }
+
+    /// Sets the leader's clock, forward or back, while no time passes. As in a cluster, the machine's
+    /// time follows it forward, but does not fall.
+    pub fn set_clock(&mut self, time: SystemTime) {
+        self.replica.time = WallTime(time.duration_since(UNIX_EPOCH).unwrap_or_default());
+    }
+
+    /// Sets the machine's time back to the clock, and returns by how much.
+    ///
+    /// # Errors
+    /// As [`crate::Client::reset_time`].
+    pub fn reset_time(&mut self) -> Result<Duration, Error> {
+        let mut report = self.maintain(Maintenance::Reset)?;
+        let set_back = report.set_back;
+        while report.is_resetting {
+            report = self.maintain(Maintenance::Shift)?;
+        }
+        Ok(set_back)
     }
 
     /// Lets time pass. The timers that come due fire in order, each at its deadline.
@@ -87,7 +106,7 @@ impl<M: StateMachine> Harness<M> {
     /// # Panics
     /// Timers keep setting deadlines that are due at once.
     pub fn advance(&mut self, duration: Duration) -> Result<(), Error> {
-        let end = WallTime(self.replica.time.0.saturating_add(duration));
+        let mut left = duration;
         let mut failure = None;
         let mut steps_at_once = 0;
         loop {
@@ -95,18 +114,22 @@ impl<M: StateMachine> Harness<M> {
             failure = failure.or(report.failures.into_iter().next());
             match report.next {
                 Some(Timestamp::EPOCH) => steps_at_once += 1,
-                Some(next) if next <= end.into() => {
-                    self.replica.time = WallTime(next - Timestamp::EPOCH);
-                    steps_at_once = 0;
+                Some(next) => {
+                    let now = self.replica.monotonic;
+                    let pause = Forecast::new(report.time, now).until(next, self.replica.time, now);
+                    let Some(rest) = left.checked_sub(pause) else { break };
+                    self.pass(pause);
+                    left = rest;
+                    steps_at_once = if pause.is_zero() { steps_at_once + 1 } else { 0 };
                 }
-                _ => break,
+                None => break,
             }
             assert!(
                 steps_at_once < MAX_STEPS_AT_ONCE,
                 "timers keep setting deadlines that are due"
             );
         }
-        self.replica.time = end;
+        self.pass(left);
         failure.map_or(Ok(()), |reason| Err(Error::Refused { machine: M::NAME, reason }))
     }
 
@@ -178,6 +201,11 @@ impl<M: StateMachine> Harness<M> {
     pub fn keys(&self) -> Vec<&str> {
         let keys = self.replica.keys.keys().filter_map(|key| str::from_utf8(key).ok());
         keys.filter_map(|key| key.strip_prefix(&self.machine.keys.state)).collect()
+    }
+
+    fn pass(&mut self, duration: Duration) {
+        self.replica.time = WallTime(self.replica.time.0.saturating_add(duration));
+        self.replica.monotonic = self.replica.monotonic + duration;
     }
 
     fn active(&self) -> u32 {

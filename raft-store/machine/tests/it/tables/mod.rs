@@ -8,3 +8,4 @@ mod model;
 mod queries;
 mod schema;
 mod timers;
+mod wrong_clock;

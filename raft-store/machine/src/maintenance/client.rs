@@ -1,0 +1,40 @@
+//! The maintenance that an application asks for.
+
+use super::{Maintenance, Report};
+use crate::wire::{Kind, Outcome};
+use crate::{Client, Error, StateMachine};
+use std::time::Duration;
+
+impl<M: StateMachine> Client<M> {
+    /// Sets the machine's time back to the leader's clock, after a wrong clock has left it ahead.
+    /// Returns by how much: zero if it was not ahead. Make sure that the leader's clock is right.
+    ///
+    /// This is the only way in which [`crate::State::now`] falls. Timers that were set while it was
+    /// ahead keep the time that they have left, and earlier ones keep their deadlines. Times in rows
+    /// are not changed. Commands go on meanwhile, and the client's fences do not apply.
+    ///
+    /// # Errors
+    /// [`Error::NotReady`] while the leader runs release 0.4.0, or the store failed. It is safe to
+    /// call again, and the leader completes a reset that has begun.
+    pub async fn reset_time(&self) -> Result<Duration, Error> {
+        let mut report = self.maintain(Maintenance::Reset).await?;
+        let set_back = report.set_back;
+        if !set_back.is_zero() {
+            tracing::info!(machine = M::NAME, ?set_back, "the machine's time has been reset");
+        }
+        while report.is_resetting {
+            report = self.maintain(Maintenance::Shift).await?;
+        }
+        Ok(set_back)
+    }
+
+    async fn maintain(&self, command: Maintenance) -> Result<Report, Error> {
+        let outcome = Outcome(self.proposer().propose(M::NAME, command.encode()).await?.1);
+        // Only a release that does not know the command refuses it.
+        if outcome.kind() == Kind::Refused {
+            let reason = "the leader's release cannot reset the time: upgrade it".to_owned();
+            return Err(Error::NotReady { machine: M::NAME, reason });
+        }
+        Report::decode(M::NAME, &outcome)
+    }
+}

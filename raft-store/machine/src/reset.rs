@@ -1,0 +1,116 @@
+//! What is stored for a reset of a machine's time, and which deadlines it moves.
+//!
+//! A reset sets the time back at once, and then visits the deadlines in steps, between which other
+//! commands run.
+//!
+//! Invariant: a reset moves a deadline at most once, and none that was set after it began. Each
+//! deadline says how many resets preceded it.
+
+use crate::keys::Keys;
+use crate::source::Source;
+use crate::time::Timestamp;
+use bytes::{Buf, BufMut, Bytes};
+use std::time::Duration;
+
+/// A deadline that may or may not stem from the wrong time is moved if it is nearer to that time than
+/// the difference divided by this. A fixed date falls there only by chance.
+const NEAR: u32 = 10;
+
+/// The latest reset of a machine.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Reset {
+    /// How many there have been, including this one.
+    pub(crate) count: u32,
+    /// When the time was found to be ahead, by the wall clock. Later times were wrong.
+    pub(crate) since: Timestamp,
+    pub(crate) from: Timestamp,
+    pub(crate) to: Timestamp,
+    /// The key from which on deadlines have yet to be visited; empty if none have.
+    pub(crate) cursor: Bytes,
+}
+
+/// A deadline as it is stored under its key. Release 0.4.0 reads and writes only its first field.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Deadline {
+    pub(crate) time: Timestamp,
+    pub(crate) origin: Option<Origin>,
+}
+
+/// The command that has set a deadline.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Origin {
+    pub(crate) time: Timestamp,
+    /// How many resets had begun.
+    pub(crate) resets: u32,
+    /// Whether it had read the time. If not, the deadline came with the command or from a row.
+    pub(crate) has_read_time: bool,
+}
+
+impl Reset {
+    /// The default if there has been none.
+    pub(crate) fn read(source: &dyn Source, keys: &Keys) -> Self {
+        source.get(&keys.reset).and_then(Self::decode).unwrap_or_default()
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut bytes = self.count.to_be_bytes().to_vec();
+        bytes.extend([self.since, self.from, self.to].map(Timestamp::to_bytes).concat());
+        bytes.put_slice(&self.cursor);
+        bytes.into()
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        !self.cursor.is_empty()
+    }
+
+    pub(crate) fn difference(&self) -> Duration {
+        self.from - self.to
+    }
+
+    /// What a deadline becomes; `None` if it stays.
+    pub(crate) fn moved(&self, deadline: Deadline) -> Option<Deadline> {
+        let distance = (deadline.time - self.from).max(self.from - deadline.time);
+        let is_near = distance <= self.difference() / NEAR;
+        let is_wrong = deadline.origin.map_or(is_near, |origin| {
+            let was_set_meanwhile =
+                origin.resets.wrapping_add(1) == self.count && origin.time > self.since;
+            was_set_meanwhile && (origin.has_read_time || is_near)
+        });
+        let origin = Origin { time: self.to, resets: self.count, has_read_time: false };
+        let time = deadline.time.before(self.difference());
+        (self.is_running() && is_wrong).then_some(Deadline { time, origin: Some(origin) })
+    }
+
+    fn decode(mut bytes: Bytes) -> Option<Self> {
+        let count = bytes.try_get_u32().ok()?;
+        let since = Timestamp::take(&mut bytes)?;
+        let from = Timestamp::take(&mut bytes)?;
+        let to = Timestamp::take(&mut bytes)?;
+        Some(Self { count, since, from, to, cursor: bytes })
+    }
+}
+
+impl Deadline {
+    pub(crate) fn decode(mut bytes: Bytes) -> Option<Self> {
+        let time = Timestamp::take(&mut bytes)?;
+        Some(Self { time, origin: Origin::decode(bytes) })
+    }
+
+    pub(crate) fn encode(self) -> Bytes {
+        let mut bytes = self.time.to_bytes().to_vec();
+        if let Some(origin) = self.origin {
+            bytes.put_slice(&origin.time.to_bytes());
+            bytes.put_u32(origin.resets);
+            bytes.put_u8(origin.has_read_time.into());
+        }
+        bytes.into()
+    }
+}
+
+impl Origin {
+    fn decode(mut bytes: Bytes) -> Option<Self> {
+        let time = Timestamp::take(&mut bytes)?;
+        let resets = bytes.try_get_u32().ok()?;
+        Some(Self { time, resets, has_read_time: bytes.try_get_u8().ok()? != 0 })
+    }
+}
