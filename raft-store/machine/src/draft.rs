@@ -58,7 +58,9 @@ impl<'a> Draft<'a> {
 
     /// The same, and whether it is ahead of the leader's clock.
     pub(crate) fn machine_time(&self) -> MachineTime {
-        *self.time.get_or_init(|| self.overlay.time_after(self.stored_time()))
+        *self
+            .time
+            .get_or_init(|| self.overlay.time_after(&self.machine.keys.time, self.stored_time()))
     }
 
     pub(crate) fn store_time(&self) {
@@ -71,7 +73,7 @@ impl<'a> Draft<'a> {
     }
 
     pub(crate) fn stored_time(&self) -> MachineTime {
-        MachineTime::decode(&self.overlay.get(&self.machine.keys.time).unwrap_or_default())
+        MachineTime::decode(self.overlay.get(&self.machine.keys.time).unwrap_or_default())
     }
 
     /// What is recorded with the deadlines that the command sets.

@@ -62,6 +62,8 @@ impl Machines {
 #[derive(Default)]
 pub(crate) struct Replica {
     pub(crate) keys: BTreeMap<Bytes, Bytes>,
+    /// The revisions of the time and the deadlines, unless they were written after they were loaded.
+    pub(crate) loaded: BTreeMap<Bytes, Revision>,
     /// The keys of the current command's fences, which are not the machine's own.
     pub(crate) fences: BTreeMap<Bytes, Bytes>,
     /// The create revisions of their subjects.
@@ -75,6 +77,7 @@ pub(crate) struct Replica {
 impl Replica {
     pub(crate) fn write(&mut self, writes: Writes, revision: Revision) {
         for (key, json) in writes {
+            self.loaded.remove(&key);
             match json {
                 Some(json) => self.keys.insert(key, json),
                 None => self.keys.remove(&key),
@@ -99,12 +102,16 @@ impl Source for Replica {
         self.subjects.get(key).copied().unwrap_or(Revision::NONE)
     }
 
+    fn mod_revision(&self, key: &[u8]) -> Revision {
+        self.loaded.get(key).copied().unwrap_or(self.revision)
+    }
+
     fn wall_time(&self) -> Option<WallTime> {
         Some(self.time)
     }
 
-    fn time_after(&self, stored: MachineTime) -> MachineTime {
-        self.pace.next(stored, self.time, self.monotonic)
+    fn time_after(&self, key: &[u8], stored: MachineTime) -> MachineTime {
+        self.pace.next(stored, || self.mod_revision(key), self.time, self.monotonic)
     }
 
     fn revision(&self) -> Revision {
@@ -227,7 +234,9 @@ impl InMemory {
             kvs.iter().find(|kv| kv.key == key).map_or(Revision::NONE, |kv| kv.mod_revision)
         };
         let (marker, active) = (changed(marker), changed(&keys.active));
+        let times = kvs.iter().filter(|kv| kv.key == keys.time || kv.key.starts_with(&keys.timers));
         let replica = Replica {
+            loaded: times.map(|kv| (kv.key.clone(), kv.mod_revision)).collect(),
             keys: kvs.into_iter().map(entry).collect(),
             revision: done.revision,
             ..Replica::default()

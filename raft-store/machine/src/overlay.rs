@@ -110,12 +110,17 @@ impl Source for Overlay<'_> {
         std::iter::from_fn(|| scan.advance(direction)).take(limit).collect()
     }
 
+    fn mod_revision(&self, key: &[u8]) -> Revision {
+        let is_written = self.changes.borrow().writes.contains_key(key);
+        if is_written { self.revision() } else { self.source.mod_revision(key) }
+    }
+
     fn wall_time(&self) -> Option<WallTime> {
         self.source.wall_time()
     }
 
-    fn time_after(&self, stored: MachineTime) -> MachineTime {
-        self.source.time_after(stored)
+    fn time_after(&self, key: &[u8], stored: MachineTime) -> MachineTime {
+        self.source.time_after(key, stored)
     }
 
     fn revision(&self) -> Revision {

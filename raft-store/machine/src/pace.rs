@@ -7,9 +7,10 @@
 //! safety, so a [`Pace`] may be lost at any moment.
 
 use crate::time::Timestamp;
-use bytes::Bytes;
+use bytes::{Buf, BufMut, Bytes};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, WallTime};
+use quorate_types::Revision;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -28,13 +29,15 @@ pub(crate) struct MachineTime {
     pub(crate) ahead: Option<Ahead>,
 }
 
-/// Readings of the leader's clock, while the time goes on ahead of it.
+/// What is known about a time that goes on ahead of the leader's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ahead {
-    /// When the difference was noticed.
+    /// The clock when the difference was noticed.
     pub(crate) since: Timestamp,
-    /// At [`MachineTime::time`].
+    /// The clock at [`MachineTime::time`].
     pub(crate) wall: Timestamp,
+    /// When the time was last stored before the difference was noticed. From then on it was wrong.
+    pub(crate) revision: Revision,
 }
 
 /// A time that goes on from one moment, slower than the monotonic clock.
@@ -59,16 +62,16 @@ struct Running {
 }
 
 impl MachineTime {
-    pub(crate) fn decode(bytes: &[u8]) -> Self {
-        let mut fields = bytes.chunks(Timestamp::BYTES).filter_map(Timestamp::read);
-        let time = fields.next().unwrap_or_default();
-        let ahead = fields.next().zip(fields.next()).map(|(since, wall)| Ahead { since, wall });
-        Self { time, ahead }
+    pub(crate) fn decode(mut bytes: Bytes) -> Self {
+        let time = Timestamp::take(&mut bytes).unwrap_or_default();
+        Self { time, ahead: Ahead::decode(bytes) }
     }
 
     pub(crate) fn encode(self) -> Bytes {
-        let Some(Ahead { since, wall }) = self.ahead else { return self.time.to_bytes() };
-        [self.time, since, wall].map(Timestamp::to_bytes).concat().into()
+        let Some(Ahead { since, wall, revision }) = self.ahead else { return self.time.to_bytes() };
+        let mut bytes = [self.time, since, wall].map(Timestamp::to_bytes).concat();
+        bytes.put_i64(revision.0);
+        bytes.into()
     }
 
     /// Where a slow clock takes over from this stored time; `None` if none is needed.
@@ -80,6 +83,14 @@ impl MachineTime {
             Some(_) => (self.time > wall).then_some(self.time),
             None => is_far_ahead.then_some(self.time),
         }
+    }
+}
+
+impl Ahead {
+    fn decode(mut bytes: Bytes) -> Option<Self> {
+        let since = Timestamp::take(&mut bytes)?;
+        let wall = Timestamp::take(&mut bytes)?;
+        Some(Self { since, wall, revision: Revision(bytes.try_get_i64().ok()?) })
     }
 }
 
@@ -97,8 +108,14 @@ impl SlowClock {
 }
 
 impl Pace {
-    /// The time of a command that finds `stored`.
-    pub(crate) fn next(&self, stored: MachineTime, wall: WallTime, now: Monotonic) -> MachineTime {
+    /// The time of a command that finds `stored`, which was written at the revision `written`.
+    pub(crate) fn next(
+        &self,
+        stored: MachineTime,
+        written: impl FnOnce() -> Revision,
+        wall: WallTime,
+        now: Monotonic,
+    ) -> MachineTime {
         let wall = Timestamp::from(wall);
         let mut running = self.0.lock();
         let own = running.take().filter(|it| stored == it.found || stored == it.given);
@@ -107,9 +124,10 @@ impl Pace {
         let Some(clock) = clock.filter(|clock| clock.read(now) > wall) else {
             return MachineTime { time: wall.max(stored.time), ahead: None };
         };
-        let since = stored.ahead.map_or(wall, |ahead| ahead.since);
+        let ahead =
+            stored.ahead.unwrap_or_else(|| Ahead { since: wall, wall, revision: written() });
         let time = clock.read(now).max(stored.time);
-        let given = MachineTime { time, ahead: Some(Ahead { since, wall }) };
+        let given = MachineTime { time, ahead: Some(Ahead { wall, ..ahead }) };
         *running = Some(Running { clock, found: stored, given });
         given
     }
@@ -131,13 +149,13 @@ mod tests {
 
     fn next(pace: &Pace, stored: MachineTime, wall: u64, now: u64) -> MachineTime {
         let wall = WallTime(Duration::from_secs(wall));
-        let next = pace.next(stored, wall, Monotonic(Duration::from_secs(now)));
-        MachineTime::decode(&next.encode())
+        let next = pace.next(stored, || Revision(7), wall, Monotonic(Duration::from_secs(now)));
+        MachineTime::decode(next.encode())
     }
 
     /// As release 0.4.0 stores a time.
     fn plain(seconds: u64) -> MachineTime {
-        MachineTime::decode(&at(seconds).to_bytes())
+        MachineTime::decode(at(seconds).to_bytes())
     }
 
     #[test]
@@ -156,7 +174,7 @@ mod tests {
         let mut stored = plain(DAY);
         for step in 0..=50_000 {
             let now = step * Duration::from_micros(400);
-            stored = pace.next(stored, WallTime(now), Monotonic(now));
+            stored = pace.next(stored, || Revision(7), WallTime(now), Monotonic(now));
         }
         assert_eq!(stored.time, at(DAY + 19));
     }

@@ -4,12 +4,13 @@
 //! commands run.
 //!
 //! Invariant: a reset moves a deadline at most once, and none that was set after it began. Each
-//! deadline says how many resets preceded it.
+//! deadline says how many resets preceded it. One that release 0.4.0 has set is judged by its revision.
 
 use crate::keys::Keys;
 use crate::source::Source;
 use crate::time::Timestamp;
 use bytes::{Buf, BufMut, Bytes};
+use quorate_types::Revision;
 use std::time::Duration;
 
 /// A deadline that may or may not stem from the wrong time is moved if it is nearer to that time than
@@ -25,6 +26,10 @@ pub(crate) struct Reset {
     pub(crate) since: Timestamp,
     pub(crate) from: Timestamp,
     pub(crate) to: Timestamp,
+    /// The time was certainly wrong from this revision on,
+    pub(crate) first_revision: Revision,
+    /// and up to this one.
+    pub(crate) last_revision: Revision,
     /// The key from which on deadlines have yet to be visited; empty if none have.
     pub(crate) cursor: Bytes,
 }
@@ -55,6 +60,8 @@ impl Reset {
     pub(crate) fn encode(&self) -> Bytes {
         let mut bytes = self.count.to_be_bytes().to_vec();
         bytes.extend([self.since, self.from, self.to].map(Timestamp::to_bytes).concat());
+        bytes.put_i64(self.first_revision.0);
+        bytes.put_i64(self.last_revision.0);
         bytes.put_slice(&self.cursor);
         bytes.into()
     }
@@ -67,18 +74,25 @@ impl Reset {
         self.from - self.to
     }
 
-    /// What a deadline becomes; `None` if it stays.
-    pub(crate) fn moved(&self, deadline: Deadline) -> Option<Deadline> {
+    /// What the deadline under a key becomes; `None` if it stays.
+    pub(crate) fn moved(&self, source: &dyn Source, key: &[u8], old: Deadline) -> Option<Deadline> {
+        if !self.is_running() || !self.stems_from_wrong_time(source, key, old) {
+            return None;
+        }
+        let origin = Origin { time: self.to, resets: self.count, has_read_time: false };
+        Some(Deadline { time: old.time.before(self.difference()), origin: Some(origin) })
+    }
+
+    fn stems_from_wrong_time(&self, source: &dyn Source, key: &[u8], deadline: Deadline) -> bool {
         let distance = (deadline.time - self.from).max(self.from - deadline.time);
         let is_near = distance <= self.difference() / NEAR;
-        let is_wrong = deadline.origin.map_or(is_near, |origin| {
-            let was_set_meanwhile =
-                origin.resets.wrapping_add(1) == self.count && origin.time > self.since;
-            was_set_meanwhile && (origin.has_read_time || is_near)
-        });
-        let origin = Origin { time: self.to, resets: self.count, has_read_time: false };
-        let time = deadline.time.before(self.difference());
-        (self.is_running() && is_wrong).then_some(Deadline { time, origin: Some(origin) })
+        let Some(origin) = deadline.origin else {
+            let written = source.mod_revision(key);
+            return written <= self.last_revision && (written >= self.first_revision || is_near);
+        };
+        let was_set_meanwhile =
+            origin.resets.wrapping_add(1) == self.count && origin.time > self.since;
+        was_set_meanwhile && (origin.has_read_time || is_near)
     }
 
     fn decode(mut bytes: Bytes) -> Option<Self> {
@@ -86,7 +100,9 @@ impl Reset {
         let since = Timestamp::take(&mut bytes)?;
         let from = Timestamp::take(&mut bytes)?;
         let to = Timestamp::take(&mut bytes)?;
-        Some(Self { count, since, from, to, cursor: bytes })
+        let first_revision = Revision(bytes.try_get_i64().ok()?);
+        let last_revision = Revision(bytes.try_get_i64().ok()?);
+        Some(Self { count, since, from, to, first_revision, last_revision, cursor: bytes })
     }
 }
 

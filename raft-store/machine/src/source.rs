@@ -32,11 +32,17 @@ pub(crate) trait Source {
         Revision::NONE
     }
 
+    /// The revision at which one of the machine's keys was written. For a recent write it may be
+    /// [`Source::revision`] instead.
+    fn mod_revision(&self, _key: &[u8]) -> Revision {
+        self.revision()
+    }
+
     /// The leader's time; `None` if the command runs on every member.
     fn wall_time(&self) -> Option<WallTime>;
 
-    /// The time of a command that finds `stored`. It goes on only on the leader.
-    fn time_after(&self, stored: MachineTime) -> MachineTime {
+    /// The time of a command that finds `stored` under a key. It goes on only on the leader.
+    fn time_after(&self, _key: &[u8], stored: MachineTime) -> MachineTime {
         stored
     }
 

@@ -77,7 +77,8 @@ impl<'a, K: Key> TimerHandle<'a, K> {
         let (_, key) = self.locate(key)?;
         let stored = DeclaredTimer::deadline(&self.draft.overlay, &key)?;
         // A reset of the time may not have come to this key yet.
-        let moved = Reset::read(&self.draft.overlay, &self.draft.machine.keys).moved(stored);
+        let reset = Reset::read(&self.draft.overlay, &self.draft.machine.keys);
+        let moved = reset.moved(&self.draft.overlay, &key, stored);
         Some(moved.unwrap_or(stored).time.into())
     }
 

@@ -125,6 +125,16 @@ impl LeaderView<'_> {
         revision
     }
 
+    /// The revision of the last change of a machine's key; [`LeaderView::min_revision`] if that is not applied yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn mod_revision(&self, key: &[u8]) -> Revision {
+        self.read(key, || {
+            let is_pending = self.pending(key).is_some();
+            Ok(if is_pending { self.revision } else { modified(self.applied.index.get(key)) })
+        })
+    }
+
     /// A revision that the store will have reached before the command's effects are applied.
     #[must_use]
     pub fn min_revision(&self) -> Revision {

@@ -2,8 +2,9 @@
 
 use crate::notes::{Command, NOTES, Notes, client, write};
 use futures::future::BoxFuture;
+use quorate_runtime::codec::key;
 use quorate_runtime::seams::{Clock, Monotonic, RuntimeClock, Seams, SharedClock, WallTime};
-use quorate_runtime::store::{RangeRequest, Txn};
+use quorate_runtime::store::{Op, RangeRequest, Txn};
 use quorate_runtime::{Instance, State, StateMachine};
 use std::io::{Read, Seek};
 use std::sync::Arc;
@@ -198,32 +199,55 @@ async fn the_leader_completes_a_reset_and_leaves_later_timers_alone() {
     assert_eq!(left.into_iter().map(|(id, _)| id).collect::<Vec<_>>(), [1000]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_reset_mends_what_release_0_4_has_stored() {
-    let clock = Settable::new();
-    let start = || Instance::in_memory().seams(clock.seams()).machine(Notes);
-    let old = start().start().await.unwrap();
-    expire(&old, 1, 365 * DAY).await;
-    clock.ahead_during(300, expire(&old, 2, HOUR)).await;
-    // That release stores times and deadlines in eight bytes.
-    let store = old.store();
-    let stored = store.range(RangeRequest::prefix(format!("{ROOT}time"))).await.unwrap().kvs;
-    assert_eq!(stored.len(), 3);
-    for kv in &stored {
-        store.txn(Txn::put(kv.key.clone(), kv.value.slice(..8))).await.unwrap();
+/// Writes what release 0.4.0 leaves of a clock that was 300 days ahead, and checks what a reset makes of it.
+async fn reset_data_of_release_0_4(instance: &Instance) {
+    let store = instance.store();
+    let start = instance.clock().wall().0;
+    let bytes = |after: Duration| u64::try_from((start + after).as_millis()).unwrap().to_be_bytes();
+    let key =
+        |prefix: &[u8], id: u32| [ROOT.as_bytes(), prefix, &key::to_vec(&id).unwrap()].concat();
+    let set = |id, after| {
+        let queue = [&b"due/expiry/"[..], &bytes(after)].concat();
+        vec![
+            Op::put(key(b"timers/expiry/", id), bytes(after).to_vec()),
+            Op::put(key(&queue, id), vec![0; 4]),
+        ]
+    };
+    let time = |after| vec![Op::put(format!("{ROOT}time"), bytes(after).to_vec())];
+    let before_the_jump = [time(Duration::ZERO), set(0, 365 * DAY)];
+    let under_the_wrong_clock = [time(300 * DAY), set(1, 301 * DAY), time(300 * DAY + SECOND)];
+    let while_the_time_stood_still = [set(2, 390 * DAY)];
+    for mut ops in
+        [&before_the_jump[..], &under_the_wrong_clock, &while_the_time_stood_still].concat()
+    {
+        // Tells a machine in memory to read its keys again.
+        ops.push(Op::put(format!("{ROOT}changed"), ""));
+        store.txn(Txn::ops(ops)).await.unwrap();
     }
-    store.txn(Txn::put(format!("{ROOT}changed"), "")).await.unwrap();
-    let next = start().beside(&old);
-    old.shutdown().await.unwrap();
+    // This overwrites the time, and with it the revision at which that stopped.
+    expire(instance, 3, 400 * DAY).await;
 
-    let instance = next.start().await.unwrap();
-    assert!(client(&instance).reset_time().await.unwrap() > 299 * DAY);
-    clock.sleep(HOUR - 60 * SECOND).await;
-    assert!(exists(&instance, 2).await);
-    clock.sleep(61 * SECOND).await;
-    assert!(!exists(&instance, 2).await);
-    let earlier = instance.store().range(RangeRequest::key(stored[1].key.clone())).await.unwrap();
-    assert_eq!(earlier.kvs[0].value, stored[1].value.slice(..8));
+    assert!(client(instance).reset_time().await.unwrap() > 299 * DAY);
+    let mut days = Vec::new();
+    for kv in store.range(RangeRequest::prefix(format!("{ROOT}timers/"))).await.unwrap().kvs {
+        let deadline = Duration::from_millis(u64::from_be_bytes(*kv.value.first_chunk().unwrap()));
+        days.push((deadline + HOUR).saturating_sub(start).as_secs() / DAY.as_secs());
+    }
+    assert_eq!(days, [365, 1, 90, 400]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn in_memory_a_reset_mends_what_release_0_4_has_stored() {
+    reset_data_of_release_0_4(&Instance::in_memory().machine(Notes).start().await.unwrap()).await;
+}
+
+#[cfg(feature = "raft")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn on_disk_a_reset_mends_what_release_0_4_has_stored() {
+    let dir = tempfile::tempdir().unwrap();
+    let instance = Instance::builder(dir.path()).machine(Notes).start().await.unwrap();
+    reset_data_of_release_0_4(&instance).await;
+    instance.shutdown().await.unwrap();
 }
 
 #[cfg(feature = "raft")]

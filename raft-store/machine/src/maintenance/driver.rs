@@ -167,7 +167,7 @@ impl Driver {
                 if let Some(monitor) = &self.monitor
                     && *key == keys.time
                 {
-                    forecast.stored = MachineTime::decode(&event.kv.value);
+                    forecast.stored = MachineTime::decode(event.kv.value.clone());
                     monitor.after_write(forecast.stored);
                     continue;
                 }

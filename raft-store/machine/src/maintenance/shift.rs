@@ -23,12 +23,18 @@ pub(super) fn begin(draft: &Draft<'_>) -> Report {
     if from <= to {
         return Report::default();
     }
+    let reset = Reset {
+        count: last.count.wrapping_add(1),
+        since: ahead.map_or(to, |ahead| ahead.since.min(to)),
+        from,
+        to,
+        first_revision: ahead
+            .map_or_else(|| draft.overlay.mod_revision(&keys.time), |it| it.revision),
+        last_revision: draft.overlay.revision(),
+        cursor: keys.timers.clone(),
+    };
     draft.overlay.write(keys.time.clone(), Some(MachineTime { time: to, ahead: None }.encode()));
-    let since = ahead.map_or(to, |ahead| ahead.since.min(to));
-    visit(
-        draft,
-        Reset { count: last.count.wrapping_add(1), since, from, to, cursor: keys.timers.clone() },
-    )
+    visit(draft, reset)
 }
 
 /// Takes a step of the reset that is running, if any.
@@ -49,7 +55,7 @@ fn visit(draft: &Draft<'_>, mut reset: Reset) -> Report {
             break;
         }
         if let Some(old) = Deadline::decode(value)
-            && let Some(new) = reset.moved(old)
+            && let Some(new) = reset.moved(&draft.overlay, &key, old)
             && let Some(old_entry) = keys.queue_entry(&key, old.time)
             && let Some(new_entry) = keys.queue_entry(&key, new.time)
         {

@@ -65,12 +65,16 @@ impl Source for LeaderSource<'_, '_> {
         self.view.create_revision(key)
     }
 
+    fn mod_revision(&self, key: &[u8]) -> Revision {
+        self.view.mod_revision(key)
+    }
+
     fn wall_time(&self) -> Option<WallTime> {
         Some(self.clock.wall())
     }
 
-    fn time_after(&self, stored: MachineTime) -> MachineTime {
-        self.pace.next(stored, self.clock.wall(), self.clock.now())
+    fn time_after(&self, key: &[u8], stored: MachineTime) -> MachineTime {
+        self.pace.next(stored, || self.mod_revision(key), self.clock.wall(), self.clock.now())
     }
 
     fn revision(&self) -> Revision {
