@@ -38,3 +38,4 @@ mod succession;
 #[cfg(feature = "raft")]
 mod unfit;
 mod waits;
+mod wrong_clock;
