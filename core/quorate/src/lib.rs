@@ -121,7 +121,7 @@ pub use quorate_blobs::{BlobStore, Digest};
 #[doc(inline)]
 pub use quorate_docker as docker;
 #[cfg(feature = "s3")]
-pub use quorate_embedded::S3Options;
+pub use quorate_embedded::{S3Credentials, S3Options};
 #[cfg(feature = "oci")]
 #[doc(inline)]
 pub use quorate_oci as oci;

@@ -41,6 +41,8 @@
 pub mod assembly;
 mod backend;
 mod builder;
+#[cfg(feature = "raft")]
+mod comparison;
 mod error;
 mod instance;
 #[cfg(feature = "jobs")]
@@ -58,7 +60,7 @@ pub use quorate_codec::{Descending, Key};
 pub use quorate_coordination::{Fence, Map, Session};
 pub use quorate_embedded::MemberTiming;
 #[cfg(feature = "s3")]
-pub use quorate_embedded::S3Options;
+pub use quorate_embedded::{S3Credentials, S3Options};
 pub use quorate_machine::{
     Client, Context, Cursor, Index, IndexSnapshot, Migration, Mirror, Next, Page, ReconcileError,
     Schema, Snapshot, Stale, State, StateMachine, Table, TableClient, Timer,

@@ -56,6 +56,12 @@ pub trait MemberLauncher: Send + Sync + fmt::Debug {
     fn epoch_offset(&self) -> i64 {
         0
     }
+    /// How many servers vote, if the leader decides that.
+    #[cfg(feature = "raft")]
+    #[doc(hidden)]
+    fn voter_policy(&self) -> Option<crate::VoterPolicy> {
+        None
+    }
     /// What admits other servers, if they join with a token. It exists once [`Self::settle`] has returned.
     #[cfg(feature = "raft")]
     fn server(&self) -> Option<crate::Server> {

@@ -33,8 +33,6 @@ pub use launcher::{MemberLauncher, Members, RunningMember};
 pub use layout::{Identity, Layout};
 pub use lock::DirLock;
 pub use memory::MemoryLauncher;
-#[cfg(feature = "s3")]
-pub use raft::S3Options;
 #[cfg(feature = "raft")]
 pub use raft::{
     AdvertisedAddress, Autopilot, AutopilotSettings, BackupMetrics, BackupSchedule,
@@ -43,4 +41,6 @@ pub use raft::{
     ServerLauncher, ServerSettings, ServerUrls, Unanswered, VoterPolicy, finish_restore,
     raft_member, salvage, write_metrics,
 };
+#[cfg(feature = "s3")]
+pub use raft::{S3Credentials, S3Options};
 pub use settings::{MemberSettings, MemberTiming, StoreLimits};

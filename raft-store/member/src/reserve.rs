@@ -8,9 +8,11 @@ use std::sync::Arc;
 
 /// The records without which no instance starts, no item changes its owner, and no reconciler runs.
 /// They are known by their keys, because they reach a member through any number of other stores.
-const ESSENTIAL_PREFIXES: [&str; 8] = [
+const ESSENTIAL_PREFIXES: [&str; 10] = [
     "/quorate/encryption",
+    "/quorate/instance-settings/",
     "/quorate/instance-versions/",
+    "/quorate/machine-encryption",
     "/quorate/machine-reconcilers/",
     "/quorate/machine-versions/",
     "/quorate/placement/cluster/",

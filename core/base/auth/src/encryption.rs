@@ -38,8 +38,11 @@
 
 mod config;
 mod envelope;
+mod scopes;
 
 pub use envelope::{SALT_BYTES, is_sealed};
+#[doc(hidden)]
+pub use scopes::Scopes;
 
 use envelope::{Cipher, Key, name_of};
 use thiserror::Error;
@@ -85,6 +88,8 @@ pub struct Encryption {
     rules: Vec<Rule>,
     /// Keys in the store that are encrypted like Secrets although they are not objects.
     secrets: Vec<String>,
+    /// The provider that writes below each prefix, if the cluster has chosen them in place of the rules' first ones.
+    chosen: Option<Vec<(String, Provider)>>,
 }
 
 /// The providers for some resources.
@@ -151,7 +156,7 @@ impl Encryption {
             prefixes: prefixes.iter().map(|prefix| (*prefix).to_owned()).collect(),
             providers: keys.iter().map(provider).collect(),
         };
-        Self { rules: vec![rule], secrets: Vec::new() }
+        Self { rules: vec![rule], secrets: Vec::new(), chosen: None }
     }
 
     /// Whether new values of this key of the store are encrypted.
@@ -225,6 +230,7 @@ impl Encryption {
         let objects = self.rules.iter().flat_map(|rule| &rule.resources).map(Pattern::prefix);
         let mut all: Vec<String> = objects.chain(self.secrets.iter().cloned()).collect();
         all.extend(self.rules.iter().flat_map(|rule| &rule.prefixes).cloned());
+        all.extend(self.sealed_scopes().map(str::to_owned));
         all.sort_unstable();
         // A longer prefix is already covered by a shorter one.
         all.dedup_by(|later, before| later.starts_with(before.as_str()));
@@ -234,6 +240,9 @@ impl Encryption {
     /// Whether new values of any resource are encrypted.
     #[must_use]
     pub fn seals(&self) -> bool {
+        if self.chosen.is_some() {
+            return self.sealed_scopes().next().is_some();
+        }
         self.rules.iter().any(|rule| matches!(rule.providers.first(), Some(Provider::Key(_))))
     }
 
@@ -242,6 +251,13 @@ impl Encryption {
         if is_machine_metadata(key) {
             return None;
         }
+        let Some(chosen) = &self.chosen else { return self.configured(key) };
+        // They are sorted, so the last that fits is the longest.
+        chosen.iter().rfind(|(scope, _)| self.is_in_scope(key, scope)).map(|(_, provider)| provider)
+    }
+
+    /// The first provider of the first rule that matches a key.
+    fn configured(&self, key: &[u8]) -> Option<&Provider> {
         let covers = |rule: &&Rule| rule.prefixes.iter().any(|it| key.starts_with(it.as_bytes()));
         if let Some(rule) = self.rules.iter().find(covers) {
             return rule.providers.first();

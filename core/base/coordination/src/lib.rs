@@ -39,6 +39,7 @@ mod leader_loss;
 mod leading;
 mod lock;
 mod map;
+mod presence;
 #[doc(hidden)]
 pub mod retry;
 mod session;
@@ -51,4 +52,6 @@ pub use leader_loss::{leader_found, leader_lost};
 pub use leading::{for_each_term, while_leading};
 pub use lock::LockGuard;
 pub use map::{Entry, Event, Map};
+#[doc(hidden)]
+pub use presence::Presence;
 pub use session::Session;

@@ -33,4 +33,11 @@ pub enum Error {
     /// A key that stored values still need is not given.
     #[error("the encryption keys do not fit the cluster: {0}")]
     WrongKeys(#[source] EncryptionError),
+    /// The instance lacks the key with which its cluster writes, or could only write what a live instance cannot read.
+    #[error("the encryption keys do not fit the cluster: {reason}")]
+    #[non_exhaustive]
+    Disagreement {
+        /// What differs, and what to do.
+        reason: String,
+    },
 }

@@ -3,17 +3,19 @@
 //! Invariants: rewriting never changes the content of a value; if a value changes meanwhile, it is skipped, because
 //! that write is a change of its own.
 
+use super::agreement::Stored;
 use super::start::KEY_CHECK;
 use super::store::{seal, unreadable};
 use futures::StreamExt;
 use futures::stream::SelectAll;
-use quorate_auth::encryption::{Encryption, MACHINES_PREFIX};
+use quorate_auth::encryption::{Encryption, EncryptionError, MACHINES_PREFIX};
 use quorate_seams::Seams;
 use quorate_store::{
     Compare, Error, Event, EventKind, KeyRange, KeyValue, Op, PutOp, RangeRequest, SharedStore,
     Txn, WatchRequest,
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,22 +60,40 @@ impl Marker {
         Ok(marker)
     }
 
+    /// The prefixes of the keys that may have encrypted values.
+    pub(crate) fn prefixes(&self) -> &[String] {
+        &self.prefixes
+    }
+
     /// Adds the keys that a configuration encrypts.
     pub async fn announce(store: &SharedStore, with: &Encryption) -> Result<(), Error> {
-        if !with.seals() {
-            return Ok(());
-        }
         loop {
-            let before = Self::read(store).await?;
-            let mut prefixes = with.prefixes();
-            prefixes.extend(before.iter().flat_map(|marker| marker.prefixes.iter().cloned()));
-            prefixes.sort_unstable();
-            prefixes.dedup();
-            let next = Self { format: FORMAT, prefixes };
-            if before.as_ref() == Some(&next) || Self::replace(store, before, Some(next)).await? {
+            let txn = Self::announce_in(Txn::default(), store, with).await?;
+            if txn.success.is_empty() || store.txn(txn).await?.succeeded {
                 return Ok(());
             }
         }
+    }
+
+    /// Makes that a part of a transaction, which then fails if another member changes the record first.
+    pub(crate) async fn announce_in(
+        mut txn: Txn,
+        store: &SharedStore,
+        with: &Encryption,
+    ) -> Result<Txn, Error> {
+        if !with.seals() {
+            return Ok(txn);
+        }
+        let before = Self::read(store).await?;
+        let mut prefixes = with.prefixes();
+        prefixes.extend(before.iter().flat_map(|marker| marker.prefixes.iter().cloned()));
+        prefixes.sort_unstable();
+        prefixes.dedup();
+        let next = Self { format: FORMAT, prefixes };
+        if before.as_ref() != Some(&next) {
+            txn.success.push(Op::put(MARKER, next.text()?));
+        }
+        Ok(txn.when(Self::unchanged(before.as_ref())?))
     }
 
     /// Replaces the record; `false` if another member has changed it meanwhile.
@@ -82,19 +102,21 @@ impl Marker {
         before: Option<Self>,
         next: Option<Self>,
     ) -> Result<bool, Error> {
-        let text = |marker: &Self| serde_json::to_vec(marker).map_err(|error| malformed(&error));
-        let unchanged = match &before {
-            None => Compare::absent(MARKER),
-            Some(before) => Compare {
-                target: quorate_store::CompareTarget::Value(text(before)?.into()),
-                ..Compare::absent(MARKER)
-            },
-        };
         let write = match &next {
-            Some(next) => Txn::put(MARKER, text(next)?),
+            Some(next) => Txn::put(MARKER, next.text()?),
             None => Txn::delete(MARKER),
         };
-        Ok(store.txn(write.when(unchanged)).await?.succeeded)
+        Ok(store.txn(write.when(Self::unchanged(before.as_ref())?)).await?.succeeded)
+    }
+
+    fn unchanged(before: Option<&Self>) -> Result<Compare, Error> {
+        let Some(before) = before else { return Ok(Compare::absent(MARKER)) };
+        let target = quorate_store::CompareTarget::Value(before.text()?.into());
+        Ok(Compare { target, ..Compare::absent(MARKER) })
+    }
+
+    fn text(&self) -> Result<Vec<u8>, Error> {
+        serde_json::to_vec(self).map_err(|error| malformed(&error))
     }
 }
 
@@ -177,12 +199,13 @@ async fn once(store: &SharedStore, with: &Encryption, seams: &Seams) -> Result<u
     Ok(count)
 }
 
-/// How many stored values do not have the form that this configuration writes. It reads them all, so `store` must be the one
-/// that does not decrypt.
+/// How many stored values do not have the form that this configuration writes; at least one while the cluster writes with other
+/// keys. It reads them all, so `store` must be the one that does not decrypt.
 ///
 /// # Errors
 /// The store failed.
 pub async fn count_outdated(store: &SharedStore, with: &Encryption) -> Result<u64, Error> {
+    let at_least = u64::from(!Stored::read(store).await?.follows(with));
     let mut count = 0;
     for prefix in concerned(store, with).await? {
         let mut pages = Outdated::below(&prefix);
@@ -190,7 +213,28 @@ pub async fn count_outdated(store: &SharedStore, with: &Encryption) -> Result<u6
             count += kvs.len() as u64;
         }
     }
-    Ok(count)
+    Ok(count.max(at_least))
+}
+
+/// Why the first stored value that a configuration cannot decrypt fails. It also looks below further prefixes.
+pub(crate) async fn first_unreadable(
+    store: &SharedStore,
+    with: &Encryption,
+    further: impl IntoIterator<Item = &String>,
+) -> Result<Option<EncryptionError>, Error> {
+    let mut prefixes: BTreeSet<String> = further.into_iter().cloned().collect();
+    prefixes.extend(concerned(store, with).await?);
+    // To this one every encrypted value is outdated, even if it has the name of a current key but another secret.
+    let plaintext = Encryption::of_prefixes(&[], &[]);
+    for prefix in prefixes {
+        let mut pages = Outdated::below(&prefix);
+        while let Some(kvs) = pages.next(store, &plaintext).await? {
+            if let Some(error) = kvs.iter().find_map(|kv| with.open(&kv.key, &kv.value).err()) {
+                return Ok(Some(error));
+            }
+        }
+    }
+    Ok(None)
 }
 
 /// Reads the values that do not match the configuration, in pages that are not empty.

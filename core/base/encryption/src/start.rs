@@ -1,66 +1,91 @@
 //! Puts encryption in front of the store of an instance, whether that is a member or not.
 
-use crate::{EncryptedStore, Encryption, Error, Marker, rewrite_all};
-use quorate_coordination::while_leading;
+use crate::{Encryption, Error, Participant, rewrite_all};
+use quorate_coordination::{Presence, while_leading};
 use quorate_seams::{Seams, Task, spawn};
 use quorate_store::{Compare, RangeRequest, SharedStore, Txn};
+use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How long the announcement of a caller without a name outlives it. Its successor cannot replace it, so this is short.
+const ANONYMOUS_TTL: Duration = Duration::from_secs(3);
 
 /// An encrypted value by which an instance checks its keys. It sorts after all others, so a rewrite reaches it last, and a
 /// former key is required until the rewrite is complete.
 pub(crate) const KEY_CHECK: &str = "/quorate/rewritten";
 
 /// Checks that the keys fit the store, and returns the store that encrypts and decrypts with them. Call it at every start,
-/// also without keys. Keep the task: while this instance leads, it rewrites values that were written with other keys.
+/// also without keys. Keep the task: it tells the other instances which keys this one has, and while this one leads, it rewrites
+/// values that were written with former keys.
+///
+/// The first key encrypts once all live instances have it. A retired key does so only if all of them have it first.
 ///
 /// # Errors
-/// [`Error::NoKeys`], [`Error::WrongKeys`], or the store failed.
+/// [`Error::NoKeys`], [`Error::WrongKeys`], [`Error::Disagreement`], or the store failed.
 pub async fn start(
     raw: SharedStore,
     with: Option<Arc<Encryption>>,
     seams: &Seams,
 ) -> Result<(SharedStore, Task<()>), Error> {
-    let Some(with) = with else {
-        if Marker::read(&raw).await?.is_some() {
-            return Err(Error::NoKeys);
-        }
-        return Ok((raw, spawn(async {})));
-    };
-    let store: SharedStore =
-        Arc::new(EncryptedStore::new(Arc::clone(&raw), Arc::clone(&with), seams.random.clone()));
-    Marker::announce(&raw, &with).await?;
-    loop {
-        if let Some(kv) = raw.range(RangeRequest::key(KEY_CHECK)).await?.kvs.first() {
-            with.open(&kv.key, &kv.value).map_err(Error::WrongKeys)?;
-            break;
-        }
-        store.txn(Txn::put(KEY_CHECK, "").when(Compare::absent(KEY_CHECK))).await?;
-    }
-    let seams = seams.clone();
-    let rewriting = while_leading(Arc::clone(&raw), move |_| {
-        rewrite_all(Arc::clone(&raw), Arc::clone(&with), seams.clone())
+    let name = format!("{:016x}", seams.random.next_u64());
+    let (presence, renewal) =
+        Presence::start(raw.clone(), &name, ANONYMOUS_TTL, seams.clock.clone());
+    let participant = Participant::new(raw.clone(), with, Some(presence), seams);
+    let (store, upkeep) = start_as(&participant, raw).await?;
+    let task = spawn(async move {
+        let _tasks = [renewal, upkeep];
+        pending::<()>().await;
     });
-    Ok((store, rewriting))
+    Ok((store, task))
+}
+
+/// As [`start`], for an instance that has a name and a presence of its own.
+///
+/// # Errors
+/// As [`start`].
+pub async fn start_as(
+    participant: &Arc<Participant>,
+    raw: SharedStore,
+) -> Result<(SharedStore, Task<()>), Error> {
+    let upkeep = participant.join(rewrite_while_leading).await?;
+    let store = participant.wrap(raw.clone());
+    if participant.has_keys() && raw.range(RangeRequest::key(KEY_CHECK)).await?.kvs.is_empty() {
+        store.txn(Txn::put(KEY_CHECK, "").when(Compare::absent(KEY_CHECK))).await?;
+        // Another instance may have been first.
+        participant.check_former_keys().await?;
+    }
+    Ok((store, upkeep))
+}
+
+/// Runs [`rewrite_all`] while the member with this store leads.
+#[must_use]
+pub fn rewrite_while_leading(store: SharedStore, with: Arc<Encryption>, seams: Seams) -> Task<()> {
+    while_leading(store.clone(), move |_| rewrite_all(store.clone(), with.clone(), seams.clone()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{EncryptionKey, Keyring, count_outdated};
+    use quorate_seams::RuntimeClock;
     use quorate_store::{MemoryStore, Op};
-    use std::time::Duration;
 
     const ROWS: &str = "/quorate/machines/a/tables/b/";
 
+    fn seams() -> Seams {
+        Seams { clock: RuntimeClock::shared(), ..Seams::system() }
+    }
+
     async fn open(raw: &SharedStore, keys: &Keyring) -> Result<(SharedStore, Task<()>), Error> {
-        start(raw.clone(), Some(Arc::new(keys.to_encryption())), &Seams::system()).await
+        start(raw.clone(), Some(Arc::new(keys.to_encryption())), &seams()).await
     }
 
     async fn rewrite(raw: &SharedStore, keys: &Keyring) {
         let with = keys.to_encryption();
         assert!(count_outdated(raw, &with).await.unwrap() >= 250);
         let (store, rewriting) = open(raw, keys).await.unwrap();
-        let clock = Seams::system().clock;
+        let clock = seams().clock;
         let done = async {
             while count_outdated(raw, &with).await.unwrap() > 0 {
                 clock.sleep(Duration::from_millis(10)).await;
@@ -72,9 +97,9 @@ mod tests {
         assert_eq!(rows.iter().filter(|kv| kv.value == "row").count(), 250);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_key_is_required_from_its_first_use_until_its_values_are_rewritten() {
-        let seams = Seams::system();
+        let seams = seams();
         let raw: SharedStore = MemoryStore::new(seams.clock.clone());
         raw.txn(Txn::ops((0..250).map(|at| Op::put(format!("{ROWS}{at}"), "row")))).await.unwrap();
         let old = EncryptionKey::generate();

@@ -31,6 +31,32 @@ pub fn seal(with: &Encryption, random: &SharedRandom, key: &[u8], value: &[u8]) 
     with.seal(key, value, &salt)
 }
 
+pub(crate) fn seal_txn(
+    with: &Encryption,
+    random: &SharedRandom,
+    txn: &mut Txn,
+) -> Result<(), Error> {
+    for compare in &txn.compares {
+        let is_value = matches!(compare.target, CompareTarget::Value(_));
+        if is_value && with.seals_key(compare.range.start()) {
+            let reason = "encrypted values cannot be compared: compare revisions";
+            return Err(Error::Invalid { reason: reason.to_owned() });
+        }
+    }
+    for op in txn.success.iter_mut().chain(&mut txn.failure) {
+        match op {
+            Op::Put(put) if !put.ignore_value => {
+                if let Some(value) = seal(with, random, &put.key, &put.value) {
+                    put.value = value.into();
+                }
+            }
+            Op::Txn(nested) => seal_txn(with, random, nested)?,
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
 pub(crate) fn unreadable(error: &EncryptionError) -> Error {
     Error::Invalid { reason: error.to_string() }
 }
@@ -46,7 +72,7 @@ fn open_range(with: &Encryption, response: &mut RangeResponse) -> Result<(), Err
     response.kvs.iter_mut().try_for_each(|kv| open(with, kv))
 }
 
-fn open_txn(with: &Encryption, response: &mut TxnResponse) -> Result<(), Error> {
+pub(crate) fn open_txn(with: &Encryption, response: &mut TxnResponse) -> Result<(), Error> {
     response.responses.iter_mut().try_for_each(|response| match response {
         OpResponse::Range(found) => open_range(with, found),
         OpResponse::Put { prev_kv } => prev_kv.iter_mut().try_for_each(|kv| open(with, kv)),
@@ -78,28 +104,6 @@ impl EncryptedStore {
     pub fn new(store: SharedStore, with: Arc<Encryption>, random: SharedRandom) -> Self {
         Self { store, with, random }
     }
-
-    fn seal_txn(&self, txn: &mut Txn) -> Result<(), Error> {
-        for compare in &txn.compares {
-            let is_value = matches!(compare.target, CompareTarget::Value(_));
-            if is_value && self.with.seals_key(compare.range.start()) {
-                let reason = "encrypted values cannot be compared: compare revisions";
-                return Err(Error::Invalid { reason: reason.to_owned() });
-            }
-        }
-        for op in txn.success.iter_mut().chain(&mut txn.failure) {
-            match op {
-                Op::Put(put) if !put.ignore_value => {
-                    if let Some(value) = seal(&self.with, &self.random, &put.key, &put.value) {
-                        put.value = value.into();
-                    }
-                }
-                Op::Txn(nested) => self.seal_txn(nested)?,
-                _ => {}
-            }
-        }
-        Ok(())
-    }
 }
 
 #[async_impl]
@@ -121,7 +125,7 @@ impl quorate_store::wrapper::StoreWrapper for EncryptedStore {
     }
 
     async fn txn(&self, mut txn: Txn) -> Result<TxnResponse, Error> {
-        self.seal_txn(&mut txn)?;
+        seal_txn(&self.with, &self.random, &mut txn)?;
         let mut response = self.store.txn(txn).await?;
         open_txn(&self.with, &mut response)?;
         Ok(response)

@@ -25,8 +25,9 @@ pub enum Error {
         /// The item's key, as `Debug` prints it.
         key: String,
     },
-    /// This instance has lost contact with the cluster. It recovers by itself.
-    #[error("this instance is cut off from its cluster: try again later, or ask another instance")]
+    /// This instance has lost contact with the cluster, and recovers by itself. If the error is not
+    /// [transient](Error::is_transient), it cannot read what is stored, as when it lacks an encryption key.
+    #[error("{}", why_stale(.source.as_ref()))]
     Stale {
         /// The failure of a watch; `None` if the lease is lost.
         source: Option<quorate_store::Error>,
@@ -100,5 +101,15 @@ impl Error {
 
     pub(crate) fn invalid(reason: String) -> Self {
         Self::Invalid { reason }
+    }
+}
+
+fn why_stale(cause: Option<&quorate_store::Error>) -> String {
+    match cause {
+        Some(quorate_store::Error::Invalid { reason }) => {
+            format!("this instance cannot read the placement: {reason}")
+        }
+        _ => "this instance is cut off from its cluster: try again later, or ask another instance"
+            .to_owned(),
     }
 }

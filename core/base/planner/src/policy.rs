@@ -185,6 +185,35 @@ impl<T: 'static> Policy<T> {
         self.wait_for_return
     }
 
+    /// The policy as text, by which instances compare theirs. Of closures it says only that they are there.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let mut parts = vec![
+            format!("replicas {}", self.replicas),
+            format!("max_moves {}", self.max_moves),
+            format!("prepare_timeout {:?}", self.prepare_timeout),
+            format!("grace_period {:?}", self.grace_period),
+            format!("wait_for_return {:?}", self.wait_for_return),
+        ];
+        parts.extend(self.tolerance.map(|percent| format!("tolerance {percent}")));
+        for (name, is_set) in [
+            ("primary", self.has_primary),
+            ("restart_on_change", self.restarts_on_change),
+            ("strict_zones", self.has_strict_zones),
+            ("strict_filters", self.has_strict_filters),
+            ("weight", self.weight.is_some()),
+            ("spread_by", self.group.is_some()),
+        ] {
+            if is_set {
+                parts.push(name.to_owned());
+            }
+        }
+        parts.extend(self.filters.iter().map(|_| "filter".to_owned()));
+        parts.extend(self.scores.iter().map(|(weight, _)| format!("score {weight}")));
+        parts.join(", ")
+    }
+
     /// The weight of one replica of an item.
     #[doc(hidden)]
     pub fn weight_of(&self, item: &T) -> u64 {

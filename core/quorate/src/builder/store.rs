@@ -61,8 +61,8 @@ impl StoreConfig {
 
     /// Encrypts Secrets, or the resources that the file lists, before they reach the store: the Raft log, the state,
     /// snapshots and backups hold no readable copy of them. The file is Kubernetes' `EncryptionConfiguration`, with the
-    /// providers `aesgcm`, `secretbox` and `identity`. The first provider encrypts, and all of them decrypt. Existing
-    /// objects are rewritten in the background.
+    /// providers `aesgcm`, `secretbox` and `identity`. All providers decrypt, and the first one encrypts once all live
+    /// servers have its key. Existing objects are rewritten in the background.
     ///
     /// Keep this file outside the data directory, and back it up: without its keys the data is lost.
     #[cfg(feature = "raft")]

@@ -111,6 +111,8 @@ impl fmt::Display for ClusterMetrics {
         quorate_serving::write_traffic(self.traffic.as_ref(), &mut page);
         self.panics(&mut page);
         self.instance.write_placement_metrics(&mut page);
+        #[cfg(feature = "raft")]
+        self.instance.write_setting_metrics(&mut page);
         quorate_guard::write_metrics(&mut page);
         #[cfg(feature = "raft")]
         f.write_str(&self.instance.maintenance().backup_metrics())?;

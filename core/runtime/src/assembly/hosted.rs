@@ -8,8 +8,8 @@ use quorate_embedded::MemberLauncher;
 use quorate_store::SharedStore;
 use std::sync::Arc;
 
-/// An instance that stops with this value, however many handles to it remain. It writes nothing
-/// to the store until a placement is used, except after a restore.
+/// An instance that stops with this value, however many handles to it remain. Until a placement
+/// is used, it writes to the store only after a restore, and to show its settings to other servers.
 #[derive(Debug)]
 pub struct HostedInstance {
     instance: Instance,
@@ -27,11 +27,15 @@ impl HostedInstance {
     ) -> Result<Self> {
         let (name, host) = launcher.name_and_host().unwrap_or(("local".into(), "localhost".into()));
         profile.complete(&name, &host);
-        let members = Arc::new(LocalMembers::start(launcher, &settings).await?);
+        let members = Arc::new(LocalMembers::start(launcher.clone(), &settings).await?);
         let instance = Instance::new(members.clone(), settings, profile, None);
         let hosted = Self { _stop: StopOnDrop::new(&instance), instance, members };
         if let Err(error) = hosted.instance.finish_restore().await {
             tracing::warn!(%error, "cannot void the backup's grants now; the first placement does it");
+        }
+        #[cfg(feature = "raft")]
+        if launcher.name_and_host().is_some() {
+            hosted.instance.compare_settings_of_server(launcher.voter_policy())?;
         }
         Ok(hosted)
     }

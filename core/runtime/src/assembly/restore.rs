@@ -4,14 +4,16 @@ use super::StoreSettings;
 use crate::backend::READY_TIMEOUT;
 use crate::{Error, Result};
 use futures::future::BoxFuture;
-use quorate_embedded::{LocalLauncher, MemberLauncher, RunningMember, ScratchDir};
+use quorate_embedded::{
+    EncryptingLauncher, LocalLauncher, MemberLauncher, RunningMember, ScratchDir,
+};
+use quorate_encryption::{Encryption, Marker};
 use quorate_seams::{OsDisk, spawn_blocking};
-use quorate_store::{KeyRange, RangeRequest};
+use quorate_store::{KeyRange, KeyValue, RangeRequest};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 /// How many values a rehearsal reads at once.
 const PAGE: usize = 500;
@@ -67,11 +69,10 @@ impl StoreSettings {
     ) -> Result<CheckedBackup> {
         let (file, download) = self.fetch(backup, dir).await?;
         let dir = ScratchDir::new(dir.join(".trial"))?;
-        let plain = Arc::new(LocalLauncher::isolated(self.member_settings(dir.path())));
-        let launcher = self.encrypting(plain.clone()).await?;
-        plain.restore(&file).await?;
+        let launcher = LocalLauncher::isolated(self.member_settings(dir.path()));
+        launcher.restore(&file).await?;
         let member = launcher.start(launcher.ids()[0]).await?;
-        let keys = read_all(&*member, prefix).await;
+        let keys = read_all(&*member, self.encryption.as_ref(), prefix).await;
         member.kill().await;
         Ok(CheckedBackup { file, keys: keys?, _download: download })
     }
@@ -113,13 +114,25 @@ async fn spool(pipe: PathBuf, file: PathBuf) -> Result<PathBuf> {
     copied.map_err(|source| Error::Io { path, source })
 }
 
-async fn read_all(member: &dyn RunningMember, prefix: &str) -> Result<usize> {
+/// Also decrypts every value.
+async fn read_all(
+    member: &dyn RunningMember,
+    keys: Option<&Encryption>,
+    prefix: &str,
+) -> Result<usize> {
     member.ready(READY_TIMEOUT).await?;
+    if Marker::read(&member.store()).await?.is_some() && keys.is_none() {
+        return Err(EncryptingLauncher::no_keys().into());
+    }
     let mut rest = KeyRange::all();
     let mut count = 0;
     loop {
         let page = member.store().range(RangeRequest::new(rest).limit(PAGE)).await?.kvs;
         let Some(last) = page.last() else { return Ok(count) };
+        if let Some(keys) = keys {
+            let open = |kv: &KeyValue| keys.open(&kv.key, &kv.value).map(drop);
+            page.iter().try_for_each(open).map_err(quorate_encryption::Error::WrongKeys)?;
+        }
         count += page.iter().filter(|kv| kv.key.starts_with(prefix.as_bytes())).count();
         rest = KeyRange::From([&last.key[..], b"\0"].concat().into());
     }

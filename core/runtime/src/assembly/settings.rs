@@ -9,9 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 #[cfg(feature = "raft")]
 use {
-    quorate_coordination::while_leading,
     quorate_embedded::{BackupSchedule, EncryptingLauncher, MemberLauncher},
-    quorate_encryption::{Encryption, rewrite_all},
+    quorate_encryption::{Encryption, rewrite_while_leading},
     std::sync::Arc,
 };
 
@@ -132,10 +131,6 @@ impl StoreSettings {
     ) -> Result<Arc<dyn MemberLauncher>> {
         launcher.settle().await?;
         let keys = self.encryption.clone();
-        Ok(Arc::new(EncryptingLauncher::new(launcher, keys, &self.seams, |store, keys, seams| {
-            while_leading(store.clone(), move |_| {
-                rewrite_all(store.clone(), keys.clone(), seams.clone())
-            })
-        })))
+        Ok(Arc::new(EncryptingLauncher::new(launcher, keys, &self.seams, rewrite_while_leading)))
     }
 }

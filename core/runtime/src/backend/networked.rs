@@ -3,7 +3,10 @@
 use super::{Backend, retry};
 use crate::assembly::StoreSettings;
 use crate::{Error, Result};
+use futures::future::join;
+use quorate_coordination::Presence;
 use quorate_embedded::{Autopilot, AutopilotSettings, DirLock, FailoverStore, RunningMember};
+use quorate_encryption::Participant;
 use quorate_machine::Announcement;
 use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
@@ -14,11 +17,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a shutdown tries to withdraw the announcement, which otherwise expires.
-const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a shutdown tries to withdraw the announcements, which otherwise expire.
+const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Networked {
     joined: Joined,
+    /// Its encryption keys and its settings, as the others see them.
+    presence: Arc<Presence>,
+    _renewal: Task<()>,
     autopilot: Autopilot,
     clock: SharedClock,
     succession: Option<u64>,
@@ -31,8 +37,9 @@ struct Joined {
     store: SharedStore,
     /// The versions of machines that this instance supports.
     announcement: Announcement,
-    /// Encrypts stored values with the current key.
-    _rewriter: Task<()>,
+    keys: Arc<Participant>,
+    /// Follows the keys of the cluster, and encrypts stored values with them.
+    _upkeep: Task<()>,
 }
 
 impl Networked {
@@ -52,36 +59,53 @@ impl Networked {
         own.defers_vote = true;
         let autopilot =
             Autopilot::start(own, settings.member_settings(dir).short_lease_extension()).await?;
+        let (presence, renewal) =
+            Presence::start(autopilot.store(), autopilot.name(), lease, clock.clone());
         let joined = tokio::select! {
             biased;
-            joined = retry(&*clock, || Joined::start(&autopilot, settings, lease)) => match joined {
+            joined = retry(&*clock, || Joined::start(&autopilot, &presence, settings, lease)) => match joined {
                 // A failure closes the store before its cause is known.
                 Err(_) if autopilot.store().is_closed() => Err(autopilot.failed().await.into()),
                 joined => joined,
             },
             failure = autopilot.failed() => Err(failure.into()),
         };
-        if joined.is_err()
-            && let Err(error) = autopilot.shutdown().await
-        {
-            tracing::warn!(%error, "the instance did not shut down cleanly");
+        if joined.is_err() {
+            timeout(&*clock, WITHDRAW_TIMEOUT, presence.withdraw()).await;
+            if let Err(error) = autopilot.shutdown().await {
+                tracing::warn!(%error, "the instance did not shut down cleanly");
+            }
         }
-        Ok(Self { joined: joined?, autopilot, clock, succession, lock })
+        Ok(Self {
+            joined: joined?,
+            presence,
+            _renewal: renewal,
+            autopilot,
+            clock,
+            succession,
+            lock,
+        })
+    }
+
+    pub(crate) fn presence(&self) -> Arc<Presence> {
+        Arc::clone(&self.presence)
     }
 }
 
 impl Joined {
     async fn start(
         autopilot: &Autopilot,
+        presence: &Arc<Presence>,
         settings: &StoreSettings,
         lease: Duration,
     ) -> Result<Self> {
         let StoreSettings { machines, seams, .. } = settings;
-        let keys = settings.encryption.clone().map(Arc::new);
-        let (store, rewriter) = quorate_encryption::start(autopilot.store(), keys, seams).await?;
+        let own = settings.encryption.clone().map(Arc::new);
+        let keys = Participant::new(autopilot.store(), own, Some(Arc::clone(presence)), seams);
+        let (store, upkeep) = quorate_encryption::start_as(&keys, autopilot.store()).await?;
         let announcement = machines.announce(store.clone(), autopilot.name(), lease, seams).await?;
         autopilot.allow_vote();
-        Ok(Self { store, announcement, _rewriter: rewriter })
+        Ok(Self { store, announcement, keys, _upkeep: upkeep })
     }
 }
 
@@ -128,6 +152,7 @@ impl Backend for Networked {
             biased;
             failure = self.autopilot.failed() => failure.into(),
             refusal = self.joined.announcement.refused() => refusal.into(),
+            refusal = self.joined.keys.refused() => refusal.into(),
         }
     }
 
@@ -148,7 +173,8 @@ impl Backend for Networked {
     }
 
     async fn withdraw(&self) {
-        timeout(&*self.clock, WITHDRAW_TIMEOUT, self.joined.announcement.withdraw()).await;
+        let withdrawal = join(self.joined.announcement.withdraw(), self.presence.withdraw());
+        timeout(&*self.clock, WITHDRAW_TIMEOUT, withdrawal).await;
     }
 
     async fn await_release(&self, limit: Duration) {

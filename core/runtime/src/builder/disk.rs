@@ -2,6 +2,7 @@
 
 use super::InstanceBuilder;
 use crate::backend::{Backend, Networked};
+use crate::comparison::Settings;
 use crate::maintenance::{serve_backups, take_backups};
 use crate::{BackupSchedule, Instance, Keyring, Result};
 use quorate_seams::spawn;
@@ -49,7 +50,7 @@ impl InstanceBuilder {
 
     /// Encrypts rows and the items of placements, in the Raft log, in the state and in backups.
     /// Their keys and indexed fields stay readable. Every instance needs the keyring; keep it outside
-    /// the data directory, and back it up.
+    /// the data directory, and back it up. Its first key encrypts once all live instances have that key.
     pub fn encryption(mut self, keys: impl Into<Keyring>) -> Self {
         self.store.encryption = Some(keys.into().to_encryption());
         self
@@ -72,12 +73,18 @@ impl InstanceBuilder {
     pub(super) async fn start_on_disk(mut self, dir: &Path) -> Result<Instance> {
         let own = self.autopilot_settings()?;
         let schedule = self.store.backup_schedule()?;
+        let compared = Settings::new(&self.store, self.profile.lease).with_autopilot(&own);
+        let is_standalone = own.is_standalone;
         let backend = Networked::start(own, dir, &self.store, self.profile.lease).await?;
         if let Some(autopilot) = backend.autopilot() {
             self.profile.complete(autopilot.name(), autopilot.address());
         }
+        let presence = backend.presence();
         let instance = Instance::new(Arc::new(backend), self.store, self.profile, None);
         let mut tasks = vec![serve_backups(instance.clone())];
+        if !is_standalone {
+            tasks.push(instance.compare_settings(presence, compared));
+        }
         tasks.extend(schedule.map(|schedule| spawn(take_backups(instance.clone(), schedule))));
         instance.run(tasks).await
     }

@@ -28,8 +28,8 @@ impl Instance {
     }
 
     /// Waits until the instance can no longer work, and returns [`Error::Failed`]: its disk is broken,
-    /// its data directory is gone, its cluster was restored, or its machines are too old. End the
-    /// process then. Being cut off from the others is not a failure.
+    /// its data directory is gone, its cluster was restored, its machines are too old, or it lacks
+    /// the cluster's encryption key. End the process then. Being cut off from the others is not a failure.
     ///
     /// After a shutdown it returns [`Error::Stopped`].
     #[quorate_macros::boxed]

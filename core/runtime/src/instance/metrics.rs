@@ -24,6 +24,8 @@ impl Instance {
         }
         page.one("quorate_voters", Type::Gauge, "Voters of the cluster.", self.voters().len());
         self.write_placement_metrics(&mut page);
+        #[cfg(feature = "raft")]
+        self.write_setting_metrics(&mut page);
         quorate_guard::write_metrics(&mut page);
         let text = page.into_text() + &self.shared.machines.reconciler_metrics().to_string();
         #[cfg(feature = "raft")]

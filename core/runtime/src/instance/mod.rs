@@ -4,6 +4,8 @@ mod lifecycle;
 mod metrics;
 mod placement;
 mod profile;
+#[cfg(feature = "raft")]
+mod settings;
 mod signals;
 mod state;
 mod stop;
@@ -80,6 +82,9 @@ pub(crate) struct Shared {
     pub(crate) before_backup: OnceLock<BeforeBackup>,
     #[cfg(feature = "raft")]
     pub(crate) backups: quorate_embedded::BackupMetrics,
+    /// Set if other processes may belong to the cluster.
+    #[cfg(feature = "raft")]
+    comparison: OnceLock<Arc<crate::comparison::Comparison>>,
 }
 
 type BeforeBackup =
@@ -181,6 +186,8 @@ impl Instance {
             before_backup: OnceLock::new(),
             #[cfg(feature = "raft")]
             backups: Default::default(),
+            #[cfg(feature = "raft")]
+            comparison: OnceLock::new(),
         };
         Self { shared: Arc::new(shared), owner: None }
     }

@@ -19,7 +19,10 @@ impl Instance {
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
         let registration = self.register().await?;
-        Ok(registration.placement(name, policy).await?)
+        let summary = policy.summary();
+        let placement = registration.placement(name, policy).await?;
+        self.compare_policy(name, summary);
+        Ok(placement)
     }
 
     /// Like [`placement`](Self::placement), with the rows of a table as its items: the machine's
@@ -45,7 +48,10 @@ impl Instance {
             ));
         };
         let registration = self.register().await?;
-        Ok(registration.place_rows(name, self.store(), prefix, policy).await?)
+        let summary = policy.summary();
+        let placement = registration.place_rows(name, self.store(), prefix, policy).await?;
+        self.compare_policy(name, summary);
+        Ok(placement)
     }
 
     /// The instances whose leases are alive, from a local copy.
@@ -136,6 +142,14 @@ impl Instance {
 
     pub(super) fn registration(&self) -> Option<Registration> {
         self.with_running(|running| running.registration.clone()).ok()?
+    }
+
+    #[cfg_attr(not(feature = "raft"), allow(unused_variables, reason = "only processes compare"))]
+    fn compare_policy(&self, placement: &str, summary: String) {
+        #[cfg(feature = "raft")]
+        if let Some(comparison) = self.shared.comparison.get() {
+            comparison.add_placement(placement, summary);
+        }
     }
 
     fn placement_options(&self) -> Result<Options> {

@@ -71,8 +71,9 @@ impl Instance {
         quorate_coordination::while_leading(self.store(), work)
     }
 
-    /// How many stored values are not encrypted with this instance's first key yet. The rotation of
-    /// a key is complete at 0. It reads all encrypted values.
+    /// How many stored values are not encrypted with this instance's first key yet; at least one
+    /// while the cluster writes with another key. The rotation of a key is complete at 0. It reads
+    /// all encrypted values.
     ///
     /// # Errors
     /// The store does not answer.

@@ -12,6 +12,8 @@ mod hosted;
 #[cfg(feature = "jobs")]
 mod jobs;
 #[cfg(feature = "raft")]
+mod keys;
+#[cfg(feature = "raft")]
 mod lifecycle;
 #[cfg(feature = "raft")]
 mod loopback;
@@ -28,6 +30,8 @@ mod releases;
 mod returns;
 #[cfg(feature = "raft")]
 mod rollouts;
+#[cfg(feature = "raft")]
+mod settings;
 #[cfg(feature = "raft")]
 mod standbys;
 #[cfg(feature = "raft")]

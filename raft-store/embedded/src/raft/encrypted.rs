@@ -1,10 +1,12 @@
 //! Puts `quorate-encryption` around every member of the store, which are the only way to it.
 //!
 //! Invariants: a cluster whose store contains encrypted values does not start without a configuration; nothing is
-//! encrypted before every member can read it.
+//! encrypted before every member can read it. Servers agree on their keys as instances do.
 
 use crate::{Error, MemberLauncher, RunningMember};
-use quorate_encryption::{EncryptedStore, Encryption, MACHINES_PREFIX, Marker};
+use quorate_coordination::Presence;
+use quorate_coordination::retry::may_pass;
+use quorate_encryption::{Encryption, MACHINES_PREFIX, Marker, Participant, StartRewrite};
 use quorate_machine::Proposer;
 use quorate_macros::async_impl;
 use quorate_member::{Member, Role};
@@ -21,6 +23,8 @@ const READ_SINCE: u8 = 4;
 const MACHINES_SINCE: u8 = 6;
 /// Interval at which the cluster's version is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The pause before the keys are announced again, when there was no leader.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Waits until every member can read encrypted values.
 async fn all_can_read(
@@ -40,8 +44,14 @@ async fn all_can_read(
     timeout(clock, limit, rises).await.ok_or_else(refused)
 }
 
-/// Starts the task that rewrites stored values while the member with this store leads.
-type StartRewrite = fn(SharedStore, Arc<Encryption>, Seams) -> Task<()>;
+/// The failure of a server whose keys do not fit its cluster.
+fn unfit(error: quorate_encryption::Error) -> Error {
+    match error {
+        quorate_encryption::Error::Store(error) => error.into(),
+        quorate_encryption::Error::NoKeys => EncryptingLauncher::no_keys(),
+        other => Error::Setting { field: "encryption_config", reason: other.to_string() },
+    }
+}
 
 /// A launcher whose members encrypt what they store.
 #[derive(Debug)]
@@ -63,6 +73,15 @@ impl EncryptingLauncher {
     ) -> Self {
         Self { launcher, with: with.map(Arc::new), seams: seams.clone(), rewrite }
     }
+
+    /// The error for a store with encrypted values, when there is no configuration.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn no_keys() -> Error {
+        let reason = "the store holds encrypted values: name the file that has their keys \
+                      (--encryption-provider-config)";
+        Error::Setting { field: "encryption_config", reason: reason.into() }
+    }
 }
 
 #[async_impl]
@@ -73,14 +92,26 @@ impl MemberLauncher for EncryptingLauncher {
 
     async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
         let member = self.launcher.start(id).await?;
-        let (with, seams) = (self.with.clone(), self.seams.clone());
+        // A full store accepts these writes as well.
+        let store = member.reserve();
+        // Members that share a process share their configuration too, and have nothing to announce.
+        let start_presence = |(name, _): (String, String)| {
+            Presence::start(store.clone(), &name, Presence::MAX_TTL, self.seams.clock.clone())
+        };
+        let (presence, renewal) = self.launcher.name_and_host().map(start_presence).unzip();
         Ok(Arc::new(EncryptedMember {
+            participant: Participant::new(store, self.with.clone(), presence, &self.seams),
             member,
-            with,
-            seams,
+            with: self.with.clone(),
+            seams: self.seams.clone(),
             rewrite: self.rewrite,
-            rewriting: Mutex::default(),
+            renewal: Mutex::new(renewal),
+            upkeep: Mutex::default(),
         }))
+    }
+
+    fn voter_policy(&self) -> Option<crate::VoterPolicy> {
+        self.launcher.voter_policy()
     }
 
     fn peer_scheme(&self) -> Option<&'static str> {
@@ -104,40 +135,41 @@ impl MemberLauncher for EncryptingLauncher {
     }
 }
 
-/// A member whose store is only accessible through [`EncryptedStore`].
+/// A member whose store is only accessible through encryption.
 #[derive(Debug)]
 struct EncryptedMember {
     member: Arc<dyn RunningMember>,
     with: Option<Arc<Encryption>>,
+    participant: Arc<Participant>,
     seams: Seams,
     rewrite: StartRewrite,
-    /// Encrypts values that are already stored. It only works while this member leads.
-    rewriting: Mutex<Option<Task<()>>>,
+    /// Keeps this server's keys announced.
+    renewal: Mutex<Option<Task<()>>>,
+    /// Follows the keys of the cluster, and rewrites stored values while this member leads.
+    upkeep: Mutex<Option<Task<()>>>,
 }
 
 impl EncryptedMember {
-    fn sealing(&self, store: SharedStore) -> SharedStore {
-        match &self.with {
-            Some(with) => {
-                let random = self.seams.random.clone();
-                Arc::new(EncryptedStore::new(store, Arc::clone(with), random))
+    /// Checks the keys and announces them, before any value is encrypted.
+    async fn begin(&self, limit: Duration) -> Result<(), Error> {
+        self.check_members(limit).await?;
+        let clock = &self.seams.clock;
+        let deadline = clock.now() + limit;
+        let upkeep = loop {
+            match self.participant.join(self.rewrite).await.map_err(unfit) {
+                Err(Error::Store(error)) if may_pass(&error) && clock.now() < deadline => {}
+                joined => break joined?,
             }
-            None => store,
-        }
+            clock.sleep(RETRY_INTERVAL).await;
+        };
+        *self.upkeep.lock() = Some(upkeep);
+        Ok(())
     }
 
-    /// Records which keys may be encrypted, before any value is, and starts to rewrite existing values.
-    async fn begin(&self, limit: Duration) -> Result<(), Error> {
-        // A full store accepts this write as well.
+    /// Fails if the releases or the configurations of the other members rule out that this one encrypts.
+    async fn check_members(&self, limit: Duration) -> Result<(), Error> {
+        let Some(with) = &self.with else { return Ok(()) };
         let store = self.member.reserve();
-        let Some(with) = &self.with else {
-            if Marker::read(&store).await?.is_some() {
-                let reason = "the store holds encrypted values: name the file that has their keys \
-                              (--encryption-provider-config)";
-                return Err(Error::Setting { field: "encryption_config", reason: reason.into() });
-            }
-            return Ok(());
-        };
         if with.seals()
             && let Some(member) = self.member.durable()
         {
@@ -156,25 +188,23 @@ impl EncryptedMember {
                 all_can_read(READ_SINCE, version, &*self.seams.clock, limit).await?;
             }
         }
-        Marker::announce(&store, with).await?;
-        let rewriting = (self.rewrite)(store, Arc::clone(with), self.seams.clone());
-        *self.rewriting.lock() = Some(rewriting);
         Ok(())
     }
 
     fn end(&self) {
-        drop(self.rewriting.lock().take());
+        drop(self.upkeep.lock().take());
+        drop(self.renewal.lock().take());
     }
 }
 
 #[async_impl]
 impl RunningMember for EncryptedMember {
     fn store(&self) -> SharedStore {
-        self.sealing(self.member.store())
+        self.participant.wrap(self.member.store())
     }
 
     fn reserve(&self) -> SharedStore {
-        self.sealing(self.member.reserve())
+        self.participant.wrap(self.member.reserve())
     }
 
     fn proposer(&self) -> Option<Arc<dyn Proposer>> {
@@ -199,7 +229,11 @@ impl RunningMember for EncryptedMember {
     }
 
     async fn failed(&self) -> Error {
-        self.member.failed().await
+        tokio::select! {
+            biased;
+            failure = self.member.failed() => failure,
+            refusal = self.participant.refused() => unfit(refusal),
+        }
     }
 
     async fn shut_down(&self) -> Result<(), Error> {

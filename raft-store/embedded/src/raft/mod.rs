@@ -31,7 +31,7 @@ pub use metrics::write_metrics;
 pub use peer_launcher::PeerLauncher;
 pub use peers::Peers;
 #[cfg(feature = "s3")]
-pub use s3::S3Options;
+pub use s3::{S3Credentials, S3Options};
 pub use salvage::salvage;
 pub use scratch::ScratchDir;
 pub use server::{

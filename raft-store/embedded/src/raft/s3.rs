@@ -3,9 +3,11 @@
 //! Invariants: no host but the configured endpoint is contacted; a signed URL is a credential, and appears in no error.
 
 mod client;
+mod credentials;
 mod location;
 mod options;
 #[cfg(test)]
 mod tests;
 
+pub use credentials::S3Credentials;
 pub use options::S3Options;

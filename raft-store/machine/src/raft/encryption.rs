@@ -1,14 +1,17 @@
 //! Encryption at rest on the leader: a command reads and writes plain values, and its log entry has encrypted ones.
 //!
-//! Invariant: a row that cannot be decrypted counts as one that cannot be decoded. A command that
-//! meets any other such value has no effect and no answer.
+//! Invariants: a row that cannot be decrypted counts as one that cannot be decoded. A command that
+//! meets any other such value has no effect and no answer, and neither has one that writes while
+//! the leader lacks the cluster's key.
 
+use super::Installed;
 use crate::keys::Keys;
 use crate::machines::Cipher;
 use crate::source::{UNDECRYPTABLE, Writes};
 use crate::span::join;
 use bytes::Bytes;
-use quorate_encryption::{is_sealed, seal};
+use quorate_encryption::{RECORD, is_sealed, seal};
+use quorate_member::LeaderView;
 use quorate_store::Error;
 use std::cell::OnceCell;
 
@@ -53,12 +56,21 @@ impl<'a> Decryptor<'a> {
     }
 }
 
-pub(super) fn encrypt(cipher: &Cipher, writes: &mut Writes) {
-    for (key, value) in writes {
-        if let Some(value) = value
-            && let Some(sealed) = seal(&cipher.keys, &cipher.random, key, value)
-        {
-            *value = sealed.into();
+impl Installed {
+    /// Encrypts what a command writes with the keys of the cluster, which need not be the leader's first ones.
+    pub(super) fn encrypt(&self, state: &LeaderView<'_>, writes: &mut Writes) -> Result<(), Error> {
+        if writes.is_empty() {
+            return Ok(());
         }
+        let with = self.writer.under(state.get(RECORD.as_bytes()).as_deref())?;
+        let Some((with, cipher)) = with.zip(self.cipher.as_ref()) else { return Ok(()) };
+        for (key, value) in writes {
+            if let Some(value) = value
+                && let Some(sealed) = seal(&with, &cipher.random, key, value)
+            {
+                *value = sealed.into();
+            }
+        }
+        Ok(())
     }
 }

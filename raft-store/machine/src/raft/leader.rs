@@ -1,7 +1,7 @@
 //! Runs a command on the leader, which replicates its writes.
 
 use super::Installed;
-use super::encryption::{Decryptor, encrypt};
+use super::encryption::Decryptor;
 use crate::apply::Unsupported;
 use crate::growth::needs_room;
 use crate::maintenance::Maintenance;
@@ -30,9 +30,7 @@ impl LeaderMachine for Installed {
         let fits_full_store = state.is_full()
             && (is_maintenance || !needs_room(&source, &self.machine.keys, &effects.writes));
         source.decryptor.finish()?;
-        if let Some(cipher) = &self.cipher {
-            encrypt(cipher, &mut effects.writes);
-        }
+        self.encrypt(state, &mut effects.writes)?;
         let evaluation = Evaluation::new(effects.outcome.0, effects.writes.into_iter().collect());
         Ok(if fits_full_store { evaluation.without_growth() } else { evaluation })
     }

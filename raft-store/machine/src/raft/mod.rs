@@ -14,6 +14,7 @@ use crate::wire::{Envelope, Kind, Outcome};
 use crate::{Machines, Proposer};
 use async_trait::async_trait;
 use bytes::Bytes;
+use quorate_encryption::Writer;
 use quorate_member::{
     LeaderMachine, Machine, MachineEffects, MachineError, MachineView, MemberOptions, MemberStore,
     SalvageOptions,
@@ -42,7 +43,9 @@ impl Machines {
     fn installed(&self) -> impl Iterator<Item = Arc<dyn Machine>> {
         let all = self.all.iter().cloned();
         all.map(|machine| {
-            Arc::new(Installed { machine, clock: self.clock(), cipher: self.cipher.clone() }) as _
+            let cipher = self.cipher.clone();
+            let writer = Writer::new(cipher.as_ref().map(|cipher| Arc::clone(&cipher.keys)));
+            Arc::new(Installed { machine, clock: self.clock(), cipher, writer }) as _
         })
     }
 }
@@ -53,6 +56,7 @@ struct Installed {
     machine: Arc<Registered>,
     clock: SharedClock,
     cipher: Option<Cipher>,
+    writer: Writer,
 }
 
 #[async_trait]

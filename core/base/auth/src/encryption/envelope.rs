@@ -2,6 +2,7 @@
 
 use ring::aead::{AES_256_GCM, Aad, Algorithm, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Salt};
+use ring::hmac;
 use std::fmt;
 
 /// The length of the salt from which each value's own key is derived.
@@ -77,6 +78,17 @@ impl Key {
     /// Provider and name, such as `aesgcm:key1`.
     pub(super) fn name(&self) -> &[u8] {
         &self.name
+    }
+
+    /// The name, and a checksum that tells apart secrets of the same name. The checksum is 32 bits of an HMAC under the
+    /// secret, so it says less about the secret than the tag of any encrypted value does.
+    pub(super) fn id(&self) -> String {
+        let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.secret), b"quorate key id");
+        let bits = tag.as_ref()[..4].iter().fold(0_u32, |bits, byte| bits << 8 | u32::from(*byte));
+        let checksum = format!("{bits:08x}");
+        let name = String::from_utf8_lossy(&self.name);
+        // The keys of a keyring are named by their checksums.
+        if name.ends_with(&checksum) { name.into_owned() } else { format!("{name}:{checksum}") }
     }
 
     /// The key for the value with this salt. Each is used once, so all can have the same nonce.

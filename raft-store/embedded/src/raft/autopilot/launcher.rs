@@ -105,6 +105,10 @@ impl MemberLauncher for SeedLauncher {
         Some("")
     }
 
+    fn voter_policy(&self) -> Option<crate::VoterPolicy> {
+        Some(self.own.voters)
+    }
+
     fn name_and_host(&self) -> Option<(String, String)> {
         let (host, _) = split(self.own.address.trim());
         Some((self.identity.get()?.name.clone(), host.trim_matches(['[', ']']).to_owned()))

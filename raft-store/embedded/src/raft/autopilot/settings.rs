@@ -105,7 +105,9 @@ impl AutopilotSettings {
     }
 
     /// With a majority's worth of them, all voters can stop at once.
-    pub(super) fn wanted_standbys(&self) -> usize {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wanted_standbys(&self) -> usize {
         self.standbys.unwrap_or(MIN_STANDBYS.max(self.voters.count / 2 + 1))
     }
 

@@ -1,5 +1,6 @@
 //! Single requests to a bucket.
 
+use super::credentials::Source;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use futures::stream;
@@ -20,7 +21,7 @@ use socket2::SockRef;
 use std::convert::Infallible;
 use std::fmt::Display;
 use std::io::{Error, ErrorKind, Result};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,12 +43,22 @@ const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
 
 type Body = BoxBody<Bytes, Infallible>;
 
-pub(super) struct Client {
+/// How a bucket is reached.
+pub(super) struct Access {
     pub(super) bucket: Bucket,
-    pub(super) credentials: Credentials,
+    pub(super) credentials: Source,
     pub(super) ca_file: Option<PathBuf>,
     pub(super) timeout: Duration,
     pub(super) seams: Seams,
+}
+
+/// Has the credentials of one moment, so it serves one request.
+pub(super) struct Client<'s> {
+    pub(super) bucket: &'s Bucket,
+    pub(super) credentials: Credentials,
+    ca_file: Option<&'s Path>,
+    timeout: Duration,
+    seams: &'s Seams,
 }
 
 /// A response, with the connection on which its body arrives.
@@ -56,7 +67,25 @@ pub(super) struct Answer {
     _connection: Connection<Body>,
 }
 
-impl Client {
+impl Access {
+    /// Gets the current credentials.
+    pub(super) async fn client(&self) -> Result<Client<'_>> {
+        let late = || Error::new(ErrorKind::TimedOut, format!("no answer in {:?}", self.timeout));
+        let credentials = timeout(&*self.seams.clock, self.timeout, self.credentials.get()).await;
+        let credentials = credentials
+            .unwrap_or_else(|| Err(late()))
+            .map_err(|it| Error::new(it.kind(), format!("there are no credentials: {it}")))?;
+        Ok(Client {
+            bucket: &self.bucket,
+            credentials,
+            ca_file: self.ca_file.as_deref(),
+            timeout: self.timeout,
+            seams: &self.seams,
+        })
+    }
+}
+
+impl Client<'_> {
     /// Sends a request, and repeats it after a failure that may pass. A refusal is an error.
     pub(super) async fn send<'a>(
         &self,
@@ -158,8 +187,7 @@ impl Client {
 
     /// Read each time, so that a new CA needs no restart.
     fn tls(&self) -> Result<Arc<ClientConfig>> {
-        let verifier =
-            self.ca_file.as_deref().map_or_else(Verifier::of_system, Verifier::of_file)?;
+        let verifier = self.ca_file.map_or_else(Verifier::of_system, Verifier::of_file)?;
         quorate_tls::client_config(Arc::new(verifier), &[]).map(Arc::new).map_err(Error::other)
     }
 

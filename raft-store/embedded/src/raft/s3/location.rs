@@ -1,6 +1,6 @@
 //! Lists, uploads, downloads and deletes files. None is held in memory as a whole.
 
-use super::client::{Answer, Client, PAUSES, element};
+use super::client::{Access, Answer, Client, PAUSES, element};
 use crate::Error;
 use bytes::Bytes;
 use http_body_util::BodyExt;
@@ -9,6 +9,7 @@ use hyper::header::{CONTENT_RANGE, ETAG, HeaderName};
 use quorate_types::io_context;
 use rusty_s3::S3Action;
 use rusty_s3::actions::{CreateMultipartUpload, ListObjectsV2, ListObjectsV2Response};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use tokio::fs::File;
@@ -26,17 +27,20 @@ const OFFERED: usize = 15;
 
 /// What an `s3://` URL names: a folder or an object.
 pub(in crate::raft) struct Location {
-    pub(super) client: Client,
+    pub(super) access: Access,
     pub(super) key: String,
+    /// Sent when an object is created.
+    pub(super) upload_headers: BTreeMap<String, String>,
 }
 
 impl Location {
     /// The names of the objects in this folder, without those in folders below it.
     pub(in crate::raft) async fn list(&self) -> Result<Vec<String>, Error> {
-        let client @ Client { bucket, credentials, .. } = &self.client;
-        let (prefix, mut names) = (self.key_of(""), Vec::new());
+        let prefix = self.key_of("");
+        let mut names = Vec::new();
         let failed = |error| self.error("list", &prefix, error);
-        let mut action = bucket.list_objects_v2(Some(credentials));
+        let client = self.access.client().await.map_err(failed)?;
+        let mut action = client.bucket.list_objects_v2(Some(&client.credentials));
         action.with_prefix(prefix.clone());
         action.with_delimiter("/");
         let mut bytes = 0;
@@ -87,10 +91,11 @@ impl Location {
 
     /// Deletes an object of this folder.
     pub(in crate::raft) async fn delete(&self, name: &str) -> Result<(), Error> {
-        let client @ Client { bucket, credentials, .. } = &self.client;
         let key = self.key_of(name);
-        let answer = client.send(bucket.delete_object(Some(credentials), &key), Bytes::new()).await;
-        answer.map(drop).map_err(|error| self.error("delete", &key, error))
+        let failed = |error| self.error("delete", &key, error);
+        let client = self.access.client().await.map_err(failed)?;
+        let action = client.bucket.delete_object(Some(&client.credentials), &key);
+        client.send(action, Bytes::new()).await.map(drop).map_err(failed)
     }
 
     /// Copies this object into a directory, and returns its path.
@@ -117,23 +122,27 @@ impl Location {
 
     /// A download that breaks is resumed for as long as it gets further.
     async fn get(&self, file: &Path) -> io::Result<()> {
-        let client @ Client { bucket, credentials, .. } = &self.client;
-        let mut action = bucket.get_object(Some(credentials), &self.key);
-        let mut answer = client.send(action.clone(), Bytes::new()).await?;
+        let mut client = self.access.client().await?;
+        let action = client.bucket.get_object(Some(&client.credentials), &self.key);
+        let mut answer = client.send(action, Bytes::new()).await?;
         let version = header(&answer, ETAG).map(str::to_owned);
         let mut file =
             File::options().write(true).create(true).truncate(true).mode(0o600).open(file).await?;
         let (mut furthest, mut pauses) = (0, PAUSES.into_iter());
         loop {
-            let Some(broken) = self.receive(answer, &mut file).await? else { return Ok(()) };
+            let Some(broken) = Self::receive(&client, answer, &mut file).await? else {
+                return Ok(());
+            };
             let length = file.stream_position().await?;
             if length > furthest {
                 (furthest, pauses) = (length, PAUSES.into_iter());
             }
             let pause = pauses.next().ok_or(broken)?;
-            client.seams.clock.sleep(pause).await;
+            self.access.seams.clock.sleep(pause).await;
+            client = self.access.client().await?;
+            let mut action = client.bucket.get_object(Some(&client.credentials), &self.key);
             action.headers_mut().insert("range", format!("bytes={length}-"));
-            answer = client.send(action.clone(), Bytes::new()).await?;
+            answer = client.send(action, Bytes::new()).await?;
             if header(&answer, ETAG) != version.as_deref() {
                 return Err(io::Error::other("the object was replaced meanwhile"));
             }
@@ -150,11 +159,15 @@ impl Location {
     }
 
     /// Appends a body to a file. It fails if the file does, and returns the reason if the body has broken off.
-    async fn receive(&self, mut answer: Answer, file: &mut File) -> io::Result<Option<io::Error>> {
+    async fn receive(
+        client: &Client<'_>,
+        mut answer: Answer,
+        file: &mut File,
+    ) -> io::Result<Option<io::Error>> {
         let body = answer.response.body_mut();
         loop {
             let next = async { body.frame().await.transpose().map_err(io::Error::other) };
-            match self.client.in_time(next).await {
+            match client.in_time(next).await {
                 Ok(Some(frame)) => file.write_all(&frame.into_data().unwrap_or_default()).await?,
                 ended => return file.flush().await.map(|()| ended.err()),
             }
@@ -163,14 +176,19 @@ impl Location {
 
     /// In parts even if one is enough: a server that refuses a request with a body may hang up before its reason is read.
     async fn put(&self, file: &Path, key: &str) -> io::Result<()> {
-        let client @ Client { bucket, credentials, .. } = &self.client;
         let file = File::open(file).await?;
-        let create = bucket.create_multipart_upload(Some(credentials), key);
+        let client = self.access.client().await?;
+        let mut create = client.bucket.create_multipart_upload(Some(&client.credentials), key);
+        for (name, value) in &self.upload_headers {
+            create.headers_mut().insert(name.clone(), value.clone());
+        }
         let answer = client.send(create, Bytes::new()).await?;
         let upload = client.parse(answer, CreateMultipartUpload::parse_response).await?;
         let done = self.put_parts(file, key, upload.upload_id()).await;
         if done.is_err() {
-            let abort = bucket.abort_multipart_upload(Some(credentials), key, upload.upload_id());
+            let client = self.access.client().await.unwrap_or(client);
+            let credentials = Some(&client.credentials);
+            let abort = client.bucket.abort_multipart_upload(credentials, key, upload.upload_id());
             // If this fails too, the first error says why.
             let _ = client.send(abort, Bytes::new()).await;
         }
@@ -178,7 +196,6 @@ impl Location {
     }
 
     async fn put_parts(&self, mut file: File, key: &str, upload: &str) -> io::Result<()> {
-        let client @ Client { bucket, credentials, .. } = &self.client;
         let part_bytes = file.metadata().await?.len().div_ceil(MAX_PARTS.into()).max(PART_BYTES);
         let mut tags = Vec::new();
         for number in 1..=MAX_PARTS {
@@ -186,14 +203,17 @@ impl Location {
             if part.is_empty() {
                 break;
             }
-            let action = bucket.upload_part(Some(credentials), key, number, upload);
+            let client = self.access.client().await?;
+            let action = client.bucket.upload_part(Some(&client.credentials), key, number, upload);
             let answer = client.send(action, part).await?;
             let tag = header(&answer, ETAG);
             tags.push(tag.ok_or_else(|| io::Error::other("the answer has no ETag"))?.to_owned());
         }
         let tags: Vec<&str> = tags.iter().map(String::as_str).collect();
+        let client = self.access.client().await?;
+        let credentials = Some(&client.credentials);
         let action =
-            bucket.complete_multipart_upload(Some(credentials), key, upload, tags.into_iter());
+            client.bucket.complete_multipart_upload(credentials, key, upload, tags.into_iter());
         let answer = client.send(action.clone(), action.body().into()).await?;
         // Vendors differ in what the result contains, and some call it a response.
         let is_complete = |xml: &str| {
@@ -210,7 +230,7 @@ impl Location {
     }
 
     fn error(&self, verb: &str, key: &str, error: io::Error) -> Error {
-        let path = format!("s3://{}/{key}", self.client.bucket.name()).into();
+        let path = format!("s3://{}/{key}", self.access.bucket.name()).into();
         Error::Io { path, source: io_context(format!("cannot {verb}"), error) }
     }
 }

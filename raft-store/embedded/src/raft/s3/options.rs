@@ -1,10 +1,14 @@
 //! How S3 is reached.
 
-use super::client::Client;
+use super::client::Access;
+use super::credentials::{S3Credentials, Source};
 use super::location::Location;
 use crate::Error;
+use hyper::header::{HeaderName, HeaderValue};
 use quorate_seams::Seams;
-use rusty_s3::{Bucket, Credentials, UrlStyle};
+use rusty_s3::{Bucket, UrlStyle};
+use std::collections::BTreeMap;
+use std::error::Error as StdError;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,7 +23,8 @@ pub struct S3Options {
     ca_file: Option<PathBuf>,
     virtual_hosted: bool,
     timeout: Option<Duration>,
-    credentials: Option<Credentials>,
+    credentials: Option<Source>,
+    upload_headers: BTreeMap<String, String>,
 }
 
 impl S3Options {
@@ -29,7 +34,8 @@ impl S3Options {
         Self { endpoint: Some(endpoint.into()), ..self }
     }
 
-    /// The region of the bucket. Default: `AWS_REGION`, `AWS_DEFAULT_REGION` or `us-east-1`.
+    /// The region of the bucket. Default: the one in an endpoint such as `s3.REGION.amazonaws.com`, and otherwise
+    /// `AWS_REGION`, `AWS_DEFAULT_REGION` or `us-east-1`.
     #[must_use]
     pub fn region(self, region: impl Into<String>) -> Self {
         Self { region: Some(region.into()), ..self }
@@ -56,7 +62,27 @@ impl S3Options {
     /// The access key. Default: `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, with `AWS_SESSION_TOKEN` if that is set.
     #[must_use]
     pub fn credentials(self, id: impl Into<String>, secret: impl Into<String>) -> Self {
-        Self { credentials: Some(Credentials::new(id, secret)), ..self }
+        Self { credentials: Some(Source::Fixed(S3Credentials::new(id, secret))), ..self }
+    }
+
+    /// Gets the credentials from a callback, in place of [`credentials`](Self::credentials), so that temporary ones can be
+    /// renewed. It is called before each listing, download or deletion, and before each part of an upload: let it cache them
+    /// until shortly before they expire. If it fails or exceeds the [`timeout`](Self::timeout), so does the request.
+    #[must_use]
+    pub fn credentials_from<F, E>(self, callback: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<S3Credentials, E>> + Send + 'static,
+        E: Into<Box<dyn StdError + Send + Sync>> + 'static,
+    {
+        Self { credentials: Some(Source::callback(callback)), ..self }
+    }
+
+    /// Adds a header to the request that begins an upload, such as `x-amz-server-side-encryption`, which the policies of some
+    /// buckets demand.
+    #[must_use]
+    pub fn upload_header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.upload_headers.insert(name.into().to_ascii_lowercase(), value.into());
+        self
     }
 
     /// Downloads the object at `url` into `dir`, and returns its path.
@@ -69,7 +95,7 @@ impl S3Options {
     pub(in crate::raft) fn locate(&self, url: &str, seams: &Seams) -> Result<Location, Error> {
         let (bucket, key) = parse(url)?;
         let credentials = self.credentials.clone().or_else(credentials_in_variables);
-        let client = Client {
+        let access = Access {
             bucket: self.bucket(bucket)?,
             credentials: credentials
                 .ok_or_else(|| invalid("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"))?,
@@ -77,10 +103,15 @@ impl S3Options {
             timeout: self.timeout.unwrap_or(DEFAULT_TIMEOUT),
             seams: seams.clone(),
         };
-        if client.timeout.is_zero() {
+        if access.timeout.is_zero() {
             return Err(invalid("the timeout must be more than 0"));
         }
-        Ok(Location { client, key: key.to_owned() })
+        for (name, value) in &self.upload_headers {
+            if HeaderName::try_from(name).is_err() || HeaderValue::try_from(value).is_err() {
+                return Err(invalid(format!("the header {name:?} or its value is invalid")));
+            }
+        }
+        Ok(Location { access, key: key.to_owned(), upload_headers: self.upload_headers.clone() })
     }
 
     fn bucket(&self, name: &str) -> Result<Bucket, Error> {
@@ -91,8 +122,9 @@ impl S3Options {
                 Some(host) => format!("https://{host}"),
                 None => return Err(invalid("set an endpoint, or AWS_ENDPOINT_URL")),
             };
-        let region =
-            self.region.clone().or_else(|| variable(&["AWS_REGION", "AWS_DEFAULT_REGION"]));
+        // Amazon accepts no other region at a regional endpoint, and the variables may name that of this machine.
+        let region = self.region.clone().or_else(|| region_of(&endpoint));
+        let region = region.or_else(|| variable(&["AWS_REGION", "AWS_DEFAULT_REGION"]));
         let style = if self.virtual_hosted { UrlStyle::VirtualHost } else { UrlStyle::Path };
         let endpoint = endpoint.parse().map_err(|error| invalid(format!("endpoint: {error}")))?;
         Bucket::new(endpoint, style, name.to_owned(), region.unwrap_or_else(|| "us-east-1".into()))
@@ -120,12 +152,26 @@ fn parse(url: &str) -> Result<(&str, &str), Error> {
     }
 }
 
-fn credentials_in_variables() -> Option<Credentials> {
-    let (id, secret) = (variable(&["AWS_ACCESS_KEY_ID"])?, variable(&["AWS_SECRET_ACCESS_KEY"])?);
-    Some(match variable(&["AWS_SESSION_TOKEN"]) {
-        Some(token) => Credentials::new_with_token(id, secret, token),
-        None => Credentials::new(id, secret),
-    })
+/// The region in a URL of Amazon's S3, whose host is like `s3.REGION.amazonaws.com`, `s3-REGION.amazonaws.com` or
+/// `bucket.vpce-1.s3.REGION.vpce.amazonaws.com`.
+fn region_of(endpoint: &str) -> Option<String> {
+    let host = endpoint.parse::<hyper::Uri>().ok()?.host()?.to_ascii_lowercase();
+    let host = host.trim_end_matches('.').trim_end_matches(".cn").strip_suffix(".amazonaws.com")?;
+    let label = host.trim_end_matches(".vpce").rsplit('.').next()?;
+    let region = label.trim_start_matches("s3-").trim_start_matches("fips-");
+    let is_s3 = host.split('.').any(|label| label == "s3" || label.starts_with("s3-"));
+    let is_region =
+        region.split('-').count() >= 3 && region.ends_with(|it: char| it.is_ascii_digit());
+    (is_s3 && is_region).then(|| region.to_owned())
+}
+
+fn credentials_in_variables() -> Option<Source> {
+    let id = variable(&["AWS_ACCESS_KEY_ID"])?;
+    let credentials = S3Credentials::new(id, variable(&["AWS_SECRET_ACCESS_KEY"])?);
+    Some(Source::Fixed(match variable(&["AWS_SESSION_TOKEN"]) {
+        Some(token) => credentials.session_token(token),
+        None => credentials,
+    }))
 }
 
 /// The first that is not empty.
@@ -158,6 +204,26 @@ mod tests {
         let options = S3Options::default().endpoint("localhost:9000");
         assert_eq!(base(&options), "https://localhost:9000/b/");
         assert_eq!(base(&options.virtual_hosted(true)), "https://b.localhost:9000/");
+    }
+
+    #[test]
+    fn the_region_is_that_of_amazons_endpoint_unless_it_is_set() {
+        let region = |options: &S3Options| options.bucket("b").unwrap().region().to_owned();
+        for (endpoint, expected) in [
+            ("s3.eu-west-1.amazonaws.com", "eu-west-1"),
+            ("https://S3.dualstack.eu-west-2.amazonaws.com:443/", "eu-west-2"),
+            ("s3-us-gov-west-1.amazonaws.com", "us-gov-west-1"),
+            ("s3.cn-north-1.amazonaws.com.cn", "cn-north-1"),
+            ("bucket.vpce-1a2b-3c.s3.ap-south-1.vpce.amazonaws.com", "ap-south-1"),
+        ] {
+            let options = S3Options::default().endpoint(endpoint);
+            assert_eq!(region(&options), expected);
+            assert_eq!(region(&options.region("chosen")), "chosen");
+        }
+        for host in ["s3.amazonaws.com", "s3-external-1.amazonaws.com", "s3.eu-west-1.example.com"]
+        {
+            assert_eq!(region_of(&format!("https://{host}")), None);
+        }
     }
 
     #[test]

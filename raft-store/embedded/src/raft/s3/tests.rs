@@ -1,9 +1,13 @@
 //! Buckets that differ from Amazon's, and links that are slow or break.
 
-use super::S3Options;
 use super::location::Location;
+use super::{S3Credentials, S3Options};
+use quorate_seams::sync::Mutex;
 use quorate_seams::{ManualClock, Seams, Task, spawn};
+use std::future::ready;
+use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpSocket;
@@ -12,6 +16,14 @@ const OK: &str = "HTTP/1.1 200 OK\r\netag: \"1\"\r\n";
 
 /// `s3://b/c` on a server that answers by the head of each request. On `clock`, it reads 32 KiB of a body in a second.
 fn bucket(
+    clock: Option<Arc<ManualClock>>,
+    answer: impl FnMut(&str) -> String + Send + 'static,
+) -> (Location, Task<()>) {
+    bucket_with(S3Options::default().credentials("access", "secret"), clock, answer)
+}
+
+fn bucket_with(
+    options: S3Options,
     clock: Option<Arc<ManualClock>>,
     mut answer: impl FnMut(&str) -> String + Send + 'static,
 ) -> (Location, Task<()>) {
@@ -39,8 +51,7 @@ fn bucket(
             stream.write_all(answer(&head).as_bytes()).await.unwrap();
         }
     });
-    let options = S3Options::default().endpoint(endpoint).credentials("access", "secret");
-    (options.locate("s3://b/c", &seams).unwrap(), server)
+    (options.endpoint(endpoint).locate("s3://b/c", &seams).unwrap(), server)
 }
 
 fn listing(content: &str) -> String {
@@ -148,4 +159,70 @@ async fn a_download_joins_no_pieces_that_do_not_fit() {
     assert!(replaced.await.unwrap_err().to_string().contains("was replaced"));
     let shifted = download(|from| two_digits(2 * from));
     assert!(shifted.await.unwrap_err().to_string().contains("another range"));
+}
+
+/// A bucket that accepts each session token for one request, and options that get the current one.
+fn bucket_with_expiring_tokens(
+    answer: impl Fn(&str) -> String + Send + 'static,
+) -> (Location, Task<()>) {
+    let issued = Arc::new(AtomicUsize::new(0));
+    let current = Arc::clone(&issued);
+    let options = S3Options::default().credentials_from(move || {
+        let token = format!("token{}x", current.load(Ordering::SeqCst));
+        ready(Ok::<_, io::Error>(S3Credentials::new("access", "secret").session_token(token)))
+    });
+    bucket_with(options, None, move |head| {
+        let token = issued.fetch_add(1, Ordering::SeqCst);
+        if head.contains(&format!("X-Amz-Security-Token=token{token}x")) {
+            answer(head)
+        } else {
+            "HTTP/1.1 400 Bad Request\r\n\r\n<Error><Code>ExpiredToken</Code></Error>".to_owned()
+        }
+    })
+}
+
+#[tokio::test]
+async fn credentials_are_renewed_between_requests_and_within_transfers() {
+    let (folder, _server) = bucket_with_expiring_tokens(|head| vendor(head, "", ""));
+    assert_eq!(folder.list().await.unwrap(), ["a"]);
+    upload(&folder, (8 << 20) + 1).await.unwrap();
+    folder.delete("a").await.unwrap();
+
+    let (object, _server) = bucket_with_expiring_tokens(|head| {
+        let range = head.lines().find_map(|it| it.strip_prefix("range: bytes="));
+        two_digits(range.map_or(0, |it| it.trim_end_matches('-').parse().unwrap()))
+    });
+    let dir = tempfile::tempdir().unwrap();
+    let file = object.download(dir.path()).await.unwrap();
+    assert_eq!(std::fs::read_to_string(file).unwrap(), "0123456789");
+}
+
+#[tokio::test]
+async fn a_callback_that_fails_or_hangs_fails_the_request() {
+    let fails = S3Options::default().credentials_from(|| ready(Err("the vault is sealed")));
+    let hangs = S3Options::default()
+        .credentials_from(std::future::pending::<io::Result<S3Credentials>>)
+        .timeout(Duration::from_millis(10));
+    for (options, cause) in [(fails, "the vault is sealed"), (hangs, "no answer")] {
+        let (folder, _server) = bucket_with(options, None, |head| vendor(head, "", ""));
+        let error = folder.list().await.unwrap_err().to_string();
+        assert!(error.contains("no credentials") && error.contains(cause), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_header_is_signed_and_sent_when_an_upload_begins() {
+    let heads = Arc::new(Mutex::new(Vec::new()));
+    let seen = Arc::clone(&heads);
+    let options = S3Options::default().credentials("access", "secret");
+    let options = options.upload_header("X-Amz-Server-Side-Encryption", "AES256");
+    let (folder, _server) = bucket_with(options, None, move |head| {
+        seen.lock().push(head.to_owned());
+        vendor(head, "", "")
+    });
+    upload(&folder, 1).await.unwrap();
+    let heads = heads.lock();
+    assert!(heads[0].contains("x-amz-server-side-encryption: AES256"), "{}", heads[0]);
+    assert!(heads[0].contains("SignedHeaders=host%3Bx-amz-server-side-encryption"), "{}", heads[0]);
+    assert!(!heads[1].contains("server-side"), "{}", heads[1]);
 }

@@ -402,6 +402,10 @@ impl MemberLauncher for ServerLauncher {
         Some("https://")
     }
 
+    fn voter_policy(&self) -> Option<VoterPolicy> {
+        self.own.voters
+    }
+
     fn name_and_host(&self) -> Option<(String, String)> {
         Some((self.server.get()?.0.name.clone(), self.own.address.host().to_owned()))
     }

@@ -1,0 +1,137 @@
+//! Publishes this instance's settings, and compares them with those of the other live instances.
+//!
+//! Invariants: only settings that both instances have are compared. Each differing value of a setting is logged once, however
+//! many instances have it.
+
+use super::Settings;
+use futures::future::join;
+use quorate_coordination::{Changes, Follower, Presence};
+use quorate_metrics::{Page, Type};
+use quorate_seams::sync::Mutex;
+use quorate_seams::{SharedClock, Task, spawn};
+use quorate_store::{EventKind, KeyRange, SharedStore};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// Followed by an instance's name: its settings as a JSON object of texts, under a lease.
+const PREFIX: &str = "/quorate/instance-settings/";
+/// The pause after an error that ends a watch.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+type Values = BTreeMap<String, String>;
+
+/// The settings of all live instances.
+pub(crate) struct Comparison {
+    presence: Arc<Presence>,
+    state: Mutex<State>,
+    /// Wakes the task that publishes.
+    has_grown: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    own: Values,
+    /// By the name of the instance.
+    others: BTreeMap<String, Values>,
+    /// Settings, each with a value of another instance.
+    logged: BTreeSet<(String, String)>,
+}
+
+impl Comparison {
+    /// Compares until the task is dropped.
+    pub(crate) fn start(
+        store: SharedStore,
+        presence: Arc<Presence>,
+        own: Settings,
+        clock: SharedClock,
+    ) -> (Arc<Self>, Task<()>) {
+        let state = Mutex::new(State { own: own.0, ..State::default() });
+        let comparison = Arc::new(Self { presence, state, has_grown: Notify::new() });
+        let shared = Arc::clone(&comparison);
+        let task = spawn(async move {
+            join(shared.publish(), shared.follow(store, clock)).await;
+        });
+        (comparison, task)
+    }
+
+    /// Adds the policy of a placement. One that is already open keeps its policy.
+    pub(crate) fn add_placement(&self, name: &str, policy: String) {
+        let setting = format!("placement {name}");
+        let mut state = self.state.lock();
+        if state.own.contains_key(&setting) {
+            return;
+        }
+        state.own.insert(setting, policy);
+        let names: Vec<_> = state.others.keys().cloned().collect();
+        for other in names {
+            state.log_differences(self.presence.name(), &other);
+        }
+        self.has_grown.notify_one();
+    }
+
+    pub(crate) fn write_metrics(&self, page: &mut Page) {
+        let name = "quorate_setting_differences";
+        page.head(name, Type::Gauge, "Live instances that have another value of a setting.");
+        let state = self.state.lock();
+        for (setting, own) in &state.own {
+            let values = state.others.values().filter_map(|other| other.get(setting));
+            page.value(name, &[("setting", setting)], values.filter(|value| *value != own).count());
+        }
+    }
+
+    async fn publish(&self) {
+        loop {
+            let text = serde_json::json!(self.state.lock().own).to_string();
+            if let Err(error) = self.presence.publish(PREFIX, text.into()).await {
+                tracing::debug!(%error, "the settings will be published later");
+            }
+            self.has_grown.notified().await;
+        }
+    }
+
+    async fn follow(&self, store: SharedStore, clock: SharedClock) {
+        loop {
+            let mut follower = Follower::new(store.clone(), KeyRange::prefix(PREFIX));
+            while let Some(next) = follower.next().await {
+                match next {
+                    Ok(changes) => self.apply(&changes),
+                    Err(error) => tracing::debug!(%error, "cannot read the settings of others"),
+                }
+            }
+            self.state.lock().others.clear();
+            clock.sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    fn apply(&self, changes: &Changes) {
+        let mut state = self.state.lock();
+        for (kind, kv) in &changes.events {
+            let name = String::from_utf8_lossy(&kv.key[PREFIX.len()..]).into_owned();
+            if *kind == EventKind::Delete {
+                state.others.remove(&name);
+            } else if name != self.presence.name() {
+                let values = serde_json::from_slice(&kv.value).unwrap_or_default();
+                state.others.insert(name.clone(), values);
+                state.log_differences(self.presence.name(), &name);
+            }
+        }
+    }
+}
+
+impl State {
+    fn log_differences(&mut self, name: &str, other: &str) {
+        for (setting, theirs) in self.others.get(other).into_iter().flatten() {
+            if let Some(ours) = self.own.get(setting)
+                && ours != theirs
+                && self.logged.insert((setting.clone(), theirs.clone()))
+            {
+                tracing::warn!(
+                    "the setting `{setting}` differs: {name} has {ours:?}, and {other} has \
+                     {theirs:?}. Outside of a rollout, all instances should have the same"
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Where the credentials for a request come from.
+
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
+use rusty_s3::Credentials;
+use std::error::Error as StdError;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::{fmt, io};
+
+type Callback = dyn Fn() -> BoxFuture<'static, io::Result<S3Credentials>> + Send + Sync;
+
+/// An access key for S3, as [`S3Options::credentials_from`](super::S3Options::credentials_from) gets it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct S3Credentials(Credentials);
+
+impl S3Credentials {
+    /// The id of an access key, and its secret.
+    #[must_use]
+    pub fn new(id: impl Into<String>, secret: impl Into<String>) -> Self {
+        Self(Credentials::new(id, secret))
+    }
+
+    /// Adds the token that belongs to temporary credentials.
+    #[must_use]
+    pub fn session_token(self, token: impl Into<String>) -> Self {
+        Self(Credentials::new_with_token(self.0.key(), self.0.secret(), token))
+    }
+}
+
+impl fmt::Debug for S3Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("S3Credentials").finish_non_exhaustive()
+    }
+}
+
+pub(super) enum Source {
+    Fixed(S3Credentials),
+    /// The wrapper keeps the options as safe to unwind as they are without a callback.
+    Callback(AssertUnwindSafe<Arc<Callback>>),
+}
+
+impl Source {
+    pub(super) fn callback<F, E>(callback: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<S3Credentials, E>> + Send + 'static,
+        E: Into<Box<dyn StdError + Send + Sync>> + 'static,
+    {
+        let erased: Arc<Callback> = Arc::new(move || callback().map_err(io::Error::other).boxed());
+        Self::Callback(AssertUnwindSafe(erased))
+    }
+
+    pub(super) async fn get(&self) -> io::Result<Credentials> {
+        match self {
+            Self::Fixed(credentials) => Ok(credentials.0.clone()),
+            Self::Callback(callback) => Ok((callback.0)().await?.0),
+        }
+    }
+}
+
+impl Clone for Source {
+    fn clone(&self) -> Self {
+        match self {
+            Self::Fixed(credentials) => Self::Fixed(credentials.clone()),
+            Self::Callback(callback) => Self::Callback(AssertUnwindSafe(Arc::clone(&callback.0))),
+        }
+    }
+}
+
+/// A callback equals only its clones.
+impl PartialEq for Source {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Fixed(own), Self::Fixed(other)) => own == other,
+            (Self::Callback(own), Self::Callback(other)) => Arc::ptr_eq(&own.0, &other.0),
+            _ => false,
+        }
+    }
+}
+
+impl Eq for Source {}
