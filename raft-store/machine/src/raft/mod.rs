@@ -15,6 +15,7 @@ use crate::wire::{Envelope, Kind, Outcome};
 use crate::{Machines, Proposer};
 use async_trait::async_trait;
 use bytes::Bytes;
+use quorate_encryption::Writer;
 use quorate_member::{
     LeaderMachine, Machine, MachineEffects, MachineError, MachineView, MemberOptions, MemberStore,
     SalvageOptions,
@@ -43,11 +44,14 @@ impl Machines {
     fn installed(&self) -> impl Iterator<Item = Arc<dyn Machine>> {
         let all = self.all.iter().cloned();
         all.map(|machine| {
+            let cipher = self.cipher.clone();
+            let writer = Writer::new(cipher.as_ref().map(|cipher| Arc::clone(&cipher.keys)));
             Arc::new(Installed {
                 machine,
                 clock: self.clock(),
                 pace: Pace::default(),
-                cipher: self.cipher.clone(),
+                cipher,
+                writer,
             }) as _
         })
     }
@@ -60,6 +64,7 @@ struct Installed {
     clock: SharedClock,
     pace: Pace,
     cipher: Option<Cipher>,
+    writer: Writer,
 }
 
 #[async_trait]
