@@ -39,6 +39,8 @@ pub struct FailoverStore {
     retry_timeout: Duration,
     status: watch::Sender<Status>,
     follower: Mutex<Option<Task<()>>>,
+    /// Whether the members that were removed have lost their link to the leader.
+    is_cut_off: watch::Sender<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -56,6 +58,8 @@ struct Members {
     revision_at_removal: Revision,
     /// Whether no member will run again.
     is_closed: bool,
+    /// Why, if the instance has failed.
+    failure: Option<String>,
     /// Whether its instance has stopped in order, or is about to.
     refuses_writes: bool,
     /// Each write that is under way holds a receiver.
@@ -89,6 +93,7 @@ impl FailoverStore {
             retry_timeout,
             status: watch::Sender::new(Status::default()),
             follower: Mutex::default(),
+            is_cut_off: watch::Sender::new(false),
         })
     }
 
@@ -125,6 +130,7 @@ impl FailoverStore {
     }
 
     fn insert_store(&self, id: MemberId, store: SharedStore, proposer: Option<Arc<dyn Proposer>>) {
+        self.is_cut_off.send_if_modified(std::mem::take);
         let mut members = self.members.lock();
         members.stores.insert(id, store);
         members.proposers.extend(proposer.map(|proposer| (id, proposer)));
@@ -149,6 +155,30 @@ impl FailoverStore {
             } else if let Some(remote) = &members.remote {
                 self.forward_status(&**remote);
             }
+        }
+    }
+
+    /// Moves the reads, renewals and watches that a removed member still has to the remote store. Without its leader,
+    /// that member would keep them waiting.
+    #[cfg(feature = "raft")]
+    pub(crate) fn note_cut_off(&self) {
+        self.is_cut_off.send_replace(true);
+    }
+
+    /// Sets the cause that requests are given once the store is closed.
+    #[cfg(feature = "raft")]
+    pub(crate) fn note_failure(&self, failure: &crate::Error) {
+        self.members.lock().failure = Some(failure.to_string());
+    }
+
+    /// Completes when this member is cut off, which the remote store never is.
+    fn cut_off(&self, id: MemberId) -> impl Future<Output = ()> + Send + use<> {
+        let is_cut_off = self.is_cut_off.clone();
+        async move {
+            if id == REMOTE {
+                return std::future::pending().await;
+            }
+            drop(is_cut_off.subscribe().wait_for(|is_cut_off| *is_cut_off).await);
         }
     }
 
@@ -253,6 +283,23 @@ impl FailoverStore {
         self.ask_member(|_, store| request(store)).await
     }
 
+    /// As [`Self::ask_member`], for a request that can be repeated: it does not wait for a member that is cut off.
+    async fn ask_repeatable<T, F, Fut>(&self, request: F) -> Result<T, Error>
+    where
+        F: Fn(MemberId, SharedStore) -> Fut,
+        Fut: Future<Output = Result<T, Error>>,
+    {
+        let request = &request;
+        self.ask_member(|id, store| async move {
+            tokio::select! {
+                biased;
+                answer = request(id, store) => answer,
+                () = self.cut_off(id) => Err(Error::unavailable("this member is cut off from its leader")),
+            }
+        })
+        .await
+    }
+
     async fn ask_member<T, F, Fut>(&self, request: F) -> Result<T, Error>
     where
         F: Fn(MemberId, SharedStore) -> Fut,
@@ -286,10 +333,15 @@ impl FailoverStore {
     }
 
     fn check_open(&self) -> Result<(), Error> {
-        match self.is_closed() {
-            true => Err(Error::Fatal { reason: "the cluster has shut down".to_owned() }),
-            false => Ok(()),
+        let members = self.members.lock();
+        if !members.is_closed {
+            return Ok(());
         }
+        let reason = match &members.failure {
+            Some(failure) => format!("this instance has failed: {failure}"),
+            None => "this instance has stopped".to_owned(),
+        };
+        Err(Error::Fatal { reason })
     }
 
     /// Names a lost majority in an error that it has caused.
@@ -304,15 +356,15 @@ impl FailoverStore {
         error
     }
 
-    /// As [`Self::ask`], for a request that changes nothing: if a member has failed, the next one is asked.
+    /// As [`Self::ask_repeatable`], for a request that changes nothing: if a member has failed, the next one is asked.
     async fn read<T, F, Fut>(&self, request: F) -> Result<T, Error>
     where
-        F: Fn(SharedStore) -> Fut,
+        F: Fn(MemberId, SharedStore) -> Fut,
         Fut: Future<Output = Result<T, Error>>,
     {
         let mut asked = 1;
         loop {
-            match self.ask(&request).await {
+            match self.ask_repeatable(&request).await {
                 Err(Error::Fatal { .. }) if asked < self.members.lock().stores.len() => asked += 1,
                 settled => return settled,
             }
@@ -344,12 +396,12 @@ impl Proposer for FailoverStore {
 impl Store for FailoverStore {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let request = &request;
-        self.read(|store| async move { store.range(request.clone()).await }).await
+        self.read(|_, store| async move { store.range(request.clone()).await }).await
     }
 
     async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let request = &request;
-        self.read(|store| async move { store.page(request.clone()).await }).await
+        self.read(|_, store| async move { store.page(request.clone()).await }).await
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
@@ -358,6 +410,11 @@ impl Store for FailoverStore {
             return Err(self.refusal().await);
         }
         let txn = &txn;
+        if txn.is_read_only() {
+            return self
+                .ask_repeatable(|_, store| async move { store.txn(txn.clone()).await })
+                .await;
+        }
         self.ask(|store| async move { store.txn(txn.clone()).await }).await
     }
 
@@ -371,7 +428,7 @@ impl Store for FailoverStore {
             return resuming::watch(this, request).await;
         }
         let request = &request;
-        let watch = |store: SharedStore| async move {
+        let watch = |_, store: SharedStore| async move {
             self.check_open()?;
             store.watch(request.clone()).await
         };
@@ -387,15 +444,15 @@ impl Store for FailoverStore {
     }
 
     async fn lease_keep_alive(&self, id: LeaseId) -> Result<Duration, Error> {
-        self.ask(|store| async move { store.lease_keep_alive(id).await }).await
+        self.ask_repeatable(|_, store| async move { store.lease_keep_alive(id).await }).await
     }
 
     async fn lease_time_to_live(&self, id: LeaseId) -> Result<LeaseTimeToLive, Error> {
-        self.ask(|store| async move { store.lease_time_to_live(id).await }).await
+        self.ask_repeatable(|_, store| async move { store.lease_time_to_live(id).await }).await
     }
 
     async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        self.ask(|store| async move { store.leases().await }).await
+        self.ask_repeatable(|_, store| async move { store.leases().await }).await
     }
 
     fn status(&self) -> Status {

@@ -24,6 +24,7 @@ mod mirrored;
 #[cfg(feature = "raft")]
 mod raft;
 mod settings;
+mod waiting;
 
 pub use error::Error;
 #[doc(hidden)]
@@ -44,3 +45,5 @@ pub use raft::{
     raft_member, salvage, write_metrics,
 };
 pub use settings::{MemberSettings, MemberTiming, StoreLimits};
+#[doc(hidden)]
+pub use waiting::Waiting;

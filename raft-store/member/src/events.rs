@@ -209,7 +209,7 @@ fn of_members(before: &ClusterState, now: &ClusterState, lines: &mut Vec<Line>) 
         lines.push(Line::Info(text));
     }
     for id in before.members.keys().filter(|id| !now.members.contains_key(id)) {
-        lines.push(Line::Warning(format!("removed member {}", before.label(*id))));
+        lines.push(Line::Info(format!("removed member {}", before.label(*id))));
     }
 }
 
@@ -217,7 +217,8 @@ fn of_peers(before: &ClusterState, now: &ClusterState, lines: &mut Vec<Line>) {
     for id in now.silent.difference(&before.silent) {
         let text =
             format!("peer {} became inactive: it does not respond{}", Hex(*id), now.named(*id));
-        lines.push(Line::Warning(text));
+        // Every restart looks like this. Consensus warns of an outage that lasts.
+        lines.push(if now.has_quorum() { Line::Info(text) } else { Line::Warning(text) });
     }
     let back = before.silent.difference(&now.silent);
     for id in back.filter(|id| now.members.contains_key(id)) {
@@ -303,7 +304,7 @@ mod tests {
             "what is there at the start is no change"
         );
         assert_eq!(logged(&three, &four), "I added member d [d:1]");
-        assert_eq!(logged(&four, &three), "W removed member d");
+        assert_eq!(logged(&four, &three), "I removed member d");
         let mut votes = four.clone();
         votes.members.insert(learner.id, ClusterMember { role: Role::Voter, ..learner.clone() });
         assert_eq!(logged(&four, &votes), "I promoted member d: it has a vote");
@@ -319,7 +320,7 @@ mod tests {
             ..led(Some(0xa), 2)
         };
         let (all, two, one) = (without(&[]), without(&[0xb]), without(&[0xb, 0xc]));
-        assert_eq!(logged(&all, &two), "W peer b became inactive: it does not respond");
+        assert_eq!(logged(&all, &two), "I peer b became inactive: it does not respond");
         let lost = logged(&two, &one);
         assert!(lost.starts_with("W peer c became inactive") && lost.contains("E lost the quorum"));
         assert_eq!(logged(&one, &two), "I peer c became active; I the quorum is back");
@@ -336,7 +337,7 @@ mod tests {
         let mut without = ClusterState { silent: [MemberId(0xb)].into(), ..all.clone() };
         assert_eq!(
             logged(&all, &without),
-            "W peer b became inactive: it does not respond (b is east)"
+            "I peer b became inactive: it does not respond (b is east)"
         );
         without.leadership.failed = Some("its disk broke".to_owned());
         let failed = logged(&all, &without);

@@ -10,6 +10,7 @@ use quorate_seams::{Monotonic, SharedClock};
 use quorate_types::{MemberId, Term};
 use std::future::pending;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// Election timeouts without a message after which a leader counts as lost: after a single one it
@@ -23,19 +24,41 @@ pub(crate) struct LeaderContact {
     clock: SharedClock,
     leader_changes: AtomicU64,
     heard: Mutex<Monotonic>,
+    /// When the cluster was last known to have a leader, or else when this member started.
+    led: Mutex<Monotonic>,
     /// The term whose leader has been silent for too long.
     lost: watch::Sender<Option<Term>>,
 }
 
 impl LeaderContact {
     pub(crate) fn new(own: MemberId, clock: SharedClock) -> Self {
-        let (leader_changes, heard) = (AtomicU64::new(0), Mutex::new(clock.now()));
-        Self { own, clock, leader_changes, heard, lost: watch::Sender::new(None) }
+        let now = clock.now();
+        Self {
+            own,
+            clock,
+            leader_changes: AtomicU64::new(0),
+            heard: Mutex::new(now),
+            led: Mutex::new(now),
+            lost: watch::Sender::new(None),
+        }
     }
 
     /// Counts a leader that follows another one, or a time without any, as etcd does.
     pub(crate) fn count_change(&self, before: Option<MemberId>, now: Option<MemberId>) {
         self.leader_changes.fetch_add((now.is_some() && now != before).into(), Ordering::Relaxed);
+        if before.is_some() {
+            self.note_leader();
+        }
+    }
+
+    /// Notes that the cluster has a leader now, whether or not this member hears from it.
+    pub(crate) fn note_leader(&self) {
+        *self.led.lock() = self.clock.now();
+    }
+
+    /// For how long a member without a leader has known of none.
+    pub(crate) fn leaderless_for(&self) -> Duration {
+        self.clock.now() - *self.led.lock()
     }
 
     #[cfg(feature = "node")]

@@ -128,6 +128,8 @@ pub use quorate_mvcc::{
     LoadError, Loaded, Loader, Loss, Machine, MachineEffects, MachineError, MachineView,
     Operations, ReadBudget, StoredLease,
 };
+#[doc(hidden)]
+pub use quorate_raft::{ADVISE_AFTER, WARN_AFTER};
 pub use quorate_raft::{
     ClusterMember, Follower, LOG_DIRECTIVES, MembershipError, PeerHealth, PeerTraffic, Retention,
     Role, SnapshotTraffic, Timing,

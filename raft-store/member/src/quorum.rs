@@ -3,7 +3,7 @@
 
 use crate::member_store::MemberStore;
 use bytes::Bytes;
-use quorate_raft::{ClusterMember, Method, Role};
+use quorate_raft::{ADVISE_AFTER, ClusterMember, Method, Role};
 use quorate_seams::timeout;
 use quorate_store::{Error, Store};
 use quorate_types::MemberId;
@@ -36,25 +36,47 @@ impl MemberStore {
         other.id == self.id() || matches!(timeout(clock, limit, hello).await, Some(Ok(_)))
     }
 
-    /// Adds the cause and the way out to the error of a request that has failed for lack of a
-    /// majority.
+    /// Notes that another process has reported a leader, so that no error advises a recovery.
+    #[doc(hidden)]
+    pub fn note_reported_leader(&self) {
+        self.inner.contact.note_leader();
+    }
+
+    /// Adds the cause to the error of a request that has failed for lack of a majority. After
+    /// minutes without a leader, it also names the ways to recover.
     #[must_use]
     pub fn explain(&self, error: Error) -> Error {
         if !error.is_transient() || self.has_majority() || self.inner.state().is_err() {
             return error;
         }
-        let voters = self.consensus().voters().len();
-        if voters < 2 {
+        if self.consensus().voters().len() < 2 {
             return error;
         }
         let cause = match &error {
             Error::Unavailable { reason, .. } => reason.clone(),
             other => other.to_string(),
         };
-        let reason = format!(
-            "{cause}: this member reaches no majority of the {voters} voters; start the others, or, \
-             if they are lost for good, use force-new-cluster or restore a backup"
-        );
+        let reason = format!("{cause}: {}", self.describe_lack_of_leader());
         Error::Unavailable { reason, certainty: error.certainty() }
+    }
+
+    fn describe_lack_of_leader(&self) -> String {
+        let voters = self.consensus().voters();
+        let peers = self.consensus().peers();
+        let is_reached = |id: &&MemberId| {
+            **id == self.id() || peers.iter().any(|it| it.id == **id && it.healthy)
+        };
+        let has_leader = Store::status(self).leader.is_some();
+        if !has_leader && 2 * voters.keys().filter(is_reached).count() > voters.len() {
+            return "this member reaches most voters, but hears from no leader".to_owned();
+        }
+        let fact = format!("this member reaches no majority of the {} voters", voters.len());
+        if has_leader || self.inner.contact.leaderless_for() < ADVISE_AFTER {
+            return format!("{fact}; check that the others run");
+        }
+        format!(
+            "{fact}; start the others, or, if they are lost for good, use force-new-cluster or \
+             restore a backup"
+        )
     }
 }

@@ -88,6 +88,8 @@ pub use force_new_cluster::force_new_cluster;
 pub use legacy::{found, leader_reply, make_alone};
 pub use log_repair::{LogRepair, RepairedLog};
 pub use network::outages::LOG_DIRECTIVES;
+#[doc(hidden)]
+pub use network::outages::{ADVISE_AFTER, WARN_AFTER};
 pub use node::leadership::Leadership;
 pub use options::{Options, Retention, Timing};
 pub use peers::PeerHealth;

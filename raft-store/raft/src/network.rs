@@ -151,11 +151,7 @@ impl Link {
         if let Some(lasted) = outages.failure(self.target, lane, Moment::now()) {
             let member = self.node.label(self.target);
             let what = if lane == Lane::Snapshot { "snapshots for" } else { "calls to" };
-            tracing::warn!(
-                "{what} member {member} have failed for {} s: {error}; if its data is lost and \
-                 the cluster does not replace voters by itself, remove it and let it join again",
-                lasted.as_secs()
-            );
+            outages::log(&format!("{what} member {member}"), lasted, &error);
         }
         Err(rpc_error(&error))
     }

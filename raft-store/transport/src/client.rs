@@ -2,7 +2,7 @@
 //! broke.
 
 use crate::identity::Identity;
-use crate::net::{Dialer, Url};
+use crate::net::{Dialer, Liveness, Url};
 use crate::proto::peer_client::PeerClient;
 use crate::proto::{Frame, Request};
 use crate::tls::ClientTls;
@@ -20,7 +20,7 @@ use quorate_raft::{
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, timeout};
 use quorate_types::{ClusterId, MemberId};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::error::Error as _;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -52,13 +52,27 @@ pub struct GrpcTransport {
     tls: Option<Arc<ClientTls>>,
     /// These take precedence over the address passed with a call.
     addresses: Mutex<BTreeMap<MemberId, String>>,
-    links: Mutex<HashMap<(MemberId, Lane), (String, Channel)>>,
+    links: Mutex<HashMap<(MemberId, Lane), Link>>,
     /// A change ends all request streams.
     ended: watch::Sender<()>,
     pub(crate) traffic: Traffic,
 }
 
-type Client = PeerClient<Channel>;
+/// The connection of one lane.
+#[derive(Clone, Debug)]
+struct Link {
+    addr: Arc<str>,
+    channel: Channel,
+    liveness: Liveness,
+}
+
+impl Link {
+    fn client(&self) -> PeerClient<Channel> {
+        PeerClient::new(self.channel.clone())
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+}
 
 impl GrpcTransport {
     /// A transport for calls made by the member `identity`.
@@ -112,20 +126,22 @@ impl GrpcTransport {
     /// One request, to the address in `to`.
     async fn ask(
         &self,
-        mut client: Client,
+        link: &Link,
         to: &Peer,
         method: Method,
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
         let meter = self.traffic.to(to.id);
+        let mut client = link.client();
+        let _call = link.liveness.begin_call(body.len());
         let request = self.marked(to, Request { method: method.number(), body: meter.sent(body) });
         let error = match timeout(&*self.clock, limit, client.call(request)).await {
             Some(Ok(reply)) => return Ok(meter.received(reply.into_inner().body)),
             Some(Err(status)) => {
                 // The connection has failed. Those for bulk would take longer to notice.
                 if to.lane == Lane::Control && status.source().is_some() {
-                    self.links.lock().retain(|(id, lane), _| *id != to.id || *lane == to.lane);
+                    self.drop_bulk_links(to.id);
                 }
                 call_error(to, &status)
             }
@@ -137,32 +153,43 @@ impl GrpcTransport {
         Err(meter.failed(error))
     }
 
-    fn client(&self, to: &Peer) -> Result<Client, CallError> {
+    fn drop_bulk_links(&self, member: MemberId) {
         let mut links = self.links.lock();
-        let channel = match links.get(&(to.id, to.lane)) {
-            Some((addr, channel)) if *addr == to.addr => channel.clone(),
-            _ => {
-                let channel = self.connect(to)?;
-                links.insert((to.id, to.lane), (to.addr.clone(), channel.clone()));
-                channel
-            }
-        };
-        Ok(PeerClient::new(channel)
-            .max_decoding_message_size(MAX_MESSAGE_BYTES)
-            .max_encoding_message_size(MAX_MESSAGE_BYTES))
+        for (_, link) in links.extract_if(|(id, lane), _| *id == member && *lane != Lane::Control) {
+            link.liveness.note_dead_sibling();
+        }
     }
 
-    fn connect(&self, to: &Peer) -> Result<Channel, CallError> {
+    fn link(&self, to: &Peer) -> Result<Link, CallError> {
+        let mut links = self.links.lock();
+        if let Some(link) = links.get(&(to.id, to.lane))
+            && *link.addr == *to.addr
+            && !link.liveness.is_suspect()
+        {
+            return Ok(link.clone());
+        }
+        let link = self.connect(to)?;
+        links.insert((to.id, to.lane), link.clone());
+        Ok(link)
+    }
+
+    fn connect(&self, to: &Peer) -> Result<Link, CallError> {
         let urls = Url::addresses(&to.addr).map_err(|error| CallError::NotSent {
             peer: to.to_string(),
             reason: error.to_string(),
         })?;
         let dialer = Dialer::new(urls, self.tls.clone(), self.keep_alive.timeout);
         let mut keep_alive = self.keep_alive;
-        if to.lane != Lane::Control {
+        if to.lane == Lane::Control {
+            // Elections wait for this connection to be replaced.
+            keep_alive.interval /= 2;
+        } else {
             keep_alive.timeout = keep_alive.timeout.max(BULK_PING_TIMEOUT);
         }
-        Ok(endpoint(keep_alive).connect_with_connector_lazy(dialer))
+        let liveness = Liveness::with_periodic_pings(Arc::clone(&self.clock), keep_alive.interval);
+        let dialer = dialer.watched(liveness.clone());
+        let channel = endpoint(keep_alive).connect_with_connector_lazy(dialer);
+        Ok(Link { addr: to.addr.as_str().into(), channel, liveness })
     }
 
     fn marked<T>(&self, to: &Peer, message: T) -> tonic::Request<T> {
@@ -248,8 +275,7 @@ impl Transport for GrpcTransport {
         limit: Duration,
     ) -> Result<Bytes, CallError> {
         let to = &self.located(to);
-        let client = self.client(to)?;
-        self.ask(client, to, method, body, limit).await
+        self.ask(&self.link(to)?, to, method, body, limit).await
     }
 
     async fn append(
@@ -258,8 +284,16 @@ impl Transport for GrpcTransport {
         requests: BoxStream<'static, Bytes>,
     ) -> Result<BoxStream<'static, Result<Bytes, CallError>>, CallError> {
         let to = &self.located(to);
-        let mut client = self.client(to)?;
-        let (ended, meter) = (self.ended(), self.traffic.to(to.id));
+        let link = self.link(to)?;
+        let mut client = link.client();
+        let ended = self.ended();
+        let meter = self.traffic.to(to.id);
+        // Each request has one reply, in order.
+        let unanswered = Arc::new(Mutex::new(VecDeque::new()));
+        let sent = Arc::clone(&unanswered);
+        let requests = requests
+            .inspect(move |body| sent.lock().push_back(link.liveness.begin_call(body.len())))
+            .boxed();
         let opening = client.append(self.marked(to, Frames(requests, meter.clone())));
         let Either::Left((replies, ended)) = select(pin!(opening), ended).await else {
             let reason = DISCONNECTED.to_owned();
@@ -269,6 +303,7 @@ impl Transport for GrpcTransport {
         let to = to.clone();
         Ok(replies
             .take_until(ended)
+            .inspect(move |_| drop(unanswered.lock().pop_front()))
             .map(move |reply| match reply {
                 Ok(frame) => Ok(meter.received(frame.body)),
                 Err(status) => Err(meter.failed(call_error(&to, &status))),
@@ -282,7 +317,9 @@ impl Transport for GrpcTransport {
         frames: BoxStream<'static, Bytes>,
     ) -> Result<Bytes, CallError> {
         let to = &self.located(to);
-        let mut client = self.client(to)?;
+        let link = self.link(to)?;
+        let mut client = link.client();
+        let _call = link.liveness.begin_call(Http2Limits::RAFT_PEER.stream_window as usize);
         let meter = self.traffic.to(to.id);
         let sending = client.snapshot(self.marked(to, Frames(frames, meter.clone())));
         match select(pin!(sending), self.ended()).await {
@@ -305,8 +342,7 @@ impl Transport for GrpcTransport {
     }
 
     async fn relocate(&self, to: &Peer, limit: Duration) -> Result<(), CallError> {
-        let client = PeerClient::new(self.connect(to)?);
-        self.ask(client, to, Method::Hello, Bytes::new(), limit).await?;
+        self.ask(&self.connect(to)?, to, Method::Hello, Bytes::new(), limit).await?;
         let mut addresses = self.addresses.lock();
         addresses.insert(to.id, to.addr.clone());
         Ok(())

@@ -5,6 +5,7 @@
 //! Invariants: every call contains the cluster and the member that it is meant for; if it reaches
 //! another one, it is refused without any effect. A connection whose other end stops responding is
 //! closed within the keep-alive time; one for bulk stays open while its data is acknowledged.
+//! One that is silent while a new one works is closed sooner.
 //! Stopping the server closes every socket at once.
 
 mod client;
@@ -18,6 +19,8 @@ mod traffic;
 pub use client::{GrpcTransport, KeepAlive, describe};
 pub use identity::Identity;
 pub use net::{Caller, ListenError, Serving, Socket, Sockets, Url, UrlError, serve};
+#[doc(hidden)]
+pub use net::{Liveness, OpenCall};
 pub use server::{Listener, Server};
 pub use shared_port::SharedPort;
 pub use tls::{

@@ -5,7 +5,7 @@
 //!
 //! Invariant: no connection, in either direction, outlives a key that may have admitted it.
 
-use crate::net::{BACKLOG, Caller, Dialer, HANDSHAKE, Socket, Sockets, Url};
+use crate::net::{BACKLOG, Caller, Dialer, HANDSHAKE, Liveness, Socket, Sockets, Url};
 use crate::tls::{AuthorityKey, ClientTls, TlsError, error_text, tls_error};
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -108,10 +108,32 @@ impl SharedPort {
     /// Those of the operating system and of TLS, or one that contains [`crate::NoCommonKey`].
     #[quorate_macros::boxed]
     pub async fn dial(&self, address: &str, limit: Duration) -> io::Result<Socket> {
+        self.connect(self.dialer(address, limit)?).await
+    }
+
+    /// As [`Self::dial`], for a connection of HTTP/2 that fails once it is found dead.
+    ///
+    /// # Errors
+    /// As [`Self::dial`].
+    #[doc(hidden)]
+    #[quorate_macros::boxed]
+    pub async fn dial_watched(
+        &self,
+        address: &str,
+        limit: Duration,
+        liveness: Liveness,
+    ) -> io::Result<Socket> {
+        self.connect(self.dialer(address, limit)?.watched(liveness)).await
+    }
+
+    fn dialer(&self, address: &str, limit: Duration) -> io::Result<Dialer> {
         let urls = Url::addresses(address).map_err(io::Error::other)?;
+        Ok(Dialer::new(urls, Some(Arc::new(self.0.services_tls.clone())), limit))
+    }
+
+    async fn connect(&self, dialer: Dialer) -> io::Result<Socket> {
         let disconnect = self.0.disconnect.subscribe();
-        let dialer = Dialer::new(urls, Some(Arc::new(self.0.services_tls.clone())), limit);
-        Ok(Socket::new(dialer.connect().await?.into_inner(), Caller::default(), disconnect))
+        Ok(Socket::new(dialer.connect().await?, Caller::default(), disconnect))
     }
 
     /// Issues a new certificate from these keys. If a former key is not among them, all connections end.

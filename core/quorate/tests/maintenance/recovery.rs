@@ -115,7 +115,7 @@ async fn a_client_of_a_restored_cluster_is_refused_by_old_servers_that_know_noth
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_server_names_the_way_out_gives_a_backup_and_is_forced() {
+async fn the_last_server_names_the_cause_gives_a_backup_and_is_forced() {
     let (site, [a, b]) = Site::start().await;
     joining(site.server("c"), &a).start().await.unwrap().shutdown().await.unwrap();
     says(site.server("c").offline().force_new_cluster().await.unwrap_err(), "still works at");
@@ -129,8 +129,8 @@ async fn the_last_server_names_the_way_out_gives_a_backup_and_is_forced() {
         admin.remove_member("b"),
         other.backup(site.path("last"))
     );
-    says(write.unwrap_err(), "force-new-cluster");
-    says(removal.unwrap_err(), "force-new-cluster");
+    says(write.unwrap_err(), "no majority of the 3 voters; check that the others run");
+    says(removal.unwrap_err(), "no majority of the 3 voters; check that the others run");
     backup.unwrap();
     let seen = store.status().revision;
     a.shutdown().await.unwrap();

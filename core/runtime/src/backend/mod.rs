@@ -14,7 +14,7 @@ pub(crate) use networked::Networked;
 
 use crate::{Error, Result};
 use async_trait::async_trait;
-use quorate_embedded::{FailoverStore, RunningMember};
+use quorate_embedded::{FailoverStore, RunningMember, Waiting};
 use quorate_seams::Clock;
 use quorate_store::SharedStore;
 use quorate_types::{ClusterId, Revision};
@@ -82,11 +82,10 @@ where
     E: Into<Error>,
     F: Future<Output = Result<T, E>>,
 {
+    let waiting = Waiting::begin(clock);
     loop {
         match step().await.map_err(Into::<Error>::into) {
-            Err(error) if error.is_transient() => {
-                tracing::warn!(%error, "waiting for a majority of the voters");
-            }
+            Err(error) if error.is_transient() => waiting.log(clock, &error),
             settled => return settled,
         }
         clock.sleep(RETRY_INTERVAL).await;

@@ -6,6 +6,8 @@
 mod backup;
 #[cfg(feature = "raft")]
 mod cluster;
+#[cfg(feature = "raft")]
+mod firewall;
 mod fleet;
 #[cfg(feature = "raft")]
 mod hosted;
@@ -15,7 +17,11 @@ mod jobs;
 mod lifecycle;
 #[cfg(feature = "raft")]
 mod loopback;
+#[cfg(feature = "raft")]
+mod lost_paths;
 mod memory;
+#[cfg(feature = "raft")]
+mod messages;
 #[cfg(feature = "raft")]
 mod names;
 mod notes;

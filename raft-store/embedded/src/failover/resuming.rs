@@ -51,7 +51,7 @@ async fn open(
     store: &FailoverStore,
     request: &WatchRequest,
 ) -> Result<(WatchRequest, WatchStream), Error> {
-    let attempt = |member: SharedStore| async move {
+    let attempt = |id, member: SharedStore| async move {
         store.check_open()?;
         let mut request = request.clone();
         if request.from == Revision::NONE {
@@ -61,7 +61,8 @@ async fn open(
             }
             request.from = current.max(store.members.lock().revision_at_removal).next();
         }
-        Ok((request.clone(), member.watch(request).await?))
+        let batches = member.watch(request.clone()).await?;
+        Ok((request, batches.take_until(store.cut_off(id)).boxed()))
     };
     store.read(attempt).await
 }

@@ -2,7 +2,7 @@
 
 use super::member::{DurableMember, raft_timing};
 use super::server::Server;
-use crate::{Error, MemberSettings, RunningMember};
+use crate::{Error, MemberSettings, RunningMember, Waiting};
 use quorate_macros::async_impl;
 use quorate_member::{Member, MemberOptions, MemberStore};
 use quorate_seams::{Clock, SharedClock, Task, spawn};
@@ -51,6 +51,7 @@ async fn announce(store: MemberStore, url: String, every: Duration, clock: Share
 pub(super) struct PeerMember {
     pub(super) member: DurableMember,
     name: String,
+    clock: SharedClock,
     /// The URLs of the API beside it, as far as they are published.
     pub(super) client_urls: Vec<String>,
     server: Option<Server>,
@@ -70,7 +71,15 @@ impl PeerMember {
         let every = raft_timing(settings.timing).election_max;
         let (store, clock) = (member.member.core().clone(), settings.seams.clock.clone());
         let tasks = url.map(|url| spawn(announce(store, url, every, clock))).into_iter().collect();
-        Ok(Self { member, name: name.to_owned(), client_urls: Vec::new(), server: None, tasks })
+        let clock = settings.seams.clock.clone();
+        Ok(Self {
+            member,
+            name: name.to_owned(),
+            clock,
+            client_urls: Vec::new(),
+            server: None,
+            tasks,
+        })
     }
 
     /// If it was added as a learner, it asks for its vote as soon as it has caught up.
@@ -103,6 +112,7 @@ impl PeerMember {
 
     /// Waits for a majority, and publishes this member's name.
     pub(super) async fn majority(&self) -> Result<(), Error> {
+        let waiting = Waiting::begin(&*self.clock);
         loop {
             match self.member.member.wait_ready(WAIT_LOG_INTERVAL).await {
                 Ok(_) => {
@@ -110,8 +120,7 @@ impl PeerMember {
                     return self.member.publish_machines().await;
                 }
                 Err(error) if error.is_transient() => {
-                    let error = self.member.member.core().explain(error);
-                    tracing::warn!(%error, "waiting for a majority of the members");
+                    waiting.log(&*self.clock, &self.core().explain(error));
                 }
                 Err(error) => return Err(Error::member(self.member.member.id(), &error)),
             }

@@ -97,11 +97,13 @@ impl Server {
             moved.map_err(|error| Error::member(member.id(), &error))?;
         }
         let (member, store) = (member.core().clone(), running.reserve());
+        let clock = &*self.0.settings.seams.clock;
+        let waiting = crate::Waiting::begin(clock);
         let revision = loop {
             match self.sync(&member, &store).await {
                 Err(Error::Store(error)) if error.is_transient() => {
-                    tracing::warn!(%error, "waiting for a majority of the members");
-                    self.0.settings.seams.clock.sleep(sync::RETRY_INTERVAL).await;
+                    waiting.log(clock, &error);
+                    clock.sleep(sync::RETRY_INTERVAL).await;
                 }
                 synced => break synced?,
             }

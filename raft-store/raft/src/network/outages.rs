@@ -1,7 +1,7 @@
 //! Decides when a member that does not answer is worth a line in the log: once the outage has
 //! lasted a while, and rarely from then on.
 
-use crate::transport::Lane;
+use crate::transport::{CallError, Lane};
 use quorate_seams::Moment;
 use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
@@ -13,9 +13,15 @@ use std::time::Duration;
 pub const LOG_DIRECTIVES: &str =
     "openraft=error,openraft::replication::snapshot_transmitter=off,openraft::raft=off";
 
-/// Shorter outages are restarts or load.
+/// Shorter outages are not worth a line.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
-/// Time between two lines about one outage.
+/// How long it may take until a member that is started or restarted answers. Waiting that long is no reason to warn.
+#[doc(hidden)]
+pub const WARN_AFTER: Duration = Duration::from_secs(60);
+/// How long a fault has to last before a message suggests a remedy that can lose data.
+#[doc(hidden)]
+pub const ADVISE_AFTER: Duration = Duration::from_secs(180);
+/// Time between two warnings about one outage.
 const REPORT_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The members whose last call has failed.
@@ -42,7 +48,8 @@ impl Outages {
         }
         outage.last = now;
         (now >= outage.due).then(|| {
-            outage.due = now + REPORT_INTERVAL;
+            let first_warning = outage.first + WARN_AFTER;
+            outage.due = if now < first_warning { first_warning } else { now + REPORT_INTERVAL };
             now - outage.first
         })
     }
@@ -50,6 +57,21 @@ impl Outages {
     /// Records a successful call.
     pub(crate) fn end(&self, member: u64, lane: Lane) {
         self.0.lock().remove(&(member, lane));
+    }
+}
+
+/// Logs that the calls which `what` names have failed for this long.
+pub(crate) fn log(what: &str, lasted: Duration, error: &CallError) {
+    let line = format!("{what} have failed for {} s: {error}", lasted.as_secs());
+    if lasted < WARN_AFTER {
+        tracing::info!("{line}");
+    } else if lasted < ADVISE_AFTER {
+        tracing::warn!("{line}");
+    } else {
+        tracing::warn!(
+            "{line}; if its data is lost and the cluster does not replace voters by itself, remove \
+             it and let it join again"
+        );
     }
 }
 
@@ -65,7 +87,7 @@ mod tests {
             let due = tenths.filter_map(|tenth| outages.failure(member, Lane::Control, at(tenth)));
             due.map(|lasted| lasted.as_secs()).collect()
         };
-        assert_eq!(lines(2, 0..7000), [5, 305, 605]);
+        assert_eq!(lines(2, 0..7000), [5, 60, 360, 660]);
         assert!(lines(3, 7000..7040).is_empty(), "another member restarts");
         outages.end(2, Lane::Control);
         assert_eq!(lines(2, 7000..7100), [5], "a new outage");

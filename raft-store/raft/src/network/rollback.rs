@@ -110,7 +110,7 @@ pub(crate) async fn refuse_rolled_back_log(
                 compare(options.id, has, peer.id.0, hello.seen())?;
             }
             Err(NoAnswer::Unreachable) => {}
-            Err(NoAnswer::Silent) => tracing::warn!(
+            Err(NoAnswer::Silent) => tracing::info!(
                 "{peer} does not answer: this member starts without its word on whether the data \
                  directory is an older copy"
             ),

@@ -1,4 +1,4 @@
-//! Calls to other ports: one connection to each, opened on first use and again after it broke.
+//! Calls to other ports: one connection to each, opened on first use and again after it broke or fell silent.
 
 use super::framing::Decoder;
 use super::{PING_INTERVAL, PING_TIMEOUT};
@@ -15,29 +15,40 @@ use hyper::header::CONTENT_LENGTH;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use quorate_http::Http2Limits;
-use quorate_seams::spawn_detached;
 use quorate_seams::sync::Mutex;
-use quorate_transport::{NoCommonKey, SharedPort};
+use quorate_seams::{SharedClock, Task, spawn, spawn_detached};
+use quorate_transport::{Liveness, NoCommonKey, OpenCall, SharedPort};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time without traffic after which a connection with open calls is tested. The polls of a store are answered sooner.
+const TEST_INTERVAL: Duration = Duration::from_secs(1);
 
 type Sender = SendRequest<Full<Bytes>>;
-type Connection = Shared<BoxFuture<'static, Result<Sender, CallError>>>;
+type Connection = Shared<BoxFuture<'static, Result<Arc<Open>, CallError>>>;
+
+/// A connection, which stays open while the client or a call holds it.
+#[derive(Debug)]
+struct Open {
+    sender: Sender,
+    liveness: Liveness,
+    _pings: Task<()>,
+}
 
 #[derive(Debug)]
 pub(super) struct Client {
     port: SharedPort,
+    clock: SharedClock,
     /// By address; `None` once the port is closed.
     connections: Mutex<Option<BTreeMap<String, Connection>>>,
 }
 
 impl Client {
-    pub(super) fn new(port: SharedPort) -> Self {
-        Self { port, connections: Mutex::new(Some(BTreeMap::new())) }
+    pub(super) fn new(port: SharedPort, clock: SharedClock) -> Self {
+        Self { port, clock, connections: Mutex::new(Some(BTreeMap::new())) }
     }
 
     pub(super) fn close(&self) {
@@ -52,31 +63,39 @@ impl Client {
         request: Bytes,
     ) -> Replies {
         let replies = async move {
-            let body = self.send(&address, &service, request).await?;
-            let replies =
-                stream::try_unfold(Reader { body, decoder: Decoder::default() }, Reader::next);
+            let reader = self.send(&address, &service, request).await?;
+            let replies = stream::try_unfold(reader, Reader::next);
             Ok::<_, CallError>(replies.map_err(move |error| CallError::new(Lost, &address, error)))
         };
         replies.try_flatten_stream().boxed()
     }
 
-    async fn send(&self, address: &str, service: &str, body: Bytes) -> Result<Incoming, CallError> {
+    async fn send(&self, address: &str, service: &str, body: Bytes) -> Result<Reader, CallError> {
         if body.len() > MAX_REQUEST_BYTES {
             let reason =
                 format!("the request has {} bytes, the limit is {MAX_REQUEST_BYTES}", body.len());
             return Err(CallError::new(Unreachable, address, reason));
         }
+        let bytes = body.len();
         let request = Request::post(format!("https://instance/{service}"))
-            .header(CONTENT_LENGTH, body.len())
+            .header(CONTENT_LENGTH, bytes)
             .body(Full::new(body))
             .map_err(|error| CallError::new(NoService, address, error))?;
-        let mut sender = self.connection(address)?.await?;
+        let connection = self.connection(address)?.await?;
+        let mut call = connection.liveness.begin_call(bytes);
+        let mut sender = connection.sender.clone();
         let response = sender.try_send_request(request).await.map_err(|mut error| {
             let kind = if error.take_message().is_some() { Unreachable } else { Lost };
             CallError::new(kind, address, error.into_error())
         })?;
+        call.answered();
         match response.status() {
-            StatusCode::OK => Ok(response.into_body()),
+            StatusCode::OK => Ok(Reader {
+                body: response.into_body(),
+                decoder: Decoder::default(),
+                _call: call,
+                _connection: connection,
+            }),
             StatusCode::NOT_FOUND => {
                 Err(CallError::new(NoService, address, format!("it does not offer {service}")))
             }
@@ -95,7 +114,8 @@ impl Client {
             return Ok(connection.clone());
         }
         connections.retain(|_, connection| is_usable(connection));
-        let connection = connect(self.port.clone(), address.to_owned()).boxed().shared();
+        let liveness = Liveness::with_pings_on_demand(Arc::clone(&self.clock), TEST_INTERVAL);
+        let connection = connect(self.port.clone(), address.to_owned(), liveness).boxed().shared();
         // The attempt goes on if its caller gives up, so that a distant instance is reached in the end.
         spawn_detached(connection.clone().map(drop));
         connections.insert(address.to_owned(), connection.clone());
@@ -105,15 +125,19 @@ impl Client {
 
 /// Whether a connection is open, or being opened.
 fn is_usable(connection: &Connection) -> bool {
-    connection.peek().is_none_or(|opened| opened.as_ref().is_ok_and(|sender| !sender.is_closed()))
+    let works = |open: &Arc<Open>| !open.sender.is_closed() && !open.liveness.is_suspect();
+    connection.peek().is_none_or(|opened| opened.as_ref().is_ok_and(works))
 }
 
-async fn connect(port: SharedPort, address: String) -> Result<Sender, CallError> {
-    let socket = port.dial(&address, CONNECT_TIMEOUT).await.map_err(|error| {
-        match error.downcast::<NoCommonKey>() {
-            Ok(cause) => CallError::new(WrongSecret, &address, cause),
-            Err(error) => CallError::new(Unreachable, &address, error),
-        }
+async fn connect(
+    port: SharedPort,
+    address: String,
+    liveness: Liveness,
+) -> Result<Arc<Open>, CallError> {
+    let dialed = port.dial_watched(&address, CONNECT_TIMEOUT, liveness.clone()).await;
+    let socket = dialed.map_err(|error| match error.downcast::<NoCommonKey>() {
+        Ok(cause) => CallError::new(WrongSecret, &address, cause),
+        Err(error) => CallError::new(Unreachable, &address, error),
     })?;
     let (sender, connection) = Http2Limits::INSTANCE_CLIENT
         .client(TokioExecutor::new())
@@ -124,12 +148,24 @@ async fn connect(port: SharedPort, address: String) -> Result<Sender, CallError>
         .await
         .map_err(|error| CallError::new(Unreachable, &address, error))?;
     spawn_detached(connection);
-    Ok(sender)
+    let pings = spawn(ping(sender.clone(), liveness.clone()));
+    Ok(Arc::new(Open { sender, liveness, _pings: pings }))
+}
+
+/// hyper sends no ping on demand, but a request that names no service is refused just as quickly.
+async fn ping(mut sender: Sender, liveness: Liveness) {
+    loop {
+        liveness.ping_wanted().await;
+        let Ok(request) = Request::post("https://instance/").body(Full::default()) else { return };
+        drop(sender.send_request(request).await);
+    }
 }
 
 struct Reader {
     body: Incoming,
     decoder: Decoder,
+    _call: OpenCall,
+    _connection: Arc<Open>,
 }
 
 impl Reader {

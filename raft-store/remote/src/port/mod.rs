@@ -83,7 +83,7 @@ impl Port {
         let tasks = TaskSet::new();
         tasks.spawn(server::run(connections, services.clone()));
         tasks.spawn(Arc::clone(&certificate).keep_renewed());
-        let client = Arc::new(Client::new(shared.clone()));
+        let client = Arc::new(Client::new(shared.clone(), Arc::clone(clock)));
         Ok(Arc::new(Self { shared, services, client, certificate, tasks, alive }))
     }
 

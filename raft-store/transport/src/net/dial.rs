@@ -1,7 +1,7 @@
 //! Connections to other members.
 
-use super::Url;
 use super::socket::Bytes;
+use super::{Liveness, Url};
 use crate::tls::ClientTls;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -27,17 +27,29 @@ pub(crate) struct Dialer {
     urls: Arc<[Url]>,
     tls: Option<Arc<ClientTls>>,
     limit: Duration,
+    liveness: Option<Liveness>,
 }
 
 impl Dialer {
     /// A dialer that has `limit` for all URLs together.
     pub(crate) fn new(urls: Vec<Url>, tls: Option<Arc<ClientTls>>, limit: Duration) -> Self {
-        Self { urls: urls.into(), tls, limit }
+        Self { urls: urls.into(), tls, limit, liveness: None }
     }
 
-    pub(crate) async fn connect(self) -> io::Result<TokioIo<Box<dyn Bytes>>> {
+    /// Its connections fail once they are found dead.
+    pub(crate) fn watched(self, liveness: Liveness) -> Self {
+        Self { liveness: Some(liveness), ..self }
+    }
+
+    pub(crate) fn limit(&self) -> Duration {
+        self.limit
+    }
+
+    pub(crate) async fn connect(&self) -> io::Result<Box<dyn Bytes>> {
         let connected = timeout(&*SystemClock::shared(), self.limit, self.race()).await;
-        connected.ok_or_else(|| self.timed_out())?.map(TokioIo::new)
+        let stream = connected.ok_or_else(|| self.timed_out())??;
+        let Some(liveness) = &self.liveness else { return Ok(stream) };
+        Ok(liveness.watch(stream, Self { liveness: None, ..self.clone() }))
     }
 
     fn timed_out(&self) -> io::Error {
@@ -120,6 +132,7 @@ impl Service<Uri> for Dialer {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        Box::pin(self.clone().connect())
+        let dialer = self.clone();
+        Box::pin(async move { dialer.connect().await.map(TokioIo::new) })
     }
 }

@@ -66,6 +66,8 @@ pub(super) struct Status {
     pub leader: Option<String>,
     /// Whether no leader has answered for longer than a failover takes.
     pub is_leaderless: bool,
+    /// Whether the cluster has a leader, but this instance cannot call it, or its member does not hear from it.
+    pub is_cut_off: bool,
     pub voters: Vec<String>,
     /// True from before the member starts until its data is deleted.
     pub is_member: bool,

@@ -1,6 +1,8 @@
 //! The loop of an instance. It alone changes the state, and starts and stops the member.
 
 mod heartbeat;
+mod log;
+mod route;
 mod search;
 mod withdrawal;
 
@@ -11,19 +13,21 @@ use crate::{CloseOnDrop, Error, RunningMember};
 use quorate_remote::RemoteStore;
 use quorate_seams::{Monotonic, Task, TaskSet, spawn, timeout};
 use quorate_types::MemberId;
+use route::Detour;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 use withdrawal::Withdrawal;
-
-/// How often the log repeats what an instance waits for.
-const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct Driver {
     context: Arc<Context>,
     /// The address and the lineage of the instance that has last claimed to lead.
     leader: Option<(String, Lineage)>,
+    /// The instances that have claimed to follow a leader since the last heartbeat, by address.
+    followers: BTreeMap<String, Lineage>,
+    detour: Option<Detour>,
+    /// Since when the leader answers heartbeats, but the member does not hear from it.
+    unheard_since: Option<Monotonic>,
     /// The id of the next member that this instance runs.
     offer: MemberId,
     /// Ends when the member fails.
@@ -37,6 +41,8 @@ pub(super) struct Driver {
     remote: Option<Arc<RemoteStore>>,
     /// When a leader last answered, or else when the instance began to serve.
     last_contact: Monotonic,
+    /// When the cluster was last known to have a leader.
+    leader_reported: Option<Monotonic>,
     next_log: Monotonic,
 }
 
@@ -45,6 +51,9 @@ impl Driver {
         let now = context.clock().now();
         Self {
             leader: None,
+            followers: BTreeMap::new(),
+            detour: None,
+            unheard_since: None,
             offer: MemberId(random_id(&context.settings.seams)),
             serving: None,
             withdrawal: None,
@@ -52,6 +61,7 @@ impl Driver {
             relocations: TaskSet::new(),
             remote: None,
             last_contact: now,
+            leader_reported: None,
             next_log: now + 5 * context.interval(),
             context,
         }
@@ -67,6 +77,7 @@ impl Driver {
             never = context.discover() => Ok(never),
         };
         drop(services);
+        context.store.note_failure(&failure);
         drop(CloseOnDrop(Arc::clone(&context.store)));
         context.close().await;
         context.fail(failure);
@@ -155,14 +166,5 @@ impl Driver {
         self.context.dispose_of_member().await?;
         self.context.status.send_modify(|status| status.is_member = false);
         Ok(())
-    }
-
-    /// Logs a lasting problem from time to time.
-    fn warn(&mut self, problem: fmt::Arguments<'_>) {
-        let now = self.context.clock().now();
-        if now >= self.next_log {
-            self.next_log = now + LOG_INTERVAL;
-            tracing::warn!(instance = %self.context.id, "{problem}");
-        }
     }
 }

@@ -21,10 +21,7 @@ pub(super) type Answers = BTreeMap<String, Result<Greeting, String>>;
 /// What an instance waits for.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Obstacle {
-    #[error(
-        "{0} knows of a cluster, so this instance founds none, and waits for its leader. If that cluster is gone for \
-         good, restore a backup, or stop all instances and empty their directories"
-    )]
+    #[error("{0} knows of a cluster, so this instance founds none, and waits for its leader")]
     ClusterExists(String),
     #[error(
         "no cluster is found. If there is none yet, set `founder` (QUORATE_FOUNDER) to the id of one instance, such as \
@@ -43,7 +40,7 @@ pub(super) enum Obstacle {
     NotPromised(String),
     #[error(
         "this instance has promised to found a cluster with the seed {0}, which may have done so: start all seeds as \
-         before, or stop them and empty their directories"
+         before"
     )]
     Promised(String),
     #[error("{0} and {1} have copies of one data directory: empty one of them")]
@@ -62,6 +59,32 @@ pub(super) enum Obstacle {
          never merge: empty the data directory of the one that you give up"
     )]
     TwoClusters(String),
+}
+
+impl Obstacle {
+    /// Whether it ends by itself once the other instances run.
+    pub(super) fn may_pass(&self) -> bool {
+        matches!(
+            self,
+            Self::ClusterExists(_)
+                | Self::OtherFounder(_)
+                | Self::Unanswered(_)
+                | Self::NotASeed
+                | Self::NotPromised(_)
+                | Self::Unconfirmed(_)
+        )
+    }
+
+    /// A way out that loses data.
+    pub(super) fn last_resort(&self) -> Option<&'static str> {
+        match self {
+            Self::ClusterExists(_) => Some(
+                "If that cluster is gone for good, restore a backup, or stop all instances and empty their directories",
+            ),
+            Self::Promised(_) => Some("Otherwise stop all seeds, and empty their directories"),
+            _ => None,
+        }
+    }
 }
 
 /// The next state of an instance that founds together with all seeds.

@@ -47,6 +47,11 @@ impl Greeting {
             is_leader: false,
         }
     }
+
+    /// Whether the sender follows a leader. Otherwise it would name all voters as its contacts.
+    pub(super) fn names_leader(&self) -> bool {
+        self.lineage.is_some() && self.contacts.len() == 1 && !self.contacts.contains(&self.address)
+    }
 }
 
 impl Request for Greeting {
@@ -93,6 +98,24 @@ pub(super) struct HeartbeatAnswer {
     /// For an instance that stops. Leaders of release 0.4 move no vote for that, and leave it out.
     #[serde(default)]
     pub exit: Option<Exit>,
+}
+
+/// A heartbeat for the receiver to pass on to its leader. Release 0.4 does not offer this service.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Forward {
+    pub heartbeat: Heartbeat,
+}
+
+impl Request for Forward {
+    const SERVICE: &'static str = "membership.forward";
+    type Answer = Forwarded;
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Forwarded {
+    /// The address of the leader that has answered.
+    pub leader: String,
+    pub answer: HeartbeatAnswer,
 }
 
 /// What the cluster makes of the member in a heartbeat.

@@ -1,7 +1,9 @@
 //! Answers the requests of other instances.
 
 use super::context::Context;
-use super::protocol::{self, CallError, Found, Greeting, Heartbeat, Request, encode};
+use super::protocol::{
+    self, CallError, Forward, Forwarded, Found, Greeting, Heartbeat, Request, encode,
+};
 use crate::Error;
 use quorate_remote::{Network, Registration};
 use quorate_seams::Clock;
@@ -14,7 +16,7 @@ use tokio::sync::oneshot;
 const FOUNDING_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Serves until the result is dropped.
-pub(super) fn serve(context: &Arc<Context>) -> [Registration; 3] {
+pub(super) fn serve(context: &Arc<Context>) -> [Registration; 4] {
     [
         register(context, |context, greeting: Greeting| async move {
             context.receive(greeting);
@@ -23,12 +25,26 @@ pub(super) fn serve(context: &Arc<Context>) -> [Registration; 3] {
         register(context, |context, heartbeat: Heartbeat| async move {
             context.answer_heartbeat(heartbeat).await
         }),
+        register(context, |context, Forward { heartbeat }| async move {
+            forward(&context, heartbeat).await
+        }),
         register(context, |context, Found {}| async move {
             let (sender, answer) = oneshot::channel();
             context.founding_requests.lock().push(sender);
             answer.await.map_err(|_| "the instance has stopped".to_owned())?
         }),
     ]
+}
+
+/// Passes on a heartbeat by a direct call only, so that none goes round in a circle.
+async fn forward(context: &Context, heartbeat: Heartbeat) -> Result<Forwarded, String> {
+    if context.leader().is_some() {
+        let answer = context.answer_heartbeat(heartbeat).await?;
+        return Ok(Forwarded { leader: context.own.address.clone(), answer });
+    }
+    let leader = context.status.borrow().leader.clone().ok_or("it has no leader")?;
+    let answer = context.call(&leader, &heartbeat).await.map_err(|error| error.to_string())?;
+    Ok(Forwarded { leader, answer })
 }
 
 pub(super) async fn request_founding(

@@ -1,7 +1,8 @@
 //! When an instance's member takes requests, from its own application and from other instances.
 //!
 //! A standby takes none, so it can be removed or fail at any time without a caller noticing. A member that is about to
-//! take no more answers those that it has, and new ones go to the voters.
+//! take no more answers those that it has, and new ones go to the voters. So do those of a voter that is cut off from
+//! a leader which others still reach.
 
 use super::context::Context;
 use super::state::Lineage;
@@ -25,7 +26,7 @@ impl Context {
         loop {
             if !self.should_serve(core) {
                 self.report_member(false);
-                self.until_should_serve(core, true).await;
+                self.stand_by(core).await;
             }
             let service =
                 serve_store(&*self.network, core.clone(), lineage.into(), &self.settings.seams);
@@ -35,8 +36,37 @@ impl Context {
             // A closing instance has no other use for its store, and reads go on meanwhile.
             if !self.status.borrow().is_closing {
                 self.store.remove(core.id());
+                if self.status.borrow().is_cut_off {
+                    self.store.note_cut_off();
+                }
             }
             self.while_answerable(core, join(service.close(), self.store.finish_writes())).await;
+        }
+    }
+
+    /// Waits until the member should serve, and has caught up on what it has missed while it was cut off.
+    async fn stand_by(&self, member: &MemberStore) {
+        let mut status = self.status.subscribe();
+        loop {
+            tokio::select! {
+                biased;
+                () = self.until_should_serve(member, true) => return,
+                _ = status.wait_for(|it| it.is_cut_off) => {}
+            }
+            // A standby keeps the watches that were opened while it voted.
+            self.store.note_cut_off();
+            drop(status.wait_for(|it| !it.is_cut_off).await);
+            let caught_up = async {
+                while member.wait_ready(self.call_timeout()).await.is_err() {
+                    self.clock().sleep(self.interval() / 4).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                // The next election may depend on this member, and the others have no newer state to offer.
+                _ = status.wait_for(|it| it.is_leaderless) => {}
+                () = caught_up => {}
+            }
         }
     }
 
@@ -68,7 +98,8 @@ impl Context {
 
     fn should_serve(&self, member: &MemberStore) -> bool {
         let is_voter = *member.consensus().votes().borrow();
-        (is_voter || self.own.needs_members) && !self.status.borrow().is_closing
+        let status = self.status.borrow();
+        (is_voter || self.own.needs_members) && !status.is_closing && !status.is_cut_off
     }
 
     async fn until_should_serve(&self, member: &MemberStore, expected: bool) {

@@ -197,7 +197,10 @@ async fn former_instances_join_a_restored_and_then_a_forced_cluster() {
     cluster.kill(&[1, 2]).await;
     restore().await.unwrap();
     cluster.start(&[0]).await;
-    assert!(matches!(soon(cluster.running[&3].failed()).await, Error::Superseded { .. }));
+    let failure = soon(cluster.running[&3].failed()).await;
+    assert!(matches!(failure, Error::Superseded { .. }));
+    let refusal = cluster.running[&3].store().leases().await.unwrap_err();
+    assert!(refusal.to_string().contains(&failure.to_string()), "{refusal}");
     cluster.start(&[1, 2, 3]).await;
     cluster.expect_voters(&[0, 1, 2]).await;
     cluster.expect_key("early", true).await;

@@ -25,8 +25,15 @@ pub(in crate::raft) async fn apply(leader: &MemberStore, step: &Step) -> bool {
             demoted.map(|()| log_loss(label(*id), *cause, "demoted a voter to learner"))
         }
         Step::Remove(id, cause) => {
-            let removed = remove(leader, *id).await;
-            removed.map(|()| log_loss(label(*id), *cause, "removed a member"))
+            let is_learner = members.iter().any(|it| it.id == *id && it.role == Role::Learner);
+            remove(leader, *id).await.map(|()| {
+                // An instance that a rollout has replaced leaves such a standby behind.
+                if is_learner && matches!(cause, Cause::Lost) {
+                    tracing::info!(member = label(*id), ?cause, "removed a member");
+                } else {
+                    log_loss(label(*id), *cause, "removed a member");
+                }
+            })
         }
         Step::HandOver(heirs) => {
             leader.hand_over_to(heirs).await;

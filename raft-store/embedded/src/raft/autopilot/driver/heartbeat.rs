@@ -1,6 +1,7 @@
 //! Sends heartbeats to the leader, and does what its answers say.
 
 use super::Driver;
+use super::route::{Delivery, Detour};
 use crate::Error;
 use crate::raft::autopilot::member::removed;
 use crate::raft::autopilot::protocol::{Heartbeat, HeartbeatAnswer, Progress, Standing};
@@ -8,6 +9,7 @@ use crate::raft::autopilot::state::{Lineage, random_id};
 use crate::raft::voters::Exit;
 use quorate_remote::RemoteStore;
 use quorate_seams::bug;
+use quorate_store::Store;
 use quorate_types::MemberId;
 use std::sync::Arc;
 
@@ -22,27 +24,77 @@ impl Driver {
         if context.leader().is_some() {
             self.leader = context.lineage().map(|lineage| (context.own.address.clone(), lineage));
         }
-        if let Some((address, lineage)) = self.leader.clone() {
-            let heartbeat = self.heartbeat(context.lineage().unwrap_or(lineage));
+        let claimed = self.leader.iter().map(|(_, lineage)| lineage).chain(self.followers.values());
+        if let Some(lineage) = context.lineage().or(claimed.copied().next()) {
+            let heartbeat = self.heartbeat(lineage);
             if heartbeat.progress == Progress::Ready {
                 context.update(|state| state.is_incomplete = false)?;
             }
-            let answer = if address == context.own.address {
-                context.answer_heartbeat(heartbeat.clone()).await
-            } else {
-                context.call(&address, &heartbeat).await.map_err(|error| error.to_string())
-            };
-            match answer {
-                Ok(answer) => return self.obey(&heartbeat, answer).await,
-                Err(error) => tracing::debug!(address, error, "looking for another leader"),
+            if self.leader.is_none() {
+                // A stop that waits for a leader must not wait for the other instances, too.
+                self.check_leaderless();
+            }
+            let delivery = self.deliver(&heartbeat).await;
+            self.followers.clear();
+            if let Some(Delivery { answer, leader, forwarder }) = delivery {
+                self.note_route(leader, lineage, forwarder);
+                return self.obey(&heartbeat, answer).await;
             }
         }
         self.miss_leader();
         Ok(())
     }
 
+    /// Takes note of the way on which the leader has answered, and of what that says about the link to it.
+    fn note_route(&mut self, leader: String, lineage: Lineage, forwarder: Option<String>) {
+        let now = self.context.clock().now();
+        let was_called = self.leader.as_ref().is_some_and(|(address, _)| *address == leader);
+        match forwarder {
+            Some(forwarder) if was_called => {
+                if self.detour.is_none() {
+                    tracing::info!(
+                        leader,
+                        forwarder,
+                        "the leader answers only through another instance"
+                    );
+                }
+                let since = self.detour.as_ref().map_or(now, |it| it.since);
+                self.detour = Some(Detour { forwarder, since });
+            }
+            // The next heartbeat shows whether this leader can be called.
+            Some(_) => self.context.wake_driver.notify_one(),
+            None => self.detour = None,
+        }
+        self.leader = Some((leader, lineage));
+        self.note_leader();
+        if self.context.member().is_some_and(|it| it.status().leader.is_none()) {
+            self.unheard_since.get_or_insert(now);
+        } else {
+            self.unheard_since = None;
+        }
+        // A leader that has just been elected may answer a heartbeat before its first message has reached the member.
+        let is_unheard = self.unheard_since.is_some_and(|at| now - at >= self.context.interval());
+        self.set_cut_off(self.detour.is_some() || is_unheard);
+    }
+
+    fn set_cut_off(&self, is_cut_off: bool) {
+        self.context
+            .status
+            .send_if_modified(|it| std::mem::replace(&mut it.is_cut_off, is_cut_off) != is_cut_off);
+    }
+
+    /// Whether it takes part in no vote yet, and could not get ready for one: that takes a call to the leader.
+    fn cannot_get_ready(&self) -> bool {
+        let Some(detour) = &self.detour else { return false };
+        let Some(member) = self.context.member() else { return true };
+        !self.context.status.borrow().is_ready
+            && !member.consensus().voters().contains_key(&member.id())
+            && self.context.clock().now() - detour.since > self.context.failover_time()
+    }
+
     fn heartbeat(&self, lineage: Lineage) -> Heartbeat {
         let own = &self.context.own;
+        let is_able = own.may_vote && !self.cannot_get_ready();
         let status = self.context.status.borrow();
         let progress = match status.member {
             None if self.withdrawal.is_some() => Progress::CatchingUp,
@@ -59,7 +111,7 @@ impl Driver {
             zone: own.zone.clone(),
             member: status.member.as_ref().map_or(idle, |it| it.core().id()),
             progress,
-            may_vote: own.may_vote && !is_deferred && !has_failed && !status.is_leaving(),
+            may_vote: is_able && !is_deferred && !has_failed && !status.is_leaving(),
             is_serving: Some(status.is_serving),
             stop: if bug("stop-keeps-the-vote") { None } else { status.stop },
         }
@@ -67,23 +119,27 @@ impl Driver {
 
     fn miss_leader(&mut self) {
         self.leader = None;
+        self.unheard_since = None;
         if self.context.status.send_if_modified(|status| status.leader.take().is_some()) {
             self.context.wake_discovery.notify_one();
         }
         let silence = self.context.clock().now() - self.last_contact;
-        if silence > self.context.failover_time() {
-            self.context
-                .status
-                .send_if_modified(|it| !std::mem::replace(&mut it.is_leaderless, true));
-        }
+        self.check_leaderless();
         if silence > 5 * self.context.call_timeout() {
             self.refuse_departure(LEADERLESS);
         }
         if silence > 2 * self.context.call_timeout() && self.context.lineage().is_some() {
-            self.warn_of_waiting(
-                "no leader is found: start a majority of the voters or, if they are lost for good, force a new cluster \
-                 or restore a backup",
-            );
+            self.log_missing_leader();
+        }
+    }
+
+    fn check_leaderless(&mut self) {
+        if self.context.clock().now() - self.last_contact > self.context.failover_time() {
+            self.detour = None;
+            self.set_cut_off(false);
+            self.context
+                .status
+                .send_if_modified(|it| !std::mem::replace(&mut it.is_leaderless, true));
         }
     }
 
@@ -110,8 +166,9 @@ impl Driver {
         if is_voter && let Some(withdrawal) = self.withdrawal.take() {
             return Err(withdrawal.failure);
         }
-        // A voter's own member serves its requests from the start.
-        let is_starting = is_voter && sent.progress != Progress::Ready;
+        // A voter's own member serves its requests from the start, if it can.
+        let is_cut_off = self.context.status.borrow().is_cut_off;
+        let is_starting = is_voter && sent.progress != Progress::Ready && !is_cut_off;
         if !is_starting && standing != Standing::Removed {
             self.connect(sent.lineage, voters);
         }

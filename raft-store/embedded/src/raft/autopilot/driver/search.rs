@@ -51,6 +51,12 @@ impl Driver {
 
     /// Takes note of where a member is, and whether it leads.
     fn locate(&mut self, greeting: Greeting, lineage: Lineage) {
+        if greeting.names_leader() {
+            self.followers.insert(greeting.address.clone(), lineage);
+        }
+        if greeting.is_leader || greeting.names_leader() {
+            self.note_leader();
+        }
         let Greeting { member: Some(id), address, is_leader, .. } = greeting else { return };
         self.context.sightings.lock().insert(id, address.clone());
         if is_leader {
@@ -76,6 +82,7 @@ impl Driver {
             "the cluster was restored or forced anew: this instance joins it through {address}"
         );
         self.leader = None;
+        self.followers.clear();
         self.retire_member().await
     }
 
@@ -122,9 +129,9 @@ impl Driver {
             }
             Err(obstacle) if is_told => {
                 self.answer_founding_requests(&Err(obstacle.to_string()));
-                self.warn_of_waiting(&obstacle.to_string());
+                self.log_obstacle(&obstacle);
             }
-            Err(obstacle) => self.warn_of_waiting(&obstacle.to_string()),
+            Err(obstacle) => self.log_obstacle(&obstacle),
         }
         Ok(())
     }
@@ -144,7 +151,7 @@ impl Driver {
                 Err(obstacle @ Obstacle::TwoClusters(_)) => {
                     return Err(Error::Setting { field: "data_dir", reason: obstacle.to_string() });
                 }
-                Err(obstacle) => self.warn_of_waiting(&obstacle.to_string()),
+                Err(obstacle) => self.log_obstacle(&obstacle),
             }
             self.pause().await;
         }
@@ -155,15 +162,6 @@ impl Driver {
             // The caller may have given up.
             drop(caller.send(answer.clone()));
         }
-    }
-
-    /// Logs why the instance waits, with the failures of its latest search.
-    pub(super) fn warn_of_waiting(&mut self, reason: &str) {
-        let mut parts = vec![reason.to_owned()];
-        parts.extend(
-            self.context.search_failures.lock().iter().filter(|it| !reason.contains(*it)).cloned(),
-        );
-        self.warn(format_args!("{}", parts.join("; ")));
     }
 }
 

@@ -1,0 +1,176 @@
+//! What instances log and answer: no warnings while all is well, and no advice to recover before that is due.
+
+use crate::loopback::{Loopback, leader, wait_for_roles};
+use crate::notes::{stop, write};
+use futures::future::{BoxFuture, join, join_all};
+use quorate_runtime::seams::sync::Mutex;
+use quorate_runtime::seams::{Clock, Monotonic, Seams, SharedClock, SystemClock, WallTime};
+use quorate_runtime::{Instance, LOG_DIRECTIVES};
+use quorate_store::Txn;
+use quorate_test_support::{eventually, soon};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tracing::Dispatch;
+use tracing::dispatcher::set_default;
+use tracing::subscriber::NoSubscriber;
+
+/// The lines of all instances of one test, as the filter of the manual lets them pass.
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<Vec<u8>>>);
+
+impl io::Write for Log {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Log {
+    fn lines_with(&self, texts: &[&str]) -> Vec<String> {
+        let all = String::from_utf8_lossy(&self.0.lock()).into_owned();
+        all.lines()
+            .filter(|line| texts.iter().any(|it| line.contains(it)))
+            .map(Into::into)
+            .collect()
+    }
+
+    async fn wait_for(&self, text: &str) {
+        eventually(text, async || !self.lines_with(&[text]).is_empty()).await;
+    }
+
+    fn expect_no_advice(&self) {
+        assert_eq!(self.lines_with(&["force", "restore", "empty", "remove it"]), [""; 0]);
+    }
+
+    #[track_caller]
+    fn expect_calm(&self) {
+        let mut alarming = self.lines_with(&[" WARN ", " ERROR "]);
+        // The disk of a busy machine really is slow.
+        alarming.retain(|line| !line.contains("fdatasync"));
+        assert!(alarming.is_empty(), "{}", alarming.join("\n"));
+        self.expect_no_advice();
+    }
+}
+
+/// Runs a test on threads of its own, which log to it alone.
+fn with_log(test: impl AsyncFnOnce(&Log)) {
+    let log = Log::default();
+    let writer = log.clone();
+    let filter = std::env::var("XLOG").unwrap_or(format!("info,{LOG_DIRECTIVES}"));
+    let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
+    let dispatch = Dispatch::new(subscriber.with_writer(move || writer.clone()).finish());
+    // With a single subscriber, `tracing` would let the threads of other tests disable lines for good.
+    let _second = Dispatch::new(NoSubscriber::new());
+    let _guard = set_default(&dispatch);
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .on_thread_start(move || std::mem::forget(set_default(&dispatch)))
+        .build()
+        .unwrap();
+    runtime.block_on(test(&log));
+}
+
+/// Starts the first seed, and the others once it has logged that it waits.
+async fn start_staggered(
+    loopback: &Loopback,
+    log: &Log,
+    count: usize,
+    wait: &str,
+) -> Vec<Instance> {
+    let others = async {
+        log.wait_for(wait).await;
+        loopback.start(1..count).await
+    };
+    let (mut all, others) = soon(join(loopback.start(0..1), others)).await;
+    all.extend(others);
+    all
+}
+
+#[test]
+fn a_first_start_a_rollout_and_a_stop_log_no_warning() {
+    with_log(async |log| {
+        let loopback = Loopback::new(3);
+        let mut all = start_staggered(&loopback, log, 4, "takes all seeds").await;
+        wait_for_roles(&all, 3, 1).await;
+        log.expect_calm();
+        // The last instance is replaced by one without its data.
+        for (number, successor) in [0, 1, 2, 4].into_iter().enumerate() {
+            stop(&all[number]).await;
+            all[number] = loopback.builder(successor).start().await.unwrap();
+            write(&all[number], 0, "text").await;
+            wait_for_roles(&all, 3, 1).await;
+        }
+        join_all(all.iter().map(stop)).await;
+        log.expect_calm();
+    });
+}
+
+#[test]
+fn slow_restarts_of_one_voter_and_of_all_log_no_warning() {
+    with_log(async |log| {
+        let loopback = Loopback::new(3);
+        let mut all = loopback.start(0..3).await;
+        wait_for_roles(&all, 3, 0).await;
+        let number = leader(&all).await;
+        stop(&all[number]).await;
+        log.wait_for("have failed for").await;
+        all[number] = loopback.builder(number).start().await.unwrap();
+        join_all(all.iter().map(stop)).await;
+        log.expect_calm();
+        let all = start_staggered(&loopback, log, 3, "no leader is found").await;
+        write(&all[0], 0, "text").await;
+        log.expect_calm();
+    });
+}
+
+/// The system's clock, but for the time that a test skips.
+#[derive(Debug)]
+struct SkippingClock {
+    system: SharedClock,
+    skipped: Mutex<Duration>,
+}
+
+impl Clock for SkippingClock {
+    fn now(&self) -> Monotonic {
+        self.system.now() + *self.skipped.lock()
+    }
+
+    fn wall(&self) -> WallTime {
+        self.system.wall()
+    }
+
+    fn sleep_until(&self, deadline: Monotonic) -> BoxFuture<'static, ()> {
+        self.system.sleep(deadline - self.now())
+    }
+}
+
+#[test]
+fn a_recovery_is_advised_only_after_minutes_without_a_leader() {
+    with_log(async |log| {
+        let loopback = Loopback::new(2);
+        let clock =
+            Arc::new(SkippingClock { system: SystemClock::shared(), skipped: Mutex::default() });
+        let mut seams = Seams::system();
+        seams.clock = clock.clone();
+        let (left, lost) =
+            join(loopback.builder(0).seams(seams).start(), loopback.start(1..2)).await;
+        let store = left.as_ref().unwrap().store();
+        lost[0].kill().await;
+        log.wait_for("no leader is found").await;
+        let error = async || store.txn(Txn::put("/key", "")).await.unwrap_err().to_string();
+        let early = error().await;
+        assert!(early.contains("no majority") && !early.contains("force"), "{early}");
+        log.expect_no_advice();
+
+        *clock.skipped.lock() = Duration::from_secs(180);
+        log.wait_for("force a new cluster").await;
+        let late = error().await;
+        assert!(late.contains("force-new-cluster"), "{late}");
+    });
+}
