@@ -24,6 +24,7 @@ mod mirrored;
 #[cfg(feature = "raft")]
 mod raft;
 mod settings;
+mod waiting;
 
 pub use error::Error;
 #[doc(hidden)]
@@ -44,3 +45,5 @@ pub use raft::{
 #[cfg(feature = "s3")]
 pub use raft::{S3Credentials, S3Options};
 pub use settings::{MemberSettings, MemberTiming, StoreLimits};
+#[doc(hidden)]
+pub use waiting::Waiting;
