@@ -1,6 +1,7 @@
 //! The metrics that etcd's alerts and dashboards read of consensus, disks and peers.
 
 use crate::Member;
+use crate::metrics::write_vitals;
 use quorate_metrics::{Page, Type};
 use quorate_raft::PeerTraffic;
 use quorate_store::Store;
@@ -32,6 +33,8 @@ impl Member {
             "Quota for the size of the state in bytes.",
             self.quota_bytes(),
         );
+
+        write_vitals(page, inner.consensus.vitals());
 
         let times = self.durations();
         let name = "etcd_disk_wal_fsync_duration_seconds";
