@@ -2,11 +2,13 @@
 
 mod inserts;
 mod lookups;
+mod overload;
 mod ownership;
 mod planning;
 mod stops;
 mod users;
 
+pub(crate) use overload::process::run as run_overload_process;
 pub(crate) use stops::process::run as run_process;
 
 use crate::Outcome;
@@ -25,6 +27,10 @@ enum Scenario {
     Ownership,
     /// Writes and traffic of an idle cluster, with 100 shards and with 100,000.
     Rest,
+    /// Acknowledged commands of five processes at 2 and 10 times the capacity.
+    Overload,
+    /// Elections and lost grants in five minutes at full load, with all cores busy.
+    Saturation,
     /// Five processes under writes restart in order, with their disks.
     Restarts,
     /// The same with empty disks and new addresses.
@@ -62,6 +68,8 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
             Scenario::Planning => planning::run(&options)?,
             Scenario::Ownership => ownership::run(&options).await?,
             Scenario::Rest => ownership::rest(&options).await?,
+            Scenario::Overload => overload::overload(&options).await?,
+            Scenario::Saturation => overload::saturation(&options).await?,
             Scenario::Restarts => stops::restarts(&options).await?,
             Scenario::Rollout => stops::rollout(&options).await?,
             Scenario::Replacement => stops::replacement(&options).await?,

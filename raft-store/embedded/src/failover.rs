@@ -60,6 +60,7 @@ struct Members {
     refuses_writes: bool,
     /// Each write that is under way holds a receiver.
     writes: watch::Sender<()>,
+    overload_refusals: u64,
 }
 
 /// When it is dropped, its store refuses new watches and retries no request, so that nobody waits for a member to return.
@@ -177,6 +178,12 @@ impl FailoverStore {
         Unavailability::ShutDown.error()
     }
 
+    /// How many requests have failed because the cluster was overloaded.
+    #[doc(hidden)]
+    pub fn overload_refusals(&self) -> u64 {
+        self.members.lock().overload_refusals
+    }
+
     /// The status of each member in this process.
     pub fn statuses(&self) -> Vec<Status> {
         self.members.lock().stores.values().map(|store| store.status()).collect()
@@ -262,6 +269,13 @@ impl FailoverStore {
         loop {
             let error = match self.current() {
                 Some((id, store)) => match request(id, store).await {
+                    // Every member has the same leader, and retries would add to its load.
+                    Err(error)
+                        if Unavailability::of(&error) == Some(Unavailability::TooManyRequests) =>
+                    {
+                        self.members.lock().overload_refusals += 1;
+                        return Err(error);
+                    }
                     Err(error) if may_move_on(&error) => {
                         self.leave(id);
                         error

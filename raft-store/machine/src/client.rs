@@ -10,7 +10,7 @@ use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use quorate_coordination::Map;
 use quorate_coordination::retry::may_pass;
 use quorate_seams::{Backoff, Seams, SharedClock, timeout};
-use quorate_store::{Certainty, Consistency, RangeRequest, SharedStore};
+use quorate_store::{Certainty, Consistency, RangeRequest, SharedStore, Unavailability};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -23,6 +23,11 @@ const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a command with a request id is repeated before its error is returned.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const BACKOFF: Backoff = Backoff { base: Duration::from_millis(5), limit: Duration::from_secs(1) };
+/// The pauses after refusals because of an overload.
+const OVERLOAD_BACKOFF: Backoff =
+    Backoff { base: Duration::from_secs(1), limit: Duration::from_secs(1) };
+/// A command whose refusal takes this long was accepted at first, as part of a burst.
+const QUEUED_TIME: Duration = Duration::from_secs(1);
 
 /// The client of a machine. It works on any member, and is cheap to clone.
 ///
@@ -83,7 +88,8 @@ impl<M: StateMachine> Client<M> {
 
     /// As [`Client::execute`], but safe to repeat: all calls with one id, on any member, apply the
     /// command once and get the same answer. It retries by itself for up to 15 seconds, which
-    /// covers the election of a leader.
+    /// covers the election of a leader. If an overloaded cluster refuses the first attempt at once,
+    /// that error is returned, because retries would add to the load.
     ///
     /// A machine remembers the last 65,536 ids with their responses or rejections, at three more puts
     /// in the command's transaction. Of the answers above 4 KiB it keeps the last 32 MiB, and only
@@ -99,7 +105,8 @@ impl<M: StateMachine> Client<M> {
         let since = wire::since::<M>(&command);
         let command = Envelope::encode::<M>(&command, Some(id), &self.fences)?;
         let Seams { clock, random, .. } = &self.inner.seams;
-        let deadline = clock.now() + RETRY_TIMEOUT;
+        let began = clock.now();
+        let deadline = began + RETRY_TIMEOUT;
         let (mut failures, mut unknown) = (0, None);
         loop {
             let error = match self.admit(since).await {
@@ -121,11 +128,14 @@ impl<M: StateMachine> Client<M> {
                 Err(Error::Store(error)) => error,
                 Err(error) => return Err(error),
             };
-            if !may_pass(&error) || clock.now() >= deadline {
+            let is_overload = Unavailability::of(&error) == Some(Unavailability::TooManyRequests);
+            let is_shed = is_overload && failures == 0 && clock.now() - began < QUEUED_TIME;
+            if is_shed || !may_pass(&error) || clock.now() >= deadline {
                 return Err(unknown.unwrap_or(error).into());
             }
             failures += 1;
-            clock.sleep(BACKOFF.delay(failures, random.next_u64())).await;
+            let backoff = if is_overload { OVERLOAD_BACKOFF } else { BACKOFF };
+            clock.sleep(backoff.delay(failures, random.next_u64())).await;
         }
     }
 

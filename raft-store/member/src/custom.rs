@@ -50,11 +50,12 @@ impl MemberStore {
                 }
                 Err(error) => return Err(error),
             };
-            let proposed = self.inner.consensus.propose(command);
+            let proposed = self.inner.consensus.propose_as(command, self.flow);
             self.inner.counted(&self.inner.counters.writes, proposed).await?
         } else {
             space?;
-            self.inner.propose(&Command::Custom { machine: machine.to_owned(), body }).await?
+            let command = Command::Custom { machine: machine.to_owned(), body };
+            self.inner.propose_from(&command, self.flow.origin).await?
         };
         match reply {
             Reply::Custom { revision, answer } => Ok(Executed { revision, answer }),

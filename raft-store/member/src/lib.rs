@@ -45,6 +45,7 @@ mod delegate;
 #[cfg(feature = "node")]
 mod error;
 mod events;
+mod flows;
 #[cfg(feature = "node")]
 mod force_new_cluster;
 mod identity;
@@ -108,6 +109,8 @@ pub use custom::Executed;
 pub use data_dir::{check_user, owner, owner_with_log};
 #[cfg(feature = "node")]
 pub use error::Error;
+#[doc(hidden)]
+pub use flows::is_system;
 #[cfg(feature = "node")]
 pub use force_new_cluster::force_new_cluster;
 pub use integrity::Integrity;
@@ -132,6 +135,8 @@ pub use quorate_raft::{
     ClusterMember, Follower, LOG_DIRECTIVES, MembershipError, PeerHealth, PeerTraffic, Retention,
     Role, SnapshotTraffic, Timing,
 };
+#[doc(hidden)]
+pub use quorate_raft::{Gates, Traffic};
 #[cfg(feature = "node")]
 pub use salvage::{SalvageOptions, SalvageReport, Salvaged, salvage};
 pub use space::{Quota, WhenFull};

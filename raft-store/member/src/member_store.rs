@@ -21,7 +21,7 @@ use crate::{idle_flush, sweep};
 use quorate_auth::SimpleTokens;
 use quorate_log::RaftLog;
 use quorate_mvcc::{AuthGate, HashKv, History, Mvcc, ReadBudget};
-use quorate_raft::{Consensus, Follower, Inbound, Options, Parts};
+use quorate_raft::{Consensus, Flow, Follower, Inbound, Options, Parts};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, TaskSet, spawn_blocking, timeout};
 use quorate_store::{Error, Status, Store, Unavailability};
@@ -36,6 +36,8 @@ use tracing::Instrument;
 #[derive(Clone, Debug)]
 pub struct MemberStore {
     pub(crate) inner: Arc<Inner>,
+    /// That of its transactions and commands.
+    pub(crate) flow: Flow,
 }
 
 #[derive(Debug)]
@@ -181,7 +183,7 @@ impl MemberStore {
             tasks,
             state,
         };
-        Ok(Self { inner: Arc::new(inner) })
+        Ok(Self { inner: Arc::new(inner), flow: Flow::default() })
     }
 
     /// Waits until this member finds that it was removed from its cluster. Stop it then: it

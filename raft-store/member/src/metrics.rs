@@ -3,9 +3,10 @@
 //! Invariants: counters start at zero with every start of the member and never decrease while it
 //! runs; nothing here is replicated, and reading it calls no other member.
 
+use crate::flows::write_load;
 use crate::member_store::{Inner, MemberStore};
 use quorate_metrics::{Buckets, Page, Type};
-use quorate_raft::{Follower, SnapshotTraffic};
+use quorate_raft::{Follower, Load, SnapshotTraffic};
 use quorate_seams::spawn_blocking;
 use quorate_store::{Certainty, Error, Status, Store};
 use quorate_types::{LogIndex, MemberId};
@@ -107,6 +108,7 @@ pub struct Metrics {
     pub cluster_version: u8,
     /// Log entries whose commands had another result on this member than the one that counted.
     pub divergences: u64,
+    load: Load,
 }
 
 /// Counts one kind of request.
@@ -206,6 +208,7 @@ impl MemberStore {
             followers: inner.consensus.followers(),
             cluster_version: self.cluster_version(),
             divergences: inner.consensus.divergences(),
+            load: inner.consensus.load(),
         })
     }
 }
@@ -268,6 +271,7 @@ impl Metrics {
         ] {
             page.one(&format!("quorate_{name}"), kind, "", value);
         }
+        write_load(&mut page, self.load);
         requests(&mut page, "quorate_writes", &self.writes);
         requests(&mut page, "quorate_reads", &self.reads);
         followers(&mut page, &self.followers);

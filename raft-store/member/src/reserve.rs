@@ -3,12 +3,13 @@
 use crate::member_store::MemberStore;
 use crate::space::Writer;
 use quorate_macros::async_impl;
+use quorate_raft::Origin;
 use quorate_store::{Error, Op, SharedStore, Store, Txn, TxnResponse};
 use std::sync::Arc;
 
 /// The records without which no instance starts, no item changes its owner, and no reconciler runs.
 /// They are known by their keys, because they reach a member through any number of other stores.
-const ESSENTIAL_PREFIXES: [&str; 8] = [
+pub(crate) const ESSENTIAL_PREFIXES: [&str; 8] = [
     "/quorate/encryption",
     "/quorate/instance-versions/",
     "/quorate/machine-reconcilers/",
@@ -51,6 +52,6 @@ impl quorate_store::wrapper::StoreWrapper for WithReserve {
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
-        self.0.inner.txn(txn, Writer::Essential).await
+        self.0.inner.txn(txn, Writer::Essential, Origin::Controllers).await
     }
 }

@@ -18,7 +18,7 @@ use crate::member_store::Inner;
 use crate::reserve::is_essential;
 use crate::space::Writer;
 use quorate_mvcc::{AlarmKind, Command, Growth, Mvcc, Reply};
-use quorate_raft::Consensus;
+use quorate_raft::{Consensus, Flow};
 use quorate_seams::{Monotonic, SharedClock, timeout};
 use quorate_store::{Error, Txn, Unavailability};
 use quorate_types::{MemberId, Revision};
@@ -154,7 +154,7 @@ async fn disarm_all(consensus: &Consensus, state: &Mvcc) -> Result<(), Error> {
 
 async fn propose(consensus: &Consensus, command: &Command) -> Result<Reply, Error> {
     let bytes = command.encode().map_err(|error| Error::unavailable(error.to_string()))?;
-    consensus.propose(bytes).await
+    consensus.propose_as(bytes, Flow::SYSTEM).await
 }
 
 /// The task that makes room on one member.

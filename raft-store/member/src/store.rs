@@ -1,5 +1,6 @@
 //! The [`Store`] contract, implemented by any member.
 
+use crate::flows::is_system;
 use crate::leases::{TELLS_APPLIED, decode_reply, encode_request};
 use crate::member_store::{Inner, MemberStore};
 use crate::read_txn::consistency;
@@ -10,7 +11,7 @@ use crate::version;
 use futures::future::BoxFuture;
 use quorate_macros::async_impl;
 use quorate_mvcc::{Command, Mvcc, Reply};
-use quorate_raft::Method;
+use quorate_raft::{Flow, Method, Origin};
 use quorate_store::{
     Consistency, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, Status, Store,
     Txn, TxnResponse, WatchRequest, WatchStream,
@@ -25,15 +26,29 @@ impl Inner {
         &'a self,
         command: &Command,
     ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
+        self.propose_from(command, Origin::Local)
+    }
+
+    pub(crate) fn propose_from<'a>(
+        &'a self,
+        command: &Command,
+        origin: Origin,
+    ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
+        let flow = Flow { origin, is_system: is_system(command) };
         let bytes = command.encode().map_err(|error| Error::unavailable(error.to_string()));
         let bytes = bytes.and_then(|bytes| version::check(bytes, || Ok(self.state()?.version())));
         async move {
-            let proposed = self.consensus.propose(bytes?);
+            let proposed = self.consensus.propose_as(bytes?, flow);
             self.counted(&self.counters.writes, proposed).await
         }
     }
 
-    pub(crate) async fn txn(&self, txn: Txn, by: Writer) -> Result<TxnResponse, Error> {
+    pub(crate) async fn txn(
+        &self,
+        txn: Txn,
+        by: Writer,
+        origin: Origin,
+    ) -> Result<TxnResponse, Error> {
         self.check(&txn)?;
         if let Some(as_of) = consistency(&txn) {
             return Box::pin(self.read_txn(txn, as_of)).await;
@@ -42,7 +57,7 @@ impl Inner {
             self.check_space(Some(&txn), by).await?;
         }
         // Encoded and dropped before the wait, so that the future does not hold the transaction.
-        let proposed = self.propose(&Command::Txn(txn));
+        let proposed = self.propose_from(&Command::Txn(txn), origin);
         match proposed.await? {
             Reply::Txn(response) => Ok(response),
             other => Err(unexpected(&other)),
@@ -176,7 +191,7 @@ impl Store for MemberStore {
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
-        self.inner.txn(txn, Writer::Anybody).await
+        self.inner.txn(txn, Writer::Anybody, self.flow.origin).await
     }
 
     async fn compact(&self, revision: Revision) -> Result<(), Error> {

@@ -7,9 +7,11 @@
 
 use crate::node::RaftNode;
 use crate::node::leadership::{Leadership, LeadershipWatch, is_shutdown};
+use crate::overload::Flow;
 use crate::transport::{CallError, Lane, Method, Peer};
 use crate::types::attempt::Attempt;
 use crate::wire;
+use crate::wire::proposal::{Ticket, encode_proposal};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_seams::{Monotonic, bug, timeout};
@@ -63,6 +65,17 @@ impl LeaderClient {
         request: LeaderRequest<'_, T>,
         deadline: Monotonic,
     ) -> Result<(T, Option<Certainty>), Error> {
+        self.send_as(request, None, deadline).await
+    }
+
+    /// As [`Self::send_reporting_retries`]. With a flow, the request is a command, which is forwarded
+    /// with a [`Ticket`].
+    pub(crate) async fn send_as<T>(
+        &self,
+        request: LeaderRequest<'_, T>,
+        flow: Option<Flow>,
+        deadline: Monotonic,
+    ) -> Result<(T, Option<Certainty>), Error> {
         let mut earlier = None;
         let mut known = self.leadership.subscribe();
         loop {
@@ -70,7 +83,8 @@ impl LeaderClient {
             if let Some(reason) = view.failed {
                 return Err(self.ended(reason));
             }
-            let attempt = self.node.within(deadline, self.attempt(&view, &request, deadline)).await;
+            let attempt = self.attempt(&view, &request, flow, deadline);
+            let attempt = self.node.within(deadline, attempt).await;
             let reason = match attempt {
                 Some(Attempt::Done(value)) => return Ok((value, earlier)),
                 Some(Attempt::Refused(reason)) => {
@@ -106,11 +120,12 @@ impl LeaderClient {
         &self,
         view: &Leadership,
         request: &LeaderRequest<'_, T>,
+        flow: Option<Flow>,
         deadline: Monotonic,
     ) -> Attempt<T> {
         match (view.leader, &view.addr) {
             (Some(leader), _) if leader == self.node.id() => (request.here)().await,
-            (Some(leader), Some(addr)) => self.forward(leader, addr, request, deadline).await,
+            (Some(leader), Some(addr)) => self.forward(leader, addr, request, flow, deadline).await,
             _ => Attempt::Refused("there is no leader".to_owned()),
         }
     }
@@ -120,11 +135,21 @@ impl LeaderClient {
         leader: MemberId,
         addr: &str,
         request: &LeaderRequest<'_, T>,
+        flow: Option<Flow>,
         deadline: Monotonic,
     ) -> Attempt<T> {
         let peer = Peer { id: leader, addr: addr.to_owned(), lane: Lane::Forward };
         let left = deadline - self.node.clock.now();
-        let call = self.node.transport.call(&peer, request.method, request.body.clone(), left);
+        let (method, body) = match flow {
+            Some(flow) => {
+                // The leader's refusal has to be back here before the deadline.
+                let trip = self.node.peers.round_trip(leader).unwrap_or_default();
+                let ticket = Ticket::new(flow, self.node.id().0, left - trip.min(left / 2));
+                encode_proposal(request.body.clone(), ticket)
+            }
+            None => (request.method, request.body.clone()),
+        };
+        let call = self.node.transport.call(&peer, method, body, left);
         let call = tokio::select! {
             biased;
             call = call => call,

@@ -10,6 +10,7 @@
 //! | `error`, `options`, `transport` | what the caller provides and gets back |
 //! | `backlog`, `incarnation`, `scratch`, `state_handle` | what all parts share of log and state |
 //! | `peers` | knows round trips, and the time limits that follow from them |
+//! | `overload` | shares the leader among senders, and refuses the commands that would be late |
 //! | `task_bundle`, `runtime` | run openraft's tasks |
 //! | `types`, `span`, `wire` | entries, votes and members, with their spans and byte formats |
 //! | `lineage` | keeps a restored or forced cluster apart from its former members |
@@ -63,6 +64,7 @@ mod log_repair;
 mod network;
 mod node;
 mod options;
+mod overload;
 mod peers;
 mod proposals;
 mod rebuild;
@@ -90,6 +92,10 @@ pub use log_repair::{LogRepair, RepairedLog};
 pub use network::outages::LOG_DIRECTIVES;
 pub use node::leadership::Leadership;
 pub use options::{Options, Retention, Timing};
+#[doc(hidden)]
+pub use overload::gate::{Gates, Traffic};
+#[doc(hidden)]
+pub use overload::{Flow, Load, Origin};
 pub use peers::PeerHealth;
 pub use rebuild::{FetchedState, Rebuild};
 pub use replay::replay;

@@ -7,12 +7,11 @@
 //! [`crate::backlog`] is full, writes stay in the queue, and all other commands skip it. Commands
 //! that only the leader runs go through [`evaluation`] instead.
 //!
-//! Invariants: commands are applied in the order in which they were queued. Every proposal is
-//! answered exactly once and by its deadline, normally by the task that applies it. A command that
-//! was queued but never passed to openraft may be retried, and is dropped once its caller has given
-//! up. Deadlines have the same order as the queue, so one timer per entry is enough: it always runs
-//! for the first proposal that is still waiting. (Behind a large command for distant members, a
-//! caller waits as long as that one may take.)
+//! Invariants: the commands of one [`Flow`] are applied in the order in which they were queued. Every
+//! proposal is answered exactly once and by its deadline, normally by the task that applies it. A
+//! command that was queued but never passed to openraft may be retried, and is dropped once its
+//! caller has given up. (Behind a large command for distant members, a caller waits as long as that
+//! one may take.)
 
 mod evaluation;
 pub(crate) mod pace;
@@ -22,21 +21,23 @@ pub(crate) mod waiting;
 
 use crate::backlog::Backlog;
 use crate::node::{Raft, RaftNode};
+use crate::overload::gate::Gates;
+use crate::overload::{Flow, Load};
 use crate::state_handle::WeakStateHandle;
 use crate::types::attempt::Attempt;
 use crate::types::callback::Callback;
 use crate::types::{Proposal, TypeConfig, log_id};
+use crate::wire::proposal::TICKETS_SINCE;
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use pipeline::Pipeline;
-use queue::{Answer, Proposer, QueueSender, Queued};
+use queue::{Answer, Queue, Queued};
 use quorate_mvcc::{Command, LeaderCommand, Machines, Outcome};
 use quorate_seams::{Monotonic, SharedClock, SharedRandom, TaskSet};
 use quorate_store::Unavailability;
 use quorate_types::{LogIndex, Term};
-use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -50,15 +51,25 @@ use waiting::Waiting;
 const BATCH_COMMANDS: usize = 1024;
 /// Once an entry has this many bytes of commands, it takes no more.
 const BATCH_BYTES: usize = 1024 * 1024;
+/// The bytes that leave the queue at once. The other flows wait for them.
+const GATHER_BYTES: usize = 4 * BATCH_BYTES;
+/// The window of this member's gates while it leads.
+const LEADER_WINDOW: u32 = 32_768;
+/// The same while it forwards. Its connection to the leader has streams for that, for the requests of
+/// other instances, and for renewals of leases.
+const FORWARD_WINDOW: u32 = 4096;
 
-/// Accepts proposals; clones share one queue.
-#[derive(Clone, Debug)]
+/// Accepts proposals.
+#[derive(Debug)]
 pub(crate) struct Proposals {
     raft: Raft,
     clock: SharedClock,
-    queue: QueueSender,
+    queue: Arc<Queue>,
     /// The queue of [`evaluation`].
-    leader_commands: QueueSender,
+    leader_commands: Arc<Queue>,
+    leader_gates: Gates,
+    forward_gates: Gates,
+    state: WeakStateHandle,
     in_flight: InFlight,
     backlog: Arc<Backlog>,
 }
@@ -90,7 +101,7 @@ impl Drop for InFlightEntry {
 }
 
 impl Proposals {
-    /// Creates the queues, and the tasks that drain them until the last handle is gone.
+    /// Creates the queues, and the tasks that drain and sweep them.
     pub(crate) fn start(
         tasks: &TaskSet,
         node: &Arc<RaftNode>,
@@ -105,29 +116,69 @@ impl Proposals {
             drive(Arc::clone(node), pipeline, in_flight.clone(), machines).in_current_span(),
         );
         let (leader_commands, pipeline) = Pipeline::new(node, backlog, InFlight::default());
-        tasks.spawn(evaluation::drive(Arc::clone(node), pipeline, state, random).in_current_span());
+        let evaluation = evaluation::drive(Arc::clone(node), pipeline, state.clone(), random);
+        tasks.spawn(evaluation.in_current_span());
+        for queue in [&queue, &leader_commands] {
+            tasks.spawn(Arc::clone(queue).keep_sweeping().in_current_span());
+        }
         Self {
             raft: node.raft.clone(),
             clock: Arc::clone(&node.clock),
             queue,
             leader_commands,
+            leader_gates: Gates::new(LEADER_WINDOW, &node.clock),
+            forward_gates: Gates::new(FORWARD_WINDOW, &node.clock),
+            state,
             in_flight,
             backlog: Arc::clone(backlog),
         }
     }
 
+    /// The gates of this member's own commands.
+    pub(crate) fn gates(&self, is_leading: bool) -> &Gates {
+        if is_leading { &self.leader_gates } else { &self.forward_gates }
+    }
+
+    /// Whether all members take a forwarded command with its flow.
+    pub(crate) fn has_tickets(&self) -> bool {
+        self.state.upgrade().is_some_and(|state| state.version() >= TICKETS_SINCE)
+    }
+
+    pub(crate) fn load(&self) -> Load {
+        let queues = self.queue.load().merge(self.leader_commands.load());
+        queues.merge(self.leader_gates.load()).merge(self.forward_gates.load())
+    }
+
     /// Proposes a command and waits for its outcome, until the deadline at most.
-    pub(crate) async fn propose(&self, command: Bytes, deadline: Monotonic) -> Attempt<Answer> {
+    pub(crate) async fn propose(
+        &self,
+        command: Bytes,
+        flow: Flow,
+        deadline: Monotonic,
+    ) -> Attempt<Answer> {
         if LeaderCommand::decode(&command).is_some() {
-            // The application may hang, so each caller watches its own deadline.
-            let answer = enqueue(&self.leader_commands, command, deadline);
-            return Box::pin(self.by_deadline(answer, deadline)).await;
+            return Box::pin(self.evaluate(command, flow, deadline)).await;
         }
         if let Some(entry_in_flight) = self.skip_queue(&command) {
             // Boxed, so that the future of queued proposals stays small.
             return Box::pin(self.propose_alone(command, deadline, entry_in_flight)).await;
         }
-        enqueue(&self.queue, command, deadline).await
+        self.queue.push(command, flow, deadline).await.unwrap_or_else(|_| stopped())
+    }
+
+    /// Queues a command that only the leader runs. The application may hang, so each caller watches
+    /// its own deadline.
+    async fn evaluate(&self, command: Bytes, flow: Flow, deadline: Monotonic) -> Attempt<Answer> {
+        let mut answered = self.leader_commands.push(command, flow, deadline);
+        tokio::select! {
+            biased;
+            answer = &mut answered => answer.unwrap_or_else(|_| stopped()),
+            () = self.clock.sleep_until(deadline) => {
+                // On a busy machine the sweep may be late, and the command may still be queued.
+                self.leader_commands.sweep();
+                answered.try_recv().unwrap_or_else(|_| timed_out())
+            }
+        }
     }
 
     /// Begins an entry for this command alone, if it need not be queued.
@@ -136,7 +187,7 @@ impl Proposals {
             let passes = Command::decode(command.clone()).is_ok_and(|command| !is_write(&command));
             return passes.then(|| self.in_flight.begin());
         }
-        if self.queue.is_empty() { self.in_flight.begin_alone() } else { None }
+        if self.queue.waiting() == 0 { self.in_flight.begin_alone() } else { None }
     }
 
     /// Proposes a command that has skipped the queue.
@@ -162,14 +213,6 @@ impl Proposals {
                 Err(refused) => refused,
             }
         };
-        self.by_deadline(outcome, deadline).await
-    }
-
-    async fn by_deadline(
-        &self,
-        outcome: impl Future<Output = Attempt<Answer>>,
-        deadline: Monotonic,
-    ) -> Attempt<Answer> {
         tokio::select! {
             biased;
             attempt = outcome => attempt,
@@ -192,16 +235,6 @@ impl Proposals {
         let attempt = answered.await.unwrap_or_else(|_| stopped());
         attempt.map(|answer| Attempt::Done(answer.outcome))
     }
-}
-
-/// Queues a command and waits for its answer.
-async fn enqueue(queue: &QueueSender, command: Bytes, deadline: Monotonic) -> Attempt<Answer> {
-    let (reply, answered) = oneshot::channel();
-    let proposer = Proposer { deadline, reply };
-    if !queue.push(Queued { command, proposer }) {
-        return Attempt::Refused(Unavailability::Stopped.reason().to_owned());
-    }
-    answered.await.unwrap_or_else(|_| stopped())
 }
 
 /// Whether a command carries data. The others are small, and needed to look after a cluster in
@@ -255,12 +288,14 @@ async fn drive(
     in_flight: InFlight,
     machines: Machines,
 ) {
-    let mut gathered = Vec::new();
-    while let Some(_gathering) = pipeline.gather(&mut gathered).await {
+    loop {
+        let (most, _gathering) = pipeline.next_entry().await;
+        let taken_at = node.clock.now();
+        let mut gathered = pipeline.queue().take(most, GATHER_BYTES);
         for entry in entries(&mut gathered) {
             let is_compared = node.peers.distance().is_some()
                 && entry.iter().any(|it| machines.are_called_by(&it.command));
-            pipeline.push(entry.len(), is_compared, |commit| {
+            pipeline.push(entry.len(), taken_at, is_compared, |commit| {
                 propose(Arc::clone(&node), entry, in_flight.begin(), commit)
             });
         }
@@ -305,7 +340,7 @@ async fn propose(
     committed: oneshot::Sender<()>,
 ) {
     let RaftNode { raft, clock, .. } = &*node;
-    let (commands, proposers): (Vec<_>, VecDeque<_>) =
+    let (commands, proposers): (Vec<_>, Vec<_>) =
         entry.into_iter().map(|queued| (queued.command, queued.proposer)).unzip();
     let waiting = Arc::new(Waiting::new(proposers));
     let proposal = match &commands[..] {
@@ -357,6 +392,7 @@ fn answer_of(result: ClientWriteResult<TypeConfig>) -> Attempt<Answer> {
 
 #[cfg(test)]
 mod tests {
+    use super::queue::Proposer;
     use super::*;
     use crate::tests::member::{NoPeers, simulate};
     use futures::future::join_all;

@@ -13,6 +13,7 @@ mod hello;
 mod leader;
 pub(crate) mod lineage;
 mod membership;
+pub(crate) mod proposal;
 mod snapshot;
 mod vote;
 

@@ -37,7 +37,7 @@ impl Http2Limits {
     pub const WORKLOAD_CLIENT: Self = Self::new(256 << 10, 1);
     /// Both ends of a connection between Raft members. Windows are refilled by halves, so one stream carries at least
     /// 150 Mbit/s over a round trip of 400 ms, which is more than Linux's default buffers allow.
-    pub const RAFT_PEER: Self = Self::new(16 << 20, 4096);
+    pub const RAFT_PEER: Self = Self::new(16 << 20, 16_384);
     /// An instance that is called by another one. Requests are read at once, so their window only has to fill the link.
     pub const INSTANCE_SERVER: Self = Self::new(4 << 20, 8000);
     /// An instance that calls another one.

@@ -23,6 +23,12 @@ impl Instance {
             page.one(name, Type::Gauge, help, u8::from(value));
         }
         page.one("quorate_voters", Type::Gauge, "Voters of the cluster.", self.voters().len());
+        page.one(
+            "quorate_instance_overload_refusals_total",
+            Type::Counter,
+            "Requests of the instance that were refused because of an overload.",
+            self.shared.endpoints.overload_refusals(),
+        );
         self.write_placement_metrics(&mut page);
         quorate_guard::write_metrics(&mut page);
         let text = page.into_text() + &self.shared.machines.reconciler_metrics().to_string();

@@ -20,6 +20,8 @@ mod memory;
 mod names;
 mod notes;
 #[cfg(feature = "raft")]
+mod overload;
+#[cfg(feature = "raft")]
 mod quota;
 #[cfg(feature = "raft")]
 mod relay;

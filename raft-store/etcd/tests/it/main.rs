@@ -21,6 +21,7 @@ mod lock;
 mod maintenance;
 mod members;
 mod metrics;
+mod overload;
 #[cfg(feature = "programs")]
 mod programs;
 mod range_stream;

@@ -7,6 +7,7 @@ mod publish;
 
 use crate::apply::{Registered, Unsupported, ops};
 use crate::machines::Cipher;
+use crate::maintenance::Maintenance;
 use crate::memory::entry;
 use crate::source::Source;
 use crate::span::{Direction, Span};
@@ -70,7 +71,10 @@ impl Proposer for MemberStore {
                 "fences and commands that JSON cannot hold need Quorate 0.4 on all members";
             return Ok((Revision::NONE, Outcome::new(Kind::TooNew, reason).0));
         }
-        self.execute(machine, command).await.map(|done| (done.revision, done.answer))
+        // Timers and migrations do not wait behind the application's commands.
+        let system = Maintenance::decode(&command).map(|_| self.for_system());
+        let done = system.as_ref().unwrap_or(self).execute(machine, command).await?;
+        Ok((done.revision, done.answer))
     }
 }
 

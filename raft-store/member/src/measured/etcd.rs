@@ -25,6 +25,7 @@ impl Member {
         );
         let name = "etcd_server_proposals_failed_total";
         page.one(name, Type::Counter, "Failed write requests.", inner.counters.writes.failures());
+        crate::flows::write_load(page, inner.consensus.load());
         let name = "etcd_server_quota_backend_bytes";
         page.one(
             name,

@@ -3,6 +3,7 @@
 use crate::consensus::Consensus;
 use crate::node::log_store::from_log;
 use crate::options::Retention;
+use crate::overload::is_overload;
 use crate::tests::member::{NoPeers, Stage, UnaryTransport, options_of, simulate};
 use crate::transport::{CallError, Inbound, Method, Peer, Transport};
 use crate::types::members::MembershipChange;
@@ -17,7 +18,7 @@ use quorate_log::RaftLog;
 use quorate_macros::async_impl;
 use quorate_mvcc::{Alarm, AlarmKind, Command, MemoryDb};
 use quorate_seams::{Moment, sleep_until};
-use quorate_store::{Error, Txn};
+use quorate_store::Txn;
 use quorate_types::{LeaseId, MemberId, Revision};
 use std::cell::Cell;
 use std::time::Duration;
@@ -54,12 +55,12 @@ fn is_within(log: &RaftLog, values: usize) -> bool {
     log.beyond((values * VALUE) as u64).is_none()
 }
 
-/// Stalls flushes, and writes until a write times out.
+/// Stalls flushes, and writes until a write is refused.
 async fn fill(consensus: &Consensus) {
     STALLED.set(true);
     for written in 0..200 {
         if let Err(error) = consensus.propose(put()).await {
-            assert_eq!(error, Error::Timeout);
+            assert!(is_overload(&error), "{error}");
             assert!(written >= 48, "only {written} writes have passed");
             return;
         }
@@ -73,7 +74,7 @@ fn a_leader_holds_writes_until_a_stalled_flush_ends() {
         let (consensus, log) = member(stage, 1, NoPeers).await;
         fill(&consensus).await;
         let many = || join_all((0..20).map(|_| consensus.propose(put())));
-        assert_eq!(many().await, vec![Err(Error::Timeout); 20]);
+        assert!(many().await.iter().all(|held| held.as_ref().is_err_and(is_overload)));
         assert!(is_within(&log, 80));
 
         let end = async {
@@ -111,7 +112,7 @@ fn maintenance_passes_the_writes_that_are_held() {
             consensus.read_barrier().await.unwrap();
         };
         let (held, ()) = join(consensus.propose(put()), maintain).await;
-        assert_eq!(held, Err(Error::Timeout));
+        assert!(is_overload(&held.unwrap_err()));
         STALLED.set(false);
     });
 }

@@ -3,6 +3,7 @@
 use crate::consensus::Consensus;
 use crate::transport::{Inbound, Method};
 use crate::wire::lineage::{append_report, decode_call, decode_preface};
+use crate::wire::proposal::{Ticket, decode_ticket};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
@@ -16,6 +17,7 @@ pub struct AdmittedCall {
     pub method: Method,
     /// The request for that method.
     pub body: Bytes,
+    ticket: Ticket,
 }
 
 impl Consensus {
@@ -25,13 +27,14 @@ impl Consensus {
     /// # Errors
     /// The cluster was restored or forced anew, and only one of the two members took part in that.
     pub fn admit(&self, method: Method, body: Bytes) -> Result<AdmittedCall, String> {
+        let ticket = decode_ticket(method, &body).map_err(|it| it.to_string())?;
         let (caller, method, body) = decode_call(method, body).map_err(|it| it.to_string())?;
         if matches!(method, Method::Append | Method::Vote) {
             self.inner.survey.fence.admit_writer(&caller)?;
         } else if !method.is_open() {
             self.inner.survey.fence.admit(&caller)?;
         }
-        Ok(AdmittedCall { method, body })
+        Ok(AdmittedCall { method, body, ticket })
     }
 
     /// Serves a call of another member.
@@ -40,7 +43,10 @@ impl Consensus {
     /// As [`Inbound::call`].
     #[quorate_macros::boxed]
     pub async fn serve(&self, call: AdmittedCall) -> Result<Bytes, String> {
-        let AdmittedCall { method, body } = call;
+        let AdmittedCall { method, body, ticket } = call;
+        if method == Method::Propose {
+            return Ok(self.serve_proposal(body, ticket).await);
+        }
         if !method.is_open() {
             return self.serve_call(method, body).await;
         }

@@ -5,7 +5,6 @@ use crate::consensus::Consensus;
 use crate::error::{Error, REPLACE};
 use crate::node::Snapshot;
 use crate::node::state_machine::SnapshotData;
-use crate::proposals::queue::Answer;
 use crate::runtime::with_distance;
 use crate::span;
 use crate::task_bundle::stream_with_tasks;
@@ -32,16 +31,6 @@ impl Consensus {
                 let transfer = self.inner.node.raft.handle_transfer_leader(request);
                 let reply = with_distance(&self.inner.node.peers, transfer).await.map_err(text)?;
                 Ok(wire::encode_transfer_reply(&reply))
-            }
-            Method::Propose => {
-                let attempt = self.propose_here(body).await;
-                let encoded = attempt.map(|Answer { index, outcome }| {
-                    match quorate_mvcc::encode_outcome(&outcome) {
-                        Ok(body) => Attempt::Done(wire::Reply { body, index }),
-                        Err(error) => Attempt::Unknown(error.to_string()),
-                    }
-                });
-                Ok(wire::encode_reply(encoded, self.inner.incarnation.own()))
             }
             Method::ReadIndex => {
                 let attempt = self.inner.linearizer.read_index().await;

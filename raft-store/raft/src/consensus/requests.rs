@@ -7,15 +7,18 @@
 use crate::consensus::{Consensus, Inner};
 use crate::leader_client::{LeaderClient, LeaderRequest};
 use crate::linearizer::Linearizer;
+use crate::overload::gate::Traffic;
+use crate::overload::{Flow, Load, Origin};
 use crate::proposals::queue::Answer;
 use crate::proposals::timed_out;
 use crate::span;
 use crate::transport::{CallError, Lane, Method, Peer};
 use crate::types::attempt::Attempt;
-use crate::wire::Reply;
+use crate::wire::proposal::Ticket;
+use crate::wire::{self, Reply};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorate_mvcc::Outcome;
+use quorate_mvcc::{LeaderCommand, Outcome};
 use quorate_seams::{Monotonic, bug};
 use quorate_store::{Certainty, Error};
 use quorate_types::{LogIndex, MemberId, Term};
@@ -32,17 +35,46 @@ impl Consensus {
     /// The refusal of the command, or no outcome in time: [`Error::certainty`] says whether the
     /// command may have been applied.
     pub fn propose(&self, command: Bytes) -> impl Future<Output = Outcome> + Send {
-        self.propose_by_any(command)
+        self.propose_at_gate(command, Flow::default())
     }
 
-    async fn propose_by_any(&self, command: Bytes) -> Outcome {
+    /// As [`Consensus::propose`], for a command of this flow.
+    #[doc(hidden)]
+    pub fn propose_as(&self, command: Bytes, flow: Flow) -> impl Future<Output = Outcome> + Send {
+        self.propose_at_gate(command, flow)
+    }
+
+    /// The commands that wait on this member, and those that it has refused.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn load(&self) -> Load {
+        self.inner.proposals.load()
+    }
+
+    async fn propose_at_gate(&self, command: Bytes, flow: Flow) -> Outcome {
+        if flow.origin != Origin::Local {
+            // Other instances have gates of their own, and controllers a fixed number of workers.
+            return Box::pin(self.propose_by_any(command, flow)).await;
+        }
+        let traffic = if flow.is_system {
+            Traffic::System
+        } else if LeaderCommand::decode(&command).is_some() {
+            Traffic::Commands
+        } else {
+            Traffic::Writes
+        };
+        let gates = self.inner.proposals.gates(self.is_leading());
+        gates.pass(traffic, command.len(), || self.propose_by_any(command, flow)).await
+    }
+
+    async fn propose_by_any(&self, command: Bytes, flow: Flow) -> Outcome {
         let Inner { node, leadership, leader, proposals, .. } = &*self.inner;
         // Never entered: other tasks do the work, and this future stays small and quick to poll.
         let span = span::propose(node.id(), command.len());
         let deadline = node.deadline_of(&command);
         if leadership.is_leading() {
             // The same as `propose_anywhere`, with less work.
-            match proposals.propose(command.clone(), deadline).await {
+            match proposals.propose(command.clone(), flow, deadline).await {
                 Attempt::Done(answer) => return span::end(span, answer.outcome),
                 Attempt::Unknown(_) if bug("raft-repeats-what-may-have-happened") => {}
                 Attempt::Unknown(reason) => {
@@ -53,12 +85,14 @@ impl Consensus {
             }
         }
         // Boxed, so that the future of most proposals stays small.
-        let outcome = Box::pin(self.propose_anywhere(command, deadline)).await;
+        let outcome = Box::pin(self.propose_anywhere(command, flow, deadline)).await;
         span::end(span, outcome)
     }
 
-    async fn propose_anywhere(&self, command: Bytes, deadline: Monotonic) -> Outcome {
-        let here = || -> BoxFuture<'_, _> { Box::pin(self.propose_here(command.clone())) };
+    async fn propose_anywhere(&self, command: Bytes, flow: Flow, deadline: Monotonic) -> Outcome {
+        let Inner { leader, proposals, .. } = &*self.inner;
+        let here =
+            || -> BoxFuture<'_, _> { Box::pin(proposals.propose(command.clone(), flow, deadline)) };
         let request = LeaderRequest {
             method: Method::Propose,
             body: command.clone(),
@@ -70,7 +104,8 @@ impl Consensus {
                 Ok(Answer { index, outcome })
             },
         };
-        let Answer { index, outcome } = self.inner.leader.send(request, deadline).await?;
+        let flow = proposals.has_tickets().then_some(flow);
+        let (Answer { index, outcome }, _) = leader.send_as(request, flow, deadline).await?;
         if let Some(index) = index {
             self.inner.linearizer.wait_applied(index, deadline).await.map_err(
                 |error| match error {
@@ -85,10 +120,20 @@ impl Consensus {
         outcome
     }
 
-    /// Proposes a command if this member leads.
-    pub(crate) async fn propose_here(&self, command: Bytes) -> Attempt<Answer> {
-        let deadline = self.inner.node.deadline_of(&command);
-        self.inner.proposals.propose(command, deadline).await
+    /// Proposes the command of another member if this one leads, and encodes the reply.
+    pub(super) async fn serve_proposal(&self, command: Bytes, ticket: Ticket) -> Bytes {
+        let Inner { node, proposals, incarnation, .. } = &*self.inner;
+        let mut deadline = node.deadline_of(&command);
+        if let Some(left) = ticket.time_left() {
+            deadline = deadline.min(node.clock.now() + left);
+        }
+        let attempt = proposals.propose(command, ticket.flow(), deadline).await;
+        let encoded =
+            attempt.map(|Answer { index, outcome }| match quorate_mvcc::encode_outcome(&outcome) {
+                Ok(body) => Attempt::Done(Reply { body, index }),
+                Err(error) => Attempt::Unknown(error.to_string()),
+            });
+        wire::encode_reply(encoded, incarnation.own())
     }
 
     /// Proposes a command only if this member leads in exactly this term. It waits as long for the

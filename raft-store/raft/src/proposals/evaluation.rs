@@ -9,14 +9,16 @@
 
 use super::pass;
 use super::pipeline::Pipeline;
-use super::queue::{Answer, Proposer, Queued};
+use super::queue::{Answer, Proposer, Queue};
 use crate::node::RaftNode;
 use crate::state_handle::WeakStateHandle;
 use crate::types::Proposal;
 use crate::types::attempt::Attempt;
+use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
 use quorate_mvcc::{EvaluatedBatch, Evaluator, Mvcc, Reply};
 use quorate_seams::{Clock, SharedRandom, spawn_blocking};
+use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -24,7 +26,7 @@ use tokio::sync::oneshot;
 /// Once the commands of an entry have run for this long, it takes no more.
 const BATCH_TIME: Duration = Duration::from_millis(10);
 
-/// Drains the queue until it is closed, or the member has stopped.
+/// Drains the queue until the member has stopped.
 pub(super) async fn drive(
     node: Arc<RaftNode>,
     mut pipeline: Pipeline,
@@ -32,45 +34,66 @@ pub(super) async fn drive(
     random: SharedRandom,
 ) {
     let mut idle = None;
-    let mut gathered = Vec::new();
-    while pipeline.gather(&mut gathered).await.is_some() {
+    loop {
+        let (most, _) = pipeline.next_entry().await;
+        let queue = Arc::clone(pipeline.queue());
         if !node.raft.metrics().borrow_watched().state.is_leader() {
-            for queued in gathered.drain(..) {
-                queued.proposer.answer(Attempt::Refused("this member does not lead".to_owned()));
-            }
-        }
-        if gathered.is_empty() {
+            queue.answer_all(&Attempt::Refused("this member does not lead".to_owned()));
             continue;
         }
         let Some(state) = state.upgrade() else { return };
         let clock = Arc::clone(&node.clock);
+        let taken_at = clock.now();
         let mut evaluator = idle.take().unwrap_or_else(|| Evaluator::new(random.next_u64()));
-        let commands = std::mem::take(&mut gathered);
         let running = spawn_blocking(move || {
-            let batch = evaluate(&mut evaluator, &state, &commands, &*clock);
-            (batch, evaluator, commands)
+            let (batch, proposers) = evaluate(&mut evaluator, &state, &queue, most, &*clock);
+            (batch, evaluator, proposers)
         });
         // After a panic, the callers notice that their commands were dropped.
-        let Some((batch, evaluator, commands)) = pipeline.during(running).await else { continue };
+        let Some((batch, evaluator, proposers)) = pipeline.during(running).await else { continue };
         idle = Some(evaluator);
-        gathered = commands;
-        let proposers = gathered.drain(..batch.commands()).map(|it| it.proposer).collect();
-        pipeline.push(batch.commands(), false, |commit| {
-            propose(Arc::clone(&node), batch, proposers, commit)
-        });
+        if !proposers.is_empty() {
+            pipeline.push(batch.commands(), taken_at, false, |commit| {
+                propose(Arc::clone(&node), batch, proposers, commit)
+            });
+        }
     }
 }
 
-/// Runs the first command, and as many of the others as one entry takes.
+/// Runs as many commands as one entry takes, `most` at most, and returns their callers. Each leaves
+/// the queue only when it runs, so until then it can be refused, or passed by another flow.
 fn evaluate(
     evaluator: &mut Evaluator,
     state: &Mvcc,
-    queued: &[Queued],
+    queue: &Queue,
+    most: usize,
     clock: &dyn Clock,
-) -> Arc<EvaluatedBatch> {
-    let end = clock.now() + BATCH_TIME;
-    let in_time = queued.iter().enumerate().take_while(|(at, _)| *at == 0 || clock.now() < end);
-    evaluator.evaluate(state, &mut in_time.map(|(_, queued)| &queued.command[..]))
+) -> (Arc<EvaluatedBatch>, Vec<Proposer>) {
+    // The evaluator borrows the commands.
+    let slots = vec![OnceCell::<Bytes>::new(); most];
+    let mut proposers = Vec::new();
+    let mut since = clock.now();
+    let end = since + BATCH_TIME;
+    let mut running = None;
+    let mut commands = slots.iter().map_while(|slot| {
+        let now = clock.now();
+        if let Some(flow) = running.take() {
+            queue.charge(flow, now - since);
+            if now >= end {
+                return None;
+            }
+        }
+        let (flow, queued) = queue.take_one()?;
+        running = Some(flow);
+        since = now;
+        proposers.push(queued.proposer);
+        Some(&slot.get_or_init(|| queued.command)[..])
+    });
+    let batch = evaluator.evaluate(state, &mut commands);
+    if let Some(flow) = running {
+        queue.charge(flow, clock.now() - since);
+    }
+    (batch, proposers)
 }
 
 /// Proposes the effects of a batch and answers its callers.

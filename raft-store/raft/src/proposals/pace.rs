@@ -26,6 +26,9 @@ const ENTRIES_PER_TRIP: u16 = 64;
 const MIN_SPLIT_COMMANDS: usize = 16;
 /// From this many commands on, an entry is worth applying in two stages.
 const TWO_STAGE_COMMANDS: usize = 40;
+/// An entry takes no more commands than are applied in this time: those in it can no longer be refused
+/// or passed.
+const MAX_APPLY_TIME: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
@@ -91,7 +94,9 @@ impl Pace {
             return all;
         }
         let third = all.div_ceil(3);
-        if third >= TWO_STAGE_COMMANDS { third } else { all.div_ceil(2).max(MIN_SPLIT_COMMANDS) }
+        let share = if third >= TWO_STAGE_COMMANDS { third } else { all.div_ceil(2) };
+        let in_time = MAX_APPLY_TIME.as_nanos() / self.apply_takes.as_nanos().max(1);
+        share.min(usize::try_from(in_time).unwrap_or(usize::MAX)).max(MIN_SPLIT_COMMANDS)
     }
 
     /// Whether several callers were answered together and are likely to send more soon.
@@ -211,6 +216,14 @@ mod tests {
         let mut slow = Pace::default();
         pass(&mut slow, 100, [0, 9000, 9600]);
         assert_eq!(slow.share(200), 200);
+    }
+
+    #[test]
+    fn an_entry_takes_few_commands_if_they_are_slow() {
+        let mut pace = Pace::default();
+        // 2 ms for each command.
+        pass(&mut pace, 100, [0, 300, 200_300]);
+        assert_eq!(pace.share(3000), 50);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! A queue of commands with the entries that are on their way from it, paced by [`super::pace`].
 
 use super::pace::{Next, Pace};
-use super::queue::{QueueCapacity, QueueReceiver, QueueSender, Queued, proposal_queue, wanted};
+use super::queue::Queue;
 use super::{BATCH_COMMANDS, InFlight, InFlightEntry, yield_now};
 use crate::backlog::Backlog;
 use crate::node::RaftNode;
@@ -9,13 +9,14 @@ use crate::peers::Peers;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use quorate_seams::{Clock, SharedClock};
+use quorate_seams::{Clock, Monotonic, SharedClock};
 use std::pin::pin;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
+/// Dropping it closes the queue.
 pub(super) struct Pipeline {
-    queue: QueueReceiver,
+    queue: Arc<Queue>,
     in_flight: InFlight,
     backlog: Arc<Backlog>,
     peers: Arc<Peers>,
@@ -44,64 +45,59 @@ impl Entries {
 }
 
 impl Pipeline {
-    /// Creates a pipeline and the sending half of its queue.
+    /// Creates a pipeline and its queue.
     pub(super) fn new(
         node: &RaftNode,
         backlog: &Arc<Backlog>,
         in_flight: InFlight,
-    ) -> (QueueSender, Self) {
-        let (sender, queue) = proposal_queue(QueueCapacity::default());
+    ) -> (Arc<Queue>, Self) {
+        let queue = Queue::new(node.options.request_timeout, Arc::clone(&node.clock));
         let pipeline = Self {
-            queue,
+            queue: Arc::clone(&queue),
             in_flight,
             backlog: Arc::clone(backlog),
             peers: Arc::clone(&node.peers),
             clock: Arc::clone(&node.clock),
             entries: Entries::default(),
         };
-        (sender, pipeline)
+        (queue, pipeline)
     }
 
-    /// Waits until the next entry is due, and adds its commands to those that the last one has left
-    /// in `gathered`. No command skips the queue while the result is held. `None` once the queue is
-    /// closed and all entries are answered.
-    pub(super) async fn gather(&mut self, gathered: &mut Vec<Queued>) -> Option<InFlightEntry> {
+    pub(super) fn queue(&self) -> &Arc<Queue> {
+        &self.queue
+    }
+
+    /// Waits until the next entry is due, and returns how many commands it may take from the queue.
+    /// No command skips the queue while the second result is held.
+    pub(super) async fn next_entry(&mut self) -> (usize, InFlightEntry) {
         let Self { queue, in_flight, backlog, clock, entries, .. } = self;
         let clock = &**clock;
         loop {
             let next = entries.pace.next(clock.now());
-            let is_due = next == Next::Now;
+            let ready = async {
+                queue.occupied().await;
+                backlog.room().await;
+            };
             tokio::select! {
                 biased;
                 () = entries.advance(clock) => {}
                 () = until(clock, next) => {}
-                () = backlog.room(), if is_due && !gathered.is_empty() => break,
-                first = queue.admit(backlog, clock), if is_due && gathered.is_empty() => {
-                    gathered.extend(first);
-                    break;
-                }
+                () = ready, if next == Next::Now => break,
             }
-        }
-        if gathered.is_empty() {
-            while entries.applying.next().await.is_some() {}
-            return None;
         }
         let gathering = in_flight.begin();
         if entries.pace.expects_more() {
             yield_now().await;
         }
-        let most = entries.pace.share(gathered.len() + queue.waiting()).min(BATCH_COMMANDS);
-        let more = most.saturating_sub(gathered.len());
-        queue.take_now(gathered, more);
-        wanted(gathered, clock.now());
-        Some(gathering)
+        (entries.pace.share(queue.waiting()).clamp(1, BATCH_COMMANDS), gathering)
     }
 
-    /// Adds an entry with this many commands. `propose` gets the sender that signals the commit, and
-    /// returns a future that ends when the entry is answered.
+    /// Adds an entry with this many commands, which have left the queue at `taken_at`. `propose` gets
+    /// the sender that signals the commit, and returns a future that ends when the entry is answered.
     pub(super) fn push<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         commands: usize,
+        taken_at: Monotonic,
         is_compared: bool,
         propose: impl FnOnce(oneshot::Sender<()>) -> F,
     ) {
@@ -110,7 +106,13 @@ impl Pipeline {
         pace.travel(self.peers.distance(), || is_compared);
         let (commit, committed) = oneshot::channel();
         committing.push(committed.map(move |_| number).boxed());
-        applying.push(propose(commit).map(move |()| number).boxed());
+        let queue = Arc::clone(&self.queue);
+        let clock = Arc::clone(&self.clock);
+        let answered = propose(commit).map(move |()| {
+            queue.finished(clock.now() - taken_at);
+            number
+        });
+        applying.push(answered.boxed());
     }
 
     /// Awaits other work while the proposed entries go on.
@@ -123,6 +125,12 @@ impl Pipeline {
                 done = &mut work => return done,
             }
         }
+    }
+}
+
+impl Drop for Pipeline {
+    fn drop(&mut self) {
+        self.queue.close();
     }
 }
 

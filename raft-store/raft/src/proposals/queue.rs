@@ -1,22 +1,26 @@
-//! The queue in which commands wait for the entry that will carry them.
+//! The queue in which commands wait for the entry that will carry them: a [`FairQueue`] that the
+//! callers, the task that proposes entries and the thread that runs commands share.
 //!
 //! [`crate::proposals`] drains it as fast as openraft accepts entries. Commands accumulate here
 //! when openraft or the state cannot keep up.
 //!
-//! Invariants: the queue is bounded, so that a slow member does not run out of memory; a command
-//! that is rejected here, or whose caller has given up, is never proposed.
+//! Invariant: a command that is refused here, or whose caller has given up, is never proposed. Its
+//! caller is told so before its deadline, even while nothing leaves the queue.
 
-use crate::backlog::Backlog;
+use crate::overload::fair_queue::{Budget, Capacity, FairQueue, Item};
+use crate::overload::refusals::Refusals;
+use crate::overload::{Flow, Load};
 use crate::types::attempt::Attempt;
 use bytes::Bytes;
-use futures::FutureExt;
 use quorate_mvcc::Outcome;
-use quorate_seams::{Clock, Monotonic};
-use quorate_store::{Error, Unavailability};
+use quorate_seams::sync::Mutex;
+use quorate_seams::{Monotonic, SharedClock};
+use quorate_store::Unavailability;
 use quorate_types::LogIndex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tokio::sync::{mpsc, oneshot};
+use std::time::Duration;
+use tokio::sync::{Notify, oneshot};
 
 /// The outcome of a command, and the index of the entry that carried it; `None` if it was rejected
 /// before that.
@@ -27,12 +31,14 @@ pub(crate) struct Answer {
 }
 
 /// A command in the queue.
+#[derive(Debug)]
 pub(crate) struct Queued {
     pub(crate) command: Bytes,
     pub(crate) proposer: Proposer,
 }
 
 /// The caller of a command, and its deadline.
+#[derive(Debug)]
 pub(crate) struct Proposer {
     pub(crate) deadline: Monotonic,
     pub(crate) reply: oneshot::Sender<Attempt<Answer>>,
@@ -43,201 +49,172 @@ impl Proposer {
         // The caller may have given up; the outcome is valid nevertheless.
         let _ = self.reply.send(attempt);
     }
+}
 
-    /// Answers a command that was never proposed.
-    fn refuse(self, error: Error) {
-        self.answer(Attempt::Done(Answer { index: None, outcome: Err(error) }));
+impl Item for Queued {
+    fn bytes(&self) -> usize {
+        self.command.len()
+    }
+
+    fn deadline(&self) -> Monotonic {
+        self.proposer.deadline
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.proposer.reply.is_closed()
     }
 }
 
-/// Limits of the queue.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct QueueCapacity {
-    pub(crate) commands: usize,
-    pub(crate) bytes: usize,
+#[derive(Debug)]
+pub(crate) struct Queue {
+    state: Mutex<State>,
+    /// The length of the queue, for readers without the lock.
+    waiting: AtomicUsize,
+    /// These wake the task that drains the queue and the one that sweeps it.
+    for_draining: Notify,
+    for_sweeping: Notify,
+    clock: SharedClock,
+    budget: Budget,
 }
 
-impl Default for QueueCapacity {
-    /// Far more than accumulates while a member is healthy.
-    fn default() -> Self {
-        Self { commands: 32_768, bytes: 256 * 1024 * 1024 }
-    }
+#[derive(Debug)]
+struct State {
+    commands: FairQueue<Queued>,
+    refusals: Refusals,
+    is_closed: bool,
 }
 
-#[derive(Debug, Default)]
-struct Waiting {
-    commands: AtomicUsize,
-    bytes: AtomicUsize,
-}
-
-/// The sending half of the queue.
-#[derive(Clone, Debug)]
-pub(crate) struct QueueSender {
-    queue: mpsc::UnboundedSender<Queued>,
-    waiting: Arc<Waiting>,
-    capacity: QueueCapacity,
-}
-
-/// The receiving half of the queue.
-pub(crate) struct QueueReceiver {
-    queue: mpsc::UnboundedReceiver<Queued>,
-    /// The first command, once it has left the channel; it still counts as queued.
-    first: Option<Queued>,
-    waiting: Arc<Waiting>,
-}
-
-/// Creates a queue with this capacity.
-pub(crate) fn proposal_queue(capacity: QueueCapacity) -> (QueueSender, QueueReceiver) {
-    let (sender, receiver) = mpsc::unbounded_channel();
-    let waiting = Arc::<Waiting>::default();
-    let sender = QueueSender { queue: sender, waiting: Arc::clone(&waiting), capacity };
-    (sender, QueueReceiver { queue: receiver, first: None, waiting })
-}
-
-impl QueueSender {
-    /// Whether the queue is empty.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.waiting.commands.load(Ordering::Relaxed) == 0
-    }
-
-    /// Queues a command, or answers it at once if the queue is full. `false` once the receiving
-    /// half is gone.
-    pub(crate) fn push(&self, queued: Queued) -> bool {
-        let Waiting { commands, bytes } = &*self.waiting;
-        let size = queued.command.len();
-        // Each concurrent caller may exceed the limit by one command.
-        let is_full = commands.load(Ordering::Relaxed) >= self.capacity.commands
-            || bytes.load(Ordering::Relaxed) >= self.capacity.bytes;
-        if is_full {
-            queued.proposer.refuse(Unavailability::TooManyRequests.error());
-            return true;
-        }
-        commands.fetch_add(1, Ordering::Relaxed);
-        bytes.fetch_add(size, Ordering::Relaxed);
-        self.queue.send(queued).is_ok()
-    }
-}
-
-impl QueueReceiver {
-    /// Waits for the next command; `None` once all senders are gone. Cancellation safe.
-    pub(crate) async fn take(&mut self) -> Option<Queued> {
-        self.deadline().await?;
-        let queued = self.first.take()?;
-        self.took(std::slice::from_ref(&queued));
-        Some(queued)
-    }
-
-    /// As [`Self::take`], but leaves the commands queued while the backlog is full. Those whose
-    /// deadline passes meanwhile time out.
-    pub(crate) async fn admit(&mut self, backlog: &Backlog, clock: &dyn Clock) -> Option<Queued> {
-        loop {
-            let deadline = self.deadline().await?;
-            if !backlog.is_full() {
-                return self.take().await;
-            }
-            tokio::select! {
-                biased;
-                () = backlog.room() => {}
-                () = clock.sleep_until(deadline) => {
-                    self.take().await?.proposer.refuse(Error::Timeout);
-                }
-            }
-        }
-    }
-
-    /// Waits for a command, and returns the deadline of the first one.
-    async fn deadline(&mut self) -> Option<Monotonic> {
-        if self.first.is_none() {
-            self.first = self.queue.recv().await;
-        }
-        self.first.as_ref().map(|queued| queued.proposer.deadline)
-    }
-
-    /// Takes up to `most` commands after the one that was just taken, without waiting.
-    pub(crate) fn take_now(&mut self, into: &mut Vec<Queued>, most: usize) {
-        let before = into.len();
-        // Takes nothing if it would have to wait.
-        let _ = self.queue.recv_many(into, most).now_or_never();
-        self.took(&into[before..]);
-    }
-
-    fn took(&self, taken: &[Queued]) {
-        let bytes: usize = taken.iter().map(|queued| queued.command.len()).sum();
-        self.waiting.commands.fetch_sub(taken.len(), Ordering::Relaxed);
-        self.waiting.bytes.fetch_sub(bytes, Ordering::Relaxed);
+impl Queue {
+    /// A queue for commands with about this time limit.
+    pub(crate) fn new(time_limit: Duration, clock: SharedClock) -> Arc<Self> {
+        let budget = Budget(time_limit);
+        let commands = FairQueue::new(Capacity::default(), budget);
+        Arc::new(Self {
+            state: Mutex::new(State { commands, refusals: Refusals::default(), is_closed: false }),
+            waiting: AtomicUsize::new(0),
+            for_draining: Notify::new(),
+            for_sweeping: Notify::new(),
+            clock,
+            budget,
+        })
     }
 
     /// The number of queued commands.
     pub(crate) fn waiting(&self) -> usize {
-        self.waiting.commands.load(Ordering::Relaxed)
+        self.waiting.load(Ordering::Relaxed)
     }
-}
 
-/// Removes the commands whose callers have given up.
-pub(crate) fn wanted(gathered: &mut Vec<Queued>, now: Monotonic) {
-    let given_up =
-        |queued: &mut Queued| queued.proposer.reply.is_closed() || queued.proposer.deadline <= now;
-    for queued in gathered.extract_if(.., given_up) {
-        queued.proposer.refuse(Error::Timeout);
+    pub(crate) fn load(&self) -> Load {
+        let state = self.state.lock();
+        let delay = state.commands.delay(self.clock.now());
+        Load { queued: state.commands.len(), delay, refusals: state.refusals.total() }
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::time::Duration;
-
-    type Answered = oneshot::Receiver<Attempt<Answer>>;
-
-    fn queued(bytes: usize, seconds: u64) -> (Queued, Answered) {
+    /// Queues a command, and returns the receiver of its answer.
+    pub(crate) fn push(
+        &self,
+        command: Bytes,
+        flow: Flow,
+        deadline: Monotonic,
+    ) -> oneshot::Receiver<Attempt<Answer>> {
         let (reply, answered) = oneshot::channel();
-        let proposer = Proposer { deadline: Monotonic(Duration::from_secs(seconds)), reply };
-        (Queued { command: vec![0; bytes].into(), proposer }, answered)
-    }
-
-    fn refused(mut answered: Answered) -> Option<Error> {
-        match answered.try_recv().ok()? {
-            Attempt::Done(Answer { index: None, outcome }) => outcome.err(),
-            other => panic!("{other:?}"),
-        }
-    }
-
-    #[test]
-    fn a_full_queue_refuses_at_once_and_takes_commands_again_later() {
-        let full = Some(Unavailability::TooManyRequests.error());
-        for (commands, bytes) in [(2, 1000), (1000, 20)] {
-            let capacity = QueueCapacity { commands, bytes };
-            let (sender, mut receiver) = proposal_queue(capacity);
-            let push = || {
-                let (queued, answered) = queued(10, 1);
-                assert!(sender.push(queued));
-                answered
-            };
-            let (first, second, third) = (push(), push(), push());
-            assert_eq!([first, second].map(refused), [None, None], "{capacity:?}");
-            assert_eq!(refused(third), full, "{capacity:?}");
-            assert_eq!(receiver.waiting(), 2);
-            assert!(matches!(receiver.take().now_or_never(), Some(Some(_))));
-            let mut more = Vec::new();
-            for _ in 0..2 {
-                receiver.take_now(&mut more, 10);
-                assert_eq!((more.len(), receiver.waiting()), (1, 0));
+        let proposer = Proposer { deadline, reply };
+        let is_first = self.change(|state, now| {
+            if state.is_closed {
+                proposer.answer(stopped());
+                return false;
             }
-            assert_eq!(refused(push()), None, "{capacity:?}");
+            state.commands.push(flow, Queued { command, proposer }, now);
+            state.commands.len() == 1
+        });
+        if is_first {
+            self.for_draining.notify_one();
+            self.for_sweeping.notify_one();
+        }
+        answered
+    }
+
+    /// Waits until a command is queued. For the task that drains the queue. Cancellation safe.
+    pub(crate) async fn occupied(&self) {
+        while self.waiting() == 0 {
+            self.for_draining.notified().await;
         }
     }
 
-    #[test]
-    fn cancelled_proposals_are_dropped() {
-        let (gone, answered) = queued(1, 9);
-        drop(answered);
-        let (late, told) = queued(2, 3);
-        let (waits, waiting) = queued(3, 9);
-        let mut gathered = vec![gone, late, waits];
-        wanted(&mut gathered, Monotonic(Duration::from_secs(3)));
-        let left: Vec<usize> = gathered.iter().map(|queued| queued.command.len()).collect();
-        assert_eq!(left, [3]);
-        assert_eq!(refused(told), Some(Error::Timeout));
-        assert_eq!(refused(waiting), None);
+    /// Takes up to `most` commands, and no more once they have `bytes`.
+    pub(crate) fn take(&self, most: usize, bytes: usize) -> Vec<Queued> {
+        self.change(|state, now| {
+            let mut taken = Vec::with_capacity(most.min(state.commands.len()));
+            let mut taken_bytes = 0;
+            while taken.len() < most
+                && taken_bytes < bytes
+                && let Some((_, queued)) = state.commands.pop(now)
+            {
+                taken_bytes += queued.command.len();
+                taken.push(queued);
+            }
+            taken
+        })
     }
+
+    /// Takes one command, with its flow.
+    pub(crate) fn take_one(&self) -> Option<(Flow, Queued)> {
+        self.change(|state, now| state.commands.pop(now))
+    }
+
+    /// See [`FairQueue::charge`].
+    pub(crate) fn charge(&self, flow: Flow, cost: Duration) {
+        self.state.lock().commands.charge(flow, cost);
+    }
+
+    /// See [`FairQueue::finished`].
+    pub(crate) fn finished(&self, took: Duration) {
+        self.state.lock().commands.finished(took);
+    }
+
+    /// Answers all queued commands alike.
+    pub(crate) fn answer_all(&self, attempt: &Attempt<Answer>) {
+        for queued in self.change(|state, _| state.commands.clear()) {
+            queued.proposer.answer(attempt.clone());
+        }
+    }
+
+    /// Refuses the queued commands, and all later ones.
+    pub(crate) fn close(&self) {
+        self.state.lock().is_closed = true;
+        self.answer_all(&stopped());
+    }
+
+    /// See [`FairQueue::sweep`].
+    pub(crate) fn sweep(&self) {
+        self.change(|state, now| state.commands.sweep(now));
+    }
+
+    /// Sweeps the queue while it has commands, until this is dropped.
+    pub(crate) async fn keep_sweeping(self: Arc<Self>) {
+        loop {
+            if self.waiting() == 0 {
+                self.for_sweeping.notified().await;
+            }
+            self.clock.sleep(self.budget.sweep_interval()).await;
+            self.sweep();
+        }
+    }
+
+    /// Changes the queue, and answers the commands that it has refused meanwhile.
+    fn change<T>(&self, change: impl FnOnce(&mut State, Monotonic) -> T) -> T {
+        let mut state = self.state.lock();
+        let now = self.clock.now();
+        let result = change(&mut state, now);
+        self.waiting.store(state.commands.len(), Ordering::Relaxed);
+        for (queued, error) in state.commands.take_refused() {
+            state.refusals.record(&error, now);
+            queued.proposer.answer(Attempt::Done(Answer { index: None, outcome: Err(error) }));
+        }
+        result
+    }
+}
+
+fn stopped() -> Attempt<Answer> {
+    Attempt::Refused(Unavailability::Stopped.reason().to_owned())
 }

@@ -10,48 +10,45 @@ use crate::types::attempt::Attempt;
 use quorate_mvcc::Reply;
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
-use std::collections::VecDeque;
 
 pub(crate) struct Waiting {
-    /// Commands in the entry.
-    count: usize,
-    /// In the order of their commands, which is that of their deadlines.
-    proposers: Mutex<VecDeque<Proposer>>,
+    /// In the order of their commands; `None` for those that have timed out.
+    proposers: Mutex<Vec<Option<Proposer>>>,
 }
 
 impl Waiting {
-    pub(crate) fn new(proposers: VecDeque<Proposer>) -> Self {
-        Self { count: proposers.len(), proposers: Mutex::new(proposers) }
+    pub(crate) fn new(proposers: Vec<Proposer>) -> Self {
+        Self { proposers: Mutex::new(proposers.into_iter().map(Some).collect()) }
     }
 
-    /// The deadline of the first caller that is still waiting; `None` if none is.
+    /// The first deadline of a caller that is still waiting; `None` if none is.
     pub(crate) fn deadline(&self) -> Option<Monotonic> {
-        self.proposers.lock().front().map(|first| first.deadline)
+        self.proposers.lock().iter().flatten().map(|proposer| proposer.deadline).min()
     }
 
-    /// Answers the first waiting caller with a timeout, if this was its deadline.
+    /// Answers the callers with a timeout whose deadline was this one, or earlier.
     pub(crate) fn expire(&self, deadline: Monotonic) {
-        let late = self.proposers.lock().pop_front_if(|first| first.deadline <= deadline);
-        if let Some(proposer) = late {
-            proposer.answer(super::timed_out());
+        for slot in &mut *self.proposers.lock() {
+            if let Some(proposer) = slot.take_if(|proposer| proposer.deadline <= deadline) {
+                proposer.answer(super::timed_out());
+            }
         }
     }
 
     /// Answers all callers that are still waiting with the outcome of the entry.
     pub(crate) fn answer(&self, attempt: Attempt<Answer>) {
         let proposers = std::mem::take(&mut *self.proposers.lock());
-        // Deadlines pass in order, so the callers that have timed out were the first ones.
-        let gone = self.count - proposers.len();
-        if self.count == 1 {
+        if proposers.len() == 1 {
             return share(proposers, &attempt);
         }
         match attempt {
             Attempt::Done(Answer { index, outcome: Ok(Reply::Batch(outcomes)) })
-                if outcomes.len() == self.count =>
+                if outcomes.len() == proposers.len() =>
             {
-                let outcomes = outcomes.into_iter().skip(gone);
                 for (proposer, outcome) in proposers.into_iter().zip(outcomes) {
-                    proposer.answer(Attempt::Done(Answer { index, outcome }));
+                    if let Some(proposer) = proposer {
+                        proposer.answer(Attempt::Done(Answer { index, outcome }));
+                    }
                 }
             }
             Attempt::Done(Answer { outcome: Ok(_), .. }) => {
@@ -63,8 +60,8 @@ impl Waiting {
     }
 }
 
-fn share(proposers: VecDeque<Proposer>, attempt: &Attempt<Answer>) {
-    proposers.into_iter().for_each(|proposer| proposer.answer(attempt.clone()));
+fn share(proposers: Vec<Option<Proposer>>, attempt: &Attempt<Answer>) {
+    proposers.into_iter().flatten().for_each(|proposer| proposer.answer(attempt.clone()));
 }
 
 #[cfg(test)]
@@ -77,7 +74,7 @@ mod tests {
     #[test]
     fn a_waiting_proposer_gets_its_own_outcome_and_a_timed_out_one_none() {
         let at = |seconds| Monotonic(Duration::from_secs(seconds));
-        let (proposers, mut answers): (VecDeque<_>, Vec<_>) = [1, 1, 2, 7, 7]
+        let (proposers, mut answers): (Vec<_>, Vec<_>) = [2, 7, 1, 1, 7]
             .map(|seconds| {
                 let (reply, answered) = oneshot::channel();
                 (Proposer { deadline: at(seconds), reply }, answered)
@@ -97,6 +94,6 @@ mod tests {
             answers.iter_mut().map(|answered| answered.try_recv().unwrap()).collect();
         let late = || Attempt::Unknown("timed out waiting for the outcome".to_owned());
         let own = |revision| Attempt::Done(Answer { index, outcome: outcome(revision) });
-        assert_eq!(answered, [late(), late(), late(), own(3), own(4)]);
+        assert_eq!(answered, [late(), own(1), late(), late(), own(4)]);
     }
 }

@@ -71,7 +71,7 @@ struct TrailerMsg {
     report: Option<Report>,
 }
 
-/// The request of [`Method::Enclosed`].
+/// The request of [`Method::Enclosed`]. [`super::proposal`] adds the field 4.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct EnclosedMsg {
     #[prost(message, required, tag = "1")]
@@ -105,6 +105,11 @@ pub(crate) fn decode_report(message: Bytes) -> Result<Option<Report>, WireError>
 pub(crate) fn encode_call(founders: Founders, method: Method, body: Bytes) -> (Method, Bytes) {
     if founders.nonces.is_empty() {
         return (method, body);
+    }
+    if method == Method::Enclosed {
+        // A reader merges the fields of both messages.
+        let only_founders = encode_message(&EnclosedMsg { founders, ..EnclosedMsg::default() });
+        return (method, [body, only_founders].concat().into());
     }
     (Method::Enclosed, encode_message(&EnclosedMsg { founders, method: method.number(), body }))
 }

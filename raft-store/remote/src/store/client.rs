@@ -9,6 +9,7 @@ use crate::{Registration, SharedNetwork};
 use bytes::Bytes;
 use quorate_machine::Proposer;
 use quorate_macros::async_impl;
+use quorate_member::{Gates, Traffic, is_system};
 use quorate_mvcc::{Command, Outcome, Reply};
 use quorate_seams::{Seams, Task, spawn};
 use quorate_store::{
@@ -21,7 +22,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 
-/// Together, these two limits leave room on a connection for polls and for renewals of leases.
+/// Together, these limits leave room on a connection for polls and for renewals of leases.
+const WRITE_WINDOW: u32 = 1024;
 const MAX_REQUESTS: usize = 1024;
 const MAX_WATCHES: usize = 4096;
 /// Below this, a voter would count as silent whenever a process is busy.
@@ -40,6 +42,7 @@ pub struct RemoteStore {
     voters: watch::Sender<Voters>,
     status: watch::Receiver<Status>,
     requests: Semaphore,
+    gates: Gates,
     watches: Arc<Semaphore>,
     _polling: Task<()>,
     _referrals: Registration,
@@ -72,6 +75,7 @@ impl RemoteStore {
             voters,
             status,
             requests: Semaphore::new(MAX_REQUESTS),
+            gates: Gates::new(WRITE_WINDOW, &seams.clock),
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),
         })
     }
@@ -98,9 +102,10 @@ impl RemoteStore {
     }
 
     async fn ask(&self, call: Call, repeat: Repeat) -> Result<Answer, Error> {
-        // A renewal must not wait behind the application's requests.
+        // A renewal must not wait behind the application's requests, and a write has passed its gate.
         let _permit = match call {
             Call::KeepAlive(_) => None,
+            Call::Command(_) if repeat == Repeat::Never => None,
             _ => self.requests.acquire().await.ok(),
         };
         let (answer, _) = self.link.call(&self.link.route()?, call, repeat).await?;
@@ -117,14 +122,18 @@ impl RemoteStore {
     }
 
     async fn execute(&self, command: Command) -> Outcome {
-        let call = Call::Command(command.encode().map_err(invalid)?);
-        let answer = match &command {
+        let encoded = command.encode().map_err(invalid)?;
+        let bytes = encoded.len();
+        let call = Call::Command(encoded);
+        let reply = match &command {
             Command::Txn(txn) if txn.is_read_only() => {
-                self.read(call, all_serializable_at(txn)).await?
+                self.read(call, all_serializable_at(txn)).await?.into_outcome()?
             }
-            _ => self.ask(call, Repeat::Never).await?,
+            _ => {
+                let send = || async { self.ask(call, Repeat::Never).await?.into_outcome() };
+                self.gates.pass(traffic(&command), bytes, send).await?
+            }
         };
-        let reply = answer.into_outcome()?;
         // A follower may pass on the leader's reply before it has applied the command itself.
         if let Reply::Txn(TxnResponse { revision, .. }) | Reply::Custom { revision, .. } = &reply {
             self.link.observe(*revision);
@@ -223,6 +232,14 @@ impl Proposer for RemoteStore {
             Reply::Custom { revision, answer } => Ok((revision, answer)),
             _ => Err(unexpected()),
         }
+    }
+}
+
+fn traffic(command: &Command) -> Traffic {
+    match command {
+        Command::Custom { .. } => Traffic::Commands,
+        command if is_system(command) => Traffic::System,
+        _ => Traffic::Writes,
     }
 }
 

@@ -28,6 +28,7 @@ pub(super) struct Link {
     /// The newest revision in any response.
     revision: AtomicI64,
     compacted: AtomicI64,
+    origin: u64,
 }
 
 impl Link {
@@ -38,6 +39,7 @@ impl Link {
         voters: watch::Receiver<Voters>,
     ) -> Self {
         Self {
+            origin: seams.random.next_u64(),
             network,
             lineage,
             seams,
@@ -112,7 +114,9 @@ impl Link {
     }
 
     fn encode_seen(&self, call: Call, seen: i64) -> Bytes {
-        Request { lineage: self.lineage.into(), seen, call: Some(call) }.encode_to_vec().into()
+        Request { lineage: self.lineage.into(), seen, call: Some(call), origin: self.origin }
+            .encode_to_vec()
+            .into()
     }
 
     pub(super) fn decode(&self, reply: Bytes) -> Result<Answer, Error> {

@@ -13,7 +13,7 @@ use quorate_member::MemberStore;
 use quorate_mvcc::{Command, Outcome, Reply};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, timeout};
-use quorate_store::{Error, ProgressRequester, Status, Store};
+use quorate_store::{Error, ProgressRequester, Status, Store, Unavailability};
 use quorate_types::{LeaseId, MemberId, Revision};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ struct Server {
 
 impl Server {
     async fn serve(self: Arc<Self>, request: Bytes) -> Result<Answers, Error> {
-        let Request { lineage, seen, call } = Request::decode(request).map_err(invalid)?;
+        let Request { lineage, seen, call, origin } = Request::decode(request).map_err(invalid)?;
         if Lineage::from(lineage) != self.lineage {
             return Ok(only(Answer::OtherLineage(self.lineage.into())));
         }
@@ -73,7 +73,8 @@ impl Server {
             Call::Watch(watch) => return self.watch(watch).await,
             Call::Poll(poll) => Answer::Report(self.report(poll).await),
             Call::Command(command) => {
-                let reply = self.execute(Command::decode(command).map_err(invalid)?).await?;
+                let command = Command::decode(command).map_err(invalid)?;
+                let reply = self.execute(command, origin).await?;
                 Answer::of_outcome(&Ok(reply))
             }
             Call::Range(range) => Answer::of_range(member.range(decode_range(range)?).await?),
@@ -102,8 +103,8 @@ impl Server {
         }))
     }
 
-    async fn execute(&self, command: Command) -> Outcome {
-        let member = &self.member;
+    async fn execute(&self, command: Command, origin: u64) -> Outcome {
+        let member = self.member.for_origin(origin);
         match command {
             Command::Txn(txn) => member.txn(txn).await.map(Reply::Txn),
             Command::Custom { machine, body } => {
@@ -195,6 +196,9 @@ impl Server {
         match error {
             // The caller's store has not failed: it goes on with another voter.
             Error::Fatal { reason } => unknown(format!("a voter has failed: {reason}")),
+            refusal if Unavailability::of(&refusal) == Some(Unavailability::TooManyRequests) => {
+                refusal
+            }
             other => self.member.explain(other),
         }
     }

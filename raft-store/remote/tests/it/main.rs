@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a failure is the test's result")]
 
+mod bursts;
 mod faults;
 mod port;
 mod secret;

@@ -29,6 +29,7 @@ mod mutating_policies;
 mod nesting;
 mod node_restriction;
 mod oidc;
+mod overload;
 mod policies;
 mod proxy;
 mod rate_limit;

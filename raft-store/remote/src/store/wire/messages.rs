@@ -12,6 +12,9 @@ pub(crate) struct Request {
     pub(crate) seen: i64,
     #[prost(oneof = "Call", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub(crate) call: Option<Call>,
+    /// A random number of the caller, by which the leader gives it its share during an overload.
+    #[prost(fixed64, tag = "20")]
+    pub(crate) origin: u64,
 }
 
 #[derive(Clone, PartialEq, Oneof)]

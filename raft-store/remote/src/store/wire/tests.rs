@@ -8,7 +8,7 @@ use prost::Message;
 use quorate_store::KeyRange;
 
 fn request(call: Call) -> Vec<u8> {
-    Request { lineage: Lineage::new(ClusterId(7), 2).into(), seen: 5, call: Some(call) }
+    Request { lineage: Lineage::new(ClusterId(7), 2).into(), seen: 5, call: Some(call), origin: 0 }
         .encode_to_vec()
 }
 

@@ -280,6 +280,7 @@ fn object_class(error: &Error) -> (u16, &'static str) {
         Error::TooLarge { .. } => (413, "RequestEntityTooLarge"),
         Error::Store(Store::Compacted { .. }) => (410, "Expired"),
         Error::Store(Store::FutureRevision { .. } | Store::Timeout) => (504, "Timeout"),
+        Error::Store(error) if is_overload(error) => (429, "TooManyRequests"),
         // Clients take 503 for a request that had no effect.
         Error::Store(Store::Unavailable {
             certainty: quorate_store::Certainty::Unknown, ..
@@ -287,6 +288,11 @@ fn object_class(error: &Error) -> (u16, &'static str) {
         Error::Store(error) if error.is_transient() => (503, "ServiceUnavailable"),
         _ => (500, "InternalError"),
     }
+}
+
+fn is_overload(error: &quorate_store::Error) -> bool {
+    use quorate_store::Unavailability;
+    Unavailability::of(error) == Some(Unavailability::TooManyRequests)
 }
 
 /// The reason that goes with a status code.
@@ -431,6 +437,9 @@ fn object_details(error: &Error, registry: &Registry) -> Map<String, Value> {
             details
         }
         Error::Store(quorate_store::Error::FutureRevision { .. }) => {
+            Map::from_iter([("retryAfterSeconds".to_owned(), json!(1))])
+        }
+        Error::Store(error) if is_overload(error) => {
             Map::from_iter([("retryAfterSeconds".to_owned(), json!(1))])
         }
         _ => Map::new(),
