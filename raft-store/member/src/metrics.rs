@@ -3,9 +3,10 @@
 //! Invariants: counters start at zero with every start of the member and never decrease while it
 //! runs; nothing here is replicated, and reading it calls no other member.
 
+use crate::flows::write_load;
 use crate::member_store::{Inner, MemberStore};
 use quorate_metrics::{Buckets, Page, Type};
-use quorate_raft::{Follower, SnapshotTraffic, Vitals};
+use quorate_raft::{Follower, Load, SnapshotTraffic, Vitals};
 use quorate_seams::spawn_blocking;
 use quorate_store::{Certainty, Error, Status, Store};
 use quorate_types::{LogIndex, MemberId};
@@ -108,6 +109,7 @@ pub struct Metrics {
     /// Log entries whose commands had another result on this member than the one that counted.
     pub divergences: u64,
     vitals: Vitals,
+    load: Load,
 }
 
 /// Counts one kind of request.
@@ -208,6 +210,7 @@ impl MemberStore {
             cluster_version: self.cluster_version(),
             divergences: inner.consensus.divergences(),
             vitals: inner.consensus.vitals(),
+            load: inner.consensus.load(),
         })
     }
 }
@@ -270,6 +273,7 @@ impl Metrics {
         ] {
             page.one(&format!("quorate_{name}"), kind, "", value);
         }
+        write_load(&mut page, self.load);
         requests(&mut page, "quorate_writes", &self.writes);
         requests(&mut page, "quorate_reads", &self.reads);
         followers(&mut page, &self.followers);

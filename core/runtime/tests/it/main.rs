@@ -28,6 +28,8 @@ mod messages;
 mod names;
 mod notes;
 #[cfg(feature = "raft")]
+mod overload;
+#[cfg(feature = "raft")]
 mod quota;
 #[cfg(feature = "raft")]
 mod relay;
