@@ -44,7 +44,6 @@ impl Presence {
     pub const MAX_TTL: Duration = MAX_TTL;
 
     /// Writes nothing yet. The records expire once the task is dropped.
-    #[must_use]
     pub fn start(
         store: SharedStore,
         name: &str,

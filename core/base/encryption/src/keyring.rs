@@ -21,7 +21,7 @@ const NONE: &str = "none";
 #[derive(Clone)]
 pub struct EncryptionKey(Zeroizing<[u8; KEY_BYTES]>);
 
-/// The keys for encryption at rest. The first one encrypts, and all of them decrypt.
+/// The keys for encryption at rest. All of them decrypt, and the first one encrypts once all live instances have it.
 ///
 /// As text, keys are separated by commas or white space, and `none` in the first place stands for [`Keyring::plaintext`].
 #[derive(Clone, Debug)]

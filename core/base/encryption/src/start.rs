@@ -59,7 +59,6 @@ pub async fn start_as(
 }
 
 /// Runs [`rewrite_all`] while the member with this store leads.
-#[must_use]
 pub fn rewrite_while_leading(store: SharedStore, with: Arc<Encryption>, seams: Seams) -> Task<()> {
     while_leading(store.clone(), move |_| rewrite_all(store.clone(), with.clone(), seams.clone()))
 }

@@ -73,7 +73,7 @@ impl InstanceBuilder {
     pub(super) async fn start_on_disk(mut self, dir: &Path) -> Result<Instance> {
         let own = self.autopilot_settings()?;
         let schedule = self.store.backup_schedule()?;
-        let compared = Settings::new(&self.store, self.profile.lease).with_autopilot(&own);
+        let compared = Settings::of_instance(&self.store, self.profile.lease, &own);
         let is_standalone = own.is_standalone;
         let backend = Networked::start(own, dir, &self.store, self.profile.lease).await?;
         if let Some(autopilot) = backend.autopilot() {

@@ -40,9 +40,18 @@ impl Settings {
         self
     }
 
-    /// The same for an instance.
-    pub(crate) fn with_autopilot(self, own: &AutopilotSettings) -> Self {
-        let mut settings = self.with_voters(own.voters);
+    /// Those of an instance.
+    pub(crate) fn of_instance(
+        store: &StoreSettings,
+        lease: Duration,
+        own: &AutopilotSettings,
+    ) -> Self {
+        let mut settings = Self::new(store, lease).with_voters(own.voters);
+        // Only voters take backups, and votes move.
+        if own.may_vote {
+            let backups = if store.backups.is_some() { "scheduled" } else { "none" };
+            settings.set("backups", backups.to_owned());
+        }
         settings.set("standbys", own.wanted_standbys().to_string());
         // The default is two delays, one for standbys and one for other instances.
         if own.promote_after.is_none() {
@@ -57,7 +66,8 @@ impl Settings {
 }
 
 fn list(names: impl Iterator<Item = String>) -> String {
-    let names = Vec::from_iter(names.collect::<BTreeSet<_>>());
+    let sorted: BTreeSet<_> = names.collect();
+    let names: Vec<_> = sorted.into_iter().collect();
     if names.is_empty() { "none".to_owned() } else { names.join(", ") }
 }
 

@@ -129,6 +129,8 @@ impl Instance {
         }
         let registration = Registration::start(self.store(), self.placement_options()?).await?;
         self.with_running(|running| running.registration = Some(registration.clone()))?;
+        #[cfg(feature = "raft")]
+        self.check_lease();
         Ok(registration)
     }
 

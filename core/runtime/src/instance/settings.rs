@@ -12,11 +12,16 @@ use std::sync::Arc;
 impl Instance {
     /// Reports differences until the task is dropped.
     pub(crate) fn compare_settings(&self, presence: Arc<Presence>, own: Settings) -> Task<()> {
-        let shared = &self.shared;
-        warn_of_short_lease(shared.profile.lease, shared.settings.timing);
         let (comparison, task) = Comparison::start(self.store(), presence, own, self.clock());
-        shared.comparison.get_or_init(|| comparison);
+        self.shared.comparison.get_or_init(|| comparison);
         task
+    }
+
+    /// Call it when the instance takes its lease. Without other processes there are no elections.
+    pub(super) fn check_lease(&self) {
+        if self.shared.comparison.get().is_some() {
+            warn_of_short_lease(self.shared.profile.lease, self.shared.settings.timing);
+        }
     }
 
     /// Writes nothing if no other process can belong to the cluster.

@@ -2,7 +2,7 @@
 
 use crate::loopback::Loopback;
 use crate::notes::write;
-use quorate_runtime::{Instance, InstanceBuilder, MemberTiming, Policy};
+use quorate_runtime::{BackupSchedule, Instance, InstanceBuilder, MemberTiming, Policy};
 use quorate_test_support::{eventually, soon};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -72,18 +72,20 @@ async fn a_difference_is_reported_once_and_ends_with_the_rollout() {
     running.shutdown().await.unwrap();
     wait_for_differences(&first, &[]).await;
 
+    let second = second.may_vote(true).backups(BackupSchedule::default());
     let second = soon(second.start()).await.unwrap();
     first.placement::<u32, ()>("shards", Policy::new()).await.unwrap();
     second.placement::<u32, ()>("shards", Policy::new().replicas(2)).await.unwrap();
     second.placement::<u32, ()>("only-here", Policy::new()).await.unwrap();
-    expected.push("placement shards");
+    expected.extend(["backups", "placement shards"]);
     wait_for_differences(&first, &expected).await;
     wait_for_differences(&second, &expected).await;
     assert_eq!(log.count(r#"`voters` differs: first has "3", and second has "5""#), 1);
     assert_eq!(log.count(r#"`placement shards` differs: second has "replicas 2"#), 1);
 
     first.kill().await;
-    let first = soon(changed(loopback.builder(0)).name("first").start()).await.unwrap();
+    let first = changed(loopback.builder(0)).name("first").backups(BackupSchedule::default());
+    let first = soon(first.start()).await.unwrap();
     wait_for_differences(&second, &[]).await;
     write(&first, 0, "it works").await;
     assert_eq!(log.count("too short to survive an election"), 0);

@@ -110,3 +110,38 @@ fn invalid_configurations_are_refused_with_the_field_path() {
     }
     assert!(Encryption::parse(&json!({ "kind": "Secret" })).is_err());
 }
+
+#[test]
+fn scopes_write_as_the_rules_do_and_name_a_missing_key() {
+    let aesgcm = |name, letter| json!({ "aesgcm": { "keys": [key(name, letter)] } });
+    let parse = |rules: Value| {
+        let config = json!({
+            "apiVersion": "v1", "kind": "EncryptionConfiguration", "resources": rules,
+        });
+        Encryption::parse(&config).unwrap().with_secrets(["/quorate/servers"])
+    };
+    let with = parse(json!([
+        { "resources": ["events"], "providers": [{ "identity": {} }] },
+        { "resources": ["secrets", "*.apps"], "providers": [aesgcm("one", "A")] },
+        { "resources": ["*.*", "jobs.apps", "statemachines.quorate.dev"], "providers": [aesgcm("two", "E")] },
+    ]));
+    let chosen = with.writing(&with.scopes()).unwrap();
+    for key in [
+        "/registry/core/events/a/b",
+        "/registry/core/secrets/a/b",
+        "/registry/core/pods/a/b",
+        "/registry/apps/jobs/a/b",
+        "/registry/batch/jobs/a/b",
+        "/quorate/servers",
+        "/quorate/servers/other",
+        "/quorate/machines/a/tables/b/c",
+        "/quorate/machines/a/time",
+    ] {
+        let seal = |with: &Encryption| with.seal(key.as_bytes(), b"value", &[7; SALT_BYTES]);
+        assert_eq!(seal(&chosen), seal(&with), "{key}");
+    }
+
+    let providers = [aesgcm("one", "A"), aesgcm("two", "I")];
+    let other = parse(json!([{ "resources": ["*.*"], "providers": providers }]));
+    assert!(other.writing(&with.scopes()).unwrap_err().starts_with("aesgcm:two:"));
+}

@@ -92,7 +92,8 @@ impl Participant {
         {
             return Ok(reading.writing.clone());
         }
-        self.read().await?.1.map_err(|unfit| StoreError::Invalid { reason: unfit.to_string() })
+        let (_, fit) = self.read().await?;
+        fit.map_err(|unfit| StoreError::Invalid { reason: unfit.to_string() })
     }
 
     fn is_good_for(&self, reading: &Reading, txn: &Txn) -> bool {
