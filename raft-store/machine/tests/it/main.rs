@@ -13,6 +13,7 @@ mod fences;
 mod inbox;
 mod leader;
 mod mirrors;
+mod overload;
 mod reconcilers;
 mod releases;
 mod replay;

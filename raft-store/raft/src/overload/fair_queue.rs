@@ -253,7 +253,7 @@ impl<T: Item> FairQueue<T> {
             }
             let first = self.remove(flow, VecDeque::pop_front);
             if !is_abandoned && let Some(first) = first {
-                let cause = format_args!("the request has waited {waited:.1?} on the leader");
+                let cause = format_args!("the leader has not got to the request in {waited:.1?}");
                 self.refused.push((first.item, overloaded(cause)));
             }
         }
