@@ -6,17 +6,19 @@
 //! ends its replies properly. A delivered request is served by a task on the receiving host. These faults come and
 //! go; the distance of [`Wan`] adds to them, and lasts.
 
+mod black_holes;
 pub mod pipe;
 mod transport;
 
 pub use transport::SimTransport;
 
 use crate::wan::{Distances, Flow, Wan};
+use black_holes::BlackHoles;
 use quorate_raft::Inbound;
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Control, Host, SharedClock, SharedRandom};
+use quorate_seams::{Control, Host, Monotonic, SharedClock, SharedRandom};
 use quorate_types::{ClusterId, MemberId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,6 +72,9 @@ impl Default for NetworkFaults {
 struct NetworkState {
     listeners: BTreeMap<Host, Listener>,
     links: BTreeMap<(Host, Host), Link>,
+    /// The clients and servers between which a firewall drops everything.
+    firewalled: BTreeSet<(Host, Host)>,
+    black_holes: BlackHoles,
     network_faults: NetworkFaults,
 }
 
@@ -98,7 +103,9 @@ impl Net {
 
     /// Disconnects a member. The caller must drop the result on the member's host.
     pub fn disconnect(&self, host: Host) -> Option<Listener> {
-        self.state.lock().listeners.remove(&host)
+        let mut state = self.state.lock();
+        state.black_holes.close_connections(host);
+        state.listeners.remove(&host)
     }
 
     /// Sets the faults of all links.
@@ -111,10 +118,28 @@ impl Net {
         self.state.lock().links.entry((from, to)).or_default().cut = cut;
     }
 
+    /// Drops all packets of the connections from a client to a server, or stops that. Connections that are opened in
+    /// the other direction work.
+    pub(crate) fn set_firewalled(&self, client: Host, server: Host, drops: bool) {
+        let firewalled = &mut self.state.lock().firewalled;
+        if drops {
+            firewalled.insert((client, server));
+        } else {
+            firewalled.remove(&(client, server));
+        }
+    }
+
+    /// Lets a link lose its large packets in one direction, or stops that.
+    pub(crate) fn set_black_hole(&self, from: Host, to: Host, loses: bool) {
+        self.state.lock().black_holes.set(from, to, loses);
+    }
+
     /// Ends all faults of the network.
     pub fn heal(&self) {
         let mut state = self.state.lock();
         state.links.clear();
+        state.firewalled.clear();
+        state.black_holes = BlackHoles::default();
         state.network_faults = NetworkFaults::default();
     }
 
@@ -122,9 +147,20 @@ impl Net {
         self.state.lock().listeners.get(&host).cloned()
     }
 
-    /// Whether the link of a flow is cut.
-    pub fn is_cut(&self, Flow { from, to, .. }: Flow) -> bool {
-        self.state.lock().links.get(&(from, to)).is_some_and(|link| link.cut)
+    /// Whether the link of a flow is cut, or a firewall drops its connection.
+    pub fn is_cut(&self, flow: Flow) -> bool {
+        let state = self.state.lock();
+        state.links.get(&(flow.from, flow.to)).is_some_and(|link| link.cut)
+            || state.firewalled.contains(&flow.client_and_server())
+    }
+
+    /// If a message hangs in a black hole, the time at which its connection is given up.
+    fn hangs_until(&self, flow: Flow, bytes: usize) -> Option<Monotonic> {
+        self.state.lock().black_holes.send(flow, bytes, &*self.clock)
+    }
+
+    fn is_black_hole(&self, flow: Flow) -> bool {
+        self.state.lock().black_holes.contains(flow)
     }
 
     /// The delay of a message.
@@ -141,6 +177,9 @@ impl Net {
     /// Delivers a message after a delay; false if it is lost.
     pub async fn carry(&self, flow: Flow, bytes: usize) -> bool {
         if self.is_cut(flow) || self.chance(self.state.lock().network_faults.loss) {
+            return false;
+        }
+        if self.hangs_until(flow, bytes).is_some() {
             return false;
         }
         self.clock.sleep(self.delay() + self.wan.send(flow, bytes)).await;

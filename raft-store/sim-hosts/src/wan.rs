@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The payload of a packet.
-const PACKET_BYTES: u64 = 1400;
+pub(crate) const PACKET_BYTES: u64 = 1400;
 /// The headers of a packet, from IP to gRPC.
 const HEADER_BYTES: u64 = 100;
 /// What Linux adds to the round trip before it sends the last packet of a message again.
@@ -26,7 +26,7 @@ pub struct Flow {
     /// The receiver.
     pub to: Host,
     /// `None` for the API.
-    lane: Option<Lane>,
+    pub(crate) lane: Option<Lane>,
     is_reply: bool,
 }
 
@@ -41,6 +41,11 @@ impl Flow {
     #[must_use]
     pub fn back(self) -> Self {
         Self { from: self.to, to: self.from, is_reply: !self.is_reply, ..self }
+    }
+
+    /// The host that has opened the connection, and the one that has accepted it.
+    pub(crate) fn client_and_server(self) -> (Host, Host) {
+        if self.is_reply { (self.to, self.from) } else { (self.from, self.to) }
     }
 }
 

@@ -1,12 +1,13 @@
 //! Fault injection, within the limits that the store must tolerate.
 
 mod bad_block;
+mod partial;
 
 use crate::admin::Operator;
 use crate::cluster::{Cluster, Health, LOG_DIR, Node, host_of};
 use quorate_seams::disk::Disk;
 use quorate_seams::{Crash, Latency, SharedRandom, SimDisk, spawn_detached};
-use quorate_sim_hosts::NetworkFaults;
+use quorate_sim_hosts::{NetworkFaults, PartialFailure, wall_offset};
 use quorate_store::Store;
 use quorate_types::{LogIndex, MemberId};
 use std::path::Path;
@@ -49,6 +50,11 @@ enum Fault {
     Members,
     Wipe,
     SetBack,
+    StalledDisk,
+    OneWay,
+    LargePackets,
+    WrongClock,
+    Overload,
     Flush,
     Snapshot,
 }
@@ -103,6 +109,11 @@ impl Chaos {
             (on.wipe, Fault::Wipe),
             (on.rollback, Fault::SetBack),
             (on.reset, Fault::Reset),
+            (on.stalled_disk, Fault::StalledDisk),
+            (on.one_way, Fault::OneWay),
+            (on.large_packets, Fault::LargePackets),
+            (on.wrong_clock, Fault::WrongClock),
+            (on.overload, Fault::Overload),
             (true, Fault::Flush),
             (true, Fault::Snapshot),
         ];
@@ -156,6 +167,13 @@ impl Chaos {
                 self.roll_back_disk().await;
                 self.calm.store(false, Ordering::Relaxed);
             }
+            Fault::StalledDisk => self.fail_partly(PartialFailure::StalledDisk).await,
+            Fault::OneWay => self.one_way().await,
+            Fault::LargePackets => {
+                self.fail_partly(PartialFailure::large_packets(&*self.random)).await;
+            }
+            Fault::WrongClock => self.fail_partly(PartialFailure::wrong_clock(&*self.random)).await,
+            Fault::Overload => self.overload().await,
             Fault::Flush => {
                 if let Some(id) = self.any() {
                     self.cluster.flush_state(id);
@@ -526,6 +544,7 @@ impl Chaos {
         for id in cluster.ids() {
             let host = host_of(id);
             cluster.control.resume(host);
+            cluster.control.resume_disk(host);
             cluster.control.set_latency(host, Latency::default());
             let sick = cluster.nodes().get(&id).is_some_and(|node| {
                 node.faulty_disk
@@ -542,6 +561,14 @@ impl Chaos {
 }
 
 impl Chaos {
+    /// Sets all wall clocks right. A fault that is still in progress would move one again when it ends.
+    pub(crate) fn set_clocks(&self) {
+        let control = &self.cluster.control;
+        for host in self.cluster.ids().into_iter().map(host_of) {
+            control.jump_wall(host, -wall_offset(control, host));
+        }
+    }
+
     /// Restarts members that have only now discovered their damaged data.
     pub(crate) fn restart_damaged(&self) {
         let cluster = &self.cluster;

@@ -2,6 +2,7 @@
 //!
 //! Invariant: checkers follow the documented behaviour, and do not depend on the implementation.
 
+pub(crate) mod availability;
 pub(crate) mod former_members;
 pub(crate) mod leadership;
 pub(crate) mod leases;

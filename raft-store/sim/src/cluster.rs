@@ -6,6 +6,7 @@ use crate::check::leadership::claims;
 use crate::history::Findings;
 use crate::machine::Puts;
 use crate::plan::Plan;
+use crate::slow::Slow;
 use crate::toggles::Toggles;
 use bytes::Bytes;
 use quorate_member::MemberStore;
@@ -13,7 +14,7 @@ use quorate_mvcc::{Machines, MemoryDb, Mvcc};
 use quorate_raft::{ClusterMember, Parts, Retention, Role};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Crash, Host, Random, Seams, SharedClock, SharedRandom, SimDisk};
-use quorate_sim_hosts::{Listener, Net, SimTransport};
+use quorate_sim_hosts::{Listener, Net, PartialFailure, SimTransport};
 use quorate_store::Store;
 use quorate_types::{ClusterId, LogIndex, MemberId, Term};
 use std::collections::BTreeMap;
@@ -178,6 +179,12 @@ impl Cluster {
         }
     }
 
+    /// Begins a partial failure of a member, or ends it.
+    pub(crate) fn set_failure(&self, member: MemberId, failure: PartialFailure, lasts: bool) {
+        let hosts: Vec<Host> = self.nodes().keys().copied().map(host_of).collect();
+        failure.set(&self.control, &self.net, host_of(member), &hosts, lasts);
+    }
+
     /// The highest id of any member so far.
     pub(crate) fn newest_id(&self) -> u64 {
         self.nodes().keys().next_back().map_or(0, |id| id.0)
@@ -266,7 +273,10 @@ impl Cluster {
         let toggles = Toggles { release: self.random.next_u64() };
         let puts = Puts { cluster: Arc::downgrade(self), member: id };
         let options = quorate_mvcc::Options {
-            machines: Machines::default().with(Arc::new(puts)).with(Arc::new(toggles)),
+            machines: Machines::default()
+                .with(Arc::new(puts))
+                .with(Arc::new(toggles))
+                .with(Arc::new(Slow::new(self))),
             cluster: Some(CLUSTER),
             ring_events: plan.ring_events,
             compaction_step: plan.compaction_step,

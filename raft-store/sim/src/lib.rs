@@ -31,6 +31,7 @@ mod plan;
 mod report;
 mod run;
 mod simulation;
+mod slow;
 mod toggles;
 mod watchers;
 

@@ -37,6 +37,13 @@ pub(crate) struct Faults {
     pub(crate) haste: bool,
     /// One member refuses some of the commands that the others accept.
     pub(crate) nondeterminism: bool,
+    pub(crate) stalled_disk: bool,
+    /// A member takes no calls, makes none, or loses one link.
+    pub(crate) one_way: bool,
+    pub(crate) large_packets: bool,
+    /// Wall clocks are wrong by days.
+    pub(crate) wrong_clock: bool,
+    pub(crate) overload: bool,
 }
 
 /// All parameters of a run.
@@ -148,6 +155,7 @@ impl Plan {
         let apart = SeededRandom::new(seed ^ 0x6d65_6d62);
         let last = SeededRandom::new(seed ^ 0x7365_7462);
         let operator = SeededRandom::new(seed ^ 0x6f70_6572);
+        let partial = SeededRandom::new(seed ^ 0x6861_6c66);
         let quiet = random.below(20) == 0;
         let on = |percent| !quiet && random.below(100) < percent;
         Faults {
@@ -172,6 +180,11 @@ impl Plan {
             reset: !quiet && last.below(100) < 50,
             haste: operator.below(100) < 30,
             nondeterminism: false,
+            stalled_disk: !quiet && partial.below(100) < 25,
+            one_way: !quiet && partial.below(100) < 25,
+            large_packets: !quiet && partial.below(100) < 25,
+            wrong_clock: !quiet && partial.below(100) < 25,
+            overload: !quiet && partial.below(100) < 15,
         }
     }
 }

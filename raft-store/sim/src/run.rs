@@ -2,7 +2,7 @@
 //!
 //! Phases: the members form a cluster; clients work while faults are injected; the faults end, and the members must
 //! converge; all leases must expire; a bare majority must serve, also in a partial partition; a lease must outlive an
-//! outage; finally, everything recorded is checked.
+//! outage; the healthy members must serve during a partial failure; finally, everything recorded is checked.
 
 use crate::chaos::Chaos;
 use crate::check;
@@ -129,6 +129,7 @@ impl Run {
         while self.chaos.active.load(Ordering::Relaxed) > 0 && !cluster.findings.any() {
             cluster.clock.sleep(Duration::from_millis(100)).await;
         }
+        self.chaos.set_clocks();
         self.settle(leases_end).await;
         if !cluster.findings.any() {
             check::progress::demand_of_a_majority(cluster, &self.history).await;
@@ -141,6 +142,10 @@ impl Run {
                 check::progress::demand_in_a_partial_partition(cluster, &self.history).await;
             }
             self.settle(cluster.control.now() + cluster.plan.stretch(LEASES_END)).await;
+        }
+        if !cluster.findings.any() {
+            check::availability::check(cluster, &self.history).await;
+            self.settle(cluster.control.now()).await;
         }
         self.observed.store(true, Ordering::Relaxed);
         join_all(observers).await;

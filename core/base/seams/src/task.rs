@@ -190,7 +190,9 @@ fn start_boxed(work: Box<dyn FnOnce() -> AnyOutput + Send>) -> Handle {
     };
     let work = async {
         blocking_takes_time().await;
-        work()
+        let output = work();
+        computing_takes_time().await;
+        output
     };
     Handle::World(WorldHandle::spawn(&current, Box::pin(work)))
 }
@@ -217,7 +219,18 @@ pub async fn spawn_blocking<T: Send + 'static>(
 /// always ran inline, the simulation would never run other tasks during it.
 #[must_use]
 pub fn may_block() -> bool {
-    world::current().is_none_or(|current| current.scheduler.draw().is_multiple_of(2))
+    world::current().is_none_or(|Current { scheduler, host }| {
+        scheduler.draw().is_multiple_of(2) && !scheduler.is_stalled(host)
+    })
+}
+
+/// In a world, waits for the time that the work just done has spent.
+async fn computing_takes_time() {
+    if let Some(Current { scheduler, host }) = world::current() {
+        let spent = scheduler.take_spent();
+        let now = Duration::from_nanos(scheduler.local_now(host));
+        WorldSleep::new(&scheduler, host, now + spent).await;
+    }
 }
 
 /// In a world, waits as long as a piece of blocking work takes there; in production, not at all.

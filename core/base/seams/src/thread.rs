@@ -1,7 +1,8 @@
 //! A dedicated thread for blocking work, written as a future.
 //!
 //! Invariant: the future blocks only in disk calls and awaits only messages of other threads. In a
-//! world it is a task, which waits for the host's latency of blocking work each time it is woken.
+//! world it is a task, which waits for the host's latency of blocking work each time it is woken,
+//! and for as long as the host's disk is stalled.
 
 use crate::sync::Mutex;
 use crate::task::{Detached, blocking_takes_time, spawn_detached};
@@ -83,6 +84,9 @@ fn in_world(work: BoxFuture<'static, ()>) -> Handle {
     let task = spawn_detached(async move {
         loop {
             blocking_takes_time().await;
+            if let Some(current) = world::current() {
+                poll_fn(|cx| current.scheduler.poll_disk(current.host, cx)).await;
+            }
             let mut polled_once = false;
             let step = poll_fn(|cx| {
                 // Polled once, then again only after it has been woken.

@@ -195,6 +195,27 @@ impl Control {
         self.scheduler.lock().host(host).latency = latency;
     }
 
+    /// Stalls the host's disk: its [`Thread`](crate::Thread)s stand still, and no work runs inline
+    /// in their place. Its tasks and its other blocking work go on. A crash does not end this.
+    #[doc(hidden)]
+    pub fn stall_disk(&self, host: Host) {
+        self.scheduler.lock().host(host).stalled.get_or_insert_default();
+    }
+
+    /// Ends [`Control::stall_disk`].
+    #[doc(hidden)]
+    pub fn resume_disk(&self, host: Host) {
+        let waiting = self.scheduler.lock().host(host).stalled.take();
+        waiting.into_iter().flatten().for_each(Waker::wake);
+    }
+
+    /// Lets the blocking work that calls this compute for a while: its own clock advances at once,
+    /// and its result comes that much later.
+    #[doc(hidden)]
+    pub fn spend(&self, time: Duration) {
+        self.scheduler.lock().spent += time;
+    }
+
     /// How much faster than the world's the host's clock runs from now on, in parts per million.
     pub fn set_drift(&self, host: Host, ppm: i64) {
         self.scheduler.lock().set_drift(host, ppm);

@@ -11,7 +11,7 @@ use quorate_runtime::{Instance, InstanceBuilder, Result};
 use quorate_simulation::{Application, Fault, Process, Simulation};
 use std::time::Duration;
 
-/// Two releases of the application, with restores and all that operators do.
+/// Two releases of the application, with restores, partial failures, overload and all that operators do.
 pub fn simulation() -> Simulation {
     Simulation::new(Both::default)
         .releases(2)
@@ -20,6 +20,11 @@ pub fn simulation() -> Simulation {
         .with(Fault::Replace)
         .with(Fault::Scale)
         .with(Fault::StopAll)
+        .with(Fault::StalledDisk)
+        .with(Fault::OneWay)
+        .with(Fault::LostLargePackets)
+        .with(Fault::WrongClock)
+        .with(Fault::Overload)
         .duration(Duration::from_secs(20))
 }
 

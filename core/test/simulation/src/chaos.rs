@@ -6,6 +6,7 @@
 mod links;
 mod membership;
 mod operations;
+pub(crate) mod partial;
 mod processes;
 mod restore;
 
@@ -29,9 +30,13 @@ pub(crate) async fn run(cluster: &Arc<Cluster>) {
     }
     // Whatever takes disks away happens in turn, so that each step knows what the others have left.
     let of_disks = [Fault::OF_MEMBERSHIP, Fault::REPLACEMENTS].concat();
+    let of_processes = [Fault::OF_PROCESSES, &[Fault::StalledDisk, Fault::Overload]].concat();
+    let of_surroundings =
+        [Fault::OF_SURROUNDINGS, &[Fault::OneWay, Fault::LostLargePackets, Fault::WrongClock]]
+            .concat();
     join5(
-        inject_in_turn(cluster, Fault::OF_PROCESSES),
-        inject_in_turn(cluster, Fault::OF_SURROUNDINGS),
+        inject_in_turn(cluster, &of_processes),
+        inject_in_turn(cluster, &of_surroundings),
         join(inject_in_turn(cluster, &of_disks), inject_in_turn(cluster, Fault::RESTARTS)),
         membership::upgrade(cluster),
         restore::back_up(cluster),
@@ -104,6 +109,8 @@ async fn inject(cluster: &Arc<Cluster>, fault: Fault) {
         Fault::Replace => operations::replace(cluster).await,
         Fault::Scale => operations::scale(cluster).await,
         Fault::StopAll => operations::stop_all(cluster).await,
+        Fault::Overload => partial::overload(cluster).await,
+        _ if fault.is_partial() => partial::fail(cluster, victim, fault).await,
         _ => cluster.journal.counts.lock().faults -= 1,
     }
 }

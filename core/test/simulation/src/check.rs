@@ -1,5 +1,6 @@
 //! The checks of the [invariants](crate::Invariant).
 
+pub(crate) mod availability;
 mod disturbances;
 mod history;
 pub(crate) mod liveness;

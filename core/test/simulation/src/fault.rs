@@ -38,6 +38,19 @@ pub enum Fault {
     Scale,
     /// All instances get SIGTERM. When the last has exited, they start again in any order. Off by default.
     StopAll,
+    /// No sync of one instance's Raft log returns. Off by default.
+    ///
+    /// This and the next four add [`Invariant::Availability`](crate::Invariant::Availability) and
+    /// [`Invariant::Leadership`](crate::Invariant::Leadership).
+    StalledDisk,
+    /// One host takes no calls while its own calls work, or the reverse, or it loses a single link. Off by default.
+    OneWay,
+    /// Messages above 1,400 bytes to or from one host hang, and with them their connections. Off by default.
+    LostLargePackets,
+    /// The wall clock of one host is days ahead or behind, for a moment or for long. Off by default.
+    WrongClock,
+    /// Commands of a machine of the simulation arrive faster than they can be applied. Off by default.
+    Overload,
 }
 
 impl Fault {
@@ -49,6 +62,18 @@ impl Fault {
     pub(crate) const RESTARTS: &[Self] = &[Self::Restart, Self::StopAll];
     /// The operations that discard disks.
     pub(crate) const REPLACEMENTS: &[Self] = &[Self::Replace, Self::Scale];
+    /// The faults during which the cluster has to serve.
+    pub(crate) const PARTIAL: &[Self] = &[
+        Self::StalledDisk,
+        Self::OneWay,
+        Self::LostLargePackets,
+        Self::WrongClock,
+        Self::Overload,
+    ];
+
+    pub(crate) fn is_partial(self) -> bool {
+        Self::PARTIAL.contains(&self)
+    }
 
     /// Whether it is an operation that consists of orderly stops and starts.
     pub(crate) fn is_operation(self) -> bool {

@@ -6,7 +6,7 @@ mod program;
 mod stop;
 
 pub(crate) use network::address;
-pub(crate) use program::{Program, Started};
+pub(crate) use program::{Program, Started, TIMING};
 pub(crate) use stop::stop;
 
 use crate::cluster::Cluster;

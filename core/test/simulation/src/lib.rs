@@ -44,6 +44,7 @@ mod process;
 mod report;
 mod run;
 mod simulation;
+mod workload;
 
 pub use application::Application;
 pub use fault::Fault;

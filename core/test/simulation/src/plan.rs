@@ -65,6 +65,7 @@ impl Plan {
             let percent = match fault {
                 Fault::Restore => 25,
                 _ if fault.is_operation() => 50,
+                _ if fault.is_partial() => 30,
                 _ => 70,
             };
             if random.below(100) < percent {
@@ -91,6 +92,10 @@ impl Plan {
 
     pub(crate) fn has(&self, fault: Fault) -> bool {
         self.faults.contains(&fault)
+    }
+
+    pub(crate) fn partial_faults(&self) -> Vec<Fault> {
+        self.faults.iter().copied().filter(|fault| fault.is_partial()).collect()
     }
 
     /// Whether nothing happens but orderly stops and starts.

@@ -59,6 +59,16 @@ pub enum Invariant {
     /// In a run without other faults, no command of an instance that keeps running fails during an orderly stop, as
     /// long as enough instances with the data keep running to be a majority.
     Commands,
+    /// While one host is half broken, each of the others gets a command through within ten election timeouts. New
+    /// timers fire after a wrong clock, and under overload at least half of what can be applied is acknowledged.
+    ///
+    /// This and the next are checked in runs with [`StalledDisk`](crate::Fault::StalledDisk),
+    /// [`OneWay`](crate::Fault::OneWay), [`LostLargePackets`](crate::Fault::LostLargePackets),
+    /// [`WrongClock`](crate::Fault::WrongClock) or [`Overload`](crate::Fault::Overload), while that is the only fault.
+    Availability,
+    /// An instance with a stalled disk or a wrong clock does not lead after ten election timeouts. No leader is deposed
+    /// for overload, or when all disks are equally slow.
+    Leadership,
 }
 
 /// Statistics, which show whether a run did enough to prove anything. Those of several runs can be added.
@@ -81,6 +91,8 @@ pub struct Counts {
     pub commands_during_stops: u64,
     /// Disks that were discarded after an orderly stop.
     pub discarded_disks: u64,
+    /// Faults to which [`Invariant::Availability`] and [`Invariant::Leadership`] applied.
+    pub availability_checks: u64,
     /// Grants that were acquired.
     pub grants: u64,
     /// Writes with the grant of a former owner that the simulation sent, and the store refused.
@@ -108,6 +120,7 @@ impl Add for Counts {
             stops_with_spare: self.stops_with_spare + other.stops_with_spare,
             commands_during_stops: self.commands_during_stops + other.commands_during_stops,
             discarded_disks: self.discarded_disks + other.discarded_disks,
+            availability_checks: self.availability_checks + other.availability_checks,
             grants: self.grants + other.grants,
             fenced: self.fenced + other.fenced,
             requests: self.requests + other.requests,

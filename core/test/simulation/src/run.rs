@@ -1,10 +1,10 @@
 //! One run, from its seed to its report.
 //!
-//! Phases: the hosts start; faults and upgrades happen under requests; in some runs the cluster is restored; everything
-//! has to recover; the requests end; the application checks the outcome.
+//! Phases: the hosts start; faults and upgrades happen under requests; everything has to recover; in some runs it
+//! has to serve during a partial failure, and in some it is restored; the requests end; the application checks the outcome.
 
 use crate::application::DynApplication;
-use crate::check::liveness;
+use crate::check::{availability, liveness};
 use crate::cluster::Cluster;
 use crate::plan::Settings;
 use crate::{Fault, Invariant, Report, Violation, chaos, host};
@@ -57,6 +57,11 @@ async fn phases(cluster: &Arc<Cluster>) -> Result<(), Violation> {
     }
     chaos::run(cluster).await;
     liveness::wait_until_recovered(cluster).await?;
+    let partial = cluster.plan.partial_faults();
+    if !partial.is_empty() {
+        availability::check(cluster, cluster.pick(&partial)).await?;
+        liveness::wait_until_recovered(cluster).await?;
+    }
     if cluster.plan.has(Fault::Restore) {
         chaos::restore(cluster).await?;
         liveness::wait_until_recovered(cluster).await?;

@@ -47,8 +47,7 @@ impl Simulation {
         self
     }
 
-    /// Allows only these faults. By default all are allowed, except [`Fault::Restore`], [`Fault::Restart`],
-    /// [`Fault::Replace`], [`Fault::Scale`] and [`Fault::StopAll`].
+    /// Allows only these faults. By default all are allowed, except those that [`Fault`] describes as off by default.
     pub fn faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
         self.settings.faults = faults.into_iter().collect();
         self

@@ -1,4 +1,5 @@
-//! One direction of a stream. It keeps the order, adds delays, and breaks if the link stays cut.
+//! One direction of a stream. It keeps the order, adds delays, and breaks if the link stays cut, or keeps
+//! losing a large message.
 
 use super::Net;
 use crate::wan::Flow;
@@ -13,6 +14,8 @@ const KEEP_ALIVE: Duration = Duration::from_millis(600);
 const RETRANSMIT: Duration = Duration::from_millis(60);
 /// How often a cut link is checked before the connection breaks.
 const POLLS: u32 = 30;
+/// How often a large message is sent again while its link loses it.
+const RETRANSMIT_LARGE: Duration = Duration::from_millis(200);
 
 /// The direction of a stream.
 #[derive(Clone, Copy, Debug)]
@@ -40,13 +43,20 @@ enum Item<T> {
     End,
 }
 
+#[derive(Debug)]
+struct InFlight<T> {
+    item: Item<T>,
+    bytes: usize,
+    arrives: Monotonic,
+}
+
 /// The sending end.
 #[derive(Debug)]
 pub struct Sender<T> {
     net: Arc<Net>,
     flow: Flow,
     last: Monotonic,
-    queue: mpsc::UnboundedSender<(Monotonic, Item<T>)>,
+    queue: mpsc::UnboundedSender<InFlight<T>>,
 }
 
 /// The receiving end.
@@ -56,7 +66,7 @@ pub struct Receiver<T> {
     flow: Flow,
     traffic: Traffic,
     keep_alive: Duration,
-    queue: mpsc::UnboundedReceiver<(Monotonic, Item<T>)>,
+    queue: mpsc::UnboundedReceiver<InFlight<T>>,
 }
 
 /// What the receiver gets.
@@ -101,7 +111,7 @@ impl<T> Sender<T> {
         let extra = if lost { RETRANSMIT } else { Duration::ZERO };
         let delay = self.net.delay() + extra + self.net.wan.send(self.flow, bytes);
         self.last = self.last.max(self.net.clock.now() + delay);
-        self.queue.send((self.last, item)).is_ok()
+        self.queue.send(InFlight { item, bytes, arrives: self.last }).is_ok()
     }
 }
 
@@ -114,9 +124,20 @@ impl<T> Receiver<T> {
 
     /// Waits for what arrives next.
     pub async fn receive(&mut self) -> Received<T> {
-        let Some((at, item)) = self.queue.recv().await else { return Received::Broken };
+        let Some(InFlight { item, bytes, arrives }) = self.queue.recv().await else {
+            return Received::Broken;
+        };
         let clock = &self.net.clock;
-        clock.sleep_until(at).await;
+        clock.sleep_until(arrives).await;
+        if let Some(given_up) = self.net.hangs_until(self.flow, bytes) {
+            while self.net.is_black_hole(self.flow) {
+                if clock.now() >= given_up {
+                    self.queue.close();
+                    return Received::Broken;
+                }
+                clock.sleep(RETRANSMIT_LARGE).await;
+            }
+        }
         let give_up = clock.now() + self.keep_alive;
         while self.net.is_cut(self.flow) {
             if clock.now() >= give_up {

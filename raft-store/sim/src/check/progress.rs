@@ -121,24 +121,35 @@ fn partial_cuts(
     links
 }
 
-fn term(cluster: &Cluster, members: &[MemberId]) -> Option<Term> {
+/// The latest term that one of these members knows.
+pub(super) fn term(cluster: &Cluster, members: &[MemberId]) -> Option<Term> {
     members.iter().filter_map(|id| Some(cluster.core(*id)?.0.status().term)).max()
 }
 
 /// A write and a linearizable read on each member.
 async fn round(cluster: &Cluster, history: &History, members: &[MemberId]) -> Result<(), String> {
-    let each = members.iter().map(|id| async move {
-        let put = Request::Txn(Txn::put("k0", value(history.next_number(), 0)));
-        for request in [put, Request::Range(RangeRequest::key("k0"))] {
-            let (core, incarnation) = cluster.core(*id).ok_or(format!("member {id} is down"))?;
-            let number = history.invoke(*id, incarnation, request.clone());
-            let answer = perform(cluster, *id, core, request.clone()).await;
-            let failed = matches!(answer, Response::Unknown | Response::Refused(_))
-                .then(|| format!("member {id} answers {answer:?} to {request:?}"));
-            history.answer(number, answer);
-            failed.map_or(Ok(()), Err)?;
-        }
-        Ok::<(), String>(())
-    });
+    let each = members.iter().map(|id| write_and_read(cluster, history, *id, 0));
     join_all(each).await.into_iter().collect()
+}
+
+/// A write whose value is longer by `padding` bytes, and a linearizable read.
+pub(super) async fn write_and_read(
+    cluster: &Cluster,
+    history: &History,
+    id: MemberId,
+    padding: usize,
+) -> Result<(), String> {
+    let mut value = value(history.next_number(), 0).to_vec();
+    value.resize(value.len() + padding, b'0');
+    let put = Request::Txn(Txn::put("k0", value));
+    for (name, request) in [("put", put), ("range", Request::Range(RangeRequest::key("k0")))] {
+        let (core, incarnation) = cluster.core(id).ok_or(format!("member {id} is down"))?;
+        let number = history.invoke(id, incarnation, request.clone());
+        let answer = perform(cluster, id, core, request).await;
+        let failed = matches!(answer, Response::Unknown | Response::Refused(_))
+            .then(|| format!("member {id} answers {answer:?} to a {name}"));
+        history.answer(number, answer);
+        failed.map_or(Ok(()), Err)?;
+    }
+    Ok(())
 }

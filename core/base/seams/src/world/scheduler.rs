@@ -62,10 +62,14 @@ pub(super) struct HostState {
     held: Vec<u64>,
     pub(super) clock: HostClock,
     pub(super) latency: Latency,
+    /// While its disk is stalled, the threads that wait for it.
+    pub(super) stalled: Option<Vec<Waker>>,
 }
 
 pub(super) struct SchedulerState {
     pub(super) now: u64,
+    /// The time that the running poll has spent on computing. Only that poll sees it on its clock.
+    pub(super) spent: Duration,
     random: u64,
     next_task: u64,
     next_timer: u64,
@@ -105,6 +109,7 @@ impl Scheduler {
     pub(super) fn new(seed: u64) -> Arc<Self> {
         let state = SchedulerState {
             now: 0,
+            spent: Duration::ZERO,
             random: seed,
             next_task: MAIN + 1,
             next_timer: 0,
@@ -147,6 +152,23 @@ impl Scheduler {
         let Latency { min, max } = state.host(host).latency;
         let spread = u64::try_from((max.saturating_sub(min)).as_nanos()).unwrap_or(0);
         min + Duration::from_nanos(state.draw() % (spread + 1))
+    }
+
+    /// Takes the time that the running poll has spent on computing.
+    pub(crate) fn take_spent(&self) -> Duration {
+        std::mem::take(&mut self.lock().spent)
+    }
+
+    pub(crate) fn is_stalled(&self, host: Host) -> bool {
+        self.lock().host(host).stalled.is_some()
+    }
+
+    /// Ready unless the host's disk is stalled.
+    pub(crate) fn poll_disk(&self, host: Host, cx: &Context<'_>) -> Poll<()> {
+        let mut state = self.lock();
+        let Some(waiting) = &mut state.host(host).stalled else { return Poll::Ready(()) };
+        waiting.push(cx.waker().clone());
+        Poll::Pending
     }
 
     pub(super) fn hosts(&self) -> Vec<Host> {
@@ -209,6 +231,7 @@ impl Scheduler {
             let mut woken = self.woken.lock();
             std::mem::swap(&mut *woken, &mut state.woken);
         }
+        state.spent = Duration::ZERO;
         state.make_ready();
         while let Some(id) = state.choose() {
             if id == MAIN {
@@ -257,7 +280,8 @@ impl SchedulerState {
     }
 
     pub(super) fn local_now(&mut self, host: Host) -> u64 {
-        let now = self.now;
+        let spent = u64::try_from(self.spent.as_nanos()).unwrap_or(u64::MAX);
+        let now = self.now.saturating_add(spent);
         self.host(host).clock.local(now)
     }
 

@@ -132,3 +132,35 @@ fn a_deadlocked_world_reports_it() {
     let never = async { crate::sleep_until(crate::Moment::now() + Duration::MAX).await };
     assert_eq!(world.block_on(never), Err(Stuck::Idle { now: Duration::ZERO }));
 }
+
+#[test]
+fn a_stalled_disk_holds_up_threads_and_no_other_work() {
+    let world = World::new(1);
+    let control = world.control();
+    let clock = world.clock(Host::HARNESS);
+    let ran = world.block_on(async {
+        control.stall_disk(Host::HARNESS);
+        let (sync, mut synced) = oneshot::channel();
+        let _thread = crate::Thread::start("log", async move { sync.send(()).unwrap() }).unwrap();
+        clock.sleep(Duration::from_secs(60)).await;
+        assert!(synced.try_recv().is_err());
+        assert!(!(0..20).any(|_| crate::may_block()));
+        assert_eq!(spawn_blocking(|| 7).await, Some(7));
+        control.resume_disk(Host::HARNESS);
+        synced.await
+    });
+    assert_eq!(ran, Ok(Ok(())));
+}
+
+#[test]
+fn blocking_work_sees_the_time_that_it_spends_and_ends_after_it() {
+    let world = World::new(1);
+    let control = world.control();
+    let clock = world.clock(Host::HARNESS);
+    let work = move || {
+        control.spend(Duration::from_secs(5));
+        clock.now().0.as_secs()
+    };
+    assert_eq!(world.block_on(async { spawn_blocking(work).await }), Ok(Some(5)));
+    assert_eq!(world.now().as_secs(), 5);
+}

@@ -2,6 +2,7 @@
 
 mod files;
 mod operations;
+mod partial_failures;
 mod planted;
 mod seeds;
 

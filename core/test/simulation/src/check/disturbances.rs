@@ -9,6 +9,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Disturbance {
     Network,
+    Overload,
     Link(Host, Host),
     Host(Host, Fault),
 }
@@ -48,7 +49,7 @@ impl Disturbances {
         let mut links = Vec::new();
         for (disturbance, _) in self.ends.iter().filter(|(_, end)| **end >= since) {
             match *disturbance {
-                Disturbance::Network => hosts.clear(),
+                Disturbance::Network | Disturbance::Overload => hosts.clear(),
                 Disturbance::Link(from, to) => links.push([from, to]),
                 Disturbance::Host(host, _) => hosts.retain(|it| *it != host),
             }

@@ -5,6 +5,7 @@ use crate::host::Started;
 use quorate_member::MemberStore;
 use quorate_runtime::Instance;
 use quorate_seams::Host;
+use quorate_types::Term;
 use std::time::Duration;
 
 /// How long a leader may take to confirm that it leads.
@@ -15,6 +16,7 @@ pub(crate) struct Membership {
     /// The host of that member.
     pub(super) known_by: Host,
     pub(super) is_of_leader: bool,
+    pub(super) term: Term,
     is_joint: bool,
     /// The host of each voter; `None` if its disk is gone.
     pub(super) voters: Vec<Option<Host>>,
@@ -40,8 +42,10 @@ impl Membership {
                 .into_iter()
                 .find(|host| cluster.state(*host, |it| it.member == Some(id)))
         };
+        let term = consensus.leadership().borrow().term;
         Some(Self {
             known_by,
+            term,
             is_of_leader: consensus.is_leading(),
             is_joint: consensus.in_transition(),
             voters: consensus.voters().into_keys().map(host_of).collect(),

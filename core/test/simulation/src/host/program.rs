@@ -6,6 +6,7 @@ use super::{ProcessState, data_dir, member_dir, note_sudden_end};
 use crate::application::Service;
 use crate::check::{Counter, Probe};
 use crate::cluster::Cluster;
+use crate::workload::Workload;
 use crate::{Invariant, Process};
 use futures::future::{join, pending};
 use quorate_remote::Services;
@@ -18,7 +19,7 @@ use std::time::Duration;
 
 const ZONES: [&str; 3] = ["a", "b", "c"];
 /// Heartbeats are most of the work of an idle cluster, so they are rarer than by default.
-const TIMING: MemberTiming =
+pub(crate) const TIMING: MemberTiming =
     MemberTiming { heartbeat: Duration::from_millis(200), election: Duration::from_secs(1) };
 /// The longest pause of a client between two requests.
 const THINK_TIME: Duration = Duration::from_millis(1500);
@@ -89,6 +90,9 @@ impl Program {
             .timing(TIMING);
         if cluster.state(host, |state| state.may_not_found) {
             builder = builder.founder(FORMER_INSTANCE.parse().expect("it has 16 digits"));
+        }
+        if !cluster.plan.partial_faults().is_empty() {
+            builder = builder.machine(Workload(cluster.control.clone()));
         }
         let builder = cluster.application.configure(builder, process).machine(Counter);
         builder.simulated(seams, Arc::new(network), Arc::new(platform), self.probe.clone())

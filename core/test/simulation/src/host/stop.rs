@@ -71,7 +71,7 @@ async fn stop_instance(cluster: &Arc<Cluster>, host: Host, process: u64, instanc
 /// No time limit holds for a process that stands still, or waits for its disk.
 fn is_held_up(cluster: &Cluster, host: Host) -> bool {
     let lasts = |fault| cluster.disturbances.lock().lasts(Disturbance::Host(host, fault));
-    lasts(Fault::Pause) || lasts(Fault::SlowDisk)
+    lasts(Fault::Pause) || lasts(Fault::SlowDisk) || lasts(Fault::StalledDisk)
 }
 
 fn give_up(cluster: &Cluster, host: Host) {
