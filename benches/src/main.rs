@@ -61,6 +61,9 @@ enum Bench {
     /// One of the processes that `runtime` starts.
     #[command(hide = true)]
     RuntimeProcess,
+    /// One of the processes that `runtime faults` starts.
+    #[command(hide = true)]
+    FaultyProcess,
     /// A control plane with thousands of simulated nodes.
     #[cfg(feature = "scale")]
     Scale(scale::Options),
@@ -96,7 +99,7 @@ fn main() -> ExitCode {
 fn run(bench: Bench) -> Outcome<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let _progress = match &bench {
-        Bench::RuntimeProcess => None,
+        Bench::RuntimeProcess | Bench::FaultyProcess => None,
         // Its parts show their own.
         #[cfg(feature = "scale")]
         Bench::Scale(options) if !options.is_part => None,
@@ -109,6 +112,7 @@ fn run(bench: Bench) -> Outcome<()> {
         Bench::Store(options) => runtime.block_on(store::run(options)),
         Bench::Runtime(options) => runtime.block_on(runtime::run(options)),
         Bench::RuntimeProcess => runtime.block_on(runtime::run_process()),
+        Bench::FaultyProcess => runtime.block_on(runtime::run_faulty_process()),
         #[cfg(feature = "scale")]
         Bench::Scale(options) => runtime.block_on(scale::run(options)),
         #[cfg(feature = "api")]

@@ -1,5 +1,6 @@
 //! `quorate-bench runtime`: tables and placement.
 
+mod faults;
 mod inserts;
 mod lookups;
 mod ownership;
@@ -7,6 +8,7 @@ mod planning;
 mod stops;
 mod users;
 
+pub(crate) use faults::process::run as run_faulty_process;
 pub(crate) use stops::process::run as run_process;
 
 use crate::Outcome;
@@ -31,6 +33,8 @@ enum Scenario {
     Rollout,
     /// The same with empty disks and the former addresses.
     Replacement,
+    /// How long writes pause when the leader is half broken. It needs root, and runs only if it is named.
+    Faults,
     /// How long shards have no owner after `kill -9` and an immediate restart.
     Crashes,
 }
@@ -65,6 +69,8 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
             Scenario::Restarts => stops::restarts(&options).await?,
             Scenario::Rollout => stops::rollout(&options).await?,
             Scenario::Replacement => stops::replacement(&options).await?,
+            Scenario::Faults if chosen.is_empty() => {}
+            Scenario::Faults => faults::run(&options).await?,
             Scenario::Crashes => stops::crashes(&options).await?,
         }
     }

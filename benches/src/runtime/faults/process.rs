@@ -1,0 +1,76 @@
+//! One of the five processes. It sends commands at a fixed rate, and prints its role whenever one is acknowledged. A
+//! line on its standard input makes its disk hang.
+
+use super::disk::HangingDisk;
+use crate::Outcome;
+use quorate_runtime::{Instance, State, StateMachine, Table};
+use quorate_seams::{Seams, spawn_detached};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const WRITE_INTERVAL: Duration = Duration::from_millis(20);
+/// More than one packet takes.
+const NOTE_BYTES: usize = 2000;
+
+const NOTES: Table<u32, String> = Table::new("notes");
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Role {
+    Leader,
+    Voter,
+    Other,
+}
+
+struct Notes;
+
+impl StateMachine for Notes {
+    const NAME: &'static str = "notes";
+    type Command = (u32, String);
+    type Response = ();
+    type Rejection = ();
+    type Value = ();
+
+    fn apply(&self, state: &mut State<'_>, (writer, note): (u32, String)) -> Result<(), ()> {
+        state.table(NOTES).insert(&writer, &note);
+        Ok(())
+    }
+}
+
+pub(crate) async fn run() -> Outcome<()> {
+    if std::env::var_os("RUST_LOG").is_some() {
+        let filter = tracing_subscriber::EnvFilter::from_default_env();
+        tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
+    }
+    let disk = HangingDisk::default();
+    let seams = Seams { disk: Arc::new(disk.clone()), ..Seams::system() };
+    let input = std::thread::spawn(move || std::io::stdin().lines().for_each(|_| disk.hang()));
+    let instance = Instance::from_env()?.seams(seams).machine(Notes).start().await?;
+    let notes = instance.machine::<Notes>()?;
+    let mut number = 0_u64;
+    // The input ends with the bench.
+    while !input.is_finished() {
+        number += 1;
+        let command = (std::process::id(), format!("{number:NOTE_BYTES$}"));
+        let instance = instance.clone();
+        let notes = notes.clone();
+        drop(spawn_detached(async move {
+            if notes.execute(command).await.is_ok() {
+                println!("{}", serde_json::json!(role(&instance)));
+            }
+        }));
+        sleep(WRITE_INTERVAL).await;
+    }
+    Ok(())
+}
+
+fn role(instance: &Instance) -> Role {
+    if instance.is_leader() {
+        Role::Leader
+    } else if instance.is_voter() {
+        Role::Voter
+    } else {
+        Role::Other
+    }
+}
