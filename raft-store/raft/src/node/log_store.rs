@@ -310,6 +310,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 .ok_or_else(|| io::Error::other("flushing the state panicked"))?
                 .map_err(io::Error::other)?;
         }
+        // openraft sends and answers no heartbeat until this returns. If the purged entries are on the disk, it does no
+        // harm that a crash brings them back, and a failed write fails the next call.
+        if self.log.durable().is_some_and(|last| last.index.0 >= upto.index) {
+            return self.log.purge(to_log(&upto), Box::new(drop)).map_err(io::Error::other);
+        }
         let (done, durable) = completion();
         self.log.purge(to_log(&upto), done).map_err(io::Error::other)?;
         durable.await
