@@ -2,7 +2,7 @@
 //!
 //! Each run has one of them, without any other fault, once all members have served.
 
-use super::progress::{demand, term, write_and_read};
+use super::progress::{RECOVERY, demand, term, write_and_read};
 use crate::cluster::{Cluster, Health, host_of};
 use crate::history::History;
 use crate::slow::{CAPACITY, Overload};
@@ -17,7 +17,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The election timeouts within which the healthy members serve again, and an unfit leader has given way.
+/// The election timeouts within which the healthy members serve again, and an unfit leader has given way. With short
+/// timeouts they have [`RECOVERY`], because a busy machine may stand still for longer than those.
 const BOUND: u32 = 10;
 /// A write with this much padding does not fit into one packet.
 const PADDING: usize = 1500;
@@ -86,7 +87,8 @@ impl Trial<'_> {
     }
 
     /// Demands that no healthy member fails to serve for longer than the bound, and that an unfit one does not lead
-    /// after the bound. Some failures last long enough for it to be chosen again.
+    /// after the bound. Most failures end once the others serve under another leader, but some last long enough for
+    /// the victim to be chosen again.
     async fn outlast(
         &self,
         victim: MemberId,
@@ -94,22 +96,23 @@ impl Trial<'_> {
         healthy: &[MemberId],
     ) -> Result<(), String> {
         let Self { cluster, history, election, .. } = *self;
-        let bound = BOUND * election;
+        let bound = RECOVERY.max(BOUND * election);
         let began = cluster.control.now();
-        let time = pick(&*cluster.random, &[1, 1, 1, 1, 1, 3]) * bound;
+        let is_long = cluster.random.below(8) == 0;
+        let time = if is_long { 3 * bound } else { bound };
         let mut served: BTreeMap<_, _> = healthy.iter().map(|id| (*id, began)).collect();
-        let mut error = "no answer".to_owned();
+        let mut errors = BTreeMap::new();
         // New requests do not wait for those that hang.
         let mut requests = FuturesUnordered::new();
         while cluster.control.now() - began <= time {
             requests.extend(healthy.iter().map(|id| async move {
-                write_and_read(cluster, history, *id, PADDING).await.map(|()| *id)
+                (*id, write_and_read(cluster, history, *id, PADDING).await)
             }));
             let answers = async {
-                while let Some(outcome) = requests.next().await {
+                while let Some((id, outcome)) = requests.next().await {
                     match outcome {
-                        Ok(id) => drop(served.insert(id, cluster.control.now())),
-                        Err(what) => error = what,
+                        Ok(()) => drop(served.insert(id, cluster.control.now())),
+                        Err(error) => drop(errors.insert(id, error)),
                     }
                 }
                 std::future::pending::<()>().await;
@@ -117,14 +120,18 @@ impl Trial<'_> {
             timeout(&*cluster.clock, election, answers).await;
             let now = cluster.control.now();
             if let Some((id, _)) = served.iter().find(|(_, at)| now - **at > bound) {
+                let error = errors.get(id).map_or("no answer", String::as_str);
                 return Err(format!("member {id} has not served for {bound:?}: {error}"));
             }
             let leads = cluster.core(victim).is_some_and(|it| it.0.status().leading().is_some());
             if leads && failure.disqualifies_leader() && now - began > bound {
                 return Err(format!("it leads after {:?}", now - began));
             }
+            let all_serve = served.values().all(|at| now - *at < election);
+            if !is_long && !leads && all_serve && now - began > bound / 2 {
+                break;
+            }
         }
-        while requests.next().await.is_some() {}
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// Runs seeds until each of these texts has described the fault that was alone.
 #[track_caller]
 fn assert_clean(fault: Fault, texts: &[&str]) {
-    let simulation = simulation().releases(1).faults([fault]).duration(Duration::ZERO);
+    let simulation = simulation().faults([fault]).duration(Duration::ZERO);
     let mut missing = texts.to_vec();
     for seed in 1..=40 {
         let report = simulation.run(seed);

@@ -71,7 +71,8 @@ struct Served {
 }
 
 /// Demands that no healthy host fails to serve for longer than the bound, and that an unfit one does not lead after the
-/// bound. Some failures last long enough for it to be chosen again.
+/// bound. Most failures end once the others serve under another leader, but some last long enough for the victim to be
+/// chosen again.
 async fn outlast(cluster: &Cluster, victim: Host, fault: Fault) -> Result<(), Violation> {
     let failing = Failing::begin(cluster, victim, fault);
     let failure = failing.failure;
@@ -80,7 +81,8 @@ async fn outlast(cluster: &Cluster, victim: Host, fault: Fault) -> Result<(), Vi
     // An instance that has lost one link still reaches the others.
     healthy.retain(|host| *host != victim || matches!(failure, PartialFailure::LostLink(_)));
     let began = cluster.control.now();
-    let time = cluster.pick(&[1, 1, 1, 1, 1, 3]) * BOUND;
+    let is_long = cluster.one_in(8);
+    let time = if is_long { 3 * BOUND } else { BOUND };
     let unanswered = |at| Served { at, error: "no answer".to_owned() };
     let served: BTreeMap<_, _> = healthy.iter().map(|host| (*host, unanswered(began))).collect();
     let served = Arc::new(Mutex::new(served));
@@ -109,6 +111,10 @@ async fn outlast(cluster: &Cluster, victim: Host, fault: Fault) -> Result<(), Vi
         if leads && failure.disqualifies_leader() && now - began > BOUND {
             let message = format!("{when}, it leads after {:.0?}", now - began);
             return Err(Violation { invariant: Invariant::Leadership, message });
+        }
+        let all_serve = served.lock().values().all(|last| now - last.at < TIMING.election);
+        if !is_long && !leads && all_serve && now - began > BOUND / 2 {
+            break;
         }
     }
     if fault == Fault::WrongClock {
