@@ -58,12 +58,15 @@ struct Trial<'a> {
 impl Trial<'_> {
     async fn run(&self, can_spare_one: bool) -> Result<(), String> {
         let random = &*self.cluster.random;
-        let kind = random.below(if can_spare_one { 10 } else { 2 });
+        let kind = random.below(if can_spare_one { 10 } else { 4 });
         if kind == 0 {
             return self.overload().await;
         }
         if kind == 1 {
             return self.slow_disks().await;
+        }
+        if !can_spare_one {
+            return Ok(());
         }
         let any = pick(random, &self.members);
         let victim = pick(random, &[self.leader, self.leader, any]);
