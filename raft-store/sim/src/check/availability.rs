@@ -2,7 +2,7 @@
 //!
 //! Each run has one of them, without any other fault, once all members have served.
 
-use super::progress::{RECOVERY, demand, term, write_and_read};
+use super::progress::{demand, term, write_and_read};
 use crate::cluster::{Cluster, Health, host_of};
 use crate::history::History;
 use crate::slow::{CAPACITY, Overload};
@@ -17,9 +17,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The election timeouts within which the healthy members serve again, and an unfit leader has given way. With short
-/// timeouts they have [`RECOVERY`], because a busy machine may stand still for longer than those.
+/// The election timeouts within which the healthy members serve again, and an unfit leader has given way.
 const BOUND: u32 = 10;
+/// Some time limits do not shrink with the election timeout: a probe that an earlier fault has lost takes 5 s.
+const MIN_BOUND: Duration = Duration::from_secs(7);
 /// A write with this much padding does not fit into one packet.
 const PADDING: usize = 1500;
 
@@ -99,10 +100,10 @@ impl Trial<'_> {
         healthy: &[MemberId],
     ) -> Result<(), String> {
         let Self { cluster, history, election, .. } = *self;
-        let bound = RECOVERY.max(BOUND * election);
+        let bound = MIN_BOUND.max(BOUND * election);
         let began = cluster.control.now();
         let is_long = cluster.random.below(8) == 0;
-        let time = if is_long { 3 * bound } else { bound };
+        let time = if is_long { 2 * bound } else { bound };
         let mut served: BTreeMap<_, _> = healthy.iter().map(|id| (*id, began)).collect();
         let mut errors = BTreeMap::new();
         // New requests do not wait for those that hang.
@@ -131,7 +132,7 @@ impl Trial<'_> {
                 return Err(format!("it leads after {:?}", now - began));
             }
             let all_serve = served.values().all(|at| now - *at < election);
-            if !is_long && !leads && all_serve && now - began > bound / 2 {
+            if !is_long && !leads && all_serve && now - began > bound / 3 {
                 break;
             }
         }

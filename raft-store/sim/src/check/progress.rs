@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The time within which a majority in a rack has a leader that all of its members know.
-pub(super) const RECOVERY: Duration = Duration::from_secs(5);
+const RECOVERY: Duration = Duration::from_secs(5);
 /// How often each member then has to serve a write and a read.
 const ROUNDS: usize = 3;
 
