@@ -24,6 +24,7 @@ mod mirrored;
 #[cfg(feature = "raft")]
 mod raft;
 mod settings;
+mod waiting;
 
 pub use error::Error;
 #[doc(hidden)]
@@ -33,8 +34,6 @@ pub use launcher::{MemberLauncher, Members, RunningMember};
 pub use layout::{Identity, Layout};
 pub use lock::DirLock;
 pub use memory::MemoryLauncher;
-#[cfg(feature = "s3")]
-pub use raft::S3Options;
 #[cfg(feature = "raft")]
 pub use raft::{
     AdvertisedAddress, Autopilot, AutopilotSettings, BackupMetrics, BackupSchedule,
@@ -43,4 +42,8 @@ pub use raft::{
     ServerLauncher, ServerSettings, ServerUrls, Unanswered, VoterPolicy, finish_restore,
     raft_member, salvage, write_metrics,
 };
+#[cfg(feature = "s3")]
+pub use raft::{S3Credentials, S3Options};
 pub use settings::{MemberSettings, MemberTiming, StoreLimits};
+#[doc(hidden)]
+pub use waiting::Waiting;

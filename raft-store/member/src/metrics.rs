@@ -3,9 +3,10 @@
 //! Invariants: counters start at zero with every start of the member and never decrease while it
 //! runs; nothing here is replicated, and reading it calls no other member.
 
+use crate::flows::write_load;
 use crate::member_store::{Inner, MemberStore};
 use quorate_metrics::{Buckets, Page, Type};
-use quorate_raft::{Follower, SnapshotTraffic, Vitals};
+use quorate_raft::{Follower, Load, SnapshotTraffic, Vitals};
 use quorate_seams::spawn_blocking;
 use quorate_store::{Certainty, Error, Status, Store};
 use quorate_types::{LogIndex, MemberId};
@@ -108,6 +109,7 @@ pub struct Metrics {
     /// Log entries whose commands had another result on this member than the one that counted.
     pub divergences: u64,
     vitals: Vitals,
+    load: Load,
 }
 
 /// Counts one kind of request.
@@ -208,6 +210,7 @@ impl MemberStore {
             cluster_version: self.cluster_version(),
             divergences: inner.consensus.divergences(),
             vitals: inner.consensus.vitals(),
+            load: inner.consensus.load(),
         })
     }
 }
@@ -270,10 +273,11 @@ impl Metrics {
         ] {
             page.one(&format!("quorate_{name}"), kind, "", value);
         }
+        write_load(&mut page, self.load);
         requests(&mut page, "quorate_writes", &self.writes);
         requests(&mut page, "quorate_reads", &self.reads);
         followers(&mut page, &self.followers);
-        vitals(&mut page, self.vitals);
+        write_vitals(&mut page, self.vitals);
         page.into_text()
     }
 }
@@ -297,13 +301,17 @@ fn requests(page: &mut Page, name: &str, requests: &Requests) {
     page.histogram(&format!("{name}_duration_seconds"), "", &requests.took.to_buckets());
 }
 
-fn vitals(page: &mut Page, vitals: Vitals) {
+pub(crate) fn write_vitals(page: &mut Page, vitals: Vitals) {
     let offset = Duration::from_millis(vitals.clock_offset_millis.unsigned_abs()).as_secs_f64();
     let offset = if vitals.clock_offset_millis < 0 { -offset } else { offset };
-    page.one("quorate_clock_offset_seconds", Type::Gauge, "", offset);
-    page.one("quorate_log_wait_seconds", Type::Gauge, "", vitals.log_wait.as_secs_f64());
-    page.one("quorate_stands_aside", Type::Gauge, "", u64::from(vitals.stands_aside));
-    page.one("quorate_resignations_total", Type::Counter, "", vitals.resignations);
+    let help = "How far the clock is ahead of those of a majority of the voters.";
+    page.one("quorate_clock_offset_seconds", Type::Gauge, help, offset);
+    let help = "For how long a write of the raft log has been under way.";
+    page.one("quorate_log_wait_seconds", Type::Gauge, help, vitals.log_wait.as_secs_f64());
+    let help = "1 if the member leaves leading to others.";
+    page.one("quorate_stands_aside", Type::Gauge, help, u8::from(vitals.stands_aside));
+    let help = "Times that the member has given way as an unfit leader.";
+    page.one("quorate_resignations_total", Type::Counter, help, vitals.resignations);
 }
 
 fn followers(page: &mut Page, followers: &[Follower]) {

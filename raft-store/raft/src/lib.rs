@@ -10,6 +10,7 @@
 //! | `error`, `options`, `transport` | what the caller provides and gets back |
 //! | `backlog`, `incarnation`, `scratch`, `state_handle` | what all parts share of log and state |
 //! | `peers` | knows round trips, and the time limits that follow from them |
+//! | `overload` | shares the leader among senders, and refuses the commands that would be late |
 //! | `task_bundle`, `runtime` | run openraft's tasks |
 //! | `types`, `span`, `wire` | entries, votes and members, with their spans and byte formats |
 //! | `lineage` | keeps a restored or forced cluster apart from its former members |
@@ -65,6 +66,7 @@ mod log_repair;
 mod network;
 mod node;
 mod options;
+mod overload;
 mod peers;
 mod proposals;
 mod rebuild;
@@ -92,8 +94,14 @@ pub use force_new_cluster::force_new_cluster;
 pub use legacy::{found, leader_reply, make_alone};
 pub use log_repair::{LogRepair, RepairedLog};
 pub use network::outages::LOG_DIRECTIVES;
+#[doc(hidden)]
+pub use network::outages::{ADVISE_AFTER, WARN_AFTER};
 pub use node::leadership::Leadership;
 pub use options::{Options, Retention, Timing};
+#[doc(hidden)]
+pub use overload::gate::{Gates, Traffic};
+#[doc(hidden)]
+pub use overload::{Flow, Load, Origin};
 pub use peers::PeerHealth;
 pub use rebuild::{FetchedState, Rebuild};
 pub use replay::replay;

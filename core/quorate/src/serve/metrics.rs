@@ -112,6 +112,8 @@ impl fmt::Display for ClusterMetrics {
         self.panics(&mut page);
         self.instance.write_placement_metrics(&mut page);
         self.instance.write_machine_metrics(&mut page);
+        #[cfg(feature = "raft")]
+        self.instance.write_setting_metrics(&mut page);
         quorate_guard::write_metrics(&mut page);
         #[cfg(feature = "raft")]
         f.write_str(&self.instance.maintenance().backup_metrics())?;

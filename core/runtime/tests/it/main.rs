@@ -6,19 +6,29 @@
 mod backup;
 #[cfg(feature = "raft")]
 mod cluster;
+#[cfg(feature = "raft")]
+mod firewall;
 mod fleet;
 #[cfg(feature = "raft")]
 mod hosted;
 #[cfg(feature = "jobs")]
 mod jobs;
 #[cfg(feature = "raft")]
+mod keys;
+#[cfg(feature = "raft")]
 mod lifecycle;
 #[cfg(feature = "raft")]
 mod loopback;
+#[cfg(feature = "raft")]
+mod lost_paths;
 mod memory;
+#[cfg(feature = "raft")]
+mod messages;
 #[cfg(feature = "raft")]
 mod names;
 mod notes;
+#[cfg(feature = "raft")]
+mod overload;
 #[cfg(feature = "raft")]
 mod quota;
 #[cfg(feature = "raft")]
@@ -28,6 +38,8 @@ mod releases;
 mod returns;
 #[cfg(feature = "raft")]
 mod rollouts;
+#[cfg(feature = "raft")]
+mod settings;
 #[cfg(feature = "raft")]
 mod standbys;
 #[cfg(feature = "raft")]

@@ -7,6 +7,7 @@ mod publish;
 
 use crate::apply::{Registered, Unsupported, ops};
 use crate::machines::Cipher;
+use crate::maintenance::Maintenance;
 use crate::memory::entry;
 use crate::pace::Pace;
 use crate::source::Source;
@@ -15,6 +16,7 @@ use crate::wire::{Envelope, Kind, Outcome};
 use crate::{Machines, Proposer};
 use async_trait::async_trait;
 use bytes::Bytes;
+use quorate_encryption::Writer;
 use quorate_member::{
     LeaderMachine, Machine, MachineEffects, MachineError, MachineView, MemberOptions, MemberStore,
     SalvageOptions,
@@ -43,11 +45,14 @@ impl Machines {
     fn installed(&self) -> impl Iterator<Item = Arc<dyn Machine>> {
         let all = self.all.iter().cloned();
         all.map(|machine| {
+            let cipher = self.cipher.clone();
+            let writer = Writer::new(cipher.as_ref().map(|cipher| Arc::clone(&cipher.keys)));
             Arc::new(Installed {
                 machine,
                 clock: self.clock(),
                 pace: Pace::default(),
-                cipher: self.cipher.clone(),
+                cipher,
+                writer,
             }) as _
         })
     }
@@ -60,6 +65,7 @@ struct Installed {
     clock: SharedClock,
     pace: Pace,
     cipher: Option<Cipher>,
+    writer: Writer,
 }
 
 #[async_trait]
@@ -77,7 +83,10 @@ impl Proposer for MemberStore {
                 "fences and commands that JSON cannot hold need Quorate 0.4 on all members";
             return Ok((Revision::NONE, Outcome::new(Kind::TooNew, reason).0));
         }
-        self.execute(machine, command).await.map(|done| (done.revision, done.answer))
+        // Timers and migrations do not wait behind the application's commands.
+        let system = Maintenance::decode(&command).map(|_| self.for_system());
+        let done = system.as_ref().unwrap_or(self).execute(machine, command).await?;
+        Ok((done.revision, done.answer))
     }
 }
 

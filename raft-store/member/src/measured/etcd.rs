@@ -1,6 +1,7 @@
 //! The metrics that etcd's alerts and dashboards read of consensus, disks and peers.
 
 use crate::Member;
+use crate::metrics::write_vitals;
 use quorate_metrics::{Page, Type};
 use quorate_raft::PeerTraffic;
 use quorate_store::Store;
@@ -25,6 +26,7 @@ impl Member {
         );
         let name = "etcd_server_proposals_failed_total";
         page.one(name, Type::Counter, "Failed write requests.", inner.counters.writes.failures());
+        crate::flows::write_load(page, inner.consensus.load());
         let name = "etcd_server_quota_backend_bytes";
         page.one(
             name,
@@ -32,6 +34,8 @@ impl Member {
             "Quota for the size of the state in bytes.",
             self.quota_bytes(),
         );
+
+        write_vitals(page, inner.consensus.vitals());
 
         let times = self.durations();
         let name = "etcd_disk_wal_fsync_duration_seconds";

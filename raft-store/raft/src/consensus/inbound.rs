@@ -5,7 +5,6 @@ use crate::consensus::Consensus;
 use crate::error::{Error, REPLACE};
 use crate::node::Snapshot;
 use crate::node::state_machine::SnapshotData;
-use crate::proposals::queue::Answer;
 use crate::runtime::with_distance;
 use crate::span;
 use crate::task_bundle::stream_with_tasks;
@@ -34,16 +33,6 @@ impl Consensus {
                 let reply = with_distance(&self.inner.node.peers, transfer).await.map_err(text)?;
                 Ok(wire::encode_transfer_reply(&reply))
             }
-            Method::Propose => {
-                let attempt = self.propose_here(body).await;
-                let encoded = attempt.map(|Answer { index, outcome }| {
-                    match quorate_mvcc::encode_outcome(&outcome) {
-                        Ok(body) => Attempt::Done(wire::Reply { body, index }),
-                        Err(error) => Attempt::Unknown(error.to_string()),
-                    }
-                });
-                Ok(wire::encode_reply(encoded, self.inner.incarnation.own()))
-            }
             Method::ReadIndex => {
                 let attempt = self.inner.linearizer.read_index().await;
                 let bytes = |index: u64| Attempt::Done(index.to_le_bytes().to_vec().into());
@@ -66,7 +55,7 @@ impl Consensus {
         &self,
         requests: BoxStream<'static, Bytes>,
     ) -> BoxStream<'static, Result<Bytes, String>> {
-        let (consensus, lone) = (self.clone(), Arc::clone(&self.inner.lone));
+        let consensus = self.clone();
         let backlog = Arc::clone(&self.inner.backlog);
         let comparison = Arc::clone(&self.inner.comparison);
         let refused = Arc::new(Mutex::new(None));
@@ -80,7 +69,6 @@ impl Consensus {
                 {
                     return Err("its log takes no more entries until its state is flushed".into());
                 }
-                lone.receive(&request);
                 Ok(request)
             });
             std::future::ready(match request {

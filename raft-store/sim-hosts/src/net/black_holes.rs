@@ -54,7 +54,7 @@ impl BlackHoles {
     }
 }
 
-/// How long the real transports keep a connection on which nothing arrives.
+/// How long the real transports keep a connection on which nothing arrives, at most.
 fn patience(lane: Option<Lane>) -> Duration {
     match lane {
         Some(Lane::Control) => Duration::from_secs(6),
