@@ -26,6 +26,8 @@ struct ClusterState {
     /// Members that do not respond to this one; filled only on the leader, and kept after it has
     /// stepped down until there is another one.
     silent: BTreeSet<MemberId>,
+    /// Whether this member knows of a leader only from its last run.
+    is_starting: bool,
 }
 
 /// A log line with its level.
@@ -106,7 +108,9 @@ impl Events {
             }
             (None, None) => before.silent.clone(),
         };
-        Some(ClusterState { leadership, members: members.collect(), alarms, silent })
+        let has_led = before.leadership.leader == Some(self.member);
+        let is_starting = !has_led && !self.contact.has_heard();
+        Some(ClusterState { leadership, members: members.collect(), alarms, silent, is_starting })
     }
 
     fn silent_followers(
@@ -178,7 +182,8 @@ fn of_leader(own: MemberId, before: &ClusterState, all: &ClusterState) -> Option
                 all.named(old)
             );
             // A new term is an election under way, as in every planned handover.
-            Some(if term > before.term { Line::Info(text) } else { Line::Warning(text) })
+            let is_ordinary = term > before.term || all.is_starting;
+            Some(if is_ordinary { Line::Info(text) } else { Line::Warning(text) })
         }
         (Some(old), Some(new)) if old != new => Some(Line::Info(format!(
             "raft.node: {own} changed leader from {} to {} at term {term}{}",
@@ -286,6 +291,8 @@ mod tests {
         assert_eq!(logged(&none, &b), "I raft.node: a elected leader b at term 2");
         assert_eq!(logged(&b, &b), "");
         assert_eq!(logged(&b, &none), "W raft.node: a lost leader b at term 2");
+        let starting = ClusterState { is_starting: true, ..none.clone() };
+        assert_eq!(logged(&b, &starting), "I raft.node: a lost leader b at term 2");
         assert_eq!(logged(&b, &led(None, 3)), "I raft.node: a lost leader b at term 3");
         assert_eq!(logged(&b, &c), "I raft.node: a changed leader from b to c at term 3");
         let again = led(Some(0xb), 4);

@@ -9,7 +9,7 @@ use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
 use quorate_types::{MemberId, Term};
 use std::future::pending;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -24,6 +24,7 @@ pub(crate) struct LeaderContact {
     clock: SharedClock,
     leader_changes: AtomicU64,
     heard: Mutex<Monotonic>,
+    has_heard: AtomicBool,
     /// When the cluster was last known to have a leader, or else when this member started.
     led: Mutex<Monotonic>,
     /// The term whose leader has been silent for too long.
@@ -38,6 +39,7 @@ impl LeaderContact {
             clock,
             leader_changes: AtomicU64::new(0),
             heard: Mutex::new(now),
+            has_heard: AtomicBool::new(false),
             led: Mutex::new(now),
             lost: watch::Sender::new(None),
         }
@@ -68,6 +70,17 @@ impl LeaderContact {
 
     /// Records a message from the leader.
     pub(crate) fn record_message(&self) {
+        self.has_heard.store(true, Ordering::Relaxed);
+        self.reset_silence();
+    }
+
+    /// Whether any leader has sent a message since this member started.
+    pub(crate) fn has_heard(&self) -> bool {
+        self.has_heard.load(Ordering::Relaxed)
+    }
+
+    /// Gives the leader its whole time anew.
+    pub(crate) fn reset_silence(&self) {
         *self.heard.lock() = self.clock.now();
         self.lost.send_if_modified(|lost| lost.take().is_some());
     }

@@ -34,7 +34,7 @@ pub(crate) fn follow(
                 biased;
                 changed = leadership.changed() => match changed {
                     // A new leader has been heard from a moment ago.
-                    Ok(()) => contact.record_message(),
+                    Ok(()) => contact.reset_silence(),
                     Err(_) => return,
                 },
                 _ = heard.changed() => {}

@@ -52,7 +52,7 @@ impl Log {
         let mut alarming = self.lines_with(&[" WARN ", " ERROR "]);
         // The disk of a busy machine really is slow.
         alarming.retain(|line| !line.contains("fdatasync"));
-        assert!(alarming.is_empty(), "{}", alarming.join("\n"));
+        assert!(alarming.is_empty(), "{alarming:#?} in {:#?}", self.lines_with(&[""]));
         self.expect_no_advice();
     }
 }
@@ -61,7 +61,7 @@ impl Log {
 fn with_log(test: impl AsyncFnOnce(&Log)) {
     let log = Log::default();
     let writer = log.clone();
-    let filter = std::env::var("XLOG").unwrap_or(format!("info,{LOG_DIRECTIVES}"));
+    let filter = format!("info,{LOG_DIRECTIVES}");
     let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
     let dispatch = Dispatch::new(subscriber.with_writer(move || writer.clone()).finish());
     // With a single subscriber, `tracing` would let the threads of other tests disable lines for good.
