@@ -155,7 +155,7 @@ mod tests {
                 match name {
                     "no" => {
                         voter.report.unreachable =
-                            digits.bytes().map(|it| (it - b'0').into()).collect()
+                            digits.bytes().map(|it| (it - b'0').into()).collect();
                     }
                     "log" => voter.report.log_wait = wait,
                     "state" => voter.report.state_wait = wait,

@@ -49,7 +49,7 @@ pub(in crate::raft) async fn apply(leader: &MemberStore, step: &Step) -> bool {
 fn log_loss(member: Option<String>, cause: Cause, message: &str) {
     match cause {
         Cause::Lost | Cause::Silent | Cause::Restarts => {
-            tracing::warn!(member, ?cause, "{message}")
+            tracing::warn!(member, ?cause, "{message}");
         }
         Cause::Stopping | Cause::Leaving | Cause::Surplus => {
             tracing::info!(member, ?cause, "{message}");
