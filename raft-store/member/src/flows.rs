@@ -63,12 +63,9 @@ impl MemberStore {
 
 /// Writes what waits on a member, and what it has refused.
 pub(crate) fn write_load(page: &mut Page, load: Load) {
-    let help = "Commands and writes that wait for their turn.";
-    page.one("quorate_queued_requests", Type::Gauge, help, load.queued);
-    let help = "How long the oldest of the queued requests has waited.";
-    page.one("quorate_queue_delay_seconds", Type::Gauge, help, load.delay.as_secs_f64());
-    let help = "Requests that were refused because of an overload.";
-    page.one("quorate_overload_refusals_total", Type::Counter, help, load.refusals);
+    page.one("quorate_queued_requests", Type::Gauge, "", load.queued);
+    page.one("quorate_queue_delay_seconds", Type::Gauge, "", load.delay.as_secs_f64());
+    page.one("quorate_overload_refusals_total", Type::Counter, "", load.refusals);
 }
 
 #[cfg(test)]

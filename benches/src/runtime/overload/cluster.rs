@@ -36,7 +36,8 @@ impl Cluster {
     /// Returns once the shards have owners, and stay with them.
     pub(super) async fn start(dir: &Path) -> Outcome<Self> {
         let dir = tempfile::tempdir_in(dir)?;
-        let addresses = Vec::from_iter(unused_loopback(PROCESSES)?.iter().map(ToString::to_string));
+        let addresses: Vec<_> =
+            unused_loopback(PROCESSES)?.iter().map(ToString::to_string).collect();
         let secret = Secret::generate();
         let mut processes = Vec::new();
         for (slot, address) in addresses.iter().enumerate() {

@@ -58,8 +58,9 @@ pub(super) async fn overload(options: &Options) -> Outcome<()> {
             }
             peaks.push(peak);
         }
-        print(format!("{name}: peak"), "/s", Vec::from_iter(peaks.iter().map(Interval::rate)));
-        let cpu = Vec::from_iter(peaks.iter().map(Interval::cpu_micros));
+        let rates: Vec<_> = peaks.iter().map(Interval::rate).collect();
+        print(format!("{name}: peak"), "/s", rates);
+        let cpu: Vec<_> = peaks.iter().map(Interval::cpu_micros).collect();
         print(format!("{name}: CPU per command at the peak"), "µs", cpu);
         for (factor, intervals) in FACTORS.iter().zip(&overloads) {
             print_overload(&format!("{name}, {factor} times the capacity"), intervals, &peaks);
@@ -71,12 +72,12 @@ pub(super) async fn overload(options: &Options) -> Outcome<()> {
 fn print_overload(name: &str, intervals: &[Interval], peaks: &[Interval]) {
     let to_peak = |count: fn(&Counts) -> usize| {
         let rates = intervals.iter().map(|it| count(&it.counts) as f64 / it.seconds);
-        Vec::from_iter(rates.zip(peaks).map(|(rate, peak)| rate / peak.rate()))
+        rates.zip(peaks).map(|(rate, peak)| rate / peak.rate()).collect::<Vec<_>>()
     };
     print(format!("{name}: sent, to the peak"), "times", to_peak(|counts| counts.sent));
     let acknowledged = to_peak(|counts| counts.acknowledged);
     print(format!("{name}: acknowledged, to the peak"), "times", acknowledged);
-    let cpu = Vec::from_iter(intervals.iter().map(Interval::cpu_micros));
+    let cpu: Vec<_> = intervals.iter().map(Interval::cpu_micros).collect();
     print(format!("{name}: CPU per acknowledged command"), "µs", cpu);
     let failed = intervals.iter().map(|it| it.counts.failed).sum();
     let sent = intervals.iter().map(|it| it.counts.sent).sum();
