@@ -224,8 +224,9 @@ pub fn may_block() -> bool {
     })
 }
 
-/// In a world, waits for the time that the work just done has spent.
-async fn computing_takes_time() {
+/// In a world, waits for the time that the work just done has spent; in production, not at all.
+#[doc(hidden)]
+pub async fn computing_takes_time() {
     if let Some(Current { scheduler, host }) = world::current() {
         let spent = scheduler.take_spent();
         let now = Duration::from_nanos(scheduler.local_now(host));

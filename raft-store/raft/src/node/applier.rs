@@ -24,7 +24,9 @@ use openraft::OptionalSend;
 use openraft::storage::{ApplyResponder, EntryResponder};
 use quorate_log::RaftLog;
 use quorate_mvcc::{ApplyEntry, EntryKind, Error, Mvcc, Outcome, Prepared, Reply};
-use quorate_seams::{Detached, bug, may_block, spawn_blocking, spawn_detached, start_blocking};
+use quorate_seams::{
+    Detached, bug, computing_takes_time, may_block, spawn_blocking, spawn_detached, start_blocking,
+};
 use quorate_types::{LogIndex, Term};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -222,6 +224,7 @@ impl Applier {
                 self.fault.get_or_init(|| "applying committed entries panicked".to_owned());
                 resume_unwind(panic)
             });
+            computing_takes_time().await;
             return done.map_err(io::Error::other);
         }
         let state = self.state.clone();
