@@ -29,6 +29,9 @@ const TWO_STAGE_COMMANDS: usize = 40;
 /// An entry takes no more commands than are applied in this time: those in it can no longer be refused
 /// or passed.
 const MAX_APPLY_TIME: Duration = Duration::from_millis(100);
+/// However few its commands are, an entry is applied within this part of their time limit. Otherwise
+/// they would all time out behind the entries before it.
+const ENTRIES_PER_TIME_LIMIT: u32 = 6;
 
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
@@ -39,6 +42,8 @@ pub(crate) struct Pace {
     applied: Monotonic,
     /// Number of commands in the last applied entry.
     last_commands: usize,
+    /// The time that each of them took, without the round trip of a comparison.
+    last_took: Duration,
     /// Moving average of the time from proposing an entry to its commit.
     commit_takes: Duration,
     /// Moving average of the time to apply one command.
@@ -99,6 +104,13 @@ impl Pace {
         share.min(usize::try_from(in_time).unwrap_or(usize::MAX)).max(MIN_SPLIT_COMMANDS)
     }
 
+    /// The most commands of the next entry, if they have this time limit and are as slow as the last.
+    pub(crate) fn most_in_time(&self, time_limit: Duration) -> usize {
+        let time = time_limit / ENTRIES_PER_TIME_LIMIT;
+        let most = time.as_nanos() / self.last_took.as_nanos().max(1);
+        usize::try_from(most).unwrap_or(usize::MAX)
+    }
+
     /// Whether several callers were answered together and are likely to send more soon.
     pub(crate) fn expects_more(&self) -> bool {
         self.last_commands > 1
@@ -137,13 +149,13 @@ impl Pace {
         let Some(entry) = self.under_way.remove(&number).filter(|entry| entry.committed) else {
             return;
         };
-        if let (Ok(commands), true) =
-            (u32::try_from(entry.commands), entry.commands >= MIN_SPLIT_COMMANDS)
-        {
-            // Before that, it was waiting for the previous entry.
-            let took = now - entry.since.max(self.applied);
+        // Before that, it was waiting for the previous entry.
+        let took = now - entry.since.max(self.applied);
+        let commands = u32::try_from(entry.commands.max(1)).unwrap_or(u32::MAX);
+        if entry.commands >= MIN_SPLIT_COMMANDS {
             self.apply_takes = smooth(self.apply_takes, took / commands);
         }
+        self.last_took = took.saturating_sub(self.spacing.unwrap_or_default()) / commands;
         (self.applied, self.last_commands) = (now, entry.commands);
     }
 }
@@ -224,6 +236,17 @@ mod tests {
         // 2 ms for each command.
         pass(&mut pace, 100, [0, 300, 200_300]);
         assert_eq!(pace.share(3000), 50);
+    }
+
+    #[test]
+    fn very_slow_commands_limit_an_entry_until_the_next_quick_one() {
+        let time_limit = Duration::from_secs(6);
+        let mut pace = Pace::default();
+        assert!(pace.most_in_time(time_limit) > 1_000_000, "nothing is known yet");
+        pass(&mut pace, 1, [0, 300, 200_300]);
+        assert_eq!(pace.most_in_time(time_limit), 5);
+        pass(&mut pace, 5, [300_000, 300_300, 300_800]);
+        assert_eq!(pace.most_in_time(time_limit), 10_000);
     }
 
     #[test]

@@ -12,6 +12,7 @@ use futures::{FutureExt, StreamExt};
 use quorate_seams::{Clock, Monotonic, SharedClock};
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Dropping it closes the queue.
@@ -21,6 +22,7 @@ pub(super) struct Pipeline {
     backlog: Arc<Backlog>,
     peers: Arc<Peers>,
     clock: SharedClock,
+    time_limit: Duration,
     entries: Entries,
 }
 
@@ -58,6 +60,7 @@ impl Pipeline {
             backlog: Arc::clone(backlog),
             peers: Arc::clone(&node.peers),
             clock: Arc::clone(&node.clock),
+            time_limit: node.options.request_timeout,
             entries: Entries::default(),
         };
         (queue, pipeline)
@@ -70,7 +73,7 @@ impl Pipeline {
     /// Waits until the next entry is due, and returns how many commands it may take from the queue.
     /// No command skips the queue while the second result is held.
     pub(super) async fn next_entry(&mut self) -> (usize, InFlightEntry) {
-        let Self { queue, in_flight, backlog, clock, entries, .. } = self;
+        let Self { queue, in_flight, backlog, clock, time_limit, entries, .. } = self;
         let clock = &**clock;
         loop {
             let next = entries.pace.next(clock.now());
@@ -89,7 +92,8 @@ impl Pipeline {
         if entries.pace.expects_more() {
             yield_now().await;
         }
-        (entries.pace.share(queue.waiting()).clamp(1, BATCH_COMMANDS), gathering)
+        let most = entries.pace.share(queue.waiting()).min(entries.pace.most_in_time(*time_limit));
+        (most.clamp(1, BATCH_COMMANDS), gathering)
     }
 
     /// Adds an entry with this many commands, which have left the queue at `taken_at`. `propose` gets
