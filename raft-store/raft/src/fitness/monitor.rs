@@ -224,11 +224,12 @@ impl Monitor {
         let members = node.membership();
         let patience = patience(node.timing());
         let fresh_since = Moment::now() - patience;
+        let committed = self.subject.log.committed().map(|it| it.index.0);
         let follower = |id| {
             let (_, report) = fitness.report_of(id).filter(|(at, _)| *at > fresh_since)?;
             let matched = self.matched.get(&id).copied().flatten();
             let is_stalled = node.peers.stalled(MemberId(id)).is_some();
-            Some(Voter { id, report, matched, is_stalled })
+            Some(Voter { id, report, matched, is_stalled, is_behind: matched < committed })
         };
         Situation {
             leader: Voter { id: node.id().0, report: current, ..Voter::default() },

@@ -32,6 +32,8 @@ pub(super) struct Voter {
     pub matched: Option<u64>,
     /// Whether it leaves the leader's entries unanswered.
     pub is_stalled: bool,
+    /// Whether it lacks committed entries, as far as the leader knows.
+    pub is_behind: bool,
 }
 
 /// Why a leader gives way.
@@ -96,7 +98,8 @@ impl Situation {
             Cause::Command | Cause::Clock => true,
         };
         let is_eligible = match cause {
-            Cause::Clock => !heir.report.is_clock_off,
+            // An heir that is behind would lose the election, and a leader with a wrong clock is better than none.
+            Cause::Clock => !heir.report.is_clock_off && !heir.is_behind,
             // Once all have tried, the command is slow, and the last one runs it to its end.
             Cause::Command => !heir.report.stands_aside,
             _ => is_sound(heir),
@@ -163,6 +166,7 @@ mod tests {
                     "clock" => voter.report.is_clock_off = true,
                     "aside" => voter.report.stands_aside = true,
                     "stalled" => voter.is_stalled = true,
+                    "behind" => voter.is_behind = true,
                     other => assert_eq!(other, "ok"),
                 }
             }
@@ -219,6 +223,7 @@ mod tests {
             "command29 ok ok",
             "command99 aside aside",
             "clock clock -",
+            "clock clock behind",
         ] {
             assert_eq!(judge(words), None, "{words}");
         }

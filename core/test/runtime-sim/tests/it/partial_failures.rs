@@ -14,7 +14,9 @@ fn assert_clean(fault: Fault, texts: &[&str]) {
         assert!(report.violations.is_empty(), "{report}");
         assert_eq!(report.counts.availability_checks, 1, "{report}");
         let events = report.events.join("\n");
-        let (_, alone) = events.split_once("the next fault is alone, and host ").expect("the fault is in the journal");
+        let (_, alone) = events
+            .split_once("the next fault is alone, and host ")
+            .expect("the fault is in the journal");
         let (leader, _) = alone.split_once(' ').expect("it names the leader");
         let alone = alone.replace(&format!("host {leader}:"), "the leader");
         missing.retain(|text| !alone.contains(text));
