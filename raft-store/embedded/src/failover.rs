@@ -353,7 +353,7 @@ impl FailoverStore {
         }
         let reason = match &members.failure {
             Some(failure) => format!("this instance has failed: {failure}"),
-            None => "this instance has stopped".to_owned(),
+            None => "this instance has shut down".to_owned(),
         };
         Err(Error::Fatal { reason })
     }

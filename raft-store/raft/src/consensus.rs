@@ -4,8 +4,9 @@
 pub(crate) mod admission;
 pub(crate) mod announcement;
 pub(crate) mod bootstrap;
-pub(crate) mod check_quorum;
+mod check_quorum;
 mod fetches;
+pub(crate) mod fitness;
 pub(crate) mod inbound;
 mod log_damage;
 pub(crate) mod membership;
@@ -18,8 +19,6 @@ mod survey;
 
 use crate::backlog::Backlog;
 use crate::error::{Error, start_error};
-use crate::fitness::monitor::{Monitor, Subject};
-use crate::fitness::probe::probe_voters;
 use crate::incarnation::LogIncarnation;
 use crate::leader_client::LeaderClient;
 use crate::lineage::{Fence, FencedTransport};
@@ -46,6 +45,8 @@ use crate::transport::Transport;
 use bootstrap::bootstrap;
 use check_quorum::check_quorum;
 use fetches::Fetches;
+use fitness::monitor::{Monitor, Subject};
+use fitness::probe::probe_voters;
 use membership::{Members, finish_changes, keep_incarnations};
 use quorate_log::RaftLog;
 use quorate_mvcc::Mvcc;

@@ -1,41 +1,14 @@
-//! Whether members are fit to lead: a heartbeat shows that a member runs, but not that it is of use.
-//!
-//! ```text
-//! probe     which voters this one can call with large packets
-//! clocks    how far this member's clock is from the majority
-//! wait      for how long it has waited for its log, its state or a command
-//! monitor   turns these into a `Report` for the leader, logs them, and keeps an unfit member from campaigning
-//! verdict   whether the leader has to give way, and to whom; pure
-//! give_way  ends its term
-//! ```
-//!
-//! Invariants: safety depends on none of this. A leader gives way only to a voter that would do better, so a fault
-//! that all members have deposes nobody. An unfit member still votes, and campaigns if no other is elected.
+//! The evidence on whether members are fit to lead. The network and the state machine collect it, and
+//! [`crate::consensus::fitness`] acts on it.
 
-pub(crate) mod clocks;
-mod give_way;
-pub(crate) mod monitor;
-pub(crate) mod probe;
-mod verdict;
 pub(crate) mod wait;
 
-use crate::consensus::Consensus;
-use crate::options::Timing;
-use quorate_seams::Moment;
 use quorate_seams::sync::Mutex;
-use quorate_types::MemberId;
+use quorate_seams::{Moment, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use wait::Stopwatch;
-
-/// A busy machine may stand still for this long, however short the election timeouts are.
-pub(crate) const STALL: Duration = Duration::from_millis(1200);
-
-/// For how long a sign of progress may be missing.
-fn patience(timing: Timing) -> Duration {
-    STALL.max(timing.election_max)
-}
 
 /// What a member tells its leader with each answer to a heartbeat. Earlier releases tell nothing, which counts as the
 /// default.
@@ -61,22 +34,22 @@ pub(crate) struct Fitness {
     pub(crate) flush: Stopwatch,
     /// Runs while this member, as the leader, runs commands of the application.
     pub(crate) commands: Stopwatch,
-    own: Mutex<Report>,
-    others: Mutex<BTreeMap<u64, Evidence>>,
-    has_heard_leader: AtomicBool,
-    resignations: AtomicU64,
+    pub(crate) own: Mutex<Report>,
+    pub(crate) others: Mutex<BTreeMap<u64, Evidence>>,
+    pub(crate) has_heard_leader: AtomicBool,
+    pub(crate) resignations: AtomicU64,
 }
 
 /// What is known of another member.
 #[derive(Debug, Default)]
-struct Evidence {
+pub(crate) struct Evidence {
     report: Option<(Moment, Report)>,
     /// When the first of the probes was sent that it has not answered.
-    unanswered_since: Option<Moment>,
+    pub(crate) unanswered_since: Option<Moment>,
     /// By how many milliseconds this member's clock was ahead of its clock, and when.
-    clock_offset: Option<(Moment, i64)>,
+    pub(crate) clock_offset: Option<(Moment, i64)>,
     /// When replication to it first failed since its log last grew.
-    failing_since: Option<Moment>,
+    pub(crate) failing_since: Option<Moment>,
     /// Snapshots that are on their way to it.
     snapshots: u32,
 }
@@ -94,6 +67,12 @@ impl Fitness {
 
     pub(crate) fn record_report(&self, member: u64, report: Report) {
         self.update(member, |it| it.report = Some((Moment::now(), report)));
+    }
+
+    /// Records a member's time, which it has read between two readings of this member's clock.
+    pub(crate) fn record_clock(&self, member: u64, theirs: i64, own: [WallTime; 2]) {
+        let offset = least_offset(theirs, own.map(WallTime::as_millis));
+        self.update(member, |it| it.clock_offset = Some((Moment::now(), offset)));
     }
 
     pub(crate) fn record_leader_contact(&self) {
@@ -119,11 +98,11 @@ impl Fitness {
         Some(Moment::now() - evidence.failing_since?)
     }
 
-    fn update(&self, member: u64, change: impl FnOnce(&mut Evidence)) {
+    pub(crate) fn update(&self, member: u64, change: impl FnOnce(&mut Evidence)) {
         change(self.others.lock().entry(member).or_default());
     }
 
-    fn report_of(&self, member: u64) -> Option<(Moment, Report)> {
+    pub(crate) fn report_of(&self, member: u64) -> Option<(Moment, Report)> {
         self.others.lock().get(&member)?.report.clone()
     }
 }
@@ -134,49 +113,20 @@ impl Drop for SnapshotInFlight<'_> {
     }
 }
 
-/// A member's fitness, for metrics.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Vitals {
-    /// For how long a write of the log has been under way.
-    pub log_wait: Duration,
-    /// By how many milliseconds the clock is ahead of the majority of the voters; negative if it is behind.
-    pub clock_offset_millis: i64,
-    /// Whether it leaves leading to others.
-    pub stands_aside: bool,
-    /// How often it has given way as an unfit leader.
-    pub resignations: u64,
+/// So a slow answer, or a step of both clocks at once, is no difference.
+fn least_offset(theirs: i64, [sent, answered]: [i64; 2]) -> i64 {
+    theirs.clamp(sent.min(answered), sent.max(answered)).saturating_sub(theirs)
 }
 
-impl Consensus {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn vitals(&self) -> Vitals {
-        let node = &self.inner.node;
-        let fitness = &node.peers.fitness;
-        Vitals {
-            log_wait: self.inner.network.log.waiting_for(),
-            clock_offset_millis: clocks::offset_from_majority(node),
-            stands_aside: fitness.own_report().stands_aside,
-            resignations: fitness.resignations.load(Ordering::Relaxed),
-        }
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    /// Whether a follower would rather not lead, or this member cannot call it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_poor_heir(&self, follower: MemberId) -> bool {
-        let node = &self.inner.node;
-        let report = node.peers.fitness.report_of(follower.0);
-        report.is_some_and(|(_, it)| it.stands_aside)
-            || node.peers.fitness.own_report().unreachable.contains(&follower.0)
-    }
-
-    /// For how long a follower had run when it last answered this member.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn uptime_of(&self, follower: MemberId) -> Option<Duration> {
-        Some(self.inner.node.peers.fitness.report_of(follower.0)?.1.uptime)
+    #[test]
+    fn the_time_of_an_answer_is_no_offset() {
+        assert_eq!(least_offset(1_500, [1_000, 60_000]), 0);
+        assert_eq!(least_offset(1_500, [60_000, 1_000]), 0);
+        assert_eq!(least_offset(100, [1_000, 1_010]), 900);
+        assert_eq!(least_offset(2_000, [1_000, 1_010]), -990);
     }
 }

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `error`, `options`, `transport` | what the caller provides and gets back |
 //! | `backlog`, `incarnation`, `scratch`, `state_handle` | what all parts share of log and state |
+//! | `fitness` | collects the evidence on members' disks, clocks and paths |
 //! | `peers` | knows round trips, and the time limits that follow from them |
 //! | `overload` | shares the leader among senders, and refuses the commands that would be late |
 //! | `task_bundle`, `runtime` | run openraft's tasks |
@@ -18,9 +19,8 @@
 //! | `node` | the openraft instance: stores and applies entries, compares results, follows leadership |
 //! | `network` | calls other members, and detects a log that was rolled back |
 //! | `proposals`, `linearizer` | at the leader, batch commands into entries, and confirm reads |
-//! | `fitness` | finds a leader that makes no progress, and lets it give way |
 //! | `leader_client` | sends requests to the current leader |
-//! | `consensus` | assembles a member, serves its requests, changes the membership, purges the log |
+//! | `consensus` | assembles a member, serves its requests, changes the membership, purges the log, lets an unfit leader give way |
 //! | `starting`, `backup`, `rebuild`, `force_new_cluster` | back a member up, and act before it runs |
 //! | `log_repair` | replaces a damaged log before the member runs |
 //! | `replay` | applies a log to a salvaged state |
@@ -84,11 +84,11 @@ mod wire;
 
 pub use backup::{Restored, backup_state, bootstrap_state, restore};
 pub use consensus::admission::AdmittedCall;
+#[doc(hidden)]
+pub use consensus::fitness::Vitals;
 pub use consensus::inbound::decode_description;
 pub use consensus::{Consensus, Parts};
 pub use error::Error;
-#[doc(hidden)]
-pub use fitness::Vitals;
 pub use force_new_cluster::force_new_cluster;
 #[allow(deprecated, reason = "the released names stay")]
 pub use legacy::{found, leader_reply, make_alone};

@@ -8,7 +8,7 @@
 //! a term, such as deadlines of leases and fenced writes, ends with it.
 
 use crate::consensus::Consensus;
-use crate::fitness::STALL;
+use crate::consensus::fitness::STALL;
 use crate::linearizer::is_quorum;
 use crate::node::RaftNode;
 use crate::node::leadership::LeadershipWatch;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A member counts as slower than another only if it has waited this many times as long.
-pub(super) const SLOWER: u32 = 4;
+pub(crate) const SLOWER: u32 = 4;
 /// The longest time for which a wait that has ended still counts.
 const MEMORY: Duration = Duration::from_secs(30);
 
@@ -25,7 +25,7 @@ impl Stopwatch {
     }
 
     /// Zero unless it runs.
-    pub(super) fn elapsed(&self) -> Duration {
+    pub(crate) fn elapsed(&self) -> Duration {
         self.0.lock().map(|since| Moment::now() - since).unwrap_or_default()
     }
 }
@@ -39,10 +39,10 @@ impl Drop for Running {
 /// The longest recent wait. Equally slow members end their waits at different moments, and the first to do so must not
 /// look fast.
 #[derive(Debug, Default)]
-pub(super) struct Peak(Option<(Moment, Duration)>);
+pub(crate) struct Peak(Option<(Moment, Duration)>);
 
 impl Peak {
-    pub(super) fn observe(&mut self, now: Moment, wait: Duration) -> Duration {
+    pub(crate) fn observe(&mut self, now: Moment, wait: Duration) -> Duration {
         match self.0 {
             Some((at, peak)) if peak > wait && now - at < MEMORY.min(SLOWER * peak) => peak,
             _ => {
@@ -55,10 +55,10 @@ impl Peak {
 
 /// For how long an index has stood still although it should grow.
 #[derive(Debug, Default)]
-pub(super) struct Standstill(Option<(Moment, Option<u64>)>);
+pub(crate) struct Standstill(Option<(Moment, Option<u64>)>);
 
 impl Standstill {
-    pub(super) fn observe(
+    pub(crate) fn observe(
         &mut self,
         now: Moment,
         index: Option<u64>,

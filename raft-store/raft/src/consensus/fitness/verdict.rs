@@ -1,7 +1,7 @@
 //! Decides whether a leader has to give way, without a clock or any I/O.
 
-use super::Report;
-use super::wait::SLOWER;
+use crate::fitness::Report;
+use crate::fitness::wait::SLOWER;
 use crate::linearizer::is_quorum;
 use std::collections::BTreeSet;
 use std::fmt;

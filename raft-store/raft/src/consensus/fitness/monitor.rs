@@ -2,11 +2,12 @@
 
 use super::clocks::{TOLERANCE_MILLIS, offset_from_majority};
 use super::give_way::give_way;
+use super::patience;
 use super::probe::unreachable;
 use super::verdict::{Cause, Situation, Verdict, Voter};
-use super::wait::{Peak, Standstill};
-use super::{Report, patience};
 use crate::backlog::Backlog;
+use crate::fitness::Report;
+use crate::fitness::wait::{Peak, Standstill};
 use crate::node::RaftNode;
 use crate::node::leadership::LeadershipWatch;
 use crate::wire::decode_vote;
@@ -46,6 +47,8 @@ pub(crate) struct Monitor {
     logged_wait: Duration,
     /// The last entry that each follower had at the last look.
     matched: BTreeMap<u64, Option<u64>>,
+    /// The last committed entry at the look before the last, and at the last. Under load, no follower has the newest.
+    committed: [Option<u64>; 2],
     /// The verdict of the last look. One look proves nothing: this process or a follower may just have been paused.
     suspicion: Option<(Term, Cause)>,
     cooldown_ends: Moment,
@@ -68,6 +71,7 @@ impl Monitor {
             apply: Standstill::default(),
             logged_wait: Duration::ZERO,
             matched: BTreeMap::new(),
+            committed: [None; 2],
             suspicion: None,
             cooldown_ends: if has_crashed_as_leader { started + COOLDOWN } else { started },
             last_led_or_followed: started,
@@ -203,6 +207,7 @@ impl Monitor {
             }
         }
         self.matched = matched;
+        self.committed = [self.committed[1], committed];
     }
 
     /// The verdict on this member as a leader, if the last look came to the same.
@@ -224,12 +229,11 @@ impl Monitor {
         let members = node.membership();
         let patience = patience(node.timing());
         let fresh_since = Moment::now() - patience;
-        let committed = self.subject.log.committed().map(|it| it.index.0);
         let follower = |id| {
             let (_, report) = fitness.report_of(id).filter(|(at, _)| *at > fresh_since)?;
             let matched = self.matched.get(&id).copied().flatten();
             let is_stalled = node.peers.stalled(MemberId(id)).is_some();
-            Some(Voter { id, report, matched, is_stalled, is_behind: matched < committed })
+            Some(Voter { id, report, matched, is_stalled, is_behind: matched < self.committed[0] })
         };
         Situation {
             leader: Voter { id: node.id().0, report: current, ..Voter::default() },

@@ -2,26 +2,12 @@
 //!
 //! Invariant: a clock counts as off only if a majority says so. Of two that differ, neither does.
 
-use super::Fitness;
 use crate::node::RaftNode;
 use crate::peers::PROBE_TIMEOUT;
-use quorate_seams::{Moment, WallTime};
+use quorate_seams::Moment;
 
 /// A clock that is farther than this from the majority is off.
 pub(super) const TOLERANCE_MILLIS: u64 = 10_000;
-
-impl Fitness {
-    /// Records a member's time, which it has read between two readings of this member's clock.
-    pub(crate) fn record_clock(&self, member: u64, theirs: i64, own: [WallTime; 2]) {
-        let offset = least_offset(theirs, own.map(WallTime::as_millis));
-        self.update(member, |it| it.clock_offset = Some((Moment::now(), offset)));
-    }
-}
-
-/// So a slow answer, or a step of both clocks at once, is no difference.
-fn least_offset(theirs: i64, [sent, answered]: [i64; 2]) -> i64 {
-    theirs.clamp(sent.min(answered), sent.max(answered)).saturating_sub(theirs)
-}
 
 /// By how many milliseconds this member's clock is ahead of those of a majority of the voters; negative if it is behind.
 pub(super) fn offset_from_majority(node: &RaftNode) -> i64 {
@@ -65,13 +51,5 @@ mod tests {
         ] {
             assert_eq!(agreed(offsets.to_vec()), expected, "{offsets:?}");
         }
-    }
-
-    #[test]
-    fn the_time_of_an_answer_is_no_offset() {
-        assert_eq!(least_offset(1_500, [1_000, 60_000]), 0);
-        assert_eq!(least_offset(1_500, [60_000, 1_000]), 0);
-        assert_eq!(least_offset(100, [1_000, 1_010]), 900);
-        assert_eq!(least_offset(2_000, [1_000, 1_010]), -990);
     }
 }
