@@ -304,14 +304,10 @@ fn requests(page: &mut Page, name: &str, requests: &Requests) {
 pub(crate) fn write_vitals(page: &mut Page, vitals: Vitals) {
     let offset = Duration::from_millis(vitals.clock_offset_millis.unsigned_abs()).as_secs_f64();
     let offset = if vitals.clock_offset_millis < 0 { -offset } else { offset };
-    let help = "How far the clock is ahead of those of a majority of the voters.";
-    page.one("quorate_clock_offset_seconds", Type::Gauge, help, offset);
-    let help = "For how long a write of the raft log has been under way.";
-    page.one("quorate_log_wait_seconds", Type::Gauge, help, vitals.log_wait.as_secs_f64());
-    let help = "1 if the member leaves leading to others.";
-    page.one("quorate_stands_aside", Type::Gauge, help, u8::from(vitals.stands_aside));
-    let help = "Times that the member has given way as an unfit leader.";
-    page.one("quorate_resignations_total", Type::Counter, help, vitals.resignations);
+    page.one("quorate_clock_offset_seconds", Type::Gauge, "", offset);
+    page.one("quorate_log_wait_seconds", Type::Gauge, "", vitals.log_wait.as_secs_f64());
+    page.one("quorate_stands_aside", Type::Gauge, "", u8::from(vitals.stands_aside));
+    page.one("quorate_resignations_total", Type::Counter, "", vitals.resignations);
 }
 
 fn followers(page: &mut Page, followers: &[Follower]) {

@@ -32,7 +32,7 @@ async fn metrics_count_events_in_prometheus_format() {
     assert!(members[1].metrics().await.unwrap().followers.is_empty());
 
     let text = after.to_text();
-    for line in text.lines().filter(|line| !line.starts_with('#')) {
+    for line in text.lines().filter(|line| !line.starts_with("# TYPE ")) {
         let (name, value) = line.rsplit_once(' ').unwrap();
         assert!(name.starts_with("quorate_") && value.parse::<f64>().is_ok(), "{line}");
     }
