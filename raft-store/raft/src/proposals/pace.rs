@@ -42,8 +42,9 @@ pub(crate) struct Pace {
     applied: Monotonic,
     /// Number of commands in the last applied entry.
     last_commands: usize,
-    /// The time that each of them took, without the round trip of a comparison.
-    last_took: Duration,
+    /// The longest recent time to apply one command, without the round trip of a comparison. It halves
+    /// with each quicker entry: one that is answered together with the one before seems to take no time.
+    slowest_takes: Duration,
     /// Moving average of the time from proposing an entry to its commit.
     commit_takes: Duration,
     /// Moving average of the time to apply one command.
@@ -104,10 +105,10 @@ impl Pace {
         share.min(usize::try_from(in_time).unwrap_or(usize::MAX)).max(MIN_SPLIT_COMMANDS)
     }
 
-    /// The most commands of the next entry, if they have this time limit and are as slow as the last.
+    /// The most commands of the next entry, if they have this time limit and are as slow as of late.
     pub(crate) fn most_in_time(&self, time_limit: Duration) -> usize {
         let time = time_limit / ENTRIES_PER_TIME_LIMIT;
-        let most = time.as_nanos() / self.last_took.as_nanos().max(1);
+        let most = time.as_nanos() / self.slowest_takes.as_nanos().max(1);
         usize::try_from(most).unwrap_or(usize::MAX)
     }
 
@@ -155,7 +156,8 @@ impl Pace {
         if entry.commands >= MIN_SPLIT_COMMANDS {
             self.apply_takes = smooth(self.apply_takes, took / commands);
         }
-        self.last_took = took.saturating_sub(self.spacing.unwrap_or_default()) / commands;
+        let each = took.saturating_sub(self.spacing.unwrap_or_default()) / commands;
+        self.slowest_takes = each.max(self.slowest_takes / 2);
         (self.applied, self.last_commands) = (now, entry.commands);
     }
 }
@@ -239,14 +241,14 @@ mod tests {
     }
 
     #[test]
-    fn very_slow_commands_limit_an_entry_until_the_next_quick_one() {
+    fn very_slow_commands_limit_the_next_entries() {
         let time_limit = Duration::from_secs(6);
         let mut pace = Pace::default();
         assert!(pace.most_in_time(time_limit) > 1_000_000, "nothing is known yet");
         pass(&mut pace, 1, [0, 300, 200_300]);
         assert_eq!(pace.most_in_time(time_limit), 5);
         pass(&mut pace, 5, [300_000, 300_300, 300_800]);
-        assert_eq!(pace.most_in_time(time_limit), 10_000);
+        assert_eq!(pace.most_in_time(time_limit), 10, "one quick entry proves little");
     }
 
     #[test]
