@@ -12,7 +12,7 @@ use futures::stream::FuturesUnordered;
 use quorate_seams::timeout;
 use quorate_sim_hosts::{PartialFailure, pick};
 use quorate_store::Store;
-use quorate_types::MemberId;
+use quorate_types::{MemberId, Term};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -21,6 +21,8 @@ use std::time::Duration;
 const BOUND: u32 = 10;
 /// Some time limits do not shrink with the election timeout: a probe that an earlier fault has lost takes 5 s.
 const MIN_BOUND: Duration = Duration::from_secs(7);
+/// For so long, or three election timeouts, a leader may give way for a probe that an earlier fault has lost.
+const AFTERMATH: Duration = Duration::from_secs(3);
 /// A write with this much padding does not fit into one packet.
 const PADDING: usize = 1500;
 
@@ -142,7 +144,7 @@ impl Trial<'_> {
     /// All disks take several election timeouts for a sync. No other leader would do better.
     async fn slow_disks(&self) -> Result<(), String> {
         let Self { cluster, history, election, .. } = *self;
-        let before = term(cluster, &self.members);
+        let before = self.calm_term().await;
         let sync = pick(&*cluster.random, &[1, 3, 6]) * election;
         let ends = cluster.control.now() + BOUND * election;
         let set_stalled = |lasts| {
@@ -175,7 +177,7 @@ impl Trial<'_> {
     /// Demands that commands are acknowledged once a queue without a limit would hold only expired ones.
     async fn overload(&self) -> Result<(), String> {
         let cluster = self.cluster;
-        let before = term(cluster, &self.members);
+        let before = self.calm_term().await;
         let limit = cluster.plan.request_timeout;
         let load = Overload::new(cluster);
         load.run(cluster, 5 * limit / 2).await;
@@ -190,6 +192,12 @@ impl Trial<'_> {
             return Err(format!("{when}, there was an election"));
         }
         Ok(())
+    }
+
+    /// The term, once earlier faults can no longer depose a leader.
+    async fn calm_term(&self) -> Option<Term> {
+        self.cluster.clock.sleep(AFTERMATH.max(3 * self.election)).await;
+        term(self.cluster, &self.members)
     }
 
     fn all_but(&self, left_out: &[MemberId]) -> Vec<MemberId> {

@@ -31,12 +31,34 @@ async fn serve_steadily(
     members: &[MemberId],
 ) -> Result<(), String> {
     let deadline = cluster.control.now() + cluster.plan.stretch(RECOVERY);
-    while let Err(error) = round(cluster, history, members).await {
+    let resigned = resignations(cluster);
+    loop {
+        let mut outcome = round(cluster, history, members).await;
+        if outcome.is_ok() {
+            outcome = keep_serving(cluster, history, members).await;
+            // A leader may still give way for a fault that has just ended.
+            if outcome.is_ok() || resignations(cluster) == resigned {
+                return outcome;
+            }
+        }
         if cluster.control.now() >= deadline {
-            return Err(error);
+            return outcome;
         }
         cluster.clock.sleep(cluster.plan.timing.election_min).await;
     }
+}
+
+/// How often the running members have given way as unfit leaders.
+fn resignations(cluster: &Cluster) -> u64 {
+    let cores = cluster.ids().into_iter().filter_map(|id| cluster.core(id));
+    cores.map(|(core, _)| core.consensus().vitals().resignations).sum()
+}
+
+async fn keep_serving(
+    cluster: &Cluster,
+    history: &History,
+    members: &[MemberId],
+) -> Result<(), String> {
     let before = term(cluster, members);
     for _ in 0..ROUNDS {
         if let Err(error) = round(cluster, history, members).await {

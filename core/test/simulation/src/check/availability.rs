@@ -54,7 +54,7 @@ async fn wait_until_calm(cluster: &Cluster) -> Result<Host, Violation> {
             outcome.map_err(|error| format!("host {} gets no command through: {error}", host.0))?;
         }
         // A leader may be about to give way for what has happened before.
-        cluster.clock.sleep(TIMING.election).await;
+        cluster.clock.sleep(2 * TIMING.election).await;
         if term(cluster) == before { Ok(()) } else { Err("the elections do not end".to_owned()) }
     };
     let recovery = |message| Violation { invariant: Invariant::Recovery, message };
