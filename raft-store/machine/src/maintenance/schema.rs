@@ -5,6 +5,7 @@ use super::step::{Attempt, Step, reason};
 use crate::draft::Draft;
 use crate::schema::{Catalog, DeclaredIndex, DeclaredMigration, Obstacle, Phase, Progress};
 use crate::span::prefixed;
+use crate::tables::StoredRow;
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
 use std::time::Duration;
@@ -123,7 +124,7 @@ impl Task<'_> {
         let attempt = step.attempt(|draft| match self {
             Self::Migrate(migration) => migration.visit(draft, key, row),
             Self::Build(index) => {
-                duplicate = draft.update_index(index, key, None, Some(row));
+                duplicate = draft.update_index(index, key, None, Some(&StoredRow::new(row)));
                 let Some(other) = &duplicate else { return Ok(()) };
                 Err(Outcome::refused(format!(
                     "the index is unique, but the row {} has the same key; change or remove one of \

@@ -6,7 +6,7 @@
 use crate::Index;
 use crate::keys::Keys;
 use crate::span::join;
-use crate::tables::{IndexId, Keyspace};
+use crate::tables::{IndexId, Keyspace, StoredRow};
 use crate::wire::Outcome;
 use bytes::Bytes;
 use quorate_codec::Key;
@@ -28,7 +28,8 @@ pub(crate) struct DeclaredIndex {
 }
 
 /// Computes the encoded index keys from a row's key and value.
-type IndexKeys = dyn Fn(&DeclaredIndex, &[u8], &[u8]) -> Result<Vec<Bytes>, Outcome> + Send + Sync;
+type IndexKeys =
+    dyn Fn(&DeclaredIndex, &[u8], &StoredRow<'_>) -> Result<Vec<Bytes>, Outcome> + Send + Sync;
 
 impl DeclaredIndex {
     pub(super) fn new<K: Key, V: Serialize + DeserializeOwned + 'static, I: Key>(
@@ -48,15 +49,19 @@ impl DeclaredIndex {
             describe: Keyspace::describe::<K>,
             // From the stored bytes, so that a field which is not stored cannot leave entries behind.
             index_keys: Box::new(move |this, key, row| {
-                let row =
-                    table.decode(row).map_err(|error| table.invalid(&this.rows, key, &error))?;
-                index.keys(&row).iter().map(|key| this.entries.encode_checked(key)).collect()
+                let keys = row.with(|row| table.decode(row), |row| index.keys(row));
+                let keys = keys.map_err(|error| table.invalid(&this.rows, key, &error))?;
+                keys.iter().map(|key| this.entries.encode_checked(key)).collect()
             }),
         }
     }
 
     /// The keys of the entries that a row has.
-    pub(crate) fn entry_keys(&self, key: &[u8], row: &[u8]) -> Result<BTreeSet<Bytes>, Outcome> {
+    pub(crate) fn entry_keys(
+        &self,
+        key: &[u8],
+        row: &StoredRow<'_>,
+    ) -> Result<BTreeSet<Bytes>, Outcome> {
         let index_keys = (self.index_keys)(self, key, row)?.into_iter();
         if self.is_unique {
             return Ok(index_keys.collect());

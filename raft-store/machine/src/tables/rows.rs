@@ -63,6 +63,11 @@ impl<K: Key, V: Serialize + DeserializeOwned> Iterator for Rows<'_, K, V> {
         self.advance(Direction::Ascending)
     }
 
+    /// Decodes nothing, so it also counts rows that cannot be decoded.
+    fn count(self) -> usize {
+        self.scan.count()
+    }
+
     fn last(mut self) -> Option<(K, V)> {
         self.next_back()
     }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: an index has the entries of exactly those rows that the catalog says it covers.
 
-use super::IndexId;
+use super::{IndexId, StoredRow};
 use crate::draft::Draft;
 use crate::schema::{DeclaredCascade, DeclaredIndex};
 use crate::source::Source;
@@ -51,10 +51,12 @@ impl<'a> Draft<'a> {
     pub(super) fn write_row(&self, table: &str, key: Bytes, row: Option<Bytes>) {
         let catalog = self.catalog();
         let old = LazyCell::new(|| self.overlay.get(&key));
+        let old = LazyCell::new(|| old.as_deref().map(StoredRow::new));
+        let new = row.as_deref().map(StoredRow::new);
         for index in &self.machine.schema.indexes {
             if index.id.table == table
                 && catalog.covers(index, &key)
-                && self.update_index(index, &key, old.as_deref(), row.as_deref()).is_some()
+                && self.update_index(index, &key, old.as_ref(), new.as_ref()).is_some()
             {
                 self.fail(Outcome::new(Kind::Duplicate, index.path.clone()));
             }
@@ -62,7 +64,7 @@ impl<'a> Draft<'a> {
         if catalog.is_stuck_at(&key) {
             self.update_catalog(|catalog| catalog.resume_at(&key));
         }
-        self.overlay.write(key.clone(), row);
+        self.overlay.write(key.clone(), row.clone());
     }
 
     /// Replaces the entries of a row's old value by those of its new one. If another row has one of
@@ -71,8 +73,8 @@ impl<'a> Draft<'a> {
         &self,
         index: &DeclaredIndex,
         key: &[u8],
-        old: Option<&[u8]>,
-        new: Option<&[u8]>,
+        old: Option<&StoredRow<'_>>,
+        new: Option<&StoredRow<'_>>,
     ) -> Option<Bytes> {
         let old = old.map(|row| self.stored_entries(index, key, row)).unwrap_or_default();
         let new = new.and_then(|row| self.check(index.entry_keys(key, row))).unwrap_or_default();
@@ -91,7 +93,12 @@ impl<'a> Draft<'a> {
     }
 
     /// The entries of a stored row. If it cannot be decoded, finding them takes a scan of the index.
-    fn stored_entries(&self, index: &DeclaredIndex, key: &[u8], row: &[u8]) -> BTreeSet<Bytes> {
+    fn stored_entries(
+        &self,
+        index: &DeclaredIndex,
+        key: &[u8],
+        row: &StoredRow<'_>,
+    ) -> BTreeSet<Bytes> {
         index.entry_keys(key, row).unwrap_or_else(|_| {
             let wanted = index.entry_value(key);
             let entries = self.overlay.range(index.entries.all());

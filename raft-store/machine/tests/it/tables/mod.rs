@@ -1,6 +1,7 @@
 //! Tables, indexes, timers and migrations.
 
 mod cascade;
+mod decodings;
 mod failures;
 mod jobs;
 mod members;
