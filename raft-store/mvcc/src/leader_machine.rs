@@ -1,5 +1,8 @@
 //! Machines whose commands run only on the leader, and the state that they see there.
 
+#[cfg(test)]
+mod tests;
+
 use crate::Error;
 use crate::gaps::{Gaps, successor};
 use crate::index::LATEST;
@@ -69,13 +72,6 @@ pub struct LeaderView<'a> {
     pub(crate) reads: &'a RefCell<BTreeMap<Bytes, Revision>>,
     /// The create revisions that the command has read.
     pub(crate) creations: &'a RefCell<BTreeMap<Bytes, Revision>>,
-}
-
-/// Where the newest value of a key is.
-enum Slot<'a> {
-    Applied(Head),
-    /// `None` is a deletion.
-    Pending(Option<&'a Bytes>),
 }
 
 impl LeaderView<'_> {
@@ -166,22 +162,32 @@ impl LeaderView<'_> {
             range.end = range.end.min(KeyRange::prefix(MACHINE_PREFIX).end().unwrap_or_default());
         }
         let mut found = Vec::new();
-        while found.len() < limit
-            && !range.is_empty()
-            && let Some((key, slot)) = self.nearest(&range, descending)
-        {
-            let mut passed = if descending {
-                key.clone()..range.end.clone()
-            } else {
-                range.start.clone()..successor(&key)
+        while found.len() < limit && !range.is_empty() {
+            let Some((key, value)) = self.nearest_pending(&range, descending) else {
+                self.walk(range, descending, limit, &mut found)?;
+                break;
             };
-            match slot {
-                Slot::Applied(head) => {
-                    let value = self.applied.value(&key, head)?;
-                    found.push((key, value));
-                }
-                Slot::Pending(Some(value)) => found.push((key, value.clone())),
-                Slot::Pending(None) => passed = self.gaps.add(passed),
+            let after = successor(key);
+            let nearer = if descending {
+                after.clone()..range.end.clone()
+            } else {
+                range.start.clone()..key.clone()
+            };
+            let before = found.len();
+            self.walk(nearer, descending, limit, &mut found)?;
+            if found.len() == limit {
+                break;
+            }
+            // From the last key that was found up to and including the pending one.
+            let last = found[before..].last().map(|(key, _)| key);
+            let mut passed = if descending {
+                key.clone()..last.unwrap_or(&range.end).clone()
+            } else {
+                last.map_or_else(|| range.start.clone(), |last| successor(last))..after
+            };
+            match value {
+                Some(value) => found.push((key.clone(), value.clone())),
+                None => passed = self.gaps.add(passed),
             }
             if descending {
                 range.end = passed.start;
@@ -192,20 +198,45 @@ impl LeaderView<'_> {
         Ok(found)
     }
 
-    /// The first or last key of a range that exists in the applied state or has a pending write.
-    fn nearest(&self, range: &Range<Bytes>, descending: bool) -> Option<(Bytes, Slot<'_>)> {
-        let pending = self.layers().filter_map(|writes| {
-            let mut within = writes.range::<Bytes, _>(&range.start..&range.end);
-            let (key, value) = if descending { within.next_back() } else { within.next() }?;
-            Some((key.clone(), Slot::Pending(value.as_ref())))
-        });
-        let span = KeyRange::Span(range.start.clone(), range.end.clone());
+    /// Adds the applied keys of a range until `found` has `limit`, in one walk of the tree.
+    fn walk(
+        &self,
+        range: Range<Bytes>,
+        descending: bool,
+        limit: usize,
+        found: &mut Vec<(Bytes, Bytes)>,
+    ) -> Result<(), Error> {
+        if range.is_empty() {
+            return Ok(());
+        }
+        let span = KeyRange::Span(range.start, range.end);
         let mut scan = self.applied.index.scan(&span, LATEST);
         scan.descending = descending;
-        let applied = scan.first(1).pop();
-        let applied = applied.map(|(key, head)| (Bytes::copy_from_slice(key), Slot::Applied(head)));
+        let mut result = Ok(());
+        scan.visit_with_values(|key, head, kept| {
+            let value = if kept.is_empty() {
+                self.applied.in_history(head).map(|kv| kv.value)
+            } else {
+                Ok(Bytes::copy_from_slice(kept))
+            };
+            result = value.map(|value| found.push((Bytes::copy_from_slice(key), value)));
+            result.is_ok() && found.len() < limit
+        });
+        result
+    }
+
+    /// The first or last key of a range that has a pending write, and the newest such write.
+    fn nearest_pending(
+        &self,
+        range: &Range<Bytes>,
+        descending: bool,
+    ) -> Option<(&Bytes, &Option<Bytes>)> {
+        let nearest = self.layers().filter_map(|writes| {
+            let mut within = writes.range::<Bytes, _>(&range.start..&range.end);
+            if descending { within.next_back() } else { within.next() }
+        });
         // Among equal keys `min_by` takes the first, which is the newest write.
-        pending.chain(applied).min_by(|a, b| if descending { b.0.cmp(&a.0) } else { a.0.cmp(&b.0) })
+        nearest.min_by(|a, b| if descending { b.0.cmp(a.0) } else { a.0.cmp(b.0) })
     }
 
     /// All writes that are not applied, newest first.

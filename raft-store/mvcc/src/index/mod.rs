@@ -31,6 +31,12 @@ use tree::Tree;
 /// Later than every revision.
 pub(crate) const LATEST: Revision = Revision(i64::MAX);
 
+#[cfg(test)]
+thread_local! {
+    /// How many scans and lookups of the latest revision have begun at the root.
+    pub(crate) static DESCENTS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 #[derive(Clone, Default)]
 pub(crate) struct Index {
     tree: Tree,
@@ -96,6 +102,8 @@ impl Index {
 
     /// As [`Index::get`], with the value unless only the database has it.
     pub(crate) fn get_with_value(&self, key: &[u8]) -> Option<(Head, Option<&[u8]>)> {
+        #[cfg(test)]
+        DESCENTS.set(DESCENTS.get() + 1);
         let (versions, slot) = self.tree.find_with_value(key)?;
         // etcd's `--bump-revision` leaves a change without a key, which nobody can read.
         if key.is_empty() {
@@ -127,6 +135,8 @@ impl Index {
 
     /// The keys of a range that existed at a revision, which must not be compacted.
     pub(crate) fn scan<'a>(&'a self, range: &'a KeyRange, at: Revision) -> Scan<'a> {
+        #[cfg(test)]
+        DESCENTS.set(DESCENTS.get() + 1);
         Scan::new(&self.tree, range, at)
     }
 

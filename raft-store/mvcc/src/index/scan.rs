@@ -64,10 +64,22 @@ impl<'a> Scan<'a> {
 
     /// Visits each key with its last change, while `visit` returns true.
     pub(crate) fn visit(&self, mut visit: impl FnMut(&'a [u8], Head) -> bool) {
+        self.visit_with_values(|key, head, _| visit(key, head));
+    }
+
+    /// As [`Scan::visit`], with the value of the key's latest change, which is empty unless the index
+    /// has it.
+    pub(crate) fn visit_with_values(
+        &self,
+        mut visit: impl FnMut(&'a [u8], Head, &'a [u8]) -> bool,
+    ) {
         let bounds = match self.range {
             KeyRange::Key(key) => {
-                if let Some(head) = self.single(key) {
-                    visit(key, head);
+                if let Some((versions, value)) = self.tree.find_with_value(key)
+                    && let Some(head) = versions.at(self.at)
+                    && !key.is_empty()
+                {
+                    visit(key, head, value);
                 }
                 return;
             }
@@ -121,7 +133,7 @@ impl<'a> Scan<'a> {
         &self,
         tree: &'a Tree,
         bounds: Bounds<'_>,
-        visit: &mut dyn FnMut(&'a [u8], Head) -> bool,
+        visit: &mut dyn FnMut(&'a [u8], Head, &'a [u8]) -> bool,
     ) -> bool {
         if tree.summary.count(self.at) == Some(0) || tree.summary.last < self.changed_from {
             return true;
@@ -132,9 +144,10 @@ impl<'a> Scan<'a> {
             Items::Inner(children) => {
                 self.visit_in(&children[at], bounds.of_child(at, &items), visit)
             }
-            Items::Leaf(versions, _) => {
+            Items::Leaf(versions, values) => {
                 let head = versions[at].at(self.at);
-                self.step() && head.is_none_or(|head| visit(node.keys.get(at), head))
+                self.step()
+                    && head.is_none_or(|head| visit(node.keys.get(at), head, values.get(at)))
             }
         };
         let mut order = items.clone();
