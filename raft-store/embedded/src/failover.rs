@@ -13,6 +13,7 @@ use quorate_machine::Proposer;
 use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, Task, spawn};
+use quorate_store::join::{JoinRequest, JoinResponse};
 use quorate_store::{
     Certainty, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, SharedStore,
     Status, Store, Txn, TxnResponse, Unavailability, WatchRequest, WatchStream,
@@ -416,6 +417,11 @@ impl Store for FailoverStore {
     async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let request = &request;
         self.read(|_, store| async move { store.page(request.clone()).await }).await
+    }
+
+    async fn read_join(&self, request: JoinRequest) -> Result<JoinResponse, Error> {
+        let request = &request;
+        self.read(|_, store| async move { store.read_join(request.clone()).await }).await
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {

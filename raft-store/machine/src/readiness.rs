@@ -8,8 +8,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use quorate_seams::{Clock, Monotonic};
 use quorate_store::{
-    Consistency, Error as StoreError, KeyRange, Op, OpResponse, RangeRequest, Store, Txn,
-    WatchRequest,
+    Consistency, KeyRange, KeyValue, Op, OpResponse, RangeRequest, Store, Txn, WatchRequest,
 };
 use quorate_types::Revision;
 use std::time::Duration;
@@ -61,30 +60,36 @@ impl SchemaStatus {
         machine: &Registered,
         consistency: Consistency,
     ) -> Result<Self, Error> {
-        let keys = [machine.keys.catalog.clone(), machine.keys.active.clone().into()];
-        let requests = keys.map(|key| RangeRequest { consistency, ..RangeRequest::key(key) });
-        let (revision, mut values) = read_keys(store, requests.into()).await?;
-        let version = values.pop().flatten().map_or(0, |text| versions::parse(&text));
-        let catalog = Catalog::decode(values.pop().flatten().as_deref());
+        let reads = Self::keys(machine)
+            .map(|key| Op::Range(RangeRequest { consistency, ..RangeRequest::key(key) }));
+        let done = store.txn(Txn::ops(reads)).await?;
+        let found = done.responses.into_iter().filter_map(|response| match response {
+            OpResponse::Range(mut found) => found.kvs.pop(),
+            _ => None,
+        });
+        Self::of(machine, &found.collect::<Vec<_>>(), done.revision)
+    }
+
+    /// The keys that hold it.
+    pub(crate) fn keys(machine: &Registered) -> [Bytes; 2] {
+        [machine.keys.catalog.clone(), machine.keys.active.clone().into()]
+    }
+
+    /// Decodes those of its keys that exist at a revision.
+    pub(crate) fn of(
+        machine: &Registered,
+        found: &[KeyValue],
+        revision: Revision,
+    ) -> Result<Self, Error> {
+        let value = |key: &[u8]| found.iter().find(|kv| kv.key == key).map(|kv| &kv.value[..]);
+        let version = value(machine.keys.active.as_bytes()).map_or(0, versions::parse);
+        let catalog = Catalog::decode(value(&machine.keys.catalog));
         Ok(Self {
             catalog: catalog.map_err(|failure| failure.error(machine.name))?,
             version,
             revision,
         })
     }
-}
-
-/// Reads single keys in one transaction, and returns the store's revision and their values.
-pub(crate) async fn read_keys(
-    store: &dyn Store,
-    requests: Vec<RangeRequest>,
-) -> Result<(Revision, Vec<Option<Bytes>>), StoreError> {
-    let done = store.txn(Txn::ops(requests.into_iter().map(Op::Range))).await?;
-    let values = done.responses.into_iter().map(|response| match response {
-        OpResponse::Range(mut found) => found.kvs.pop().map(|kv| kv.value),
-        _ => None,
-    });
-    Ok((done.revision, values.collect()))
 }
 
 /// Paces the attempts of a request that needs an unfinished index or migration.

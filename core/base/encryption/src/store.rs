@@ -4,6 +4,7 @@ use futures::StreamExt;
 use quorate_auth::encryption::{Encryption, EncryptionError, SALT_BYTES, is_sealed};
 use quorate_macros::async_impl;
 use quorate_seams::SharedRandom;
+use quorate_store::join::{JoinRequest, JoinResponse};
 use quorate_store::{
     CompareTarget, Error, Event, KeyValue, Op, OpResponse, RangeRequest, RangeResponse,
     SharedStore, Store, Txn, TxnResponse, WatchBatch, WatchRequest, WatchStream,
@@ -121,6 +122,16 @@ impl quorate_store::wrapper::StoreWrapper for EncryptedStore {
     async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let mut response = self.store.page(request).await?;
         open_range(&self.with, &mut response)?;
+        Ok(response)
+    }
+
+    /// The entries of indexes are never encrypted, so the inner store can follow them.
+    async fn read_join(&self, request: JoinRequest) -> Result<JoinResponse, Error> {
+        let mut response = self.store.read_join(request).await?;
+        open_range(&self.with, &mut response.range)?;
+        for kv in response.keys.iter_mut().chain(&mut response.rows) {
+            open(&self.with, kv)?;
+        }
         Ok(response)
     }
 

@@ -27,6 +27,8 @@ mod auto_compaction;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 mod error;
+#[doc(hidden)]
+pub mod join;
 mod kv;
 mod lease;
 mod legacy;

@@ -1,5 +1,6 @@
 //! The trait [`Store`].
 
+use crate::join::{JoinRequest, JoinResponse, in_steps};
 use crate::{
     Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, Txn, TxnResponse,
     WatchRequest, WatchStream,
@@ -65,6 +66,15 @@ pub trait Store: Send + Sync + std::fmt::Debug + 'static {
     /// As for [`Store::range`].
     async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.range(request).await
+    }
+
+    /// Reads a range and the keys that its values name, at one revision.
+    ///
+    /// # Errors
+    /// As for [`Store::range`].
+    #[doc(hidden)]
+    async fn read_join(&self, request: JoinRequest) -> Result<JoinResponse, Error> {
+        in_steps(self, request, 1).await
     }
 
     /// Runs a transaction.

@@ -1,5 +1,6 @@
 //! Stores that change some methods of another store, and forward the rest.
 
+use crate::join::{JoinRequest, JoinResponse, in_steps};
 use crate::{
     Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, Status, Store, Txn,
     TxnResponse, WatchRequest, WatchStream,
@@ -27,6 +28,15 @@ pub trait StoreWrapper: Send + Sync + std::fmt::Debug + 'static {
 
     fn page<'s: 'f, 'f>(&'s self, request: RangeRequest) -> Reply<'f, RangeResponse> {
         self.inner().page(request)
+    }
+
+    /// Not forwarded, so that a wrapper which does not know this method still sees all reads.
+    #[doc(hidden)]
+    fn read_join<'s: 'f, 'f>(&'s self, request: JoinRequest) -> Reply<'f, JoinResponse>
+    where
+        Self: Sized,
+    {
+        Box::pin(in_steps(self, request, 1))
     }
 
     fn txn<'s: 'f, 'f>(&'s self, txn: Txn) -> Reply<'f, TxnResponse> {
@@ -78,6 +88,10 @@ impl<T: StoreWrapper> Store for T {
 
     fn page<'s: 'f, 'f>(&'s self, request: RangeRequest) -> Reply<'f, RangeResponse> {
         StoreWrapper::page(self, request)
+    }
+
+    fn read_join<'s: 'f, 'f>(&'s self, request: JoinRequest) -> Reply<'f, JoinResponse> {
+        StoreWrapper::read_join(self, request)
     }
 
     fn txn<'s: 'f, 'f>(&'s self, txn: Txn) -> Reply<'f, TxnResponse> {

@@ -1,10 +1,10 @@
-//! The requests to the store that answer a query.
+//! The request to the store that answers a query. Only a large answer takes further ones.
 //!
 //! Invariant: the catalog, the entries of an index and their rows are read at one revision, so no
 //! answer comes from an incomplete index or shows half of a command.
 
 use crate::apply::Registered;
-use crate::readiness::{Retry, SchemaStatus, read_keys};
+use crate::readiness::{Retry, SchemaStatus};
 use crate::schema::DeclaredIndex;
 use crate::span::{Direction, Span};
 use crate::tables::{IndexId, Keyspace};
@@ -13,19 +13,14 @@ use crate::{Client, Cursor, Error, Page, StateMachine, outdated};
 use bytes::Bytes;
 use futures::StreamExt;
 use quorate_seams::SharedClock;
+use quorate_store::join::{JoinRequest, JoinResponse};
 use quorate_store::{
-    Consistency, Error as StoreError, KeyValue, RangeRequest, RangeResponse, SharedStore,
-    WatchRequest,
+    Consistency, Error as StoreError, RangeRequest, RangeResponse, SharedStore, WatchRequest,
 };
 use quorate_types::Revision;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The most keys that the first request of a query asks for. Each later one doubles what it has,
-/// because a store may count the rest of the range for each.
-const FIRST_REQUEST_KEYS: usize = 256;
-/// The most rows that one transaction reads, which is etcd's default limit.
-const TRANSACTION_ROWS: usize = 128;
 /// How often a query starts over because its revision is not available.
 const MAX_RESTARTS: usize = 3;
 
@@ -83,7 +78,7 @@ impl Reader {
             let reason = "the limit of a page must be at least 1".to_owned();
             return Err(Error::InvalidInput { machine: self.machine.name, reason });
         }
-        self.at_one_revision(|revision| self.page_at(selection.clone(), revision)).await
+        self.at_one_revision(|| self.read_page(selection.clone())).await
     }
 
     /// Waits until a span may have a key.
@@ -117,20 +112,17 @@ impl Reader {
     }
 
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        self.at_one_revision(|revision| {
-            let request = self.pin(request.clone(), revision);
-            async { Ok(self.store.range(request).await?) }
-        })
-        .await
+        let join = JoinRequest { keys: Vec::new(), range: request, row_prefix: None };
+        Ok(self.at_one_revision(|| self.read_when_ready(join.clone())).await?.range)
     }
 
-    async fn at_one_revision<T, F>(&self, read: impl Fn(Option<Revision>) -> F) -> Result<T, Error>
+    async fn at_one_revision<T, F>(&self, read: impl Fn() -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let mut restarts = 0;
         loop {
-            match read(self.ready_revision().await?).await {
+            match read().await {
                 // A revision is in the future if the store has switched to a member that lags.
                 Err(Error::Store(
                     StoreError::Compacted { .. } | StoreError::FutureRevision { .. },
@@ -142,21 +134,42 @@ impl Reader {
         }
     }
 
-    /// Waits for a revision at which the query may be answered; `None` if it may be at all of them.
-    async fn ready_revision(&self) -> Result<Option<Revision>, Error> {
-        let schema = &self.machine.schema;
-        let index = self.declared_index()?;
-        if index.is_none() && !schema.has_blocking_migrations() {
-            return Ok(None);
+    /// Sends the first request of a query, which chooses its revision. It brings the catalog along, and
+    /// its answer counts only if that allows the query.
+    async fn read_when_ready(&self, mut request: JoinRequest) -> Result<JoinResponse, Error> {
+        request.range = self.pin(request.range, None);
+        if !self.needs_catalog() {
+            return Ok(self.store.read_join(request).await?);
         }
+        let keys = SchemaStatus::keys(&self.machine).into();
+        let response = self.store.read_join(JoinRequest { keys, ..request.clone() }).await?;
+        let status = SchemaStatus::of(&self.machine, &response.keys, response.range.revision)?;
+        if self.verdict(&status).is_ok() {
+            return Ok(response);
+        }
+        request.range = self.pin(request.range, Some(self.ready_revision().await?));
+        Ok(self.store.read_join(request).await?)
+    }
+
+    /// Whether there can be revisions at which the query may not be answered.
+    fn needs_catalog(&self) -> bool {
+        self.index.is_some() || self.machine.schema.has_blocking_migrations()
+    }
+
+    /// Fails if the query may not be answered at the revision of a status.
+    fn verdict(&self, SchemaStatus { catalog, version, .. }: &SchemaStatus) -> Result<(), Outcome> {
+        let schema = &self.machine.schema;
+        catalog.check_blocking_migrations(schema, *version)?;
+        self.index.map_or(Ok(()), |id| catalog.check_index(schema.index(id)?, *version))
+    }
+
+    /// Waits for a revision at which the query may be answered.
+    async fn ready_revision(&self) -> Result<Revision, Error> {
+        self.declared_index()?;
         let mut retry = Retry::new(&*self.clock, self.timeout);
         loop {
-            let SchemaStatus { catalog, version, revision } =
-                SchemaStatus::read(&*self.store, &self.machine, self.consistency).await?;
-            let verdict = catalog
-                .check_blocking_migrations(schema, version)
-                .and_then(|()| index.map_or(Ok(()), |index| catalog.check_index(index, version)));
-            let Err(failure) = verdict else { return Ok(Some(revision)) };
+            let status = SchemaStatus::read(&*self.store, &self.machine, self.consistency).await?;
+            let Err(failure) = self.verdict(&status) else { return Ok(status.revision) };
             if !retry.pause_after(&failure).await {
                 let failure = outdated::explain(&*self.store, &self.machine, failure).await;
                 return self.check(Err(failure));
@@ -164,49 +177,45 @@ impl Reader {
         }
     }
 
-    async fn page_at(
-        &self,
-        Selection { mut span, direction, limit }: Selection,
-        mut revision: Option<Revision>,
-    ) -> Result<Page<Bytes, Bytes>, Error> {
+    async fn read_page(&self, selection: Selection) -> Result<Page<Bytes, Bytes>, Error> {
+        let Selection { mut span, direction, limit } = selection;
+        if span.is_empty() && self.needs_catalog() {
+            self.ready_revision().await?;
+        }
+        let row_prefix = self.declared_index()?.map(|index| index.rows.absolute(&[]));
         let mut rows = Vec::new();
+        let mut revision = None;
         let mut continues_after = None;
         while rows.len() < limit && !span.is_empty() {
-            let wanted = FIRST_REQUEST_KEYS.max(rows.len()).min(limit - rows.len());
-            let request = self.pin(direction.request(&span).limit(wanted), revision);
-            let found = match direction {
-                Direction::Ascending => self.store.page(request).await?,
-                // A member takes the count of this answer from the totals in its tree of keys.
-                Direction::Descending => self.store.range(request).await?,
+            let range = self.pin(direction.request(&span).limit(limit - rows.len()), revision);
+            let request = JoinRequest { keys: Vec::new(), range, row_prefix: row_prefix.clone() };
+            let response = match revision {
+                None => self.read_when_ready(request).await?,
+                Some(_) => self.store.read_join(request).await?,
             };
+            let found = &response.range;
             revision.get_or_insert(found.revision);
             continues_after =
                 if found.more { found.kvs.last().map(|kv| kv.key.clone()) } else { None };
-            for part in found.kvs.chunks(TRANSACTION_ROWS) {
-                rows.extend(self.rows_of(part, revision).await?);
-            }
+            rows.extend(self.rows_of(response)?);
             let Some(last) = &continues_after else { break };
             direction.skip_key(&mut span, last);
         }
         Ok(Page { rows, next: continues_after.map(|key| Cursor::new(&self.keyspace, &key)) })
     }
 
-    /// The rows that keys of [`Reader::keyspace`] stand for.
-    async fn rows_of(
-        &self,
-        found: &[KeyValue],
-        revision: Option<Revision>,
-    ) -> Result<Vec<(Bytes, Bytes)>, Error> {
+    /// The rows that the keys of [`Reader::keyspace`] in a response stand for.
+    fn rows_of(&self, response: JoinResponse) -> Result<Vec<(Bytes, Bytes)>, Error> {
         let Some(index) = self.declared_index()? else {
-            return Ok(found.iter().map(|kv| (kv.key.clone(), kv.value.clone())).collect());
+            return Ok(response.range.kvs.into_iter().map(|kv| (kv.key, kv.value)).collect());
         };
-        let keys: Vec<_> = found.iter().map(|entry| index.row_key(&entry.value)).collect();
-        let requests =
-            keys.iter().map(|key| self.pin(RangeRequest::key(key.clone()), revision)).collect();
-        let (_, rows) = read_keys(&*self.store, requests).await?;
-        let rows = keys.into_iter().zip(rows).map(|(key, row)| match row {
-            Some(row) => Ok((key, row)),
-            None => Err(index.dangling(&key)),
+        let mut found = response.rows.into_iter();
+        let rows = response.range.kvs.iter().map(|entry| {
+            let key = index.row_key(&entry.value);
+            match found.next() {
+                Some(row) if row.key == key => Ok((key, row.value)),
+                _ => Err(index.dangling(&key)),
+            }
         });
         self.check(rows.collect())
     }

@@ -64,6 +64,16 @@ impl Link {
         self.voters.borrow().route()
     }
 
+    pub(super) fn route_watch(&self) -> Result<Route, Error> {
+        let origin = usize::try_from(self.origin >> 32).unwrap_or_default();
+        self.voters.borrow().route_watch(origin)
+    }
+
+    /// The newest revision that any member has shown.
+    pub(super) fn seen(&self) -> Revision {
+        Revision(self.revision.load(Ordering::Relaxed))
+    }
+
     /// Sends a request, and returns the first answer and the replies that follow it.
     pub(super) async fn call(
         &self,
@@ -99,14 +109,15 @@ impl Link {
             biased;
             reply = replies.next() => reply.unwrap_or_else(|| Err(CallError::stopped(&route.address))),
             () = abandoned => {
-                Err(CallError::new(CallErrorKind::Lost, &route.address, "it is silent or has no leader"))
+                Err(CallError::new(CallErrorKind::Lost, &route.address, "it is silent, lags or has no leader"))
             }
         };
-        self.decode(reply.map_err(|error| {
+        let (answer, _) = self.decode(reply.map_err(|error| {
             let certainty =
                 if repeat == Repeat::Safe { Certainty::DefinitelyNot } else { error.certainty() };
             Error::Unavailable { reason: error.to_string(), certainty }
-        })?)
+        })?)?;
+        Ok(answer)
     }
 
     pub(super) fn encode(&self, call: Call) -> Bytes {
@@ -119,14 +130,15 @@ impl Link {
             .into()
     }
 
-    pub(super) fn decode(&self, reply: Bytes) -> Result<Answer, Error> {
+    /// The answer, and the revision of the member that has sent it.
+    pub(super) fn decode(&self, reply: Bytes) -> Result<(Answer, Revision), Error> {
         let response = Response::decode(reply).map_err(unknown)?;
         let answer = response.answer.ok_or_else(unexpected)?;
         if !matches!(answer, Answer::OtherLineage(_)) {
             self.observe(Revision(response.revision));
             self.compacted.fetch_max(response.compacted, Ordering::Relaxed);
         }
-        Ok(answer)
+        Ok((answer, Revision(response.revision)))
     }
 
     /// Makes later requests see at least this revision.

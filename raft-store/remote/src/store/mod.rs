@@ -1,6 +1,7 @@
 //! The store over a network.
 
 mod client;
+mod lag;
 mod lineage;
 mod link;
 mod polling;

@@ -2,6 +2,7 @@
 //!
 //! A poll tests both directions, reports a new leader at once, and keeps a connection ready for failover.
 
+use super::lag::Lag;
 use super::link::Link;
 use super::voters::{Contact, Voters};
 use super::wire::{Answer, Call, Poll, Report, Request, Response};
@@ -10,6 +11,7 @@ use crate::{CallErrorKind, Registration};
 use prost::Message;
 use quorate_seams::{Backoff, Task, spawn, timeout};
 use quorate_store::Status;
+use quorate_types::Revision;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +44,10 @@ impl Poller {
                 polls.extract_if(.., |address, _| !addresses.contains(address)).collect();
             for (address, poll) in obsolete {
                 poll.stop().await;
-                self.voters.send_if_modified(|voters| voters.contacts.remove(&address).is_some());
+                self.voters.send_if_modified(|voters| {
+                    voters.lagging.remove(&address);
+                    voters.contacts.remove(&address).is_some()
+                });
             }
             for address in addresses {
                 polls
@@ -74,11 +79,15 @@ impl Poller {
         let mut poll = Poll::default();
         let mut failures: u32 = 0;
         let mut silent_since = None;
+        let mut lag = Lag::default();
         loop {
             let sent = seams.clock.now();
             let contact = match self.poll(&address, poll).await {
-                Ok(contact) => {
+                Ok((contact, revision)) => {
                     silent_since = None;
+                    let behind = lag.record(revision, self.link.seen(), seams.clock.now());
+                    let lags = behind >= self.silence;
+                    self.voters.send_if_modified(|voters| voters.record_lag(&address, lags));
                     contact
                 }
                 Err(reason) => {
@@ -104,12 +113,12 @@ impl Poller {
         }
     }
 
-    async fn poll(&self, address: &str, poll: Poll) -> Result<Contact, String> {
+    async fn poll(&self, address: &str, poll: Poll) -> Result<(Contact, Revision), String> {
         let contact = timeout(&*self.link.seams.clock, self.silence, self.ask(address, poll)).await;
         contact.ok_or_else(|| format!("{address} has not answered within {:?}", self.silence))?
     }
 
-    async fn ask(&self, address: &str, poll: Poll) -> Result<Contact, String> {
+    async fn ask(&self, address: &str, poll: Poll) -> Result<(Contact, Revision), String> {
         let network = &self.link.network;
         let request = self.link.encode(Call::Poll(poll));
         let mut reply = network.ask(address, STORE, request.clone()).await;
@@ -118,13 +127,15 @@ impl Poller {
         if is_referral {
             reply = network.ask(address, REFERRAL, request).await;
         }
-        match self.link.decode(reply.map_err(|error| error.to_string())?) {
-            Ok(Answer::Report(report)) if is_referral => Ok(Contact::Referral(report.voters)),
-            Ok(Answer::Report(report)) => Ok(Contact::Member(report)),
-            Ok(Answer::OtherLineage(id)) => Ok(Contact::OtherLineage(id.into())),
-            Ok(other) => Err(format!("{address}: {}", other.into_error())),
-            Err(error) => Err(format!("{address}: {error}")),
-        }
+        let decoded = self.link.decode(reply.map_err(|error| error.to_string())?);
+        let (answer, revision) = decoded.map_err(|error| format!("{address}: {error}"))?;
+        let contact = match answer {
+            Answer::Report(report) if is_referral => Contact::Referral(report.voters),
+            Answer::Report(report) => Contact::Member(report),
+            Answer::OtherLineage(id) => Contact::OtherLineage(id.into()),
+            other => return Err(format!("{address}: {}", other.into_error())),
+        };
+        Ok((contact, revision))
     }
 }
 

@@ -79,6 +79,7 @@ impl Server {
             }
             Call::Range(range) => Answer::of_range(member.range(decode_range(range)?).await?),
             Call::Page(range) => Answer::of_range(member.page(decode_range(range)?).await?),
+            Call::Join(join) => Answer::of_join(member.read_join(join.into_request()?).await?),
             Call::Progress(id) => {
                 // A watch that has ended tells the reason in its own call.
                 if let Some(progress) = self.watches.lock().get(&id) {
@@ -151,6 +152,7 @@ impl Server {
             leader: status.leader.map(|leader| leader.0),
             term: status.term.0,
             voters: self.member.consensus().voters().into_values().collect(),
+            serves_joins: true,
         }
     }
 

@@ -20,6 +20,8 @@ pub(super) struct Voters {
     referred: BTreeSet<String>,
     /// The result of the last poll of each address.
     pub(super) contacts: BTreeMap<String, Contact>,
+    /// The members that answer, but have lacked a revision for too long.
+    pub(super) lagging: BTreeSet<String>,
     /// The newest term that had a leader.
     pub(super) term: u64,
 }
@@ -43,6 +45,7 @@ pub(super) struct Route {
     term: u64,
     /// A member without a leader cannot catch up, so it is asked for no more than this revision.
     pub(super) min_revision: Option<Revision>,
+    is_watch: bool,
 }
 
 /// Whether a call can be sent again without harm.
@@ -83,7 +86,7 @@ impl Voters {
     /// Where the next call goes.
     pub(super) fn route(&self) -> Result<Route, Error> {
         if let Some((address, _)) = self.best() {
-            return Ok(Route { address: address.clone(), term: self.term, min_revision: None });
+            return Ok(self.route_to(address));
         }
         let mut reasons = vec!["this instance reaches no voter that has a leader".to_owned()];
         reasons.extend(self.contacts.iter().map(|(address, contact)| contact.describe(address)));
@@ -100,8 +103,42 @@ impl Voters {
                 _ => None,
             });
             let (_, address) = voters.max().ok_or(error)?;
-            Ok(Route { address: address.clone(), term: self.term, min_revision: Some(revision) })
+            Ok(Route { min_revision: Some(revision), ..self.route_to(address) })
         })
+    }
+
+    /// Where a watch goes. Instances spread over the followers by their random `origin`, which
+    /// spares the leader a copy of each change for each of them.
+    pub(super) fn route_watch(&self, origin: usize) -> Result<Route, Error> {
+        let followers: Vec<_> = self.followers().collect();
+        let route = match origin.checked_rem(followers.len()) {
+            Some(at) => self.route_to(followers[at]),
+            None => self.route()?,
+        };
+        Ok(Route { is_watch: true, ..route })
+    }
+
+    /// Records whether a member lags, and returns whether that is news.
+    pub(super) fn record_lag(&mut self, address: &str, lags: bool) -> bool {
+        if lags { self.lagging.insert(address.to_owned()) } else { self.lagging.remove(address) }
+    }
+
+    fn route_to(&self, address: &str) -> Route {
+        Route { address: address.to_owned(), term: self.term, min_revision: None, is_watch: false }
+    }
+
+    /// The voters that follow the leader and keep up with it.
+    fn followers(&self) -> impl Iterator<Item = &String> {
+        self.addresses.iter().filter(|address| {
+            let follows = self.usable(address).is_some_and(|it| it.leader != Some(it.member));
+            follows && !self.lagging.contains(*address)
+        })
+    }
+
+    /// Whether a member lags, and a watch could go to another one.
+    fn is_outrun(&self, address: &str) -> bool {
+        self.lagging.contains(address)
+            && self.route_watch(0).is_ok_and(|other| other.address != address)
     }
 
     /// Whether a call should stop waiting. Giving up a write leaves its outcome unknown, so that takes more.
@@ -110,6 +147,7 @@ impl Voters {
             (Some(Contact::Down(_)), _) => true,
             (Some(Contact::Silent(_)), Repeat::Never) => self.term > route.term,
             (_, Repeat::Never) => false,
+            (_, Repeat::Safe) if route.is_watch && self.is_outrun(&route.address) => true,
             (_, Repeat::Safe) => self.usable(&route.address).is_none() && self.best().is_some(),
         }
     }
@@ -167,6 +205,7 @@ mod tests {
             leader: Some(leader),
             term,
             voters: vec!["1".into(), "2".into()],
+            ..Report::default()
         })
     }
 

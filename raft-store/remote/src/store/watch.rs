@@ -16,7 +16,7 @@ pub(super) async fn open(
     permit: OwnedSemaphorePermit,
 ) -> Result<WatchStream, Error> {
     let requests = request.bell.as_ref().map(ProgressRequester::listen);
-    let route = link.route()?;
+    let route = link.route_watch()?;
     let id = link.seams.random.next_u64();
     let replies = accepted(&link, &route, Call::Watch(Watch::new(id, &request)?)).await?;
     let forwarding =

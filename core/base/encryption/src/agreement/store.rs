@@ -4,6 +4,7 @@ use super::Participant;
 use crate::EncryptedStore;
 use crate::store::{open_txn, seal_txn};
 use quorate_macros::async_impl;
+use quorate_store::join::{JoinRequest, JoinResponse};
 use quorate_store::{Error, SharedStore, Store, Txn, TxnResponse};
 use std::sync::Arc;
 
@@ -34,6 +35,10 @@ struct AgreedStore {
 impl quorate_store::wrapper::StoreWrapper for AgreedStore {
     fn inner(&self) -> &dyn Store {
         &*self.reader
+    }
+
+    async fn read_join(&self, request: JoinRequest) -> Result<JoinResponse, Error> {
+        self.reader.read_join(request).await
     }
 
     async fn txn(&self, mut txn: Txn) -> Result<TxnResponse, Error> {

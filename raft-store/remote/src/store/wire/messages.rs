@@ -10,7 +10,7 @@ pub(crate) struct Request {
     /// The newest revision that the caller has seen, from any member.
     #[prost(int64, tag = "2")]
     pub(crate) seen: i64,
-    #[prost(oneof = "Call", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "Call", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub(crate) call: Option<Call>,
     /// A random number of the caller, by which the leader gives it its share during an overload.
     #[prost(fixed64, tag = "20")]
@@ -40,6 +40,9 @@ pub(crate) enum Call {
     TimeToLive(i64),
     #[prost(message, tag = "11")]
     Leases(()),
+    /// Only for a member whose report has [`Report::serves_joins`].
+    #[prost(message, tag = "12")]
+    Join(Join),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -102,6 +105,21 @@ pub(crate) struct Report {
     pub(crate) term: u64,
     #[prost(string, repeated, tag = "4")]
     pub(crate) voters: Vec<String>,
+    /// Whether it knows [`Call::Join`], which release 0.4.0 does not.
+    #[prost(bool, tag = "5")]
+    pub(crate) serves_joins: bool,
+}
+
+/// It is answered like a transaction of three reads: the single keys, the range and the rows.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Join {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub(crate) keys: Vec<Bytes>,
+    /// See [`super::encode_range`].
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(crate) range: Bytes,
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub(crate) row_prefix: Option<Bytes>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -5,12 +5,13 @@ mod messages;
 mod tests;
 
 pub(super) use messages::{
-    Answer, Batch, Call, Lease, Leases, LineageId, Poll, Report, Request, Response, Watch,
+    Answer, Batch, Call, Join, Lease, Leases, LineageId, Poll, Report, Request, Response, Watch,
 };
 
 use super::Lineage;
 use bytes::Bytes;
 use quorate_mvcc::{Command, Outcome, Reply, decode_outcome, encode_outcome};
+use quorate_store::join::{JoinRequest, JoinResponse};
 use quorate_store::{
     Certainty, Error, Event, EventKind, KeyValue, Op, OpResponse, RangeRequest, RangeResponse, Txn,
     TxnResponse, WatchBatch, WatchRequest,
@@ -59,6 +60,23 @@ impl Answer {
         Self::of_outcome(&Ok(Reply::Txn(TxnResponse { revision, succeeded: true, responses })))
     }
 
+    pub(super) fn of_join(JoinResponse { keys, range, rows }: JoinResponse) -> Self {
+        let revision = range.revision;
+        let listing = |kvs| RangeResponse { revision, kvs, ..RangeResponse::default() };
+        let responses = [listing(keys), range, listing(rows)].map(OpResponse::Range).into();
+        Self::of_outcome(&Ok(Reply::Txn(TxnResponse { revision, succeeded: true, responses })))
+    }
+
+    pub(super) fn into_join(self) -> Result<JoinResponse, Error> {
+        let Reply::Txn(txn) = self.into_outcome()? else { return Err(unexpected()) };
+        match <[OpResponse; 3]>::try_from(txn.responses) {
+            Ok([OpResponse::Range(keys), OpResponse::Range(range), OpResponse::Range(rows)]) => {
+                Ok(JoinResponse { keys: keys.kvs, range, rows: rows.kvs })
+            }
+            _ => Err(unexpected()),
+        }
+    }
+
     pub(super) fn into_outcome(self) -> Outcome {
         match self {
             Self::Outcome(bytes) => decode_outcome(bytes).map_err(unknown)?,
@@ -82,6 +100,18 @@ impl Answer {
     /// What an answer means that is not the expected one.
     pub(super) fn into_error(self) -> Error {
         self.into_outcome().err().unwrap_or_else(unexpected)
+    }
+}
+
+impl Join {
+    pub(super) fn new(request: JoinRequest) -> Result<Self, Error> {
+        let JoinRequest { keys, range, row_prefix } = request;
+        Ok(Self { keys, range: encode_range(range)?, row_prefix })
+    }
+
+    pub(super) fn into_request(self) -> Result<JoinRequest, Error> {
+        let Self { keys, range, row_prefix } = self;
+        Ok(JoinRequest { keys, range: decode_range(range)?, row_prefix })
     }
 }
 
