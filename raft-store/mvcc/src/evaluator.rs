@@ -1,7 +1,10 @@
 //! Runs the commands of [`crate::LeaderMachine`]s, each on top of the effects that are still in flight.
 //!
-//! Invariant: safety does not rest on anything here. Effects that were computed on a state that
-//! never came about are not applied, see [`crate::write_id`], and their answers are never returned.
+//! Invariant: the safety of writes does not rest on anything here. Effects that were computed on a
+//! state that never came about are not applied, see [`crate::write_id`], and their answers are never
+//! returned. For batches without writes, which need no entry, see [`read_only`].
+
+mod read_only;
 
 use crate::codec::{EffectsMessage, ReadMessage, WriteMessage};
 use crate::gaps::Gaps;
@@ -15,6 +18,7 @@ use quorate_seams::bug;
 use quorate_store::{Error as Refusal, Txn};
 use quorate_types::Revision;
 use quorate_types::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPS};
+use read_only::{Chain, ReadOnly};
 use std::cell::{OnceCell, RefCell};
 use std::sync::{Arc, Weak};
 
@@ -27,6 +31,7 @@ pub struct Evaluator {
     /// The id of the last batch.
     last: WriteId,
     in_flight: Vec<Weak<EvaluatedBatch>>,
+    chain: Chain,
 }
 
 /// Commands that have run. Later ones see their effects for as long as this exists, so keep it until
@@ -40,6 +45,7 @@ pub struct EvaluatedBatch {
     /// How many of the commands certainly make a revision.
     revisions: i64,
     answers: Vec<Result<Bytes, Refusal>>,
+    read_only: Option<ReadOnly>,
 }
 
 impl Evaluator {
@@ -47,7 +53,8 @@ impl Evaluator {
     /// included.
     #[must_use]
     pub fn new(random: u64) -> Self {
-        Self { last: WriteId { evaluator: random.max(1), sequence: 0 }, in_flight: Vec::new() }
+        let last = WriteId { evaluator: random.max(1), sequence: 0 };
+        Self { last, in_flight: Vec::new(), chain: Chain::default() }
     }
 
     /// Runs encoded [`LeaderCommand`]s until they fill a log entry. This calls the application, which
@@ -116,7 +123,17 @@ impl Evaluator {
             }
             batch.push(evaluated, &mut effects);
         }
+        if batch.writes.is_empty() {
+            // Later batches must not rest on one that may never enter the log.
+            batch.id = base;
+            effects.id = base;
+        }
+        self.chain.add(base, batch.id);
         batch.entry = effects.to_entry();
+        if batch.writes.is_empty() {
+            let seen = Revision(revision);
+            batch.read_only = Some(ReadOnly::new(self.last, &self.chain, effects.reads, seen));
+        }
         let batch = Arc::new(batch);
         self.in_flight.push(Arc::downgrade(&batch));
         batch

@@ -178,15 +178,24 @@ impl Consensus {
         let (leadership, observe) =
             LeadershipWatch::new(raft, options.id, &incarnation, fault.clone(), Arc::clone(peers));
         tasks.spawn(observe.in_current_span());
-        let proposals =
-            Proposals::start(&tasks, &node, &backlog, machines, weak_state.clone(), random.clone());
+        let linearizer =
+            Arc::new(Linearizer::new(Arc::clone(&node), Arc::clone(&network), applied.clone()));
+        let proposals = Proposals::start(
+            &tasks,
+            &node,
+            &backlog,
+            Arc::clone(&linearizer),
+            machines,
+            weak_state.clone(),
+            random.clone(),
+        );
         tasks.spawn(check_quorum(Arc::clone(&node), leadership.clone()).in_current_span());
         let monitor = Monitor::new(Subject {
             node: Arc::clone(&node),
             leadership: leadership.clone(),
             log: network.log.clone(),
             backlog: Arc::clone(&backlog),
-            applied: applied.clone(),
+            applied,
         });
         tasks.spawn(monitor.run().in_current_span());
         let purge = retention::drive(
@@ -199,8 +208,6 @@ impl Consensus {
             options.retention,
         );
         tasks.spawn(purge.in_current_span());
-        let linearizer =
-            Arc::new(Linearizer::new(Arc::clone(&node), Arc::clone(&network), applied));
         let leader = LeaderClient::new(Arc::clone(&node), leadership.clone());
         let read_indexes = start_read_indexes(&tasks, &node, leader.clone(), &linearizer);
         let confirmations = start_confirmations(&tasks, &node, &linearizer);

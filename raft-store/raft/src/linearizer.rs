@@ -5,19 +5,23 @@
 //! Invariant: a read is confirmed only by replies to requests that were sent after it began.
 //!
 //! Each confirmation has its own heartbeats. openraft's would first wait for those in flight, which
-//! takes up to another round trip.
+//! takes up to another round trip. They go to as few voters as make a majority, and to the others
+//! only if one of those is late.
+
+mod preference;
 
 use crate::network::Network;
 use crate::node::RaftNode;
 use crate::transport::Lane;
 use crate::types::attempt::Attempt;
 use crate::types::{LogId, Vote};
-use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use futures::{Stream, StreamExt};
 use openraft::LinearizerOption;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::RaftError;
-use quorate_seams::{Monotonic, bug};
+use preference::{Preference, patience};
+use quorate_seams::{Monotonic, bug, timeout};
 use quorate_store::{Error, Unavailability};
 use quorate_types::{LogIndex, Term};
 use std::collections::BTreeSet;
@@ -29,6 +33,7 @@ pub(crate) struct Linearizer {
     node: Arc<RaftNode>,
     network: Arc<Network>,
     applied: watch::Receiver<Option<LogIndex>>,
+    preference: Preference,
 }
 
 impl Linearizer {
@@ -37,7 +42,7 @@ impl Linearizer {
         network: Arc<Network>,
         applied: watch::Receiver<Option<LogIndex>>,
     ) -> Self {
-        Self { node, network, applied }
+        Self { node, network, applied, preference: Preference::default() }
     }
 
     /// The last entry applied to the state.
@@ -83,14 +88,24 @@ impl Linearizer {
             let link = self.network.link(id, members.get_node(&id)?, Lane::Control);
             link.assert_leadership(Vote::new_committed(term, own))
         };
-        let mut replies: FuturesUnordered<_> =
-            members.voter_ids().filter(|id| *id != own).filter_map(ask).collect();
+        let configs = members.membership().get_joint_config();
+        let mut voters: Vec<_> = members.voter_ids().filter(|id| *id != own).collect();
+        self.preference.sort(&mut voters, &self.node.peers);
+        let (first, others) = voters.split_at(needed(own, &voters, configs));
+        let mut replies: FuturesUnordered<_> = first.iter().copied().filter_map(ask).collect();
         let mut following = BTreeSet::from([own]);
-        while !is_quorum(&following, members.membership().get_joint_config()) {
-            let Some(reply) = replies.next().await else { return false };
-            following.extend(reply.ok().flatten());
+        if !others.is_empty() {
+            let patience = patience(first, &self.node.peers);
+            let confirmed = await_quorum(&mut replies, &mut following, configs);
+            if timeout(&*self.node.clock, patience, confirmed).await == Some(true) {
+                return true;
+            }
+            for late in first.iter().filter(|id| !following.contains(id)) {
+                self.preference.record_miss(*late);
+            }
+            replies.extend(others.iter().copied().filter_map(ask));
         }
-        true
+        await_quorum(&mut replies, &mut following, configs).await
     }
 
     /// Has a majority confirm that this member leads. Returns its term and the index up to which it
@@ -146,6 +161,32 @@ impl Linearizer {
     }
 }
 
+/// How many of the voters, from the first on, make a majority with this member.
+fn needed(own: u64, voters: &[u64], configs: &[BTreeSet<u64>]) -> usize {
+    let mut members = BTreeSet::from([own]);
+    for (count, voter) in voters.iter().enumerate() {
+        if is_quorum(&members, configs) {
+            return count;
+        }
+        members.insert(*voter);
+    }
+    voters.len()
+}
+
+/// Adds the voters that accept their heartbeats until they are a majority; false if they never are.
+/// Cancelling it loses no reply.
+async fn await_quorum<E>(
+    replies: &mut (impl Stream<Item = Result<Option<u64>, E>> + Unpin),
+    following: &mut BTreeSet<u64>,
+    configs: &[BTreeSet<u64>],
+) -> bool {
+    while !is_quorum(following, configs) {
+        let Some(reply) = replies.next().await else { return false };
+        following.extend(reply.ok().flatten());
+    }
+    true
+}
+
 /// In joint consensus, both a majority of the old voters and one of the new voters are needed.
 pub(crate) fn is_quorum(members: &BTreeSet<u64>, configs: &[BTreeSet<u64>]) -> bool {
     configs.iter().all(|voters| voters.intersection(members).count() * 2 > voters.len())
@@ -154,6 +195,15 @@ pub(crate) fn is_quorum(members: &BTreeSet<u64>, configs: &[BTreeSet<u64>]) -> b
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_confirmation_needs_half_of_the_other_voters() {
+        assert_eq!(needed(1, &[], &[[1].into()]), 0);
+        assert_eq!(needed(1, &[3, 2], &[[1, 2, 3].into()]), 1);
+        assert_eq!(needed(1, &[2, 3, 4, 5], &[[1, 2, 3, 4, 5].into()]), 2);
+        assert_eq!(needed(1, &[2, 4, 3, 5], &[[1, 2, 3].into(), [1, 4, 5].into()]), 2);
+        assert_eq!(needed(9, &[1, 2, 3], &[[1, 2, 3].into()]), 2, "a leader without a vote");
+    }
 
     #[test]
     fn joint_consensus_needs_both_majorities() {

@@ -17,9 +17,11 @@ mod evaluation;
 pub(crate) mod pace;
 mod pipeline;
 pub(crate) mod queue;
+mod read_only;
 pub(crate) mod waiting;
 
 use crate::backlog::Backlog;
+use crate::linearizer::Linearizer;
 use crate::node::{Raft, RaftNode};
 use crate::overload::gate::Gates;
 use crate::overload::{Flow, Load};
@@ -106,6 +108,7 @@ impl Proposals {
         tasks: &TaskSet,
         node: &Arc<RaftNode>,
         backlog: &Arc<Backlog>,
+        linearizer: Arc<Linearizer>,
         machines: Machines,
         state: WeakStateHandle,
         random: SharedRandom,
@@ -116,7 +119,8 @@ impl Proposals {
             drive(Arc::clone(node), pipeline, in_flight.clone(), machines).in_current_span(),
         );
         let (leader_commands, pipeline) = Pipeline::new(node, backlog, InFlight::default());
-        let evaluation = evaluation::drive(Arc::clone(node), pipeline, state.clone(), random);
+        let evaluation =
+            evaluation::drive(Arc::clone(node), pipeline, linearizer, state.clone(), random);
         tasks.spawn(evaluation.in_current_span());
         for queue in [&queue, &leader_commands] {
             tasks.spawn(Arc::clone(queue).keep_sweeping().in_current_span());

@@ -1,12 +1,22 @@
 //! The effects of commands that a leader has run; see [`crate::Evaluator`].
 
 use super::Machine;
-use crate::codec::{EffectsMessage, WriteMessage};
+use crate::codec::{EffectsMessage, ReadMessage, WriteMessage};
+use crate::index::Index;
 use crate::leader_machine::{created, modified};
 use crate::{Error, Outcome, Reply};
 use bytes::Bytes;
 use quorate_seams::bug;
 use quorate_store::{Op, PutOp, Txn};
+
+impl ReadMessage {
+    /// Whether the key is as it was when it was read.
+    pub(crate) fn holds_in(&self, index: &Index) -> bool {
+        let head = index.get(&self.key);
+        let found = if self.is_creation { created(head) } else { modified(head) };
+        found.0 == self.revision
+    }
+}
 
 impl Machine<'_> {
     /// Applies the effects of each command as one revision, for as long as all that they rest on was
@@ -20,9 +30,7 @@ impl Machine<'_> {
         let mut reads = effects.reads.into_iter().peekable();
         for (position, count) in (0..).zip(effects.counts) {
             while let Some(read) = reads.next_if(|read| read.command <= position) {
-                let head = self.keyspace().index.get(&read.key);
-                let found = if read.is_creation { created(head) } else { modified(head) };
-                if found.0 != read.revision {
+                if !read.holds_in(self.keyspace().index) {
                     return Ok(outcomes);
                 }
             }

@@ -9,7 +9,7 @@ use quorate_mvcc::{
 };
 use quorate_seams::{Random, SeededRandom};
 use quorate_store::{Error, Op, PutOp, RangeRequest, Txn};
-use quorate_types::{LeaseId, LogIndex, MemberId};
+use quorate_types::{LeaseId, LogIndex, MemberId, Revision};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -35,6 +35,7 @@ impl LeaderMachine for Set {
             b'/' => state.first(b"/elsewhere", 1).pop().map(|(_, value)| value),
             b'^' => Some(state.create_revision(&key).0.to_string().into()),
             b'=' => state.get(b"/grant"),
+            b'!' => return Ok(Evaluation::new(state.get(b"/grant").unwrap(), Vec::new())),
             _ => return Ok(Evaluation::new(answer, Vec::new())),
         };
         Ok(Evaluation::new(answer, vec![(key, value)]))
@@ -162,6 +163,47 @@ fn effects_that_rest_on_a_create_revision_outlast_a_change_but_not_a_deletion() 
     assert_eq!(leader.commit(&batch).len(), 4);
     let again = leader.evaluate(&["^a"]);
     assert_eq!(leader.commit(&again).len(), 1);
+}
+
+#[test]
+fn a_batch_without_writes_is_valid_only_if_its_state_was_applied_after_it_ran() {
+    let mut leader = Leader::new();
+    let valid = |leader: &Leader, batch: &EvaluatedBatch| {
+        batch.validate(&leader.state, Revision::NONE).unwrap().len()
+    };
+    let earlier = leader.evaluate(&["+a"]);
+    let read = leader.evaluate(&["?"]);
+    let later = leader.evaluate(&["+b"]);
+    assert!(read.is_read_only() && !later.is_read_only());
+    assert_eq!(valid(&leader, &read), 0, "it has seen a write that may still be lost");
+    leader.commit(&earlier);
+    assert_eq!(valid(&leader, &read), 1);
+    assert_eq!(leader.commit(&later).len(), 1, "it does not rest on the read");
+    assert_eq!(valid(&leader, &read), 1, "its state was the one before that write");
+
+    let lost = leader.evaluate(&["+c"]);
+    let read = leader.evaluate(&["?"]);
+    drop(lost);
+    let later = leader.evaluate(&["+d"]);
+    assert_eq!(leader.commit(&later).len(), 1);
+    assert_eq!(valid(&leader, &read), 0, "its state never came about");
+
+    let read = leader.evaluate(&["?"]);
+    apply(&leader.state, &[put("/quorate/machines/set/e", "")]);
+    assert_eq!(valid(&leader, &read), 0, "that write may have been acknowledged before it ran");
+    let later = leader.evaluate(&["+f"]);
+    assert_eq!(leader.commit(&later).len(), 1);
+    assert_eq!(valid(&leader, &read), 0);
+}
+
+#[test]
+fn a_command_without_writes_is_not_valid_once_another_key_that_it_read_has_changed() {
+    let mut leader = Leader::new();
+    apply(&leader.state, &[put("/grant", "1")]);
+    let read = leader.evaluate(&["?", "!", "?"]);
+    assert_eq!(read.validate(&leader.state, Revision::NONE).unwrap().len(), 3);
+    apply(&leader.state, &[put("/grant", "2")]);
+    assert_eq!(read.validate(&leader.state, Revision::NONE).unwrap().len(), 1);
 }
 
 #[test]

@@ -4,12 +4,14 @@
 //! write.
 //!
 //! Invariant: no result of a command, not even a rejection, is returned before its entry has been
-//! applied to the state that the command saw. A command that saw another state is refused, so its
-//! caller tries again.
+//! applied to the state that the command saw, or [`super::read_only`] has confirmed that state. A
+//! command that saw another state is refused, so its caller tries again.
 
 use super::pass;
 use super::pipeline::Pipeline;
 use super::queue::{Answer, Proposer, Queue};
+use super::read_only::Confirmer;
+use crate::linearizer::Linearizer;
 use crate::node::RaftNode;
 use crate::state_handle::WeakStateHandle;
 use crate::types::Proposal;
@@ -17,7 +19,8 @@ use crate::types::attempt::Attempt;
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
 use quorate_mvcc::{EvaluatedBatch, Evaluator, Mvcc, Reply};
-use quorate_seams::{Clock, SharedRandom, spawn_blocking};
+use quorate_seams::{Clock, SharedRandom, spawn, spawn_blocking};
+use quorate_types::Revision;
 use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,10 +33,12 @@ const BATCH_TIME: Duration = Duration::from_millis(10);
 pub(super) async fn drive(
     node: Arc<RaftNode>,
     mut pipeline: Pipeline,
+    linearizer: Arc<Linearizer>,
     state: WeakStateHandle,
     random: SharedRandom,
 ) {
     let mut idle = None;
+    let mut confirmer = Confirmer::new(Arc::clone(&node), linearizer, state.clone());
     loop {
         let (most, _) = pipeline.next_entry().await;
         let queue = Arc::clone(pipeline.queue());
@@ -54,9 +59,17 @@ pub(super) async fn drive(
         // After a panic, the callers notice that their commands were dropped.
         let Some((batch, evaluator, proposers)) = pipeline.during(running).await else { continue };
         idle = Some(evaluator);
-        if !proposers.is_empty() {
+        if proposers.is_empty() {
+            continue;
+        }
+        let node = Arc::clone(&node);
+        if batch.is_read_only() {
             pipeline.push(batch.commands(), taken_at, false, |commit| {
-                propose(Arc::clone(&node), batch, proposers, commit)
+                confirm(node, confirmer.clone(), batch, proposers, commit)
+            });
+        } else {
+            pipeline.push(batch.commands(), taken_at, false, |commit| {
+                propose(node, batch, proposers, commit, Some(confirmer.begin_write()))
             });
         }
     }
@@ -98,12 +111,29 @@ fn evaluate(
     (batch, proposers)
 }
 
-/// Proposes the effects of a batch and answers its callers.
+/// Answers the callers of a batch without writes.
+async fn confirm(
+    node: Arc<RaftNode>,
+    confirmer: Confirmer,
+    batch: Arc<EvaluatedBatch>,
+    proposers: Vec<Proposer>,
+    commit: oneshot::Sender<()>,
+) {
+    // A task of its own: a watch channel wakes the futures of one task in random order, and a
+    // simulation must repeat itself.
+    match spawn(confirmer.confirm(Arc::clone(&batch))).join().await.flatten() {
+        Some(confirmed) => answer(&batch, proposers, confirmed),
+        None => propose(node, batch, proposers, commit, None).await,
+    }
+}
+
+/// Proposes the effects of a batch and answers its callers. `written` gets the revision that they have made.
 async fn propose(
     node: Arc<RaftNode>,
     batch: Arc<EvaluatedBatch>,
     proposers: Vec<Proposer>,
     commit: oneshot::Sender<()>,
+    written: Option<oneshot::Sender<Revision>>,
 ) {
     let applied = async {
         let (reply, answered) = oneshot::channel();
@@ -120,8 +150,21 @@ async fn propose(
         }
     };
     let applied = node.within(node.deadline_of(batch.entry()), applied).await;
+    let applied = applied.unwrap_or_else(super::timed_out);
+    if let Some(written) = written
+        && let Attempt::Done(Answer { outcome: Ok(Reply::Batch(outcomes)), .. }) = &applied
+        && let Some(Ok(Reply::Custom { revision, .. })) = outcomes.last()
+    {
+        // There may be no batch that waits for it.
+        let _ = written.send(*revision);
+    }
+    answer(&batch, proposers, applied);
+}
+
+/// Answers the callers of a batch with the reply to its entry.
+fn answer(batch: &EvaluatedBatch, proposers: Vec<Proposer>, applied: Attempt<Answer>) {
     let mut proposers = proposers.into_iter();
-    let rest = match applied.unwrap_or_else(super::timed_out) {
+    let rest = match applied {
         Attempt::Done(Answer { index, outcome: Ok(Reply::Batch(applied)) }) => {
             for (outcome, proposer) in batch.outcomes(applied).zip(&mut proposers) {
                 proposer.answer(Attempt::Done(Answer { index, outcome }));

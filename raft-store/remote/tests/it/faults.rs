@@ -156,7 +156,7 @@ fn a_quiet_watch_resumes_after_a_compaction() {
         }
         cluster.sleep(11).await;
         store.compact(store.status().revision).await.unwrap();
-        cluster.cut(leader, OWN);
+        cluster.cut(cluster.calls.take_watches()[0], OWN);
         cluster.member(leader).txn(Txn::put("quiet", "")).await.unwrap();
         assert_eq!(first.join().await.unwrap().0.unwrap().unwrap().events[0].kv.key, "quiet");
     });

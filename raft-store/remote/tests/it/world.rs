@@ -1,5 +1,7 @@
 //! Members and other instances in a simulated world. An address is the number of its host.
 
+use crate::calls::Calls;
+use crate::counter::Counter;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
@@ -7,7 +9,7 @@ use quorate_embedded::FailoverStore;
 use quorate_log::{Identity, RaftLog};
 use quorate_macros::async_impl;
 use quorate_member::MemberStore;
-use quorate_mvcc::{MemoryDb, Mvcc};
+use quorate_mvcc::{Machines, MemoryDb, Mvcc};
 use quorate_raft::{
     CallError as RaftError, Method, Options, Parts, Peer, Retention, Timing, Transport,
 };
@@ -51,6 +53,10 @@ pub(crate) fn simulate(seed: u64, test: impl AsyncFnOnce(&Arc<Cluster>)) -> u64 
         members: Mutex::default(),
         cuts: watch::Sender::default(),
         messages: AtomicUsize::new(0),
+        calls: Calls::default(),
+        heartbeats: AtomicUsize::new(0),
+        without_entries: watch::Sender::default(),
+        counter: Arc::default(),
     });
     let run = async {
         for id in 1..=3 {
@@ -82,6 +88,13 @@ pub(crate) struct Cluster {
     cuts: watch::Sender<BTreeSet<(u64, u64)>>,
     /// How many messages [`OWN`] has sent and received.
     pub(crate) messages: AtomicUsize,
+    pub(crate) calls: Calls,
+    /// How many heartbeats the members have sent.
+    pub(crate) heartbeats: AtomicUsize,
+    /// The members for which entries are held back, while heartbeats arrive.
+    pub(crate) without_entries: watch::Sender<BTreeSet<u64>>,
+    /// A machine that all members have.
+    pub(crate) counter: Arc<Counter>,
 }
 
 impl Cluster {
@@ -101,9 +114,11 @@ impl Cluster {
         };
         let identity = Identity { cluster: options.cluster, member: options.id };
         let log = quorate_log::Options { segment_bytes: 1 << 20, ..Default::default() };
+        let machines = Machines::default().with(self.counter.clone());
+        let state = quorate_mvcc::Options { machines, ..Default::default() };
         let parts = Parts {
             log: RaftLog::open(SimDisk::new().shared(), Path::new("/log"), identity, log).unwrap(),
-            state: Mvcc::open(Arc::new(MemoryDb::new()), Default::default()).unwrap(),
+            state: Mvcc::open(Arc::new(MemoryDb::new()), state).unwrap(),
             transport: self.end(id),
             seams: self.seams.clone(),
         };
@@ -193,9 +208,10 @@ impl Network for End {
         let services = self.cluster.services[&to].clone();
         let missing = CallError::new(CallErrorKind::NoService, address, service);
         let service = service.to_owned();
+        let (request, rewrite) = self.cluster.calls.record(to, request);
         let replies = Arc::clone(&self.cluster).carry(self.host, to, request).map(move |request| {
             match services.dispatch(&service, request) {
-                Some(replies) => replies.map(Ok).boxed(),
+                Some(replies) => replies.map(rewrite).map(Ok).boxed(),
                 None => stream::iter([Err(missing)]).boxed(),
             }
         });
@@ -228,6 +244,7 @@ impl Transport for End {
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, RaftError> {
+        self.cluster.heartbeats.fetch_add(usize::from(method == Method::Append), Ordering::Relaxed);
         let call = async {
             let body = Arc::clone(&self.cluster).carry(self.host, to.id.0, body).await;
             let peer = self.peer(to)?;
@@ -244,6 +261,16 @@ impl Transport for End {
         to: &Peer,
         requests: BoxStream<'static, Bytes>,
     ) -> Result<BoxStream<'static, Result<Bytes, RaftError>>, RaftError> {
+        let held = self.cluster.without_entries.subscribe();
+        let id = to.id.0;
+        let requests = requests.then(move |request| {
+            let mut held = held.clone();
+            async move {
+                held.wait_for(|held| !held.contains(&id)).await.unwrap();
+                request
+            }
+        });
+        let requests = requests.boxed();
         let replies = self.peer(to)?.append(self.cluster.carry_all(self.host, to.id.0, requests));
         Ok(self
             .cluster
