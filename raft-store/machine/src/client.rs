@@ -38,6 +38,7 @@ pub struct Client<M: StateMachine> {
     fences: Vec<Fence>,
     state: Map<M::Value>,
     consistency: Consistency,
+    pub(crate) under_lease: bool,
     pub(crate) activation_timeout: Duration,
 }
 
@@ -161,6 +162,16 @@ impl<M: StateMachine> Client<M> {
         }
     }
 
+    /// The same client, whose queries of tables and indexes the leader answers without asking the other voters, as long as
+    /// a majority has confirmed it within the last 150 ms. Commands and their fences never rely on that.
+    ///
+    /// The queries stay linearizable unless the leader's monotonic clock runs a quarter slower than a follower's, or
+    /// stands still, as it may while a virtual machine is suspended. Then one can miss the commands of a newer leader.
+    #[must_use]
+    pub fn under_leader_lease(&self) -> Self {
+        Self { under_lease: true, ..self.clone() }
+    }
+
     /// The value of a key.
     ///
     /// # Errors
@@ -227,6 +238,7 @@ impl<M: StateMachine> Client<M> {
             fences: Vec::new(),
             state,
             consistency: Consistency::Linearizable,
+            under_lease: false,
             activation_timeout: ACTIVATION_TIMEOUT,
         }
     }

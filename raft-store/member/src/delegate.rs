@@ -7,9 +7,11 @@ use crate::member::Member;
 use crate::member_store::MemberStore;
 use crate::metrics::Metrics;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use quorate_auth::Caller;
 use quorate_mvcc::{Alarm, Operations};
 use quorate_raft::{ClusterMember, MembershipError};
+use quorate_store::join::{JoinRequest, JoinResponse};
 use quorate_store::{Error, Store};
 use quorate_types::MemberId;
 
@@ -168,5 +170,12 @@ impl Member {
 impl quorate_store::wrapper::StoreWrapper for Member {
     fn inner(&self) -> &dyn Store {
         &self.inner.core
+    }
+
+    fn read_join<'s: 'f, 'f>(
+        &'s self,
+        request: JoinRequest,
+    ) -> BoxFuture<'f, Result<JoinResponse, Error>> {
+        Store::read_join(&self.inner.core, request)
     }
 }

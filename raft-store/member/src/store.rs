@@ -12,6 +12,7 @@ use futures::future::BoxFuture;
 use quorate_macros::async_impl;
 use quorate_mvcc::{Command, Mvcc, Reply};
 use quorate_raft::{Flow, Method, Origin};
+use quorate_store::join::{JoinRequest, JoinResponse, in_steps};
 use quorate_store::{
     Consistency, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, Status, Store,
     Txn, TxnResponse, WatchRequest, WatchStream,
@@ -188,6 +189,14 @@ impl Store for MemberStore {
 
     async fn page(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.inner.page(request).await
+    }
+
+    async fn read_join(&self, mut request: JoinRequest) -> Result<JoinResponse, Error> {
+        if request.under_lease && request.range.consistency == Consistency::Linearizable {
+            self.inner.consensus.read_barrier_under_lease().await?;
+            request.range.consistency = Consistency::Serializable;
+        }
+        in_steps(self, request, 1).await
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {

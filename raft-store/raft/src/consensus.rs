@@ -122,6 +122,9 @@ impl Consensus {
             reason: error.to_string(),
         })?;
         let (peers, machines) = (Arc::new(Peers::new(options.timing)), state.machines().clone());
+        if log.vote().is_some() {
+            peers.lease.after_restart();
+        }
         let (state, state_released) = StateHandle::new(state);
         let snapshots = Snapshots::new(scratch.clone(), state.downgrade());
         let weak_state = state.downgrade();

@@ -59,6 +59,7 @@ mod force_new_cluster;
 pub mod fuzz;
 mod incarnation;
 mod leader_client;
+mod leader_lease;
 mod legacy;
 mod lineage;
 mod linearizer;

@@ -2,7 +2,8 @@
 //! the read waits until everything committed before it has been applied (ReadIndex, section 6.4 of
 //! the Raft thesis).
 //!
-//! Invariant: a read is confirmed only by replies to requests that were sent after it began.
+//! Invariant: a read is confirmed only by replies to requests that were sent after it began, unless it
+//! asks for the [`crate::leader_lease`].
 //!
 //! Each confirmation has its own heartbeats. openraft's would first wait for those in flight, which
 //! takes up to another round trip. They go to as few voters as make a majority, and to the others
@@ -10,7 +11,8 @@
 
 mod preference;
 
-use crate::network::Network;
+use crate::leader_lease::Ticket;
+use crate::network::{Follower, Network};
 use crate::node::RaftNode;
 use crate::transport::Lane;
 use crate::types::attempt::Attempt;
@@ -59,14 +61,24 @@ impl Linearizer {
         self.read_log_id().await.map(|(_, index)| Attempt::Done(index))
     }
 
+    /// The same without a confirmation; `None` unless this member has the lease.
+    pub(crate) async fn leased_index(&self) -> Option<LogIndex> {
+        // The lease is valid after the read has begun, so no later leader has committed anything before that.
+        let term = self.node.peers.lease.term(*self.node.membership().log_id())?;
+        let linearizer = self.node.raft.get_read_linearizer(LinearizerOption::new(None, true));
+        let id = *linearizer.await.ok()?.read_log_id().log_id();
+        (id.leader_id.term == term).then_some(LogIndex(id.index))
+    }
+
     /// Term and index of the last entry that a read that begins now must see.
     async fn read_log_id(&self) -> Attempt<(u64, u64)> {
-        // Answered at once within the leader's lease, on which nothing relies here.
+        let ticket = self.node.peers.lease.ticket();
+        // Answered at once within openraft's lease, on which nothing relies here.
         match self.node.raft.get_read_linearizer(LinearizerOption::new(None, true)).await {
             Ok(linearizer) => {
                 // It is of this leader's term.
                 let id = *linearizer.read_log_id().log_id();
-                if !self.leads_in(id.leader_id.term).await {
+                if !self.leads_in(id.leader_id.term, ticket).await {
                     return Attempt::Refused(
                         "no majority confirmed that this member leads".to_owned(),
                     );
@@ -78,8 +90,8 @@ impl Linearizer {
         }
     }
 
-    /// Whether a majority accepts a heartbeat that is sent now.
-    async fn leads_in(&self, term: u64) -> bool {
+    /// Whether a majority accepts a heartbeat that is sent now. Their promises extend the lease.
+    async fn leads_in(&self, term: u64, ticket: Ticket) -> bool {
         // At most one change behind the membership that Raft uses, and the majorities of the two
         // overlap.
         let members = self.node.membership();
@@ -93,19 +105,22 @@ impl Linearizer {
         self.preference.sort(&mut voters, &self.node.peers);
         let (first, others) = voters.split_at(needed(own, &voters, configs));
         let mut replies: FuturesUnordered<_> = first.iter().copied().filter_map(ask).collect();
-        let mut following = BTreeSet::from([own]);
+        let mut tally = Tally { following: [own].into(), promised: [own].into() };
         if !others.is_empty() {
             let patience = patience(first, &self.node.peers);
-            let confirmed = await_quorum(&mut replies, &mut following, configs);
-            if timeout(&*self.node.clock, patience, confirmed).await == Some(true) {
-                return true;
+            let confirmed = tally.await_quorum(&mut replies, configs);
+            if timeout(&*self.node.clock, patience, confirmed).await != Some(true) {
+                for late in first.iter().filter(|id| !tally.following.contains(id)) {
+                    self.preference.record_miss(*late);
+                }
+                replies.extend(others.iter().copied().filter_map(ask));
             }
-            for late in first.iter().filter(|id| !following.contains(id)) {
-                self.preference.record_miss(*late);
-            }
-            replies.extend(others.iter().copied().filter_map(ask));
         }
-        await_quorum(&mut replies, &mut following, configs).await
+        let leads = tally.await_quorum(&mut replies, configs).await;
+        if is_quorum(&tally.promised, configs) {
+            self.node.peers.lease.extend(ticket, term, *members.log_id());
+        }
+        leads
     }
 
     /// Has a majority confirm that this member leads. Returns its term and the index up to which it
@@ -173,18 +188,28 @@ fn needed(own: u64, voters: &[u64], configs: &[BTreeSet<u64>]) -> usize {
     voters.len()
 }
 
-/// Adds the voters that accept their heartbeats until they are a majority; false if they never are.
-/// Cancelling it loses no reply.
-async fn await_quorum<E>(
-    replies: &mut (impl Stream<Item = Result<Option<u64>, E>> + Unpin),
-    following: &mut BTreeSet<u64>,
-    configs: &[BTreeSet<u64>],
-) -> bool {
-    while !is_quorum(following, configs) {
-        let Some(reply) = replies.next().await else { return false };
-        following.extend(reply.ok().flatten());
+/// The members that have accepted the heartbeats of one confirmation.
+struct Tally {
+    following: BTreeSet<u64>,
+    promised: BTreeSet<u64>,
+}
+
+impl Tally {
+    /// Adds replies until a majority follows; false if it never does. Cancelling it loses no reply.
+    async fn await_quorum<E>(
+        &mut self,
+        replies: &mut (impl Stream<Item = Result<Option<Follower>, E>> + Unpin),
+        configs: &[BTreeSet<u64>],
+    ) -> bool {
+        while !is_quorum(&self.following, configs) {
+            let Some(reply) = replies.next().await else { return false };
+            if let Ok(Some(Follower { id, has_promised })) = reply {
+                self.following.insert(id);
+                self.promised.extend(has_promised.then_some(id));
+            }
+        }
+        true
     }
-    true
 }
 
 /// In joint consensus, both a majority of the old voters and one of the new voters are needed.

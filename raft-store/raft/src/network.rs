@@ -115,6 +115,14 @@ pub(crate) struct Link {
 
 pub(crate) type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 
+/// A member that has accepted a heartbeat.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Follower {
+    pub(crate) id: u64,
+    /// See [`crate::leader_lease`]. Members of release 0.4.0 never do.
+    pub(crate) has_promised: bool,
+}
+
 impl Link {
     pub(crate) fn peer(&self, lane: Lane) -> Peer {
         Peer { id: MemberId(self.target), addr: self.node.addr.clone(), lane }
@@ -188,10 +196,19 @@ impl Link {
         &self,
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Rpc<AppendResult<TypeConfig>> {
+        Ok(self.append_for_promise(request).await?.0)
+    }
+
+    /// Also returns whether the member has made the promise of [`crate::leader_lease`].
+    async fn append_for_promise(
+        &self,
+        request: AppendEntriesRequest<TypeConfig>,
+    ) -> Rpc<(AppendResult<TypeConfig>, bool)> {
         let reply = self.call(Method::Append, self.encode_append(&request)).await?;
+        let has_promised = wire::promise::is_in(reply.clone());
         let report = wire::fitness::decode_report(reply.clone()).map_err(|it| wire_error(&it))?;
         self.network.peers.fitness.record_report(self.target, report);
-        self.append_reply(request.vote, reply)
+        Ok((self.append_reply(request.vote, reply)?, has_promised))
     }
 
     /// Sends openraft's heartbeat. It has only one in flight, so others fill the time until the
@@ -216,9 +233,9 @@ impl Link {
     }
 
     /// Sends a heartbeat that says nothing about the log, unless too many are unanswered. The task
-    /// returns the member's id if it knows of no newer leader. It is never cancelled, because HTTP/2
+    /// returns the member if it knows of no newer leader. It is never cancelled, because HTTP/2
     /// closes a connection on which many calls are.
-    pub(crate) fn assert_leadership(mut self, vote: Vote) -> Option<Detached<Option<u64>>> {
+    pub(crate) fn assert_leadership(mut self, vote: Vote) -> Option<Detached<Option<Follower>>> {
         // When a link slows down, late answers keep the leader in office until that is measured.
         self.min_time_limit = 2 * self.network.peers.timing().election_max;
         let room = || Arc::new(Semaphore::new(OPEN_HEARTBEATS));
@@ -233,7 +250,8 @@ impl Link {
         };
         Some(spawn_detached(async move {
             let _permit = permit;
-            matches!(self.append_alone(request).await, Ok(Ok(_))).then_some(self.target)
+            let (reply, has_promised) = self.append_for_promise(request).await.ok()?;
+            reply.is_ok().then_some(Follower { id: self.target, has_promised })
         }))
     }
 
@@ -318,6 +336,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
+        self.network.peers.lease.release_vote(&request).await;
         let incarnation = self.node.incarnation;
         let body = wire::encode_vote_request(&request, incarnation);
         let reply = self.call(Method::Vote, body).await?;
@@ -373,6 +392,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         request: TransferLeaderRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
+        self.network.peers.lease.end_for_transfer(request.from_leader().leader_id.term);
         let body = wire::encode_transfer(&request);
         let reply = self.call(Method::TransferLeader, body).await?;
         wire::decode_transfer_reply(reply).map_err(|error| wire_error(&error))

@@ -7,6 +7,7 @@
 //! Invariants: no limit is shorter than configured. Safety depends on none of them.
 
 use crate::fitness::Fitness;
+use crate::leader_lease::LeaderLease;
 use crate::options::Timing;
 use crate::transport::{PeerTraffic, Transport};
 use quorate_seams::sync::Mutex;
@@ -48,6 +49,7 @@ pub struct PeerHealth {
 #[derive(Debug)]
 pub(crate) struct Peers {
     pub(crate) fitness: Fitness,
+    pub(crate) lease: LeaderLease,
     configured: Timing,
     known: Mutex<BTreeMap<u64, Measured>>,
     /// Microseconds to the farthest voter that answers; derived from `known`.
@@ -78,6 +80,7 @@ impl Peers {
     pub(crate) fn new(configured: Timing) -> Self {
         Self {
             fitness: Fitness::default(),
+            lease: LeaderLease::default(),
             configured,
             known: Mutex::default(),
             farthest: AtomicU32::new(0),

@@ -3,6 +3,7 @@
 
 mod distance;
 mod election;
+mod lease;
 mod line;
 pub(crate) mod member;
 

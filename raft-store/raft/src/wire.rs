@@ -14,6 +14,7 @@ mod hello;
 mod leader;
 pub(crate) mod lineage;
 mod membership;
+pub(crate) mod promise;
 pub(crate) mod proposal;
 mod snapshot;
 mod vote;

@@ -9,6 +9,7 @@ use crate::{machine, toggles};
 use bytes::Bytes;
 use quorate_member::MemberStore;
 use quorate_seams::{SharedRandom, timeout};
+use quorate_store::join::JoinRequest;
 use quorate_store::{
     Certainty, Compare, CompareOp, CompareTarget, Error, KeyRange, Op, OpResponse, PutOp,
     RangeRequest, RequestId, Store, Txn,
@@ -243,6 +244,12 @@ impl Client {
     }
 }
 
+/// Reads of several keys at the latest revision may rely on the leader's lease, whose assumption the clocks here meet.
+fn is_under_lease(request: &RangeRequest) -> bool {
+    matches!(request.range, KeyRange::Span(..))
+        && *request == RangeRequest::new(request.range.clone())
+}
+
 /// Sends a request to a member, and returns the response.
 pub(crate) async fn perform(
     cluster: &Cluster,
@@ -258,6 +265,11 @@ pub(crate) async fn perform(
             }
             Request::Txn(txn) if has_commands => Response::Txn(machine::txn(&core, txn).await?),
             Request::Txn(txn) => Response::Txn(core.txn(txn).await?),
+            Request::Range(range) if is_under_lease(&range) => {
+                let join =
+                    JoinRequest { keys: Vec::new(), range, row_prefix: None, under_lease: true };
+                Response::Range(core.read_join(join).await?.range)
+            }
             Request::Range(range) => Response::Range(core.range(range).await?),
             Request::Compact(revision) => {
                 core.compact(revision).await?;

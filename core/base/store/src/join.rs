@@ -30,6 +30,8 @@ pub struct JoinRequest {
     /// If this is set, the keys of the range are entries. The key of an entry's row is this prefix,
     /// followed by the entry's value without its first byte.
     pub row_prefix: Option<Bytes>,
+    /// Whether a leader may rely on its lease for a linearizable read. A store may ignore it.
+    pub under_lease: bool,
 }
 
 /// The response to a [`JoinRequest`]. Keys and rows that do not exist are left out.

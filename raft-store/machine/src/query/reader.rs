@@ -33,6 +33,7 @@ pub(super) struct Reader {
     index: Option<IndexId>,
     store: SharedStore,
     consistency: Consistency,
+    under_lease: bool,
     clock: SharedClock,
     timeout: Duration,
 }
@@ -56,6 +57,7 @@ impl Reader {
             index,
             store: Arc::clone(client.store()),
             consistency: client.consistency(),
+            under_lease: client.under_lease,
             clock: Arc::clone(client.clock()),
             timeout: client.activation_timeout,
         }
@@ -112,7 +114,7 @@ impl Reader {
     }
 
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        let join = JoinRequest { keys: Vec::new(), range: request, row_prefix: None };
+        let join = self.join(request, None);
         Ok(self.at_one_revision(|| self.read_when_ready(join.clone())).await?.range)
     }
 
@@ -147,7 +149,7 @@ impl Reader {
         if self.verdict(&status).is_ok() {
             return Ok(response);
         }
-        request.range = self.pin(request.range, Some(self.ready_revision().await?));
+        request.range = self.pin(request.range, self.ready_revision().await?);
         Ok(self.store.read_join(request).await?)
     }
 
@@ -163,13 +165,16 @@ impl Reader {
         self.index.map_or(Ok(()), |id| catalog.check_index(schema.index(id)?, *version))
     }
 
-    /// Waits for a revision at which the query may be answered.
-    async fn ready_revision(&self) -> Result<Revision, Error> {
+    /// Waits for a revision at which the query may be answered; `None` if it may be at all of them.
+    async fn ready_revision(&self) -> Result<Option<Revision>, Error> {
         self.declared_index()?;
+        if !self.needs_catalog() {
+            return Ok(None);
+        }
         let mut retry = Retry::new(&*self.clock, self.timeout);
         loop {
             let status = SchemaStatus::read(&*self.store, &self.machine, self.consistency).await?;
-            let Err(failure) = self.verdict(&status) else { return Ok(status.revision) };
+            let Err(failure) = self.verdict(&status) else { return Ok(Some(status.revision)) };
             if !retry.pause_after(&failure).await {
                 let failure = outdated::explain(&*self.store, &self.machine, failure).await;
                 return self.check(Err(failure));
@@ -179,7 +184,7 @@ impl Reader {
 
     async fn read_page(&self, selection: Selection) -> Result<Page<Bytes, Bytes>, Error> {
         let Selection { mut span, direction, limit } = selection;
-        if span.is_empty() && self.needs_catalog() {
+        if span.is_empty() {
             self.ready_revision().await?;
         }
         let row_prefix = self.declared_index()?.map(|index| index.rows.absolute(&[]));
@@ -188,7 +193,7 @@ impl Reader {
         let mut continues_after = None;
         while rows.len() < limit && !span.is_empty() {
             let range = self.pin(direction.request(&span).limit(limit - rows.len()), revision);
-            let request = JoinRequest { keys: Vec::new(), range, row_prefix: row_prefix.clone() };
+            let request = self.join(range, row_prefix.clone());
             let response = match revision {
                 None => self.read_when_ready(request).await?,
                 Some(_) => self.store.read_join(request).await?,
@@ -218,6 +223,10 @@ impl Reader {
             }
         });
         self.check(rows.collect())
+    }
+
+    fn join(&self, range: RangeRequest, row_prefix: Option<Bytes>) -> JoinRequest {
+        JoinRequest { keys: Vec::new(), range, row_prefix, under_lease: self.under_lease }
     }
 
     /// Only the first request of a query has to be linearizable: it chooses the revision.

@@ -143,12 +143,16 @@ impl Consensus {
     async fn serve_append(&self, body: Bytes) -> Result<Bytes, String> {
         let (envelope, request) = wire::decode_append(body).map_err(text)?;
         self.check_envelope(&envelope, &request.vote)?;
+        let lease = &self.inner.node.peers.lease;
+        let ticket = lease.ticket();
         let reply = self.inner.node.raft.append_entries(request).await.map_err(text)?;
+        let has_promised = reply.is_ok() && lease.promise(ticket);
         let fitness = &self.inner.node.peers.fitness;
         if !matches!(reply, Err(AppendError::HigherVote(_))) {
             fitness.record_leader_contact();
         }
-        Ok(wire::fitness::append_report(&wire::encode_append_reply(&reply), fitness.own_report()))
+        let answer = wire::promise::append(&wire::encode_append_reply(&reply), has_promised);
+        Ok(wire::fitness::append_report(&answer, fitness.own_report()))
     }
 
     async fn serve_offer(&self, body: Bytes) -> Result<Bytes, String> {
@@ -169,7 +173,13 @@ impl Consensus {
                     reply
                 })
             }
-            _ => raft.vote(request).await,
+            _ => {
+                let reply = raft.vote(request.clone()).await;
+                if reply.as_ref().is_ok_and(|it| it.vote_granted || it.vote == request.vote) {
+                    self.inner.node.peers.lease.release_vote(&request).await;
+                }
+                reply
+            }
         };
         Ok(wire::encode_vote_reply(&reply.map_err(text)?))
     }

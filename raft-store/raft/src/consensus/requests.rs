@@ -160,6 +160,28 @@ impl Consensus {
         self.catch_up()
     }
 
+    /// As [`Consensus::read_barrier`], but a leader that a majority has just confirmed asks nobody.
+    /// That assumes that the members' monotonic clocks run at about the same rate.
+    ///
+    /// # Errors
+    /// As [`Consensus::read_barrier`].
+    #[doc(hidden)]
+    pub fn read_barrier_under_lease(&self) -> impl Future<Output = Result<(), Error>> + Send {
+        self.catch_up_under_lease()
+    }
+
+    async fn catch_up_under_lease(&self) -> Result<(), Error> {
+        let Inner { node, linearizer, .. } = &*self.inner;
+        if self.is_leading() && self.leads_alone().is_none() {
+            let deadline = node.deadline();
+            let index = node.within(deadline, linearizer.leased_index()).await;
+            if let Some(index) = index.ok_or(Error::Timeout)? {
+                return linearizer.wait_applied(index, deadline).await;
+            }
+        }
+        self.catch_up().await
+    }
+
     async fn catch_up(&self) -> Result<(), Error> {
         if self.leads_alone().is_some() {
             // This path never waits, so a caller that reads in a loop must yield to other tasks

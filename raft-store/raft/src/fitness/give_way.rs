@@ -38,6 +38,7 @@ async fn call_election(node: &RaftNode, term: Term, voter: u64) {
     let Some(addr) = node.membership().get_node(&voter).map(|it| it.addr.clone()) else { return };
     let peer = Peer { id: MemberId(voter), addr, lane: Lane::Control };
     let request = TransferLeaderRequest::new(Vote::new_committed(term.0, node.id().0), voter, None);
+    node.peers.lease.end_for_transfer(term.0);
     let limit = node.time_limit(peer.id);
     let called =
         node.transport.call(&peer, Method::TransferLeader, encode_transfer(&request), limit);

@@ -50,6 +50,16 @@ impl Cluster {
         self.members.lock()[&id].0.clone()
     }
 
+    /// Stops a member, and starts it again with its log.
+    pub(super) async fn restart(self: &Arc<Self>, stage: &Stage, id: u64) {
+        let (member, log) = self.members.lock()[&id].clone();
+        member.shutdown().await;
+        let options = member.inner.node.options.clone();
+        let line = Line(id, Arc::clone(self), stage.clock());
+        let started = stage.start_with(options, log, MemoryDb::new(), line).await;
+        self.members.lock().insert(id, started);
+    }
+
     async fn carry<T>(self: Arc<Self>, ends: [u64; 2], message: T) -> T {
         if ends.contains(&self.cut_off.load(Relaxed)) {
             pending::<()>().await;

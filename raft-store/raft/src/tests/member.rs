@@ -104,12 +104,23 @@ impl Stage {
         db: impl StateDb,
         transport: impl Transport,
     ) -> (Consensus, RaftLog) {
-        let (disk, clock) = (SimDisk::new().shared(), self.clock());
+        let disk = SimDisk::new().shared();
         let identity = Identity { cluster: options.cluster, member: options.id };
-        let log =
-            RaftLog::open(disk.clone(), Path::new("/log"), identity, Default::default()).unwrap();
+        let log = RaftLog::open(disk, Path::new("/log"), identity, Default::default()).unwrap();
+        self.start_with(options, log, db, transport).await
+    }
+
+    /// Starts a member with a log that it may have used before.
+    pub(crate) async fn start_with(
+        &self,
+        options: Options,
+        log: RaftLog,
+        db: impl StateDb,
+        transport: impl Transport,
+    ) -> (Consensus, RaftLog) {
+        let disk = SimDisk::new().shared();
         let state = Mvcc::open(Arc::new(db), quorate_mvcc::Options::default()).unwrap();
-        let seams = Seams { clock, random: self.world.random("member"), disk };
+        let seams = Seams { clock: self.clock(), random: self.world.random("member"), disk };
         let parts = Parts { log: log.clone(), state, transport: Arc::new(transport), seams };
         (Consensus::start(options, parts).await.unwrap(), log)
     }

@@ -112,3 +112,21 @@ fn voters_of_an_earlier_release_answer_in_two_round_trips() {
         assert!(took <= 2 * one_request, "{took:?}, {one_request:?}");
     });
 }
+
+#[test]
+fn only_the_queries_that_ask_for_it_rely_on_the_leaders_lease() {
+    simulate(4, async |cluster| {
+        let shop = shop(cluster).await;
+        shop.execute((0, 1, 1)).await.unwrap().unwrap();
+        let heartbeats = async |client: &Client<Shop>| {
+            cluster.heartbeats.store(0, Relaxed);
+            for _ in 0..50 {
+                client.table(ORDERS).get(&0).await.unwrap().unwrap();
+                client.index(BY_TENANT).get(&7).await.unwrap().unwrap();
+            }
+            cluster.heartbeats.load(Relaxed)
+        };
+        assert!(heartbeats(&shop.under_leader_lease()).await < 15);
+        assert!(heartbeats(&shop).await >= 100);
+    });
+}

@@ -120,6 +120,8 @@ pub(crate) struct Join {
     pub(crate) range: Bytes,
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub(crate) row_prefix: Option<Bytes>,
+    #[prost(bool, tag = "4")]
+    pub(crate) under_lease: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -105,13 +105,13 @@ impl Answer {
 
 impl Join {
     pub(super) fn new(request: JoinRequest) -> Result<Self, Error> {
-        let JoinRequest { keys, range, row_prefix } = request;
-        Ok(Self { keys, range: encode_range(range)?, row_prefix })
+        let JoinRequest { keys, range, row_prefix, under_lease } = request;
+        Ok(Self { keys, range: encode_range(range)?, row_prefix, under_lease })
     }
 
     pub(super) fn into_request(self) -> Result<JoinRequest, Error> {
-        let Self { keys, range, row_prefix } = self;
-        Ok(JoinRequest { keys, range: decode_range(range)?, row_prefix })
+        let Self { keys, range, row_prefix, under_lease } = self;
+        Ok(JoinRequest { keys, range: decode_range(range)?, row_prefix, under_lease })
     }
 }
 
