@@ -36,6 +36,7 @@
 //! | `ring` or `aws-lc-rs` | that provider of rustls, for TLS |
 //! | `jobs` | pools of instances that run jobs for each other; Linux only |
 //! | `s3` | backups to S3, and restores from there |
+//! | `chrono`, `jiff`, `time`, `rust_decimal`, `bigdecimal` | the times or decimals of that crate as [`Sortable`] keys |
 
 #[doc(hidden)]
 pub mod assembly;
@@ -56,7 +57,7 @@ pub use builder::InstanceBuilder;
 pub use error::{Error, Result};
 pub use instance::{Instance, StopGuard};
 pub use maintenance::{Maintenance, StoreSize};
-pub use quorate_codec::{Descending, Key};
+pub use quorate_codec::{Descending, Key, Sortable};
 pub use quorate_coordination::{Fence, Map, Session};
 pub use quorate_embedded::MemberTiming;
 #[cfg(feature = "s3")]

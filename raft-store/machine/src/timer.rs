@@ -53,8 +53,9 @@ impl<'a, K: Key> TimerHandle<'a, K> {
     /// counts as now.
     pub fn set(&self, key: &(impl AsKey<K> + ?Sized), deadline: SystemTime) {
         if let Some(timer) = self.declared
-            && let Some(key) = self.draft.check(timer.deadlines.encode_checked(&key.to_owned()))
+            && let Some(encoded) = self.draft.check(timer.deadlines.encode_checked(&key.to_owned()))
         {
+            let key = timer.deadlines.locate(&self.draft.overlay, key, encoded);
             let mut deadline = Timestamp::ceiling(deadline);
             // A timer that sets itself to a time in the past would otherwise starve all others.
             if deadline < self.draft.time() {
@@ -89,7 +90,8 @@ impl<'a, K: Key> TimerHandle<'a, K> {
 
     fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<(&'a DeclaredTimer, Bytes)> {
         let timer = self.declared?;
-        Some((timer, self.draft.check(timer.deadlines.encode(key))?))
+        let encoded = self.draft.check(timer.deadlines.encode(key))?;
+        Some((timer, timer.deadlines.locate(&self.draft.overlay, key, encoded)))
     }
 }
 

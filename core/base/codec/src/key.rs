@@ -11,10 +11,17 @@
 //! Invariant: no key's bytes begin with those of another key of the same type. So the keys whose first fields are equal are
 //! exactly those that begin with the bytes of these fields.
 
+mod candidates;
 mod de;
+mod generator;
+mod order;
+mod samples;
 mod ser;
 #[cfg(test)]
 mod tests;
+
+#[doc(hidden)]
+pub use order::Order;
 
 use crate::{Error, ErrorKind};
 use serde::de::DeserializeOwned;
@@ -32,7 +39,9 @@ const DESCENDING: &str = "quorate::Descending";
 /// A type that can be a key: an integer, a string, bytes, a `bool`, a `SystemTime`, or an option, tuple, list, struct or enum
 /// of these. Derive the traits that it requires; there is nothing to implement.
 ///
-/// Keys sort as `#[derive(Ord)]` sorts them. An `Ord` written by hand and explicit discriminants have no effect.
+/// Keys sort and are equal as their `Ord` says. That is fast if their bytes sort the same way, as they do with
+/// `#[derive(Ord)]` on these types. Others, such as paths, enums with explicit discriminants and types with an `Ord` written by
+/// hand, may take a scan of all keys. For times and decimals, [`Sortable`](crate::Sortable) avoids that.
 ///
 /// Keys are stored without names or types. Once some are stored, the only compatible changes are to rename fields and
 /// variants, and to add variants at the end of an enum.
@@ -116,4 +125,23 @@ pub fn take<K: DeserializeOwned>(bytes: &mut &[u8]) -> Result<K, Error> {
     let key = K::deserialize(&mut decoder)?;
     *bytes = decoder.rest;
     Ok(key)
+}
+
+/// Whether the first fields of a key are equal, by its `Ord`, to those that `prefix` encodes.
+#[doc(hidden)]
+#[must_use]
+pub fn begins_with<K: Key>(key: &K, prefix: &[u8]) -> bool {
+    let Ok(bytes) = to_vec(key) else { return false };
+    if bytes.starts_with(prefix) {
+        return true;
+    }
+    let mut decoder = de::Decoder::new(&bytes);
+    decoder.rests = Some(Vec::new());
+    if K::deserialize(&mut decoder).is_err() {
+        return false;
+    }
+    // The fields have no `Ord` of their own here. So the prefix takes their place, and the whole keys are compared.
+    decoder.rests.into_iter().flatten().any(|rest| {
+        from_slice::<K>(&[prefix, rest].concat()).is_ok_and(|other| other.cmp(key).is_eq())
+    })
 }

@@ -17,12 +17,23 @@
 //! assert_eq!(quorate_codec::from_slice::<Vec<u8>>(&bytes)?, [200; 1000]);
 //! # Ok::<(), quorate_codec::Error>(())
 //! ```
+//!
+//! # Features
+//!
+//! - `chrono`, `jiff`, `time`: The times of that crate in a [`Sortable`].
+//! - `rust_decimal`, `bigdecimal`: The decimals of that crate in a [`Sortable`].
 
+mod canonical;
 mod error;
 pub mod key;
+mod rewrite;
+mod sortable;
 pub mod tagged;
 mod value;
 
 pub use error::{Error, ErrorKind};
 pub use key::{Descending, Key};
+pub use sortable::Sortable;
+#[doc(hidden)]
+pub use value::{TOO_DEEP, is_same};
 pub use value::{from_slice, to_vec};

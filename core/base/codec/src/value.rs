@@ -4,6 +4,8 @@
 //! flattened fields and internally tagged enums.
 
 use crate::Error;
+use crate::canonical::Canonical;
+use crate::rewrite::Rewrite;
 use rmp::decode::MessageLen;
 use rmp_serde::config::BytesMode;
 use rmp_serde::decode::Error::InvalidMarkerRead;
@@ -12,9 +14,16 @@ use serde::Serialize;
 use serde::de::{Deserialize, DeserializeOwned, IgnoredAny};
 
 /// How deep lists, maps, structs and variants may be nested, so that every member has the stack to decode them.
-const MAX_DEPTH: usize = 64;
+pub(crate) const MAX_DEPTH: usize = 64;
 
-/// Encodes a value. Fields and variants are stored by name, so they can be added and reordered.
+/// How often [`is_same`] looks whether the order of a map changes. Two entries keep theirs half of the time.
+const ORDER_TRIALS: usize = 32;
+
+/// The message for a value that is nested more deeply.
+pub const TOO_DEEP: &str = "it has more than 64 levels of nesting";
+
+/// Encodes a value. Fields and variants are stored by name, so they can be added and reordered. Hash maps and hash sets are
+/// sorted, unless they are flattened.
 ///
 /// Bytes cost their size, also in a plain `Vec<u8>`. The exception is a value with a `Vec<u8>` in a flattened field, or in an
 /// untagged or internally tagged enum: serde reads that only from a list of numbers, which takes up to twice the space.
@@ -30,6 +39,39 @@ pub fn to_vec<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, Err
 /// # Errors
 /// The bytes are no value of this type.
 pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
+    decode(bytes).or_else(|error| {
+        // Another type may have written bytes where this one reads only a list, as in an untagged enum.
+        let rewrites = [Rewrite::BytesAsLists, Rewrite::BytesAsListsButIntegers].into_iter();
+        let mut others = rewrites.filter_map(|it| it.apply(bytes)).filter(|other| other != bytes);
+        others.find_map(|other| decode(&other).ok()).ok_or(error)
+    })
+}
+
+/// Whether two encodings are of the same value, and differ at most in the order of its hash maps and hash sets. That order
+/// is an accident in what release 0.4.0 has written, and in a flattened map.
+#[must_use]
+pub fn is_same<T: Serialize + DeserializeOwned>(first: &[u8], second: &[u8]) -> bool {
+    if first == second {
+        return true;
+    }
+    if first.len() != second.len() {
+        return false;
+    }
+    // A type that ignores a part of the value cannot tell whether that has changed.
+    let encode_again = |bytes: &[u8]| {
+        to_vec(&from_slice::<T>(bytes).ok()?).ok().filter(|again| again.len() == bytes.len())
+    };
+    let Some((once, other)) = encode_again(first).zip(encode_again(second)) else { return false };
+    if once == other {
+        return true;
+    }
+    // Maps whose order has a meaning come out the same each time.
+    let is_accidental = || (0..ORDER_TRIALS).any(|_| encode_again(first).as_ref() != Some(&once));
+    Rewrite::SortedMaps.apply(&once) == Rewrite::SortedMaps.apply(&other) && is_accidental()
+}
+
+/// Only what this reads is written, because release 0.4.0 has no other way to read it.
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     let mut deserializer = Deserializer::from_read_ref(bytes).with_human_readable();
     deserializer.set_max_depth(MAX_DEPTH + 1);
     let value = T::deserialize(&mut deserializer).map_err(Error::decode)?;
@@ -49,9 +91,9 @@ pub(crate) fn with_header<T: Serialize + DeserializeOwned>(
         bytes.extend_from_slice(header);
         let mut serializer =
             Serializer::new(&mut bytes).with_struct_map().with_human_readable().with_bytes(mode);
-        value.serialize(&mut serializer).map_err(Error::encode)?;
+        Canonical(value).serialize(&mut serializer).map_err(Error::encode)?;
         check_depth(&bytes[header.len()..])?;
-        let read = from_slice(&bytes[header.len()..]).map_err(Error::on_read_back)?;
+        let read = decode(&bytes[header.len()..]).map_err(Error::on_read_back)?;
         quorate_json::check_read_back(value, &read, bytes.len())
             .map_err(|error| Error::new(error.kind, error))?;
         Ok::<_, Error>(bytes)
@@ -61,8 +103,7 @@ pub(crate) fn with_header<T: Serialize + DeserializeOwned>(
 
 /// The decoder has a limit of its own, which does not count variants.
 fn check_depth(bytes: &[u8]) -> Result<(), Error> {
-    let too_deep =
-        |_| Error::encode(format_args!("it has more than {MAX_DEPTH} levels of nesting"));
+    let too_deep = |_| Error::encode(TOO_DEEP);
     MessageLen::with_limits(MAX_DEPTH, usize::MAX).incremental_len(bytes).map_err(too_deep)?;
     Ok(())
 }

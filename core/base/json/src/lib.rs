@@ -12,6 +12,7 @@
 //! assert_eq!(quorate_json::to_vec(&[None, Some(f64::NAN)]).unwrap_err().path, "[1]");
 //! ```
 
+mod byte;
 mod error;
 mod tape;
 mod tree;

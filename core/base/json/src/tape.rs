@@ -3,8 +3,10 @@
 //! A record is a tag, the length of its payload in four bytes, and the payload. Records within a container follow it, up to
 //! [`END`].
 
+use crate::byte::Byte;
 use crate::{Error, ErrorKind, Tree};
 use serde::ser::{self, Serialize, Serializer};
+use std::any::type_name;
 
 const END: u8 = 0;
 pub(crate) const NULL: u8 = 1;
@@ -21,6 +23,8 @@ pub(crate) const LIST: u8 = 9;
 pub(crate) const SET: u8 = 10;
 /// Keys and values in turn.
 pub(crate) const MAP: u8 = 11;
+/// No container: a [`LIST`] of `u8` with the items as payload, since a record for each would be slow.
+const BYTE_LIST: u8 = u8::MAX;
 
 type Result<T = (), E = serde_json::Error> = std::result::Result<T, E>;
 type Name = &'static str;
@@ -63,6 +67,15 @@ impl Tape {
         Ok(self)
     }
 
+    fn byte_list(&mut self, items: impl Iterator<Item: Serialize>) -> Result {
+        self.record(BYTE_LIST, &[])?;
+        let start = self.0.len();
+        self.0.extend(items.map(|item| item.serialize(Byte).unwrap_or_default()));
+        let length = u32::try_from(self.0.len() - start).map_err(ser::Error::custom)?;
+        self.0[start - 4..start].copy_from_slice(&length.to_le_bytes());
+        Ok(())
+    }
+
     fn open_variant(&mut self, name: Name, variant: Name) -> Result<&mut Self> {
         self.open(MAP, name)?.open(TEXT, variant)
     }
@@ -78,6 +91,11 @@ fn read(tape: &mut &[u8]) -> Option<Tree> {
     let tag = *tape.split_off_first().filter(|tag| **tag != END)?;
     let length = u32::from_le_bytes(tape.split_off(..4)?.try_into().ok()?);
     let payload = tape.split_off(..usize::try_from(length).ok()?)?.to_vec();
+    if tag == BYTE_LIST {
+        let item = |byte| Tree { tag: UNSIGNED, payload: vec![byte], ..Tree::default() };
+        let children = payload.into_iter().map(item).collect();
+        return Some(Tree { tag: LIST, children, ..Tree::default() });
+    }
     let mut tree = Tree { tag, payload, children: Vec::new(), is_open: tag >= WRAPPER };
     while tree.is_open && !tape.is_empty() {
         match read(tape) {
@@ -184,7 +202,11 @@ impl Serializer for &mut Tape {
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result {
-        self.open(if is_unordered(std::any::type_name::<I>()) { SET } else { LIST }, "")?;
+        let is_set = is_unordered(type_name::<I>());
+        if !is_set && matches!(type_name::<I::Item>(), "u8" | "&u8") {
+            return self.byte_list(items.into_iter());
+        }
+        self.open(if is_set { SET } else { LIST }, "")?;
         items.into_iter().try_for_each(|item| item.serialize(&mut *self))?;
         self.close(1)
     }
@@ -240,4 +262,18 @@ containers! {
     SerializeMap closes 1: serialize_key() serialize_value();
     SerializeStruct closes 1: serialize_field(key);
     SerializeStructVariant closes 2: serialize_field(key);
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Tree, check_read_back};
+    use serde_json::json;
+
+    #[test]
+    fn bytes_take_one_record_and_are_a_list_all_the_same() {
+        let bytes = vec![7_u8; 1000];
+        assert_eq!(super::Tape::of(&bytes).unwrap().0.len(), 1005);
+        assert_eq!(Tree::of(&(vec![1_u8, 200], 3)).unwrap().to_value(), json!([[1, 200], 3]));
+        assert_eq!(check_read_back(&vec![1_u8, 2], &vec![1, 3], 0).unwrap_err().path, "[1]");
+    }
 }

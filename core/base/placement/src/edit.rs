@@ -42,7 +42,7 @@ impl Context {
         }
     }
 
-    async fn read_keys(&self, request: RangeRequest) -> Result<Vec<KeyValue>, Error> {
+    pub(crate) async fn read_keys(&self, request: RangeRequest) -> Result<Vec<KeyValue>, Error> {
         Ok(retry(|| self.instance.store.range(request.clone().keys_only())).await?.kvs)
     }
 
@@ -53,7 +53,9 @@ impl Context {
         let key = self.keys.item(key);
         let mut txn = Txn::put(key.clone(), value.clone());
         // The store cannot compare the value itself if that is encrypted.
-        if let Some(row) = item.row.as_ref().filter(|row| row.value == value) {
+        if let Some(row) =
+            item.row.as_ref().filter(|row| self.item_type.is_same(&row.value, &value))
+        {
             let unchanged = Compare::mod_revision(key, row.modified);
             txn = txn.when(Compare { op: CompareOp::NotEqual, ..unchanged });
         }

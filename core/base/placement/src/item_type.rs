@@ -7,6 +7,7 @@ use quorate_codec::{Key, key};
 use quorate_guard::Call;
 use quorate_planner::Refusal;
 use quorate_seams::Moment;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::{Any, TypeId};
 use std::sync::Arc;
@@ -37,10 +38,11 @@ pub(crate) struct ItemType {
     pub(crate) policy: Policy<Candidate>,
     decode: fn(&[u8], &[u8]) -> Result<Value, quorate_codec::Error>,
     describe: fn(&[u8]) -> Option<String>,
+    is_same: fn(&[u8], &[u8]) -> bool,
 }
 
 impl ItemType {
-    pub(crate) fn of<K: Key, T: DeserializeOwned + Send + Sync + 'static>(
+    pub(crate) fn of<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static>(
         policy: Policy<T>,
     ) -> Self {
         let policy = policy.adapt(
@@ -58,6 +60,7 @@ impl ItemType {
                 Ok(Arc::new(quorate_codec::from_slice::<T>(value)?))
             },
             describe: |key| Some(format!("{:?}", key::from_slice::<K>(key).ok()?)),
+            is_same: quorate_codec::is_same::<T>,
         }
     }
 
@@ -69,6 +72,11 @@ impl ItemType {
         let decoded = guard("decode").run(|| (self.decode)(key, value));
         let decoded = decoded.map_err(|panicked| panicked.to_string())?;
         decoded.map_err(|error| format!("it cannot be decoded: {error}"))
+    }
+
+    /// Whether two encoded values are equal, whatever the order of their hash maps.
+    pub(crate) fn is_same(&self, first: &[u8], second: &[u8]) -> bool {
+        first == second || guard("decode").run(|| (self.is_same)(first, second)).unwrap_or(false)
     }
 
     /// `None` if the item is removed.

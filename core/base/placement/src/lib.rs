@@ -39,6 +39,7 @@ mod context;
 mod controller;
 mod drain;
 mod edit;
+mod equal_keys;
 mod error;
 mod explanation;
 mod follow;

@@ -41,6 +41,9 @@ impl Context {
                 load.primaries += usize::from(item.is_primary(server.lease));
             }
         }
+        for load in loads.values_mut() {
+            load.keys.sort();
+        }
         Ok(loads.into_values().collect())
     }
 }

@@ -6,11 +6,11 @@ use crate::{Assignment, Error, Explanation, Grant, Load, Owner, Serving, Status,
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quorate_codec::{Key, key};
+use quorate_codec::Key;
+use quorate_codec::key::{self, Order};
 use quorate_store::Txn;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -41,7 +41,8 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// The items are a table's rows, the item is too large or cannot be encoded, or the store failed.
     pub async fn insert(&self, key: &K, value: &T) -> Result<(), Error> {
-        self.context.insert(BTreeMap::from([encode(key, value)?])).await
+        let item = encode(key, value)?;
+        self.context.insert(self.context.merge_equal::<K>(vec![item]).await?).await
     }
 
     /// Inserts many items, in as many transactions as that takes. Those that already have their
@@ -56,7 +57,9 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
         // The future does not hold the iterator, whose closures could keep it from being `Send`.
         let items: Result<_, Error> =
             items.into_iter().map(|(key, value)| encode(&key, &value)).collect();
-        Box::pin(async move { self.context.insert(items?).await })
+        Box::pin(
+            async move { self.context.insert(self.context.merge_equal::<K>(items?).await?).await },
+        )
     }
 
     /// Removes an item, if it exists. Its fences end at once and its grants are revoked;
@@ -65,7 +68,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// The items are a table's rows, or the store failed.
     pub async fn remove(&self, key: &K) -> Result<(), Error> {
-        self.context.remove(&key::to_vec(key)?).await
+        self.context.remove(&self.context.locate_in_store(key).await?).await
     }
 
     /// Call it after removing an item or its row: waits until the tasks of the removed item have
@@ -74,7 +77,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// The store failed.
     pub async fn wait_for_release(&self, key: &K) -> Result<(), Error> {
-        self.context.wait_for_release(&key::to_vec(key)?).await
+        self.context.wait_for_release(&self.context.locate(key)?).await
     }
 
     /// Keeps an item on the named instances whenever they can take it, until it is unpinned or
@@ -85,7 +88,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// that serves the placement; or the store failed.
     pub async fn pin(&self, key: &K, instances: &[impl AsRef<str>]) -> Result<(), Error> {
         let instances = instances.iter().map(|name| name.as_ref().to_owned()).collect();
-        self.context.pin(&key::to_vec(key)?, instances).await
+        self.context.pin(&self.context.locate(key)?, instances).await
     }
 
     /// Leaves an item to the policy again.
@@ -93,7 +96,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::Stale`], or the store failed.
     pub async fn unpin(&self, key: &K) -> Result<(), Error> {
-        let pin = self.context.keys.pin(&key::to_vec(key)?);
+        let pin = self.context.keys.pin(&self.context.locate(key)?);
         self.context.instance.commit(Txn::delete(pin)).await.map(drop)
     }
 
@@ -110,7 +113,8 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::Stale`], or it cannot be decoded.
     pub fn get(&self, key: &K) -> Result<Option<T>, Error> {
-        let item = self.context.current()?.item(&key::to_vec(key)?);
+        let key = self.context.locate(key)?;
+        let item = self.context.current()?.item(&key);
         Ok(item.row.as_ref().map(|row| quorate_codec::from_slice(&row.value)).transpose()?)
     }
 
@@ -121,7 +125,11 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     pub fn keys(&self) -> Result<Vec<K>, Error> {
         let view = self.context.current()?;
         let existing = view.items.iter().filter(|(_, item)| item.row.is_some());
-        existing.map(|(key, _)| Ok(key::from_slice(key)?)).collect()
+        let mut keys =
+            existing.map(|(key, _)| key::from_slice(key)).collect::<Result<Vec<K>, _>>()?;
+        drop(view);
+        keys.sort();
+        Ok(keys)
     }
 
     /// Offers this instance as an owner, and runs `task` for each item that it gets. A second call
@@ -152,7 +160,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::NotFound`], [`Error::NoOwner`] or [`Error::Stale`].
     pub fn owner(&self, key: &K) -> Result<Owner, Error> {
-        self.context.owner(&key::to_vec(key)?)
+        self.context.owner(&self.context.locate(key)?)
     }
 
     /// The owners of an item's replicas: the primary, then the pinned ones in their order, then the
@@ -161,7 +169,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::NotFound`] or [`Error::Stale`].
     pub fn owners(&self, key: &K) -> Result<Vec<Owner>, Error> {
-        self.context.owners(&key::to_vec(key)?)
+        self.context.owners(&self.context.locate(key)?)
     }
 
     /// As [`Placement::owners`], but it also answers while this instance is cut off, however old its
@@ -170,7 +178,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::NotFound`].
     pub fn last_known_owners(&self, key: &K) -> Result<Vec<Owner>, Error> {
-        let key = key::to_vec(key)?;
+        let key = self.context.locate(key)?;
         self.context.owners_in(&self.context.view.borrow(), &key)
     }
 
@@ -180,20 +188,20 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::NotFound`] if the store confirms that, or the store's failure to answer.
     pub async fn wait_for_owner(&self, key: &K) -> Result<Owner, Error> {
-        self.context.wait_for_owner(&key::to_vec(key)?).await
+        self.context.wait_for_owner(&self.context.locate_in_store(key).await?).await
     }
 
     /// This instance's grant for an item, from when its task acquires it until it is revoked.
     #[must_use]
     pub fn grant(&self, key: &K) -> Option<Grant> {
-        let key = key::to_vec(key).ok()?;
+        let key = self.context.locate(key).ok()?;
         self.context.acquired.read().get(&key[..]).filter(|grant| grant.is_held()).cloned()
     }
 
     /// The grant of the primary's role, while this instance has it. It has its own epoch and fence.
     #[must_use]
     pub fn primary_grant(&self, key: &K) -> Option<Grant> {
-        let key = key::to_vec(key).ok()?;
+        let key = self.context.locate(key).ok()?;
         self.context.primaries.read().get(&key[..]).filter(|grant| grant.is_held()).cloned()
     }
 
@@ -218,7 +226,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// A status cannot be decoded, or the store failed.
     pub async fn statuses<S: DeserializeOwned>(&self, key: &K) -> Result<Vec<Status<S>>, Error> {
-        self.context.statuses(&key::to_vec(key)?).await
+        self.context.statuses(&self.context.locate(key)?).await
     }
 
     /// Says where an item is, and what keeps it from being where it should. After any change, this
@@ -227,7 +235,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::NotFound`], [`Error::Stale`], or the store failed.
     pub async fn explain(&self, key: &K) -> Result<Explanation, Error> {
-        self.context.explain(&key::to_vec(key)?).await
+        self.context.explain(&self.context.locate(key)?).await
     }
 }
 
@@ -247,5 +255,7 @@ fn encode<K: Key, T: Serialize + DeserializeOwned>(
     key: &K,
     value: &T,
 ) -> Result<(Bytes, Bytes), Error> {
-    Ok((key::to_vec_checked(key)?.into(), quorate_codec::to_vec(value)?.into()))
+    let encoded = key::to_vec_checked(key)?;
+    Order::observe(key, &encoded);
+    Ok((encoded.into(), quorate_codec::to_vec(value)?.into()))
 }

@@ -13,6 +13,7 @@ mod fleet;
 mod hosted;
 #[cfg(feature = "jobs")]
 mod jobs;
+mod key_order;
 #[cfg(feature = "raft")]
 mod keys;
 #[cfg(feature = "raft")]

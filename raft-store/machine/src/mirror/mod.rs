@@ -6,6 +6,7 @@ mod feed;
 mod handle;
 mod index;
 mod snapshot;
+mod sorted_entries;
 mod stale;
 mod tables;
 mod updates;

@@ -1,5 +1,7 @@
 //! The rows of one table at one revision.
 
+mod duplicates;
+
 use super::view::View;
 use crate::keys::Keys;
 use crate::tables::Keyspace;
@@ -7,6 +9,7 @@ use crate::wire::Outcome;
 use crate::{Error, Table};
 use bytes::Bytes;
 use quorate_codec::Key;
+use quorate_codec::key::Order;
 use quorate_coordination::Changes;
 use quorate_guard::Call;
 use quorate_store::{EventKind, KeyRange, KeyValue};
@@ -26,6 +29,8 @@ use std::time::Duration;
 pub struct Snapshot<K, V> {
     layout: Arc<Layout<K, V>>,
     rows: RedBlackTreeMapSync<K, Arc<V>>,
+    /// The rows whose keys are equal to one in `rows`, but are stored with greater bytes. Release 0.4.0 wrote such rows.
+    duplicates: RedBlackTreeMapSync<K, Vec<(K, Arc<V>)>>,
     /// By key in the store. In `rows`, these keep the last value that could be decoded.
     undecodable: RedBlackTreeMapSync<Bytes, Arc<Error>>,
     revision: Revision,
@@ -73,7 +78,7 @@ impl<K: Key, V> Snapshot<K, V> {
 
     /// All rows, in the order of their keys.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> {
-        self.rows.iter().map(|(key, row)| (key, &**row))
+        self.shared_rows().map(|(key, row)| (key, &**row))
     }
 
     /// The rows in a range of keys, in their order. A range that ends before it starts is empty.
@@ -84,13 +89,14 @@ impl<K: Key, V> Snapshot<K, V> {
             _ => true,
         };
         let rows = is_valid.then(|| self.rows.range(range));
-        rows.into_iter().flatten().map(|(key, row)| (key, &**row))
+        let rows = rows.into_iter().flatten().flat_map(|first| self.with_duplicates(first));
+        rows.map(|(key, row)| (key, &**row))
     }
 
     /// The number of rows.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.rows.size()
+        self.rows.size() + self.duplicates.values().map(Vec::len).sum::<usize>()
     }
 
     /// Whether there is no row.
@@ -119,6 +125,7 @@ impl<K: Key, V> Snapshot<K, V> {
         Self {
             layout: Arc::new(layout),
             rows: RedBlackTreeMapSync::new_sync(),
+            duplicates: RedBlackTreeMapSync::new_sync(),
             undecodable: RedBlackTreeMapSync::new_sync(),
             revision: Revision::NONE,
         }
@@ -143,6 +150,9 @@ impl<K: Key, V> Snapshot<K, V> {
             }
         };
         let old = self.rows.get(&key).cloned();
+        if old.is_some() && Order::of::<K>() == Order::Ambiguous {
+            return self.write_among_equals(key, new);
+        }
         if let Some(row) = &new {
             self.rows.insert_mut(key.clone(), Arc::clone(row));
         } else if !self.rows.remove_mut(&key) {
@@ -166,13 +176,13 @@ impl<K: Key, V: Send + Sync + 'static> View for Snapshot<K, V> {
 
     fn changes_since(&self, earlier: &Self) -> Self::Changes {
         let mut changes = Vec::new();
-        for (key, old) in &earlier.rows {
-            if !self.rows.contains_key(key) {
+        for (key, old) in earlier.shared_rows() {
+            if self.exact_row(key).is_none() {
                 changes.push(Change { key: key.clone(), old: Some(Arc::clone(old)), new: None });
             }
         }
-        for (key, new) in &self.rows {
-            let old = earlier.rows.get(key);
+        for (key, new) in self.shared_rows() {
+            let old = earlier.exact_row(key);
             if old.is_none_or(|old| !Arc::ptr_eq(old, new)) {
                 changes.push(Change {
                     key: key.clone(),
@@ -194,6 +204,7 @@ impl<K: Key, V> Clone for Snapshot<K, V> {
         Self {
             layout: Arc::clone(&self.layout),
             rows: self.rows.clone(),
+            duplicates: self.duplicates.clone(),
             undecodable: self.undecodable.clone(),
             revision: self.revision,
         }

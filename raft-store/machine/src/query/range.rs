@@ -1,9 +1,11 @@
 //! The type [`Query`].
 
 use super::reader::{Reader, Selection};
-use crate::span::{Direction, Span};
+use crate::span::Direction;
+use crate::tables::{Lookup, Sorter};
 use crate::wire::Outcome;
 use crate::{Cursor, Error, Page, Table};
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_codec::Key;
 use serde::Serialize;
@@ -19,7 +21,7 @@ use std::fmt;
 pub struct Query<K, V> {
     reader: Reader,
     table: Table<K, V>,
-    span: Result<Span, Outcome>,
+    lookup: Result<Lookup, Outcome>,
     direction: Direction,
     after: Option<Cursor>,
     limit: usize,
@@ -62,6 +64,13 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     /// See [`Query`].
     pub async fn wait_for_first(self) -> Result<(K, V), Error> {
         let selection = Selection { limit: 1, ..self.selection()? };
+        while let Some(sorter) = self.sorter() {
+            let sorted = self.reader.sorted(sorter, &selection, self.cursor()?.as_ref()).await?;
+            if let Some(row) = self.decode(sorted.page.clone())?.rows.pop() {
+                return Ok(row);
+            }
+            self.reader.wait_for_change(&selection.span, &sorted).await?;
+        }
         loop {
             if let Some(row) = self.page(&selection).await?.rows.pop() {
                 return Ok(row);
@@ -75,14 +84,22 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     /// # Errors
     /// See [`Query`].
     pub async fn count(self) -> Result<u64, Error> {
+        if let Some(sorter) = self.sorter() {
+            let selection = Selection { limit: 0, ..self.selection()? };
+            return Ok(self
+                .reader
+                .sorted(sorter, &selection, self.cursor()?.as_ref())
+                .await?
+                .count);
+        }
         self.reader.count(&self.selection()?.span).await
     }
 
-    pub(super) fn new(reader: Reader, table: Table<K, V>, span: Result<Span, Outcome>) -> Self {
+    pub(super) fn new(reader: Reader, table: Table<K, V>, lookup: Result<Lookup, Outcome>) -> Self {
         Self {
             reader,
             table,
-            span,
+            lookup,
             direction: Direction::Ascending,
             after: None,
             limit: usize::MAX,
@@ -90,18 +107,37 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     }
 
     async fn page(&self, selection: &Selection) -> Result<Page<K, V>, Error> {
-        let Page { rows, next } = self.reader.page(selection).await?;
+        self.decode(match self.sorter() {
+            // `Reader::page` refuses a limit of 0.
+            Some(sorter) if selection.limit > 0 => {
+                self.reader.sorted(sorter, selection, self.cursor()?.as_ref()).await?.page
+            }
+            _ => self.reader.page(selection).await?,
+        })
+    }
+
+    fn decode(&self, Page { rows, next }: Page<Bytes, Bytes>) -> Result<Page<K, V>, Error> {
         let keyspace = self.table.keyspace(&self.reader.machine.keys);
         let rows = rows.iter().map(|(key, row)| self.table.decode_row(&keyspace, key, row));
         Ok(Page { rows: self.reader.check(rows.collect())?, next })
     }
 
     fn selection(&self) -> Result<Selection, Error> {
-        let mut span = self.reader.check(self.span.clone())?;
-        if let Some(cursor) = &self.after {
-            self.direction.skip_key(&mut span, &cursor.key(&self.reader.keyspace)?);
+        let mut span = self.reader.check(self.lookup.clone())?.span;
+        if let Some(cursor) = self.cursor()?
+            && self.sorter().is_none()
+        {
+            self.direction.skip_key(&mut span, &cursor);
         }
         Ok(Selection { span, direction: self.direction, limit: self.limit })
+    }
+
+    fn cursor(&self) -> Result<Option<Bytes>, Error> {
+        self.after.as_ref().map(|cursor| cursor.key(&self.reader.keyspace)).transpose()
+    }
+
+    fn sorter(&self) -> Option<&dyn Sorter> {
+        self.lookup.as_ref().ok()?.sorter.as_deref()
     }
 }
 

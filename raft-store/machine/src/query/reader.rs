@@ -3,6 +3,8 @@
 //! Invariant: the catalog, the entries of an index and their rows are read at one revision, so no
 //! answer comes from an incomplete index or shows half of a command.
 
+mod sorted;
+
 use crate::apply::Registered;
 use crate::readiness::{Retry, SchemaStatus, read_keys};
 use crate::schema::DeclaredIndex;

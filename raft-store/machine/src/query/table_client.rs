@@ -1,8 +1,7 @@
 //! The type [`TableClient`].
 
 use super::reader::Reader;
-use crate::span::Span;
-use crate::tables::Keyspace;
+use crate::tables::{Finder, Lookup, is_ambiguous};
 use crate::wire::Outcome;
 use crate::{AsKey, Client, Error, Prefix, Query, StateMachine, Table};
 use bytes::Bytes;
@@ -33,9 +32,14 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
     /// See [`Query`].
     pub async fn get(&self, key: &(impl AsKey<K> + ?Sized)) -> Result<Option<V>, Error> {
         let reader = self.reader();
-        let key = reader.check(reader.keyspace.encode(key))?;
-        let row = reader.get(&key).await?.map(|row| self.table.decode(&row)).transpose();
-        reader.check(row.map_err(|error| self.table.invalid(&reader.keyspace, &key, &error)))
+        let encoded = reader.check(reader.keyspace.encode(key))?;
+        let row = reader.get(&encoded).await?;
+        if row.is_none() && is_ambiguous(key) {
+            let equal = self.query(|rows| rows.equal(key));
+            return Ok(equal.first().await?.map(|(_, row)| row));
+        }
+        let row = row.map(|row| self.table.decode(&row)).transpose();
+        reader.check(row.map_err(|error| self.table.invalid(&reader.keyspace, &encoded, &error)))
     }
 
     /// All rows, in the order of their keys.
@@ -64,10 +68,10 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
         (!self.table.name().is_empty()).then(|| self.reader().keyspace.prefix)
     }
 
-    fn query(&self, span: impl FnOnce(&Keyspace) -> Result<Span, Outcome>) -> Query<K, V> {
+    fn query(&self, find: impl FnOnce(Finder<'_, K>) -> Result<Lookup, Outcome>) -> Query<K, V> {
         let reader = self.reader();
-        let span = span(&reader.keyspace);
-        Query::new(reader, self.table, span)
+        let lookup = find(reader.keyspace.rows());
+        Query::new(reader, self.table, lookup)
     }
 
     fn reader(&self) -> Reader {

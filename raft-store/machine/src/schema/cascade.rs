@@ -3,8 +3,8 @@
 use super::DeclaredIndex;
 use crate::Table;
 use crate::keys::Keys;
-use crate::span::Span;
-use crate::tables::{IndexId, Keyspace};
+use crate::overlay::Overlay;
+use crate::tables::{IndexId, Keyspace, Lookup, is_ambiguous};
 use crate::wire::Outcome;
 use quorate_codec::Key;
 
@@ -14,8 +14,10 @@ pub(crate) struct DeclaredCascade {
     /// The index of the children by their parent's key.
     pub(crate) index: IndexId,
     parents: Keyspace,
-    entries: fn(&Keyspace, &DeclaredIndex, &[u8]) -> Result<Span, Outcome>,
+    entries: Entries,
 }
+
+type Entries = fn(&Keyspace, &Overlay<'_>, &DeclaredIndex, &[u8]) -> Result<Lookup, Outcome>;
 
 impl DeclaredCascade {
     pub(super) fn new<K: Key, V>(keys: &Keys, parent: Table<K, V>, index: IndexId) -> Self {
@@ -23,12 +25,24 @@ impl DeclaredCascade {
             parent: parent.name(),
             index,
             parents: parent.keyspace(keys),
-            entries: |parents, index, key| index.entries.equal(&parents.decode::<K>(key)?),
+            entries: |parents, overlay, index, stored| {
+                let key: K = parents.decode(stored)?;
+                // Of two stored parents with equal keys, each has the children that spell its key as it does.
+                if is_ambiguous(&key) && parents.equal_keys(overlay, &key).any(|it| it != stored) {
+                    return index.entries.equal(&key).map(Lookup::from);
+                }
+                index.entries.entries::<K, ()>(index.is_unique).equal(&key)
+            },
         }
     }
 
     /// Where the index lists the children of a row.
-    pub(crate) fn entries(&self, index: &DeclaredIndex, parent: &[u8]) -> Result<Span, Outcome> {
-        (self.entries)(&self.parents, index, parent)
+    pub(crate) fn entries(
+        &self,
+        overlay: &Overlay<'_>,
+        index: &DeclaredIndex,
+        parent: &[u8],
+    ) -> Result<Lookup, Outcome> {
+        (self.entries)(&self.parents, overlay, index, parent)
     }
 }

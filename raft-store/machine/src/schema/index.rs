@@ -6,7 +6,7 @@
 use crate::Index;
 use crate::keys::Keys;
 use crate::span::join;
-use crate::tables::{IndexId, Keyspace};
+use crate::tables::{IndexId, IndexOrder, Keyspace};
 use crate::wire::Outcome;
 use bytes::Bytes;
 use quorate_codec::Key;
@@ -23,6 +23,7 @@ pub(crate) struct DeclaredIndex {
     pub(crate) versions: (Bound<u32>, Bound<u32>),
     pub(crate) rows: Keyspace,
     pub(crate) entries: Keyspace,
+    pub(crate) order: IndexOrder,
     describe: fn(&Keyspace, &[u8]) -> String,
     index_keys: Box<IndexKeys>,
 }
@@ -44,6 +45,7 @@ impl DeclaredIndex {
             versions,
             rows: table.keyspace(keys),
             entries: Keyspace::index(keys.index(&path)),
+            order: IndexOrder::new(index),
             path,
             describe: Keyspace::describe::<K>,
             // From the stored bytes, so that a field which is not stored cannot leave entries behind.

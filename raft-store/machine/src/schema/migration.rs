@@ -42,7 +42,7 @@ pub(crate) struct DeclaredMigration {
 type Visit = dyn Fn(&Keyspace, &Draft<'_>, &[u8], &[u8]) -> Result<(), Outcome> + Send + Sync;
 
 impl<Value: Serialize + DeserializeOwned> Migration<Value> {
-    /// A migration of the rows of `table`, in the order of their keys, up to the last key that the
+    /// A migration of the rows of `table`, in the order of their stored keys, up to the last key that the
     /// table has at the start. Like a command, `visit` may read and write the whole state, and must
     /// change nothing else. The name records that it has run, so never reuse one.
     ///

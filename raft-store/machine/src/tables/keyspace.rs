@@ -4,6 +4,7 @@ use crate::Prefix;
 use crate::span::{Span, join, prefixed, successor};
 use crate::wire::{Kind, Outcome};
 use bytes::Bytes;
+use quorate_codec::key::Order;
 use quorate_codec::{Key, key};
 use ring::digest::{SHA256, digest};
 use serde::Serialize;
@@ -65,6 +66,7 @@ impl Keyspace {
         if self.encoding == Encoding::Typed && encoded.len() > MAX_KEY_BYTES {
             return Err(self.too_long(&format_args!("a key of {} bytes", encoded.len())));
         }
+        Order::observe(key, &encoded);
         Ok(self.store_key(encoded))
     }
 
@@ -74,7 +76,9 @@ impl Keyspace {
             let text = Value::from(String::from_utf8_lossy(encoded));
             serde_json::from_value(text).map_err(|error| self.invalid(&error))
         } else {
-            key::from_slice(encoded).map_err(|error| self.invalid(&error))
+            let key = key::from_slice(encoded).map_err(|error| self.invalid(&error))?;
+            Order::observe_read(&key, encoded);
+            Ok(key)
         }
     }
 
@@ -129,6 +133,11 @@ impl Keyspace {
         }))
     }
 
+    /// Whether a key of the store with this length ends in a hash.
+    pub(crate) fn is_hashed(&self, length: usize) -> bool {
+        self.encoding == Encoding::Index && length > self.prefix.len() + MAX_KEY_BYTES
+    }
+
     fn store_key(&self, mut encoded: Vec<u8>) -> Bytes {
         if self.encoding == Encoding::Index && encoded.len() > MAX_KEY_BYTES {
             let excess = encoded.split_off(MAX_KEY_BYTES);
@@ -139,8 +148,7 @@ impl Keyspace {
 
     /// Refuses bounds that would be compared with a hash.
     fn check_bounds(&self, span: Span) -> Result<Span, Outcome> {
-        let longest = span.start.len().max(span.end.len());
-        if self.encoding == Encoding::Index && longest > self.prefix.len() + MAX_KEY_BYTES {
+        if self.is_hashed(span.start.len().max(span.end.len())) {
             return Err(self.too_long(&"a prefix or a bound of a range"));
         }
         Ok(span)

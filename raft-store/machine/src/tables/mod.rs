@@ -2,10 +2,13 @@
 
 mod index;
 mod index_handle;
+mod index_order;
 mod key;
 mod keyspace;
+mod lookup;
 mod rows;
 mod sequence;
+mod sorter;
 mod table;
 mod table_handle;
 mod types;
@@ -14,9 +17,12 @@ mod write;
 pub use index::Index;
 pub(crate) use index::IndexId;
 pub use index_handle::IndexHandle;
+pub(crate) use index_order::IndexOrder;
 pub use key::{AsKey, Prefix};
 pub(crate) use keyspace::Keyspace;
+pub(crate) use lookup::{Finder, Lookup, is_ambiguous};
 pub use rows::Rows;
+pub(crate) use sorter::{Entry, Sorter};
 pub use table::Table;
 pub use table_handle::TableHandle;
 pub(crate) use types::TableTypes;

@@ -4,7 +4,7 @@ use super::Keyspace;
 use crate::encode;
 use crate::keys::{Keys, assert_name};
 use crate::source::{Source, UNDECRYPTABLE};
-use crate::wire::Outcome;
+use crate::wire::{Kind, Outcome};
 use bytes::Bytes;
 use quorate_codec::Key;
 use serde::Serialize;
@@ -101,11 +101,17 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
 
     /// The failure for a row that cannot be encoded or decoded.
     pub(crate) fn invalid(self, rows: &Keyspace, key: &[u8], error: &serde_json::Error) -> Outcome {
-        Outcome::refused(if self.is_map() {
-            format!("invalid value of {:?}: {error}", String::from_utf8_lossy(key))
+        if self.is_map() {
+            let key = String::from_utf8_lossy(key);
+            return Outcome::refused(format!("invalid value of {key:?}: {error}"));
+        }
+        let key = rows.describe::<K>(key);
+        let reason = format!("invalid row {key} of the table {:?}: {error}", self.name);
+        if reason.ends_with(quorate_codec::TOO_DEEP) {
+            Outcome::new(Kind::InvalidInput, reason)
         } else {
-            format!("invalid row {} of the table {:?}: {error}", rows.describe::<K>(key), self.name)
-        })
+            Outcome::refused(reason)
+        }
     }
 }
 

@@ -36,7 +36,8 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
 
     /// Inserts or replaces a row, and updates the table's indexes.
     pub fn insert(&self, key: &(impl AsKey<K> + ?Sized), row: &V) {
-        if let Some(key) = self.draft.check(self.keyspace.encode_checked(&key.to_owned()))
+        if let Some(encoded) = self.draft.check(self.keyspace.encode_checked(&key.to_owned()))
+            && let key = self.keyspace.locate(&self.draft.overlay, key, encoded)
             && let Some(row) = self.check(&key, self.table.encode(&self.draft.overlay, row))
         {
             self.draft.write_row(self.table.name(), key, Some(row));
@@ -66,7 +67,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
 
     /// The rows with keys in a range. A range that ends before it starts is empty.
     pub fn range(&self, range: impl RangeBounds<K>) -> Rows<'a, K, V> {
-        Rows::new(self.clone(), None, self.keyspace.range(&range))
+        Rows::new(self.clone(), None, self.keyspace.rows().range(&range))
     }
 
     /// The rows whose keys begin with a [`Prefix`].
@@ -74,12 +75,13 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
         &self,
         prefix: &(impl Prefix<K, FIELDS> + ?Sized),
     ) -> Rows<'a, K, V> {
-        Rows::new(self.clone(), None, self.keyspace.beginning_with(prefix))
+        Rows::new(self.clone(), None, self.keyspace.rows::<K>().beginning_with(prefix))
     }
 
     /// The store's key of a row.
-    fn locate(&self, key: &(impl Serialize + ?Sized)) -> Option<Bytes> {
-        self.draft.check(self.keyspace.encode(key))
+    fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<Bytes> {
+        let encoded = self.draft.check(self.keyspace.encode(key))?;
+        Some(self.keyspace.locate(&self.draft.overlay, key, encoded))
     }
 
     fn check<T>(&self, key: &[u8], coded: serde_json::Result<T>) -> Option<T> {

@@ -43,8 +43,8 @@ impl<'a> Draft<'a> {
         }
         self.require_leader();
         let index = self.index(cascade.index)?;
-        let entries = self.overlay.range(cascade.entries(index, parent)?);
-        Ok(entries.map(|(_, value)| index.row_key(&value)).collect())
+        let children = cascade.entries(&self.overlay, index, parent)?;
+        Ok(children.entries(&self.overlay, Some(index)).into_iter().map(|it| it.row).collect())
     }
 
     /// Puts a row, or deletes it if it is `None`.
@@ -81,7 +81,8 @@ impl<'a> Draft<'a> {
         }
         for entry in new.difference(&old) {
             if index.is_unique
-                && let Some(taken) = self.overlay.get(entry)
+                && let Some(taken) =
+                    self.overlay.get(entry).or_else(|| index.equal_entry(&self.overlay, entry, key))
             {
                 return Some(index.row_key(&taken));
             }

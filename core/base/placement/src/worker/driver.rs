@@ -104,6 +104,9 @@ impl Driver {
     }
 
     fn has_to_end(&self, item: &Item, replica: u8, row: &Row, handler: &Handler) -> bool {
+        let item_type = &self.context.item_type;
+        let has_to_restart = item_type.policy.restarts_on_change()
+            && item.row.as_ref().is_some_and(|now| !item_type.is_same(&now.value, &row.value));
         let view = self.context.view.borrow();
         let is_removed = item.row.as_ref().is_none_or(|current| current.created != row.created);
         let is_evicted = item.move_of(self.lease).is_some_and(|it| it.phase == Phase::Evicting);
@@ -112,8 +115,6 @@ impl Driver {
             // The role may have been offered just as the replica was released.
             None => replica == PRIMARY || !view.accepts_items(self.lease),
         };
-        let has_to_restart = self.context.item_type.policy.restarts_on_change()
-            && item.row.as_ref().is_some_and(|current| current.value != row.value);
         is_removed
             || has_to_restart
             || is_evicted
@@ -138,7 +139,7 @@ impl Driver {
             let old = delivered.borrow().clone();
             let is_update = |new: &Row| new.created == old.created && new.modified != old.modified;
             let new = self.find(|item| item.row.clone().filter(is_update)).await;
-            if new.value != old.value {
+            if !self.context.item_type.is_same(&new.value, &old.value) {
                 match self.context.item_type.decode(&self.key, &new.value) {
                     Ok(value) => drop(task.channels.value.send_replace(value)),
                     Err(error) => return error,

@@ -64,7 +64,8 @@ impl Visitor for KeyChecks<'_> {
     fn visit<K: Key>(&mut self, table: Table<K, usize>, keys: Vec<K>) {
         let name = table.name();
         let table = self.shop.table(table);
-        let rows: Vec<_> = keys.into_iter().zip(0..).collect();
+        let mut rows: Vec<_> = keys.into_iter().zip(0..).collect();
+        rows.sort();
         self.checks.push(Box::pin(async move {
             assert_eq!(table.all().await.unwrap().rows, rows, "{name}");
             for (key, position) in rows {
