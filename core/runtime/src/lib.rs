@@ -62,8 +62,8 @@ pub use quorate_embedded::MemberTiming;
 #[cfg(feature = "s3")]
 pub use quorate_embedded::{S3Credentials, S3Options};
 pub use quorate_machine::{
-    Client, Context, Cursor, Index, IndexSnapshot, Migration, Mirror, Next, Page, ReconcileError,
-    Schema, Snapshot, Stale, State, StateMachine, Table, TableClient, Timer,
+    Client, Context, Cursor, Index, IndexSnapshot, Migration, Mirror, Next, OpenTables, Page,
+    ReconcileError, Schema, Snapshot, Stale, State, StateMachine, Table, TableClient, Timer,
 };
 pub use quorate_placement::{Assignment, Grant, Owner, Placement, Serving, TaskError};
 pub use quorate_planner::{Filter, InstanceInfo, Policy, Refusal, Score};

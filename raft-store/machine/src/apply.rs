@@ -8,15 +8,16 @@ use crate::maintenance::Maintenance;
 use crate::requests::Requests;
 use crate::schema::Declared;
 use crate::source::{Source, Writes};
-use crate::tables::TableTypes;
-use crate::wire::{Envelope, Kind, Outcome};
+use crate::tables::{RowWrite, TableTypes};
+use crate::waiting::{Lines, Recording};
+use crate::wire::{Envelope, FOREIGN, Kind, Mode, Outcome};
 use crate::{Schema, State, StateMachine, encode, versions};
 use bytes::Bytes;
 use quorate_codec::tagged;
 use quorate_guard::Call;
 use quorate_seams::bug;
-use quorate_store::Op;
-use quorate_types::limits::REQUEST_WINDOW;
+use quorate_store::{Error as StoreError, Op, Txn};
+use quorate_types::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPS};
 use std::any::TypeId;
 use std::fmt;
 use std::sync::Arc;
@@ -30,6 +31,9 @@ pub(crate) struct Registered {
     pub(crate) keys: Keys,
     pub(crate) schema: Declared,
     pub(crate) table_types: TableTypes,
+    pub(crate) remembered_requests: u64,
+    /// The commands of this process that wait.
+    pub(crate) lines: Lines,
     run: Box<Run>,
 }
 
@@ -57,6 +61,8 @@ impl Registered {
             keys: Keys::of(M::NAME),
             schema: Schema::collect(Arc::clone(&machine)),
             table_types: TableTypes::default(),
+            remembered_requests: M::REMEMBERED_REQUESTS,
+            lines: Lines::default(),
             run: Box::new(move |draft, body| run(&*machine, draft, body)),
         }
     }
@@ -74,8 +80,10 @@ impl Registered {
         if let Some(maintenance) = Maintenance::decode(command) {
             return Ok(maintenance.apply(Draft::new(source, self, active)));
         }
-        let Some(command) = Envelope::decode(command) else {
-            return Ok(Effects::none(Kind::Refused, "it was not sent by the machine's client"));
+        let command = match Envelope::decode(command) {
+            // Where every member runs a command, all must refuse what earlier releases refuse.
+            Some(command) if command.mode == Mode::Plain || source.runs_on_leader() => command,
+            _ => return Ok(Effects::none(Kind::Refused, FOREIGN)),
         };
         let Some(id) = command.id else { return self.apply_new(source, active, &command) };
         let requests = Requests::read(source, &self.keys.root);
@@ -84,8 +92,11 @@ impl Registered {
         }
         let mut effects = self.apply_new(source, active, &command)?;
         // A former owner must not use up the id under which its successor repeats the request.
-        if !effects.outcome.is_provisional() && effects.outcome.kind() != Kind::Fenced {
-            requests.remember(id, &effects.outcome, REQUEST_WINDOW, &mut effects.writes);
+        if !effects.outcome.is_provisional()
+            && !matches!(effects.outcome.kind(), Kind::Fenced | Kind::Blocked)
+        {
+            let window = self.remembered_requests.max(1);
+            requests.remember(id, &effects.outcome, window, &mut effects.writes);
         }
         Ok(effects)
     }
@@ -110,9 +121,8 @@ impl Registered {
             let reason = format!("it needs version {}, which is not active", command.since);
             return Ok(Effects::none(Kind::Refused, reason));
         }
-        let draft = Draft::new(source, self, active);
         // Outside `run`, because the application's serde code may panic as well.
-        match guard(self.name).run(|| (self.run)(draft, command.body)) {
+        match guard(self.name).run(|| self.run_in_mode(source, active, command)) {
             Ok(Ok(effects)) => {
                 if effects.outcome.kind() == Kind::Refused && command.sender < self.version {
                     source.report_unreadable(&String::from_utf8_lossy(effects.outcome.body()));
@@ -127,6 +137,23 @@ impl Registered {
                 Ok(Effects::none(Kind::Refused, reason))
             }
             Err(panic) => Ok(Effects::none(Kind::Panicked, panic.message())),
+        }
+    }
+
+    fn run_in_mode(
+        &self,
+        source: &dyn Source,
+        active: u32,
+        command: &Envelope<'_>,
+    ) -> serde_json::Result<Effects> {
+        match command.mode {
+            Mode::Plain => (self.run)(Draft::new(source, self, active), command.body),
+            Mode::Waiting => {
+                let recording = Recording::new(source, &self.keys);
+                let effects = (self.run)(Draft::new(&recording, self, active), command.body)?;
+                Ok(Effects { outcome: recording.annotate(effects.outcome), ..effects })
+            }
+            Mode::Row => RowWrite::apply(Draft::new(source, self, active), command.body),
         }
     }
 }
@@ -150,6 +177,19 @@ pub(crate) fn ops(writes: Writes) -> Vec<Op> {
         None => Op::delete(key),
     };
     writes.into_iter().map(op).collect()
+}
+
+/// Fails if a member would not take this many writes, or writes of this size.
+pub(crate) fn check_writes(writes: &Writes) -> Result<(), StoreError> {
+    Txn::ops(ops(writes.clone())).check(MAX_TXN_OPS)
+}
+
+/// Fails if a member would not take an encoded command of this size.
+pub(crate) fn check_size(command: &[u8]) -> Result<(), StoreError> {
+    if command.len() > MAX_REQUEST_BYTES {
+        return Err(StoreError::TooLarge { bytes: command.len(), limit: MAX_REQUEST_BYTES });
+    }
+    Ok(())
 }
 
 /// A command that hangs is reported by its member.

@@ -35,7 +35,7 @@ const QUEUED_TIME: Duration = Duration::from_secs(1);
 pub struct Client<M: StateMachine> {
     inner: Arc<Inner>,
     proposer: Arc<dyn Proposer>,
-    fences: Vec<Fence>,
+    pub(crate) fences: Vec<Fence>,
     state: Map<M::Value>,
     consistency: Consistency,
     pub(crate) activation_timeout: Duration,
@@ -79,7 +79,7 @@ impl<M: StateMachine> Client<M> {
     /// The id for a key that the application's own client has chosen, such as HTTP's `Idempotency-Key`. Equal keys are the
     /// same request on every member, whatever their commands are, so include the user in the key.
     ///
-    /// A key does not tell its age: after 65,536 later requests it counts as new, instead of failing with [`Error::Forgotten`].
+    /// A key does not tell its age: after [`StateMachine::REMEMBERED_REQUESTS`] later requests it counts as new, instead of failing with [`Error::Forgotten`].
     #[must_use]
     pub fn idempotency_key(&self, key: impl AsRef<[u8]>) -> RequestId {
         let hash = ring::digest::digest(&ring::digest::SHA256, key.as_ref());
@@ -91,9 +91,9 @@ impl<M: StateMachine> Client<M> {
     /// covers the election of a leader. If an overloaded cluster refuses the first attempt at once,
     /// that error is returned, because retries would add to the load.
     ///
-    /// A machine remembers the last 65,536 ids with their responses or rejections, at three more puts
-    /// in the command's transaction. Of the answers above 4 KiB it keeps the last 32 MiB, and only
-    /// those that fit into the transaction beside the command's writes.
+    /// A machine remembers the last [`StateMachine::REMEMBERED_REQUESTS`] ids with their responses or
+    /// rejections, at three more puts in the command's transaction. The answers of all machines take
+    /// at most a quarter of the quota. Beyond that the oldest large ones are dropped, and their ids stay.
     ///
     /// # Errors
     /// As [`Client::execute`], and [`Error::Forgotten`].
@@ -104,6 +104,17 @@ impl<M: StateMachine> Client<M> {
     ) -> Result<Result<M::Response, M::Rejection>, Error> {
         let since = wire::since::<M>(&command);
         let command = Envelope::encode::<M>(&command, Some(id), &self.fences)?;
+        self.send_once(since, &command, &command).await?.decode::<M>()
+    }
+
+    /// Sends a command with a request id until its outcome is known. Once an attempt may have been
+    /// applied, it sends `repeat` instead of `first`.
+    pub(crate) async fn send_once(
+        &self,
+        since: u32,
+        first: &Bytes,
+        repeat: &Bytes,
+    ) -> Result<Outcome, Error> {
         let Seams { clock, random, .. } = &self.inner.seams;
         let began = clock.now();
         let deadline = began + RETRY_TIMEOUT;
@@ -111,13 +122,16 @@ impl<M: StateMachine> Client<M> {
         loop {
             let error = match self.admit(since).await {
                 Ok(()) => {
+                    let command = if unknown.is_some() { repeat } else { first };
                     match self.propose(command.clone()).await {
                         Ok(outcome) => match unknown {
                             // An earlier attempt may still arrive, and nothing would keep it out.
-                            Some(error) if outcome.is_provisional() => {
+                            Some(error)
+                                if outcome.is_provisional() || outcome.is_unknown_mode() =>
+                            {
                                 return Err(Error::Store(error));
                             }
-                            _ => return outcome.decode::<M>(),
+                            _ => return Ok(outcome),
                         },
                         Err(error) if error.certainty() == Certainty::Unknown => {
                             unknown.insert(error).clone()

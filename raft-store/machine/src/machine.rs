@@ -16,6 +16,10 @@ pub trait StateMachine: Send + Sync + 'static {
     /// [`StateMachine::apply`] writes or returns. It becomes active once all members support it.
     const VERSION: u32 = 1;
 
+    /// How many request ids it remembers for [`crate::Client::execute_once`], from 1. A release may
+    /// change this without a new version.
+    const REMEMBERED_REQUESTS: u64 = quorate_types::limits::REQUEST_WINDOW;
+
     /// What clients ask for.
     type Command: Serialize + DeserializeOwned + Send + 'static;
     /// The result of a command that was accepted.

@@ -77,6 +77,8 @@ impl Machines {
                 "its name must be 1 to 63 lower-case letters, digits, '-', '_' and '.'"
             } else if machine.version == 0 {
                 "its version must be at least 1"
+            } else if machine.remembered_requests == 0 {
+                "it must remember at least one request"
             } else if self.all[..at].iter().any(|other| other.name == name) {
                 "another machine has the same name"
             } else if let Some(defect) = machine.schema.defect(machine.version) {

@@ -3,9 +3,11 @@
 //! A command reads synchronously and a store does not, so each machine has a copy of its keys.
 //!
 //! Invariant: effects are committed only if the copy was current. Every command that writes also
-//! writes one marker key, whose revision is compared.
+//! writes one marker key, whose revision is compared. If its transaction has no room for that, it
+//! sets the marker to [`UNSETTLED`] beforehand. No copy is used with such a marker: whoever finds it
+//! writes it again, which fails that transaction if it is still to come.
 
-use crate::apply::{Registered, Unsupported, ops};
+use crate::apply::{Registered, Unsupported, check_size, check_writes, ops};
 use crate::machines::Cipher;
 use crate::pace::{MachineTime, Pace};
 use crate::source::{Source, Writes};
@@ -14,17 +16,23 @@ use crate::versions::Versions;
 use crate::wire::Envelope;
 use crate::{Error, Machines, Proposer};
 use bytes::Bytes;
+use futures::{FutureExt, StreamExt};
 use quorate_encryption::EncryptedStore;
 use quorate_macros::async_impl;
 use quorate_seams::{Monotonic, SharedClock, Task, WallTime, spawn};
 use quorate_store::{
-    Compare, Error as StoreError, KeyValue, Op, OpResponse, RangeRequest, SharedStore, Txn,
+    Compare, Error as StoreError, EventKind, KeyRange, KeyValue, Op, OpResponse, RangeRequest,
+    SharedStore, Txn, WatchRequest,
 };
 use quorate_types::Revision;
+use quorate_types::limits::MAX_TXN_OPS;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use tokio::sync::Mutex;
+
+/// The value of the marker that announces a transaction which does not write it.
+const UNSETTLED: &str = "unsettled";
 
 impl Machines {
     /// Runs the machines in this process, on a store that does not replicate commands, such as
@@ -152,6 +160,7 @@ impl Proposer for InMemory {
         let invalid = |reason| StoreError::Invalid { reason };
         let found = self.machines.iter().find(|(machine, _)| machine.name == name);
         let (machine, cache) = found.ok_or_else(|| invalid(format!("unknown machine {name:?}")))?;
+        check_size(&command)?;
         let marker = format!("{}changed", machine.keys.root);
         let mut cache = cache.lock().await;
         loop {
@@ -159,6 +168,11 @@ impl Proposer for InMemory {
                 Some(cached) => cached,
                 None => cache.insert(self.load(machine, &marker).await?),
             };
+            if cached.replica.get(marker.as_bytes()).is_some_and(|value| value == UNSETTLED) {
+                *cache = None;
+                self.store.txn(Txn::put(marker.clone(), "")).await?;
+                continue;
+            }
             cached.replica.revision = cached.replica.revision.max(self.store.status().revision);
             let fences = self.load_fences(&command, &mut cached.replica).await?;
             cached.replica.time = self.clock.wall();
@@ -167,12 +181,28 @@ impl Proposer for InMemory {
                 machine.apply(&cached.replica, &command).map_err(|Unsupported(version)| {
                     invalid(format!("this program lacks version {version} of the machine {name:?}"))
                 })?;
-            let mark = (!effects.writes.is_empty()).then(|| Op::put(marker.clone(), ""));
-            let mut txn = Txn::ops(ops(effects.writes.clone()).into_iter().chain(mark))
-                .when(Compare::mod_revision(marker.clone(), cached.marker))
+            let mut txn = Txn::ops(ops(effects.writes.clone()))
                 .when(Compare::mod_revision(machine.keys.active.clone(), cached.active));
             txn.compares.extend(fences);
-            let done = self.store.txn(txn).await?;
+            let unchanged = Compare::mod_revision(marker.clone(), cached.marker);
+            if effects.writes.len() >= MAX_TXN_OPS {
+                check_writes(&effects.writes)?;
+                *cache = None;
+                let announced =
+                    self.store.txn(Txn::put(marker.clone(), UNSETTLED).when(unchanged)).await?;
+                if announced.succeeded {
+                    let unchanged = Compare::mod_revision(marker.clone(), announced.revision);
+                    let done = self.store.txn(txn.when(unchanged)).await?;
+                    if done.succeeded {
+                        return Ok((done.revision, effects.outcome.0));
+                    }
+                }
+                continue;
+            }
+            if !effects.writes.is_empty() {
+                txn.success.push(Op::put(marker.clone(), ""));
+            }
+            let done = self.store.txn(txn.when(unchanged)).await?;
             if done.succeeded {
                 if !effects.writes.is_empty() {
                     cached.marker = done.revision;
@@ -180,12 +210,53 @@ impl Proposer for InMemory {
                 cached.replica.write(effects.writes, done.revision);
                 return Ok((done.revision, effects.outcome.0));
             }
-            *cache = None;
+            if let Some(outdated) = cache.take() {
+                *cache = self.catch_up(machine, &marker, outdated).await;
+            }
         }
     }
 }
 
 impl InMemory {
+    /// Applies the commands of other instances to a copy. `None` if it has to be loaded again.
+    async fn catch_up(
+        &self,
+        machine: &Registered,
+        marker: &str,
+        mut cached: Cached,
+    ) -> Option<Cached> {
+        let keys = &machine.keys;
+        let latest =
+            self.store.range(RangeRequest::key(marker.to_owned())).await.ok()?.kvs.pop()?;
+        if latest.mod_revision <= cached.marker || latest.value == UNSETTLED {
+            return None;
+        }
+        let request = WatchRequest::new(KeyRange::prefix(keys.root.clone()));
+        let mut batches = self.store.watch(request.from(cached.marker.next())).await.ok()?;
+        while cached.marker < latest.mod_revision {
+            // A command must not depend on a watch, which may be slow.
+            let batch = batches.next().now_or_never()??.ok()?;
+            let replica = &mut cached.replica;
+            for event in
+                batch.events.iter().take_while(|it| it.kv.mod_revision <= latest.mod_revision)
+            {
+                let KeyValue { key, value, mod_revision, .. } = event.kv.clone();
+                if event.kind == EventKind::Delete {
+                    replica.loaded.remove(&key);
+                    replica.keys.remove(&key);
+                    continue;
+                }
+                if key == keys.time || key.starts_with(&keys.timers) {
+                    replica.loaded.insert(key.clone(), mod_revision);
+                }
+                replica.keys.insert(key, value);
+            }
+            cached.marker = batch.revision.min(latest.mod_revision);
+        }
+        cached.replica.pace = Pace::default();
+        Some(cached)
+    }
+
     /// Copies the keys of a command's fences, and returns the conditions that they have not changed since.
     async fn load_fences(
         &self,

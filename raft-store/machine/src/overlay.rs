@@ -12,6 +12,7 @@ use quorate_types::Revision;
 use rangemap::RangeSet;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 /// The most keys that a scan reads from the source at once.
 const MAX_READ_AHEAD: usize = 64;
@@ -32,6 +33,28 @@ struct Changes {
     scans: u64,
     /// How many scans had begun when a key was first put, unless none had.
     first_put: BTreeMap<Bytes, u64>,
+    /// The numbers of the scans that began while a key was deleted.
+    absences: BTreeMap<Bytes, Vec<Range<u64>>>,
+}
+
+impl Changes {
+    /// Notes when a write begins or ends the absence of a key.
+    fn track_absence(&mut self, key: &Bytes, is_deletion: bool) {
+        let next_scan = self.scans + 1;
+        let was_deleted = matches!(self.writes.get(key), Some(None));
+        if is_deletion && !was_deleted {
+            self.absences.entry(key.clone()).or_default().push(next_scan..u64::MAX);
+        } else if was_deleted
+            && !is_deletion
+            && let Some(absence) = self.absences.get_mut(key).and_then(|all| all.last_mut())
+        {
+            absence.end = next_scan;
+        }
+    }
+
+    fn was_absent(&self, key: &Bytes, scan: u64) -> bool {
+        self.absences.get(key).is_some_and(|all| all.iter().any(|absence| absence.contains(&scan)))
+    }
 }
 
 /// Iterates over a span from both ends.
@@ -61,6 +84,7 @@ impl<'a> Overlay<'a> {
     /// Puts a key, or deletes it if the value is `None`.
     pub(crate) fn write(&self, key: Bytes, value: Option<Bytes>) {
         let changes = &mut *self.changes.borrow_mut();
+        changes.track_absence(&key, value.is_none());
         if value.is_some() && changes.scans > 0 {
             if changes.gaps.contains(&key) {
                 changes.gaps.remove(key.clone()..successor(&key));
@@ -126,6 +150,10 @@ impl Source for Overlay<'_> {
     fn revision(&self) -> Revision {
         self.source.revision()
     }
+
+    fn use_reserve(&self) {
+        self.source.use_reserve();
+    }
 }
 
 impl Scan<'_> {
@@ -154,7 +182,8 @@ impl Scan<'_> {
             };
             direction.skip_key(span, key);
             let is_stored = stored.is_some_and(|(stored, _)| stored == key);
-            if is_stored || changes.first_put.get(key).is_none_or(|scans| *scans < self.number) {
+            let has_existed = is_stored && !changes.was_absent(key, self.number);
+            if has_existed || changes.first_put.get(key).is_none_or(|scans| *scans < self.number) {
                 return Some((key.clone(), value.clone()));
             }
         }
@@ -258,6 +287,19 @@ mod tests {
         }
         let expected = [(key(1), "new".into()), (key(2), "new".into()), (key(4), "".into())];
         assert_eq!(scan.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn a_stored_key_is_new_to_a_scan_that_began_while_it_was_deleted() {
+        let source = even_numbers(2);
+        let overlay = Overlay::new(&source);
+        overlay.write(key(0), None);
+        let scan = overlay.range(key(0)..key(9));
+        overlay.write(key(2), None);
+        overlay.write(key(0), Some("new".into()));
+        overlay.write(key(2), Some("new".into()));
+        assert_eq!(scan.collect::<Vec<_>>(), [(key(2), "new".into())]);
+        assert_eq!(overlay.range(key(0)..key(9)).count(), 2);
     }
 
     #[test]

@@ -1,10 +1,12 @@
 //! What a command reads from, and what it returns to be written.
 
+use crate::growth::Room;
 use crate::pace::MachineTime;
 use crate::span::{Direction, Span, prefixed};
 use bytes::Bytes;
 use quorate_seams::WallTime;
 use quorate_types::Revision;
+use quorate_types::limits::DEFAULT_QUOTA_BYTES;
 use std::collections::BTreeMap;
 
 /// The changes of a command, by key in the store; `None` deletes.
@@ -60,6 +62,19 @@ pub(crate) trait Source {
     /// Whether the store has reached its quota.
     fn is_full(&self) -> bool {
         false
+    }
+
+    /// What the store still takes.
+    fn room(&self) -> Room {
+        Room::Plenty
+    }
+
+    /// From now on, [`Room::Reserve`] counts as [`Room::Plenty`].
+    fn use_reserve(&self) {}
+
+    /// The store's quota, divided by the number of its machines.
+    fn quota_share(&self) -> u64 {
+        DEFAULT_QUOTA_BYTES
     }
 
     /// Notes that this release cannot decode something that an earlier one may have.

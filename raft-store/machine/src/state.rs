@@ -1,6 +1,7 @@
 //! The state as a command sees it.
 
 use crate::draft::Draft;
+use crate::source::Source;
 use crate::{Index, IndexHandle, Rows, Table, TableHandle, Timer, TimerHandle};
 use quorate_codec::Key;
 use serde::Serialize;
@@ -72,6 +73,12 @@ impl<'a, V: Serialize + DeserializeOwned> State<'a, V> {
     #[must_use]
     pub fn timer<K: Key>(&self, timer: Timer<K>) -> TimerHandle<'a, K> {
         TimerHandle::new(self.draft, timer)
+    }
+
+    /// Lets this command add rows to a full store, until that is an eighth above its quota. Call it
+    /// where a new row leads to the deletion of others, such as the record of a claim on a job.
+    pub fn use_reserve(&self) {
+        self.draft.overlay.use_reserve();
     }
 
     /// The value of a key of the map.

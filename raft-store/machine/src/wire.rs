@@ -2,7 +2,7 @@
 //!
 //! | part of a command | bytes |
 //! |---|---|
-//! | flags | one: [`HAS_ID`], [`HAS_FENCES`] |
+//! | flags | one: [`HAS_ID`], [`HAS_FENCES`], and its [`Mode`] |
 //! | the version that it needs, and that of its sender | 4 each |
 //! | the request id, if any | 16 random ones, and 8 for a revision |
 //! | the fences, if any | their number, then each key and value after its length; 8 for each number |
@@ -21,9 +21,23 @@ const HAS_FENCES: u8 = 2;
 /// What precedes the body of a command with a request id and no fence.
 const HEADER_BYTES: usize = 33;
 
+/// How a command is to be run. Releases up to 0.4.0 refuse all but the first with [`FOREIGN`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Plain = 0,
+    /// A rejection is not remembered, and tells what the command has read; see [`crate::waiting`].
+    Waiting = 4,
+    /// The body is no command of the machine, but the write of a row; see [`crate::tables::RowWrite`].
+    Row = 8,
+}
+
+/// Why bytes that are no [`Envelope`] are refused.
+pub(crate) const FOREIGN: &str = "it was not sent by the machine's client";
+
 /// A command with what is needed to apply it safely.
 #[derive(Clone, Debug)]
 pub(crate) struct Envelope<'a> {
+    pub(crate) mode: Mode,
     /// See [`StateMachine::since`].
     pub(crate) since: u32,
     /// The sender's [`StateMachine::VERSION`].
@@ -44,17 +58,20 @@ impl<'a> Envelope<'a> {
     ) -> Result<Bytes, Error> {
         let body = encode::command::<M>(command)
             .map_err(|source| Error::Encode { machine: M::NAME, source })?;
+        Ok(Envelope { id, ..Envelope::new::<M>(since::<M>(command), fences, &body) }.to_bytes())
+    }
+
+    /// A plain command without a request id.
+    pub(crate) fn new<M: StateMachine>(since: u32, fences: &'a [Fence], body: &'a [u8]) -> Self {
         let subjects = fences.iter().filter_map(Fence::subject).collect();
         let fences = fences.iter().map(|fence| (&fence.key()[..], &fence.value()[..])).collect();
-        let since = since::<M>(command);
-        Ok(Envelope { since, sender: M::VERSION, id, fences, subjects, body: &body }.to_bytes())
+        Self { mode: Mode::Plain, since, sender: M::VERSION, id: None, fences, subjects, body }
     }
 
     pub(crate) fn decode(mut bytes: &'a [u8]) -> Option<Self> {
         let flags = bytes.try_get_u8().ok()?;
-        if flags & !(HAS_ID | HAS_FENCES) != 0 {
-            return None;
-        }
+        let mut modes = [Mode::Plain, Mode::Waiting, Mode::Row].into_iter();
+        let mode = modes.find(|mode| *mode as u8 == flags & !(HAS_ID | HAS_FENCES))?;
         let since = bytes.try_get_u32().ok()?;
         let sender = bytes.try_get_u32().ok()?;
         let mut id = None;
@@ -72,7 +89,7 @@ impl<'a> Envelope<'a> {
                 subjects.push((take_sized(&mut bytes)?, Revision(bytes.try_get_i64().ok()?)));
             }
         }
-        Some(Self { since, sender, id, fences, subjects, body: bytes })
+        Some(Self { mode, since, sender, id, fences, subjects, body: bytes })
     }
 
     /// Whether members of releases up to 0.3 can read it.
@@ -90,9 +107,9 @@ impl<'a> Envelope<'a> {
         Some(Envelope { body: &json, ..envelope }.to_bytes())
     }
 
-    fn to_bytes(&self) -> Bytes {
+    pub(crate) fn to_bytes(&self) -> Bytes {
         let mut bytes = Vec::with_capacity(HEADER_BYTES + self.body.len());
-        bytes.put_u8(0);
+        bytes.put_u8(self.mode as u8);
         bytes.put_u32(self.since);
         bytes.put_u32(self.sender);
         if let Some(id) = self.id {
@@ -147,6 +164,8 @@ pub(crate) enum Kind {
     NotReady = 17,
     Stuck = 18,
     InvalidInput = 19,
+    /// A rejection in [`Mode::Waiting`].
+    Blocked = 32,
 }
 
 /// An encoded outcome.
@@ -170,6 +189,11 @@ impl Outcome {
         matches!(self.kind(), Kind::NotReady | Kind::Stuck)
     }
 
+    /// Whether the leader's release does not know the command's [`Mode`].
+    pub(crate) fn is_unknown_mode(&self) -> bool {
+        self.kind() == Kind::Refused && self.body() == FOREIGN.as_bytes()
+    }
+
     pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(self.body()).into_owned()
     }
@@ -186,6 +210,7 @@ impl Outcome {
             Some(17) => Kind::NotReady,
             Some(18) => Kind::Stuck,
             Some(19) => Kind::InvalidInput,
+            Some(32) => Kind::Blocked,
             _ => Kind::Forgotten,
         }
     }
@@ -220,7 +245,9 @@ impl Outcome {
             Kind::NotReady | Kind::TooNew => Error::NotReady { machine, reason },
             Kind::InvalidInput => Error::InvalidInput { machine, reason },
             Kind::Stuck => Error::Stuck { machine, reason },
-            Kind::Refused | Kind::Response | Kind::Rejection => Error::Refused { machine, reason },
+            Kind::Refused | Kind::Response | Kind::Rejection | Kind::Blocked => {
+                Error::Refused { machine, reason }
+            }
         }
     }
 }

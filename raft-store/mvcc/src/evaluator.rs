@@ -94,6 +94,7 @@ impl Evaluator {
                 gaps: &gaps,
                 revision: Revision(revision + batch.revisions),
                 is_full,
+                state,
                 failure: OnceCell::new(),
                 reads: &reads,
                 creations: &creations,

@@ -64,6 +64,7 @@ pub struct LeaderView<'a> {
     pub(crate) gaps: &'a Gaps,
     pub(crate) revision: Revision,
     pub(crate) is_full: bool,
+    pub(crate) state: &'a crate::Mvcc,
     pub(crate) failure: OnceCell<Refusal>,
     /// The other keys that the command has read, with the revisions of their last changes.
     pub(crate) reads: &'a RefCell<BTreeMap<Bytes, Revision>>,
@@ -146,6 +147,13 @@ impl LeaderView<'_> {
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.is_full
+    }
+
+    /// Whether the leader's state takes this many bytes or more.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn exceeds(&self, bytes: u64) -> bool {
+        self.or_fail(self.state.exceeds(bytes).map_err(Refusal::from))
     }
 
     /// Reads the applied value. The command's effects are applied only if it is still the latest then.

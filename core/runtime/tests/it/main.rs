@@ -10,7 +10,11 @@ mod cluster;
 mod firewall;
 mod fleet;
 #[cfg(feature = "raft")]
+mod full_store;
+#[cfg(feature = "raft")]
 mod hosted;
+#[cfg(feature = "raft")]
+mod idle_workers;
 #[cfg(feature = "jobs")]
 mod jobs;
 #[cfg(feature = "raft")]
@@ -29,6 +33,8 @@ mod names;
 mod notes;
 #[cfg(feature = "raft")]
 mod overload;
+#[cfg(feature = "raft")]
+mod queue;
 #[cfg(feature = "raft")]
 mod quota;
 #[cfg(feature = "raft")]

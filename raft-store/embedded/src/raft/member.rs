@@ -72,15 +72,15 @@ impl DurableMember {
         settings: &MemberSettings,
     ) -> Result<Self, Error> {
         let MemberSettings { timing, limits: history, seams, machines, .. } = settings;
-        let (id, options) = (options.id, machines.install(options.timing(raft_timing(*timing))));
+        let id = options.id;
+        let options = machines.install(options.timing(raft_timing(*timing)).quota(history.quota));
         // A store with a small quota keeps a shorter Raft log.
         let usual = Retention::default();
         let retention = Retention {
             snapshot_bytes: usual.snapshot_bytes.min(history.quota / 4),
             keep_bytes: usual.keep_bytes.min(history.quota / 2),
         };
-        let options =
-            options.quota(history.quota).when_full(WhenFull::Recover).retention(retention);
+        let options = options.when_full(WhenFull::Recover).retention(retention);
         // If it is not, starting the member fails with the reason.
         is_released(&options.data_dir, &*seams.clock).await;
         let member = Member::start(options, seams.clone()).await;

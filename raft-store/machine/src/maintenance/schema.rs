@@ -3,6 +3,7 @@
 use super::Report;
 use super::step::{Attempt, Step, reason};
 use crate::draft::Draft;
+use crate::growth::{EXHAUSTED, Room};
 use crate::schema::{Catalog, DeclaredIndex, DeclaredMigration, Obstacle, Phase, Progress};
 use crate::span::prefixed;
 use crate::time::Timestamp;
@@ -38,7 +39,8 @@ pub(super) fn advance(draft: &Draft<'_>) -> Report {
         return Report { next: Some(Timestamp::EPOCH), ..Report::default() };
     }
     let obstacles = stuck.iter().filter_map(|(_, progress)| progress.obstacle.as_ref());
-    let waits_for_room = draft.overlay.source.is_full() && !running.is_empty();
+    let waits_for_room = draft.overlay.source.is_full() && !running.is_empty()
+        || obstacles.clone().any(|obstacle| obstacle.reason == EXHAUSTED);
     let next = waits_for_room.then(|| draft.time() + RETRY_WHEN_FULL);
     let failures = obstacles.map(|obstacle| obstacle.reason.clone()).collect();
     Report { next, failures, ..Report::default() }
@@ -134,6 +136,9 @@ impl Task<'_> {
         });
         match attempt {
             Attempt::Done => Visit::Done,
+            Attempt::NoSpace if step.draft.overlay.source.room() == Room::Exhausted => {
+                Visit::Stuck(Obstacle { reason: EXHAUSTED.to_owned(), rows: Vec::new() })
+            }
             Attempt::Deferred | Attempt::NoSpace => Visit::Later,
             Attempt::Failed(failure) if Self::waits_for_build(step.draft, &failure) => Visit::Later,
             Attempt::Failed(failure) => Visit::Stuck(Obstacle {

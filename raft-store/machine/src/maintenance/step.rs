@@ -2,7 +2,7 @@
 
 use crate::apply::guard;
 use crate::draft::Draft;
-use crate::growth::needs_room;
+use crate::growth::has_room;
 use crate::overlay::Overlay;
 use crate::wire::{Kind, Outcome};
 use quorate_types::limits::{MAX_OBJECT_BYTES, MAX_TXN_OPS};
@@ -70,7 +70,7 @@ impl<'a> Step<'a> {
                 "it writes {keys} keys and {bytes} bytes; the limits are {MAX_KEYS} and {MAX_OBJECT_BYTES}"
             )));
         }
-        if step.source.is_full() && needs_room(step, &self.draft.machine.keys, &writes) {
+        if !has_room(self.draft, &writes) {
             return Attempt::NoSpace;
         }
         if self.items > 1 && !fits(keys + step.written_keys(), bytes + size(step)) {

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use std::fmt;
 use std::ops::RangeBounds;
 
-/// Reads a table, from [`Client::table`]. Only commands write it.
+/// Reads a table, from [`Client::table`]. It also writes one that the machine has [opened](crate::Schema::open).
 pub struct TableClient<M: StateMachine, K, V> {
     pub(crate) client: Client<M>,
     pub(crate) table: Table<K, V>,

@@ -3,7 +3,7 @@
 use super::Installed;
 use super::encryption::Decryptor;
 use crate::apply::Unsupported;
-use crate::growth::needs_room;
+use crate::growth::Room;
 use crate::maintenance::Maintenance;
 use crate::pace::{MachineTime, Pace};
 use crate::source::Source;
@@ -13,11 +13,20 @@ use quorate_member::{Evaluation, LeaderMachine, LeaderView};
 use quorate_seams::{Clock, WallTime};
 use quorate_store::Error;
 use quorate_types::Revision;
+use std::cell::Cell;
 
 impl LeaderMachine for Installed {
     fn evaluate(&self, state: &LeaderView<'_>, command: &[u8]) -> Result<Evaluation, Error> {
         let decryptor = Decryptor::new(self.cipher.as_ref(), &self.machine.keys);
-        let source = LeaderSource { view: state, clock: &*self.clock, pace: &self.pace, decryptor };
+        let source = LeaderSource {
+            view: state,
+            clock: &*self.clock,
+            pace: &self.pace,
+            decryptor,
+            quota: self.quota,
+            quota_share: self.quota_share,
+            uses_reserve: Cell::new(false),
+        };
         let applied = self.machine.apply(&source, command);
         let mut effects = applied.map_err(|Unsupported(needed)| {
             Error::unavailable(format!(
@@ -29,7 +38,8 @@ impl LeaderMachine for Installed {
         // A step of maintenance has already left out whatever needs room.
         let is_maintenance = Maintenance::decode(command).is_some();
         let fits_full_store = state.is_full()
-            && (is_maintenance || !needs_room(&source, &self.machine.keys, &effects.writes));
+            && (is_maintenance
+                || source.room() >= Room::needed(&source, &self.machine.keys, &effects.writes));
         source.decryptor.finish()?;
         self.encrypt(state, &mut effects.writes)?;
         let evaluation = Evaluation::new(effects.outcome.0, effects.writes.into_iter().collect());
@@ -42,6 +52,9 @@ struct LeaderSource<'v, 'a> {
     clock: &'v dyn Clock,
     pace: &'v Pace,
     decryptor: Decryptor<'v>,
+    quota: u64,
+    quota_share: u64,
+    uses_reserve: Cell<bool>,
 }
 
 impl Source for LeaderSource<'_, '_> {
@@ -81,6 +94,24 @@ impl Source for LeaderSource<'_, '_> {
 
     fn is_full(&self) -> bool {
         self.view.is_full()
+    }
+
+    fn room(&self) -> Room {
+        if !self.is_full() {
+            return Room::Plenty;
+        }
+        match Room::when_full(self.quota, |bytes| self.view.exceeds(bytes)) {
+            Room::Reserve if self.uses_reserve.get() => Room::Plenty,
+            room => room,
+        }
+    }
+
+    fn use_reserve(&self) {
+        self.uses_reserve.set(true);
+    }
+
+    fn quota_share(&self) -> u64 {
+        self.quota_share
     }
 
     fn revision_is_lower_bound(&self) -> bool {

@@ -23,6 +23,7 @@ use quorate_member::{
 };
 use quorate_seams::{SharedClock, WallTime};
 use quorate_types::Revision;
+use quorate_types::limits::DEFAULT_QUOTA_BYTES;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
@@ -30,21 +31,23 @@ use std::sync::Arc;
 const BINARY_SINCE: u8 = 6;
 
 impl Machines {
-    /// Adds the machines to a member. Call [`Machines::publish`] once it is ready.
+    /// Adds the machines to a member, whose quota has to be set by then. Call [`Machines::publish`] once it is ready.
     #[must_use]
     pub fn install(&self, options: MemberOptions) -> MemberOptions {
-        self.installed().fold(options, MemberOptions::machine)
+        let quota =
+            if options.quota_bytes == 0 { DEFAULT_QUOTA_BYTES } else { options.quota_bytes };
+        self.installed(quota).fold(options, MemberOptions::machine)
     }
 
     /// Adds the machines to a salvage, which needs them for commands of releases up to 0.3.
     #[must_use]
     pub fn install_for_salvage(&self, options: SalvageOptions) -> SalvageOptions {
-        self.installed().fold(options, SalvageOptions::machine)
+        self.installed(DEFAULT_QUOTA_BYTES).fold(options, SalvageOptions::machine)
     }
 
-    fn installed(&self) -> impl Iterator<Item = Arc<dyn Machine>> {
+    fn installed(&self, quota: u64) -> impl Iterator<Item = Arc<dyn Machine>> {
         let all = self.all.iter().cloned();
-        all.map(|machine| {
+        all.map(move |machine| {
             let cipher = self.cipher.clone();
             let writer = Writer::new(cipher.as_ref().map(|cipher| Arc::clone(&cipher.keys)));
             Arc::new(Installed {
@@ -53,6 +56,8 @@ impl Machines {
                 pace: Pace::default(),
                 cipher,
                 writer,
+                quota,
+                quota_share: quota / self.all.len() as u64,
             }) as _
         })
     }
@@ -66,6 +71,9 @@ struct Installed {
     pace: Pace,
     cipher: Option<Cipher>,
     writer: Writer,
+    quota: u64,
+    /// See [`Source::quota_share`].
+    quota_share: u64,
 }
 
 #[async_trait]
@@ -187,7 +195,7 @@ mod tests {
     fn a_command_is_named_without_its_data() {
         let mut machines = Machines::default();
         machines.add(Any);
-        let machine = machines.installed().next().unwrap();
+        let machine = machines.installed(DEFAULT_QUOTA_BYTES).next().unwrap();
         let name =
             |command| machine.command_name(&Envelope::encode::<Any>(&command, None, &[]).unwrap());
         assert_eq!(name(json!({ "SignIn": ["ada", "secret"] })).as_deref(), Some("SignIn"));

@@ -4,7 +4,7 @@ use super::Context;
 use super::driver::Driver;
 use super::watched::Watched;
 use crate::mirror::{Snapshot, Tables};
-use crate::{Client, StateMachine, Table, TableClient};
+use crate::{Client, Index, StateMachine, Table, TableClient};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate_codec::Key;
@@ -65,13 +65,25 @@ impl<M: StateMachine, K: Key, V: Send + Sync + 'static> Reconciler<M, K, V> {
     /// Also follows another table of the machine, which calls can read with [`Context::table`].
     ///
     /// When one of its rows changes, `keys` says which rows to reconcile. It gets the changed row, once as it was and once as
-    /// it is, and the rows of the reconciler's own table. It must not block.
+    /// it is, and the rows of the reconciler's own table. It must not block. It is not called for the rows that exist when the
+    /// reconciler begins, because all its own rows are reconciled then.
     pub fn watch<L: Key, W: Serialize + DeserializeOwned + Send + Sync + 'static>(
         mut self,
         table: Table<L, W>,
         keys: impl Fn(&L, &W, &Snapshot<K, V>) -> Vec<K> + Send + Sync + 'static,
     ) -> Self {
         self.tables.add(table.name(), table.empty(M::NAME), keys);
+        self
+    }
+
+    /// As [`Reconciler::watch`], but a change concerns the reconciler's rows that an index lists under the changed row's key.
+    /// That takes no scan. The reconciler computes the index itself, so the schema need not declare it.
+    pub fn watch_by_index<L: Key, W: Serialize + DeserializeOwned + Send + Sync + 'static>(
+        mut self,
+        table: Table<L, W>,
+        index: Index<K, V, L>,
+    ) -> Self {
+        self.tables.add_by_index(table.name(), table.empty(M::NAME), index);
         self
     }
 

@@ -6,6 +6,7 @@
 //! - A row that cannot be decoded is never shown as removed.
 
 mod builder;
+mod by_index;
 mod context;
 mod driver;
 mod recorder;

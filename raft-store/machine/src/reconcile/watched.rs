@@ -1,8 +1,9 @@
 //! The tables that a reconciler mirrors. Their changes are the keys to reconcile.
 
-use crate::Error;
+use super::by_index::ByIndex;
 use crate::mirror::view::View;
 use crate::mirror::{Change, Snapshot, Tables};
+use crate::{Error, Index};
 use quorate_codec::Key;
 use quorate_coordination::Changes;
 use quorate_guard::Call;
@@ -16,6 +17,8 @@ pub(super) struct Watched<K, V> {
     own_name: &'static str,
     pub(super) own: Snapshot<K, V>,
     others: Vec<NamedWatch<K, V>>,
+    /// False until the first load is complete. That queues every row, so the watches are not asked.
+    is_loaded: bool,
 }
 
 type NamedWatch<K, V> = (&'static str, Box<dyn AnyWatch<K, V>>);
@@ -28,10 +31,14 @@ struct Watch<K, V, L, W> {
 }
 
 /// A [`Watch`] without the types of the other table.
-trait AnyWatch<K, V>: Send + Sync {
+pub(super) trait AnyWatch<K, V>: Send + Sync {
     fn rows(&self) -> &dyn Any;
     fn boxed_clone(&self) -> Box<dyn AnyWatch<K, V>>;
     fn ranges(&self) -> Vec<KeyRange>;
+    /// Takes note of the changes of the reconciler's own table.
+    fn follow(&mut self, _own: &[Change<K, V>], _reconciler: &str) {}
+    /// Applies changes without asking which keys they concern.
+    fn load(&mut self, changes: &Changes);
     fn apply(&mut self, changes: &Changes, own: &Snapshot<K, V>, reconciler: &str) -> Vec<K>;
     fn changes_since(&self, earlier: &dyn Any, own: &Snapshot<K, V>, reconciler: &str) -> Vec<K>;
 }
@@ -42,7 +49,7 @@ impl<K: Key, V: Send + Sync + 'static> Watched<K, V> {
         own_name: &'static str,
         own: Snapshot<K, V>,
     ) -> Self {
-        Self { reconciler, own_name, own, others: Vec::new() }
+        Self { reconciler, own_name, own, others: Vec::new(), is_loaded: false }
     }
 
     pub(super) fn add<L: Key, W: Send + Sync + 'static>(
@@ -52,6 +59,15 @@ impl<K: Key, V: Send + Sync + 'static> Watched<K, V> {
         keys: impl Fn(&L, &W, &Snapshot<K, V>) -> Vec<K> + Send + Sync + 'static,
     ) {
         self.others.push((name, Box::new(Watch { rows, keys: Arc::new(keys) })));
+    }
+
+    pub(super) fn add_by_index<L: Key, W: Send + Sync + 'static>(
+        &mut self,
+        name: &'static str,
+        rows: Snapshot<L, W>,
+        index: Index<K, V, L>,
+    ) {
+        self.others.push((name, Box::new(ByIndex::new(rows, index))));
     }
 
     /// The snapshot of the table with this name and type.
@@ -78,16 +94,26 @@ impl<K: Key, V: Send + Sync + 'static> View for Watched<K, V> {
     }
 
     fn apply(&mut self, changes: &Changes) -> Vec<K> {
-        let mut keys: Vec<K> = self.own.apply(changes).into_iter().map(|it| it.key).collect();
+        let own = self.own.apply(changes);
+        let mut keys: Vec<K> = own.iter().map(|it| it.key.clone()).collect();
         for (_, watch) in &mut self.others {
-            keys.extend(watch.apply(changes, &self.own, self.reconciler));
+            watch.follow(&own, self.reconciler);
+            if self.is_loaded {
+                keys.extend(watch.apply(changes, &self.own, self.reconciler));
+            } else {
+                watch.load(changes);
+            }
         }
+        self.is_loaded = true;
         keys
     }
 
     fn changes_since(&self, earlier: &Self) -> Vec<K> {
         let mut keys: Vec<K> =
             self.own.changes_since(&earlier.own).into_iter().map(|it| it.key).collect();
+        if !earlier.is_loaded {
+            return keys;
+        }
         for ((_, watch), (_, earlier)) in self.others.iter().zip(&earlier.others) {
             keys.extend(watch.changes_since(earlier.rows(), &self.own, self.reconciler));
         }
@@ -132,6 +158,10 @@ impl<K: Key, V: 'static, L: Key, W: Send + Sync + 'static> AnyWatch<K, V> for Wa
 
     fn ranges(&self) -> Vec<KeyRange> {
         self.rows.ranges()
+    }
+
+    fn load(&mut self, changes: &Changes) {
+        self.rows.apply(changes);
     }
 
     fn apply(&mut self, changes: &Changes, own: &Snapshot<K, V>, reconciler: &str) -> Vec<K> {

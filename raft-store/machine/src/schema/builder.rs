@@ -2,6 +2,7 @@
 
 use super::{Declared, DeclaredCascade, DeclaredIndex, DeclaredTimer};
 use crate::keys::Keys;
+use crate::tables::OpenTable;
 use crate::{Index, Migration, StateMachine, Table, Timer};
 use quorate_codec::Key;
 use serde::Serialize;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 /// The leader makes the stored state match the schema of its own release, in small steps between
 /// commands: it builds the indexes that are missing, and drops those that are not declared.
 pub struct Schema<M> {
-    machine: Arc<M>,
+    pub(crate) machine: Arc<M>,
     keys: Keys,
     declared: Declared,
 }
@@ -48,6 +49,16 @@ impl<M: StateMachine> Schema<M> {
     {
         let versions = (versions.start_bound().cloned(), versions.end_bound().cloned());
         self.declared.indexes.push(DeclaredIndex::new(&self.keys, index, versions));
+        self
+    }
+
+    /// Lets clients write a table without a command: with [`crate::TableClient::insert`] and the like.
+    /// Indexes and cascades apply to these writes, but nothing that [`StateMachine::apply`] checks.
+    pub fn open<K: Key, V: Serialize + DeserializeOwned + 'static>(
+        &mut self,
+        table: Table<K, V>,
+    ) -> &mut Self {
+        self.declared.open_tables.push(OpenTable::new(table));
         self
     }
 

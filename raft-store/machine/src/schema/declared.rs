@@ -1,7 +1,7 @@
 //! A schema without its types.
 
 use super::{DeclaredCascade, DeclaredIndex, DeclaredMigration, DeclaredTimer};
-use crate::tables::IndexId;
+use crate::tables::{IndexId, OpenTable};
 use crate::wire::Outcome;
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -11,6 +11,7 @@ use std::ops::{Bound, RangeBounds};
 pub(crate) struct Declared {
     pub(crate) indexes: Vec<DeclaredIndex>,
     pub(crate) cascades: Vec<DeclaredCascade>,
+    pub(crate) open_tables: Vec<OpenTable>,
     pub(crate) timers: Vec<DeclaredTimer>,
     /// In the order in which they run.
     pub(crate) migrations: Vec<DeclaredMigration>,

@@ -9,7 +9,7 @@ impl<V> TableHandle<'_, u64, V> {
     /// The next number of the table's sequence, as the key for a new row. None is handed out twice,
     /// even if its row is removed. A command that has no effect uses none up.
     ///
-    /// The sequence begins at 1, or above the highest key that the table has at the first call.
+    /// The sequence begins at 1, and goes on above the table's highest key if that is ahead of it.
     #[must_use]
     pub fn next_id(&self) -> u64 {
         self.draft.check(self.advance_sequence()).unwrap_or_default()
@@ -22,11 +22,20 @@ impl<V> TableHandle<'_, u64, V> {
         let key = format!("{}sequences/{name}", self.draft.machine.keys.root);
         let last: u64 = match self.draft.overlay.get(key.as_bytes()) {
             Some(text) => serde_json::from_slice(&text).map_err(|_| failure("damaged"))?,
-            None => self.highest_key()?,
+            None => 0,
         };
-        let next = last.checked_add(1).ok_or_else(|| failure("exhausted"))?;
+        let next = match self.highest_key()? {
+            // Nothing lies above it, but there may be free keys below.
+            u64::MAX => (last..u64::MAX).map(|id| id + 1).find(|id| !self.contains_key_of(*id)),
+            highest => last.max(highest).checked_add(1),
+        };
+        let next = next.ok_or_else(|| failure("exhausted"))?;
         self.draft.overlay.write(key.into(), Some(next.to_string().into()));
         Ok(next)
+    }
+
+    fn contains_key_of(&self, id: u64) -> bool {
+        self.keyspace.encode(&id).is_ok_and(|key| self.draft.overlay.get(&key).is_some())
     }
 
     fn highest_key(&self) -> Result<u64, Outcome> {

@@ -78,7 +78,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
     }
 
     /// The store's key of a row.
-    fn locate(&self, key: &(impl Serialize + ?Sized)) -> Option<Bytes> {
+    pub(super) fn locate(&self, key: &(impl Serialize + ?Sized)) -> Option<Bytes> {
         self.draft.check(self.keyspace.encode(key))
     }
 

@@ -1,6 +1,6 @@
 //! One machine with its state in memory.
 
-use crate::apply::{Effects, Registered, Unsupported, ops};
+use crate::apply::{Effects, Registered, Unsupported, check_size, check_writes};
 use crate::draft::Draft;
 use crate::maintenance::{Forecast, Maintenance, Report};
 use crate::memory::Replica;
@@ -10,8 +10,6 @@ use crate::wire::{self, Envelope, Outcome};
 use crate::{AsKey, Error, State, StateMachine, Table, versions};
 use quorate_codec::Key;
 use quorate_seams::{Clock, ManualClock, WallTime};
-use quorate_store::Txn;
-use quorate_types::limits::MAX_TXN_OPS;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
@@ -221,9 +219,10 @@ impl<M: StateMachine> Harness<M> {
         if let Some(reason) = self.machine.schema.defect(M::VERSION) {
             return Err(Error::Invalid { machine: M::NAME, reason });
         }
+        check_size(command)?;
         match self.machine.apply(&self.replica, command) {
             Ok(Effects { outcome, writes }) => {
-                Txn::ops(ops(writes.clone())).check(MAX_TXN_OPS)?;
+                check_writes(&writes)?;
                 self.replica.write(writes, self.replica.revision.next());
                 Ok(outcome)
             }

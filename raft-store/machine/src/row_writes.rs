@@ -1,0 +1,114 @@
+//! How a client writes the rows of an open table.
+
+use crate::tables::{Condition, OpenTable, RowWrite};
+use crate::wire::{Envelope, Kind, Mode, Outcome};
+use crate::{AsKey, Error, StateMachine, TableClient};
+use quorate_codec::{Key, tagged};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// # Writes
+///
+/// These need a table that the machine has [opened](crate::Schema::open). Each is applied once and retried as by
+/// [`crate::Client::execute_once`], under the [fences](crate::Client::fenced) of the client.
+impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableClient<M, K, V> {
+    /// Inserts or replaces a row, and updates the table's indexes.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the table is not open, [`Error::Duplicate`], or as [`crate::Client::execute_once`].
+    pub async fn insert(&self, key: &(impl AsKey<K> + ?Sized), row: &V) -> Result<(), Error> {
+        self.write(&key.to_owned(), Condition::Any, Some(self.encode(row)?)).await?;
+        Ok(())
+    }
+
+    /// Removes a row, and returns whether there was one.
+    ///
+    /// # Errors
+    /// As [`TableClient::insert`].
+    pub async fn remove(&self, key: &(impl AsKey<K> + ?Sized)) -> Result<bool, Error> {
+        Ok(self.write(&key.to_owned(), Condition::Any, None).await?.body() == [1])
+    }
+
+    /// Replaces a row by `new` if it is equal to `expected`, and returns whether it was. `None` stands for no row, so
+    /// this also inserts a row only if its key is free, and removes one only if it is unchanged.
+    ///
+    /// # Errors
+    /// As [`TableClient::insert`], and [`Error::Query`] if the stored row cannot be decoded.
+    pub async fn compare_and_swap(
+        &self,
+        key: &(impl AsKey<K> + ?Sized),
+        expected: Option<&V>,
+        new: Option<&V>,
+    ) -> Result<bool, Error>
+    where
+        V: PartialEq,
+    {
+        let key = key.to_owned();
+        let new = new.map(|row| self.encode(row)).transpose()?;
+        let mut stored = expected.map(|row| self.encode(row)).transpose()?;
+        loop {
+            let outcome = self.write(&key, Condition::of(stored.as_deref()), new.clone()).await?;
+            if outcome.kind() == Kind::Response {
+                return Ok(true);
+            }
+            // An equal row has other bytes if it holds a `HashMap`, or another release has written it.
+            let found = outcome.body();
+            if found.is_empty()
+                || expected.is_none()
+                || Some(&self.decode(&key, found)?) != expected
+            {
+                return Ok(false);
+            }
+            stored = Some(found.to_vec());
+        }
+    }
+
+    /// Returns the response or the rejection.
+    async fn write(
+        &self,
+        key: &K,
+        condition: Condition,
+        row: Option<Vec<u8>>,
+    ) -> Result<Outcome, Error> {
+        let machine = M::NAME;
+        let table = self.table.name();
+        if OpenTable::find(self.client.machine(), table).is_none() {
+            let reason = format!(
+                "only commands write the table {table:?}: open it in `StateMachine::schema`"
+            );
+            return Err(Error::Refused { machine, reason });
+        }
+        let key = quorate_codec::to_vec(key).map_err(unencodable::<M>)?;
+        let write = RowWrite { table: table.to_owned(), key, condition, row };
+        let body = quorate_codec::to_vec(&write).map_err(unencodable::<M>)?;
+        let plain = Envelope::new::<M>(M::VERSION, &self.client.fences, &body);
+        let command =
+            Envelope { mode: Mode::Row, id: Some(self.client.request_id()), ..plain }.to_bytes();
+        let outcome = self.client.send_once(M::VERSION, &command, &command).await?;
+        match outcome.kind() {
+            Kind::Response | Kind::Rejection => Ok(outcome),
+            _ if outcome.is_unknown_mode() => {
+                let reason = "the leader's release has no open tables: upgrade it".to_owned();
+                Err(Error::NotReady { machine, reason })
+            }
+            _ => Err(outcome.error(machine)),
+        }
+    }
+
+    fn encode(&self, row: &V) -> Result<Vec<u8>, Error> {
+        let encode = if self.table.is_map() { tagged::to_vec } else { quorate_codec::to_vec };
+        encode(row).map_err(unencodable::<M>)
+    }
+
+    fn decode(&self, key: &K, row: &[u8]) -> Result<V, Error> {
+        self.table.decode(row).map_err(|error| {
+            let reason =
+                format!("invalid row {key:?} of the table {:?}: {error}", self.table.name());
+            Error::Query { machine: M::NAME, reason }
+        })
+    }
+}
+
+fn unencodable<M: StateMachine>(error: quorate_codec::Error) -> Error {
+    Error::Encode { machine: M::NAME, source: error.into_serde() }
+}

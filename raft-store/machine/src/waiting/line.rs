@@ -1,0 +1,281 @@
+//! The commands of one process that wait for the same keys to change.
+//!
+//! Invariants: at most one command of a line is awake. A rejection also counts for the commands that
+//! were rejected after the same reads with the same results, so a job that has come and gone wakes
+//! no more of them.
+
+use super::reads::{Blocked, Interest};
+use bytes::Bytes;
+use futures::stream::{self, StreamExt};
+use quorate_seams::sync::Mutex;
+use quorate_seams::{SharedClock, Task, spawn};
+use quorate_store::{Error, KeyRange, SharedStore, WatchRequest};
+use quorate_types::Revision;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// How often commands are tried that have read the time, or whose watch has failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The lines of one machine.
+#[derive(Clone, Default)]
+pub(crate) struct Lines(Arc<Mutex<Directory>>);
+
+#[derive(Default)]
+struct Directory {
+    by_interest: BTreeMap<(StoreId, Interest), Weak<Line>>,
+    /// A line in which an encoded command stands.
+    by_command: BTreeMap<(StoreId, Bytes), Weak<Line>>,
+}
+
+/// The address of a store, because one machine may have clients on several.
+type StoreId = usize;
+
+struct Line {
+    lines: Lines,
+    key: (StoreId, Interest),
+    queue: Arc<Mutex<Queue>>,
+    _watch: Task<()>,
+}
+
+struct Queue {
+    /// The keys have not changed after this revision, as far as the watch has come.
+    changed: Revision,
+    /// By their tickets, which are in the order of arrival.
+    waiters: BTreeMap<u64, Waiter>,
+    next_ticket: u64,
+    /// The ticket of the command that is being tried.
+    awake: Option<u64>,
+}
+
+struct Waiter {
+    command: Bytes,
+    /// See [`Blocked::digest`].
+    digest: Option<Vec<u8>>,
+    /// At this revision it was rejected, or would have been.
+    rejected: Revision,
+    /// Whether it has to be tried even though no key has changed.
+    is_due: bool,
+    wake: Arc<Notify>,
+}
+
+/// The place of a command in a line. Dropping it passes the turn on.
+pub(super) struct Place {
+    line: Arc<Line>,
+    ticket: u64,
+    wake: Arc<Notify>,
+}
+
+impl Lines {
+    /// Puts a rejected command at the end of its line.
+    pub(super) fn join(
+        &self,
+        store: &SharedStore,
+        clock: &SharedClock,
+        command: &Bytes,
+        blocked: &Blocked,
+    ) -> Place {
+        let key = (store_id(store), blocked.interest.clone());
+        let rejected = Revision(blocked.revision);
+        let mut directory = self.0.lock();
+        let line = directory.by_interest.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let queue = Arc::new(Mutex::new(Queue::new(rejected)));
+            let watch = Watch {
+                store: Arc::clone(store),
+                clock: Arc::clone(clock),
+                interest: blocked.interest.clone(),
+                queue: Arc::clone(&queue),
+            };
+            let watch = spawn(watch.run(rejected));
+            Arc::new(Line { lines: self.clone(), key: key.clone(), queue, _watch: watch })
+        });
+        directory.by_command.insert((key.0, command.clone()), Arc::downgrade(&line));
+        directory.by_interest.insert(key, Arc::downgrade(&line));
+        drop(directory);
+        line.push(Waiter {
+            command: command.clone(),
+            digest: blocked.digest.clone(),
+            rejected,
+            is_due: false,
+            wake: Arc::default(),
+        })
+    }
+
+    /// Puts a command behind an equal one that sleeps, which saves it a rejection of its own.
+    pub(super) fn join_equal(&self, store: &SharedStore, command: &Bytes) -> Option<Place> {
+        let line = self.0.lock().by_command.get(&(store_id(store), command.clone()))?.upgrade()?;
+        let waiter = {
+            let queue = line.queue.lock();
+            // While a line is being worked off, a newcomer would only wait for its turn.
+            if queue.awake.is_some() {
+                return None;
+            }
+            let equal = queue.waiters.values().find(|waiter| waiter.command == command)?;
+            Waiter {
+                command: command.clone(),
+                digest: equal.digest.clone(),
+                wake: Arc::default(),
+                ..*equal
+            }
+        };
+        Some(line.push(waiter))
+    }
+}
+
+fn store_id(store: &SharedStore) -> StoreId {
+    Arc::as_ptr(store).addr()
+}
+
+impl Line {
+    fn push(self: Arc<Self>, waiter: Waiter) -> Place {
+        let wake = Arc::clone(&waiter.wake);
+        let mut queue = self.queue.lock();
+        let ticket = queue.next_ticket;
+        queue.next_ticket += 1;
+        queue.waiters.insert(ticket, waiter);
+        queue.wake_next();
+        drop(queue);
+        Place { line: self, ticket, wake }
+    }
+}
+
+impl Drop for Line {
+    fn drop(&mut self) {
+        let lines = &mut self.lines.0.lock().by_interest;
+        // A new line may have taken its place already.
+        if lines.get(&self.key).is_some_and(|line| line.strong_count() == 0) {
+            lines.remove(&self.key);
+        }
+    }
+}
+
+impl Place {
+    /// Waits until the command is to be tried again.
+    pub(super) async fn turn(&self) {
+        self.wake.notified().await;
+    }
+
+    /// Ends the turn after another rejection. `None` if the command now belongs in another line.
+    pub(super) fn keep(self, command: &Bytes, blocked: &Blocked) -> Option<Self> {
+        if self.line.key.1 != blocked.interest {
+            return None;
+        }
+        let rejected = Revision(blocked.revision);
+        let mut queue = self.line.queue.lock();
+        for waiter in queue.waiters.values_mut() {
+            if waiter.command == command {
+                waiter.digest.clone_from(&blocked.digest);
+                waiter.rejected = rejected;
+                waiter.is_due = false;
+            } else if blocked.digest.is_some() && waiter.digest == blocked.digest {
+                waiter.rejected = waiter.rejected.max(rejected);
+            }
+        }
+        queue.awake = None;
+        queue.wake_next();
+        drop(queue);
+        Some(self)
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let mut queue = self.line.queue.lock();
+        let Some(Waiter { command, .. }) = queue.waiters.remove(&self.ticket) else { return };
+        if queue.awake == Some(self.ticket) {
+            queue.awake = None;
+            queue.wake_next();
+        }
+        let was_last = queue.waiters.values().all(|waiter| waiter.command != command);
+        drop(queue);
+        if was_last {
+            self.line.lines.0.lock().by_command.remove(&(self.line.key.0, command));
+        }
+    }
+}
+
+impl Queue {
+    fn new(changed: Revision) -> Self {
+        Self { changed, waiters: BTreeMap::new(), next_ticket: 0, awake: None }
+    }
+
+    /// Wakes the first command that may no longer be rejected, unless one is awake.
+    fn wake_next(&mut self) {
+        if self.awake.is_none()
+            && let Some((ticket, waiter)) =
+                self.waiters.iter().find(|(_, it)| it.is_due || it.rejected < self.changed)
+        {
+            self.awake = Some(*ticket);
+            waiter.wake.notify_one();
+        }
+    }
+
+    fn note_change(&mut self, revision: Revision) {
+        self.changed = self.changed.max(revision);
+        self.wake_next();
+    }
+
+    fn retry_all(&mut self) {
+        for waiter in self.waiters.values_mut() {
+            waiter.is_due = true;
+        }
+        self.wake_next();
+    }
+}
+
+/// Tells a line of the changes that its commands wait for.
+struct Watch {
+    store: SharedStore,
+    clock: SharedClock,
+    interest: Interest,
+    queue: Arc<Mutex<Queue>>,
+}
+
+impl Watch {
+    async fn run(self, after: Revision) {
+        futures::join!(self.follow_keys(after), self.follow_time());
+    }
+
+    async fn follow_keys(&self, mut after: Revision) {
+        loop {
+            if let Err(error) = self.watch(after).await {
+                tracing::debug!(%error, "cannot watch what waiting commands have read");
+            }
+            self.clock.sleep(RETRY_INTERVAL).await;
+            after = self.store.status().revision;
+            // If the store has failed for good, the commands report why.
+            let mut queue = self.queue.lock();
+            queue.note_change(after);
+            queue.retry_all();
+        }
+    }
+
+    async fn watch(&self, after: Revision) -> Result<(), Error> {
+        let mut batches = stream::empty().boxed();
+        for (start, end) in &self.interest.spans {
+            let range = KeyRange::Span(start.clone().into(), end.clone().into());
+            let watch = self.store.watch(WatchRequest::new(range).from(after.next())).await?;
+            let end = stream::iter([Err(Error::unavailable("the watch has ended"))]);
+            // `SelectAll` polls in the order of waking, which a simulation cannot replay.
+            batches = stream::select(batches, watch.chain(end)).boxed();
+        }
+        while let Some(batch) = batches.next().await {
+            if let Some(last) = batch?.events.last() {
+                self.queue.lock().note_change(last.kv.mod_revision);
+            }
+        }
+        Ok(())
+    }
+
+    async fn follow_time(&self) {
+        if !self.interest.time {
+            return;
+        }
+        loop {
+            self.clock.sleep(RETRY_INTERVAL).await;
+            self.queue.lock().retry_all();
+        }
+    }
+}
