@@ -117,7 +117,7 @@ async fn a_migration_goes_on_until_twice_the_quota_and_then_names_it() {
     files.execute((0, None)).await.unwrap().unwrap();
     instance.shutdown().await.unwrap();
 
-    // The store has to take the new version, which it does not beyond its reserve.
+    // Two more copies make more than twice this quota.
     let instance = builder().quota(19 * MIB).machine(Files::<4>).start().await.unwrap();
     let files = instance.machine::<Files<4>>().unwrap();
     for error in

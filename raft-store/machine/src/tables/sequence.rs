@@ -22,7 +22,7 @@ impl<V> TableHandle<'_, u64, V> {
         let key = format!("{}sequences/{name}", self.draft.machine.keys.root);
         let last: u64 = match self.draft.overlay.get(key.as_bytes()) {
             Some(text) => serde_json::from_slice(&text).map_err(|_| failure("damaged"))?,
-            None => 0,
+            None => self.highest_key()?,
         };
         let next = match self.highest_key()? {
             // Nothing lies above it, but there may be free keys below.

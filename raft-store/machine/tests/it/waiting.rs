@@ -110,7 +110,7 @@ async fn a_job_wakes_the_first_of_many_different_commands() {
     assert_eq!(store.status().revision.0, revision.0 + 2 * 10);
 
     add(&client, &[1; 90]).await;
-    assert_eq!(join_all(workers.into_iter().map(claimed)).await, Vec::from_iter(11..=100));
+    assert_eq!(join_all(workers.into_iter().map(claimed)).await, (11..=100).collect::<Vec<_>>());
 }
 
 #[tokio::test]

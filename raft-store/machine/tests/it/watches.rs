@@ -40,7 +40,7 @@ async fn watches_are_not_asked_at_the_start_and_an_index_follows_its_rows() {
         for _ in 0..count {
             tenants.insert(soon(calls.recv()).await.unwrap());
         }
-        Vec::from_iter(tenants)
+        tenants.into_iter().collect::<Vec<_>>()
     };
     assert_eq!(next(30).await.len(), 30);
     assert_eq!(asked.load(Ordering::Relaxed), 0);
