@@ -12,6 +12,8 @@ mod secret {}
 mod tables {}
 #[doc = include_str!("../../../../docs/control-plane/key-order.md")]
 mod key_order {}
+#[doc = include_str!("../../../../docs/control-plane/open-tables.md")]
+mod open_tables {}
 #[doc = include_str!("../../../../docs/control-plane/mirrors.md")]
 mod mirrors {}
 #[doc = include_str!("../../../../docs/control-plane/reconcilers.md")]

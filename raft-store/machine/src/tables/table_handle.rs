@@ -79,7 +79,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
     }
 
     /// The store's key of a row.
-    fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<Bytes> {
+    pub(super) fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<Bytes> {
         let encoded = self.draft.check(self.keyspace.encode(key))?;
         Some(self.keyspace.locate(&self.draft.overlay, key, encoded))
     }
