@@ -20,7 +20,11 @@
 
 mod error;
 pub mod key;
+#[doc(hidden)]
+pub mod shape;
 pub mod tagged;
+#[doc(hidden)]
+pub mod unknown_fields;
 mod value;
 
 pub use error::{Error, ErrorKind};

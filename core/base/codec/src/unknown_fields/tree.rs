@@ -1,0 +1,198 @@
+//! The maps and lists of an encoded value. Everything else stays the bytes that it is.
+
+use rmp::Marker;
+use std::collections::BTreeMap;
+
+/// More than any encoded value has.
+const MAX_DEPTH: usize = 80;
+
+pub(super) struct Value<'a> {
+    pub(super) bytes: &'a [u8],
+    pub(super) content: Content<'a>,
+}
+
+pub(super) enum Content<'a> {
+    Scalar,
+    List(Vec<Value<'a>>),
+    /// With encoded keys.
+    Map(Vec<(&'a [u8], Value<'a>)>),
+}
+
+/// The beginning of a value, or all of a scalar.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Head {
+    Scalar,
+    List(usize),
+    Map(usize),
+}
+
+/// By the address of a map, the entries to add to it.
+type Additions<'a> = BTreeMap<*const u8, Vec<(&'a [u8], &'a [u8])>>;
+
+impl<'a> Value<'a> {
+    pub(super) fn parse(mut bytes: &'a [u8]) -> Option<Self> {
+        Self::take(&mut bytes, MAX_DEPTH)
+    }
+
+    /// Its bytes, with something else in the place of some values, which are slices of them.
+    pub(super) fn with_replaced(&self, values: &[&[u8]], replacement: &[u8]) -> Vec<u8> {
+        let start = |value: &[u8]| value.as_ptr().addr() - self.bytes.as_ptr().addr();
+        let mut values = values.to_vec();
+        values.sort_by_key(|value| start(value));
+        let mut bytes = Vec::with_capacity(self.bytes.len());
+        let mut copied = 0;
+        for value in values {
+            bytes.extend_from_slice(&self.bytes[copied..start(value)]);
+            bytes.extend_from_slice(replacement);
+            copied = start(value) + value.len();
+        }
+        bytes.extend_from_slice(&self.bytes[copied..]);
+        bytes
+    }
+
+    /// Its bytes, with more entries. Each is a map, as a slice of them, and a key and a value.
+    pub(super) fn with_entries(
+        &self,
+        entries: impl Iterator<Item = (&'a [u8], &'a [u8], &'a [u8])>,
+    ) -> Vec<u8> {
+        let mut additions = Additions::new();
+        for (map, key, value) in entries {
+            additions.entry(map.as_ptr()).or_default().push((key, value));
+        }
+        let mut bytes = Vec::new();
+        self.write(&additions, &mut bytes);
+        bytes
+    }
+
+    fn write(&self, additions: &Additions<'_>, bytes: &mut Vec<u8>) {
+        let length = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        match &self.content {
+            Content::Scalar => bytes.extend_from_slice(self.bytes),
+            Content::List(items) => {
+                rmp::encode::write_array_len(bytes, length(items.len())).expect("a vector grows");
+                for item in items {
+                    item.write(additions, bytes);
+                }
+            }
+            Content::Map(entries) => {
+                let added = additions.get(&self.bytes.as_ptr()).map_or(&[][..], Vec::as_slice);
+                let count = length(entries.len() + added.len());
+                rmp::encode::write_map_len(bytes, count).expect("a vector grows");
+                for (key, value) in entries {
+                    bytes.extend_from_slice(key);
+                    value.write(additions, bytes);
+                }
+                for (key, value) in added {
+                    bytes.extend_from_slice(key);
+                    bytes.extend_from_slice(value);
+                }
+            }
+        }
+    }
+
+    fn take(rest: &mut &'a [u8], depth: usize) -> Option<Self> {
+        let start = *rest;
+        let depth = depth.checked_sub(1)?;
+        let content = match head(rest)? {
+            Head::Scalar => Content::Scalar,
+            Head::List(count) => {
+                Content::List((0..count).map(|_| Self::take(rest, depth)).collect::<Option<_>>()?)
+            }
+            Head::Map(count) => {
+                let entry = |_| Some((skip(rest)?, Self::take(rest, depth)?));
+                Content::Map((0..count).map(entry).collect::<Option<_>>()?)
+            }
+        };
+        Some(Self { bytes: &start[..start.len() - rest.len()], content })
+    }
+}
+
+/// A key of a map as a path shows it.
+pub(super) fn text(key: &[u8]) -> &str {
+    rmp::decode::read_str_from_slice(key).map_or("*", |(text, _)| text)
+}
+
+/// Whether `new` plainly has every field of `old`. This is the usual case, and allocates nothing.
+pub(super) fn has_same_fields(mut old: &[u8], mut new: &[u8]) -> bool {
+    match_fields(&mut old, &mut new, MAX_DEPTH).is_some()
+}
+
+fn match_fields(old: &mut &[u8], new: &mut &[u8], depth: usize) -> Option<()> {
+    let depth = depth.checked_sub(1)?;
+    let surplus = match head(old)? {
+        Head::Scalar => 1,
+        Head::Map(count) => {
+            let Head::Map(new_count) = head(new)? else { return None };
+            let added = new_count.checked_sub(count)?;
+            for _ in 0..count {
+                if skip(old)? != skip(new)? {
+                    return None;
+                }
+                match_fields(old, new, depth)?;
+            }
+            added.checked_mul(2)?
+        }
+        Head::List(count) => {
+            let Head::List(new_count) = head(new)? else { return None };
+            for _ in 0..count.min(new_count) {
+                match_fields(old, new, depth)?;
+            }
+            // An item that seems gone may have moved, so it must have no fields.
+            for _ in new_count..count {
+                if head(old)? != Head::Scalar {
+                    return None;
+                }
+            }
+            new_count.saturating_sub(count)
+        }
+    };
+    (0..surplus).try_for_each(|_| skip(new).map(drop))
+}
+
+/// Takes a whole value.
+fn skip<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let start = *rest;
+    let mut left = 1_usize;
+    while left > 0 {
+        left -= 1;
+        match head(rest)? {
+            Head::Scalar => {}
+            Head::List(count) => left = left.checked_add(count)?,
+            Head::Map(count) => left = left.checked_add(count.checked_mul(2)?)?,
+        }
+    }
+    Some(&start[..start.len() - rest.len()])
+}
+
+fn head(rest: &mut &[u8]) -> Option<Head> {
+    let marker = Marker::from_u8(*rest.split_off_first()?);
+    let mut length = |bytes: usize| {
+        Some(rest.split_off(..bytes)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)))
+    };
+    let bytes = match marker {
+        Marker::FixArray(count) => return Some(Head::List(count.into())),
+        Marker::Array16 => return length(2).map(Head::List),
+        Marker::Array32 => return length(4).map(Head::List),
+        Marker::FixMap(count) => return Some(Head::Map(count.into())),
+        Marker::Map16 => return length(2).map(Head::Map),
+        Marker::Map32 => return length(4).map(Head::Map),
+        Marker::Reserved => return None,
+        Marker::FixPos(_) | Marker::FixNeg(_) | Marker::Null | Marker::True | Marker::False => 0,
+        Marker::U8 | Marker::I8 => 1,
+        Marker::U16 | Marker::I16 | Marker::FixExt1 => 2,
+        Marker::FixExt2 => 3,
+        Marker::U32 | Marker::I32 | Marker::F32 => 4,
+        Marker::FixExt4 => 5,
+        Marker::U64 | Marker::I64 | Marker::F64 => 8,
+        Marker::FixExt8 => 9,
+        Marker::FixExt16 => 17,
+        Marker::FixStr(bytes) => bytes.into(),
+        Marker::Str8 | Marker::Bin8 => length(1)?,
+        Marker::Str16 | Marker::Bin16 => length(2)?,
+        Marker::Str32 | Marker::Bin32 => length(4)?,
+        Marker::Ext8 => length(1)? + 1,
+        Marker::Ext16 => length(2)? + 1,
+        Marker::Ext32 => length(4)?.checked_add(1)?,
+    };
+    rest.split_off(..bytes).map(|_| Head::Scalar)
+}
