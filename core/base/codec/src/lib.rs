@@ -27,8 +27,12 @@ mod canonical;
 mod error;
 pub mod key;
 mod rewrite;
+#[doc(hidden)]
+pub mod shape;
 mod sortable;
 pub mod tagged;
+#[doc(hidden)]
+pub mod unknown_fields;
 mod value;
 
 pub use error::{Error, ErrorKind};
