@@ -1,4 +1,6 @@
 //! An instance tells the cluster which versions it supports, for as long as it is alive.
+//!
+//! Invariant: the key has the lease in it, so a start that is refused leaves the announcement of a running namesake alone.
 
 use crate::keys::INSTANCES;
 use crate::versions::Versions;
@@ -6,7 +8,7 @@ use crate::{Error, Machines};
 use quorate_coordination::Session;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, Task, spawn, timeout};
-use quorate_store::{Error as StoreError, Op, PutOp, SharedStore, Txn};
+use quorate_store::{Error as StoreError, KeyValue, Op, PutOp, RangeRequest, SharedStore, Txn};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +33,7 @@ pub struct Announcement {
 struct Announcer {
     store: SharedStore,
     clock: SharedClock,
-    key: String,
+    name: String,
     ttl: Duration,
     supported: BTreeMap<String, u32>,
     session: Mutex<Option<Session>>,
@@ -57,7 +59,7 @@ impl Machines {
         let announcer = Arc::new(Announcer {
             store,
             clock: Arc::clone(&seams.clock),
-            key: format!("{INSTANCES}{name}"),
+            name: name.to_owned(),
             ttl,
             supported: self.versions(),
             session: Mutex::default(),
@@ -65,7 +67,12 @@ impl Machines {
         });
         let deadline = seams.clock.now() + START_TIMEOUT;
         loop {
-            match announcer.announce().await {
+            let announced = async {
+                announcer.checked_versions().await?;
+                self.check_keys(&*announcer.store).await?;
+                announcer.announce().await
+            };
+            match announced.await {
                 // An instance must be able to start, so that somebody can make room.
                 Ok(()) | Err(Error::Store(StoreError::NoSpace)) => break,
                 Err(error) if may_pass(&error) && seams.clock.now() < deadline => {}
@@ -91,6 +98,14 @@ impl Announcement {
             // The sender is in `self`, so waiting cannot fail.
             let _ = refusal.changed().await;
         }
+    }
+
+    /// Ends the announcements that earlier processes of this name have left, so that they hold nothing back until their leases
+    /// expire. Call it once the name is known to be free. A process that is alive after all announces itself again.
+    #[doc(hidden)]
+    pub async fn end_predecessors(&self) {
+        let ended = self.announcer.end_predecessors();
+        timeout(&*self.announcer.clock, WITHDRAW_TIMEOUT, ended).await;
     }
 
     /// Stops counting at once, if the store can be reached.
@@ -134,7 +149,7 @@ impl Announcer {
             Session::start_with_clock(Arc::clone(&self.store), self.ttl, Arc::clone(&self.clock))
                 .await?;
         let put = Txn::ops([Op::Put(PutOp {
-            key: self.key.clone().into(),
+            key: format!("{INSTANCES}{}/{:x}", self.name, session.lease().0).into(),
             value: serde_json::json!(self.supported).to_string().into(),
             lease: session.lease(),
             ..PutOp::default()
@@ -146,11 +161,31 @@ impl Announcer {
         Ok(())
     }
 
+    async fn end_predecessors(&self) -> Result<(), StoreError> {
+        let lease = self.session.lock().as_ref().map(Session::lease);
+        let request = RangeRequest::prefix(format!("{INSTANCES}{}", self.name)).keys_only();
+        let mut namesakes = self.store.range(request).await?.kvs;
+        namesakes.retain(|kv| instance_name(kv) == self.name.as_bytes());
+        let Some(own) = namesakes.iter().find(|kv| Some(kv.lease) == lease) else { return Ok(()) };
+        for earlier in &namesakes {
+            if earlier.create_revision < own.create_revision {
+                self.store.lease_revoke(earlier.lease).await?;
+            }
+        }
+        Ok(())
+    }
+
     async fn checked_versions(&self) -> Result<Versions, Error> {
         let versions = Versions::read(&*self.store).await?;
         versions.check(&self.supported)?;
         Ok(versions)
     }
+}
+
+/// Whose announcement this is. Release 0.4.0 has no lease in the key.
+pub(crate) fn instance_name(kv: &KeyValue) -> &[u8] {
+    let rest = &kv.key[INSTANCES.len()..];
+    rest.strip_suffix(format!("/{:x}", kv.lease.0).as_bytes()).unwrap_or(rest)
 }
 
 /// Whether another attempt, with a new lease, may succeed.

@@ -40,6 +40,15 @@ pub enum Error {
         /// The version of this program; 0 if it does not have the machine.
         supported: u32,
     },
+    /// This release declares a table or a timer whose stored keys have another type.
+    #[error("this release cannot run the machine {machine:?}: {reason}")]
+    #[non_exhaustive]
+    Incompatible {
+        /// The machine's name.
+        machine: &'static str,
+        /// The difference, and the migration that it needs.
+        reason: String,
+    },
     /// Some member may not know the command, so it has not entered the log.
     #[error(
         "the command needs version {needed} of the machine {machine:?}, but the cluster {}: start \

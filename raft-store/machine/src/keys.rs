@@ -11,8 +11,13 @@ pub(crate) const VERSIONS: &str = "/quorate/machine-versions/";
 pub(crate) const ACTIVE: &str = "/quorate/machine-versions/active/";
 /// Followed by a member's id in hexadecimal: the versions that it supports, by name.
 pub(crate) const MEMBERS: &str = "/quorate/machine-versions/members/";
-/// Followed by an instance's name: the same, under a lease. Commands do not read these keys.
+/// Followed by an instance's name and its lease: the same, under that lease. Commands do not read these keys.
 pub(crate) const INSTANCES: &str = "/quorate/instance-versions/";
+/// Among those, followed by a machine's name: the version at which an operator holds it.
+pub(crate) const HOLDS: &str = "/quorate/instance-versions//holds/";
+/// After a table's name, this gives the first key after its rows, so one range has both: `0` follows `/`, and `#` precedes all that
+/// a longer name may have.
+const TABLE_SHAPE: &str = "0#shape";
 
 /// The keys of one machine.
 #[derive(Debug)]
@@ -53,10 +58,31 @@ impl Keys {
         }
     }
 
-    /// Whether a key is the time, the catalog, or a part of the remembered requests.
+    /// Whether a key is the time, the catalog, a shape, or a part of the remembered requests.
     pub(crate) fn is_bookkeeping(&self, key: &[u8]) -> bool {
         let relative = key.strip_prefix(self.root.as_bytes()).unwrap_or_default();
-        self.time == key || self.catalog == key || relative.starts_with(b"requests/")
+        self.time == key
+            || self.catalog == key
+            || relative.starts_with(b"requests/")
+            || self.is_shape(key)
+    }
+
+    /// Whether a key has the shape of the keys of a table or a timer.
+    pub(crate) fn is_shape(&self, key: &[u8]) -> bool {
+        match key.strip_prefix(self.tables.as_bytes()) {
+            Some(rest) => !rest.contains(&b'/'),
+            None => {
+                key.strip_prefix(self.root.as_bytes()).is_some_and(|it| it.starts_with(b"shapes/"))
+            }
+        }
+    }
+
+    pub(crate) fn table_shape(&self, name: &str) -> Bytes {
+        [&self.tables, name, TABLE_SHAPE].concat().into()
+    }
+
+    pub(crate) fn timer_shape(&self, name: &str) -> Bytes {
+        [&self.root, "shapes/timers/", name].concat().into()
     }
 
     /// The prefix of a table's rows.
@@ -85,6 +111,11 @@ impl Keys {
         let (timer, key) = relative.split_at(relative.iter().position(|byte| *byte == b'/')? + 1);
         Some([&self.timer_queues, timer, &deadline.to_bytes(), key].concat().into())
     }
+}
+
+/// The key that holds a machine's version back.
+pub(crate) fn hold(machine: &str) -> String {
+    format!("{HOLDS}{machine}")
 }
 
 /// Whether a machine, table, index, timer or migration may have this name.

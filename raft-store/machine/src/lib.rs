@@ -53,6 +53,7 @@ mod draft;
 mod encode;
 mod error;
 mod growth;
+mod hold;
 mod keys;
 mod large_answers;
 mod machine;

@@ -10,6 +10,7 @@ use quorate_store::SharedStore;
 use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// The state machines that a program has.
 ///
@@ -22,6 +23,9 @@ pub struct Machines {
     pub(crate) cipher: Option<Cipher>,
     metrics: RuntimeMetrics,
     pub(crate) monitors: Monitors,
+    /// Whether the start of the process has succeeded; `None` if that is not waited for.
+    #[cfg_attr(not(feature = "raft"), expect(dead_code, reason = "only members wait"))]
+    pub(crate) has_started: Option<watch::Receiver<bool>>,
 }
 
 /// The keys for encryption at rest, and the source of salts.
@@ -48,6 +52,17 @@ impl Machines {
     /// [`quorate_encryption::start()`].
     pub fn encrypt(&mut self, with: Arc<Encryption>, seams: &Seams) {
         self.cipher = Some(Cipher { keys: with, random: Arc::clone(&seams.random) });
+    }
+
+    /// For a process whose start may still be refused after its member is ready. Until `true` is sent, that member publishes no
+    /// higher version, and as the leader it activates, builds, drops and fires nothing.
+    #[doc(hidden)]
+    #[must_use]
+    #[cfg(feature = "raft")]
+    pub fn defer_until_started(&mut self) -> watch::Sender<bool> {
+        let has_started = watch::Sender::new(false);
+        self.has_started = Some(has_started.subscribe());
+        has_started
     }
 
     /// What the reconcilers of these machines' tables have done, for Prometheus.

@@ -28,7 +28,7 @@ use tokio::sync::Mutex;
 
 impl Machines {
     /// Runs the machines in this process, on a store that does not replicate commands, such as
-    /// [`quorate_store::MemoryStore`]. Their versions become active at once. Nothing but commands
+    /// [`quorate_store::MemoryStore`]. Their versions become active at once, unless they are held. Nothing but commands
     /// may write their keys. Timers, index builds and migrations run while the proposer exists.
     ///
     /// # Errors
@@ -39,22 +39,18 @@ impl Machines {
             Some(Cipher { keys, random }) => Arc::new(EncryptedStore::new(store, keys, random)),
             None => store,
         };
-        loop {
-            let versions = Versions::read(&*store).await?;
-            versions.check(&self.versions())?;
-            let newer = self.all.iter().filter(|it| versions.active(it.name) < it.version);
-            let txn =
-                Txn::ops(newer.map(|it| Op::put(it.keys.active.clone(), it.version.to_string())));
-            if txn.success.is_empty()
-                || store.txn(txn.when(versions.none_raised())).await?.succeeded
-            {
-                break;
-            }
-        }
+        Versions::read(&*store).await?.check(&self.versions())?;
+        self.check_keys(&*store).await?;
+        let held_at = self.activate_unheld(&*store).await?;
         let machines = self.all.iter().map(|it| (Arc::clone(it), Mutex::default())).collect();
         let proposer: Arc<dyn Proposer> =
             Arc::new(InMemory { store: Arc::clone(&store), clock: self.clock(), machines });
-        Ok(Arc::new(Maintained { _maintenance: spawn(self.maintain(&store, &proposer)), proposer }))
+        let maintenance = self.maintain(&store, &proposer);
+        let activation = self.clone().activate_later(store, held_at);
+        let maintenance = spawn(async move {
+            futures::future::join(maintenance, activation).await;
+        });
+        Ok(Arc::new(Maintained { _maintenance: maintenance, proposer }))
     }
 }
 

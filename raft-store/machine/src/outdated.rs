@@ -1,6 +1,8 @@
 //! Tells who keeps this release's version of a machine from becoming active.
 
+use crate::announcement::instance_name;
 use crate::apply::Registered;
+use crate::hold::held_machine;
 use crate::keys::{INSTANCES, MEMBERS};
 use crate::wire::{Kind, Outcome};
 use quorate_store::{KeyValue, RangeRequest, Store};
@@ -9,16 +11,21 @@ use std::collections::BTreeMap;
 /// The most names in one message.
 const MAX_NAMES: usize = 5;
 
-/// Names the instances that lack the version or, if there are none, such members. `None` if nobody
+/// Names a hold and the instances that lack the version or, if there are none, such members. `None` if nobody
 /// is known to lack it, or the store fails.
 pub(crate) async fn describe(store: &dyn Store, machine: &Registered) -> Option<String> {
     for (prefix, role) in [(INSTANCES, "instance"), (MEMBERS, "member")] {
         let mut outdated = store.range(RangeRequest::prefix(prefix).serializable()).await.ok()?.kvs;
         outdated.retain(|kv| supported(kv, machine.name) < machine.version);
+        outdated.retain(|kv| held_machine(kv).is_none_or(|held| held == machine.name));
         if outdated.is_empty() {
             continue;
         }
-        let name = |kv: &KeyValue| format!("{role} {}", kv.key[prefix.len()..].escape_ascii());
+        let name = |kv: &KeyValue| match held_machine(kv) {
+            Some(_) => "an operator, until `activate_version`".to_owned(),
+            None if prefix == INSTANCES => format!("{role} {}", instance_name(kv).escape_ascii()),
+            None => format!("{role} {}", kv.key[prefix.len()..].escape_ascii()),
+        };
         let mut names: Vec<_> = outdated.iter().take(MAX_NAMES).map(name).collect();
         if outdated.len() > MAX_NAMES {
             names.push(format!("and {} more", outdated.len() - MAX_NAMES));

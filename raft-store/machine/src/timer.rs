@@ -4,7 +4,7 @@ use crate::AsKey;
 use crate::draft::Draft;
 use crate::keys::assert_name;
 use crate::reset::Reset;
-use crate::schema::DeclaredTimer;
+use crate::schema::{Access, DeclaredTimer};
 use crate::time::Timestamp;
 use bytes::Bytes;
 use quorate_codec::Key;
@@ -53,6 +53,7 @@ impl<'a, K: Key> TimerHandle<'a, K> {
     /// counts as now.
     pub fn set(&self, key: &(impl AsKey<K> + ?Sized), deadline: SystemTime) {
         if let Some(timer) = self.declared
+            && self.draft.check(timer.keyed.check(self.draft, Access::Insert)).is_some()
             && let Some(key) = self.draft.check(timer.deadlines.encode_checked(&key.to_owned()))
         {
             let mut deadline = Timestamp::ceiling(deadline);
@@ -89,6 +90,7 @@ impl<'a, K: Key> TimerHandle<'a, K> {
 
     fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<(&'a DeclaredTimer, Bytes)> {
         let timer = self.declared?;
+        self.draft.check(timer.keyed.check(self.draft, Access::Read))?;
         Some((timer, self.draft.check(timer.deadlines.encode(key))?))
     }
 }

@@ -5,10 +5,13 @@
 //!
 //! Invariant: the type reads the result as it reads the new value.
 
+mod json;
 mod pairing;
 #[cfg(test)]
 mod tests;
 mod tree;
+
+pub use json::keep_tagged;
 
 use crate::{Error, from_slice, to_vec};
 use serde::Serialize;
@@ -37,14 +40,13 @@ pub fn keep<T: Serialize + DeserializeOwned>(
     if known == old {
         return Ok(None);
     }
-    let Some(merged) = merge(old, &known, new, removed, &|bytes| reads_as(bytes, &value)) else {
+    let Some(merged) =
+        merge(old, &known, new, removed, UNREADABLE, &|bytes| reads_as(bytes, &value))
+    else {
         return Ok(None);
     };
     if !reads_as(&merged.bytes, &from_slice::<T>(new)?) {
-        return Err(Error::encode(format_args!(
-            "it cannot keep `{}`, which this release does not know",
-            merged.paths.join("`, `")
-        )));
+        return Err(merged.refusal());
     }
     Ok(Some(merged.bytes))
 }
@@ -58,6 +60,13 @@ struct Merged {
     bytes: Vec<u8>,
     /// The fields that were added.
     paths: Vec<String>,
+}
+
+impl Merged {
+    fn refusal(&self) -> Error {
+        let paths = self.paths.join("`, `");
+        Error::encode(format_args!("it cannot keep `{paths}`, which this release does not know"))
+    }
 }
 
 /// A field that the type did not write again.
@@ -75,6 +84,7 @@ fn merge(
     known: &[u8],
     new: &[u8],
     removed: &[&str],
+    unreadable: &[u8],
     is_unchanged: &dyn Fn(&[u8]) -> bool,
 ) -> Option<Merged> {
     let old = Value::parse(old)?;
@@ -90,7 +100,7 @@ fn merge(
     }
     let are_ignored = |fields: &[&Field<'_>]| {
         let values: Vec<_> = fields.iter().map(|field| field.value).collect();
-        is_unchanged(&old.with_replaced(&values, UNREADABLE))
+        is_unchanged(&old.with_replaced(&values, unreadable))
     };
     if !fields.is_empty() && !are_ignored(&fields.iter().collect::<Vec<_>>()) {
         by_path.retain(|_, fields| are_ignored(fields));

@@ -72,6 +72,7 @@ impl Context {
         self.instance.state.borrow().registered()?;
         let view = self.view.borrow();
         view.check()?;
+        self.check_shape(&view)?;
         Ok(view)
     }
 
@@ -128,6 +129,7 @@ impl Context {
                 view,
                 ControlSink {
                     keys,
+                    key_type: self.rows.is_none().then_some(&*self.item_type.key_type),
                     epoch_offset: self.instance.options.epoch_offset,
                     clock: self.instance.clock(),
                 },
@@ -155,7 +157,7 @@ impl Context {
             let mut info = self.instance.options.info.clone();
             info.draining = draining;
             let correction = find(&self.view, |view| {
-                let wanted = view.handler.is_some().then_some(&info);
+                let wanted = (view.handler.is_some() && view.mismatch.is_none()).then_some(&info);
                 Some((self.server_correction(view, lease, wanted)?, view.control.revision))
             });
             tokio::select! {

@@ -82,6 +82,7 @@ impl Context {
         if self.instance.state.borrow().is_stopped {
             return Err(Error::Stopped);
         }
+        self.check_shape(&self.view.borrow())?;
         let mut left = txns;
         let mut max_ops = writes::BATCH_OPS;
         let mut written = Revision::NONE;

@@ -76,6 +76,7 @@ impl Context {
     pub(crate) async fn explain(&self, key: &[u8]) -> Result<Explanation, Error> {
         let lease = self.instance.state.borrow().registered()?.clone();
         self.view.borrow().check()?;
+        self.check_shape(&self.view.borrow())?;
         self.catch_up(key).await?;
         // A call of `serve` takes one write to show.
         let is_pending =

@@ -3,6 +3,7 @@
 use crate::item::Item;
 use crate::keys::MAX_KEY_BYTES;
 use crate::{InstanceInfo, Policy};
+use quorate_codec::shape::KeyType;
 use quorate_codec::{Key, key};
 use quorate_guard::Call;
 use quorate_planner::Refusal;
@@ -35,6 +36,7 @@ pub(crate) struct Candidate {
 pub(crate) struct ItemType {
     pub(crate) id: TypeId,
     pub(crate) policy: Policy<Candidate>,
+    pub(crate) key_type: Arc<KeyType>,
     decode: fn(&[u8], &[u8]) -> Result<Value, quorate_codec::Error>,
     describe: fn(&[u8]) -> Option<String>,
 }
@@ -53,6 +55,7 @@ impl ItemType {
         Self {
             id: TypeId::of::<(K, T)>(),
             policy: policy.filter(has_not_failed),
+            key_type: Arc::new(KeyType::of::<K>()),
             decode: |key, value| {
                 key::from_slice::<K>(key)?;
                 Ok(Arc::new(quorate_codec::from_slice::<T>(value)?))

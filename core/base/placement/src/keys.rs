@@ -46,6 +46,8 @@ pub(crate) struct Keys {
     pub(crate) pins: Bytes,
     pub(crate) claims: Bytes,
     pub(crate) roster: Bytes,
+    pub(crate) shape: Bytes,
+    pub(crate) undecodable: Bytes,
 }
 
 impl Keys {
@@ -64,6 +66,8 @@ impl Keys {
             pins: control("pins/"),
             claims: control("claims/"),
             roster: control("roster/"),
+            shape: control("shape"),
+            undecodable: control("undecodable/"),
         }
     }
 
@@ -89,6 +93,10 @@ impl Keys {
 
     pub(crate) fn server(&self, lease: LeaseId) -> Bytes {
         with_lease(&self.servers, lease)
+    }
+
+    pub(crate) fn undecodable_by(&self, lease: LeaseId) -> Bytes {
+        with_lease(&self.undecodable, lease)
     }
 
     pub(crate) fn pin(&self, item: &[u8]) -> Bytes {

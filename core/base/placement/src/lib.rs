@@ -60,6 +60,7 @@ mod records;
 mod registration;
 mod restore;
 mod roster;
+mod shape;
 mod status;
 mod succession;
 mod view;

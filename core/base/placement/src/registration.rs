@@ -91,7 +91,7 @@ impl Registration {
     /// should give the same policy. If it is already open here, it keeps the policy that it has.
     ///
     /// # Errors
-    /// The name or the policy is invalid, it is open with other types, or the store failed.
+    /// The name or the policy is invalid, it is open or stored with other types, or the store failed.
     pub async fn placement<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static>(
         &self,
         name: &str,
@@ -293,7 +293,12 @@ impl Registration {
         item_type: ItemType,
     ) -> Result<Arc<Context>, Error> {
         validate(name, &item_type)?;
-        let context = self.insert(Context::new(self.0.instance.clone(), name, rows, item_type))?;
+        let context = Context::new(self.0.instance.clone(), name, rows, item_type);
+        let is_open = self.0.placements.lock().contains_key(name);
+        if !is_open && !self.0.instance.state.borrow().is_stopped {
+            context.record_shape().await?;
+        }
+        let context = self.insert(context)?;
         context.wait(|view| view.progress().iter().all(|it| it.has_begun())).await?;
         context.view.borrow().check()?;
         Ok(context)

@@ -10,6 +10,7 @@ use crate::pin::Pin;
 use crate::records::{Records, decode};
 use crate::roster::{Roster, Sighting};
 use bytes::Bytes;
+use quorate_codec::shape::KeyType;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Moment};
 use quorate_store::KeyValue;
@@ -26,6 +27,10 @@ pub(crate) struct View {
     pub(crate) servers_revision: Revision,
     pub(crate) roster: Roster,
     pub(crate) controller: Option<Claim>,
+    /// The keys of items that present and former controllers cannot decode.
+    pub(crate) undecodable: BTreeMap<LeaseId, Vec<Vec<u8>>>,
+    /// How the recorded type of the keys differs from this instance's.
+    pub(crate) mismatch: Option<String>,
     /// What this instance serves the placement with, if it does.
     pub(crate) handler: Option<Handler>,
     pub(crate) rows: Progress,
@@ -130,6 +135,8 @@ impl Sink<View> for RowSink<'_> {
 
 pub(crate) struct ControlSink<'a> {
     pub(crate) keys: &'a Keys,
+    /// `None` for rows, whose table has the record.
+    pub(crate) key_type: Option<&'a KeyType>,
     pub(crate) epoch_offset: i64,
     pub(crate) clock: &'a dyn Clock,
 }
@@ -149,6 +156,8 @@ impl Sink<View> for ControlSink<'_> {
         view.servers = Records::default();
         view.roster.clear();
         view.controller = None;
+        view.undecodable.clear();
+        view.mismatch = None;
         view.update_all(|item| {
             item.grants.clear();
             item.primary = None;
@@ -162,6 +171,13 @@ impl Sink<View> for ControlSink<'_> {
     fn apply(&self, view: &mut View, key: &[u8], kv: Option<&KeyValue>) {
         if key == self.keys.controller {
             view.controller = kv.map(|kv| Claim { lease: kv.lease, modified: kv.mod_revision });
+        } else if key == self.keys.shape {
+            view.mismatch = kv.and_then(|kv| self.key_type?.difference(&kv.value));
+        } else if key.starts_with(&self.keys.undecodable)
+            && let Some((_, lease)) = keys::split_lease(key)
+        {
+            view.undecodable.remove(&lease);
+            view.undecodable.extend(kv.and_then(decode).map(|items| (lease, items)));
         } else if key.starts_with(&self.keys.servers) {
             let now = self.now(view);
             if let Some(info) = view.servers.apply(key, kv, now.time) {

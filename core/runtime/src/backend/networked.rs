@@ -87,6 +87,11 @@ impl Networked {
         })
     }
 
+    /// Call it once no running instance can have this one's name.
+    pub(crate) async fn end_predecessors(&self) {
+        self.joined.announcement.end_predecessors().await;
+    }
+
     pub(crate) fn presence(&self) -> Arc<Presence> {
         Arc::clone(&self.presence)
     }

@@ -75,17 +75,21 @@ impl InstanceBuilder {
         let schedule = self.store.backup_schedule()?;
         let compared = Settings::new(&self.store, self.profile.lease).with_autopilot(&own);
         let is_standalone = own.is_standalone;
-        let backend = Networked::start(own, dir, &self.store, self.profile.lease).await?;
+        let has_started = self.store.machines.defer_until_started();
+        let backend = Arc::new(Networked::start(own, dir, &self.store, self.profile.lease).await?);
         if let Some(autopilot) = backend.autopilot() {
             self.profile.complete(autopilot.name(), autopilot.address());
         }
         let presence = backend.presence();
-        let instance = Instance::new(Arc::new(backend), self.store, self.profile, None);
+        let instance = Instance::new(backend.clone(), self.store, self.profile, None);
         let mut tasks = vec![serve_backups(instance.clone())];
         if !is_standalone {
             tasks.push(instance.compare_settings(presence, compared));
         }
         tasks.extend(schedule.map(|schedule| spawn(take_backups(instance.clone(), schedule))));
-        instance.run(tasks).await
+        let instance = instance.run(tasks).await?;
+        has_started.send_replace(true);
+        backend.end_predecessors().await;
+        Ok(instance)
     }
 }

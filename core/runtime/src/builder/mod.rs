@@ -87,8 +87,9 @@ impl InstanceBuilder {
     /// signals as it finds them: [`run`](Self::run) also handles those.
     ///
     /// # Errors
-    /// A setting is invalid, the port or the data directory is in use, or the cluster needs an
-    /// encryption key or a version of a machine that this instance lacks.
+    /// A setting is invalid, the port or the data directory is in use, the cluster needs an
+    /// encryption key or a version of a machine that this instance lacks, or a machine declares keys
+    /// with another type than the stored ones.
     #[quorate_macros::boxed]
     pub async fn start(self) -> Result<Instance> {
         self.check()?;

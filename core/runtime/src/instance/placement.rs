@@ -12,7 +12,7 @@ impl Instance {
     /// Give it the same policy on all of them: one is elected to do the planning.
     ///
     /// # Errors
-    /// The name or the policy is invalid, or the store does not answer.
+    /// The name or the policy is invalid, the stored keys have another type, or the store does not answer.
     pub async fn placement<K, T>(&self, name: &str, policy: Policy<T>) -> Result<Placement<K, T>>
     where
         K: Key,
@@ -47,6 +47,7 @@ impl Instance {
                 "needs a table from `Table::new`, not `Table::map`",
             ));
         };
+        table.check_keys().await?;
         let registration = self.register().await?;
         let summary = policy.summary();
         let placement = registration.place_rows(name, self.store(), prefix, policy).await?;

@@ -82,7 +82,8 @@ async fn owners_keep_their_grants_when_a_firewall_forgets_all_connections() {
     for (number, instance) in all.iter().enumerate() {
         owners.push(Owner::start(instance, &format!("items-{number}")).await);
     }
-    let mut watch = all[3].store().watch(WatchRequest::new(KeyRange::prefix("/key"))).await.unwrap();
+    let mut watch =
+        all[3].store().watch(WatchRequest::new(KeyRange::prefix("/key"))).await.unwrap();
     // A machine that stands still for seconds loses leases, too.
     for trial in 1.. {
         let grants = join_all(owners.iter().map(Owner::grant)).await;

@@ -15,6 +15,7 @@ mod hosted;
 mod jobs;
 #[cfg(feature = "raft")]
 mod keys;
+mod later_items;
 #[cfg(feature = "raft")]
 mod lifecycle;
 #[cfg(feature = "raft")]
@@ -31,6 +32,8 @@ mod notes;
 mod overload;
 #[cfg(feature = "raft")]
 mod quota;
+#[cfg(feature = "raft")]
+mod refused_starts;
 #[cfg(feature = "raft")]
 mod relay;
 #[cfg(feature = "raft")]

@@ -10,6 +10,8 @@ mod stopping {}
 mod secret {}
 #[doc = include_str!("../../../../docs/control-plane/tables.md")]
 mod tables {}
+#[doc = include_str!("../../../../docs/control-plane/releases.md")]
+mod releases {}
 #[doc = include_str!("../../../../docs/control-plane/mirrors.md")]
 mod mirrors {}
 #[doc = include_str!("../../../../docs/control-plane/reconcilers.md")]

@@ -7,6 +7,7 @@
 mod client;
 mod command;
 mod driver;
+mod dry_run;
 mod forecast;
 mod monitor;
 mod schema;

@@ -3,7 +3,7 @@
 use super::Report;
 use super::step::{Attempt, Step, reason};
 use crate::draft::Draft;
-use crate::schema::{Catalog, DeclaredIndex, DeclaredMigration, Obstacle, Phase, Progress};
+use crate::schema::{Access, Catalog, DeclaredIndex, DeclaredMigration, Obstacle, Phase, Progress};
 use crate::span::prefixed;
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
@@ -30,6 +30,10 @@ enum Visit {
 /// Takes a step of the first task that can make progress. Those that are stuck come last, so they are
 /// tried again once all else is done, and by each new leader, whose release may have a fix.
 pub(super) fn advance(draft: &Draft<'_>) -> Report {
+    // Records the shapes of keys that no command has used yet. Those that differ fail where they are used.
+    for keyed in draft.machine.schema.keyed() {
+        drop(keyed.check(draft, Access::Read));
+    }
     let catalog = draft.catalog();
     let (stuck, running): (Vec<_>, Vec<_>) =
         tasks(draft, &catalog).partition(|(_, progress)| progress.obstacle.is_some());

@@ -3,7 +3,7 @@
 use super::Report;
 use super::step::{Attempt, Step, reason};
 use crate::draft::Draft;
-use crate::schema::{DeclaredTimer, Due};
+use crate::schema::{Access, DeclaredTimer, Due};
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
 use std::time::Duration;
@@ -33,6 +33,7 @@ pub(super) fn fire(draft: &Draft<'_>) -> Report {
         // Stores the time, so that the command cannot see one before its deadline.
         draft.now();
         let attempt = step.attempt(|draft| {
+            timer.keyed.check(draft, Access::Read)?;
             timer.remove(&draft.overlay, &due.key, due.deadline);
             timer.fire(draft, &due.key)
         });

@@ -2,6 +2,8 @@
 
 use super::view::View;
 use crate::keys::Keys;
+use crate::schema::Keyed;
+use crate::span::successor;
 use crate::tables::Keyspace;
 use crate::wire::Outcome;
 use crate::{Error, Table};
@@ -28,6 +30,8 @@ pub struct Snapshot<K, V> {
     rows: RedBlackTreeMapSync<K, Arc<V>>,
     /// By key in the store. In `rows`, these keep the last value that could be decoded.
     undecodable: RedBlackTreeMapSync<Bytes, Arc<Error>>,
+    /// How the stored keys differ from `K`. No row is decoded then.
+    mismatch: Option<Arc<str>>,
     revision: Revision,
 }
 
@@ -48,6 +52,7 @@ struct Layout<K, V> {
     machine: &'static str,
     table: Table<K, V>,
     keyspace: Keyspace,
+    keyed: Option<Keyed>,
     /// Kept as a function, so that users of a snapshot need not repeat serde's bounds.
     decode_row: DecodeRow<K, V>,
 }
@@ -115,11 +120,13 @@ impl<K: Key, V> Snapshot<K, V> {
         V: Serialize + DeserializeOwned,
     {
         let keyspace = table.keyspace(&Keys::of(machine));
-        let layout = Layout { machine, table, keyspace, decode_row: Table::decode_row };
+        let keyed = Keyed::table(&Keys::of(machine), table);
+        let layout = Layout { machine, table, keyspace, keyed, decode_row: Table::decode_row };
         Self {
             layout: Arc::new(layout),
             rows: RedBlackTreeMapSync::new_sync(),
             undecodable: RedBlackTreeMapSync::new_sync(),
+            mismatch: None,
             revision: Revision::NONE,
         }
     }
@@ -129,7 +136,11 @@ impl<K: Key, V> Snapshot<K, V> {
             return None;
         }
         self.undecodable.remove_mut(&kv.key);
-        let (key, new) = match self.layout.decode(kind, kv) {
+        let decoded = match &self.mismatch {
+            Some(reason) if kind == EventKind::Put => Err(reason.to_string()),
+            _ => self.layout.decode(kind, kv),
+        };
+        let (key, new) = match decoded {
             Ok(decoded) => decoded,
             Err(reason) => {
                 if kind == EventKind::Put {
@@ -156,11 +167,18 @@ impl<K: Key, V: Send + Sync + 'static> View for Snapshot<K, V> {
     type Changes = Vec<Change<K, V>>;
 
     fn ranges(&self) -> Vec<KeyRange> {
-        vec![KeyRange::prefix(self.layout.keyspace.prefix.clone())]
+        let rows = self.layout.keyspace.all();
+        let end = self.layout.keyed.as_ref().map_or(rows.end, |keyed| successor(&keyed.record));
+        vec![KeyRange::Span(rows.start, end)]
     }
 
     fn apply(&mut self, changes: &Changes) -> Self::Changes {
         self.revision = changes.revision;
+        if let Some(keyed) = &self.layout.keyed
+            && let Some((_, record)) = changes.events.iter().rfind(|(_, kv)| kv.key == keyed.record)
+        {
+            self.mismatch = keyed.difference(&record.value).map(Arc::from);
+        }
         changes.events.iter().filter_map(|(kind, kv)| self.apply_event(*kind, kv)).collect()
     }
 
@@ -195,6 +213,7 @@ impl<K: Key, V> Clone for Snapshot<K, V> {
             layout: Arc::clone(&self.layout),
             rows: self.rows.clone(),
             undecodable: self.undecodable.clone(),
+            mismatch: self.mismatch.clone(),
             revision: self.revision,
         }
     }

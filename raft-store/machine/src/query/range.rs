@@ -75,7 +75,9 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     /// # Errors
     /// See [`Query`].
     pub async fn count(self) -> Result<u64, Error> {
-        self.reader.count(&self.selection()?.span).await
+        let count = self.reader.count(&self.selection()?.span).await?;
+        self.reader.check_keys(self.table).await?;
+        Ok(count)
     }
 
     pub(super) fn new(reader: Reader, table: Table<K, V>, span: Result<Span, Outcome>) -> Self {
@@ -91,6 +93,7 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
 
     async fn page(&self, selection: &Selection) -> Result<Page<K, V>, Error> {
         let Page { rows, next } = self.reader.page(selection).await?;
+        self.reader.check_keys(self.table).await?;
         let keyspace = self.table.keyspace(&self.reader.machine.keys);
         let rows = rows.iter().map(|(key, row)| self.table.decode_row(&keyspace, key, row));
         Ok(Page { rows: self.reader.check(rows.collect())?, next })

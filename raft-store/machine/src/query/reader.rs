@@ -108,6 +108,14 @@ impl Reader {
         }
     }
 
+    /// Fails if the stored keys of the table have another type.
+    pub(super) async fn check_keys<K: quorate_codec::Key, V>(
+        &self,
+        table: crate::Table<K, V>,
+    ) -> Result<(), Error> {
+        self.machine.check_query(table, &*self.store, self.consistency, &*self.clock).await
+    }
+
     pub(super) fn check<T>(&self, result: Result<T, Outcome>) -> Result<T, Error> {
         let machine = self.machine.name;
         result.map_err(|failure| match failure.kind() {
@@ -151,11 +159,16 @@ impl Reader {
         }
         let mut retry = Retry::new(&*self.clock, self.timeout);
         loop {
-            let SchemaStatus { catalog, version, revision } =
-                SchemaStatus::read(&*self.store, &self.machine, self.consistency).await?;
-            let verdict = catalog
+            let status = SchemaStatus::read(&*self.store, &self.machine, self.consistency).await?;
+            let SchemaStatus { ref catalog, version, revision } = status;
+            let mut verdict = catalog
                 .check_blocking_migrations(schema, version)
                 .and_then(|()| index.map_or(Ok(()), |index| catalog.check_index(index, version)));
+            if let (Ok(()), Some(index)) = (&verdict, index) {
+                let entries =
+                    status.check_entries(&self.machine, index, &*self.store, &*self.clock);
+                verdict = entries.await?;
+            }
             let Err(failure) = verdict else { return Ok(Some(revision)) };
             if !retry.pause_after(&failure).await {
                 let failure = outdated::explain(&*self.store, &self.machine, failure).await;

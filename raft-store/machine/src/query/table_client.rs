@@ -34,7 +34,9 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
     pub async fn get(&self, key: &(impl AsKey<K> + ?Sized)) -> Result<Option<V>, Error> {
         let reader = self.reader();
         let key = reader.check(reader.keyspace.encode(key))?;
-        let row = reader.get(&key).await?.map(|row| self.table.decode(&row)).transpose();
+        let row = reader.get(&key).await?;
+        self.check_keys().await?;
+        let row = row.map(|row| self.table.decode(&row)).transpose();
         reader.check(row.map_err(|error| self.table.invalid(&reader.keyspace, &key, &error)))
     }
 

@@ -1,5 +1,7 @@
-//! The leader activates the versions that all members and live instances support, and forgets removed members.
+//! The leader activates the versions that all members and live instances support and nobody holds, and forgets removed members.
 
+use crate::announcement::instance_name;
+use crate::hold::held_machine;
 use crate::keys::{ACTIVE, INSTANCES};
 use crate::versions::Versions;
 use futures::StreamExt;
@@ -82,9 +84,8 @@ fn counted(
     members: &[ClusterMember],
     instances: &RangeResponse,
 ) -> BTreeMap<String, bool> {
-    let is_announced = |name: &str| {
-        instances.kvs.iter().any(|kv| kv.key == format!("{INSTANCES}{name}").as_bytes())
-    };
+    let is_announced =
+        |name: &str| instances.kvs.iter().any(|kv| instance_name(kv) == name.as_bytes());
     let are_instances = members.iter().any(|it| it.id == leader && is_announced(&it.name));
     members.iter().map(|it| (text(it.id), it.role == Role::Voter || !are_instances)).collect()
 }
@@ -99,8 +100,10 @@ fn plan(
         versions.members().partition(|(id, _)| members.contains_key(*id));
     current.retain(|(id, _)| members[*id]);
     let decode = |kv: &KeyValue| serde_json::from_slice(&kv.value).unwrap_or_default();
+    let announced = instances.kvs.iter().filter(|kv| held_machine(kv).is_none());
     let published: Vec<BTreeMap<String, u32>> =
-        current.iter().map(|(_, kv)| *kv).chain(&instances.kvs).map(decode).collect();
+        current.iter().map(|(_, kv)| *kv).chain(announced).map(decode).collect();
+    let is_held = |name: &str| instances.kvs.iter().any(|kv| held_machine(kv) == Some(name));
     // A member that has published nothing has no machines, or has not started yet.
     let have_all_published = current.len() == members.values().filter(|counts| **counts).count();
     let candidates = if have_all_published { published.first() } else { None };
@@ -109,7 +112,7 @@ fn plan(
         .into_iter()
         .flat_map(BTreeMap::keys)
         .map(|name| (name.clone(), common(name).unwrap_or(0)))
-        .filter(|(name, version)| *version > versions.active(name))
+        .filter(|(name, version)| *version > versions.active(name) && !is_held(name))
         .collect();
 
     let raise = raised.iter().map(|(name, to)| Op::put(format!("{ACTIVE}{name}"), to.to_string()));

@@ -2,11 +2,13 @@
 
 use super::activation::{self, RETRY_INTERVAL};
 use crate::keys::MEMBERS;
+use crate::machines::Cipher;
 use crate::versions::{EXACT, READ_BACK, Versions};
 use crate::{Error, Machines, Proposer};
 use quorate_coordination::while_leading;
+use quorate_encryption::EncryptedStore;
 use quorate_member::MemberStore;
-use quorate_seams::{Seams, Task, spawn};
+use quorate_seams::{Seams, SharedClock, Task, spawn};
 use quorate_store::{Error as StoreError, SharedStore, Store, Txn};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,15 +26,15 @@ impl Machines {
     /// versions that all members support, fires timers, builds indexes and runs migrations.
     ///
     /// # Errors
-    /// As [`Machines::check`] and [`crate::check_versions`]. The member must not continue.
+    /// As [`Machines::check`] and [`crate::check_versions`], or [`Error::Incompatible`]. The member must not continue.
     pub async fn publish(&self, member: &MemberStore, seams: &Seams) -> Result<Task<()>, Error> {
         self.check()?;
-        let (member, clock, supported) =
-            (member.clone(), Arc::clone(&seams.clock), self.versions());
+        let clock = Arc::clone(&seams.clock);
+        let is_starting = self.has_started.as_ref().is_some_and(|it| !*it.borrow());
         let deadline = clock.now() + PUBLISH_TIMEOUT;
         let mut is_published = loop {
-            match publish(&member, &supported).await {
-                Ok(()) => break true,
+            match self.check_and_publish(member, is_starting).await {
+                Ok(()) => break !is_starting,
                 // A member must be able to start, so that somebody can make room.
                 Err(Error::Store(StoreError::NoSpace)) => break false,
                 Err(error) if error.is_transient() && clock.now() < deadline => {}
@@ -43,48 +45,90 @@ impl Machines {
         if !self.is_empty() {
             member.update_cluster_version().await;
         }
-        // A leader without machines has none to activate.
-        let leading = (!self.is_empty()).then(|| {
-            let (member, clock) = (member.clone(), Arc::clone(&clock));
-            while_leading(Arc::new(member.clone()), move |term| {
-                activation::run(member.clone(), Arc::clone(&clock), term)
-            })
-        });
-        let maintenance = (!self.is_empty()).then(|| {
-            let machines = self.clone();
-            let store: SharedStore = Arc::new(member.clone());
-            let proposer: Arc<dyn Proposer> = Arc::new(member.clone());
-            while_leading(Arc::clone(&store), move |_| machines.maintain(&store, &proposer))
-        });
+        let machines = self.clone();
+        let member = member.clone();
         Ok(spawn(async move {
-            let _tasks = [leading, maintenance];
+            if let Some(mut has_started) = machines.has_started.clone()
+                && has_started.wait_for(|has_started| *has_started).await.is_err()
+            {
+                return;
+            }
+            // A leader without machines has none to activate.
+            let _tasks = (!machines.is_empty()).then(|| machines.lead(&member, &clock));
             while !is_published {
-                clock.sleep(RETRY_INTERVAL).await;
-                is_published = publish(&member, &supported).await.is_ok();
+                is_published = publish(&member, &machines.versions(), false).await.is_ok();
+                if !is_published {
+                    clock.sleep(RETRY_INTERVAL).await;
+                }
             }
             drop(member);
             std::future::pending::<()>().await;
         }))
     }
+
+    async fn check_and_publish(
+        &self,
+        member: &MemberStore,
+        is_starting: bool,
+    ) -> Result<(), Error> {
+        let supported = self.versions();
+        Versions::read(member).await?.check(&supported)?;
+        let mut store: SharedStore = Arc::new(member.clone());
+        if let Some(Cipher { keys, random }) = self.cipher.clone() {
+            store = Arc::new(EncryptedStore::new(store, keys, random));
+        }
+        self.check_keys(&*store).await?;
+        publish(member, &supported, is_starting).await
+    }
+
+    /// The tasks that activate versions and maintain the machines whenever the member leads.
+    fn lead(&self, member: &MemberStore, clock: &SharedClock) -> [Task<()>; 2] {
+        let store: SharedStore = Arc::new(member.clone());
+        let proposer: Arc<dyn Proposer> = Arc::new(member.clone());
+        let machines = self.clone();
+        let member = member.clone();
+        let clock = Arc::clone(clock);
+        let activation = while_leading(Arc::clone(&store), move |term| {
+            activation::run(member.clone(), Arc::clone(&clock), term)
+        });
+        let maintenance =
+            while_leading(Arc::clone(&store), move |_| machines.maintain(&store, &proposer));
+        [activation, maintenance]
+    }
 }
 
-async fn publish(member: &MemberStore, supported: &BTreeMap<String, u32>) -> Result<(), Error> {
+/// While the start may be refused, it only takes back what an earlier release has published and this one lacks.
+async fn publish(
+    member: &MemberStore,
+    supported: &BTreeMap<String, u32>,
+    is_starting: bool,
+) -> Result<(), Error> {
     let id = activation::text(member.id());
-    let mut json = serde_json::json!(supported);
-    json[READ_BACK] = 0.into();
-    json[EXACT] = 0.into();
-    let json = (!supported.is_empty()).then(|| json.to_string());
+    let mut own = supported.clone();
+    if !own.is_empty() {
+        own.extend([READ_BACK, EXACT].map(|check| (check.to_owned(), 0)));
+    }
     loop {
         let versions = Versions::read(member).await?;
         versions.check(supported)?;
         let published = versions.members().find(|(own, _)| *own == id).map(|(_, kv)| &kv.value[..]);
-        if published == json.as_deref().map(str::as_bytes) {
+        let earlier: BTreeMap<String, u32> =
+            published.and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
+        let mut wanted = own.clone();
+        if is_starting {
+            wanted.retain(|name, _| earlier.contains_key(name));
+            for (name, version) in &mut wanted {
+                *version = earlier[name].min(*version);
+            }
+        }
+        if wanted == earlier {
             return Ok(());
         }
         let key = format!("{MEMBERS}{id}");
-        let txn = match &json {
-            Some(json) => Txn::put(key, json.clone()),
-            None => Txn::delete(key),
+        let txn = if wanted.is_empty() {
+            Txn::delete(key)
+        } else {
+            Txn::put(key, serde_json::json!(wanted).to_string())
         };
         if member.txn(txn.when(versions.none_raised())).await?.succeeded {
             return Ok(());

@@ -1,6 +1,6 @@
 //! The type [`Schema`].
 
-use super::{Declared, DeclaredCascade, DeclaredIndex, DeclaredTimer};
+use super::{Declared, DeclaredCascade, DeclaredIndex, DeclaredTimer, Keyed};
 use crate::keys::Keys;
 use crate::{Index, Migration, StateMachine, Table, Timer};
 use quorate_codec::Key;
@@ -21,6 +21,26 @@ pub struct Schema<M> {
 }
 
 impl<M: StateMachine> Schema<M> {
+    /// Declares a table, so that a release whose keys differ from the stored ones does not start. Without that, it fails only the
+    /// commands and queries that use the table. The table of an index or a migration counts as declared.
+    pub fn table<K: Key, V>(&mut self, table: Table<K, V>) -> &mut Self {
+        self.declared.tables.extend(Keyed::table(&self.keys, table));
+        self
+    }
+
+    /// Declares fields that the rows of a table no longer have, so that a row loses them when it is rewritten. Other fields that
+    /// this release does not know are kept, because a later one may have added them.
+    ///
+    /// A name matches at any depth. To be more exact, put the fields that lead to it in front, as in `address.zip`.
+    pub fn removed_fields<K, V>(
+        &mut self,
+        table: Table<K, V>,
+        fields: impl IntoIterator<Item = &'static str>,
+    ) -> &mut Self {
+        self.declared.removed_fields.entry(table.name()).or_default().extend(fields);
+        self
+    }
+
     /// Declares an index.
     ///
     /// To add one to a running cluster, prefer [`Schema::index_in`]. Otherwise the index is dropped
@@ -47,6 +67,9 @@ impl<M: StateMachine> Schema<M> {
         I: Key,
     {
         let versions = (versions.start_bound().cloned(), versions.end_bound().cloned());
+        if versions.contains(&M::VERSION) {
+            self.table(index.table);
+        }
         self.declared.indexes.push(DeclaredIndex::new(&self.keys, index, versions));
         self
     }

@@ -11,7 +11,7 @@ use crate::tables::Keyspace;
 use crate::wire::{Kind, Outcome};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::ops::RangeBounds;
 
@@ -20,12 +20,19 @@ pub(crate) struct Catalog {
     /// By [`DeclaredIndex::path`].
     pub(crate) indexes: BTreeMap<String, IndexRecord>,
     pub(crate) migrations: BTreeMap<String, Phase>,
+    /// The indexes that were built again for another type of key. Their records have `unique` inverted: release 0.4.0 knows no
+    /// shapes, but this makes it build the index with its own type instead of misreading it.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) reshaped: BTreeSet<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct IndexRecord {
-    unique: bool,
+    pub(super) unique: bool,
     pub(crate) phase: Phase,
+    /// Of the index keys. Release 0.4.0 leaves it out whenever it writes the catalog.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) shape: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,19 +76,24 @@ impl Catalog {
         let schema = &draft.machine.schema;
         let mut has_changed = false;
         for (path, record) in &mut self.indexes {
+            let is_unique = record.unique != self.reshaped.contains(path);
             let is_wanted = schema
                 .indexes_at(draft.version)
-                .any(|index| index.path == *path && index.is_unique == record.unique);
+                .any(|index| index.path == *path && index.is_unique == is_unique);
             if !is_wanted && record.phase != Phase::Dropping {
                 record.phase = Phase::Dropping;
                 has_changed = true;
             }
         }
         for index in schema.indexes_at(draft.version) {
+            has_changed |= self.reshape(draft, index);
             if !self.indexes.contains_key(&index.path) {
-                let phase = Phase::begin(draft, &index.rows);
-                self.indexes
-                    .insert(index.path.clone(), IndexRecord { unique: index.is_unique, phase });
+                let record = IndexRecord {
+                    unique: index.is_unique != self.reshaped.contains(&index.path),
+                    phase: Phase::begin(draft, &index.rows),
+                    shape: index.key_type.admit_checked(None).ok(),
+                };
+                self.indexes.insert(index.path.clone(), record);
                 has_changed = true;
             }
         }
@@ -99,7 +111,8 @@ impl Catalog {
 
     pub(crate) fn phase(&self, index: &DeclaredIndex) -> Option<&Phase> {
         let record = self.indexes.get(&index.path)?;
-        (record.unique == index.is_unique).then_some(&record.phase)
+        let is_unique = record.unique != self.reshaped.contains(&index.path);
+        (is_unique == index.is_unique).then_some(&record.phase)
     }
 
     /// Whether an index has the entries of the row with this key.
@@ -115,6 +128,15 @@ impl Catalog {
     pub(crate) fn check_index(&self, index: &DeclaredIndex, version: u32) -> Result<(), Outcome> {
         if !index.versions.contains(&version) {
             let reason = format!("{} does not exist at the active version, {version}", index.id);
+            return Err(Outcome::new(Kind::NotReady, reason));
+        }
+        let shape = self.indexes.get(&index.path).and_then(|record| record.shape.as_ref());
+        if let Some(difference) = shape.and_then(|it| index.key_type.difference(it.as_bytes())) {
+            let reason = format!(
+                "{} is built again while this release leads, because its keys have another type: \
+                 {difference}",
+                index.id
+            );
             return Err(Outcome::new(Kind::NotReady, reason));
         }
         check(self.phase(index), format_args!("the build of {}", index.id))

@@ -1,14 +1,17 @@
 //! A schema without its types.
 
-use super::{DeclaredCascade, DeclaredIndex, DeclaredMigration, DeclaredTimer};
+use super::{DeclaredCascade, DeclaredIndex, DeclaredMigration, DeclaredTimer, Keyed};
 use crate::tables::IndexId;
 use crate::wire::Outcome;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::ops::{Bound, RangeBounds};
 
 #[derive(Default)]
 pub(crate) struct Declared {
+    pub(crate) tables: Vec<Keyed>,
+    /// By table.
+    pub(crate) removed_fields: BTreeMap<&'static str, Vec<&'static str>>,
     pub(crate) indexes: Vec<DeclaredIndex>,
     pub(crate) cascades: Vec<DeclaredCascade>,
     pub(crate) timers: Vec<DeclaredTimer>,
@@ -18,7 +21,15 @@ pub(crate) struct Declared {
 
 impl Declared {
     pub(crate) fn is_empty(&self) -> bool {
-        self.indexes.is_empty() && self.timers.is_empty() && self.migrations.is_empty()
+        self.tables.is_empty()
+            && self.indexes.is_empty()
+            && self.timers.is_empty()
+            && self.migrations.is_empty()
+    }
+
+    /// The keys of the declared tables and timers.
+    pub(crate) fn keyed(&self) -> impl Iterator<Item = &Keyed> {
+        self.tables.iter().chain(self.timers.iter().map(|timer| &timer.keyed))
     }
 
     /// What is wrong with it for a machine of this version, if anything.

@@ -10,6 +10,9 @@ use crate::tables::{IndexId, Keyspace};
 use crate::wire::Outcome;
 use bytes::Bytes;
 use quorate_codec::Key;
+use quorate_codec::shape::KeyType;
+use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -23,6 +26,9 @@ pub(crate) struct DeclaredIndex {
     pub(crate) versions: (Bound<u32>, Bound<u32>),
     pub(crate) rows: Keyspace,
     pub(crate) entries: Keyspace,
+    pub(super) key_type: KeyType,
+    /// Until when queries trust its entries although the catalog has no shape for them.
+    pub(super) trusted_until: Mutex<Option<Monotonic>>,
     describe: fn(&Keyspace, &[u8]) -> String,
     index_keys: Box<IndexKeys>,
 }
@@ -44,6 +50,8 @@ impl DeclaredIndex {
             versions,
             rows: table.keyspace(keys),
             entries: Keyspace::index(keys.index(&path)),
+            key_type: KeyType::of::<I>(),
+            trusted_until: Mutex::default(),
             path,
             describe: Keyspace::describe::<K>,
             // From the stored bytes, so that a field which is not stored cannot leave entries behind.

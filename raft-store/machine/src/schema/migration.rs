@@ -1,10 +1,12 @@
 //! A function that visits each row of a table once.
 
+use super::{Access, Keyed};
 use crate::draft::Draft;
 use crate::keys::{Keys, assert_name};
 use crate::tables::Keyspace;
 use crate::wire::Outcome;
 use crate::{State, Table};
+use bytes::Bytes;
 use quorate_codec::Key;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,7 +24,7 @@ use std::marker::PhantomData;
 pub struct Migration<Value = ()> {
     name: &'static str,
     is_online: bool,
-    rows: Box<dyn Fn(&Keys) -> Keyspace + Send + Sync>,
+    rows: Box<Locate>,
     describe: fn(&Keyspace, &[u8]) -> String,
     visit: Box<Visit>,
     value: PhantomData<fn(Value)>,
@@ -34,9 +36,13 @@ pub(crate) struct DeclaredMigration {
     pub(crate) version: u32,
     pub(crate) is_online: bool,
     pub(crate) rows: Keyspace,
+    pub(super) keyed: Option<Keyed>,
     describe: fn(&Keyspace, &[u8]) -> String,
     visit: Box<Visit>,
 }
+
+/// Where a machine has the rows.
+type Locate = dyn Fn(&Keys) -> (Keyspace, Option<Keyed>) + Send + Sync;
 
 /// Migrates a row, given its key and value.
 type Visit = dyn Fn(&Keyspace, &Draft<'_>, &[u8], &[u8]) -> Result<(), Outcome> + Send + Sync;
@@ -57,9 +63,11 @@ impl<Value: Serialize + DeserializeOwned> Migration<Value> {
         Self {
             name,
             is_online: false,
-            rows: Box::new(move |keys| table.keyspace(keys)),
+            rows: Box::new(move |keys| (table.keyspace(keys), Keyed::table(keys, table))),
             describe: Keyspace::describe::<K>,
             visit: Box::new(move |rows, draft, key, row| {
+                draft.check_keys(table, Access::Read)?;
+                draft.accessed.note_row(Bytes::copy_from_slice(key), Bytes::copy_from_slice(row));
                 let (key, row) = table.decode_row(rows, key, row)?;
                 visit(&mut State::new(draft), key, row);
                 Ok(())
@@ -78,7 +86,8 @@ impl<Value: Serialize + DeserializeOwned> Migration<Value> {
 
     pub(super) fn declare(self, keys: &Keys, version: u32) -> DeclaredMigration {
         let Self { name, is_online, rows, describe, visit, .. } = self;
-        DeclaredMigration { name, version, is_online, rows: rows(keys), describe, visit }
+        let (rows, keyed) = rows(keys);
+        DeclaredMigration { name, version, is_online, rows, keyed, describe, visit }
     }
 }
 

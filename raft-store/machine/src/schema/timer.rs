@@ -3,6 +3,7 @@
 //! Invariant: each deadline is stored twice, under its key and in a queue that is sorted by time.
 //! Each timer has its own queue, so a release passes over timers that it does not know.
 
+use super::Keyed;
 use crate::draft::Draft;
 use crate::keys::Keys;
 use crate::overlay::Overlay;
@@ -20,6 +21,7 @@ pub(crate) struct DeclaredTimer {
     pub(crate) name: &'static str,
     /// The deadline of each key.
     pub(crate) deadlines: Keyspace,
+    pub(crate) keyed: Keyed,
     /// For each deadline and key, how often its command has failed.
     queue: Keyspace,
     describe: fn(&Keyspace, &[u8]) -> String,
@@ -46,6 +48,7 @@ impl DeclaredTimer {
         Self {
             name: timer.name(),
             deadlines: Keyspace::typed(keys.deadlines(timer.name())),
+            keyed: Keyed::timer::<K>(keys, timer.name()),
             queue: Keyspace::typed(keys.timer_queue(timer.name())),
             describe: Keyspace::describe::<K>,
             fire: Box::new(move |this, draft, key| {

@@ -1,9 +1,11 @@
 //! Tables and indexes: their definitions, and how a command reads and writes them.
 
+mod accessed;
 mod index;
 mod index_handle;
 mod key;
 mod keyspace;
+mod query_keys;
 mod rows;
 mod sequence;
 mod table;
@@ -11,6 +13,7 @@ mod table_handle;
 mod types;
 mod write;
 
+pub(crate) use accessed::Accessed;
 pub use index::Index;
 pub(crate) use index::IndexId;
 pub use index_handle::IndexHandle;

@@ -33,6 +33,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> Rows<'a, K, V> {
         span: Result<Span, Outcome>,
     ) -> Self {
         let draft = table.draft;
+        let span = table.begin_scan(span);
         Self { table, index, scan: draft.overlay.range(draft.check(span).unwrap_or_default()) }
     }
 

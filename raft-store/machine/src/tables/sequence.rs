@@ -16,6 +16,7 @@ impl<V> TableHandle<'_, u64, V> {
     }
 
     fn advance_sequence(&self) -> Result<u64, Outcome> {
+        self.draft.check_keys(self.table, crate::schema::Access::Read)?;
         let name = self.table.name();
         let failure =
             |what| Outcome::refused(format!("the sequence of the table {name:?} is {what}"));

@@ -2,7 +2,10 @@
 
 use super::Keyspace;
 use crate::draft::Draft;
+use crate::schema::Access;
 use crate::source::Source;
+use crate::span::Span;
+use crate::wire::Outcome;
 use crate::{AsKey, Prefix, Rows, Table};
 use bytes::Bytes;
 use quorate_codec::Key;
@@ -25,7 +28,9 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
     pub fn get(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<V> {
         let key = self.locate(key)?;
         let row = self.draft.overlay.get(&key)?;
-        self.check(&key, self.table.decode(&row))
+        let value = self.check(&key, self.table.decode(&row))?;
+        self.draft.accessed.note_row(key, row);
+        Some(value)
     }
 
     /// Whether there is a row with a key.
@@ -34,10 +39,14 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
         self.locate(key).is_some_and(|key| self.draft.overlay.get(&key).is_some())
     }
 
-    /// Inserts or replaces a row, and updates the table's indexes.
+    /// Inserts or replaces a row, and updates the table's indexes. If the command has read the row that it replaces, the
+    /// fields that `V` does not know are kept; see [`crate::Schema::removed_fields`].
     pub fn insert(&self, key: &(impl AsKey<K> + ?Sized), row: &V) {
-        if let Some(key) = self.draft.check(self.keyspace.encode_checked(&key.to_owned()))
+        if self.draft.check(self.draft.check_keys(self.table, Access::Insert)).is_some()
+            && let Some(key) = self.draft.check(self.keyspace.encode_checked(&key.to_owned()))
             && let Some(row) = self.check(&key, self.table.encode(&self.draft.overlay, row))
+            && let Some(row) =
+                self.check(&key, self.draft.with_unknown_fields(self.table, &key, row))
         {
             self.draft.write_row(self.table.name(), key, Some(row));
         } else {
@@ -48,13 +57,15 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
     /// Removes a row and returns it.
     pub fn remove(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<V> {
         let row = self.get(key)?;
-        self.delete(key);
+        // It still counts as read, in case the command inserts it again.
+        self.draft.delete_row(self.table.name(), self.locate(key)?);
         Some(row)
     }
 
     /// Removes a row, if it exists. This also works for one that cannot be decoded.
     pub fn delete(&self, key: &(impl AsKey<K> + ?Sized)) {
         if let Some(key) = self.locate(key) {
+            self.draft.accessed.forget_row(&key);
             self.draft.delete_row(self.table.name(), key);
         }
     }
@@ -77,8 +88,16 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
         Rows::new(self.clone(), None, self.keyspace.beginning_with(prefix))
     }
 
+    /// Passes on the span of an iterator over the table or one of its indexes, unless the stored keys have another type.
+    pub(super) fn begin_scan(&self, span: Result<Span, Outcome>) -> Result<Span, Outcome> {
+        self.draft.check_keys(self.table, Access::Read)?;
+        self.draft.accessed.note_scan(self.table.name());
+        span
+    }
+
     /// The store's key of a row.
     fn locate(&self, key: &(impl Serialize + ?Sized)) -> Option<Bytes> {
+        self.draft.check(self.draft.check_keys(self.table, Access::Read))?;
         self.draft.check(self.keyspace.encode(key))
     }
 

@@ -1,10 +1,15 @@
-//! Detects two definitions of a table that have the same name and different types.
+//! The types with which this process opens tables. It detects two definitions that have the same name and different types.
 
 use crate::Table;
+use crate::keys::Keys;
+use crate::schema::Keyed;
 use crate::wire::Outcome;
+use quorate_codec::Key;
+use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
-use std::any::type_name;
+use std::any::{TypeId, type_name};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The types of the key and the row with which this process has opened each table of a machine.
 #[derive(Default)]
@@ -13,9 +18,31 @@ pub(crate) struct TableTypes {
     /// would decide which definition stops working.
     pub(crate) is_strict: bool,
     opened: Mutex<BTreeMap<&'static str, Vec<&'static str>>>,
+    keys: Mutex<BTreeMap<(&'static str, TypeId), Arc<TableKeys>>>,
+}
+
+/// The keys of a table under one type.
+pub(super) struct TableKeys {
+    pub(super) keyed: Keyed,
+    /// Until when queries need not check them.
+    pub(super) fits_until: Mutex<Option<Monotonic>>,
 }
 
 impl TableTypes {
+    /// `None` for the map.
+    pub(super) fn keys<K: Key, V>(
+        &self,
+        keys: &Keys,
+        table: Table<K, V>,
+    ) -> Option<Arc<TableKeys>> {
+        let id = (table.name(), TypeId::of::<K>());
+        if let Some(known) = self.keys.lock().get(&id) {
+            return Some(Arc::clone(known));
+        }
+        let traced = TableKeys { keyed: Keyed::table(keys, table)?, fits_until: Mutex::default() };
+        Some(Arc::clone(self.keys.lock().entry(id).or_insert(Arc::new(traced))))
+    }
+
     pub(crate) fn record<K, V>(&self, table: Table<K, V>) -> Result<(), Outcome> {
         self.record_names(table.name(), type_name::<(K, V)>())
     }

@@ -3,8 +3,11 @@
 use super::harness::{empty, step};
 use crate::StateMachine;
 use crate::apply::{Effects, Registered, Unsupported};
+use crate::keys::Keys;
+use crate::schema::Catalog;
 use crate::wire::{self, Envelope, Kind};
 use bytes::Bytes;
+use quorate_codec::shape;
 use quorate_seams::{Moment, park_for};
 use std::fmt;
 use std::time::Duration;
@@ -190,7 +193,7 @@ impl Run {
             let restarted = restart.map(|start| start());
             let found = step(restarted.as_ref().unwrap_or(machine), &mut replica, command);
             let found = comparable(found);
-            if found != *expected {
+            if !are_equivalent(found.as_ref(), expected.as_ref(), &machine.keys) {
                 let json = Envelope::decode(command).map_or(&[][..], |command| command.body);
                 return Err(Divergence {
                     machine: machine.name,
@@ -205,6 +208,22 @@ impl Run {
         }
         Ok(())
     }
+}
+
+/// Whether effects are equal, but for harmless changes of the types of keys.
+fn are_equivalent(found: Option<&Effects>, expected: Option<&Effects>, keys: &Keys) -> bool {
+    let (Some(found), Some(expected)) = (found, expected) else { return found == expected };
+    let catalog =
+        |value: &[u8]| Catalog::decode(Some(value)).map(|it| it.without_shapes().encode());
+    let is_equivalent =
+        |(key, value): (&Bytes, &Option<Bytes>)| match (value, &expected.writes[key]) {
+            (Some(value), Some(other)) if keys.is_shape(key) => shape::agree(value, other),
+            (Some(value), Some(other)) if *key == keys.catalog => catalog(value) == catalog(other),
+            (value, other) => value == other,
+        };
+    found.outcome == expected.outcome
+        && found.writes.keys().eq(expected.writes.keys())
+        && found.writes.iter().all(is_equivalent)
 }
 
 /// Leaves out the text of a failure, which is not part of the state.

@@ -1,7 +1,7 @@
 //! An earlier release rewrites what a later one has stored.
 
-use super::keep;
-use crate::{from_slice, to_vec};
+use super::{keep, keep_tagged};
+use crate::{from_slice, tagged, to_vec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 #[derive(Serialize, Deserialize)]
 struct Port {
     id: u8,
-    hits: u8,
+    uses: u8,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -35,19 +35,26 @@ fn rewrite<T: Serialize + DeserializeOwned>(
     let mut value: T = from_slice(&old).unwrap();
     edit(&mut value);
     let new = to_vec(&value).unwrap();
-    from_slice(&keep::<T>(&old, &new, removed).unwrap().unwrap_or(new)).unwrap()
+    let kept: Value = from_slice(&keep::<T>(&old, &new, removed).unwrap().unwrap_or(new)).unwrap();
+    for old in [serde_json::to_vec(stored).unwrap(), tagged::to_vec(stored).unwrap()] {
+        for new in [serde_json::to_vec(&value).unwrap(), tagged::to_vec(&value).unwrap()] {
+            let merged = keep_tagged::<T>(&old, &new, removed).unwrap().unwrap_or(new);
+            assert_eq!(tagged::from_slice::<Value>(&merged).unwrap(), kept);
+        }
+    }
+    kept
 }
 
 #[test]
 fn unknown_fields_stay_at_any_depth_but_removed_entries_do_not_return() {
-    let port = json!({ "id": 1, "hits": 0, "tls": true });
+    let port = json!({ "id": 1, "uses": 0, "tls": true });
     let stored = json!({ "zone": [1], "name": "a", "named": { "x": port, "y": port } });
     let edit = |host: &mut Host| {
         host.name = None;
         host.named.remove("y");
     };
     assert_eq!(rewrite(&stored, &[], edit), json!({ "zone": [1], "named": { "x": port } }));
-    let expected = json!({ "named": { "x": { "id": 1, "hits": 0 } } });
+    let expected = json!({ "named": { "x": { "id": 1, "uses": 0 } } });
     assert_eq!(rewrite(&stored, &["zone", "x.tls"], edit), expected);
 }
 
@@ -60,15 +67,15 @@ fn fields_that_the_type_reads_are_not_unknown() {
 
 #[test]
 fn items_keep_their_own_fields_when_a_list_changes() {
-    let port = |id: u8, hits: u8| json!({ "id": id, "hits": hits, "tls": id });
+    let port = |id: u8, uses: u8| json!({ "id": id, "uses": uses, "tls": id });
     let stored = json!({ "ports": [port(1, 0), port(2, 0), port(3, 0)] });
     let rewritten = rewrite(&stored, &[], |host: &mut Host| {
         host.ports.remove(0);
-        host.ports[0].hits = 1;
+        host.ports[0].uses = 1;
         host.ports.reverse();
-        host.ports.push(Port { id: 4, hits: 0 });
+        host.ports.push(Port { id: 4, uses: 0 });
     });
-    assert_eq!(rewritten, json!({ "ports": [port(3, 0), port(2, 1), { "id": 4, "hits": 0 }] }));
+    assert_eq!(rewritten, json!({ "ports": [port(3, 0), port(2, 1), { "id": 4, "uses": 0 }] }));
 }
 
 #[test]
@@ -81,7 +88,7 @@ fn types_that_serde_buffers_keep_them_too() {
             port: Port,
         },
     }
-    let stored = json!({ "type": "Open", "id": 1, "hits": 0, "tls": true });
-    let rewritten = rewrite(&stored, &[], |Tagged::Open { port }: &mut Tagged| port.hits = 1);
-    assert_eq!(rewritten, json!({ "type": "Open", "id": 1, "hits": 1, "tls": true }));
+    let stored = json!({ "type": "Open", "id": 1, "uses": 0, "tls": true });
+    let rewritten = rewrite(&stored, &[], |Tagged::Open { port }: &mut Tagged| port.uses = 1);
+    assert_eq!(rewritten, json!({ "type": "Open", "id": 1, "uses": 1, "tls": true }));
 }

@@ -167,7 +167,7 @@ fn skip<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 fn head(rest: &mut &[u8]) -> Option<Head> {
     let marker = Marker::from_u8(*rest.split_off_first()?);
     let mut length = |bytes: usize| {
-        Some(rest.split_off(..bytes)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)))
+        Some(rest.split_off(..bytes)?.iter().fold(0, |sum, byte| (sum << 8) | usize::from(*byte)))
     };
     let bytes = match marker {
         Marker::FixArray(count) => return Some(Head::List(count.into())),

@@ -5,6 +5,7 @@
 //! the lease of a dead controller, and nothing is written at rest.
 
 use super::run::control;
+use super::undecodable::relieve;
 use crate::context::Context;
 use crate::follow::{find, until};
 use crate::view::View;
@@ -21,6 +22,7 @@ const TURN: Duration = Duration::from_millis(500);
 /// Runs the controller whenever this instance is elected.
 pub(crate) async fn campaign(context: Arc<Context>, lease: LeaseId) {
     let _claims = spawn(claim(context.clone(), lease));
+    let _relief = spawn(relieve(context.clone(), lease));
     loop {
         until(&context.view, |view| view.is_controller(lease)).await;
         tracing::debug!(placement = &*context.name, "this instance is now the controller");

@@ -1,6 +1,7 @@
 //! The controller's loop: bring the plan up to date, write a batch, and wait until the view shows it.
 
 use super::targets::{Snapshot, Targets};
+use super::undecodable;
 use crate::context::Context;
 use crate::follow::until;
 use crate::roster::Absences;
@@ -60,6 +61,7 @@ pub(super) async fn control(context: &Context, lease: LeaseId) -> Option<()> {
         view.mark_unchanged();
         state.mark_unchanged();
         let targets = controller.plan(previous).await?;
+        undecodable::publish(context, lease, targets.undecodable()).await;
         let is_idle = !controller.advance(&targets).await;
         previous = Some(targets);
         if is_idle {

@@ -5,6 +5,7 @@ use super::primaries::Primaries;
 use super::servers::Servers;
 use super::step::{Step, claims_txn};
 use super::target::{Priority, Target};
+use super::undecodable::MAX_LISTED;
 use crate::item::Item;
 use crate::item_type::{Candidate, ItemType};
 use crate::keys::Keys;
@@ -14,6 +15,7 @@ use crate::view::View;
 use bytes::Bytes;
 use quorate_planner::{Memory, Planner, plan};
 use quorate_store::Txn;
+use quorate_types::Revision;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -54,6 +56,8 @@ pub(crate) struct Targets {
     to_move: BTreeSet<(Priority, Bytes)>,
     /// The items whose claims are outdated, and have no grant or move to go along with.
     to_remember: BTreeSet<Bytes>,
+    /// The items that this release cannot decode, by when they were written.
+    undecodable: BTreeSet<(Revision, Bytes)>,
     moves_in_flight: usize,
     /// The number of replicas that have their planned owners for want of better ones.
     pub(super) misplaced: usize,
@@ -99,6 +103,7 @@ impl Targets {
             to_grant: BTreeSet::new(),
             to_move: BTreeSet::new(),
             to_remember: BTreeSet::new(),
+            undecodable: BTreeSet::new(),
             moves_in_flight: 0,
             is_outdated: false,
         };
@@ -169,6 +174,11 @@ impl Targets {
 
     pub(super) fn len(&self) -> usize {
         self.targets.len()
+    }
+
+    /// The keys of the latest items that this release cannot decode.
+    pub(super) fn undecodable(&self) -> Vec<Vec<u8>> {
+        self.undecodable.iter().rev().take(MAX_LISTED).map(|(_, key)| key.to_vec()).collect()
     }
 
     /// Takes the change of one item, without looking at the others.
@@ -319,6 +329,11 @@ impl Targets {
         self.moves_in_flight += usize::from(item.moving.is_some());
         let needs_grant = Step::grant(item, owners, &self.servers).is_some();
         let needs_move = Step::relocate(item, owners, *primary, &self.servers).is_some();
+        if let Some(row) = &item.row
+            && target.candidate.is_none()
+        {
+            self.undecodable.insert((row.modified, key.clone()));
+        }
         if needs_grant {
             self.to_grant.insert(key.clone());
         }
@@ -334,6 +349,9 @@ impl Targets {
         self.servers.remove_load(&target.item, target.weight);
         self.misplaced -= target.misplaced.len();
         self.moves_in_flight -= usize::from(target.item.moving.is_some());
+        if let Some(row) = &target.item.row {
+            self.undecodable.remove(&(row.modified, key.clone()));
+        }
         self.to_grant.remove(key);
         self.to_remember.remove(key);
         self.to_move.remove(&(target.priority, key.clone()));

@@ -4,7 +4,7 @@ use super::contents;
 use super::shop::{Facts, Placements, clustered, lone};
 use futures::future::{join_all, try_join_all};
 use quorate_runtime::seams::unused_loopback;
-use quorate_runtime::{Error, Instance};
+use quorate_runtime::{Error, Instance, Policy, Schema, State, StateMachine, Table};
 use quorate_test_support::{eventually, soon};
 use std::fs;
 use std::path::PathBuf;
@@ -81,6 +81,40 @@ async fn a_lone_instance_opens_whole() {
     let ids = recording.ids();
     let instances = [soon(lone(&recording.dir).start()).await.unwrap()];
     recording.assert_identities(&instances, &ids);
+    contents::check(&instances, &recording.facts).await;
+    instances[0].shutdown().await.unwrap();
+}
+
+/// A release of the shop whose orders have narrower keys.
+struct Narrow;
+
+impl StateMachine for Narrow {
+    const NAME: &'static str = "shop";
+    const VERSION: u32 = 3;
+    type Command = ();
+    type Response = ();
+    type Rejection = ();
+    type Value = ();
+
+    fn schema(schema: &mut Schema<Self>) {
+        schema.table(Table::<u32, ()>::new("orders"));
+    }
+
+    fn apply(&self, _: &mut State<'_>, (): ()) -> Result<(), ()> {
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keys_without_a_record_refuse_a_type_that_does_not_decode_them() {
+    let recording = Recording::unpack("lone");
+    let narrow = Instance::builder(recording.dir.join("0")).machine(Narrow);
+    let error = soon(narrow.start()).await.unwrap_err().to_string();
+    assert!(error.contains(r#"the table "orders" have another type"#), "{error}");
+
+    let instances = [soon(lone(&recording.dir).start()).await.unwrap()];
+    let error = instances[0].placement::<u64, ()>("shards", Policy::new()).await.unwrap_err();
+    assert!(error.to_string().contains("is no u64"), "{error}");
     contents::check(&instances, &recording.facts).await;
     instances[0].shutdown().await.unwrap();
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// The table of jobs, with a type that their rows do not have.
 const NUMBERS: Table<i32, u8> = Table::new("jobs");
-const BY_NUMBER: Index<i32, u8, u8> = NUMBERS.unique_index("name", |number| *number);
+const BY_NUMBER: Index<i32, u8, String> = NUMBERS.unique_index("name", u8::to_string);
 
 /// Takes over from [`Jobs`], and runs a function for each command.
 struct Script(fn(&mut State<'_, u8>));

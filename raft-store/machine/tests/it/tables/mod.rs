@@ -1,11 +1,13 @@
 //! Tables, indexes, timers and migrations.
 
 mod cascade;
+mod changed_keys;
 mod failures;
 mod jobs;
 mod members;
 mod model;
 mod queries;
+mod releases;
 mod schema;
 mod timers;
 mod wrong_clock;
