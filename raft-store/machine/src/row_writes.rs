@@ -3,7 +3,7 @@
 use crate::tables::{Condition, OpenTable, RowWrite};
 use crate::wire::{Envelope, Kind, Mode, Outcome};
 use crate::{AsKey, Error, StateMachine, TableClient};
-use quorate_codec::{Key, tagged};
+use quorate_codec::{Key, tagged, unknown_fields};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -30,7 +30,8 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
     }
 
     /// Replaces a row by `new` if it is equal to `expected`, and returns whether it was. `None` stands for no row, so
-    /// this also inserts a row only if its key is free, and removes one only if it is unchanged.
+    /// this also inserts a row only if its key is free, and removes one only if it is unchanged. Fields of a table's row that `V`
+    /// does not know are kept.
     ///
     /// # Errors
     /// As [`TableClient::insert`], and [`Error::Query`] if the stored row cannot be decoded.
@@ -45,9 +46,10 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
     {
         let key = key.to_owned();
         let new = new.map(|row| self.encode(row)).transpose()?;
+        let mut row = new.clone();
         let mut stored = expected.map(|row| self.encode(row)).transpose()?;
         loop {
-            let outcome = self.write(&key, Condition::of(stored.as_deref()), new.clone()).await?;
+            let outcome = self.write(&key, Condition::of(stored.as_deref()), row).await?;
             if outcome.kind() == Kind::Response {
                 return Ok(true);
             }
@@ -59,6 +61,7 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
             {
                 return Ok(false);
             }
+            row = new.as_deref().map(|new| self.with_unknown_fields(found, new)).transpose()?;
             stored = Some(found.to_vec());
         }
     }
@@ -93,6 +96,16 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
             }
             _ => Err(outcome.error(machine)),
         }
+    }
+
+    /// The new row, with the fields of the stored one that this release does not know.
+    fn with_unknown_fields(&self, stored: &[u8], new: &[u8]) -> Result<Vec<u8>, Error> {
+        if self.table.is_map() {
+            return Ok(new.to_vec());
+        }
+        let removed = self.client.machine().schema.removed_fields.get(self.table.name());
+        let kept = unknown_fields::keep::<V>(stored, new, removed.map_or(&[], Vec::as_slice));
+        Ok(kept.map_err(unencodable::<M>)?.unwrap_or_else(|| new.to_vec()))
     }
 
     fn encode(&self, row: &V) -> Result<Vec<u8>, Error> {

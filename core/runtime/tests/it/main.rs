@@ -20,6 +20,7 @@ mod jobs;
 mod key_order;
 #[cfg(feature = "raft")]
 mod keys;
+mod later_items;
 #[cfg(feature = "raft")]
 mod lifecycle;
 #[cfg(feature = "raft")]
@@ -38,6 +39,8 @@ mod overload;
 mod queue;
 #[cfg(feature = "raft")]
 mod quota;
+#[cfg(feature = "raft")]
+mod refused_starts;
 #[cfg(feature = "raft")]
 mod relay;
 #[cfg(feature = "raft")]

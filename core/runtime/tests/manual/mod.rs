@@ -14,6 +14,8 @@ mod tables {}
 mod key_order {}
 #[doc = include_str!("../../../../docs/control-plane/open-tables.md")]
 mod open_tables {}
+#[doc = include_str!("../../../../docs/control-plane/releases.md")]
+mod releases {}
 #[doc = include_str!("../../../../docs/control-plane/mirrors.md")]
 mod mirrors {}
 #[doc = include_str!("../../../../docs/control-plane/reconcilers.md")]

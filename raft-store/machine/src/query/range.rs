@@ -66,7 +66,7 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
         let selection = Selection { limit: 1, ..self.selection()? };
         while let Some(sorter) = self.sorter() {
             let sorted = self.reader.sorted(sorter, &selection, self.cursor()?.as_ref()).await?;
-            if let Some(row) = self.decode(sorted.page.clone())?.rows.pop() {
+            if let Some(row) = self.decode(sorted.page.clone()).await?.rows.pop() {
                 return Ok(row);
             }
             self.reader.wait_for_change(&selection.span, &sorted).await?;
@@ -84,15 +84,15 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     /// # Errors
     /// See [`Query`].
     pub async fn count(self) -> Result<u64, Error> {
-        if let Some(sorter) = self.sorter() {
-            let selection = Selection { limit: 0, ..self.selection()? };
-            return Ok(self
-                .reader
-                .sorted(sorter, &selection, self.cursor()?.as_ref())
-                .await?
-                .count);
-        }
-        self.reader.count(&self.selection()?.span).await
+        let selection = self.selection()?;
+        let count = if let Some(sorter) = self.sorter() {
+            let selection = Selection { limit: 0, ..selection };
+            self.reader.sorted(sorter, &selection, self.cursor()?.as_ref()).await?.count
+        } else {
+            self.reader.count(&selection.span).await?
+        };
+        self.reader.check_keys(self.table).await?;
+        Ok(count)
     }
 
     pub(super) fn new(reader: Reader, table: Table<K, V>, lookup: Result<Lookup, Outcome>) -> Self {
@@ -107,16 +107,18 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     }
 
     async fn page(&self, selection: &Selection) -> Result<Page<K, V>, Error> {
-        self.decode(match self.sorter() {
+        let page = match self.sorter() {
             // `Reader::page` refuses a limit of 0.
             Some(sorter) if selection.limit > 0 => {
                 self.reader.sorted(sorter, selection, self.cursor()?.as_ref()).await?.page
             }
             _ => self.reader.page(selection).await?,
-        })
+        };
+        self.decode(page).await
     }
 
-    fn decode(&self, Page { rows, next }: Page<Bytes, Bytes>) -> Result<Page<K, V>, Error> {
+    async fn decode(&self, Page { rows, next }: Page<Bytes, Bytes>) -> Result<Page<K, V>, Error> {
+        self.reader.check_keys(self.table).await?;
         let keyspace = self.table.keyspace(&self.reader.machine.keys);
         let rows = rows.iter().map(|(key, row)| self.table.decode_row(&keyspace, key, row));
         Ok(Page { rows: self.reader.check(rows.collect())?, next })

@@ -107,6 +107,14 @@ impl Reader {
         }
     }
 
+    /// Fails if the stored keys of the table have another type.
+    pub(super) async fn check_keys<K: quorate_codec::Key, V>(
+        &self,
+        table: crate::Table<K, V>,
+    ) -> Result<(), Error> {
+        self.machine.check_query(table, &*self.store, self.consistency, &*self.clock).await
+    }
+
     pub(super) fn check<T>(&self, result: Result<T, Outcome>) -> Result<T, Error> {
         let machine = self.machine.name;
         result.map_err(|failure| match failure.kind() {
@@ -148,7 +156,7 @@ impl Reader {
         let keys = SchemaStatus::keys(&self.machine).into();
         let response = self.store.read_join(JoinRequest { keys, ..request.clone() }).await?;
         let status = SchemaStatus::of(&self.machine, &response.keys, response.range.revision)?;
-        if self.verdict(&status).is_ok() {
+        if self.verdict(&status).await?.is_ok() {
             return Ok(response);
         }
         request.range = self.pin(request.range, self.ready_revision().await?);
@@ -160,11 +168,15 @@ impl Reader {
         self.index.is_some() || self.machine.schema.has_blocking_migrations()
     }
 
-    /// Fails if the query may not be answered at the revision of a status.
-    fn verdict(&self, SchemaStatus { catalog, version, .. }: &SchemaStatus) -> Result<(), Outcome> {
-        let schema = &self.machine.schema;
-        catalog.check_blocking_migrations(schema, *version)?;
-        self.index.map_or(Ok(()), |id| catalog.check_index(schema.index(id)?, *version))
+    /// Whether the query may be answered at the revision of a status, and if not, why.
+    async fn verdict(&self, status: &SchemaStatus) -> Result<Result<(), Outcome>, Error> {
+        let SchemaStatus { catalog, version, .. } = status;
+        let verdict = catalog.check_blocking_migrations(&self.machine.schema, *version);
+        let Some(index) = self.declared_index()? else { return Ok(verdict) };
+        if let Err(failure) = verdict.and_then(|()| catalog.check_index(index, *version)) {
+            return Ok(Err(failure));
+        }
+        Ok(status.check_entries(&self.machine, index, &*self.store, &*self.clock).await?)
     }
 
     /// Waits for a revision at which the query may be answered; `None` if it may be at all of them.
@@ -176,7 +188,9 @@ impl Reader {
         let mut retry = Retry::new(&*self.clock, self.timeout);
         loop {
             let status = SchemaStatus::read(&*self.store, &self.machine, self.consistency).await?;
-            let Err(failure) = self.verdict(&status) else { return Ok(Some(status.revision)) };
+            let Err(failure) = self.verdict(&status).await? else {
+                return Ok(Some(status.revision));
+            };
             if !retry.pause_after(&failure).await {
                 let failure = outdated::explain(&*self.store, &self.machine, failure).await;
                 return self.check(Err(failure));

@@ -34,6 +34,7 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
         let reader = self.reader();
         let encoded = reader.check(reader.keyspace.encode(key))?;
         let row = reader.get(&encoded).await?;
+        self.check_keys().await?;
         if row.is_none() && is_ambiguous(key) {
             let equal = self.query(|rows| rows.equal(key));
             return Ok(equal.first().await?.map(|(_, row)| row));

@@ -1,5 +1,6 @@
 //! Tables and indexes: their definitions, and how a command reads and writes them.
 
+mod accessed;
 mod index;
 mod index_handle;
 mod index_order;
@@ -7,6 +8,7 @@ mod key;
 mod keyspace;
 mod lookup;
 mod open;
+mod query_keys;
 mod rows;
 mod sequence;
 mod sorter;
@@ -16,6 +18,7 @@ mod table_handle;
 mod types;
 mod write;
 
+pub(crate) use accessed::Accessed;
 pub use index::Index;
 pub(crate) use index::IndexId;
 pub use index_handle::IndexHandle;

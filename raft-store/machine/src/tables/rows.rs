@@ -63,7 +63,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> Rows<'a, K, V> {
         lookup: Result<Lookup, Outcome>,
     ) -> Self {
         let overlay = &table.draft.overlay;
-        let lookup = table.draft.check(lookup).unwrap_or_default();
+        let lookup = table.draft.check(table.begin_scan().and(lookup)).unwrap_or_default();
         let scan = if lookup.sorter.is_some() {
             Entries::Sorted(overlay, lookup.entries(overlay, index).into_iter())
         } else {

@@ -1,12 +1,14 @@
 //! Tables, indexes, timers and migrations.
 
 mod cascade;
+mod changed_keys;
 mod decodings;
 mod failures;
 mod jobs;
 mod members;
 mod model;
 mod queries;
+mod releases;
 mod schema;
 mod timers;
 mod wrong_clock;
