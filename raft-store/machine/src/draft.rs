@@ -9,6 +9,7 @@ use crate::pace::MachineTime;
 use crate::reset::{Origin, Reset};
 use crate::schema::Catalog;
 use crate::source::{Source, Writes};
+use crate::tables::EqualKeys;
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
 use std::cell::{Cell, OnceCell, RefCell};
@@ -22,6 +23,7 @@ pub(crate) struct Draft<'a> {
     /// The active version of the machine.
     pub(crate) version: u32,
     pub(crate) overlay: Overlay<'a>,
+    pub(crate) equal_keys: EqualKeys,
     time: OnceCell<MachineTime>,
     has_read_time: Cell<bool>,
     catalog: RefCell<Option<Rc<Catalog>>>,
@@ -35,6 +37,7 @@ impl<'a> Draft<'a> {
             machine,
             version,
             overlay: Overlay::new(source),
+            equal_keys: EqualKeys::default(),
             time: OnceCell::new(),
             has_read_time: Cell::new(false),
             catalog: RefCell::new(None),

@@ -55,7 +55,7 @@ impl<'a, K: Key> TimerHandle<'a, K> {
         if let Some(timer) = self.declared
             && let Some(encoded) = self.draft.check(timer.deadlines.encode_checked(&key.to_owned()))
         {
-            let key = timer.deadlines.locate(&self.draft.overlay, key, encoded);
+            let key = timer.deadlines.locate(self.draft, key, encoded);
             let mut deadline = Timestamp::ceiling(deadline);
             // A timer that sets itself to a time in the past would otherwise starve all others.
             if deadline < self.draft.time() {
@@ -91,7 +91,7 @@ impl<'a, K: Key> TimerHandle<'a, K> {
     fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<(&'a DeclaredTimer, Bytes)> {
         let timer = self.declared?;
         let encoded = self.draft.check(timer.deadlines.encode(key))?;
-        Some((timer, timer.deadlines.locate(&self.draft.overlay, key, encoded)))
+        Some((timer, timer.deadlines.locate(self.draft, key, encoded)))
     }
 }
 

@@ -2,8 +2,8 @@
 
 use super::DeclaredIndex;
 use crate::Table;
+use crate::draft::Draft;
 use crate::keys::Keys;
-use crate::overlay::Overlay;
 use crate::tables::{IndexId, Keyspace, Lookup, is_ambiguous};
 use crate::wire::Outcome;
 use quorate_codec::Key;
@@ -17,7 +17,7 @@ pub(crate) struct DeclaredCascade {
     entries: Entries,
 }
 
-type Entries = fn(&Keyspace, &Overlay<'_>, &DeclaredIndex, &[u8]) -> Result<Lookup, Outcome>;
+type Entries = fn(&Keyspace, &Draft<'_>, &DeclaredIndex, &[u8]) -> Result<Lookup, Outcome>;
 
 impl DeclaredCascade {
     pub(super) fn new<K: Key, V>(keys: &Keys, parent: Table<K, V>, index: IndexId) -> Self {
@@ -25,10 +25,11 @@ impl DeclaredCascade {
             parent: parent.name(),
             index,
             parents: parent.keyspace(keys),
-            entries: |parents, overlay, index, stored| {
+            entries: |parents, draft, index, stored| {
                 let key: K = parents.decode(stored)?;
                 // Of two stored parents with equal keys, each has the children that spell its key as it does.
-                if is_ambiguous(&key) && parents.equal_keys(overlay, &key).any(|it| it != stored) {
+                if is_ambiguous(&key) && !parents.equal_keys(draft, key.clone(), stored).is_empty()
+                {
                     return index.entries.equal(&key).map(Lookup::from);
                 }
                 index.entries.entries::<K, ()>(index.is_unique).equal(&key)
@@ -39,10 +40,10 @@ impl DeclaredCascade {
     /// Where the index lists the children of a row.
     pub(crate) fn entries(
         &self,
-        overlay: &Overlay<'_>,
+        draft: &Draft<'_>,
         index: &DeclaredIndex,
         parent: &[u8],
     ) -> Result<Lookup, Outcome> {
-        (self.entries)(&self.parents, overlay, index, parent)
+        (self.entries)(&self.parents, draft, index, parent)
     }
 }

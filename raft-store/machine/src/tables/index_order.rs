@@ -1,11 +1,11 @@
 //! What has to be known of an index's types to compare its entries by `Ord`.
 
 use super::Keyspace;
-use super::lookup::{Lookup, is_ambiguous};
 use super::sorter::Entry;
 use crate::Index;
-use crate::overlay::Overlay;
+use crate::draft::Draft;
 use crate::schema::DeclaredIndex;
+use crate::source::Source;
 use crate::span::join;
 use bytes::Bytes;
 use quorate_codec::Key;
@@ -15,8 +15,8 @@ use serde::de::DeserializeOwned;
 
 pub(crate) struct IndexOrder {
     whole_key: Box<WholeKey>,
-    /// Finds the entries that are equal to one of a unique index; `None` if they have the same bytes.
-    equal: fn(&Keyspace, &[u8]) -> Option<Lookup>,
+    /// Finds the other entries that are equal to one of a unique index.
+    equal: fn(&Keyspace, &Draft<'_>, &[u8]) -> Vec<Bytes>,
 }
 
 /// Computes from its row the encoded index key of an entry, which has only a hash of its end.
@@ -32,12 +32,12 @@ impl IndexOrder {
                 let is_own = |key: &&I| entries.encode(key).is_ok_and(|it| entry.starts_with(&it));
                 key::to_vec(keys.iter().find(is_own)?).ok()
             }),
-            equal: |entries, entry| {
+            equal: |entries, draft, entry| {
                 if Order::of::<I>() != Order::Ambiguous {
-                    return None;
+                    return Vec::new();
                 }
-                let key: I = entries.decode(entry).ok().filter(is_ambiguous::<I>)?;
-                entries.entries::<I, K>(true).equal(&key).ok()
+                let key = entries.decode::<I>(entry);
+                key.map(|key| entries.equal_keys(draft, key, entry)).unwrap_or_default()
             },
         }
     }
@@ -71,13 +71,9 @@ impl DeclaredIndex {
     }
 
     /// In a unique index, the value of another row's entry whose key is equal to `entry`, but is stored differently.
-    pub(crate) fn equal_entry(
-        &self,
-        overlay: &Overlay<'_>,
-        entry: &[u8],
-        row: &[u8],
-    ) -> Option<Bytes> {
-        let equal = (self.order.equal)(&self.entries, entry)?.entries(overlay, Some(self));
-        equal.iter().find(|other| other.row != row).map(|other| self.entry_value(&other.row))
+    pub(crate) fn equal_entry(&self, draft: &Draft<'_>, entry: &[u8], row: &[u8]) -> Option<Bytes> {
+        let equal = (self.order.equal)(&self.entries, draft, entry);
+        let mut values = equal.iter().filter_map(|other| draft.overlay.get(other));
+        values.find(|value| self.row_key(value) != row)
     }
 }

@@ -44,30 +44,6 @@ impl Keyspace {
         let are_ties_sorted = is_unique || Order::of::<K>() == Order::Sorted;
         Finder { keyspace: self, are_ties_sorted, sorter: super::sorter::new::<I, K> }
     }
-
-    /// The key of the store under which `key` is stored, or is to be. That is `encoded`, unless only an equal key is stored.
-    pub(crate) fn locate<K: Key>(
-        &self,
-        overlay: &Overlay<'_>,
-        key: &(impl AsKey<K> + ?Sized),
-        encoded: Bytes,
-    ) -> Bytes {
-        if !is_ambiguous(key) || overlay.get(&encoded).is_some() {
-            return encoded;
-        }
-        self.equal_keys(overlay, &key.to_owned()).next().unwrap_or(encoded)
-    }
-
-    /// The keys of the store that are equal to `key`. It reads them all.
-    pub(crate) fn equal_keys<K: Key>(
-        &self,
-        overlay: &Overlay<'_>,
-        key: &K,
-    ) -> impl Iterator<Item = Bytes> {
-        Order::warn::<K>(&self.prefix);
-        let stored = overlay.range(self.all()).map(|(stored, _)| stored);
-        stored.filter(|stored| self.decode::<K>(stored).is_ok_and(|other| other.cmp(key).is_eq()))
-    }
 }
 
 /// Whether an equal key may be stored with other bytes.

@@ -1,5 +1,6 @@
 //! Tables and indexes: their definitions, and how a command reads and writes them.
 
+mod equal_keys;
 mod index;
 mod index_handle;
 mod index_order;
@@ -14,6 +15,7 @@ mod table_handle;
 mod types;
 mod write;
 
+pub(crate) use equal_keys::EqualKeys;
 pub use index::Index;
 pub(crate) use index::IndexId;
 pub use index_handle::IndexHandle;

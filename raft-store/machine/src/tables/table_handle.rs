@@ -37,7 +37,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
     /// Inserts or replaces a row, and updates the table's indexes.
     pub fn insert(&self, key: &(impl AsKey<K> + ?Sized), row: &V) {
         if let Some(encoded) = self.draft.check(self.keyspace.encode_checked(&key.to_owned()))
-            && let key = self.keyspace.locate(&self.draft.overlay, key, encoded)
+            && let key = self.keyspace.locate(self.draft, key, encoded)
             && let Some(row) = self.check(&key, self.table.encode(&self.draft.overlay, row))
         {
             self.draft.write_row(self.table.name(), key, Some(row));
@@ -81,7 +81,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
     /// The store's key of a row.
     fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<Bytes> {
         let encoded = self.draft.check(self.keyspace.encode(key))?;
-        Some(self.keyspace.locate(&self.draft.overlay, key, encoded))
+        Some(self.keyspace.locate(self.draft, key, encoded))
     }
 
     fn check<T>(&self, key: &[u8], coded: serde_json::Result<T>) -> Option<T> {

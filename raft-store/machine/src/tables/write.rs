@@ -43,7 +43,7 @@ impl<'a> Draft<'a> {
         }
         self.require_leader();
         let index = self.index(cascade.index)?;
-        let children = cascade.entries(&self.overlay, index, parent)?;
+        let children = cascade.entries(self, index, parent)?;
         Ok(children.entries(&self.overlay, Some(index)).into_iter().map(|it| it.row).collect())
     }
 
@@ -82,7 +82,7 @@ impl<'a> Draft<'a> {
         for entry in new.difference(&old) {
             if index.is_unique
                 && let Some(taken) =
-                    self.overlay.get(entry).or_else(|| index.equal_entry(&self.overlay, entry, key))
+                    self.overlay.get(entry).or_else(|| index.equal_entry(self, entry, key))
             {
                 return Some(index.row_key(&taken));
             }
