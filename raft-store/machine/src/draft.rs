@@ -10,6 +10,7 @@ use crate::reset::{Origin, Reset};
 use crate::schema::Catalog;
 use crate::source::{Source, Writes};
 use crate::tables::Accessed;
+use crate::tables::EqualKeys;
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
 use std::cell::{Cell, OnceCell, RefCell};
@@ -24,6 +25,7 @@ pub(crate) struct Draft<'a> {
     pub(crate) version: u32,
     pub(crate) overlay: Overlay<'a>,
     pub(crate) accessed: Accessed,
+    pub(crate) equal_keys: EqualKeys,
     time: OnceCell<MachineTime>,
     has_read_time: Cell<bool>,
     catalog: RefCell<Option<Rc<Catalog>>>,
@@ -38,6 +40,7 @@ impl<'a> Draft<'a> {
             version,
             overlay: Overlay::new(source),
             accessed: Accessed::default(),
+            equal_keys: EqualKeys::default(),
             time: OnceCell::new(),
             has_read_time: Cell::new(false),
             catalog: RefCell::new(None),

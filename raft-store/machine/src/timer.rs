@@ -56,7 +56,7 @@ impl<'a, K: Key> TimerHandle<'a, K> {
             && self.draft.check(timer.keyed.check(self.draft, Access::Insert)).is_some()
             && let Some(encoded) = self.draft.check(timer.deadlines.encode_checked(&key.to_owned()))
         {
-            let key = timer.deadlines.locate(&self.draft.overlay, key, encoded);
+            let key = timer.deadlines.locate(self.draft, key, encoded);
             let mut deadline = Timestamp::ceiling(deadline);
             // A timer that sets itself to a time in the past would otherwise starve all others.
             if deadline < self.draft.time() {
@@ -93,7 +93,7 @@ impl<'a, K: Key> TimerHandle<'a, K> {
         let timer = self.declared?;
         self.draft.check(timer.keyed.check(self.draft, Access::Read))?;
         let encoded = self.draft.check(timer.deadlines.encode(key))?;
-        Some((timer, timer.deadlines.locate(&self.draft.overlay, key, encoded)))
+        Some((timer, timer.deadlines.locate(self.draft, key, encoded)))
     }
 }
 

@@ -6,13 +6,14 @@ use super::keyed::sample;
 use super::{Catalog, DeclaredIndex, Phase};
 use crate::apply::{Registered, guard};
 use crate::draft::Draft;
-use crate::readiness::{SchemaStatus, read_keys};
+use crate::readiness::SchemaStatus;
 use crate::source::Source;
 use crate::span::Direction;
+use crate::tables::StoredRow;
 use crate::wire::{Kind, Outcome};
 use quorate_codec::shape::SAMPLE_KEYS;
 use quorate_seams::Clock;
-use quorate_store::{Error as StoreError, RangeRequest, Store};
+use quorate_store::{Error as StoreError, Op, OpResponse, RangeRequest, Store, Txn};
 use std::time::Duration;
 
 /// How long queries rely on a sample of an index that has no shape.
@@ -74,15 +75,18 @@ impl SchemaStatus {
             let request = pin(direction.request(&index.entries.all()).limit(SAMPLE_KEYS));
             let entries = store.range(request).await?.kvs;
             let keys: Vec<_> = entries.iter().map(|entry| index.row_key(&entry.value)).collect();
-            let requests = keys.iter().map(|key| pin(RangeRequest::key(key.clone()))).collect();
-            let rows = match read_keys(store, requests).await {
-                Ok((_, rows)) => rows,
+            let reads = keys.iter().map(|key| Op::Range(pin(RangeRequest::key(key.clone()))));
+            let rows = match store.txn(Txn::ops(reads)).await {
+                Ok(done) => done.responses,
                 // A row that cannot be decrypted tells nothing.
                 Err(StoreError::Invalid { .. }) => continue,
                 Err(error) => return Err(error),
             };
             for ((entry, key), row) in entries.iter().zip(&keys).zip(rows) {
-                if row.is_some_and(|row| is_foreign(machine, index, &entry.key, key, &row)) {
+                if let OpResponse::Range(found) = row
+                    && let Some(row) = found.kvs.first()
+                    && is_foreign(machine, index, &entry.key, key, &row.value)
+                {
                     let reason = format!(
                         "{} is built again once this release leads, because its keys have another type",
                         index.id
@@ -113,6 +117,6 @@ fn is_foreign(
     key: &[u8],
     row: &[u8],
 ) -> bool {
-    let computed = guard(machine.name).run(|| index.entry_keys(key, row));
+    let computed = guard(machine.name).run(|| index.entry_keys(key, &StoredRow::new(row)));
     matches!(computed, Ok(Ok(entries)) if !entries.contains(entry))
 }

@@ -1,6 +1,7 @@
 //! Tables and indexes: their definitions, and how a command reads and writes them.
 
 mod accessed;
+mod equal_keys;
 mod index;
 mod index_handle;
 mod index_order;
@@ -19,6 +20,7 @@ mod types;
 mod write;
 
 pub(crate) use accessed::Accessed;
+pub(crate) use equal_keys::EqualKeys;
 pub use index::Index;
 pub(crate) use index::IndexId;
 pub use index_handle::IndexHandle;

@@ -43,7 +43,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
     pub fn insert(&self, key: &(impl AsKey<K> + ?Sized), row: &V) {
         if self.draft.check(self.draft.check_keys(self.table, Access::Insert)).is_some()
             && let Some(encoded) = self.draft.check(self.keyspace.encode_checked(&key.to_owned()))
-            && let key = self.keyspace.locate(&self.draft.overlay, key, encoded)
+            && let key = self.keyspace.locate(self.draft, key, encoded)
             && let Some(row) = self.check(&key, self.table.encode(&self.draft.overlay, row))
             && let Some(row) =
                 self.check(&key, self.draft.with_unknown_fields(self.table, &key, row))
@@ -99,7 +99,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
     pub(super) fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<Bytes> {
         self.draft.check(self.draft.check_keys(self.table, Access::Read))?;
         let encoded = self.draft.check(self.keyspace.encode(key))?;
-        Some(self.keyspace.locate(&self.draft.overlay, key, encoded))
+        Some(self.keyspace.locate(self.draft, key, encoded))
     }
 
     fn check<T>(&self, key: &[u8], coded: serde_json::Result<T>) -> Option<T> {

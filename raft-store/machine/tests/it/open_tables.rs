@@ -96,3 +96,27 @@ async fn an_earlier_leader_keeps_new_fields_and_its_closed_tables() {
     assert_eq!(client.table(NEW).get(&1).await.unwrap(), Some(user));
     assert!(matches!(client.table(POSTS).insert("a", &1).await, Err(Error::NotReady { .. })));
 }
+
+#[tokio::test]
+async fn a_swap_by_an_earlier_release_keeps_new_fields() {
+    #[derive(PartialEq, Serialize, Deserialize)]
+    struct Old {
+        logins: u32,
+    }
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct New {
+        logins: u32,
+        banned: bool,
+    }
+    const OLD: Table<u64, Old> = Table::new("users");
+    const NEW: Table<u64, New> = Table::new("users");
+
+    let store = memory();
+    let new = start(&store, OpenTables::new(|schema| schema.open(NEW))).await.table(NEW);
+    new.insert(&1, &New { logins: 1, banned: true }).await.unwrap();
+    let old = start(&store, OpenTables::new(|schema| schema.open(OLD))).await.table(OLD);
+    let swapped =
+        old.compare_and_swap(&1, Some(&Old { logins: 1 }), Some(&Old { logins: 2 })).await;
+    assert!(swapped.unwrap());
+    assert_eq!(new.get(&1).await.unwrap(), Some(New { logins: 2, banned: true }));
+}
