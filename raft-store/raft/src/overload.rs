@@ -11,6 +11,7 @@ mod drain;
 pub(crate) mod fair_queue;
 pub(crate) mod gate;
 pub(crate) mod refusals;
+mod window;
 
 use quorate_store::{Error, Unavailability};
 use std::fmt::Display;

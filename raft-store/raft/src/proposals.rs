@@ -54,10 +54,10 @@ const BATCH_BYTES: usize = 1024 * 1024;
 /// The bytes that leave the queue at once. The other flows wait for them.
 const GATHER_BYTES: usize = 4 * BATCH_BYTES;
 /// The window of this member's gates while it leads.
-const LEADER_WINDOW: u32 = 32_768;
+const LEADER_WINDOW: usize = 32_768;
 /// The same while it forwards. Its connection to the leader has streams for that, for the requests of
 /// other instances, and for renewals of leases.
-const FORWARD_WINDOW: u32 = 4096;
+const FORWARD_WINDOW: usize = 4096;
 
 /// Accepts proposals.
 #[derive(Debug)]

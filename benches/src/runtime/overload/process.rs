@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 pub(super) const SHARDS: u32 = 100;
-const TICK: Duration = Duration::from_millis(1);
+const TICK: Duration = Duration::from_millis(5);
 /// A sender that has fallen further behind leaves commands out, so that its rate does not turn into bursts.
 const MAX_LAG: Duration = Duration::from_millis(50);
 /// How many of its failed commands a process shows with their errors.

@@ -1,6 +1,6 @@
 //! Limits the requests that one origin has in flight, and refuses its excess before it is sent.
 //!
-//! Requests beyond the window wait here, and their time limit begins when they pass. So a large
+//! Requests beyond its [`Window`] wait here, and their time limit begins when they pass. So a large
 //! burst neither fills the leader's queue nor uses up the streams of a connection. Under a lasting
 //! overload, most refusals cost no message.
 //!
@@ -10,21 +10,20 @@
 
 use super::drain::{Drain, SAMPLES};
 use super::refusals::Refusals;
+use super::window::Window;
 use super::{Load, RECOVERY, is_overload, overloaded};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
 use quorate_store::Error;
 use std::time::Duration;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::SemaphorePermit;
 
-/// The bytes that a gate lets be in flight.
-const WINDOW_BYTES: usize = 64 * 1024 * 1024;
 const MAX_WAITING: usize = 262_144;
 const MAX_WAITING_BYTES: usize = (2 << 30) - 1;
 /// Whatever arrives within this time is one burst, however long it takes.
 const BURST_TIME: Duration = Duration::from_secs(1);
 /// A longer estimated wait proves an overload.
-const MAX_WAIT: Duration = Duration::from_secs(10);
+const MAX_WAIT: Duration = Duration::from_secs(7);
 /// The longest wait during an overload.
 const TARGET_WAIT: Duration = Duration::from_secs(1);
 /// The pause before a refusal. After one by the leader, nothing new is sent for as long.
@@ -54,7 +53,7 @@ pub struct Gates {
 impl Gates {
     /// Gates for this many commands in flight, as many writes, and half as many system requests.
     #[must_use]
-    pub fn new(window: u32, clock: &SharedClock) -> Self {
+    pub fn new(window: usize, clock: &SharedClock) -> Self {
         Self {
             system: Gate::new(window.div_ceil(2), clock),
             commands: Gate::new(window, clock),
@@ -66,7 +65,7 @@ impl Gates {
     ///
     /// # Errors
     /// Those of `send`, or a refusal before it was called.
-    pub async fn pass<T, F: Future<Output = Result<T, Error>>>(
+    pub async fn pass<T: Send, F: Future<Output = Result<T, Error>>>(
         &self,
         traffic: Traffic,
         bytes: usize,
@@ -82,16 +81,18 @@ impl Gates {
             // Boxed, so that the future of most requests stays small.
             None => Box::pin(gate.enter(bytes)).await?,
         };
-        let error = match send().await {
-            Err(error) if error.is_transient() => error,
-            settled => return settled,
-        };
-        gate.record_failure(&error);
-        drop(permit);
-        if is_overload(&error) {
+        let began = gate.clock.now();
+        let result = send().await;
+        if let Err(error) = &result
+            && error.is_transient()
+        {
+            gate.record_failure(error);
+        }
+        gate.window.release(permit, gate.clock.now() - began);
+        if result.as_ref().is_err_and(is_overload) {
             gate.clock.sleep(PAUSE).await;
         }
-        Err(error)
+        result
     }
 
     /// What waits here, and what was refused here.
@@ -103,8 +104,7 @@ impl Gates {
 
 #[derive(Debug)]
 struct Gate {
-    window: u32,
-    permits: Semaphore,
+    window: Window,
     clock: SharedClock,
     state: Mutex<State>,
 }
@@ -131,7 +131,7 @@ struct Waiter<'g> {
 }
 
 impl Gate {
-    fn new(window: u32, clock: &SharedClock) -> Self {
+    fn new(window: usize, clock: &SharedClock) -> Self {
         let state = State {
             waiting: 0,
             waiting_bytes: 0,
@@ -141,14 +141,8 @@ impl Gate {
             failure: None,
             refusals: Refusals::default(),
         };
-        let permits = Semaphore::new(window as usize);
-        Self { window, permits, clock: SharedClock::clone(clock), state: Mutex::new(state) }
-    }
-
-    /// The permits that a request of this size takes.
-    fn weight(&self, bytes: usize) -> u32 {
-        let more = bytes / (WINDOW_BYTES / self.window as usize);
-        u32::try_from(1 + more).unwrap_or(u32::MAX).min(self.window)
+        let window = Window::new(window);
+        Self { window, clock: SharedClock::clone(clock), state: Mutex::new(state) }
     }
 
     fn try_enter(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
@@ -157,7 +151,7 @@ impl Gate {
             return None;
         }
         drop(state);
-        self.permits.try_acquire_many(self.weight(bytes)).ok()
+        self.window.try_acquire(bytes)
     }
 
     async fn enter(&self, bytes: usize) -> Result<SemaphorePermit<'_>, Error> {
@@ -226,7 +220,7 @@ impl<'g> Waiter<'g> {
     /// without a leader, each window would otherwise use up a time limit of its own.
     async fn wait(mut self) -> Result<SemaphorePermit<'g>, Error> {
         let gate = self.gate;
-        let permit = gate.permits.acquire_many(gate.weight(self.bytes)).await;
+        let permit = gate.window.acquire(self.bytes).await;
         let permit = permit.map_err(|closed| Error::unavailable(closed.to_string()))?;
         self.has_passed = true;
         let now = gate.clock.now();

@@ -25,6 +25,8 @@ use tokio::sync::oneshot;
 
 /// Once the commands of an entry have run for this long, it takes no more.
 const BATCH_TIME: Duration = Duration::from_millis(10);
+/// The same while commands wait for long anyway. Larger entries leave more time for commands.
+const MAX_BATCH_TIME: Duration = Duration::from_millis(50);
 
 /// Drains the queue until the member has stopped.
 pub(super) async fn drive(
@@ -73,7 +75,7 @@ fn evaluate(
     let slots = vec![OnceCell::<Bytes>::new(); most];
     let mut proposers = Vec::new();
     let mut since = clock.now();
-    let end = since + BATCH_TIME;
+    let end = since + (queue.load().delay / 16).clamp(BATCH_TIME, MAX_BATCH_TIME);
     let mut running = None;
     let mut commands = slots.iter().map_while(|slot| {
         let now = clock.now();

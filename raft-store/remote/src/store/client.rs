@@ -23,7 +23,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 
 /// Together, these limits leave room on a connection for polls and for renewals of leases.
-const WRITE_WINDOW: u32 = 1024;
+const WRITE_WINDOW: usize = 1024;
 const MAX_REQUESTS: usize = 1024;
 const MAX_WATCHES: usize = 4096;
 /// Below this, a voter would count as silent whenever a process is busy.

@@ -8,7 +8,7 @@ use quorate_store::Certainty;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-const WINDOW: u32 = 4;
+const WINDOW: usize = 4;
 /// With [`WINDOW`], 40 requests pass in a second.
 const ROUND_TRIP: Duration = Duration::from_millis(100);
 
