@@ -64,6 +64,9 @@ enum Bench {
     /// One of the processes that `runtime overload` starts.
     #[command(hide = true)]
     OverloadProcess,
+    /// One of the processes that `runtime postgres` starts.
+    #[command(hide = true)]
+    PostgresProcess,
     /// A control plane with thousands of simulated nodes.
     #[cfg(feature = "scale")]
     Scale(scale::Options),
@@ -99,7 +102,7 @@ fn main() -> ExitCode {
 fn run(bench: Bench) -> Outcome<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let _progress = match &bench {
-        Bench::RuntimeProcess | Bench::OverloadProcess => None,
+        Bench::RuntimeProcess | Bench::OverloadProcess | Bench::PostgresProcess => None,
         // Its parts show their own.
         #[cfg(feature = "scale")]
         Bench::Scale(options) if !options.is_part => None,
@@ -113,6 +116,7 @@ fn run(bench: Bench) -> Outcome<()> {
         Bench::Runtime(options) => runtime.block_on(runtime::run(options)),
         Bench::RuntimeProcess => runtime.block_on(runtime::run_process()),
         Bench::OverloadProcess => runtime.block_on(runtime::run_overload_process()),
+        Bench::PostgresProcess => runtime.block_on(runtime::run_postgres_process()),
         #[cfg(feature = "scale")]
         Bench::Scale(options) => runtime.block_on(scale::run(options)),
         #[cfg(feature = "api")]

@@ -5,10 +5,12 @@ mod lookups;
 mod overload;
 mod ownership;
 mod planning;
+mod postgres;
 mod stops;
 mod users;
 
 pub(crate) use overload::process::run as run_overload_process;
+pub(crate) use postgres::process::run as run_postgres_process;
 pub(crate) use stops::process::run as run_process;
 
 use crate::Outcome;
@@ -21,6 +23,8 @@ enum Scenario {
     Lookups,
     /// Inserts with one index on three members.
     Inserts,
+    /// Queries and commands, in turn with PostgreSQL. It runs only if it is named.
+    Postgres,
     /// Plans for 100,000 shards on 500 instances.
     Planning,
     /// How long a shard has no owner, in a planned move and after a kill.
@@ -43,7 +47,7 @@ enum Scenario {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// What to measure; by default everything.
+    /// What to measure; by default everything but `postgres`.
     scenarios: Vec<Scenario>,
     /// How often to measure.
     #[arg(long, value_name = "N", default_value_t = 3)]
@@ -54,6 +58,8 @@ pub(crate) struct Options {
     /// The program of benches/hiqlite, which `inserts` then runs in turn.
     #[arg(long, value_name = "PROGRAM")]
     hiqlite: Option<PathBuf>,
+    #[command(flatten)]
+    postgres: postgres::Options,
     /// The directory for all data.
     #[arg(long, env = "BENCH_DIR", default_value_os_t = std::env::temp_dir())]
     dir: PathBuf,
@@ -65,6 +71,10 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
         match scenario {
             Scenario::Lookups => lookups::run(&options).await?,
             Scenario::Inserts => inserts::run(&options).await?,
+            Scenario::Postgres if chosen.is_empty() => {}
+            Scenario::Postgres => {
+                postgres::run(&options.postgres, options.rounds, &options.dir).await?
+            }
             Scenario::Planning => planning::run(&options)?,
             Scenario::Ownership => ownership::run(&options).await?,
             Scenario::Rest => ownership::rest(&options).await?,

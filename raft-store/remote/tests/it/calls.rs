@@ -5,10 +5,10 @@ use quorate_seams::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// The first bytes of the protobuf fields of some calls.
-const POLL: u8 = 3 << 3 | 2;
-const WATCH: u8 = 7 << 3 | 2;
-const JOIN: u8 = 12 << 3 | 2;
-const UNKNOWN: u8 = 15 << 3 | 2;
+const POLL: u8 = (3 << 3) | 2;
+const WATCH: u8 = (7 << 3) | 2;
+const JOIN: u8 = (12 << 3) | 2;
+const UNKNOWN: u8 = (15 << 3) | 2;
 /// How the report of a voter that serves joins ends.
 const SERVES_JOINS: [u8; 2] = [5 << 3, 1];
 

@@ -1,0 +1,59 @@
+//! `quorate-bench runtime postgres`: the same loads on tables and on PostgreSQL, in turn.
+//!
+//! A figure is the CPU time of all processes of one side for one call, less what they take at rest.
+
+mod cluster;
+mod cpu;
+mod load;
+pub(super) mod process;
+mod server;
+mod shop;
+
+use crate::{Outcome, figure};
+use cluster::{Caller, Cluster};
+use cpu::Meter;
+use load::{LOADS, Run};
+use server::Servers;
+use std::path::{Path, PathBuf};
+
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub(super) struct Options {
+    /// The directory with PostgreSQL's programs.
+    #[arg(long, value_name = "DIR", default_value = "/usr/lib/postgresql/15/bin")]
+    postgres_bin: PathBuf,
+    /// The size of the table that `postgres` reads.
+    #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(100..))]
+    postgres_rows: u64,
+    /// How long each load of `postgres` runs.
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+    postgres_seconds: u64,
+}
+
+pub(super) async fn run(options: &Options, rounds: usize, dir: &Path) -> Outcome<()> {
+    let rows = options.postgres_rows;
+    let servers = Servers::start(&options.postgres_bin, dir, rows).await?;
+    let mut cluster = Cluster::start(dir, rows).await?;
+    let their_meter = Meter::at_rest(servers.pids()).await?;
+    let our_meter = Meter::at_rest(cluster.pids()).await?;
+    for (load, callers) in LOADS {
+        let run = Run { load, callers, rows, seconds: options.postgres_seconds };
+        let mut theirs = Vec::new();
+        let mut ours = [(Caller::Leader, Vec::new()), (Caller::NonVoter, Vec::new())];
+        for _ in 0..rounds {
+            theirs.push(their_meter.micros_per_call(servers.run(run)).await?);
+            for (caller, micros) in &mut ours {
+                micros.push(our_meter.micros_per_call(cluster.run(*caller, run)).await?);
+            }
+        }
+        let name = format!("{}, {callers} caller(s)", load.name());
+        figure::print(format!("{name}, PostgreSQL: CPU"), "us", &theirs);
+        for (caller, micros) in ours {
+            let name = format!("{name}, {}", caller.name());
+            let ratios = micros.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs);
+            figure::print(format!("{name}: CPU"), "us", &micros);
+            figure::print(format!("{name}: to PostgreSQL"), "times", Vec::from_iter(ratios));
+        }
+    }
+    Ok(())
+}
