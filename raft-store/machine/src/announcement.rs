@@ -47,7 +47,7 @@ impl Machines {
     /// and is checked again when it returns: see [`Announcement::refused`].
     ///
     /// # Errors
-    /// As [`Machines::check`] and [`crate::check_versions`]. The instance must not continue.
+    /// As [`Machines::check`] and [`crate::check_versions`], or [`Error::Incompatible`]. The instance must not continue.
     pub async fn announce(
         &self,
         store: SharedStore,

@@ -32,7 +32,7 @@ impl Machines {
     /// may write their keys. Timers, index builds and migrations run while the proposer exists.
     ///
     /// # Errors
-    /// As [`Machines::check`] and [`crate::check_versions`].
+    /// As [`Machines::check`] and [`crate::check_versions`], or [`Error::Incompatible`].
     pub async fn in_memory(&self, store: SharedStore) -> Result<Arc<dyn Proposer>, Error> {
         self.check()?;
         let store: SharedStore = match self.cipher.clone() {

@@ -10,7 +10,7 @@ use std::fmt;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-/// Collects the indexes, timers and migrations of a machine, in [`StateMachine::schema`].
+/// Collects the tables, indexes, timers and migrations of a machine, in [`StateMachine::schema`].
 ///
 /// The leader makes the stored state match the schema of its own release, in small steps between
 /// commands: it builds the indexes that are missing, and drops those that are not declared.
