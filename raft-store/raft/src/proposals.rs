@@ -291,7 +291,11 @@ async fn drive(
     loop {
         let (most, _gathering) = pipeline.next_entry().await;
         let taken_at = node.clock.now();
-        let mut gathered = pipeline.queue().take(most, GATHER_BYTES);
+        let window = pipeline.application_window();
+        let mut gathered = pipeline.queue().take(most, GATHER_BYTES, |taken| {
+            taken.len() >= window
+                && taken.last().is_some_and(|it| machines.are_called_by(&it.command))
+        });
         for entry in entries(&mut gathered) {
             let is_compared = node.peers.distance().is_some()
                 && entry.iter().any(|it| machines.are_called_by(&it.command));

@@ -32,6 +32,8 @@ const MAX_APPLY_TIME: Duration = Duration::from_millis(100);
 /// However few its commands are, an entry is applied within this part of their time limit. Otherwise
 /// they would all time out behind the entries before it.
 const ENTRIES_PER_TIME_LIMIT: u32 = 6;
+/// How many times as large as the last one an entry with commands of the application may be.
+const WINDOW_GROWTH: usize = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
@@ -110,6 +112,12 @@ impl Pace {
         let time = time_limit / ENTRIES_PER_TIME_LIMIT;
         let most = time.as_nanos() / self.slowest_takes.as_nanos().max(1);
         usize::try_from(most).unwrap_or(usize::MAX)
+    }
+
+    /// From this many commands on, one of the application ends the next entry. Those may take any time,
+    /// which shows only once they are applied, so entries grow in steps, as in TCP's slow start.
+    pub(crate) fn application_window(&self) -> usize {
+        WINDOW_GROWTH * self.last_commands.max(2)
     }
 
     /// Whether several callers were answered together and are likely to send more soon.

@@ -70,6 +70,11 @@ impl Pipeline {
         &self.queue
     }
 
+    /// See [`Pace::application_window`].
+    pub(super) fn application_window(&self) -> usize {
+        self.entries.pace.application_window()
+    }
+
     /// Waits until the next entry is due, and returns how many commands it may take from the queue.
     /// No command skips the queue while the second result is held.
     pub(super) async fn next_entry(&mut self) -> (usize, InFlightEntry) {
