@@ -3,9 +3,11 @@
 //! A command reads synchronously and a store does not, so each machine has a copy of its keys.
 //!
 //! Invariant: effects are committed only if the copy was current. Every command that writes also
-//! writes one marker key, whose revision is compared.
+//! writes one marker key, whose revision is compared. If its transaction has no room for that, it
+//! sets the marker to [`UNSETTLED`] beforehand. No copy is used with such a marker: whoever finds it
+//! writes it again, which fails that transaction if it is still to come.
 
-use crate::apply::{Registered, Unsupported, ops};
+use crate::apply::{Registered, Unsupported, check_size, check_writes, ops};
 use crate::machines::Cipher;
 use crate::pace::{MachineTime, Pace};
 use crate::source::{Source, Writes};
@@ -14,21 +16,27 @@ use crate::versions::Versions;
 use crate::wire::Envelope;
 use crate::{Error, Machines, Proposer};
 use bytes::Bytes;
+use futures::{FutureExt, StreamExt};
 use quorate_encryption::EncryptedStore;
 use quorate_macros::async_impl;
 use quorate_seams::{Monotonic, SharedClock, Task, WallTime, spawn};
 use quorate_store::{
-    Compare, Error as StoreError, KeyValue, Op, OpResponse, RangeRequest, SharedStore, Txn,
+    Compare, Error as StoreError, EventKind, KeyRange, KeyValue, Op, OpResponse, RangeRequest,
+    SharedStore, Txn, WatchRequest,
 };
 use quorate_types::Revision;
+use quorate_types::limits::MAX_TXN_OPS;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
+/// The value of the marker that announces a transaction which does not write it.
+const UNSETTLED: &str = "unsettled";
+
 impl Machines {
     /// Runs the machines in this process, on a store that does not replicate commands, such as
-    /// [`quorate_store::MemoryStore`]. Their versions become active at once. Nothing but commands
+    /// [`quorate_store::MemoryStore`]. Their versions become active at once, unless they are held. Nothing but commands
     /// may write their keys. Timers, index builds and migrations run while the proposer exists.
     ///
     /// # Errors
@@ -39,22 +47,18 @@ impl Machines {
             Some(Cipher { keys, random }) => Arc::new(EncryptedStore::new(store, keys, random)),
             None => store,
         };
-        loop {
-            let versions = Versions::read(&*store).await?;
-            versions.check(&self.versions())?;
-            let newer = self.all.iter().filter(|it| versions.active(it.name) < it.version);
-            let txn =
-                Txn::ops(newer.map(|it| Op::put(it.keys.active.clone(), it.version.to_string())));
-            if txn.success.is_empty()
-                || store.txn(txn.when(versions.none_raised())).await?.succeeded
-            {
-                break;
-            }
-        }
+        Versions::read(&*store).await?.check(&self.versions())?;
+        self.check_keys(&*store).await?;
+        let held_at = self.activate_unheld(&*store).await?;
         let machines = self.all.iter().map(|it| (Arc::clone(it), Mutex::default())).collect();
         let proposer: Arc<dyn Proposer> =
             Arc::new(InMemory { store: Arc::clone(&store), clock: self.clock(), machines });
-        Ok(Arc::new(Maintained { _maintenance: spawn(self.maintain(&store, &proposer)), proposer }))
+        let maintenance = self.maintain(&store, &proposer);
+        let activation = self.clone().activate_later(store, held_at);
+        let maintenance = spawn(async move {
+            futures::future::join(maintenance, activation).await;
+        });
+        Ok(Arc::new(Maintained { _maintenance: maintenance, proposer }))
     }
 }
 
@@ -152,6 +156,7 @@ impl Proposer for InMemory {
         let invalid = |reason| StoreError::Invalid { reason };
         let found = self.machines.iter().find(|(machine, _)| machine.name == name);
         let (machine, cache) = found.ok_or_else(|| invalid(format!("unknown machine {name:?}")))?;
+        check_size(&command)?;
         let marker = format!("{}changed", machine.keys.root);
         let mut cache = cache.lock().await;
         loop {
@@ -159,6 +164,11 @@ impl Proposer for InMemory {
                 Some(cached) => cached,
                 None => cache.insert(self.load(machine, &marker).await?),
             };
+            if cached.replica.get(marker.as_bytes()).is_some_and(|value| value == UNSETTLED) {
+                *cache = None;
+                self.store.txn(Txn::put(marker.clone(), "")).await?;
+                continue;
+            }
             cached.replica.revision = cached.replica.revision.max(self.store.status().revision);
             let fences = self.load_fences(&command, &mut cached.replica).await?;
             cached.replica.time = self.clock.wall();
@@ -167,12 +177,28 @@ impl Proposer for InMemory {
                 machine.apply(&cached.replica, &command).map_err(|Unsupported(version)| {
                     invalid(format!("this program lacks version {version} of the machine {name:?}"))
                 })?;
-            let mark = (!effects.writes.is_empty()).then(|| Op::put(marker.clone(), ""));
-            let mut txn = Txn::ops(ops(effects.writes.clone()).into_iter().chain(mark))
-                .when(Compare::mod_revision(marker.clone(), cached.marker))
+            let mut txn = Txn::ops(ops(effects.writes.clone()))
                 .when(Compare::mod_revision(machine.keys.active.clone(), cached.active));
             txn.compares.extend(fences);
-            let done = self.store.txn(txn).await?;
+            let unchanged = Compare::mod_revision(marker.clone(), cached.marker);
+            if effects.writes.len() >= MAX_TXN_OPS {
+                check_writes(&effects.writes)?;
+                *cache = None;
+                let announced =
+                    self.store.txn(Txn::put(marker.clone(), UNSETTLED).when(unchanged)).await?;
+                if announced.succeeded {
+                    let unchanged = Compare::mod_revision(marker.clone(), announced.revision);
+                    let done = self.store.txn(txn.when(unchanged)).await?;
+                    if done.succeeded {
+                        return Ok((done.revision, effects.outcome.0));
+                    }
+                }
+                continue;
+            }
+            if !effects.writes.is_empty() {
+                txn.success.push(Op::put(marker.clone(), ""));
+            }
+            let done = self.store.txn(txn.when(unchanged)).await?;
             if done.succeeded {
                 if !effects.writes.is_empty() {
                     cached.marker = done.revision;
@@ -180,12 +206,53 @@ impl Proposer for InMemory {
                 cached.replica.write(effects.writes, done.revision);
                 return Ok((done.revision, effects.outcome.0));
             }
-            *cache = None;
+            if let Some(outdated) = cache.take() {
+                *cache = self.catch_up(machine, &marker, outdated).await;
+            }
         }
     }
 }
 
 impl InMemory {
+    /// Applies the commands of other instances to a copy. `None` if it has to be loaded again.
+    async fn catch_up(
+        &self,
+        machine: &Registered,
+        marker: &str,
+        mut cached: Cached,
+    ) -> Option<Cached> {
+        let keys = &machine.keys;
+        let latest =
+            self.store.range(RangeRequest::key(marker.to_owned())).await.ok()?.kvs.pop()?;
+        if latest.mod_revision <= cached.marker || latest.value == UNSETTLED {
+            return None;
+        }
+        let request = WatchRequest::new(KeyRange::prefix(keys.root.clone()));
+        let mut batches = self.store.watch(request.from(cached.marker.next())).await.ok()?;
+        while cached.marker < latest.mod_revision {
+            // A command must not depend on a watch, which may be slow.
+            let batch = batches.next().now_or_never()??.ok()?;
+            let replica = &mut cached.replica;
+            for event in
+                batch.events.iter().take_while(|it| it.kv.mod_revision <= latest.mod_revision)
+            {
+                let KeyValue { key, value, mod_revision, .. } = event.kv.clone();
+                if event.kind == EventKind::Delete {
+                    replica.loaded.remove(&key);
+                    replica.keys.remove(&key);
+                    continue;
+                }
+                if key == keys.time || key.starts_with(&keys.timers) {
+                    replica.loaded.insert(key.clone(), mod_revision);
+                }
+                replica.keys.insert(key, value);
+            }
+            cached.marker = batch.revision.min(latest.mod_revision);
+        }
+        cached.replica.pace = Pace::default();
+        Some(cached)
+    }
+
     /// Copies the keys of a command's fences, and returns the conditions that they have not changed since.
     async fn load_fences(
         &self,

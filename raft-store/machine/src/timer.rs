@@ -4,7 +4,7 @@ use crate::AsKey;
 use crate::draft::Draft;
 use crate::keys::assert_name;
 use crate::reset::Reset;
-use crate::schema::DeclaredTimer;
+use crate::schema::{Access, DeclaredTimer};
 use crate::time::Timestamp;
 use bytes::Bytes;
 use quorate_codec::Key;
@@ -53,8 +53,10 @@ impl<'a, K: Key> TimerHandle<'a, K> {
     /// counts as now.
     pub fn set(&self, key: &(impl AsKey<K> + ?Sized), deadline: SystemTime) {
         if let Some(timer) = self.declared
-            && let Some(key) = self.draft.check(timer.deadlines.encode_checked(&key.to_owned()))
+            && self.draft.check(timer.keyed.check(self.draft, Access::Insert)).is_some()
+            && let Some(encoded) = self.draft.check(timer.deadlines.encode_checked(&key.to_owned()))
         {
+            let key = timer.deadlines.locate(&self.draft.overlay, key, encoded);
             let mut deadline = Timestamp::ceiling(deadline);
             // A timer that sets itself to a time in the past would otherwise starve all others.
             if deadline < self.draft.time() {
@@ -89,7 +91,9 @@ impl<'a, K: Key> TimerHandle<'a, K> {
 
     fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<(&'a DeclaredTimer, Bytes)> {
         let timer = self.declared?;
-        Some((timer, self.draft.check(timer.deadlines.encode(key))?))
+        self.draft.check(timer.keyed.check(self.draft, Access::Read))?;
+        let encoded = self.draft.check(timer.deadlines.encode(key))?;
+        Some((timer, timer.deadlines.locate(&self.draft.overlay, key, encoded)))
     }
 }
 

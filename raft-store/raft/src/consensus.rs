@@ -4,8 +4,9 @@
 pub(crate) mod admission;
 pub(crate) mod announcement;
 pub(crate) mod bootstrap;
-pub(crate) mod check_quorum;
+mod check_quorum;
 mod fetches;
+pub(crate) mod fitness;
 pub(crate) mod inbound;
 mod log_damage;
 pub(crate) mod membership;
@@ -18,8 +19,6 @@ mod survey;
 
 use crate::backlog::Backlog;
 use crate::error::{Error, start_error};
-use crate::fitness::monitor::{Monitor, Subject};
-use crate::fitness::probe::probe_voters;
 use crate::incarnation::LogIncarnation;
 use crate::leader_client::LeaderClient;
 use crate::lineage::{Fence, FencedTransport};
@@ -46,6 +45,8 @@ use crate::transport::Transport;
 use bootstrap::bootstrap;
 use check_quorum::check_quorum;
 use fetches::Fetches;
+use fitness::monitor::{Monitor, Subject};
+use fitness::probe::probe_voters;
 use membership::{Members, finish_changes, keep_incarnations};
 use quorate_log::RaftLog;
 use quorate_mvcc::Mvcc;
@@ -122,6 +123,9 @@ impl Consensus {
             reason: error.to_string(),
         })?;
         let (peers, machines) = (Arc::new(Peers::new(options.timing)), state.machines().clone());
+        if log.vote().is_some() {
+            peers.lease.after_restart();
+        }
         let (state, state_released) = StateHandle::new(state);
         let snapshots = Snapshots::new(scratch.clone(), state.downgrade());
         let weak_state = state.downgrade();
@@ -178,15 +182,24 @@ impl Consensus {
         let (leadership, observe) =
             LeadershipWatch::new(raft, options.id, &incarnation, fault.clone(), Arc::clone(peers));
         tasks.spawn(observe.in_current_span());
-        let proposals =
-            Proposals::start(&tasks, &node, &backlog, machines, weak_state.clone(), random.clone());
+        let linearizer =
+            Arc::new(Linearizer::new(Arc::clone(&node), Arc::clone(&network), applied.clone()));
+        let proposals = Proposals::start(
+            &tasks,
+            &node,
+            &backlog,
+            Arc::clone(&linearizer),
+            machines,
+            weak_state.clone(),
+            random.clone(),
+        );
         tasks.spawn(check_quorum(Arc::clone(&node), leadership.clone()).in_current_span());
         let monitor = Monitor::new(Subject {
             node: Arc::clone(&node),
             leadership: leadership.clone(),
             log: network.log.clone(),
             backlog: Arc::clone(&backlog),
-            applied: applied.clone(),
+            applied,
         });
         tasks.spawn(monitor.run().in_current_span());
         let purge = retention::drive(
@@ -199,8 +212,6 @@ impl Consensus {
             options.retention,
         );
         tasks.spawn(purge.in_current_span());
-        let linearizer =
-            Arc::new(Linearizer::new(Arc::clone(&node), Arc::clone(&network), applied));
         let leader = LeaderClient::new(Arc::clone(&node), leadership.clone());
         let read_indexes = start_read_indexes(&tasks, &node, leader.clone(), &linearizer);
         let confirmations = start_confirmations(&tasks, &node, &linearizer);

@@ -3,10 +3,12 @@
 use crate::item::Item;
 use crate::keys::MAX_KEY_BYTES;
 use crate::{InstanceInfo, Policy};
+use quorate_codec::shape::KeyType;
 use quorate_codec::{Key, key};
 use quorate_guard::Call;
 use quorate_planner::Refusal;
 use quorate_seams::Moment;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::{Any, TypeId};
 use std::sync::Arc;
@@ -35,12 +37,14 @@ pub(crate) struct Candidate {
 pub(crate) struct ItemType {
     pub(crate) id: TypeId,
     pub(crate) policy: Policy<Candidate>,
+    pub(crate) key_type: Arc<KeyType>,
     decode: fn(&[u8], &[u8]) -> Result<Value, quorate_codec::Error>,
     describe: fn(&[u8]) -> Option<String>,
+    is_same: fn(&[u8], &[u8]) -> bool,
 }
 
 impl ItemType {
-    pub(crate) fn of<K: Key, T: DeserializeOwned + Send + Sync + 'static>(
+    pub(crate) fn of<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static>(
         policy: Policy<T>,
     ) -> Self {
         let policy = policy.adapt(
@@ -53,11 +57,13 @@ impl ItemType {
         Self {
             id: TypeId::of::<(K, T)>(),
             policy: policy.filter(has_not_failed),
+            key_type: Arc::new(KeyType::of::<K>()),
             decode: |key, value| {
                 key::from_slice::<K>(key)?;
                 Ok(Arc::new(quorate_codec::from_slice::<T>(value)?))
             },
             describe: |key| Some(format!("{:?}", key::from_slice::<K>(key).ok()?)),
+            is_same: quorate_codec::is_same::<T>,
         }
     }
 
@@ -69,6 +75,11 @@ impl ItemType {
         let decoded = guard("decode").run(|| (self.decode)(key, value));
         let decoded = decoded.map_err(|panicked| panicked.to_string())?;
         decoded.map_err(|error| format!("it cannot be decoded: {error}"))
+    }
+
+    /// Whether two encoded values are equal, whatever the order of their hash maps.
+    pub(crate) fn is_same(&self, first: &[u8], second: &[u8]) -> bool {
+        first == second || guard("decode").run(|| (self.is_same)(first, second)).unwrap_or(false)
     }
 
     /// `None` if the item is removed.

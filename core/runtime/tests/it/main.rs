@@ -10,11 +10,17 @@ mod cluster;
 mod firewall;
 mod fleet;
 #[cfg(feature = "raft")]
+mod full_store;
+#[cfg(feature = "raft")]
 mod hosted;
+#[cfg(feature = "raft")]
+mod idle_workers;
 #[cfg(feature = "jobs")]
 mod jobs;
+mod key_order;
 #[cfg(feature = "raft")]
 mod keys;
+mod later_items;
 #[cfg(feature = "raft")]
 mod lifecycle;
 #[cfg(feature = "raft")]
@@ -30,7 +36,11 @@ mod notes;
 #[cfg(feature = "raft")]
 mod overload;
 #[cfg(feature = "raft")]
+mod queue;
+#[cfg(feature = "raft")]
 mod quota;
+#[cfg(feature = "raft")]
+mod refused_starts;
 #[cfg(feature = "raft")]
 mod relay;
 #[cfg(feature = "raft")]

@@ -3,8 +3,10 @@
 use super::Report;
 use super::step::{Attempt, Step, reason};
 use crate::draft::Draft;
-use crate::schema::{Catalog, DeclaredIndex, DeclaredMigration, Obstacle, Phase, Progress};
+use crate::growth::{EXHAUSTED, Room};
+use crate::schema::{Access, Catalog, DeclaredIndex, DeclaredMigration, Obstacle, Phase, Progress};
 use crate::span::prefixed;
+use crate::tables::StoredRow;
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
 use std::time::Duration;
@@ -30,6 +32,10 @@ enum Visit {
 /// Takes a step of the first task that can make progress. Those that are stuck come last, so they are
 /// tried again once all else is done, and by each new leader, whose release may have a fix.
 pub(super) fn advance(draft: &Draft<'_>) -> Report {
+    // Records the shapes of keys that no command has used yet. Those that differ fail where they are used.
+    for keyed in draft.machine.schema.keyed() {
+        drop(keyed.check(draft, Access::Read));
+    }
     let catalog = draft.catalog();
     let (stuck, running): (Vec<_>, Vec<_>) =
         tasks(draft, &catalog).partition(|(_, progress)| progress.obstacle.is_some());
@@ -38,7 +44,8 @@ pub(super) fn advance(draft: &Draft<'_>) -> Report {
         return Report { next: Some(Timestamp::EPOCH), ..Report::default() };
     }
     let obstacles = stuck.iter().filter_map(|(_, progress)| progress.obstacle.as_ref());
-    let waits_for_room = draft.overlay.source.is_full() && !running.is_empty();
+    let waits_for_room = draft.overlay.source.is_full() && !running.is_empty()
+        || obstacles.clone().any(|obstacle| obstacle.reason == EXHAUSTED);
     let next = waits_for_room.then(|| draft.time() + RETRY_WHEN_FULL);
     let failures = obstacles.map(|obstacle| obstacle.reason.clone()).collect();
     Report { next, failures, ..Report::default() }
@@ -123,7 +130,7 @@ impl Task<'_> {
         let attempt = step.attempt(|draft| match self {
             Self::Migrate(migration) => migration.visit(draft, key, row),
             Self::Build(index) => {
-                duplicate = draft.update_index(index, key, None, Some(row));
+                duplicate = draft.update_index(index, key, None, Some(&StoredRow::new(row)));
                 let Some(other) = &duplicate else { return Ok(()) };
                 Err(Outcome::refused(format!(
                     "the index is unique, but the row {} has the same key; change or remove one of \
@@ -134,6 +141,9 @@ impl Task<'_> {
         });
         match attempt {
             Attempt::Done => Visit::Done,
+            Attempt::NoSpace if step.draft.overlay.source.room() == Room::Exhausted => {
+                Visit::Stuck(Obstacle { reason: EXHAUSTED.to_owned(), rows: Vec::new() })
+            }
             Attempt::Deferred | Attempt::NoSpace => Visit::Later,
             Attempt::Failed(failure) if Self::waits_for_build(step.draft, &failure) => Visit::Later,
             Attempt::Failed(failure) => Visit::Stuck(Obstacle {

@@ -1,12 +1,17 @@
 //! The rows of one table at one revision.
 
+mod duplicates;
+
 use super::view::View;
 use crate::keys::Keys;
+use crate::schema::Keyed;
+use crate::span::successor;
 use crate::tables::Keyspace;
 use crate::wire::Outcome;
 use crate::{Error, Table};
 use bytes::Bytes;
 use quorate_codec::Key;
+use quorate_codec::key::Order;
 use quorate_coordination::Changes;
 use quorate_guard::Call;
 use quorate_store::{EventKind, KeyRange, KeyValue};
@@ -26,8 +31,12 @@ use std::time::Duration;
 pub struct Snapshot<K, V> {
     layout: Arc<Layout<K, V>>,
     rows: RedBlackTreeMapSync<K, Arc<V>>,
+    /// The rows whose keys are equal to one in `rows`, but are stored with greater bytes. Release 0.4.0 wrote such rows.
+    duplicates: RedBlackTreeMapSync<K, Vec<(K, Arc<V>)>>,
     /// By key in the store. In `rows`, these keep the last value that could be decoded.
     undecodable: RedBlackTreeMapSync<Bytes, Arc<Error>>,
+    /// How the stored keys differ from `K`. No row is decoded then.
+    mismatch: Option<Arc<str>>,
     revision: Revision,
 }
 
@@ -48,6 +57,7 @@ struct Layout<K, V> {
     machine: &'static str,
     table: Table<K, V>,
     keyspace: Keyspace,
+    keyed: Option<Keyed>,
     /// Kept as a function, so that users of a snapshot need not repeat serde's bounds.
     decode_row: DecodeRow<K, V>,
 }
@@ -73,7 +83,7 @@ impl<K: Key, V> Snapshot<K, V> {
 
     /// All rows, in the order of their keys.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> {
-        self.rows.iter().map(|(key, row)| (key, &**row))
+        self.shared_rows().map(|(key, row)| (key, &**row))
     }
 
     /// The rows in a range of keys, in their order. A range that ends before it starts is empty.
@@ -84,13 +94,14 @@ impl<K: Key, V> Snapshot<K, V> {
             _ => true,
         };
         let rows = is_valid.then(|| self.rows.range(range));
-        rows.into_iter().flatten().map(|(key, row)| (key, &**row))
+        let rows = rows.into_iter().flatten().flat_map(|first| self.with_duplicates(first));
+        rows.map(|(key, row)| (key, &**row))
     }
 
     /// The number of rows.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.rows.size()
+        self.rows.size() + self.duplicates.values().map(Vec::len).sum::<usize>()
     }
 
     /// Whether there is no row.
@@ -115,11 +126,14 @@ impl<K: Key, V> Snapshot<K, V> {
         V: Serialize + DeserializeOwned,
     {
         let keyspace = table.keyspace(&Keys::of(machine));
-        let layout = Layout { machine, table, keyspace, decode_row: Table::decode_row };
+        let keyed = Keyed::table(&Keys::of(machine), table);
+        let layout = Layout { machine, table, keyspace, keyed, decode_row: Table::decode_row };
         Self {
             layout: Arc::new(layout),
             rows: RedBlackTreeMapSync::new_sync(),
+            duplicates: RedBlackTreeMapSync::new_sync(),
             undecodable: RedBlackTreeMapSync::new_sync(),
+            mismatch: None,
             revision: Revision::NONE,
         }
     }
@@ -129,7 +143,11 @@ impl<K: Key, V> Snapshot<K, V> {
             return None;
         }
         self.undecodable.remove_mut(&kv.key);
-        let (key, new) = match self.layout.decode(kind, kv) {
+        let decoded = match &self.mismatch {
+            Some(reason) if kind == EventKind::Put => Err(reason.to_string()),
+            _ => self.layout.decode(kind, kv),
+        };
+        let (key, new) = match decoded {
             Ok(decoded) => decoded,
             Err(reason) => {
                 if kind == EventKind::Put {
@@ -143,6 +161,9 @@ impl<K: Key, V> Snapshot<K, V> {
             }
         };
         let old = self.rows.get(&key).cloned();
+        if old.is_some() && Order::of::<K>() == Order::Ambiguous {
+            return self.write_among_equals(key, new);
+        }
         if let Some(row) = &new {
             self.rows.insert_mut(key.clone(), Arc::clone(row));
         } else if !self.rows.remove_mut(&key) {
@@ -156,23 +177,30 @@ impl<K: Key, V: Send + Sync + 'static> View for Snapshot<K, V> {
     type Changes = Vec<Change<K, V>>;
 
     fn ranges(&self) -> Vec<KeyRange> {
-        vec![KeyRange::prefix(self.layout.keyspace.prefix.clone())]
+        let rows = self.layout.keyspace.all();
+        let end = self.layout.keyed.as_ref().map_or(rows.end, |keyed| successor(&keyed.record));
+        vec![KeyRange::Span(rows.start, end)]
     }
 
     fn apply(&mut self, changes: &Changes) -> Self::Changes {
         self.revision = changes.revision;
+        if let Some(keyed) = &self.layout.keyed
+            && let Some((_, record)) = changes.events.iter().rfind(|(_, kv)| kv.key == keyed.record)
+        {
+            self.mismatch = keyed.difference(&record.value).map(Arc::from);
+        }
         changes.events.iter().filter_map(|(kind, kv)| self.apply_event(*kind, kv)).collect()
     }
 
     fn changes_since(&self, earlier: &Self) -> Self::Changes {
         let mut changes = Vec::new();
-        for (key, old) in &earlier.rows {
-            if !self.rows.contains_key(key) {
+        for (key, old) in earlier.shared_rows() {
+            if self.exact_row(key).is_none() {
                 changes.push(Change { key: key.clone(), old: Some(Arc::clone(old)), new: None });
             }
         }
-        for (key, new) in &self.rows {
-            let old = earlier.rows.get(key);
+        for (key, new) in self.shared_rows() {
+            let old = earlier.exact_row(key);
             if old.is_none_or(|old| !Arc::ptr_eq(old, new)) {
                 changes.push(Change {
                     key: key.clone(),
@@ -194,7 +222,9 @@ impl<K: Key, V> Clone for Snapshot<K, V> {
         Self {
             layout: Arc::clone(&self.layout),
             rows: self.rows.clone(),
+            duplicates: self.duplicates.clone(),
             undecodable: self.undecodable.clone(),
+            mismatch: self.mismatch.clone(),
             revision: self.revision,
         }
     }

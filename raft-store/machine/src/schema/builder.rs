@@ -1,7 +1,8 @@
 //! The type [`Schema`].
 
-use super::{Declared, DeclaredCascade, DeclaredIndex, DeclaredTimer};
+use super::{Declared, DeclaredCascade, DeclaredIndex, DeclaredTimer, Keyed};
 use crate::keys::Keys;
+use crate::tables::OpenTable;
 use crate::{Index, Migration, StateMachine, Table, Timer};
 use quorate_codec::Key;
 use serde::Serialize;
@@ -15,12 +16,32 @@ use std::sync::Arc;
 /// The leader makes the stored state match the schema of its own release, in small steps between
 /// commands: it builds the indexes that are missing, and drops those that are not declared.
 pub struct Schema<M> {
-    machine: Arc<M>,
+    pub(crate) machine: Arc<M>,
     keys: Keys,
     declared: Declared,
 }
 
 impl<M: StateMachine> Schema<M> {
+    /// Declares a table, so that a release whose keys differ from the stored ones does not start. Without that, it fails only the
+    /// commands and queries that use the table. The table of an index or a migration counts as declared.
+    pub fn table<K: Key, V>(&mut self, table: Table<K, V>) -> &mut Self {
+        self.declared.tables.extend(Keyed::table(&self.keys, table));
+        self
+    }
+
+    /// Declares fields that the rows of a table no longer have, so that a row loses them when it is rewritten. Other fields that
+    /// this release does not know are kept, because a later one may have added them.
+    ///
+    /// A name matches at any depth. To be more exact, put the fields that lead to it in front, as in `address.zip`.
+    pub fn removed_fields<K, V>(
+        &mut self,
+        table: Table<K, V>,
+        fields: impl IntoIterator<Item = &'static str>,
+    ) -> &mut Self {
+        self.declared.removed_fields.entry(table.name()).or_default().extend(fields);
+        self
+    }
+
     /// Declares an index.
     ///
     /// To add one to a running cluster, prefer [`Schema::index_in`]. Otherwise the index is dropped
@@ -47,8 +68,21 @@ impl<M: StateMachine> Schema<M> {
         I: Key,
     {
         let versions = (versions.start_bound().cloned(), versions.end_bound().cloned());
+        if versions.contains(&M::VERSION) {
+            self.table(index.table);
+        }
         self.declared.indexes.push(DeclaredIndex::new(&self.keys, index, versions));
         self
+    }
+
+    /// Lets clients write a table without a command: with [`crate::TableClient::insert`] and the like.
+    /// Indexes and cascades apply to these writes, but nothing that [`StateMachine::apply`] checks.
+    pub fn open<K: Key, V: Serialize + DeserializeOwned + 'static>(
+        &mut self,
+        table: Table<K, V>,
+    ) -> &mut Self {
+        self.declared.open_tables.push(OpenTable::new(table));
+        self.table(table)
     }
 
     /// Deletes child rows with their parent, like SQL's `ON DELETE CASCADE`. The children of a row

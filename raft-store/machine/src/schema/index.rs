@@ -6,10 +6,13 @@
 use crate::Index;
 use crate::keys::Keys;
 use crate::span::join;
-use crate::tables::{IndexId, Keyspace};
+use crate::tables::{IndexId, IndexOrder, Keyspace, StoredRow};
 use crate::wire::Outcome;
 use bytes::Bytes;
 use quorate_codec::Key;
+use quorate_codec::shape::KeyType;
+use quorate_seams::Monotonic;
+use quorate_seams::sync::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -23,12 +26,17 @@ pub(crate) struct DeclaredIndex {
     pub(crate) versions: (Bound<u32>, Bound<u32>),
     pub(crate) rows: Keyspace,
     pub(crate) entries: Keyspace,
+    pub(crate) order: IndexOrder,
+    pub(super) key_type: KeyType,
+    /// Until when queries trust its entries although the catalog has no shape for them.
+    pub(super) trusted_until: Mutex<Option<Monotonic>>,
     describe: fn(&Keyspace, &[u8]) -> String,
     index_keys: Box<IndexKeys>,
 }
 
 /// Computes the encoded index keys from a row's key and value.
-type IndexKeys = dyn Fn(&DeclaredIndex, &[u8], &[u8]) -> Result<Vec<Bytes>, Outcome> + Send + Sync;
+type IndexKeys =
+    dyn Fn(&DeclaredIndex, &[u8], &StoredRow<'_>) -> Result<Vec<Bytes>, Outcome> + Send + Sync;
 
 impl DeclaredIndex {
     pub(super) fn new<K: Key, V: Serialize + DeserializeOwned + 'static, I: Key>(
@@ -44,19 +52,26 @@ impl DeclaredIndex {
             versions,
             rows: table.keyspace(keys),
             entries: Keyspace::index(keys.index(&path)),
+            order: IndexOrder::new(index),
+            key_type: KeyType::of::<I>(),
+            trusted_until: Mutex::default(),
             path,
             describe: Keyspace::describe::<K>,
             // From the stored bytes, so that a field which is not stored cannot leave entries behind.
             index_keys: Box::new(move |this, key, row| {
-                let row =
-                    table.decode(row).map_err(|error| table.invalid(&this.rows, key, &error))?;
-                index.keys(&row).iter().map(|key| this.entries.encode_checked(key)).collect()
+                let keys = row.with(|row| table.decode(row), |row| index.keys(row));
+                let keys = keys.map_err(|error| table.invalid(&this.rows, key, &error))?;
+                keys.iter().map(|key| this.entries.encode_checked(key)).collect()
             }),
         }
     }
 
     /// The keys of the entries that a row has.
-    pub(crate) fn entry_keys(&self, key: &[u8], row: &[u8]) -> Result<BTreeSet<Bytes>, Outcome> {
+    pub(crate) fn entry_keys(
+        &self,
+        key: &[u8],
+        row: &StoredRow<'_>,
+    ) -> Result<BTreeSet<Bytes>, Outcome> {
         let index_keys = (self.index_keys)(self, key, row)?.into_iter();
         if self.is_unique {
             return Ok(index_keys.collect());
