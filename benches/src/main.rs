@@ -105,7 +105,10 @@ fn main() -> ExitCode {
 fn run(bench: Bench) -> Outcome<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let _progress = match &bench {
-        Bench::RuntimeProcess | Bench::FaultyProcess | Bench::OverloadProcess | Bench::PostgresProcess => None,
+        Bench::RuntimeProcess
+        | Bench::FaultyProcess
+        | Bench::OverloadProcess
+        | Bench::PostgresProcess => None,
         // Its parts show their own.
         #[cfg(feature = "scale")]
         Bench::Scale(options) if !options.is_part => None,
