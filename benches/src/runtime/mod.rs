@@ -51,7 +51,7 @@ enum Scenario {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// What to measure; by default everything but `postgres`.
+    /// What to measure; by default everything but `postgres` and `faults`.
     scenarios: Vec<Scenario>,
     /// How often to measure.
     #[arg(long, value_name = "N", default_value_t = 3)]
@@ -77,7 +77,7 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
             Scenario::Inserts => inserts::run(&options).await?,
             Scenario::Postgres if chosen.is_empty() => {}
             Scenario::Postgres => {
-                postgres::run(&options.postgres, options.rounds, &options.dir).await?
+                postgres::run(&options.postgres, options.rounds, &options.dir).await?;
             }
             Scenario::Planning => planning::run(&options)?,
             Scenario::Ownership => ownership::run(&options).await?,

@@ -85,6 +85,11 @@ impl Cluster {
         self.process(caller).await?.ask(Request::Run(run)).await
     }
 
+    /// Returns the number of jobs that these workers have done on the instance without a vote.
+    pub(super) async fn work(&mut self, workers: usize, seconds: u64) -> Outcome<u64> {
+        self.process(Caller::NonVoter).await?.ask(Request::Work { workers, seconds }).await
+    }
+
     async fn process(&mut self, caller: Caller) -> Outcome<&mut Process> {
         let slot = match caller {
             Caller::Leader => {

@@ -16,6 +16,8 @@ use load::{LOADS, Run};
 use server::Servers;
 use std::path::{Path, PathBuf};
 
+const IDLE_WORKERS: usize = 256;
+
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub(super) struct Options {
@@ -25,6 +27,9 @@ pub(super) struct Options {
     /// The size of the table that `postgres` reads.
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(100..))]
     postgres_rows: u64,
+    /// Runs only the loads of `postgres` whose names contain this.
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    postgres_loads: String,
     /// How long each load of `postgres` runs.
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     postgres_seconds: u64,
@@ -37,6 +42,10 @@ pub(super) async fn run(options: &Options, rounds: usize, dir: &Path) -> Outcome
     let their_meter = Meter::at_rest(servers.pids()).await?;
     let our_meter = Meter::at_rest(cluster.pids()).await?;
     for (load, callers) in LOADS {
+        let name = format!("{}, {callers} caller(s)", load.name());
+        if !name.contains(&options.postgres_loads) {
+            continue;
+        }
         let run = Run { load, callers, rows, seconds: options.postgres_seconds };
         let mut theirs = Vec::new();
         let mut ours = [(Caller::Leader, Vec::new()), (Caller::NonVoter, Vec::new())];
@@ -46,7 +55,6 @@ pub(super) async fn run(options: &Options, rounds: usize, dir: &Path) -> Outcome
                 micros.push(our_meter.micros_per_call(cluster.run(*caller, run)).await?);
             }
         }
-        let name = format!("{}, {callers} caller(s)", load.name());
         figure::print(format!("{name}, PostgreSQL: CPU"), "us", &theirs);
         for (caller, micros) in ours {
             let name = format!("{name}, {}", caller.name());
@@ -55,5 +63,32 @@ pub(super) async fn run(options: &Options, rounds: usize, dir: &Path) -> Outcome
             figure::print(format!("{name}: to PostgreSQL"), "times", Vec::from_iter(ratios));
         }
     }
+    if "idle workers".contains(&options.postgres_loads) {
+        idle_workers(&mut cluster, &our_meter, options.postgres_seconds, rounds).await?;
+    }
+    Ok(())
+}
+
+/// What a job costs beside many idle workers, in turn with one. PostgreSQL has no part in it.
+async fn idle_workers(
+    cluster: &mut Cluster,
+    meter: &Meter,
+    seconds: u64,
+    rounds: usize,
+) -> Outcome<()> {
+    let mut lone = Vec::new();
+    let mut ratios = Vec::new();
+    for _ in 0..rounds {
+        let one = meter.micros_per_call(cluster.work(1, seconds)).await?;
+        let many = meter.micros_per_call(cluster.work(IDLE_WORKERS, seconds)).await?;
+        lone.push(one);
+        ratios.push(many / one);
+    }
+    figure::print("a job with one worker: CPU", "us", lone);
+    figure::print(
+        format!("a job with {IDLE_WORKERS} idle workers: to one worker"),
+        "times",
+        ratios,
+    );
     Ok(())
 }

@@ -17,6 +17,8 @@ pub(super) enum Request {
     Fill(u64),
     /// The number of calls that were made.
     Run(Run),
+    /// The number of jobs that were done, one at a time, by this many workers.
+    Work { workers: usize, seconds: u64 },
 }
 
 pub(crate) async fn run() -> Outcome<()> {
@@ -32,6 +34,9 @@ pub(crate) async fn run() -> Outcome<()> {
                 let calls =
                     callers.map(async |it| it.join().await.ok_or("a caller has panicked")?);
                 try_join_all(calls).await?.into_iter().sum()
+            }
+            Request::Work { workers, seconds } => {
+                shop::work(&shop, workers, Duration::from_secs(seconds)).await?
             }
         };
         println!("{answer}");

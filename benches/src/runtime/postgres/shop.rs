@@ -3,9 +3,11 @@
 use super::load::{Load, TEAM, TEXT_BYTES};
 use crate::Outcome;
 use quorate_runtime::{Client, Index, Schema, State, StateMachine, Table};
-use quorate_seams::Random;
+use quorate_seams::{Random, spawn};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
 
 /// How many users one command inserts.
 const FILL_ROWS: u64 = 1000;
@@ -141,6 +143,31 @@ pub(super) async fn call(
         }
     };
     if is_right { Ok(()) } else { Err(format!("{}: the answer is wrong", load.name()).into()) }
+}
+
+/// Adds a job whenever the last one is done, while these workers wait for one. Returns the number of jobs.
+pub(super) async fn work(shop: &Client<Shop>, workers: usize, time: Duration) -> Outcome<u64> {
+    let (results, mut finished) = mpsc::channel(1);
+    let worker = |_| {
+        let shop = shop.clone();
+        let results = results.clone();
+        spawn(async move { while results.send(do_a_job(&shop).await).await.is_ok() {} })
+    };
+    let _workers = Vec::from_iter((0..workers).map(worker));
+    let end = Instant::now() + time;
+    let mut jobs = 0;
+    while Instant::now() < end {
+        shop.execute(Command::Add).await??;
+        finished.recv().await.ok_or("there is no worker")??;
+        jobs += 1;
+    }
+    Ok(jobs)
+}
+
+async fn do_a_job(shop: &Client<Shop>) -> Outcome<()> {
+    let job = shop.execute_waiting(Command::Claim, Duration::MAX).await??;
+    shop.execute(Command::Finish { job }).await??;
+    Ok(())
 }
 
 fn email(id: u64) -> String {
