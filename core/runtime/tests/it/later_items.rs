@@ -38,9 +38,9 @@ async fn an_item_gets_an_owner_whose_release_can_decode_it() {
         let key = "/quorate/placement/control/sources/controller";
         old.store().range(quorate_store::RangeRequest::key(key)).await.unwrap().kvs[0].mod_revision
     };
-    tokio::time::sleep(Duration::from_secs(10)).await;
+    old.clock().sleep(Duration::from_secs(10)).await;
     let before = controller().await;
-    tokio::time::sleep(Duration::from_secs(600)).await;
+    old.clock().sleep(Duration::from_secs(600)).await;
     assert_eq!(controller().await, before);
     assert!(on_new.grant(&1).is_some() && on_old.grant(&2).is_some());
 }

@@ -238,11 +238,8 @@ fn order_of<K: Key>(samples: &[Sample<K>]) -> Order {
     if ascends(&keys) {
         return Order::Sorted;
     }
-    #[allow(
-        clippy::unnecessary_sort_by,
-        reason = "`sort` would ask `PartialOrd`, which may differ"
-    )]
-    keys.sort_by(|a, b| a.cmp(b));
+    // `sort` would ask `PartialOrd`, which may differ.
+    keys.sort_by(Ord::cmp);
     if ascends(&keys) { Order::Unsorted } else { Order::Ambiguous }
 }
 
