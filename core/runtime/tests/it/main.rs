@@ -4,6 +4,7 @@
 
 #[cfg(feature = "raft")]
 mod backup;
+mod caseless;
 #[cfg(feature = "raft")]
 mod cluster;
 #[cfg(feature = "raft")]

@@ -1,6 +1,6 @@
 //! Commands, queries, mirrors and `Harness` answer as a `BTreeMap` does.
 
-use super::caseless;
+use crate::caseless::caseless;
 use chrono::{DateTime, FixedOffset, Utc};
 use quorate_runtime::machine::Query;
 use quorate_runtime::machine::testing::Harness;

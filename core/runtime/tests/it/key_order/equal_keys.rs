@@ -1,6 +1,6 @@
 //! Equal keys are one key, and those that are stored twice stay readable.
 
-use super::{Caseless, caseless};
+use crate::caseless::{Caseless, caseless};
 use quorate_runtime::machine::Error;
 use quorate_runtime::machine::testing::Harness;
 use quorate_runtime::{Index, Instance, Policy, Schema, State, StateMachine, Table, Timer};

@@ -1,6 +1,6 @@
 //! What `recorder.rs` has written is all there, and goes on working.
 
-use super::keys::{Visitor, visit_tables};
+use super::keys::{BY_MOMENT, Priority, Visitor, moments, visit_tables};
 use super::shop::{
     BY_CUSTOMER, BY_EMAIL, BY_TAG, CUSTOMERS, Command, DISTANT, Facts, ORDERS, Placements, REFUNDS,
     SHARDS, Shop, customer, execute, order,
@@ -49,6 +49,8 @@ async fn check_indexes(shop: &Client<Shop>) {
     assert_eq!(keys(shop.index(BY_TAG).all().await), ["ada", "bob", "ada"]);
     assert_eq!(keys(shop.index(BY_CUSTOMER).get_all("ada").await), [1, 3]);
     assert_eq!(keys(shop.index(REFUNDS).all().await), [3, 2]);
+    let until_1970 = shop.index(BY_MOMENT).range(..=moments()[1]);
+    assert_eq!(keys(until_1970.await), [Priority::Normal, Priority::Low]);
 }
 
 fn keys<K, V>(page: Result<Page<K, V>, machine::Error>) -> Vec<K> {

@@ -1,6 +1,8 @@
 //! A table for each kind of key. A row is the position of its key in the stored order.
 
-use quorate_runtime::{Descending, Key, Table};
+use crate::caseless::caseless;
+use chrono::{DateTime, Utc};
+use quorate_runtime::{Descending, Index, Key, Table};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
@@ -16,6 +18,23 @@ enum Account {
 struct Shelf {
     aisle: char,
     slot: Option<u16>,
+}
+
+/// Stored by the position of its variant, and ordered by its number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Priority {
+    High = 9,
+    Low = 1,
+    Normal = 5,
+}
+
+const PRIORITIES: Table<Priority, usize> = Table::new("priorities");
+pub(crate) const BY_MOMENT: Index<Priority, usize, DateTime<Utc>> =
+    PRIORITIES.index("by-moment", |position| moments()[*position]);
+
+/// They are stored as text, in which the year 10000 comes first, and a fraction before its full second.
+pub(crate) fn moments() -> [DateTime<Utc>; 3] {
+    [253_402_300_800_000, 500, 0].map(|millis| DateTime::from_timestamp_millis(millis).unwrap())
 }
 
 pub(crate) trait Visitor {
@@ -45,4 +64,8 @@ pub(crate) fn visit_tables(visitor: &mut impl Visitor) {
     visitor.visit(Table::new("times"), times.into());
     visitor.visit(Table::new("descending"), [5_i32, 0, -5].map(Descending).into());
     visitor.visit(Table::new("unit"), vec![()]);
+    visitor.visit(Table::new("chrono"), moments().into());
+    visitor.visit(PRIORITIES, vec![Priority::High, Priority::Low, Priority::Normal]);
+    // The release stores equal keys as two rows.
+    visitor.visit(Table::new("caseless"), ["Ops", "Zed", "ada", "ops"].map(caseless).into());
 }

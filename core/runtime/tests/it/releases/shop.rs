@@ -1,6 +1,6 @@
 //! The application whose data is recorded. It compiles with the release and with today's code.
 
-use super::keys::{Visitor, visit_tables};
+use super::keys::{BY_MOMENT, Visitor, visit_tables};
 use quorate_runtime::{
     Descending, Index, Instance, InstanceBuilder, Key, Migration, Placement, Policy, Schema,
     Serving, State, StateMachine, Table, Timer,
@@ -67,6 +67,7 @@ impl StateMachine for Shop {
             state.table(CUSTOMERS).delete(&name);
         });
         schema.index(BY_EMAIL).index(BY_TAG).index(BY_CUSTOMER).index_in(2.., REFUNDS);
+        schema.index(BY_MOMENT);
         schema.cascade(CUSTOMERS, BY_CUSTOMER).timer(EXPIRY, Command::Cancel);
         schema.migration(2, migration);
     }
