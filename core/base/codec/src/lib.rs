@@ -27,6 +27,7 @@ mod canonical;
 mod error;
 pub mod key;
 mod rewrite;
+mod scan;
 #[doc(hidden)]
 pub mod shape;
 mod sortable;

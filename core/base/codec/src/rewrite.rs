@@ -1,8 +1,8 @@
 //! Rewrites MessagePack without knowing its type.
 
+use crate::scan::skip;
 use crate::value::MAX_DEPTH;
-use rmp::decode::{self, MessageLen};
-use rmp::{Marker, encode};
+use rmp::{Marker, decode, encode};
 
 /// How a value is to be changed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,8 +42,7 @@ impl Rewrite {
                     .try_for_each(|&byte| encode::write_uint(output, byte.into()).ok().map(drop))
             }
             _ => {
-                let length = MessageLen::len_of(input).ok()?;
-                output.extend_from_slice(input.split_off(..length)?);
+                output.extend_from_slice(skip(input)?);
                 Some(())
             }
         }
@@ -107,6 +106,11 @@ mod tests {
         assert_eq!(from_slice::<Value>(&bytes), Ok(json!({ "salt": [1, 200] })));
         let wide = to_vec(&(u128::MAX, old())).unwrap();
         assert_eq!(from_slice(&wide), Ok((u128::MAX, Either::Old(old()))));
+    }
+
+    #[test]
+    fn a_value_of_an_extension_type_is_an_error() {
+        from_slice::<Old>(b"\x81\xa4salt\xd4\x7f\x00").unwrap_err();
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The maps and lists of an encoded value. Everything else stays the bytes that it is.
 
-use rmp::Marker;
+use crate::scan::{Head, head, skip};
 use std::collections::BTreeMap;
 
 /// More than any encoded value has.
@@ -16,14 +16,6 @@ pub(super) enum Content<'a> {
     List(Vec<Value<'a>>),
     /// With encoded keys.
     Map(Vec<(&'a [u8], Value<'a>)>),
-}
-
-/// The beginning of a value, or all of a scalar.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Head {
-    Scalar,
-    List(usize),
-    Map(usize),
 }
 
 /// By the address of a map, the entries to add to it.
@@ -147,52 +139,4 @@ fn match_fields(old: &mut &[u8], new: &mut &[u8], depth: usize) -> Option<()> {
         }
     };
     (0..surplus).try_for_each(|_| skip(new).map(drop))
-}
-
-/// Takes a whole value.
-fn skip<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let start = *rest;
-    let mut left = 1_usize;
-    while left > 0 {
-        left -= 1;
-        match head(rest)? {
-            Head::Scalar => {}
-            Head::List(count) => left = left.checked_add(count)?,
-            Head::Map(count) => left = left.checked_add(count.checked_mul(2)?)?,
-        }
-    }
-    Some(&start[..start.len() - rest.len()])
-}
-
-fn head(rest: &mut &[u8]) -> Option<Head> {
-    let marker = Marker::from_u8(*rest.split_off_first()?);
-    let mut length = |bytes: usize| {
-        Some(rest.split_off(..bytes)?.iter().fold(0, |sum, byte| (sum << 8) | usize::from(*byte)))
-    };
-    let bytes = match marker {
-        Marker::FixArray(count) => return Some(Head::List(count.into())),
-        Marker::Array16 => return length(2).map(Head::List),
-        Marker::Array32 => return length(4).map(Head::List),
-        Marker::FixMap(count) => return Some(Head::Map(count.into())),
-        Marker::Map16 => return length(2).map(Head::Map),
-        Marker::Map32 => return length(4).map(Head::Map),
-        Marker::Reserved => return None,
-        Marker::FixPos(_) | Marker::FixNeg(_) | Marker::Null | Marker::True | Marker::False => 0,
-        Marker::U8 | Marker::I8 => 1,
-        Marker::U16 | Marker::I16 | Marker::FixExt1 => 2,
-        Marker::FixExt2 => 3,
-        Marker::U32 | Marker::I32 | Marker::F32 => 4,
-        Marker::FixExt4 => 5,
-        Marker::U64 | Marker::I64 | Marker::F64 => 8,
-        Marker::FixExt8 => 9,
-        Marker::FixExt16 => 17,
-        Marker::FixStr(bytes) => bytes.into(),
-        Marker::Str8 | Marker::Bin8 => length(1)?,
-        Marker::Str16 | Marker::Bin16 => length(2)?,
-        Marker::Str32 | Marker::Bin32 => length(4)?,
-        Marker::Ext8 => length(1)? + 1,
-        Marker::Ext16 => length(2)? + 1,
-        Marker::Ext32 => length(4)?.checked_add(1)?,
-    };
-    rest.split_off(..bytes).map(|_| Head::Scalar)
 }
