@@ -15,7 +15,15 @@ tests:
       - { series: 'apiserver_request_total{job="q", instance="a", verb="GET", code="200"}', values: "0+90x40" }
       - { series: 'apiserver_request_total{job="q", instance="a", verb="GET", code="503"}', values: "0+10x40" }
       - { series: 'quorate_service_refused_total{job="q", instance="a", address="127.1.128.1:80"}', values: "0+1x40" }
+      - { series: 'quorate_clock_offset_seconds{job="q", instance="a"}', values: "-90x40" }
     alert_rule_test:
+      - eval_time: 2m
+        alertname: QuorateClockWrong
+        exp_alerts:
+          - exp_labels: { severity: warning, job: q, instance: a }
+            exp_annotations:
+              summary: A member of the store has a wrong clock
+              description: The clock of a differs from those of most voters by 1m 30s.
       - { eval_time: 1m, alertname: QuorateNoLeader }
       - eval_time: 2m
         alertname: QuorateNoLeader

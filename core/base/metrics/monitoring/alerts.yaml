@@ -38,6 +38,33 @@ groups:
         annotations:
           summary: The leader changes all the time
           description: Member {{ $labels.member }} has seen {{ $value }} elections in an hour. Look at the latency of disks and network.
+      - alert: QuorateLeaderResigned
+        expr: increase(quorate_resignations_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A leader has made no progress, and has given way
+          description: The log of {{ $labels.instance }} has the cause.
+      - alert: QuorateDiskHangs
+        expr: quorate_log_wait_seconds > 1
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: A member of the store waits for its disk
+          description: A write of the log of {{ $labels.instance }} has not returned for {{ $value | humanizeDuration }}.
+      - alert: QuorateClockWrong
+        expr: abs(quorate_clock_offset_seconds) > 10
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: A member of the store has a wrong clock
+          description: The clock of {{ $labels.instance }} differs from those of most voters by {{ $value | humanizeDuration }}.
+      - alert: QuorateOverloaded
+        expr: rate(quorate_overload_refusals_total[5m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The store gets more writes than it can apply
+          description: The member in {{ $labels.instance }} refuses {{ $value | humanize }} requests a second.
       - alert: QuorateRequestsFail
         expr: >-
           sum by (job) (rate(apiserver_request_total{code=~"5.."}[5m]))
