@@ -101,7 +101,7 @@ impl Evaluator {
                 gaps: &gaps,
                 revision: Revision(revision + batch.revisions),
                 is_full,
-                state,
+                exceeds: &|bytes| state.exceeds(bytes),
                 failure: OnceCell::new(),
                 reads: &reads,
                 creations: &creations,

@@ -67,7 +67,8 @@ pub struct LeaderView<'a> {
     pub(crate) gaps: &'a Gaps,
     pub(crate) revision: Revision,
     pub(crate) is_full: bool,
-    pub(crate) state: &'a crate::Mvcc,
+    /// Whether the state takes this many bytes or more.
+    pub(crate) exceeds: &'a dyn Fn(u64) -> Result<bool, Error>,
     pub(crate) failure: OnceCell<Refusal>,
     /// The other keys that the command has read, with the revisions of their last changes.
     pub(crate) reads: &'a RefCell<BTreeMap<Bytes, Revision>>,
@@ -149,7 +150,7 @@ impl LeaderView<'_> {
     #[doc(hidden)]
     #[must_use]
     pub fn exceeds(&self, bytes: u64) -> bool {
-        self.or_fail(self.state.exceeds(bytes).map_err(Refusal::from))
+        self.or_fail((self.exceeds)(bytes).map_err(Refusal::from))
     }
 
     /// Reads the applied value. The command's effects are applied only if it is still the latest then.

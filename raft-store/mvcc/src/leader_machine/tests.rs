@@ -29,7 +29,7 @@ fn with_view(state: &Mvcc, earlier: &Writes, batch: &Writes, read: impl FnOnce(&
         gaps: &Gaps::default(),
         revision: Revision(2),
         is_full: false,
-        state,
+        exceeds: &|_| Ok(false),
         failure: OnceCell::new(),
         reads: &RefCell::default(),
         creations: &RefCell::default(),
