@@ -168,11 +168,11 @@ impl Scan<'_> {
             let stored = ahead.peek(self.overlay.source, span, direction);
             let written =
                 direction.next(&mut changes.writes.range::<Bytes, _>(&span.start..&span.end));
-            if let Some((key, value)) = stored
+            if let Some((key, _)) = stored
                 && written.is_none_or(|(written, _)| direction.precedes(key, written))
             {
                 direction.skip_key(span, key);
-                return Some((key.clone(), value.clone()));
+                return ahead.entries.pop_front();
             }
             let (key, value) = written?;
             let Some(value) = value else {

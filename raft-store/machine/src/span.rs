@@ -55,7 +55,11 @@ impl Direction {
 
     /// Shortens a span to what lies beyond a key.
     pub(crate) fn skip_key(self, span: &mut Span, key: &Bytes) {
-        self.skip(span, self.through(span, key));
+        match self {
+            Self::Ascending if *key >= span.start => span.start = successor(key),
+            Self::Descending if *key < span.end => span.end = key.clone(),
+            _ => {}
+        }
     }
 
     /// The request that reads a span from a store.
