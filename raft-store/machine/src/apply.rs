@@ -4,6 +4,7 @@
 
 use crate::draft::Draft;
 use crate::keys::Keys;
+use crate::large_answers::fit_one_command;
 use crate::maintenance::Maintenance;
 use crate::requests::Requests;
 use crate::schema::Declared;
@@ -85,12 +86,32 @@ impl Registered {
             Some(command) if command.mode == Mode::Plain || source.runs_on_leader() => command,
             _ => return Ok(Effects::none(Kind::Refused, FOREIGN)),
         };
-        let Some(id) = command.id else { return self.apply_new(source, active, &command) };
+        let mut effects = self.apply_once(source, active, &command)?;
+        self.defer_shapes(source, &mut effects.writes);
+        Ok(effects)
+    }
+
+    /// Leaves the first records of shapes to a later command if this one has no room for them.
+    fn defer_shapes(&self, source: &dyn Source, writes: &mut Writes) {
+        let is_first = |key: &Bytes| self.keys.is_shape(key) && source.get(key).is_none();
+        if !fit_one_command(writes) {
+            writes.retain(|key, _| !is_first(key));
+        }
+    }
+
+    /// Applies a command, unless its request id is remembered.
+    fn apply_once(
+        &self,
+        source: &dyn Source,
+        active: u32,
+        command: &Envelope<'_>,
+    ) -> Result<Effects, Unsupported> {
+        let Some(id) = command.id else { return self.apply_new(source, active, command) };
         let requests = Requests::read(source, &self.keys.root);
         if let Some(outcome) = requests.outcome(id) {
             return Ok(Effects { outcome, writes: Writes::new() });
         }
-        let mut effects = self.apply_new(source, active, &command)?;
+        let mut effects = self.apply_new(source, active, command)?;
         // A former owner must not use up the id under which its successor repeats the request.
         if !effects.outcome.is_provisional()
             && !matches!(effects.outcome.kind(), Kind::Fenced | Kind::Blocked)

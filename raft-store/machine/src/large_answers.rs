@@ -66,7 +66,7 @@ pub(crate) fn keep(
     }
 }
 
-fn fit_one_command(writes: &Writes) -> bool {
+pub(crate) fn fit_one_command(writes: &Writes) -> bool {
     let sizes = writes
         .iter()
         .map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len) + WRITE_OVERHEAD);

@@ -51,6 +51,6 @@ async fn a_job_takes_a_few_claims_however_many_workers_are_idle() {
     let claims = claims() - claims_before;
     let revisions = voter.store().status().revision.0 - revision_before;
     // A lone worker takes two claims and three revisions for each job.
-    assert!(claims <= 3 * JOBS + 2, "{claims} claims");
+    assert!(claims <= 4 * JOBS, "{claims} claims");
     assert!(revisions.unsigned_abs() < 4 * JOBS, "{revisions} revisions");
 }

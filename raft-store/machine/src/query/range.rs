@@ -91,13 +91,13 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
         } else {
             self.reader.count(&selection.span).await?
         };
-        self.reader.check_keys(self.table).await?;
+        self.reader.check_keys().await?;
         Ok(count)
     }
 
     pub(super) fn new(reader: Reader, table: Table<K, V>, lookup: Result<Lookup, Outcome>) -> Self {
         Self {
-            reader,
+            reader: reader.checking(table),
             table,
             lookup,
             direction: Direction::Ascending,
@@ -118,7 +118,7 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     }
 
     async fn decode(&self, Page { rows, next }: Page<Bytes, Bytes>) -> Result<Page<K, V>, Error> {
-        self.reader.check_keys(self.table).await?;
+        self.reader.check_keys().await?;
         let keyspace = self.table.keyspace(&self.reader.machine.keys);
         let rows = rows.iter().map(|(key, row)| self.table.decode_row(&keyspace, key, row));
         Ok(Page { rows: self.reader.check(rows.collect())?, next })

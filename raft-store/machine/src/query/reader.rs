@@ -9,11 +9,12 @@ use crate::apply::Registered;
 use crate::readiness::{Retry, SchemaStatus};
 use crate::schema::DeclaredIndex;
 use crate::span::{Direction, Span};
-use crate::tables::{IndexId, Keyspace};
+use crate::tables::{IndexId, Keyspace, TableKeys};
 use crate::wire::{Kind, Outcome};
-use crate::{Client, Cursor, Error, Page, StateMachine, outdated};
+use crate::{Client, Cursor, Error, Page, StateMachine, Table, outdated};
 use bytes::Bytes;
 use futures::StreamExt;
+use quorate_codec::Key;
 use quorate_seams::SharedClock;
 use quorate_store::join::{JoinRequest, JoinResponse};
 use quorate_store::{
@@ -33,6 +34,8 @@ pub(super) struct Reader {
     /// The rows of the table, or the entries of the index.
     pub(super) keyspace: Keyspace,
     index: Option<IndexId>,
+    /// The keys whose shape is checked; the map has none.
+    table_keys: Option<Arc<TableKeys>>,
     store: SharedStore,
     consistency: Consistency,
     under_lease: bool,
@@ -57,12 +60,18 @@ impl Reader {
             machine: Arc::clone(client.machine()),
             keyspace,
             index,
+            table_keys: None,
             store: Arc::clone(client.store()),
             consistency: client.consistency(),
             under_lease: client.under_lease,
             clock: Arc::clone(client.clock()),
             timeout: client.activation_timeout,
         }
+    }
+
+    /// The same reader, which checks the keys of this table.
+    pub(super) fn checking<K: Key, V>(self, table: Table<K, V>) -> Self {
+        Self { table_keys: self.machine.table_types.keys(&self.machine.keys, table), ..self }
     }
 
     pub(super) async fn get(&self, key: &Bytes) -> Result<Option<Bytes>, Error> {
@@ -108,11 +117,9 @@ impl Reader {
     }
 
     /// Fails if the stored keys of the table have another type.
-    pub(super) async fn check_keys<K: quorate_codec::Key, V>(
-        &self,
-        table: crate::Table<K, V>,
-    ) -> Result<(), Error> {
-        self.machine.check_query(table, &*self.store, self.consistency, &*self.clock).await
+    pub(super) async fn check_keys(&self) -> Result<(), Error> {
+        let Some(keys) = &self.table_keys else { return Ok(()) };
+        keys.check(self.machine.name, &*self.store, self.consistency, &*self.clock).await
     }
 
     pub(super) fn check<T>(&self, result: Result<T, Outcome>) -> Result<T, Error> {
@@ -151,16 +158,33 @@ impl Reader {
     async fn read_when_ready(&self, mut request: JoinRequest) -> Result<JoinResponse, Error> {
         request.range = self.pin(request.range, None);
         if !self.needs_catalog() {
-            return Ok(self.store.read_join(request).await?);
+            return Ok(self.read_with_shape(request).await?);
         }
         let keys = SchemaStatus::keys(&self.machine).into();
-        let response = self.store.read_join(JoinRequest { keys, ..request.clone() }).await?;
+        let response = self.read_with_shape(JoinRequest { keys, ..request.clone() }).await?;
         let status = SchemaStatus::of(&self.machine, &response.keys, response.range.revision)?;
         if self.verdict(&status).await?.is_ok() {
             return Ok(response);
         }
         request.range = self.pin(request.range, self.ready_revision().await?);
         Ok(self.store.read_join(request).await?)
+    }
+
+    /// Brings the shape of the table's keys along, if that has to be checked.
+    async fn read_with_shape(&self, request: JoinRequest) -> Result<JoinResponse, StoreError> {
+        let now = self.clock.now();
+        if let Some(table_keys) = &self.table_keys
+            && let Some(record) = table_keys.due_record(now)
+        {
+            let mut extended = request.clone();
+            extended.keys.push(record.clone());
+            match self.store.read_join(extended).await {
+                // A record that cannot be decrypted must not keep anybody from the rows that can.
+                Err(StoreError::Invalid { .. }) => {}
+                result => return result.inspect(|response| table_keys.note(&response.keys, now)),
+            }
+        }
+        self.store.read_join(request).await
     }
 
     /// Whether there can be revisions at which the query may not be answered.

@@ -31,10 +31,10 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
     /// # Errors
     /// See [`Query`].
     pub async fn get(&self, key: &(impl AsKey<K> + ?Sized)) -> Result<Option<V>, Error> {
-        let reader = self.reader();
+        let reader = self.reader().checking(self.table);
         let encoded = reader.check(reader.keyspace.encode(key))?;
         let row = reader.get(&encoded).await?;
-        self.check_keys().await?;
+        reader.check_keys().await?;
         if row.is_none() && is_ambiguous(key) {
             let equal = self.query(|rows| rows.equal(key));
             return Ok(equal.first().await?.map(|(_, row)| row));

@@ -123,6 +123,11 @@ impl Keyed {
         Ok(self.admit(record, &sample).map_or_else(Fit::Differs, |_| Fit::Fits))
     }
 
+    /// Whether a record is the one that this release would write.
+    pub(crate) fn is_current(&self, record: &[u8]) -> bool {
+        self.key_type.is_current(record)
+    }
+
     /// Why this release would misread keys with this record, if so.
     pub(crate) fn difference(&self, record: &[u8]) -> Option<String> {
         self.key_type.difference(record).map(|difference| self.explain(&difference))

@@ -29,6 +29,7 @@ pub use key::{AsKey, Prefix};
 pub(crate) use keyspace::Keyspace;
 pub(crate) use lookup::{Finder, Lookup, is_ambiguous};
 pub(crate) use open::{Condition, OpenTable, RowWrite};
+pub(crate) use query_keys::TableKeys;
 pub use rows::Rows;
 pub(crate) use sorter::{Entry, Sorter};
 pub(crate) use stored_row::StoredRow;

@@ -1,11 +1,11 @@
 //! The types with which this process opens tables. It detects two definitions that have the same name and different types.
 
+use super::TableKeys;
 use crate::Table;
 use crate::keys::Keys;
 use crate::schema::Keyed;
 use crate::wire::Outcome;
 use quorate_codec::Key;
-use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use std::any::{TypeId, type_name};
 use std::collections::BTreeMap;
@@ -21,16 +21,9 @@ pub(crate) struct TableTypes {
     keys: Mutex<BTreeMap<(&'static str, TypeId), Arc<TableKeys>>>,
 }
 
-/// The keys of a table under one type.
-pub(super) struct TableKeys {
-    pub(super) keyed: Keyed,
-    /// Until when queries need not check them.
-    pub(super) fits_until: Mutex<Option<Monotonic>>,
-}
-
 impl TableTypes {
     /// `None` for the map.
-    pub(super) fn keys<K: Key, V>(
+    pub(crate) fn keys<K: Key, V>(
         &self,
         keys: &Keys,
         table: Table<K, V>,
@@ -39,7 +32,7 @@ impl TableTypes {
         if let Some(known) = self.keys.lock().get(&id) {
             return Some(Arc::clone(known));
         }
-        let traced = TableKeys { keyed: Keyed::table(keys, table)?, fits_until: Mutex::default() };
+        let traced = TableKeys::new(Keyed::table(keys, table)?);
         Some(Arc::clone(self.keys.lock().entry(id).or_insert(Arc::new(traced))))
     }
 

@@ -112,9 +112,11 @@ impl<'a> Recording<'a> {
         Outcome::new(Kind::Blocked, body)
     }
 
-    /// The stored time is left out, because the rejections of other commands write it.
+    /// The stored time is left out, because the rejections of other commands write it. So are shapes,
+    /// which change no rejection.
     fn record(&self, span: Span, found: Vec<(Bytes, Bytes)>) {
-        if span.start.starts_with(self.keys.root.as_bytes()) && span.start != self.keys.time {
+        let is_left_out = span.start == self.keys.time || self.keys.is_shape(&span.start);
+        if span.start.starts_with(self.keys.root.as_bytes()) && !is_left_out {
             self.reads.borrow_mut().push(Read { span, found });
         }
     }

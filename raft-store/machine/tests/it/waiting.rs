@@ -96,21 +96,24 @@ async fn a_job_wakes_the_first_of_many_different_commands() {
     let store = memory();
     let queue = Queue::default();
     let client = start(&store, queue.clone()).await;
+    // The first row of a table changes what every command reads of it.
+    add(&client, &[0]).await;
+    client.execute(Command::Claim(0)).await.unwrap().unwrap();
     let mut workers = Vec::new();
     for limit in 1..=100 {
         workers.push(queue.wait(&client, limit).await);
     }
     let revision = store.status().revision;
-    for (id, worker) in (1..=10).zip(workers.drain(..10)) {
+    for (id, worker) in (2..=11).zip(workers.drain(..10)) {
         add(&client, &[1]).await;
         assert_eq!(claimed(worker).await, id);
         settle().await;
     }
-    assert_eq!(queue.claims(), 100 + 2 * 10);
+    assert_eq!(queue.claims(), 1 + 100 + 2 * 10);
     assert_eq!(store.status().revision.0, revision.0 + 2 * 10);
 
     add(&client, &[1; 90]).await;
-    assert_eq!(join_all(workers.into_iter().map(claimed)).await, (11..=100).collect::<Vec<_>>());
+    assert_eq!(join_all(workers.into_iter().map(claimed)).await, (12..=101).collect::<Vec<_>>());
 }
 
 #[tokio::test]
