@@ -17,8 +17,6 @@
 //! Assumption: while a follower's monotonic clock counts [`PROMISE`], the leader's counts at least
 //! [`LEASE`]. Nothing but the reads that ask for the lease depends on it.
 
-use crate::types::{LogId, TypeConfig};
-use openraft::raft::VoteRequest;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Moment, sleep_until};
 use std::time::Duration;
@@ -44,8 +42,8 @@ struct State {
 #[derive(Clone, Copy, Debug)]
 struct Held {
     term: u64,
-    /// The membership whose majority has promised.
-    membership: Option<LogId>,
+    /// The log index of the membership whose majority has promised.
+    membership: Option<u64>,
     until: Moment,
 }
 
@@ -76,16 +74,15 @@ impl LeaderLease {
         is_valid
     }
 
-    /// Waits until a vote that openraft has cast in this election may leave this member.
-    pub(crate) async fn release_vote(&self, election: &VoteRequest<TypeConfig>) {
+    /// Waits until a vote that openraft has cast may leave this member. `is_transfer` is whether the
+    /// leader has asked for the election.
+    pub(crate) async fn release_vote(&self, is_transfer: bool) {
         let promised_until = {
             let mut state = self.0.lock();
             state.votes += 1;
             state.held = None;
             state.promised_until
         };
-        let former = election.leadership_transfer_from.map(|leader| leader.leader_id.term);
-        let is_transfer = former.is_some_and(|term| term + 1 == election.vote.leader_id.term);
         if let Some(until) = promised_until
             && !is_transfer
             && until > Moment::now()
@@ -95,7 +92,7 @@ impl LeaderLease {
     }
 
     /// Records that a majority has promised, in answer to heartbeats that were sent after the ticket.
-    pub(crate) fn extend(&self, ticket: Ticket, term: u64, membership: Option<LogId>) {
+    pub(crate) fn extend(&self, ticket: Ticket, term: u64, membership: Option<u64>) {
         let mut state = self.0.lock();
         if state.votes == ticket.votes && term > state.transferred {
             state.held = Some(Held { term, membership, until: ticket.taken_at + LEASE });
@@ -111,7 +108,7 @@ impl LeaderLease {
     }
 
     /// The term in which this member has the lease now.
-    pub(crate) fn term(&self, membership: Option<LogId>) -> Option<u64> {
+    pub(crate) fn term(&self, membership: Option<u64>) -> Option<u64> {
         let held = self.0.lock().held?;
         (held.membership == membership && Moment::now() < held.until).then_some(held.term)
     }
@@ -121,7 +118,6 @@ impl LeaderLease {
 mod tests {
     use super::*;
     use crate::tests::member::simulate;
-    use crate::types::{Vote, log_id};
 
     #[test]
     fn a_vote_voids_the_lease_and_what_is_under_way() {
@@ -130,8 +126,8 @@ mod tests {
             let ticket = lease.ticket();
             lease.extend(ticket, 3, None);
             assert_eq!(lease.term(None), Some(3));
-            assert_eq!(lease.term(Some(log_id(3, 9))), None, "another membership");
-            lease.release_vote(&VoteRequest::new(Vote::new(4, 2), None)).await;
+            assert_eq!(lease.term(Some(9)), None, "another membership");
+            lease.release_vote(false).await;
             lease.extend(ticket, 3, None);
             assert_eq!(lease.term(None), None);
             assert!(!lease.promise(ticket));

@@ -10,6 +10,7 @@
 //! | `error`, `options`, `transport` | what the caller provides and gets back |
 //! | `backlog`, `incarnation`, `scratch`, `state_handle` | what all parts share of log and state |
 //! | `fitness` | collects the evidence on members' disks, clocks and paths |
+//! | `leader_lease` | keeps the promises under which a leader reads without asking |
 //! | `peers` | knows round trips, and the time limits that follow from them |
 //! | `overload` | shares the leader among senders, and refuses the commands that would be late |
 //! | `task_bundle`, `runtime` | run openraft's tasks |
@@ -18,7 +19,7 @@
 //! | `snapshot` | sends and receives the state |
 //! | `node` | the openraft instance: stores and applies entries, compares results, follows leadership |
 //! | `network` | calls other members, and detects a log that was rolled back |
-//! | `proposals`, `linearizer` | at the leader, batch commands into entries, and confirm reads |
+//! | `linearizer`, `proposals` | at the leader, confirm reads, and batch commands into entries |
 //! | `leader_client` | sends requests to the current leader |
 //! | `consensus` | assembles a member, serves its requests, changes the membership, purges the log, lets an unfit leader give way |
 //! | `starting`, `backup`, `rebuild`, `force_new_cluster` | back a member up, and act before it runs |

@@ -64,7 +64,8 @@ impl Linearizer {
     /// The same without a confirmation; `None` unless this member has the lease.
     pub(crate) async fn leased_index(&self) -> Option<LogIndex> {
         // The lease is valid after the read has begun, so no later leader has committed anything before that.
-        let term = self.node.peers.lease.term(*self.node.membership().log_id())?;
+        let term =
+            self.node.peers.lease.term(self.node.membership().log_id().map(|it| it.index))?;
         let linearizer = self.node.raft.get_read_linearizer(LinearizerOption::new(None, true));
         let id = *linearizer.await.ok()?.read_log_id().log_id();
         (id.leader_id.term == term).then_some(LogIndex(id.index))
@@ -118,7 +119,7 @@ impl Linearizer {
         }
         let leads = tally.await_quorum(&mut replies, configs).await;
         if is_quorum(&tally.promised, configs) {
-            self.node.peers.lease.extend(ticket, term, *members.log_id());
+            self.node.peers.lease.extend(ticket, term, members.log_id().map(|it| it.index));
         }
         leads
     }

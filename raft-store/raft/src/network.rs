@@ -16,7 +16,7 @@ use crate::peers::Peers;
 use crate::snapshot::{FRAME, OutgoingSnapshot, Snapshots};
 use crate::span;
 use crate::transport::{CallError, Lane, Method, Peer, Transport};
-use crate::types::{LogProgress, Node, TypeConfig, Vote};
+use crate::types::{LogProgress, Node, TypeConfig, Vote, is_transfer};
 use crate::wire::{self, Envelope};
 use bytes::Bytes;
 use candidacy::Candidacy;
@@ -336,7 +336,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        self.network.peers.lease.release_vote(&request).await;
+        self.network.peers.lease.release_vote(is_transfer(&request)).await;
         let incarnation = self.node.incarnation;
         let body = wire::encode_vote_request(&request, incarnation);
         let reply = self.call(Method::Vote, body).await?;

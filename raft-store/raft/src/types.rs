@@ -60,6 +60,12 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(term), index)
 }
 
+/// Whether the leader of the term before has asked for this election.
+pub(crate) fn is_transfer(election: &openraft::raft::VoteRequest<TypeConfig>) -> bool {
+    let former = election.leadership_transfer_from.map(|leader| leader.leader_id.term);
+    former.is_some_and(|term| term + 1 == election.vote.leader_id.term)
+}
+
 pub(crate) fn applied_id(applied: &Applied) -> Option<LogId> {
     applied.index.map(|index| log_id(applied.term.0, index.0))
 }

@@ -11,7 +11,7 @@ use crate::task_bundle::stream_with_tasks;
 use crate::transport::Method;
 use crate::types::attempt::Attempt;
 use crate::types::members::ClusterMember;
-use crate::types::{LogProgress, Vote};
+use crate::types::{LogProgress, Vote, is_transfer};
 use crate::wire::{self, HelloResponse};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -176,7 +176,7 @@ impl Consensus {
             _ => {
                 let reply = raft.vote(request.clone()).await;
                 if reply.as_ref().is_ok_and(|it| it.vote_granted || it.vote == request.vote) {
-                    self.inner.node.peers.lease.release_vote(&request).await;
+                    self.inner.node.peers.lease.release_vote(is_transfer(&request)).await;
                 }
                 reply
             }

@@ -83,7 +83,8 @@ fn a_transfer_ends_the_lease_and_waits_for_no_promise() {
     leased(async |_, cluster, leader| {
         let member = cluster.member(leader);
         let node = &member.inner.node;
-        let has_lease = || node.peers.lease.term(*node.membership().log_id()).is_some();
+        let has_lease =
+            || node.peers.lease.term(node.membership().log_id().map(|it| it.index)).is_some();
         let began = Moment::now();
         assert!(has_lease());
         member.transfer_leadership(MemberId(leader % 3 + 1)).await;
