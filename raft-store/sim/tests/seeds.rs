@@ -34,9 +34,10 @@ fn seeds_25_to_36_are_clean() {
 /// Seeds that have found a bug. `regressions.md` lists these bugs.
 #[test]
 fn seeds_that_found_something_are_clean() {
-    for seed in
-        [26, 29, 39, 65, 69, 85, 130, 171, 214, 325, 513, 1000, 1043, 1086, 1109, 1296, 1353]
-    {
+    for seed in [
+        26, 29, 39, 65, 69, 85, 122, 130, 171, 214, 325, 513, 514, 1000, 1043, 1086, 1109, 1296,
+        1353,
+    ] {
         assert_eq!(run(seed).violations, Vec::<String>::new(), "replay with SEED={seed} make sim");
     }
 }

@@ -95,8 +95,7 @@ impl Pace {
 
     /// The maximum number of commands in the next entry, given how many are queued.
     pub(crate) fn share(&self, waiting: usize) -> usize {
-        let others: usize = self.under_way.values().map(|entry| entry.commands).sum();
-        let all = waiting + others;
+        let all = waiting + self.commands_under_way();
         let applying = self.apply_takes * u32::try_from(all).unwrap_or(u32::MAX);
         if applying <= self.commit_takes {
             return all;
@@ -112,6 +111,16 @@ impl Pace {
         let time = time_limit / ENTRIES_PER_TIME_LIMIT;
         let most = time.as_nanos() / self.slowest_takes.as_nanos().max(1);
         usize::try_from(most).unwrap_or(usize::MAX)
+    }
+
+    /// Whether the commands under way already take as long as two entries may. While commits are slow,
+    /// the limits on the number of entries would let more through than can be applied in time.
+    pub(crate) fn is_saturated(&self, time_limit: Duration) -> bool {
+        self.commands_under_way() / 2 >= self.most_in_time(time_limit).max(1)
+    }
+
+    fn commands_under_way(&self) -> usize {
+        self.under_way.values().map(|entry| entry.commands).sum()
     }
 
     /// From this many commands on, one of the application ends the next entry. Those may take any time,
@@ -257,6 +266,17 @@ mod tests {
         assert_eq!(pace.most_in_time(time_limit), 5);
         pass(&mut pace, 5, [300_000, 300_300, 300_800]);
         assert_eq!(pace.most_in_time(time_limit), 10, "one quick entry proves little");
+    }
+
+    #[test]
+    fn very_slow_commands_limit_the_entries_that_wait_for_their_commit() {
+        let time_limit = Duration::from_secs(6);
+        let mut pace = Pace::default();
+        pass(&mut pace, 1, [0, 300, 200_300]);
+        pace.propose(5, at(300_000));
+        assert!(!pace.is_saturated(time_limit));
+        pace.propose(5, at(301_000));
+        assert!(pace.is_saturated(time_limit));
     }
 
     #[test]

@@ -81,7 +81,8 @@ impl Pipeline {
         let Self { queue, in_flight, backlog, clock, time_limit, entries, .. } = self;
         let clock = &**clock;
         loop {
-            let next = entries.pace.next(clock.now());
+            let is_saturated = entries.pace.is_saturated(*time_limit);
+            let next = if is_saturated { Next::Later } else { entries.pace.next(clock.now()) };
             let ready = async {
                 queue.occupied().await;
                 backlog.room().await;

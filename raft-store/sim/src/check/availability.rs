@@ -37,7 +37,9 @@ pub(crate) async fn check(cluster: &Cluster, history: &History) {
     demand(cluster, history, &sound, "after all faults").await;
     let Some(leader) = cluster.leader().filter(|it| sound.contains(&it.id())) else { return };
     let can_spare_one = 2 * (sound.len() - 1) > voters.len();
-    let election = leader.consensus().timing().election_max;
+    let cores = sound.iter().filter_map(|id| cluster.core(*id));
+    let elections = cores.map(|(core, _)| core.consensus().timing().election_max);
+    let Some(election) = elections.max() else { return };
     let trial = Trial { cluster, history, leader: leader.id(), members: sound, election };
     drop(leader);
     cluster.must_progress.store(true, Ordering::Relaxed);
