@@ -118,7 +118,9 @@ impl Linearizer {
             }
         }
         let leads = tally.await_quorum(&mut replies, configs).await;
-        if is_quorum(&tally.promised, configs) {
+        // An only voter elects itself without a vote that it could hold back.
+        let votes = configs.iter().all(|voters| voters.contains(&own));
+        if votes && is_quorum(&tally.promised, configs) {
             self.node.peers.lease.extend(ticket, term, members.log_id().map(|it| it.index));
         }
         leads

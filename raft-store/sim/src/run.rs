@@ -245,12 +245,18 @@ impl Run {
     }
 
     /// Waits until all members have the same state and all leases have expired, or reports that this does not happen.
-    async fn settle(&self, leases_end: Duration) {
+    async fn settle(&self, mut leases_end: Duration) {
         let cluster = &self.cluster;
+        let mut has_converged = false;
         loop {
             cluster.clock.sleep(Duration::from_millis(100)).await;
             self.chaos.restart_damaged();
             let now = cluster.control.now();
+            // Until then, members may still have been starting, and the grant of a lease may have waited.
+            if !has_converged && self.converged() {
+                has_converged = true;
+                leases_end = leases_end.max(now + cluster.plan.stretch(LEASES_END));
+            }
             if self.converged()
                 && let Some((id, core, _)) = cluster.any(&*cluster.random)
             {

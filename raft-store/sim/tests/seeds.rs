@@ -35,8 +35,8 @@ fn seeds_25_to_36_are_clean() {
 #[test]
 fn seeds_that_found_something_are_clean() {
     for seed in [
-        26, 29, 39, 65, 69, 85, 122, 130, 171, 214, 325, 513, 514, 1000, 1043, 1086, 1109, 1296,
-        1353,
+        26, 29, 39, 65, 69, 85, 122, 130, 171, 214, 325, 513, 514, 900, 1000, 1043, 1086, 1109,
+        1296, 1353,
     ] {
         assert_eq!(run(seed).violations, Vec::<String>::new(), "replay with SEED={seed} make sim");
     }

@@ -217,7 +217,7 @@ impl Consensus {
         Some(term)
     }
 
-    /// The term, if this member leads as the only voter: then it needs no confirmation.
+    /// The term, if this member leads as the only member: then it needs no confirmation.
     #[must_use]
     pub fn leads_alone(&self) -> Option<Term> {
         self.inner.sole.term().filter(|_| self.is_leading())

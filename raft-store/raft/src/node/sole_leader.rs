@@ -1,5 +1,6 @@
-//! Whether this member leads as the only voter of its cluster. Then nobody else can lead, and
+//! Whether this member leads as the only member of its cluster. Then nobody else can lead, and
 //! linearizable reads and lease renewals are answered at once: there is no other member to ask.
+//! A learner counts too, because it may apply an entry first, and show it to its clients.
 //!
 //! The log store reports each vote and each change of the membership before others can learn of it;
 //! reads and leases check here before they request a confirmation.
@@ -25,7 +26,7 @@ pub(crate) struct SoleLeader {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Whether this member is the only voter in the newest membership in the log.
+    /// Whether this member is the only one in the newest membership in the log.
     is_alone: bool,
     /// The term in which this member leads, according to its own vote, or 0.
     leads: u64,
@@ -53,7 +54,7 @@ impl SoleLeader {
         let is_alone = if bug("raft-takes-itself-for-the-only-voter") {
             voters.any(|id| id == self.own)
         } else {
-            voters.eq([self.own])
+            voters.eq([self.own]) && members.learner_ids().next().is_none()
         };
         self.update(|state| state.is_alone = is_alone);
     }
@@ -99,8 +100,7 @@ mod tests {
     fn members(voters: &[&[u64]]) -> Membership {
         let voters: Vec<BTreeSet<u64>> =
             voters.iter().map(|ids| ids.iter().copied().collect()).collect();
-        let all: BTreeSet<u64> = voters.iter().flatten().copied().chain([9]).collect();
-        Membership::new_with_defaults(voters, all)
+        Membership::new_with_defaults(voters, [])
     }
 
     #[test]
@@ -112,7 +112,9 @@ mod tests {
         sole.voted(&Vote::new_committed(3, 1));
         assert_eq!(sole.term(), None, "what an earlier leader acknowledged may not be applied");
         sole.caught_up(Term(3));
-        assert_eq!(sole.term(), Some(Term(3)), "learners have no vote");
+        assert_eq!(sole.term(), Some(Term(3)));
+        sole.members(&Membership::new_with_defaults(vec![[1].into()], [9]));
+        assert_eq!(sole.term(), None, "a learner may have applied more");
         sole.members(&members(&[&[1], &[1, 2]]));
         assert_eq!(sole.term(), None, "another voter comes");
         sole.members(&members(&[&[1, 2], &[1]]));
