@@ -54,7 +54,7 @@ impl SoleLeader {
         let is_alone = if bug("raft-takes-itself-for-the-only-voter") {
             voters.any(|id| id == self.own)
         } else {
-            voters.eq([self.own]) && members.learner_ids().next().is_none()
+            voters.eq([self.own]) && members.nodes().count() == 1
         };
         self.update(|state| state.is_alone = is_alone);
     }
