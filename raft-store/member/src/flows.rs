@@ -4,7 +4,7 @@ use crate::member_store::MemberStore;
 use crate::reserve::ESSENTIAL_PREFIXES;
 use quorate_metrics::{Page, Type};
 use quorate_mvcc::Command;
-use quorate_raft::{Flow, Load, Origin};
+use quorate_raft::{Flow, FlowOrigin, Load};
 use quorate_store::{KeyRange, Op, Txn};
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ impl MemberStore {
     #[doc(hidden)]
     #[must_use]
     pub fn for_origin(&self, origin: u64) -> Self {
-        let flow = Flow { origin: Origin::Remote(origin), ..self.flow };
+        let flow = Flow { origin: FlowOrigin::Remote(origin), ..self.flow };
         Self { inner: Arc::clone(&self.inner), flow }
     }
 

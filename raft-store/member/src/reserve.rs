@@ -3,7 +3,7 @@
 use crate::member_store::MemberStore;
 use crate::space::Writer;
 use quorate_macros::async_impl;
-use quorate_raft::Origin;
+use quorate_raft::FlowOrigin;
 use quorate_store::{Error, Op, SharedStore, Store, Txn, TxnResponse};
 use std::sync::Arc;
 
@@ -54,6 +54,6 @@ impl quorate_store::wrapper::StoreWrapper for WithReserve {
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
-        self.0.inner.txn(txn, Writer::Essential, Origin::Controllers).await
+        self.0.inner.txn(txn, Writer::Essential, FlowOrigin::Controllers).await
     }
 }

@@ -11,7 +11,7 @@ use crate::version;
 use futures::future::BoxFuture;
 use quorate_macros::async_impl;
 use quorate_mvcc::{Command, Mvcc, Reply};
-use quorate_raft::{Flow, Method, Origin};
+use quorate_raft::{Flow, FlowOrigin, Method};
 use quorate_store::join::{JoinRequest, JoinResponse, in_steps};
 use quorate_store::{
     Consistency, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, Status, Store,
@@ -27,13 +27,13 @@ impl Inner {
         &'a self,
         command: &Command,
     ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
-        self.propose_from(command, Origin::Local)
+        self.propose_from(command, FlowOrigin::Local)
     }
 
     pub(crate) fn propose_from<'a>(
         &'a self,
         command: &Command,
-        origin: Origin,
+        origin: FlowOrigin,
     ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
         let flow = Flow { origin, is_system: is_system(command) };
         let bytes = command.encode().map_err(|error| Error::unavailable(error.to_string()));
@@ -48,7 +48,7 @@ impl Inner {
         &self,
         txn: Txn,
         by: Writer,
-        origin: Origin,
+        origin: FlowOrigin,
     ) -> Result<TxnResponse, Error> {
         self.check(&txn)?;
         if let Some(as_of) = consistency(&txn) {

@@ -103,7 +103,7 @@ pub use options::{Options, Retention, Timing};
 #[doc(hidden)]
 pub use overload::gate::{Gates, Traffic};
 #[doc(hidden)]
-pub use overload::{Flow, Load, Origin};
+pub use overload::{Flow, FlowOrigin, Load};
 pub use peers::PeerHealth;
 pub use rebuild::{FetchedState, Rebuild};
 pub use replay::replay;

@@ -25,7 +25,7 @@ const RECOVERY: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Flow {
     /// Who has sent them.
-    pub origin: Origin,
+    pub origin: FlowOrigin,
     /// Whether they keep the cluster running, such as leases, timers and grants. Such a flow gets as
     /// much of the leader as all flows of the application together.
     pub is_system: bool,
@@ -33,13 +33,13 @@ pub struct Flow {
 
 impl Flow {
     /// What this member sends to keep the cluster running.
-    pub const SYSTEM: Self = Self { origin: Origin::Local, is_system: true };
+    pub const SYSTEM: Self = Self { origin: FlowOrigin::Local, is_system: true };
 }
 
 /// The sender of a command.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Origin {
+pub enum FlowOrigin {
     /// The clients of this member.
     #[default]
     Local,

@@ -6,7 +6,7 @@
 use crate::{Error, MemberLauncher, RunningMember};
 use quorate_coordination::Presence;
 use quorate_coordination::retry::may_pass;
-use quorate_encryption::{Encryption, MACHINES_PREFIX, Marker, Participant, StartRewrite};
+use quorate_encryption::{Encryption, MACHINES_PREFIX, Marker, Participant};
 use quorate_machine::Proposer;
 use quorate_macros::async_impl;
 use quorate_member::{Member, Role};
@@ -52,6 +52,9 @@ fn unfit(error: quorate_encryption::Error) -> Error {
         other => Error::Setting { field: "encryption_config", reason: other.to_string() },
     }
 }
+
+/// Starts the task that rewrites stored values while the member with this store leads.
+type StartRewrite = fn(SharedStore, Arc<Encryption>, Seams) -> Task<()>;
 
 /// A launcher whose members encrypt what they store.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use crate::consensus::{Consensus, Inner};
 use crate::leader_client::{LeaderClient, LeaderRequest};
 use crate::linearizer::Linearizer;
 use crate::overload::gate::Traffic;
-use crate::overload::{Flow, Load, Origin};
+use crate::overload::{Flow, FlowOrigin, Load};
 use crate::proposals::queue::Answer;
 use crate::proposals::timed_out;
 use crate::span;
@@ -52,7 +52,7 @@ impl Consensus {
     }
 
     async fn propose_at_gate(&self, command: Bytes, flow: Flow) -> Outcome {
-        if flow.origin != Origin::Local {
+        if flow.origin != FlowOrigin::Local {
             // Other instances have gates of their own, and controllers a fixed number of workers.
             return Box::pin(self.propose_by_any(command, flow)).await;
         }

@@ -4,7 +4,7 @@
 //! sees a plain [`Method::Propose`].
 
 use super::{WireError, decode, encode_message};
-use crate::overload::{Flow, Origin};
+use crate::overload::{Flow, FlowOrigin};
 use crate::transport::Method;
 use bytes::Bytes;
 use std::time::Duration;
@@ -16,7 +16,7 @@ pub(crate) const TICKETS_SINCE: u8 = 6;
 /// from an earlier release.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(crate) struct Ticket {
-    /// See [`Origin::Remote`].
+    /// See [`FlowOrigin::Remote`].
     #[prost(fixed64, tag = "1")]
     origin: u64,
     #[prost(bool, tag = "2")]
@@ -40,15 +40,15 @@ impl Ticket {
     /// The ticket of a command that the member with the id `own` forwards.
     pub(crate) fn new(flow: Flow, own: u64, left: Duration) -> Self {
         let origin = match flow.origin {
-            Origin::Local | Origin::Controllers => own,
-            Origin::Remote(origin) => origin,
+            FlowOrigin::Local | FlowOrigin::Controllers => own,
+            FlowOrigin::Remote(origin) => origin,
         };
         let millis_left = u64::try_from(left.as_millis()).ok();
         Self { origin, is_system: flow.is_system, millis_left }
     }
 
     pub(crate) fn flow(self) -> Flow {
-        Flow { origin: Origin::Remote(self.origin), is_system: self.is_system }
+        Flow { origin: FlowOrigin::Remote(self.origin), is_system: self.is_system }
     }
 
     pub(crate) fn time_left(self) -> Option<Duration> {
@@ -85,7 +85,7 @@ mod tests {
             assert_eq!(decode_ticket(method, &body), Ok(ticket));
             assert_eq!(decode_call(method, body), Ok((founders, Method::Propose, command.clone())));
         }
-        assert_eq!(ticket.flow(), Flow { origin: Origin::Remote(7), is_system: true });
+        assert_eq!(ticket.flow(), Flow { origin: FlowOrigin::Remote(7), is_system: true });
         assert_eq!(decode_ticket(Method::Propose, &command).unwrap().time_left(), None);
     }
 }

@@ -1,7 +1,7 @@
 //! The queue in front of a leader that runs one command at a time. All times are in microseconds.
 
 use super::*;
-use crate::overload::{Origin, is_overload};
+use crate::overload::{FlowOrigin, is_overload};
 
 const MILLI: u64 = 1000;
 const SECOND: u64 = 1000 * MILLI;
@@ -14,7 +14,7 @@ fn at(micros: u64) -> Monotonic {
 }
 
 fn flow(origin: u64) -> Flow {
-    Flow { origin: Origin::Remote(origin), is_system: false }
+    Flow { origin: FlowOrigin::Remote(origin), is_system: false }
 }
 
 #[derive(Clone, Copy, Debug)]
