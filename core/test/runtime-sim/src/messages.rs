@@ -47,8 +47,9 @@ impl<const RELEASE: u32> StateMachine for Store<RELEASE> {
         if state.version() > RELEASE {
             self.0.fail(format!("release {RELEASE} runs a command of version {}", state.version()));
         }
+        // This may be a write in flight that its fence will stop. Then the rejection reaches no caller.
         if state.table(MESSAGES).contains_key(&key) {
-            self.0.fail(format!("message {key:?} is written twice"));
+            return Err(format!("message {key:?} is written twice"));
         }
         state.table(MESSAGES).insert(&key, &text);
         if state.version() >= 2 {
@@ -193,7 +194,8 @@ impl<const RELEASE: u32> Writer<RELEASE> {
     async fn append(&self, partition: u64, grant: &Grant, next: &AtomicU64) -> Result<()> {
         let key = (partition, next.fetch_add(1, Ordering::Relaxed));
         let text = self.process.random(u64::MAX);
-        self.store.fenced(grant).execute((key, text)).await??;
+        let answer = self.store.fenced(grant).execute((key, text)).await?;
+        answer.inspect_err(|rejection| self.process.fail(rejection))?;
         self.acknowledged.lock().insert(key, text);
         Ok(())
     }
