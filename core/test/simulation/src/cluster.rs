@@ -40,6 +40,8 @@ pub(crate) struct Cluster {
     pub(crate) is_stopping_all: AtomicBool,
     pub(crate) takes_requests: AtomicBool,
     pub(crate) last_request_error: Mutex<String>,
+    /// When the stall of a disk has last ended.
+    pub(crate) last_stall: Mutex<Option<Duration>>,
 }
 
 impl Cluster {
@@ -67,6 +69,7 @@ impl Cluster {
             is_stopping_all: AtomicBool::new(false),
             takes_requests: AtomicBool::new(true),
             last_request_error: Mutex::default(),
+            last_stall: Mutex::default(),
         })
     }
 

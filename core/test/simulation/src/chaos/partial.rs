@@ -40,6 +40,9 @@ impl<'a> Failing<'a> {
     pub(crate) fn end(self) {
         self.cluster.journal.log(self.host, format_args!("is mended ({:?})", self.fault));
         self.set(false);
+        if self.failure == PartialFailure::StalledDisk {
+            *self.cluster.last_stall.lock() = Some(self.cluster.control.now());
+        }
     }
 
     fn set(&self, lasts: bool) {

@@ -18,6 +18,8 @@ use std::time::Duration;
 
 /// The time within which the healthy hosts serve again, and an unfit leader has given way.
 const BOUND: Duration = TIMING.election.saturating_mul(10);
+/// For so long after its stall, a disk counts as no better than a leader's that hangs.
+const STALL_MEMORY: Duration = Duration::from_secs(30);
 /// The stored time may stand still for a minute after a clock was slightly ahead.
 const TIMER_LIMIT: Duration = Duration::from_secs(90);
 /// After this time, a queue without a limit would hold only expired commands.
@@ -86,7 +88,11 @@ async fn outlast(cluster: &Cluster, victim: Host, fault: Fault) -> Result<(), Vi
     let unanswered = |at| Served { at, error: "no answer".to_owned() };
     let served: BTreeMap<_, _> = healthy.iter().map(|host| (*host, unanswered(began))).collect();
     let served = Arc::new(Mutex::new(served));
-    while cluster.control.now() - began <= time {
+    let last_stall =
+        if failure == PartialFailure::StalledDisk { *cluster.last_stall.lock() } else { None };
+    let has_heir_from = last_stall.map_or(began, |ended| began.max(ended + STALL_MEMORY));
+    let mut leads_unfit = false;
+    while leads_unfit || cluster.control.now() - began <= time {
         // New commands do not wait for those that hang.
         for host in healthy.iter().copied() {
             let served = served.clone();
@@ -108,7 +114,8 @@ async fn outlast(cluster: &Cluster, victim: Host, fault: Fault) -> Result<(), Vi
             return Err(Violation { invariant: Invariant::Availability, message });
         }
         let leads = cluster.instance(victim).is_some_and(|it| it.is_leader());
-        if leads && failure.disqualifies_leader() && now - began > BOUND {
+        leads_unfit = leads && failure.disqualifies_leader();
+        if leads_unfit && now > has_heir_from + BOUND {
             let message = format!("{when}, it leads after {:.0?}", now - began);
             return Err(Violation { invariant: Invariant::Leadership, message });
         }
