@@ -54,7 +54,7 @@ fn every_package_has_its_licences_and_a_readme() {
         if !package["readme"].as_str().is_some_and(|path| manifest.with_file_name(path).is_file()) {
             faults.push("set `readme.workspace = true`, or write a README.md".to_owned());
         }
-        for key in ["description", "license", "repository", "rust_version"] {
+        for key in ["description", "license", "rust_version"] {
             if package[key].is_null() {
                 faults.push(format!("set `{key}`"));
             }

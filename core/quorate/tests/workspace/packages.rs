@@ -56,12 +56,12 @@ edition = "2024"
 [workspace]
 
 [dependencies]
-quorate = { version = "0.4", features = ["dashboard", "docker", "oci", "server", "simulated", "wasm", "worker"] }
-quorate-client = "0.4"
-quorate-conformance = "0.4"
-quorate-etcd = "0.4"
-quorate-runtime = "0.4"
-quorate-testing = "0.4"
+quorate = { version = "0.5", features = ["dashboard", "docker", "oci", "server", "simulated", "wasm", "worker"] }
+quorate-client = "0.5"
+quorate-conformance = "0.5"
+quorate-etcd = "0.5"
+quorate-runtime = "0.5"
+quorate-testing = "0.5"
 "#;
 
 /// The files that the sources in a directory include by name. Tests are left out, because users do not compile them.
