@@ -1,6 +1,6 @@
 //! What is stored: the messages of each room, and its alarm.
 
-use quorate_runtime::{Schema, State, StateMachine, Table, Timer};
+use quorate_runtime::{Schema, State, Table, TableMachine, Timer};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -20,12 +20,11 @@ pub(crate) enum Command {
     Due(String),
 }
 
-impl StateMachine for Rooms {
+impl TableMachine for Rooms {
     const NAME: &'static str = "rooms";
     type Command = Command;
     type Response = ();
     type Rejection = String;
-    type Value = ();
 
     fn schema(schema: &mut Schema<Self>) {
         schema.timer(ALARM, Command::Due);

@@ -5,7 +5,7 @@
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 
-use quorate_runtime::{Instance, Schema, State, StateMachine, Table, Timer};
+use quorate_runtime::{Instance, Schema, State, Table, TableMachine, Timer};
 use serde::{Deserialize, Serialize};
 use std::error::Error;
 use std::time::Duration;
@@ -24,13 +24,12 @@ enum Command {
 
 struct Queue;
 
-impl StateMachine for Queue {
+impl TableMachine for Queue {
     const NAME: &'static str = "queue";
     type Command = Command;
     /// The id of a task, and its text.
     type Response = (u64, String);
     type Rejection = String;
-    type Value = ();
 
     fn schema(schema: &mut Schema<Self>) {
         schema.timer(TIMEOUT, Command::Release);

@@ -5,7 +5,7 @@
 
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 
-use quorate_runtime::{Client, Instance, InstanceBuilder, Result, State, StateMachine, Table};
+use quorate_runtime::{Client, Instance, InstanceBuilder, Result, State, Table, TableMachine};
 use quorate_simulation::{Application, Process, Simulation};
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -14,12 +14,11 @@ const LAST: Table<(), u64> = Table::new("last");
 
 struct Numbers;
 
-impl StateMachine for Numbers {
+impl TableMachine for Numbers {
     const NAME: &'static str = "numbers";
     type Command = ();
     type Response = u64;
     type Rejection = String;
-    type Value = ();
 
     fn apply(&self, state: &mut State<'_>, (): ()) -> Result<u64, String> {
         let last = state.table(LAST);

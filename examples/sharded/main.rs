@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Result};
 use axum::routing::{Router, get, post};
 use clap::Parser;
 use quorate_runtime::{Assignment, Client, Handlers, Instance, Owned, Policy};
-use quorate_runtime::{LOG_DIRECTIVES, Schema, State, StateMachine, Table, TaskError, cli};
+use quorate_runtime::{LOG_DIRECTIVES, Schema, State, Table, TableMachine, TaskError, cli};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::net::TcpListener;
@@ -15,12 +15,11 @@ const MESSAGES: Table<(u8, u64), String> = Table::new("messages");
 
 struct Messages;
 
-impl StateMachine for Messages {
+impl TableMachine for Messages {
     const NAME: &'static str = "messages";
     type Command = ((u8, u64), String);
     type Response = ();
     type Rejection = String;
-    type Value = ();
 
     fn schema(schema: &mut Schema<Self>) {
         schema.table(MESSAGES);

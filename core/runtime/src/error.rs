@@ -11,7 +11,24 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// An error of an instance, or of the program around it. `?` converts the errors of machines,
 /// mirrors, placements and the store, the usual ones of the standard library, and strings.
-/// [`Error::other`] converts any other.
+/// [`Error::other`] converts any other. For a type of your own, such as a machine's `Rejection`, implement `From` once:
+///
+/// ```
+/// #[derive(Debug, thiserror::Error)]
+/// enum Rejection {
+///     #[error("the show is sold out")]
+///     SoldOut,
+/// }
+///
+/// impl From<Rejection> for quorate_runtime::Error {
+///     fn from(rejection: Rejection) -> Self {
+///         Self::other(rejection)
+///     }
+/// }
+///
+/// let error = quorate_runtime::Error::from(Rejection::SoldOut);
+/// assert!(matches!(error.downcast_ref(), Some(Rejection::SoldOut)));
+/// ```
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -31,7 +48,7 @@ pub enum Error {
         /// What is wrong, and what to do.
         reason: String,
     },
-    /// A file or directory cannot be used.
+    /// A file or directory of the instance cannot be used. An `io::Error` of your own has no path, so `?` makes it [`Error::Other`].
     #[error("{}: {source}", path.display())]
     Io {
         /// The file or directory.
@@ -41,7 +58,7 @@ pub enum Error {
     },
     /// The instance cannot join its cluster, stay in it or leave it.
     #[error(transparent)]
-    Membership(quorate_embedded::Error),
+    Membership(crate::MembershipError),
     /// A state machine cannot run, or cannot carry out a request.
     #[error(transparent)]
     Machine(#[from] quorate_machine::Error),
@@ -57,7 +74,7 @@ pub enum Error {
     /// The encryption keys cannot be read, or do not fit the cluster.
     #[cfg(feature = "client")]
     #[error(transparent)]
-    Encryption(quorate_encryption::Error),
+    Encryption(crate::EncryptionError),
     /// The instance can no longer work, for this reason: see [`Instance::failed`](crate::Instance::failed).
     #[error(transparent)]
     Failed(Arc<Error>),
@@ -79,6 +96,15 @@ impl Error {
     /// Converts any error, or a message.
     pub fn other(error: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
         Self::Other(error.into())
+    }
+
+    /// The error of this type that [`Error::other`] or `?` has converted.
+    #[must_use]
+    pub fn downcast_ref<E: StdError + 'static>(&self) -> Option<&E> {
+        match self {
+            Self::Other(error) => error.downcast_ref(),
+            _ => None,
+        }
     }
 
     /// Whether the same request may succeed later, for example after an election. A write that

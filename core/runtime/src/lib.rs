@@ -10,7 +10,7 @@
 //! |---|---|
 //! | form a cluster | [`Instance::builder`] or [`Instance::from_env`], with a [`Secret`] |
 //! | stop in order at SIGTERM | [`InstanceBuilder::run`], with [`Instance::shutdown_signal`] |
-//! | keep replicated state | a [`StateMachine`] with [`Table`]s, [`Index`]es and [`Timer`]s |
+//! | keep replicated state | a [`TableMachine`] with [`Table`]s, [`Index`]es and [`Timer`]s |
 //! | change and query it | the [`Client`] from [`Instance::machine`] |
 //! | read it without a round trip | a [`Mirror`] |
 //! | act on rows until they are as they should be | [`Instance::reconcile`] |
@@ -79,32 +79,34 @@ pub use instance::{Instance, StopGuard};
 pub use maintenance::{Maintenance, StoreSize};
 pub use quorate_codec::{Descending, Key, Sortable};
 pub use quorate_coordination::{Fence, Map, Session};
-pub use quorate_embedded::MemberTiming;
+pub use quorate_embedded::{Error as MembershipError, MemberTiming};
 #[cfg(feature = "s3")]
 pub use quorate_embedded::{S3Credentials, S3Options};
 pub use quorate_machine::{
-    Client, Context, Cursor, Index, IndexSnapshot, Migration, Mirror, Next, OpenTables, Page,
-    ReconcileError, Schema, Snapshot, Stale, State, StateMachine, Table, TableClient, Timer,
+    Client, Context, Cursor, Index, IndexClient, IndexSnapshot, Migration, Mirror, Next,
+    OpenTables, Page, Query, ReconcileError, Reconciler, RequestId, Schema, Snapshot, Stale, State,
+    StateMachine, Table, TableClient, TableMachine, Timer,
 };
 #[cfg(feature = "http")]
 pub use quorate_placement::http;
 pub use quorate_placement::{
-    Assignment, CallError, CallErrorKind, Callee, Grant, Handlers, Handling, Method, Owned, Owner,
-    Placement, Replies, Responder, Serving, StreamMethod, TaskError,
+    Assignment, CallError, CallErrorKind, Callee, Explanation, Grant, Handlers, Handling, Method,
+    Owned, Owner, Placement, Replies, Responder, Serving, StreamMethod, TaskError,
 };
 pub use quorate_planner::{Filter, InstanceInfo, Policy, Refusal, Score};
 pub use quorate_seams::Task;
-pub use quorate_types::{ClusterId, Revision, Term};
+pub use quorate_types::{ClusterId, MemberId, Revision, Term};
 #[cfg(feature = "raft")]
 pub use {
     builder::Offline,
     quorate_embedded::{BackupSchedule, InstanceId},
     quorate_member::LOG_DIRECTIVES,
+    quorate_remote::PortError,
 };
 #[cfg(feature = "client")]
 pub use {
     client::{ClusterClient, ClusterClientBuilder},
-    quorate_encryption::{EncryptionKey, Keyring},
+    quorate_encryption::{EncryptionKey, Error as EncryptionError, Keyring},
     quorate_remote::{Secret, SecretError},
 };
 #[cfg(feature = "jobs")]

@@ -61,6 +61,8 @@ mod signal;
 #[doc(hidden)]
 pub mod tar;
 mod task;
+#[doc(hidden)]
+pub mod unstable;
 mod wait;
 mod wrapper;
 
@@ -81,7 +83,7 @@ pub use job::{
     Output, Runner,
 };
 #[doc(hidden)]
-pub use job::{Controller, JobOwner, START_ON_ATTACH, WAITING_FOR_ATTACH, detach_job, run_as_task};
+pub use job::{START_ON_ATTACH, WAITING_FOR_ATTACH, detach_job};
 pub use ledger::Ledger;
 #[expect(deprecated, reason = "they are released")]
 pub use legacy::{TaskExtras, TaskSpec};

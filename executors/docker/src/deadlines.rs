@@ -7,7 +7,7 @@ use crate::engine::{Container, Phase};
 use crate::executor::Shared;
 use crate::{names, signal, stopper};
 use quorate_executor::{Error, TaskId, is_plain_name};
-use quorate_process::ContainerDeadline;
+use quorate_process::unstable::ContainerDeadline;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SystemClock, spawn_blocking};
 use quorate_types::Uid;

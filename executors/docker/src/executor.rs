@@ -16,13 +16,14 @@ use crate::stopper::Stopper;
 use crate::{blueprint, completeness, exec_timeout, image, names, session, signal, state, stopper};
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, iter};
+use quorate_executor::unstable::run_as_task;
 use quorate_executor::{
     Capabilities, Error, Event, ExecConfig, ExecSession, Executor, Found, Health, JobSession,
     NamespaceMode, Observed, PodResources, Pull, Started, Stop, TaskConfig, TaskId, TaskResources,
-    Usage, run_as_task,
+    Usage,
 };
 use quorate_macros::async_impl;
-use quorate_process::ContainerDeadline;
+use quorate_process::unstable::ContainerDeadline;
 use quorate_seams::{Seams, spawn_detached};
 use quorate_types::Uid;
 use std::collections::BTreeMap;

@@ -79,12 +79,12 @@ mod seccomp;
 mod shared;
 mod shim;
 pub mod testing;
+#[doc(hidden)]
+pub mod unstable;
 
 use quorate_executor::procfs;
 
 pub use cgroup::{Unenforced, check_limits, remove_cgroups};
-#[doc(hidden)]
-pub use client::container_deadline::ContainerDeadline;
 pub use executor::ProcessExecutor;
 pub use options::{ProcessOptions, ShimCommand};
 #[doc(hidden)]

@@ -1,4 +1,6 @@
 //! The observed state of a pod's containers.
+//!
+//! Unstable: only for Quorate's own crates.
 
 use crate::machine::PodRecord;
 use futures::future::join_all;

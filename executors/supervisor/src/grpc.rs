@@ -1,4 +1,6 @@
 //! Calls of gRPC, for probes and plugins. Each has a connection of its own.
+//!
+//! Unstable: only for Quorate's own crates.
 
 use crate::support::BoxError;
 use bytes::{Buf, Bytes, BytesMut};

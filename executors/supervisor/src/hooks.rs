@@ -1,4 +1,6 @@
 //! Lifecycle hooks, which run right after the start of a container, and before it is stopped.
+//!
+//! Unstable: only for Quorate's own crates.
 
 use crate::probe::{Connector, ProbeAction, Subject, execute};
 use quorate_seams::SharedClock;

@@ -17,6 +17,8 @@
 //!
 //! The format number of a record also stands for the files that executors keep of that pod. An
 //! agent does not start on a record of another format: it would take the pod for lost.
+//!
+//! Unstable: only for Quorate's own crates.
 
 mod launch;
 

@@ -61,6 +61,8 @@ mod status;
 mod supervisor;
 #[doc(hidden)]
 pub mod support;
+#[doc(hidden)]
+pub mod unstable;
 
 pub use check::Check;
 pub use error::Error;
@@ -72,5 +74,3 @@ pub use options::SupervisorOptions;
 pub use program::Program;
 pub use status::{ProgramState, ProgramStatus};
 pub use supervisor::Supervisor;
-#[doc(hidden)]
-pub use supervisor::{Entry, Extras};

@@ -1,5 +1,7 @@
 //! Messages in statuses, events, the journal and the log. They may quote what a pod's author or its
 //! program has written. Pure.
+//!
+//! Unstable: only for Quorate's own crates.
 
 /// The longest message that the agent composes, in bytes.
 pub const MAX_BYTES: usize = 4096;

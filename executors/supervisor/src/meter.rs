@@ -1,4 +1,6 @@
 //! What an agent counts for its metrics.
+//!
+//! Unstable: only for Quorate's own crates.
 
 use crate::probe::ProbeKind;
 use quorate_executor::TaskId;

@@ -1,4 +1,6 @@
 //! The back-off for failed steps.
+//!
+//! Unstable: only for Quorate's own crates.
 
 use quorate_seams::{Backoff, Monotonic};
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! Small tools for errors and files.
+//!
+//! Unstable: only for Quorate's own crates.
 
 use quorate_executor::Descriptor;
 use std::io::{self, ErrorKind};

@@ -25,6 +25,8 @@ mod mirrored;
 mod raft;
 mod scratch;
 mod settings;
+#[doc(hidden)]
+pub mod unstable;
 mod waiting;
 
 pub use error::Error;
@@ -43,12 +45,7 @@ pub use raft::{
     ServerSettings, ServerUrls, Unanswered, VoterPolicy, finish_restore, raft_member, salvage,
     write_metrics,
 };
-#[cfg(feature = "raft")]
-#[doc(hidden)]
-pub use raft::{Lookout, Outlook};
 #[cfg(feature = "s3")]
 pub use raft::{S3Credentials, S3Options};
 pub use scratch::ScratchDir;
 pub use settings::{MemberSettings, MemberTiming, StoreLimits};
-#[doc(hidden)]
-pub use waiting::Waiting;

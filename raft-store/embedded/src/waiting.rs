@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 #[cfg(feature = "raft")]
-const WARN_AFTER: Duration = quorate_member::WARN_AFTER;
+const WARN_AFTER: Duration = quorate_member::unstable::WARN_AFTER;
 /// In memory, there is nobody to wait for.
 #[cfg(not(feature = "raft"))]
 const WARN_AFTER: Duration = Duration::ZERO;

@@ -1,6 +1,6 @@
 //! An application's own replicated state machines, with typed commands.
 //!
-//! Implement [`StateMachine`], register it with [`Machines`] on every member, and send it commands
+//! Implement [`TableMachine`] or [`StateMachine`], register it with [`Machines`] on every member, and send it commands
 //! with a [`Client`]. A `Cluster` does the wiring. [`testing`] runs a machine without a store.
 //! Its state consists of [`Table`]s; a [`Schema`] adds [`Index`]es, [`Timer`]s and [`Migration`]s.
 //! A [`Mirror`] keeps tables in the memory of any instance, and a [`Reconciler`] acts on their rows.
@@ -84,11 +84,14 @@ mod schema;
 mod source;
 mod span;
 mod state;
+mod table_machine;
 mod tables;
 pub mod testing;
 mod time;
 mod timer;
 mod unannounced;
+#[doc(hidden)]
+pub mod unstable;
 mod versions;
 mod waiting;
 mod wire;
@@ -96,8 +99,6 @@ mod wire;
 pub use announcement::Announcement;
 pub use client::Client;
 pub use error::Error;
-#[doc(hidden)]
-pub use inspection::Inspection;
 pub use machine::StateMachine;
 pub use machines::Machines;
 pub use mirror::{IndexSnapshot, Mirror, Snapshot, Stale};
@@ -106,14 +107,11 @@ pub use proposer::Proposer;
 pub use query::{Cursor, IndexClient, Page, Query, TableClient};
 pub use quorate_coordination::{Entry, Event, Fence};
 pub use quorate_workqueue::{Next, RuntimeMetrics};
-#[doc(hidden)]
-pub use reconcile::claim_term;
 pub use reconcile::{Context, ReconcileError, Reconciler};
 pub use requests::RequestId;
 pub use schema::{Migration, Schema};
 pub use state::State;
+pub use table_machine::TableMachine;
 pub use tables::{AsKey, Index, IndexHandle, Prefix, Rows, Table, TableHandle};
 pub use timer::{Timer, TimerHandle};
-#[doc(hidden)]
-pub use unannounced::Unannounced;
 pub use versions::check_versions;

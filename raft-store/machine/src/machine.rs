@@ -4,7 +4,8 @@ use crate::{Schema, State};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A state machine whose commands run on the leader, and whose state every member has.
+/// A state machine whose commands run on the leader, and whose state every member has. Beside its tables, it has a
+/// built-in map with strings as keys. If you do not use that, implement [`TableMachine`](crate::TableMachine) instead.
 ///
 /// Commands and answers are encoded as MessagePack. If the machine has a map, so that its `Value` is not `()`, they and the map's
 /// values must also be valid as JSON.

@@ -1,4 +1,6 @@
 //! What an operator does with a machine whose types they do not have. Keys and rows are JSON. Not a stable interface.
+//!
+//! Unstable: only for Quorate's own crates.
 
 use crate::apply::{Registered, guard};
 use crate::hold::hold_version;

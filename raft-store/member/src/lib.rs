@@ -95,6 +95,8 @@ mod space_recovery;
 mod status;
 mod store;
 mod sweep;
+#[doc(hidden)]
+pub mod unstable;
 mod version;
 mod watch_set;
 #[cfg(feature = "node")]
@@ -112,8 +114,6 @@ pub use custom::Executed;
 pub use data_dir::{check_user, owner, owner_with_log};
 #[cfg(feature = "node")]
 pub use error::Error;
-#[doc(hidden)]
-pub use flows::is_system;
 #[cfg(feature = "node")]
 pub use force_new_cluster::force_new_cluster;
 pub use integrity::Integrity;
@@ -136,14 +136,10 @@ pub use quorate_mvcc::{
     LoadError, Loaded, Loader, Loss, Machine, MachineEffects, MachineError, MachineView,
     Operations, ReadBudget, StoredLease,
 };
-#[doc(hidden)]
-pub use quorate_raft::{ADVISE_AFTER, WARN_AFTER};
 pub use quorate_raft::{
     ClusterMember, Follower, LOG_DIRECTIVES, MembershipError, PeerHealth, PeerTraffic, Retention,
     Role, SnapshotTraffic, Timing,
 };
-#[doc(hidden)]
-pub use quorate_raft::{Gates, Traffic};
 #[cfg(feature = "node")]
 pub use salvage::{SalvageOptions, SalvageReport, Salvaged, salvage};
 pub use space::{Quota, WhenFull};

@@ -6,7 +6,8 @@
 use crate::flows::write_load;
 use crate::member_store::{Inner, MemberStore};
 use quorate_metrics::{Buckets, Page, Type};
-use quorate_raft::{Follower, Load, SnapshotTraffic, Vitals};
+use quorate_raft::unstable::{Load, Vitals};
+use quorate_raft::{Follower, SnapshotTraffic};
 use quorate_seams::spawn_blocking;
 use quorate_store::{Certainty, Error, Status, Store};
 use quorate_types::{LogIndex, MemberId};

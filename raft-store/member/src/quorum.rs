@@ -3,7 +3,8 @@
 
 use crate::member_store::MemberStore;
 use bytes::Bytes;
-use quorate_raft::{ADVISE_AFTER, ClusterMember, Method, Role};
+use quorate_raft::unstable::ADVISE_AFTER;
+use quorate_raft::{ClusterMember, Method, Role};
 use quorate_seams::timeout;
 use quorate_store::{Error, Store};
 use quorate_types::MemberId;

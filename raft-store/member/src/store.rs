@@ -11,7 +11,8 @@ use crate::version;
 use futures::future::BoxFuture;
 use quorate_macros::async_impl;
 use quorate_mvcc::{Command, Mvcc, Reply};
-use quorate_raft::{Flow, FlowOrigin, Method};
+use quorate_raft::Method;
+use quorate_raft::unstable::{Flow, FlowOrigin};
 use quorate_store::join::{JoinRequest, JoinResponse, in_steps};
 use quorate_store::{
     Consistency, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, Status, Store,

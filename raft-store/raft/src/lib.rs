@@ -82,12 +82,12 @@ mod state_handle;
 mod task_bundle;
 mod transport;
 mod types;
+#[doc(hidden)]
+pub mod unstable;
 mod wire;
 
 pub use backup::{Restored, backup_state, bootstrap_state, restore};
 pub use consensus::admission::AdmittedCall;
-#[doc(hidden)]
-pub use consensus::fitness::Vitals;
 pub use consensus::inbound::decode_description;
 pub use consensus::{Consensus, Parts};
 pub use error::Error;
@@ -96,14 +96,8 @@ pub use force_new_cluster::force_new_cluster;
 pub use legacy::{found, leader_reply, make_alone};
 pub use log_repair::{LogRepair, RepairedLog};
 pub use network::outages::LOG_DIRECTIVES;
-#[doc(hidden)]
-pub use network::outages::{ADVISE_AFTER, WARN_AFTER};
 pub use node::leadership::Leadership;
 pub use options::{Options, Retention, Timing};
-#[doc(hidden)]
-pub use overload::gate::{Gates, Traffic};
-#[doc(hidden)]
-pub use overload::{Flow, FlowOrigin, Load};
 pub use peers::PeerHealth;
 pub use rebuild::{FetchedState, Rebuild};
 pub use replay::replay;

@@ -6,11 +6,12 @@ mod disk;
 mod net;
 mod partial;
 mod state;
+#[doc(hidden)]
+pub mod unstable;
 mod wan;
 
 pub use disk::{MemberDisk, copy_dir, remove_dir};
 pub use net::{Listener, Net, NetworkFaults, SimTransport, pipe};
-pub use partial::{PartialFailure, wall_offset};
 pub use state::SavedState;
 pub use wan::{Distances, Flow, Wan};
 

@@ -15,12 +15,12 @@ mod server;
 mod shared_port;
 mod tls;
 mod traffic;
+#[doc(hidden)]
+pub mod unstable;
 
 pub use client::{GrpcTransport, KeepAlive, describe};
 pub use identity::Identity;
 pub use net::{Caller, ListenError, Serving, Socket, Sockets, Url, UrlError, serve};
-#[doc(hidden)]
-pub use net::{Liveness, OpenCall};
 pub use server::{Listener, Server};
 pub use shared_port::SharedPort;
 pub use tls::{

@@ -144,7 +144,8 @@ containers! {
 
 #[cfg(test)]
 mod tests {
-    use crate::{from_slice, is_same, to_vec};
+    use crate::unstable::is_same;
+    use crate::{from_slice, to_vec};
     use serde::{Deserialize, Serialize};
     use std::collections::{BTreeMap, HashMap, HashSet};
 

@@ -34,11 +34,11 @@ mod sortable;
 pub mod tagged;
 #[doc(hidden)]
 pub mod unknown_fields;
+#[doc(hidden)]
+pub mod unstable;
 mod value;
 
 pub use error::{Error, ErrorKind};
 pub use key::{Descending, Key};
 pub use sortable::Sortable;
-#[doc(hidden)]
-pub use value::{TOO_DEEP, is_same};
 pub use value::{from_slice, to_vec};

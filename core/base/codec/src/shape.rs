@@ -3,6 +3,8 @@
 //! A record is a shape as JSON: the widths, signs and order of a key's parts, and the names of its fields and variants.
 //!
 //! Invariant: a type passes only if it reads each key of the recorded shape as the same value under other names, or not at all.
+//!
+//! Unstable: only for Quorate's own crates.
 
 mod parts;
 mod samples;

@@ -4,6 +4,8 @@
 //! without writing it again, is not carried over.
 //!
 //! Invariant: the type reads the result as it reads the new value.
+//!
+//! Unstable: only for Quorate's own crates.
 
 mod json;
 mod pairing;

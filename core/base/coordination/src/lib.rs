@@ -43,6 +43,8 @@ mod presence;
 #[doc(hidden)]
 pub mod retry;
 mod session;
+#[doc(hidden)]
+pub mod unstable;
 
 pub use election::{Election, Leader, Leadership};
 pub use error::Error;
@@ -52,6 +54,4 @@ pub use leader_loss::{leader_found, leader_lost};
 pub use leading::{for_each_term, while_leading};
 pub use lock::LockGuard;
 pub use map::{Entry, Event, Map};
-#[doc(hidden)]
-pub use presence::Presence;
 pub use session::Session;

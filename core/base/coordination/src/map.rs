@@ -107,24 +107,42 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     ///
     /// # Errors
     /// [`Error::Encode`], or the store failed.
-    pub async fn put(&self, key: &str, value: &V) -> Result<Revision, Error> {
+    pub async fn insert(&self, key: &str, value: &V) -> Result<Revision, Error> {
         Ok(commit(&self.store, Txn::ops([self.put_op(key, value)?])).await?.revision)
     }
 
-    /// Deletes a key, whatever its value is, and returns whether it existed.
+    /// Removes a key, whatever its value is, and returns whether it existed.
     ///
     /// # Errors
     /// The store failed.
-    pub async fn delete(&self, key: &str) -> Result<bool, Error> {
+    pub async fn remove(&self, key: &str) -> Result<bool, Error> {
         let done = commit(&self.store, Txn::ops([self.delete_op(key)])).await?;
         Ok(matches!(done.responses[..], [OpResponse::Delete { deleted: 1, .. }]))
+    }
+
+    /// The former name of [`Map::insert`].
+    ///
+    /// # Errors
+    /// As [`Map::insert`].
+    #[deprecated(since = "0.5.0", note = "use `insert`")]
+    pub async fn put(&self, key: &str, value: &V) -> Result<Revision, Error> {
+        self.insert(key, value).await
+    }
+
+    /// The former name of [`Map::remove`].
+    ///
+    /// # Errors
+    /// As [`Map::remove`].
+    #[deprecated(since = "0.5.0", note = "use `remove`")]
+    pub async fn delete(&self, key: &str) -> Result<bool, Error> {
+        self.remove(key).await
     }
 
     /// Writes a key, or deletes it for `None`, if its last change was at `expected`;
     /// [`Revision::NONE`] expects that it does not exist. Returns the store's revision afterwards.
     ///
     /// # Errors
-    /// [`Error::Conflict`], or as [`Map::put`].
+    /// [`Error::Conflict`], or as [`Map::insert`].
     pub async fn compare_and_swap(
         &self,
         key: &str,
@@ -142,7 +160,7 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     /// for a key that does not exist. `change` is called again whenever another writer came first.
     ///
     /// # Errors
-    /// As [`Map::get`] and [`Map::put`].
+    /// As [`Map::get`] and [`Map::insert`].
     pub async fn update(
         &self,
         key: &str,

@@ -14,9 +14,8 @@
 
 mod field;
 mod times;
-
 #[doc(hidden)]
-pub use times::{Due, due};
+pub mod unstable;
 
 use field::{Field, Names};
 use jiff::civil::Date;

@@ -20,14 +20,12 @@ mod keyring;
 mod rewrite;
 mod start;
 mod store;
-
 #[doc(hidden)]
-pub use agreement::{Participant, RECORD, StartRewrite, Writer};
+pub mod unstable;
+
 pub use error::Error;
 pub use keyring::{EncryptionKey, Keyring};
 pub use quorate_auth::encryption::{Encryption, MACHINES_PREFIX, is_sealed};
 pub use rewrite::{Marker, count_outdated, rewrite_all};
 pub use start::start;
-#[doc(hidden)]
-pub use start::{rewrite_while_leading, start_as};
 pub use store::{EncryptedStore, seal};

@@ -1,7 +1,9 @@
 //! Puts encryption in front of the store of an instance, whether that is a member or not.
 
-use crate::{Encryption, Error, Participant, rewrite_all};
-use quorate_coordination::{Presence, while_leading};
+use crate::unstable::Participant;
+use crate::{Encryption, Error, rewrite_all};
+use quorate_coordination::unstable::Presence;
+use quorate_coordination::while_leading;
 use quorate_seams::{Seams, Task, spawn};
 use quorate_store::{Compare, RangeRequest, SharedStore, Txn};
 use std::future::pending;

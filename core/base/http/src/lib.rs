@@ -12,11 +12,11 @@ mod non_empty;
 #[doc(hidden)]
 pub mod proxy_headers;
 mod redirect;
+#[doc(hidden)]
+pub mod unstable;
 
 pub use dial::{dial, dial_any};
 pub use http2_limits::Http2Limits;
-#[doc(hidden)]
-pub use lookup::{awaits_lookup, look_up_peer};
 pub use monitored::Monitored;
 pub use non_empty::NonEmptyFrames;
 pub use redirect::{escape_url, resolve_location};

@@ -1,9 +1,10 @@
 //! What the application's task gets, and how that task is registered.
 
+use crate::Grant;
 use crate::context::Context;
 use crate::item_type::Value;
 use crate::signal::Signal;
-use crate::{Devices, Grant};
+use crate::unstable::Devices;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_codec::Key;

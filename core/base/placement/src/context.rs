@@ -9,8 +9,9 @@ use crate::item_type::ItemType;
 use crate::keys::Keys;
 use crate::metrics::Counters;
 use crate::roster::{self, Absences};
+use crate::unstable::Inventory;
 use crate::view::{ControlSink, RowSink, View};
-use crate::{Error, Grant, InstanceInfo, Inventory, controller, takeover, worker, writes};
+use crate::{Error, Grant, InstanceInfo, controller, takeover, worker, writes};
 use bytes::Bytes;
 use quorate_coordination::retry::retry;
 use quorate_seams::TaskSet;
@@ -75,6 +76,11 @@ impl Context {
         tasks.spawn(self.clone().follow());
         tasks.spawn(self.clone().participate());
         tasks.spawn(self.clone().log_transfers());
+    }
+
+    /// The grant that this instance holds for the item with this encoded key.
+    pub(crate) fn grant(&self, key: &[u8]) -> Option<Grant> {
+        self.acquired.read().get(key).filter(|grant| grant.is_held()).cloned()
     }
 
     /// The view, unless it may be out of date.

@@ -187,6 +187,15 @@ impl Grant {
         self.inner.state.lock().attached.clone()
     }
 
+    /// Panics if the state has another type.
+    #[track_caller]
+    pub(crate) fn attached_as<S: Send + Sync + 'static>(&self) -> Option<Arc<S>> {
+        let Ok(state) = self.attached()?.downcast() else {
+            panic!("the state attached to this grant is no `{}`", std::any::type_name::<S>());
+        };
+        Some(state)
+    }
+
     pub(crate) fn is_held(&self) -> bool {
         self.phase() == Phase::Held && self.inner.lease.is_valid()
     }

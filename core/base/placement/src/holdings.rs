@@ -1,4 +1,4 @@
-//! Tells the cluster what the accounts of an instance's [`crate::Inventory`] hold, so that whoever plans
+//! Tells the cluster what the accounts of an instance's [`crate::unstable::Inventory`] hold, so that whoever plans
 //! for one of them can allow for the others.
 //!
 //! That is only a hint, and the instance's admission decides. So it is written late and seldom, and
@@ -10,7 +10,7 @@ use crate::instance::{Instance, State};
 use crate::inventory::{Holdings, sum};
 use crate::records::{decode, encode};
 use crate::{keys, writes};
-use quorate_planner::Amounts;
+use quorate_planner::unstable::Amounts;
 use quorate_store::{Compare, KeyValue, Txn};
 use quorate_types::{LeaseId, Revision};
 use std::collections::BTreeMap;

@@ -5,7 +5,8 @@
 
 use crate::InstanceInfo;
 use crate::follow::until;
-use quorate_planner::{Amounts, Refusal, too_little};
+use quorate_planner::Refusal;
+use quorate_planner::unstable::{Amounts, too_little};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;

@@ -7,7 +7,8 @@ use crate::{InstanceInfo, Policy};
 use quorate_codec::shape::KeyType;
 use quorate_codec::{Key, key};
 use quorate_guard::Call;
-use quorate_planner::{Amounts, MAX_SCORE, Refusal, too_little};
+use quorate_planner::unstable::{Amounts, too_little};
+use quorate_planner::{MAX_SCORE, Refusal};
 use quorate_seams::Moment;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -86,7 +87,7 @@ impl ItemType {
             decode: decode_value::<K, T>,
             decode_for_policy,
             describe: |key| Some(format!("{:?}", key::from_slice::<K>(key).ok()?)),
-            is_same: quorate_codec::is_same::<T>,
+            is_same: quorate_codec::unstable::is_same::<T>,
             locate: |context, key| context.locate(&key::from_slice::<K>(key)?),
         }
     }

@@ -88,6 +88,8 @@ mod streak;
 mod succession;
 mod takeover;
 mod transfers;
+#[doc(hidden)]
+pub mod unstable;
 mod view;
 mod worker;
 mod writes;
@@ -99,17 +101,9 @@ pub use calls::{
     CallError, CallErrorKind, Callee, Handlers, Handling, Method, Owned, Replies, Responder,
     StreamMethod,
 };
-#[doc(hidden)]
-pub use calls::{
-    Dispatch, InstanceCalls, MemoryTransport, Outsider, Propagator, Transport, TransportError,
-};
-#[doc(hidden)]
-pub use chronicle::Chronicle;
 pub use error::Error;
 pub use explanation::Explanation;
 pub use grant::{Grant, Observer};
-#[doc(hidden)]
-pub use inventory::{Devices, Inventory, Reservation, Shortage};
 pub use load::Load;
 pub use options::Options;
 pub use owner::Owner;

@@ -1,4 +1,6 @@
 //! What an operator does to items and instances, without the application's types. Not a stable interface.
+//!
+//! Unstable: only for Quorate's own crates.
 
 use crate::context::Context;
 use crate::follow::until;

@@ -1,7 +1,8 @@
 //! The settings of a [`crate::Registration`].
 
 use crate::calls::{Propagator, Transport};
-use crate::{Chronicle, Devices, InstanceInfo, Inventory, Observer};
+use crate::unstable::{Chronicle, Devices, Inventory};
+use crate::{InstanceInfo, Observer};
 use quorate_seams::{SharedClock, SystemClock};
 use quorate_types::Revision;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! What an operator sees of instances and placements. It takes no request, and also works while the instance is cut off.
+//!
+//! Unstable: only for Quorate's own crates.
 
 use crate::context::Context;
 use crate::controller::Problems;

@@ -228,8 +228,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// This instance's grant for an item, from when its task acquires it until it is revoked.
     #[must_use]
     pub fn grant(&self, key: &K) -> Option<Grant> {
-        let key = self.context.locate(key).ok()?;
-        self.context.acquired.read().get(&key[..]).filter(|grant| grant.is_held()).cloned()
+        self.context.grant(&self.context.locate(key).ok()?)
     }
 
     /// The grant of the primary's role, while this instance has it. It has its own epoch and fence.
@@ -240,7 +239,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     }
 
     /// As [`Placement::grant`], with the state that the task has given to [`Grant::attach`]. `None`
-    /// until it has done so.
+    /// until it has done so. With [`Handlers::local`](crate::Handlers::local), the compiler checks the type.
     ///
     /// # Panics
     /// The attached state has another type.
@@ -248,9 +247,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     #[track_caller]
     pub fn local<S: Send + Sync + 'static>(&self, key: &K) -> Option<(Grant, Arc<S>)> {
         let grant = self.grant(key)?;
-        let Ok(state) = grant.attached()?.downcast() else {
-            panic!("the state attached to this grant is no `{}`", std::any::type_name::<S>());
-        };
+        let state = grant.attached_as()?;
         Some((grant, state))
     }
 

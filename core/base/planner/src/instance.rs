@@ -1,6 +1,6 @@
 //! What an instance says about itself.
 
-use crate::{Amounts, CPU, MEMORY};
+use crate::unstable::{Amounts, CPU, MEMORY};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

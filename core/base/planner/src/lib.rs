@@ -38,14 +38,12 @@ mod replica;
 mod resources;
 #[doc(hidden)]
 pub mod rollout;
+#[doc(hidden)]
+pub mod unstable;
 
 pub use instance::InstanceInfo;
-#[doc(hidden)]
-pub use memory::Memory;
 pub use plan::{Item, Move, Plan, Reason, plan};
 pub use planner::Planner;
 pub use plugin::{Filter, MAX_SCORE, Score};
 pub use policy::Policy;
 pub use refusal::{Refusal, Unplaced, write_refusals};
-#[doc(hidden)]
-pub use resources::{Amounts, CPU, MEMORY, too_little};

@@ -2,7 +2,8 @@
 
 use crate::layout::Layout;
 use crate::rebalance::Draft;
-use crate::{InstanceInfo, Memory, Planner, Policy, Unplaced};
+use crate::unstable::Memory;
+use crate::{InstanceInfo, Planner, Policy, Unplaced};
 use std::collections::BTreeMap;
 
 /// Decides where each replica of each item belongs, with few moves from where they are.

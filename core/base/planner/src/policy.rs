@@ -1,7 +1,8 @@
 //! How the items of one placement are placed.
 
 use crate::resources::NeedsId;
-use crate::{Amounts, Filter, InstanceInfo, MAX_SCORE, Refusal, Score};
+use crate::unstable::Amounts;
+use crate::{Filter, InstanceInfo, MAX_SCORE, Refusal, Score};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
@@ -226,6 +227,7 @@ impl<T: 'static> Policy<T> {
     }
 
     /// The value of [`Policy::replicas`]; 1 with [`Policy::replicas_by`].
+    #[doc(hidden)]
     #[must_use]
     pub fn get_replicas(&self) -> usize {
         self.replicas
@@ -251,6 +253,7 @@ impl<T: 'static> Policy<T> {
     }
 
     /// The value of [`Policy::max_moves`], or the 16 with which the default begins.
+    #[doc(hidden)]
     #[must_use]
     pub fn get_max_moves(&self) -> usize {
         self.max_moves.unwrap_or(INITIAL_MOVES)
@@ -264,12 +267,14 @@ impl<T: 'static> Policy<T> {
     }
 
     /// The value of [`Policy::prepare_timeout`].
+    #[doc(hidden)]
     #[must_use]
     pub fn get_prepare_timeout(&self) -> Duration {
         self.prepare_timeout
     }
 
     /// The value of [`Policy::grace_period`].
+    #[doc(hidden)]
     #[must_use]
     pub fn get_grace_period(&self) -> Duration {
         self.grace_period

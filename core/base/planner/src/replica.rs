@@ -6,7 +6,8 @@ use crate::group::Group;
 use crate::order::Entry;
 use crate::policy::Demand;
 use crate::resources::Need;
-use crate::{Planner, Reason, Refusal, Unplaced, too_little};
+use crate::unstable::too_little;
+use crate::{Planner, Reason, Refusal, Unplaced};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const SHARED_ZONE: &str = "had another replica in the same zone";

@@ -3,6 +3,8 @@
 //! If the step is repeated while pods become ready, the new set reaches its full size and the old
 //! ones become empty. A step never leaves more than `desired + max_surge` wanted pods, and never
 //! reduces the available pods below `desired - max_unavailable`.
+//!
+//! Unstable: only for Quorate's own crates.
 
 /// The limits of a rollout, in pods. Each number fits into 32 bits, but their sums may not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

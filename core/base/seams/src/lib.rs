@@ -30,6 +30,8 @@ mod runtime_clock;
 pub mod sync;
 mod task;
 mod thread;
+#[doc(hidden)]
+pub mod unstable;
 mod world;
 
 pub use backoff::Backoff;
@@ -43,8 +45,8 @@ pub use ports::unused_loopback;
 pub use random::{OsRandom, Random, SeededRandom, SharedRandom};
 pub use runtime_clock::RuntimeClock;
 pub use task::{
-    Detached, JoinError, Task, TaskSet, computing_takes_time, may_block, panic_message, spawn,
-    spawn_blocking, spawn_detached, start_blocking, start_blocking_from_runtime,
+    Detached, JoinError, Task, TaskSet, may_block, panic_message, spawn, spawn_blocking,
+    spawn_detached, start_blocking, start_blocking_from_runtime,
 };
 pub use thread::{Thread, park_for};
 pub use world::{Choice, Control, Host, Latency, Panicked, Stuck, World};

@@ -4,6 +4,8 @@
 //!
 //! Invariant: everything is read at one revision. Only the first step has the request's consistency,
 //! and chooses that revision.
+//!
+//! Unstable: only for Quorate's own crates.
 
 use crate::{Error, KeyRange, KeyValue, Op, OpResponse, RangeRequest, RangeResponse, Store, Txn};
 use bytes::Bytes;

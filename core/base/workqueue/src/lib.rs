@@ -17,12 +17,12 @@ pub mod queue;
 mod runner;
 mod runs;
 mod span;
+#[doc(hidden)]
+pub mod unstable;
 mod workers;
 mod write_tracker;
 
 pub use calls::{Known, STUCK_AFTER, Wake};
-#[doc(hidden)]
-pub use metrics::Failing;
 pub use metrics::RuntimeMetrics;
 pub use offload::offloaded;
 pub use runner::{Next, Runner};

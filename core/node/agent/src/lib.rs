@@ -65,11 +65,13 @@ mod node;
 mod plugins;
 mod pod;
 mod supervise;
+#[doc(hidden)]
+pub mod unstable;
 mod volumes;
 
 #[doc(hidden)]
 pub use agent::init;
-pub use agent::stop_pods::{stop_pods, stop_pods_within};
+pub use agent::stop_pods::stop_pods;
 pub use agent::uninstall::{check_unmounted, uninstall};
 pub use agent::{Agent, AgentBuilder};
 pub use base::address::PodAddresses;

@@ -1,4 +1,6 @@
-//! The parts from which `quorate::Cluster` assembles its instance. Not a stable interface.
+//! The parts from which `quorate::Cluster` assembles its instance.
+//!
+//! Unstable: only for Quorate's own crates.
 
 mod hosted;
 #[cfg(feature = "raft")]

@@ -18,7 +18,8 @@ pub(crate) use transport::NetworkTransport;
 
 use crate::{Error, Result};
 use async_trait::async_trait;
-use quorate_embedded::{FailoverStore, RunningMember, Waiting};
+use quorate_embedded::unstable::Waiting;
+use quorate_embedded::{FailoverStore, RunningMember};
 use quorate_seams::Clock;
 use quorate_store::SharedStore;
 use quorate_types::{ClusterId, Revision};

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
-use quorate_placement::{Dispatch, Transport, TransportError};
+use quorate_placement::unstable::{Dispatch, Transport, TransportError};
 use quorate_remote::{CallError, SharedNetwork};
 use quorate_store::Certainty;
 use std::any::Any;

@@ -19,7 +19,7 @@ pub use offline::Offline;
 use crate::assembly::{LocalMembers, Profile, StoreSettings};
 use crate::{Error, Instance, Result, StateMachine};
 use quorate_embedded::{MemberLauncher, MemoryLauncher};
-use quorate_placement::{MemoryTransport, Propagator};
+use quorate_placement::unstable::{MemoryTransport, Propagator};
 use quorate_seams::{RuntimeClock, Seams};
 use quorate_store::AutoCompaction;
 use std::collections::HashMap;

@@ -3,7 +3,7 @@
 use crate::Error;
 use crate::operator::Line;
 use quorate_embedded::FailoverStore;
-use quorate_machine::Unannounced;
+use quorate_machine::unstable::Unannounced;
 use quorate_remote::{Lineage, RemoteStore};
 use quorate_store::Store;
 use std::sync::Arc;

@@ -5,7 +5,8 @@
 
 use super::Settings;
 use futures::future::join;
-use quorate_coordination::{Changes, Follower, Presence};
+use quorate_coordination::unstable::Presence;
+use quorate_coordination::{Changes, Follower};
 use quorate_metrics::{Page, Type};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, Task, spawn};

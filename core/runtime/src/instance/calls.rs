@@ -2,7 +2,7 @@
 
 use super::Instance;
 use crate::{Callee, Handling, Method, Responder, Result, StreamMethod, TaskError};
-use quorate_placement::Transport;
+use quorate_placement::unstable::Transport;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;

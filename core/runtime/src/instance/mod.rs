@@ -30,7 +30,7 @@ use futures::future::BoxFuture;
 use lifecycle::Running;
 use quorate_embedded::{FailoverStore, MemoryLauncher};
 use quorate_machine::Machines;
-use quorate_placement::Inventory;
+use quorate_placement::unstable::Inventory;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
 use quorate_store::SharedStore;
@@ -48,7 +48,7 @@ use tokio::sync::{OnceCell, watch};
 /// ```
 /// # #[tokio::main] async fn main() -> quorate_runtime::Result<()> {
 /// let instance = quorate_runtime::Instance::in_memory().start().await?;
-/// instance.map::<u64>("/limits/").put("acme", &100).await?;
+/// instance.map::<u64>("/limits/").insert("acme", &100).await?;
 /// instance.shutdown().await
 /// # }
 /// ```

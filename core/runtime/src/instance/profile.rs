@@ -1,7 +1,8 @@
 //! How an instance presents itself to placements, and how it withdraws from them.
 
 use crate::{Error, InstanceInfo, Result};
-use quorate_placement::{Devices, Observer, Propagator, Transport};
+use quorate_placement::Observer;
+use quorate_placement::unstable::{Devices, Propagator, Transport};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::Instance;
 use crate::Result;
 use crate::comparison::{Comparison, Settings, warn_of_short_lease};
-use quorate_coordination::Presence;
+use quorate_coordination::unstable::Presence;
 use quorate_embedded::VoterPolicy;
 use quorate_metrics::Page;
 use quorate_seams::Task;

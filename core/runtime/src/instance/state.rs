@@ -81,7 +81,7 @@ impl Instance {
     #[quorate_macros::boxed]
     pub async fn leader_fence(&self, term: Term) -> Result<Fence> {
         let store = self.store();
-        Ok(retry(|| quorate_machine::claim_term(&*store, term)).await?)
+        Ok(retry(|| quorate_machine::unstable::claim_term(&*store, term)).await?)
     }
 
     /// How many stored values are not encrypted with this instance's first key yet; at least one

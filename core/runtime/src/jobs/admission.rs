@@ -4,7 +4,7 @@
 //! That holds for the weight, and for each resource.
 
 use crate::InstanceInfo;
-use quorate_planner::Amounts;
+use quorate_planner::unstable::Amounts;
 use std::collections::BTreeMap;
 
 /// Each job takes up to two streams of a connection that also carries requests to the store.

@@ -2,7 +2,7 @@
 
 use crate::{InstanceInfo, Policy};
 use quorate_executor::JobSpec;
-use quorate_planner::{Amounts, CPU, MEMORY, too_little};
+use quorate_planner::unstable::{Amounts, CPU, MEMORY, too_little};
 
 /// The account of all pools in an instance's inventory.
 pub(super) const ACCOUNT: &str = "jobs";

@@ -11,7 +11,7 @@ use futures::future::join_all;
 use quorate_executor::JobErrorKind::{Lost, Refused, Unavailable};
 use quorate_executor::{JobError, JobSession, JobSpec, Runner, SharedExecutor};
 use quorate_macros::async_impl;
-use quorate_planner::too_little;
+use quorate_planner::unstable::too_little;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Backoff, Monotonic, SharedClock, timeout};
 use quorate_store::Certainty;

@@ -6,7 +6,7 @@ use super::link::Link;
 use super::wire::Request;
 use crate::InstanceInfo;
 use futures::StreamExt;
-use quorate_planner::Amounts;
+use quorate_planner::unstable::Amounts;
 use quorate_seams::{Task, spawn};
 use std::collections::BTreeMap;
 use std::sync::Arc;

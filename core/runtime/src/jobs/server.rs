@@ -11,11 +11,11 @@ use bytes::Bytes;
 use futures::future::{join, join_all};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, SinkExt, StreamExt};
+use quorate_executor::unstable::{Controller, JobOwner};
 use quorate_executor::{
-    Controller, Error, ExecInput, JobControl, JobErrorKind, JobOwner, JobSession, JobSpec,
-    SharedExecutor,
+    Error, ExecInput, JobControl, JobErrorKind, JobSession, JobSpec, SharedExecutor,
 };
-use quorate_planner::Amounts;
+use quorate_planner::unstable::Amounts;
 use quorate_remote::Registration;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Backoff, Task, spawn, spawn_detached, timeout};
@@ -79,7 +79,7 @@ struct Started {
 struct Admitted {
     server: Arc<Server>,
     id: u64,
-    resources: quorate_placement::Reservation,
+    resources: quorate_placement::unstable::Reservation,
     _stop: StopGuard,
 }
 

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use quorate_executor::{ExitRecord, JobControl, JobErrorKind, JobSpec};
-use quorate_planner::Amounts;
+use quorate_planner::unstable::Amounts;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

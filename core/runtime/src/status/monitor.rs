@@ -3,8 +3,8 @@
 use super::{Phase, Status, survey};
 use crate::instance::WeakInstance;
 use crate::{Error, Instance, Result};
-use quorate_embedded::{Lookout, Outlook};
-use quorate_placement::Chronicle;
+use quorate_embedded::unstable::{Lookout, Outlook};
+use quorate_placement::unstable::Chronicle;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, SystemClock};
 use std::fmt;

@@ -5,7 +5,7 @@ use super::report::Report;
 use super::{Event, Status, diagnosis, roll_call, work};
 use bytes::Bytes;
 use futures::future::{join, join_all};
-use quorate_embedded::Outlook;
+use quorate_embedded::unstable::Outlook;
 use quorate_remote::{CallErrorKind, SharedNetwork};
 use quorate_seams::{Clock, timeout};
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,7 +3,7 @@
 use super::Rollout;
 use quorate_cron::Schedule;
 use quorate_executor::{JobSpec, is_plain_name};
-use quorate_planner::{CPU, MEMORY};
+use quorate_planner::unstable::{CPU, MEMORY};
 use quorate_supervisor::{Program, RestartPolicy};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -71,5 +71,6 @@ mod stop_work;
 mod succession;
 #[cfg(feature = "raft")]
 mod unfit;
+mod vocabulary;
 mod waits;
 mod wrong_clock;

@@ -2,7 +2,7 @@
 
 use quorate_runtime::seams::{RuntimeClock, timeout};
 use quorate_runtime::{
-    Client, Error, Instance, Next, Placement, Policy, Schema, Serving, State, StateMachine, Table,
+    Client, Error, Instance, Next, Placement, Policy, Schema, Serving, State, Table, TableMachine,
     Task, Timer,
 };
 use serde::{Deserialize, Serialize};
@@ -20,12 +20,11 @@ pub(crate) enum Command {
     RemoveAfter(u32, Duration),
 }
 
-impl StateMachine for Notes {
+impl TableMachine for Notes {
     const NAME: &'static str = "notes";
     type Command = Command;
     type Response = ();
     type Rejection = String;
-    type Value = ();
 
     fn schema(schema: &mut Schema<Self>) {
         schema.timer(EXPIRY, Command::Remove);

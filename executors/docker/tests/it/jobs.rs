@@ -3,7 +3,8 @@
 use crate::bench::{Bench, socket};
 use quorate_conformance::testing::pod;
 use quorate_docker::{DockerExecutor, DockerOptions, PullPolicy};
-use quorate_executor::{Error, Executor, Job, JobErrorKind, JobOwner, Observed, SharedExecutor};
+use quorate_executor::unstable::JobOwner;
+use quorate_executor::{Error, Executor, Job, JobErrorKind, Observed, SharedExecutor};
 use quorate_seams::{Seams, SystemClock, Task, TaskSet, spawn};
 use quorate_test_support::{Need, eventually, require};
 use std::path::{Path, PathBuf};

@@ -2,6 +2,8 @@
 //! fails only that call.
 //!
 //! The caller treats it like any other error: it reports it and retries later.
+//!
+//! Unstable: only for Quorate's own crates.
 
 mod executor;
 

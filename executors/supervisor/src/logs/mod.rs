@@ -2,6 +2,8 @@
 //!
 //! Executors append lines in the CRI format to one log per run. A long log is rotated into several files, of which the
 //! oldest are deleted.
+//!
+//! Unstable: only for Quorate's own crates.
 
 mod follow;
 mod lines;

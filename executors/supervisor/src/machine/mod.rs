@@ -12,6 +12,8 @@
 //!   restarted, stopped again without need, or declared ended;
 //! - a deletion ends with no task left;
 //! - deciding again on the result of a decision adds nothing.
+//!
+//! Unstable: only for Quorate's own crates.
 
 mod backoff;
 mod decide;

@@ -7,6 +7,8 @@
 //! `initialDelaySeconds` is 0 and nothing has succeeded yet, readiness and startup probes are
 //! repeated after 10, 20, 50, 100, 200 and 500 ms within their first period. These early failures
 //! do not count towards the threshold.
+//!
+//! Unstable: only for Quorate's own crates.
 
 mod attempts;
 mod check;

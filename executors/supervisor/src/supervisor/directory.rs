@@ -24,7 +24,7 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Extras {
-    /// It runs only until the deadline that [`Entry::extend`](crate::Entry::extend) gives it.
+    /// It runs only until the deadline that [`Entry::extend`](crate::unstable::Entry::extend) gives it.
     pub has_deadline: bool,
     /// Further variables.
     pub env: Vec<(String, String)>,

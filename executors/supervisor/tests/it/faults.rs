@@ -3,7 +3,8 @@
 use crate::machine::{Machine, says, wait};
 use quorate_executor::Job;
 use quorate_seams::{Crash, Seams, SimDisk};
-use quorate_supervisor::{Extras, Program, ProgramState, RestartPolicy, Supervisor};
+use quorate_supervisor::unstable::Extras;
+use quorate_supervisor::{Program, ProgramState, RestartPolicy, Supervisor};
 use quorate_test_support::fake_executor::FakeExecutor;
 use quorate_test_support::soon;
 use std::time::Duration;

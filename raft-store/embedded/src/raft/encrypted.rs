@@ -4,9 +4,10 @@
 //! encrypted before every member can read it. Servers agree on their keys as instances do.
 
 use crate::{Error, MemberLauncher, RunningMember};
-use quorate_coordination::Presence;
 use quorate_coordination::retry::may_pass;
-use quorate_encryption::{Encryption, MACHINES_PREFIX, Marker, Participant};
+use quorate_coordination::unstable::Presence;
+use quorate_encryption::unstable::Participant;
+use quorate_encryption::{Encryption, MACHINES_PREFIX, Marker};
 use quorate_machine::Proposer;
 use quorate_macros::async_impl;
 use quorate_member::{Member, Role};

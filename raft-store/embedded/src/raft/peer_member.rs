@@ -2,7 +2,8 @@
 
 use super::member::{DurableMember, raft_timing};
 use super::server::Server;
-use crate::{Error, MemberSettings, RunningMember, Waiting};
+use crate::unstable::Waiting;
+use crate::{Error, MemberSettings, RunningMember};
 use quorate_macros::async_impl;
 use quorate_member::{Member, MemberOptions, MemberStore};
 use quorate_seams::{Clock, SharedClock, Task, spawn};

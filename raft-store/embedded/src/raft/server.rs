@@ -98,7 +98,7 @@ impl Server {
         }
         let (member, store) = (member.core().clone(), running.reserve());
         let clock = &*self.0.settings.seams.clock;
-        let waiting = crate::Waiting::begin(clock);
+        let waiting = crate::unstable::Waiting::begin(clock);
         let revision = loop {
             match self.sync(&member, &store).await {
                 Err(Error::Store(error)) if error.is_transient() => {

@@ -62,6 +62,11 @@ impl<K: Key, V, I: Key> IndexSnapshot<K, V, I> {
     }
 
     /// All rows, in the order of their index keys.
+    pub fn all(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> {
+        self.iter()
+    }
+
+    /// [`Self::all`], by the name that Rust's collections have for it.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> {
         self.range(..)
     }

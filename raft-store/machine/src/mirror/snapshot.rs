@@ -82,6 +82,11 @@ impl<K: Key, V> Snapshot<K, V> {
     }
 
     /// All rows, in the order of their keys.
+    pub fn all(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> {
+        self.iter()
+    }
+
+    /// [`Self::all`], by the name that Rust's collections have for it.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> {
         self.shared_rows().map(|(key, row)| (key, &**row))
     }

@@ -14,7 +14,7 @@ use crate::source::Source;
 use crate::span::{Direction, Span};
 use crate::wire::Envelope;
 use bytes::Bytes;
-use quorate_encryption::Writer;
+use quorate_encryption::unstable::Writer;
 use quorate_member::{
     LeaderMachine, Machine, MachineEffects, MachineError, MachineView, MemberOptions,
     SalvageOptions,

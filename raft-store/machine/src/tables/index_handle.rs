@@ -41,6 +41,11 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned, I: Key> IndexHandle<'a, K, V, 
     }
 
     /// All rows, in the order of their index keys.
+    pub fn all(&self) -> Rows<'a, K, V> {
+        self.iter()
+    }
+
+    /// [`Self::all`], by the name that Rust's collections have for it.
     pub fn iter(&self) -> Rows<'a, K, V> {
         self.range(..)
     }

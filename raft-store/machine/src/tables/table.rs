@@ -107,7 +107,7 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
         }
         let key = rows.describe::<K>(key);
         let reason = format!("invalid row {key} of the table {:?}: {error}", self.name);
-        if reason.ends_with(quorate_codec::TOO_DEEP) {
+        if reason.ends_with(quorate_codec::unstable::TOO_DEEP) {
             Outcome::new(Kind::InvalidInput, reason)
         } else {
             Outcome::refused(reason)

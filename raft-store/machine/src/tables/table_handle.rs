@@ -71,6 +71,11 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
     }
 
     /// All rows, in the order of their keys.
+    pub fn all(&self) -> Rows<'a, K, V> {
+        self.iter()
+    }
+
+    /// [`Self::all`], by the name that Rust's collections have for it.
     pub fn iter(&self) -> Rows<'a, K, V> {
         self.range(..)
     }

@@ -24,9 +24,8 @@ use openraft::OptionalSend;
 use openraft::storage::{ApplyResponder, EntryResponder};
 use quorate_log::RaftLog;
 use quorate_mvcc::{ApplyEntry, EntryKind, Error, Mvcc, Outcome, Prepared, Reply};
-use quorate_seams::{
-    Detached, bug, computing_takes_time, may_block, spawn_blocking, spawn_detached, start_blocking,
-};
+use quorate_seams::unstable::computing_takes_time;
+use quorate_seams::{Detached, bug, may_block, spawn_blocking, spawn_detached, start_blocking};
 use quorate_types::{LogIndex, Term};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};

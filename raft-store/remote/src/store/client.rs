@@ -9,7 +9,7 @@ use crate::{Registration, SharedNetwork};
 use bytes::Bytes;
 use quorate_machine::Proposer;
 use quorate_macros::async_impl;
-use quorate_member::{Gates, Traffic, is_system};
+use quorate_member::unstable::{Gates, Traffic, is_system};
 use quorate_mvcc::{Command, Outcome, Reply};
 use quorate_seams::{Seams, Task, spawn};
 use quorate_store::join::{JoinRequest, JoinResponse, in_steps};

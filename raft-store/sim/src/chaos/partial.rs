@@ -3,7 +3,7 @@
 use super::{Chaos, ms};
 use crate::cluster::host_of;
 use crate::slow::Overload;
-use quorate_sim_hosts::PartialFailure;
+use quorate_sim_hosts::unstable::PartialFailure;
 
 impl Chaos {
     /// Lets a member fail for a moment, or for long enough that the others react.

@@ -54,7 +54,7 @@ impl Dialer {
 
     fn timed_out(&self) -> io::Error {
         let mut hosts = self.urls.iter().filter_map(|url| Some(url.host_and_port()?.0));
-        match hosts.find(|host| quorate_http::awaits_lookup(host)) {
+        match hosts.find(|host| quorate_http::unstable::awaits_lookup(host)) {
             Some(host) => io::Error::new(
                 io::ErrorKind::TimedOut,
                 format!("the lookup of {host} has no answer yet: check the name servers"),
@@ -104,7 +104,8 @@ impl Dialer {
             };
         }
         let (host, port) = url.host_and_port().ok_or(io::ErrorKind::InvalidInput)?;
-        let tcp = quorate_http::dial_any(quorate_http::look_up_peer(host, port).await?).await?;
+        let tcp =
+            quorate_http::dial_any(quorate_http::unstable::look_up_peer(host, port).await?).await?;
         // Ends the connection once nothing that was sent arrives, however much waits to be sent.
         #[cfg(target_os = "linux")]
         if let Err(error) =

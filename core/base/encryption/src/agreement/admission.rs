@@ -10,7 +10,7 @@ use super::writer::Unfit;
 use crate::rewrite::first_unreadable;
 use crate::start::KEY_CHECK;
 use crate::{Encryption, Error, Marker, is_sealed};
-use quorate_coordination::Presence;
+use quorate_coordination::unstable::Presence;
 use quorate_seams::{Task, spawn};
 use quorate_store::{Error as StoreError, KeyValue, RangeRequest};
 use serde_json::json;

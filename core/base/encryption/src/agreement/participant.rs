@@ -7,7 +7,7 @@ use super::proposal::{Changes, Proposal, propose};
 use super::record::{Announced, Announcement, RECORD, Record, Stored};
 use super::writer::{Unfit, Writing, writing};
 use crate::{Encryption, Error, Marker};
-use quorate_coordination::Presence;
+use quorate_coordination::unstable::Presence;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, Seams};
 use quorate_store::{Error as StoreError, Op, SharedStore, Txn};

@@ -24,6 +24,10 @@ pub struct Owned<S> {
 }
 
 impl<S> Owned<S> {
+    pub(super) fn new(grant: Grant, state: Arc<S>) -> Self {
+        Self { grant, state }
+    }
+
     /// The grant under which the call has begun. Fence writes with it.
     #[must_use]
     pub fn grant(&self) -> &Grant {

@@ -6,6 +6,7 @@ use crate::context::Context;
 use crate::instance::Instance;
 use crate::{Grant, TaskError};
 use futures::FutureExt;
+use quorate_codec::Key;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
@@ -65,6 +66,22 @@ impl<K, S: Send + Sync + 'static> Handlers<K, S> {
     /// to a primary need it for the grant of that role.
     pub fn attach(&self, grant: &Grant, state: S) -> Arc<S> {
         grant.attach(state)
+    }
+
+    /// An item of this instance with its attached state, for requests that you route yourself. `None` while
+    /// the instance does not hold the item's grant, or nothing is attached.
+    ///
+    /// # Panics
+    /// [`Grant::attach`] was given another type.
+    #[must_use]
+    #[track_caller]
+    pub fn local(&self, key: &K) -> Option<Owned<S>>
+    where
+        K: Key,
+    {
+        let grant = self.context.grant(&self.context.locate(key).ok()?)?;
+        let state = grant.attached_as()?;
+        Some(Owned::new(grant, state))
     }
 
     fn add(mut self, handler: Handler) -> Self {

@@ -1,7 +1,7 @@
 //! What the servers have free at present, while tasks that are to end still hold theirs. Pure.
 
 use crate::InstanceInfo;
-use quorate_planner::Amounts;
+use quorate_planner::unstable::Amounts;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

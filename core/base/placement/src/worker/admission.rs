@@ -6,8 +6,9 @@
 use super::driver::Driver;
 use crate::item::{Failure, Item, Row};
 use crate::records::encode;
-use crate::{Reservation, Shortage, writes};
-use quorate_planner::Amounts;
+use crate::unstable::{Reservation, Shortage};
+use crate::writes;
+use quorate_planner::unstable::Amounts;
 use quorate_seams::{Backoff, entropy, timeout};
 use std::pin::pin;
 use std::time::Duration;

@@ -1,11 +1,11 @@
 //! One run of the application's task, and the lifetime of its grant.
 
 use super::dispatch::Worker;
-use crate::Reservation;
 use crate::assignment::{Channels, TaskError, TaskFn};
 use crate::error::with_sources;
 use crate::grant::{Grant, Subject};
 use crate::item::StoredGrant;
+use crate::unstable::Reservation;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_guard::Call;

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
+use quorate_placement::unstable::{Dispatch, MemoryTransport, Transport, TransportError};
 use quorate_placement::{
-    Dispatch, Handlers, InstanceInfo, MemoryTransport, Method, Options, Owned, Placement, Policy,
-    Registration, Serving, Transport, TransportError,
+    Handlers, InstanceInfo, Method, Options, Owned, Placement, Policy, Registration, Serving,
 };
 use quorate_seams::sync::Mutex;
 use quorate_seams::{RuntimeClock, SharedClock};

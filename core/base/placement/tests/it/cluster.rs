@@ -2,9 +2,9 @@
 
 use crate::link::{Link, LinkState};
 use quorate_metrics::Page;
+use quorate_placement::unstable::{Devices, Inventory};
 use quorate_placement::{
-    Assignment, Devices, Grant, InstanceInfo, Inventory, Options, Placement, Policy, Registration,
-    Serving, TaskError,
+    Assignment, Grant, InstanceInfo, Options, Placement, Policy, Registration, Serving, TaskError,
 };
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Control, Host, Moment, World, sleep_until};

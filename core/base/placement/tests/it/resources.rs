@@ -1,8 +1,9 @@
 //! Resources that placements share with each other and with jobs. An item's value is what it needs.
 
 use crate::cluster::{Cluster, LEASE, Node, SECOND, Shard, hold, simulate, sleep};
-use quorate_placement::{Devices, Error, InstanceInfo, Inventory, Policy, Reservation};
-use quorate_planner::Amounts;
+use quorate_placement::unstable::{Devices, Inventory, Reservation};
+use quorate_placement::{Error, InstanceInfo, Policy};
+use quorate_planner::unstable::Amounts;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Random, SeededRandom};
 use quorate_store::RangeRequest;

@@ -1,7 +1,8 @@
 //! Needs, numbers of replicas, packing and staying.
 
 use crate::{Cluster, reasons};
-use quorate_planner::{InstanceInfo, Item, Memory, Planner, Policy, Reason, plan};
+use quorate_planner::unstable::Memory;
+use quorate_planner::{InstanceInfo, Item, Planner, Policy, Reason, plan};
 use quorate_seams::{Random, SeededRandom};
 use std::collections::BTreeMap;
 

@@ -2,9 +2,9 @@
 
 use crate::Instance;
 use crate::workloads::ACCOUNT;
-use quorate_placement::{Inventory, Reservation};
-use quorate_planner::Amounts;
-use quorate_supervisor::{Entry, Extras};
+use quorate_placement::unstable::{Inventory, Reservation};
+use quorate_planner::unstable::Amounts;
+use quorate_supervisor::unstable::{Entry, Extras};
 use std::collections::BTreeMap;
 
 pub(super) struct Resources {

@@ -8,7 +8,8 @@ use crate::workloads::machine::{Command, MAX_CHANGES};
 use crate::workloads::rows::{Allocation, AllocationKey, Registration, Report, Rows, program_name};
 use crate::workloads::workload::Kind;
 use crate::workloads::{Workload, Workloads};
-use quorate_supervisor::{Entry, Error, Extras, ProgramState, ProgramStatus, Supervisor, message};
+use quorate_supervisor::unstable::{Entry, Extras};
+use quorate_supervisor::{Error, ProgramState, ProgramStatus, Supervisor, message};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

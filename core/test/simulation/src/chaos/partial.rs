@@ -6,7 +6,7 @@ use crate::check::Disturbance;
 use crate::cluster::Cluster;
 use crate::workload::Overload;
 use quorate_seams::Host;
-use quorate_sim_hosts::PartialFailure;
+use quorate_sim_hosts::unstable::PartialFailure;
 use std::time::Duration;
 
 /// A partial failure that lasts.

@@ -10,7 +10,7 @@ use crate::workload::{COST, Command, Overload, send};
 use crate::{Fault, Invariant, Violation};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Host, timeout};
-use quorate_sim_hosts::PartialFailure;
+use quorate_sim_hosts::unstable::PartialFailure;
 use quorate_types::Term;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use super::settings::split;
 use futures::StreamExt;
 use futures::future::{join, join_all};
 use futures::stream::FuturesUnordered;
-use quorate_http::look_up_peer;
+use quorate_http::unstable::look_up_peer;
 use quorate_seams::timeout;
 use std::collections::BTreeSet;
 use std::convert::Infallible;

@@ -172,7 +172,7 @@ pub(super) async fn call<R: Request>(
     let answer = timeout(clock, limit, network.ask(address, R::SERVICE, encode(request))).await;
     let (host, _) = split(address);
     let answer = answer.ok_or_else(|| {
-        if quorate_http::awaits_lookup(host) {
+        if quorate_http::unstable::awaits_lookup(host) {
             CallError::SlowLookup(host.to_owned(), limit)
         } else {
             CallError::Timeout(address.to_owned(), limit)

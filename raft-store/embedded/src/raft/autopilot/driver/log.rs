@@ -5,7 +5,7 @@
 
 use super::Driver;
 use crate::raft::autopilot::founding::Obstacle;
-use quorate_member::{ADVISE_AFTER, WARN_AFTER};
+use quorate_member::unstable::{ADVISE_AFTER, WARN_AFTER};
 use quorate_store::Store;
 use std::fmt;
 use std::time::Duration;

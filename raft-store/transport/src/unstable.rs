@@ -1,0 +1,3 @@
+//! Unstable: only for Quorate's own crates.
+
+pub use crate::net::{Liveness, OpenCall};
