@@ -10,7 +10,7 @@ import random
 import statistics
 import time
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import objects
@@ -61,9 +61,9 @@ class Run(User):
             for _ in range(10):
                 self.pages(path, accept, query)
 
-    def define(self, kind: str, **spec: Json) -> str:
-        self.call("POST", DEFINITIONS, objects.definition(kind, **spec))
-        path = objects.custom_path(kind)
+    def define(self, definition: Json) -> str:
+        self.call("POST", DEFINITIONS, definition)
+        path = objects.custom_path(definition["spec"]["names"]["kind"])
         wait_for(path, lambda: self.request("GET", path).ok, 60)
         # Kubernetes delays the objects of a kind that is younger than this.
         time.sleep(5)
@@ -110,7 +110,7 @@ def helm(run: Run) -> None:
 
 
 def operators(run: Run) -> None:
-    path = run.define("Build")
+    path = run.define(objects.definition("Build"))
     run.create_all(path, [objects.custom("Build", it) for it in run.some(1000)])
     run.lists("custom objects by label", path, JSON, "labelSelector=team%3D0")
     run.lists("an informer's list of custom objects", path, JSON)
@@ -122,10 +122,18 @@ def operators(run: Run) -> None:
             run.call("PATCH", f"{DEFINITIONS}/builds.bench.test", labels)
 
 
+def reports(run: Run) -> None:
+    path = run.define(objects.report_definition("Report"))
+    run.create_all(path, [objects.report("Report", it) for it in run.some(300)], writers=2)
+    run.lists("kubectl get of large custom objects", path, TABLE)
+    run.lists("the same in a version that is not stored", path.replace("/v1/", "/v2/"), TABLE)
+
+
 def webhooks(run: Run) -> None:
     config = {"clientConfig": start_webhook(run.plane.folder)}
     webhook = config | {"conversionReviewVersions": ["v1"]}
-    path = run.define("Build", conversion={"strategy": "Webhook", "webhook": webhook})
+    conversion = {"strategy": "Webhook", "webhook": webhook}
+    path = run.define(objects.definition("Build", conversion=conversion))
     converted, builds = path.replace("/v1/", "/v2/"), run.some(200)
     with run.measure("converted objects with 20 watchers"):
         run.create_watched(path, [objects.custom("Build", it) for it in builds], converted, JSON)
@@ -154,20 +162,31 @@ def teams(run: Run) -> None:
         run.create_all(PODS, [waiting(f"pod-{it}", "new") for it in run.some(640)], writers=64)
 
 
+async def compare(group: Callable[[Run], None], options: Options) -> list[float]:
+    """Reports the figures of a group of loads, and returns the ratios of CPU."""
+    sides: list[Figures] = [defaultdict(list) for _ in range(1 if options.ours_only else 2)]
+    for _ in range(options.rounds):
+        for figures in sides:
+            start = quorate if figures is sides[0] else kubernetes
+            async with start(options.folder()) as plane:
+                await plane.use_token()
+                await asyncio.to_thread(group, Run(plane, figures, options.scale))
+    ratios = []
+    for what in sides[0]:
+        report(what, *(figures[what] for figures in sides))
+        if what.endswith("CPU") and not options.ours_only:
+            ratios.append(statistics.median(sides[0][what]) / statistics.median(sides[1][what]))
+    return ratios
+
+
+async def large_objects(options: Options) -> None:
+    await compare(reports, options)
+
+
 async def loads(options: Options) -> None:
     ratios = []
     for group in (pods, helm, operators, webhooks, teams):
-        sides: list[Figures] = [defaultdict(list) for _ in range(1 if options.ours_only else 2)]
-        for _ in range(options.rounds):
-            for figures in sides:
-                start = quorate if figures is sides[0] else kubernetes
-                async with start(options.folder()) as plane:
-                    await plane.use_token()
-                    await asyncio.to_thread(group, Run(plane, figures, options.scale))
-        for what in sides[0]:
-            report(what, *(figures[what] for figures in sides))
-            if what.endswith("CPU") and not options.ours_only:
-                ratios.append(statistics.median(sides[0][what]) / statistics.median(sides[1][what]))
+        ratios += await compare(group, options)
     if ratios:
         report("loads of clients, the highest ratio of CPU", [max(ratios)])
         report("loads of clients, the geometric mean", [statistics.geometric_mean(ratios)])

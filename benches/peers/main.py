@@ -36,6 +36,7 @@ PEERS = {
     "instructions": ladder.instructions,
     "requests": api_requests.requests,
     "clients": client_loads.loads,
+    "large-objects": client_loads.large_objects,
     "soak": soak.soak,
     "deployment": api_requests.deployment,
     "loads": store_loads.loads,

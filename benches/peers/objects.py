@@ -70,6 +70,28 @@ def custom(kind: str, number: int) -> Json:
     return {"apiVersion": "bench.test/v1", "kind": kind, "metadata": metadata, "spec": spec}
 
 
+def report(kind: str, number: int) -> Json:
+    """About 90 KiB, most of it a list in the status, like an application of Argo CD."""
+    findings = [
+        {"name": f"part-{it}", "kind": "Service", "state": "Synced", "hash": f"{it * number:035x}"}
+        for it in range(900)
+    ]
+    metadata = {"name": f"item-{number}"}
+    body = {"spec": {"project": "web"}, "status": {"health": "Healthy", "findings": findings}}
+    return {"apiVersion": "bench.test/v1", "kind": kind, "metadata": metadata} | body
+
+
+def report_definition(kind: str) -> Json:
+    """Its two versions have columns."""
+    result = definition(kind)
+    paths = (".spec.project", ".status.health", ".metadata.creationTimestamp")
+    columns = [{"name": it.split(".")[-1], "type": "string", "jsonPath": it} for it in paths]
+    schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+    for version in result["spec"]["versions"]:
+        version |= {"additionalPrinterColumns": columns, "schema": {"openAPIV3Schema": schema}}
+    return result
+
+
 def node(name: str) -> Json:
     capacity = {"cpu": "32", "memory": "128Gi", "pods": "110"}
     ready = [{"type": "Ready", "status": "True"}]

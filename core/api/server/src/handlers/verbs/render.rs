@@ -301,8 +301,12 @@ impl<'a> View<'a> {
             Source::Converted(json) => {
                 return self.row(Source::Decoded(&decode(json)?), version, out);
             }
-            // Another version has other columns than those of the outline.
-            Source::Stored(item) if self.call.served_version.is_some() => cells(&item.decode()?),
+            // Only the outline of a defined kind covers the columns of its other versions.
+            Source::Stored(item)
+                if self.call.served_version.is_some() && !self.info.keeps_nulls() =>
+            {
+                cells(&item.decode()?)
+            }
             Source::Stored(item) => cells(item.outline()?.as_ref()),
         };
         out.extend_from_slice(br#"{"cells":"#);

@@ -1,5 +1,6 @@
 //! Layers over the store: dry runs, change detection, and what lists and watches share.
 
+mod column_paths;
 mod dry_run;
 mod item;
 mod outline;

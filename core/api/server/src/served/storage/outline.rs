@@ -1,8 +1,8 @@
 //! The outline of an object: what the selectors and the columns of its kind read. For a release of Helm, that is a few
 //! hundred bytes of a megabyte.
 
+use super::column_paths;
 use crate::protocol::json_cursor::Cursor;
-use crate::protocol::request::select::selectable_fields;
 use quorate_resources::Excerpt::{self, Fields, Nothing, Whole};
 use quorate_resources::{Error, KindInfo, Metadata, Object, decode_unmanaged};
 use quorate_store::KeyValue;
@@ -64,14 +64,14 @@ pub(super) fn decode(info: &KindInfo, kv: &KeyValue) -> Result<Object, Error> {
     }
 }
 
-/// Like [`decode`], for bytes that have been decoded before. The values in a Secret or `ConfigMap` are then passed over
-/// without a check.
+/// Like [`decode`], for bytes that have been decoded before. The values in a Secret or `ConfigMap`, and the fields
+/// of a custom object that no column reads, are then passed over without a check.
 pub(super) fn decode_valid(info: &KindInfo, kv: &KeyValue) -> Result<Object, Error> {
     let is_text = is_fixed(info) && matches!(info.kind.as_str(), "ConfigMap" | "Secret");
     if is_text && let Some(object) = without_values(&kv.value) {
         return Ok(object);
     }
-    decode(info, kv)
+    decode(info, column_paths::trimmed(info, kv).as_ref().unwrap_or(kv))
 }
 
 fn without_values(json: &[u8]) -> Option<Object> {
@@ -133,18 +133,11 @@ fn keys_of(value: &Value) -> Value {
 
 /// The fields to which the paths in a CustomResourceDefinition lead.
 fn defined(info: &KindInfo, object: &Object) -> Option<Map<String, Value>> {
-    if !info.keeps_nulls() {
-        return None;
-    }
-    let columns = info.custom.as_ref()?.columns.iter().map(|column| column.path.as_str());
     let mut body = Map::new();
-    for path in columns.chain(selectable_fields(info)) {
-        let is_plain = |name: &&str| !name.is_empty() && name.chars().all(char::is_alphanumeric);
-        let path = path.strip_prefix('.').unwrap_or(path).split('[').next()?;
-        let names: Vec<&str> = path.split('.').take_while(is_plain).collect();
+    for names in column_paths::paths(info)? {
         match names[..] {
             ["metadata", "name" | "namespace" | "creationTimestamp" | "labels", ..] => {}
-            [] | ["metadata", ..] => return None,
+            ["metadata", ..] => return None,
             _ => copy(&names, &object.body, &mut body),
         }
     }
