@@ -53,7 +53,9 @@ class Api:
             use = self[member]["inner"].get("use")
             impl = self[member]["inner"].get("impl")
             target = self.resolve(member.crate, use["id"]) if use else member
-            if not target or (impl and impl["trait"]):
+            # Variants, blocks and the items of traits have the visibility "default".
+            is_public = self[member]["visibility"] in ("public", "default")
+            if not target or not is_public or (impl and impl["trait"]):
                 continue
             if impl or (use and use["is_glob"]):
                 yield from (

@@ -3,7 +3,7 @@
 use super::Options;
 use super::users::{Cluster, insert};
 use crate::Outcome;
-use crate::figure::print;
+use crate::figure::{counted, print};
 use crate::store::load::Load;
 use std::path::Path;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(super) async fn run(options: &Options) -> Outcome<()> {
             .zip(&theirs)
             .map(|(ours, theirs)| ours.per_second / theirs.per_second)
             .collect();
-        let name = format!("insert with one index, {writers} writer(s)");
+        let name = format!("insert with one index, {}", counted(writers, "writer"));
         for (side, rounds) in [("", ours), ("hiqlite's ", theirs)] {
             let each = |figure: fn(&Round) -> f64| rounds.iter().map(figure).collect::<Vec<_>>();
             print(format!("{name}: {side}rate"), "/s", each(|round| round.per_second));

@@ -3,7 +3,7 @@
 use super::Options;
 use super::users::{BY_EMAIL, Cluster, Command, Lookup, USERS, email, insert};
 use crate::Outcome;
-use crate::figure::print;
+use crate::figure::{counted, print};
 use quorate_seams::{OsRandom, Random};
 use std::time::Instant;
 
@@ -38,9 +38,13 @@ pub(super) async fn run(options: &Options) -> Outcome<()> {
                 times.push(time);
                 ratios.push(time / baseline);
             }
-            let name = format!("lookup by {by} among {} rows, {place}", large.rows);
+            let name = format!("lookup by {by} among {}, {place}", counted(large.rows, "row"));
             print(format!("{name}: time"), "us", times);
-            print(format!("{name}: growth"), &format!("x that among {SMALL}"), ratios);
+            print(
+                format!("{name}: growth"),
+                &format!("x that among {}", counted(SMALL, "row")),
+                ratios,
+            );
         }
     }
     small.cluster.stop().await?;

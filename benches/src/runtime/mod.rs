@@ -30,6 +30,8 @@ enum Scenario {
     Inserts,
     /// Queries and commands, in turn with PostgreSQL. It runs only if it is named.
     Postgres,
+    /// The memory and the disk of instances, without rows and with many.
+    Sizes,
     /// Plans for 100,000 shards on 500 instances.
     Planning,
     /// How long a shard has no owner, in a planned move and after a kill.
@@ -67,7 +69,7 @@ pub(crate) struct Options {
     /// How often to measure.
     #[arg(long, value_name = "N", default_value_t = 3)]
     rounds: usize,
-    /// The size of the large table of `lookups`.
+    /// The size of the large table of `lookups` and `sizes`.
     #[arg(long, value_name = "N", default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     rows: u64,
     /// The program of benches/hiqlite, which `inserts` then runs in turn.
@@ -92,6 +94,7 @@ pub(crate) async fn run(options: Options) -> Outcome<()> {
             Scenario::Postgres => {
                 postgres::run(&options.postgres, options.rounds, &options.dir).await?;
             }
+            Scenario::Sizes => postgres::sizes::run(options.rows, &options.dir).await?,
             Scenario::Planning => planning::run(&options)?,
             Scenario::Ownership => ownership::run(&options).await?,
             Scenario::Moves => ownership::moves(&options).await?,

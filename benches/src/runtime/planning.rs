@@ -21,10 +21,14 @@ pub(super) fn run(options: &Options) -> Outcome<()> {
         let home = ["a", "b", "c"][(shard % 3) as usize];
         if instance.zone.as_deref() == Some(home) { 100 } else { 0 }
     };
-    measure(options, "equal", &Policy::new())?;
+    measure(options, "equal shards", &Policy::new())?;
     measure(options, "three replicas in three zones", &Policy::new().replicas(3))?;
-    measure(options, "weights, spread by tenant", &weighted.spread_by(|shard| shard / 8))?;
-    measure(options, "a filter and a score", &Policy::new().filter(needs_ssd).score(1, near))
+    measure(options, "weighted shards, spread by tenant", &weighted.spread_by(|shard| shard / 8))?;
+    measure(
+        options,
+        "shards with a filter and a score",
+        &Policy::new().filter(needs_ssd).score(1, near),
+    )
 }
 
 fn measure(options: &Options, name: &str, policy: &Policy<u64>) -> Outcome<()> {
@@ -45,9 +49,13 @@ fn measure(options: &Options, name: &str, policy: &Policy<u64>) -> Outcome<()> {
         let share = items.len() * policy.get_replicas() / instances.len();
         moves = vec![next.moves().len() as f64 / share as f64];
     }
-    print(format!("plan, {name}: CPU"), "s", first_cpu);
-    print(format!("one more instance, {name}: CPU"), "s", next_cpu);
-    print(format!("one more instance, {name}: moves"), "x its share of the replicas", moves);
+    print(format!("the first plan for {name}: CPU"), "s", first_cpu);
+    print(format!("a plan with one more instance for {name}: CPU"), "s", next_cpu);
+    print(
+        format!("a plan with one more instance for {name}: moves"),
+        "x its share of the replicas",
+        moves,
+    );
     Ok(())
 }
 

@@ -4,6 +4,7 @@ use super::Options;
 use super::data::{KEYS, VALUE_BYTES, key, value};
 use super::load::print_samples;
 use crate::Outcome;
+use crate::figure::counted;
 use quorate_member::{Member, MemberOptions};
 use quorate_seams::{OsRandom, Random, Seams, unused_loopback};
 use quorate_store::{Op, RangeRequest, SharedStore, Txn};
@@ -51,7 +52,9 @@ async fn measure<F: Future<Output = Outcome<()>> + Send + 'static>(
             let store = cluster[0].store();
             samples.push(load.run(move |number| request(store.clone(), number)).await?);
         }
-        print_samples(&format!("{name}, {clients} client(s), {members} member(s)"), &samples);
+        let name =
+            format!("{name}, {}, {}", counted(clients, "client"), counted(members, "member"));
+        print_samples(&name, &samples);
         for member in cluster {
             member.shutdown().await?;
         }

@@ -3,7 +3,7 @@
 use super::data::{KEYS, VALUE_BYTES, key, value};
 use super::{Options, in_process};
 use crate::Outcome;
-use crate::figure::print;
+use crate::figure::{counted, print};
 use quorate_machine::{Machines, State, StateMachine};
 use quorate_seams::Seams;
 use quorate_store::{KeyRange, Txn, WatchRequest};
@@ -82,7 +82,11 @@ async fn compare(options: &Options, writers: u64, members: usize) -> Outcome<()>
             time.push(put.per_second / command.per_second);
             cpu.push(command.cpu_us / put.cpu_us);
         }
-        let name = format!("command that {name}, {writers} writer(s), {members} member(s)");
+        let name = format!(
+            "command that {name}, {}, {}",
+            counted(writers, "writer"),
+            counted(members, "member")
+        );
         print(format!("{name}: time"), "x a put", time);
         print(format!("{name}: CPU"), "x a put", cpu);
     }

@@ -95,12 +95,12 @@ pub use quorate_placement::{
 };
 pub use quorate_planner::{Filter, InstanceInfo, Policy, Refusal, Score};
 pub use quorate_seams::Task;
-pub use quorate_types::{ClusterId, MemberId, Revision, Term};
+pub use quorate_types::{ClusterId, LeaseId, MemberId, Revision, Term};
 #[cfg(feature = "raft")]
 pub use {
     builder::Offline,
     quorate_embedded::{BackupSchedule, InstanceId},
-    quorate_member::LOG_DIRECTIVES,
+    quorate_member::{Alarm, AlarmKind, Integrity, LOG_DIRECTIVES},
     quorate_remote::PortError,
 };
 #[cfg(feature = "client")]

@@ -5,7 +5,7 @@ use super::process::Request;
 use crate::Outcome;
 use quorate_runtime::Secret;
 use quorate_seams::unused_loopback;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -27,7 +27,7 @@ pub(super) enum Caller {
 pub(super) struct Cluster {
     /// The voters come first.
     processes: Vec<Process>,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 struct Process {
@@ -69,7 +69,7 @@ impl Cluster {
             let output = child.stdout.take().ok_or("a process has no output")?;
             processes.push(Process { child, input, output: BufReader::new(output).lines() });
         }
-        let mut cluster = Self { processes, _dir: dir };
+        let mut cluster = Self { processes, dir };
         cluster.process(Caller::Leader).await?.ask(Request::Fill(rows)).await?;
         // It answers once it has started.
         cluster.process(Caller::NonVoter).await?.ask(Request::Leads).await?;
@@ -78,6 +78,19 @@ impl Cluster {
 
     pub(super) fn pids(&self) -> Vec<u32> {
         self.processes.iter().filter_map(|process| process.child.id()).collect()
+    }
+
+    pub(super) async fn pid(&mut self, caller: Caller) -> Outcome<u32> {
+        Ok(self.process(caller).await?.child.id().ok_or("a process has ended")?)
+    }
+
+    pub(super) fn data_dir_of_a_voter(&self) -> PathBuf {
+        self.dir.path().join("0")
+    }
+
+    /// The bytes that count towards the quota.
+    pub(super) async fn used_quota(&mut self) -> Outcome<u64> {
+        self.process(Caller::Leader).await?.ask(Request::UsedQuota).await
     }
 
     /// Returns the number of calls.

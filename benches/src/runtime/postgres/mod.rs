@@ -8,6 +8,7 @@ mod load;
 pub(super) mod process;
 mod server;
 mod shop;
+pub(super) mod sizes;
 
 use crate::{Outcome, figure};
 use cluster::{Caller, Cluster};
@@ -42,7 +43,7 @@ pub(super) async fn run(options: &Options, rounds: usize, dir: &Path) -> Outcome
     let their_meter = Meter::at_rest(servers.pids()).await?;
     let our_meter = Meter::at_rest(cluster.pids()).await?;
     for (load, callers) in LOADS {
-        let name = format!("{}, {callers} caller(s)", load.name());
+        let name = format!("{}, {}", load.name(), figure::counted(callers, "caller"));
         if !name.contains(&options.postgres_loads) {
             continue;
         }

@@ -15,6 +15,8 @@ pub(super) enum Request {
     Leads,
     /// Inserts this many users.
     Fill(u64),
+    /// The bytes that count towards the quota.
+    UsedQuota,
     /// The number of calls that were made.
     Run(Run),
     /// The number of jobs that were done, one at a time, by this many workers.
@@ -29,6 +31,10 @@ pub(crate) async fn run() -> Outcome<()> {
             Request::Leads if instance.is_leader() => instance.voters().len() as u64,
             Request::Leads => 0,
             Request::Fill(rows) => shop::fill(&shop, rows).await.map(|()| rows)?,
+            Request::UsedQuota => {
+                let sizes = instance.maintenance().sizes().await?;
+                sizes.first().ok_or("the instance has no data")?.bytes
+            }
             Request::Run(run) => {
                 let callers = (0..run.callers).map(|_| spawn(call_for(shop.clone(), run)));
                 let calls =

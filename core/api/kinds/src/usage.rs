@@ -66,11 +66,13 @@ impl Kind for NodeUsage {
 impl NodeUsage {
     /// The usage of the whole machine, with programs outside pods; `None` if the agent does not report it.
     #[must_use]
+    #[doc(hidden)]
     pub fn machine(&self) -> Option<ContainerUsage> {
         serde_json::from_str(self.metadata.annotations.as_ref()?.get(MACHINE)?).ok()
     }
 
     /// Sets what [`NodeUsage::machine`] returns.
+    #[doc(hidden)]
     pub fn set_machine(&mut self, usage: &ContainerUsage) {
         let text = serde_json::json!(usage).to_string();
         self.metadata.annotations.get_or_insert_default().insert(MACHINE.to_owned(), text);

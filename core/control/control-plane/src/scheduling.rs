@@ -26,6 +26,7 @@ impl Scheduling {
 
     /// What the schedulers have done that were created from this value and its clones.
     #[must_use]
+    #[doc(hidden)]
     pub fn metrics(&self) -> SchedulerMetrics {
         self.metrics.clone()
     }

@@ -106,12 +106,14 @@ impl Zone {
     /// Whether the zone depends on an object: a Service, an EndpointSlice, or the ConfigMap `coredns-custom` in
     /// `kube-system`.
     #[must_use]
+    #[doc(hidden)]
     pub fn depends_on_object(kind: &GroupKind, key: &ObjectKey) -> bool {
         is_custom(kind, key) || Self::depends_on(kind)
     }
 
     /// The parts of the ConfigMap `coredns-custom` that have no effect, each with its key, its line and the reason.
     #[must_use]
+    #[doc(hidden)]
     pub fn warnings(&self) -> &[String] {
         &self.custom.warnings
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 #[cfg(feature = "raft")]
 use {
     quorate_embedded::{BackupSchedule, EncryptingLauncher, MemberLauncher},
-    quorate_encryption::{Encryption, rewrite_while_leading},
+    quorate_encryption::{Encryption, unstable::rewrite_while_leading},
     std::sync::Arc,
 };
 

@@ -41,7 +41,8 @@ mod workload;
 
 pub use handle::Workloads;
 pub use quorate_supervisor::{
-    Check, LogOptions, Program, ProgramState, ProgramStatus, RestartBackOff, SupervisorOptions,
+    Check, LogOptions, Program, ProgramState, ProgramStatus, RestartBackOff, RestartPolicy,
+    SupervisorOptions,
 };
 pub use rollout::Rollout;
 pub use status::{AllocationStatus, WorkloadState, WorkloadStatus};
