@@ -87,7 +87,7 @@ async fn bare(instance: &Instance, executor: &dyn Executor, dir: &Path) -> Outco
         TaskConfig::new(id.clone(), format!("file://{PROGRAM}"), dir.join(id.pod.as_str()));
     task.args.push(ARGUMENT.to_owned());
     let began = Instant::now();
-    instance.map::<u64>("/bench/").put("bare", &entropy()).await?;
+    instance.map::<u64>("/bench/").insert("bare", &entropy()).await?;
     executor.create_task(&task).await?;
     executor.start(&id).await?;
     let millis = began.elapsed().as_secs_f64() * 1e3;

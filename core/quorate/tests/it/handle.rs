@@ -112,7 +112,7 @@ async fn the_handle_follows_leaders_and_fails_for_good_with_its_cluster() {
     let (stopped, _) = tokio::join!(cluster.shutdown(), leaders.count());
     stopped.unwrap();
     let map = quorate::coordination::Map::<u8>::new(handle.store(), "/m/");
-    for error in [map.get("a").await.unwrap_err(), map.put("a", &1).await.unwrap_err()] {
+    for error in [map.get("a").await.unwrap_err(), map.insert("a", &1).await.unwrap_err()] {
         assert!(!error.is_transient() && error.to_string().contains("shut down"), "{error}");
     }
 }

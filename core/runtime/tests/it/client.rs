@@ -199,7 +199,7 @@ async fn a_client_needs_the_secret_and_the_keys_and_writes_no_plain_text() {
     let keyless = loopback.client().connect().await.unwrap();
     keyless
         .map::<String>("/quorate/placement/items/x/")
-        .put("1", &"a".to_owned())
+        .insert("1", &"a".to_owned())
         .await
         .unwrap_err();
 

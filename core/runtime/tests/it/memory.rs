@@ -38,7 +38,7 @@ async fn a_guarded_task_finishes_before_the_shutdown_but_cannot_prevent_it() {
 #[tokio::test(start_paused = true)]
 async fn a_callers_mistake_is_told_from_other_errors() {
     let instance = builder("a").start().await.unwrap();
-    let too_large = instance.map("/texts/").put("a", &"a".repeat(2 << 20)).await.unwrap_err();
+    let too_large = instance.map("/texts/").insert("a", &"a".repeat(2 << 20)).await.unwrap_err();
     assert!(Error::from(too_large).is_invalid_input());
     let no_rows = client(&instance).table(NOTES).all().limit(0).await.map(drop).unwrap_err();
     assert!(Error::from(no_rows).is_invalid_input());
@@ -110,7 +110,7 @@ async fn a_shutdown_stops_all_clones_and_can_be_repeated() {
     stopped.unwrap();
     assert!(matches!(failure, Error::Stopped));
     assert!(matches!(clone.drain().await, Err(Error::Stopped)));
-    let error = Error::from(clone.map::<u8>("/a/").put("b", &1).await.unwrap_err());
+    let error = Error::from(clone.map::<u8>("/a/").insert("b", &1).await.unwrap_err());
     assert!(error.to_string().contains("has been shut down"), "{error}");
     clone.shutdown().await.unwrap();
 }

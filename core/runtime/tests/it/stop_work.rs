@@ -79,7 +79,7 @@ async fn after_a_stop_requests_are_refused_at_once_as_not_applied() {
         assert!(error.is_transient(), "{error}");
         assert_eq!(error.certainty(), Certainty::DefinitelyNot, "{error}");
     }
-    assert!(stopped.map("/map/").put("key", &1).await.unwrap_err().is_transient());
+    assert!(stopped.map("/map/").insert("key", &1).await.unwrap_err().is_transient());
     assert_eq!((stopped.clock().now() - before).as_secs(), 0);
 }
 

@@ -46,7 +46,7 @@ async fn a_leader_without_a_majority_steps_down_tells_watchers_and_keeps_leases(
     assert!(leader.status().term > term);
     leader.lease_keep_alive(lease.id).await.unwrap();
     for value in [1, 2] {
-        map.put("key", &value).await.unwrap();
+        map.insert("key", &value).await.unwrap();
     }
     for value in [1, 2] {
         assert!(matches!(soon(events.next()).await, Some(Ok(Event::Put(it))) if it.value == value));

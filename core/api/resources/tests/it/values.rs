@@ -104,7 +104,7 @@ async fn maps_read_back_or_refuse() {
     let store = Release::first(KindInfo::of::<Sample>()).objects.store().clone();
     let (map, mut refused) = (quorate_coordination::Map::new(store, "/m/"), 0);
     for seed in 0..SEEDS {
-        let put = map.put("a", &draw(seed).0).await.inspect_err(|_| refused += 1);
+        let put = map.insert("a", &draw(seed).0).await.inspect_err(|_| refused += 1);
         let read = map.get("a").await.unwrap();
         judge(seed, put.map(|_| read.unwrap().value));
     }

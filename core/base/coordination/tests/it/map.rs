@@ -24,8 +24,8 @@ async fn next(watch: &mut BoxStream<'static, Result<Event<u64>, Error>>, count: 
 async fn values_are_json_below_the_prefix() {
     let store = Faulty::new();
     let map = Map::<Vec<u64>>::new(store.shared(), "/m/");
-    let revision = map.put("a/1", &vec![1, 2]).await.unwrap();
-    map.put("b", &vec![]).await.unwrap();
+    let revision = map.insert("a/1", &vec![1, 2]).await.unwrap();
+    map.insert("b", &vec![]).await.unwrap();
     store.txn(Txn::put("/n/a", "elsewhere")).await.unwrap();
     assert_eq!(store.range(RangeRequest::key("/m/a/1")).await.unwrap().kvs[0].value, "[1,2]");
 
@@ -34,8 +34,8 @@ async fn values_are_json_below_the_prefix() {
     assert_eq!(map.get_many(&["x", "a/1"]).await.unwrap(), [None, Some(entry.clone())]);
     assert_eq!(map.list("a/").await.unwrap(), [entry]);
     assert_eq!(map.list("").await.unwrap().len(), 2);
-    assert!(map.delete("b").await.unwrap());
-    assert!(!map.delete("b").await.unwrap());
+    assert!(map.remove("b").await.unwrap());
+    assert!(!map.remove("b").await.unwrap());
 }
 
 #[tokio::test]
@@ -72,20 +72,20 @@ async fn a_refusal_after_a_lost_response_leaves_the_outcome_unknown() {
     let store = Faulty::new();
     store.memory.fail_next_after_applying(StoreError::Timeout);
     store.memory.fail_next(StoreError::NoSpace);
-    let error = Map::new(store.shared(), "/m/").put("k", &1).await.unwrap_err();
+    let error = Map::new(store.shared(), "/m/").insert("k", &1).await.unwrap_err();
     assert_eq!(error.certainty(), Certainty::Unknown);
 }
 
 #[tokio::test]
 async fn a_watch_reports_the_keys_and_then_their_changes() {
     let map = Map::<u64>::new(Faulty::new().shared(), "/m/");
-    map.put("a1", &1).await.unwrap();
+    map.insert("a1", &1).await.unwrap();
     let mut watch = map.watch("a");
     assert_eq!(next(&mut watch, 2).await, "a1=1 synced");
     for (key, value) in [("a1", 2), ("b", 3), ("a1", 4)] {
-        map.put(key, &value).await.unwrap();
+        map.insert(key, &value).await.unwrap();
     }
-    map.delete("a1").await.unwrap();
+    map.remove("a1").await.unwrap();
     assert_eq!(next(&mut watch, 3).await, "a1=2 a1=4 -a1");
 }
 
@@ -94,16 +94,16 @@ async fn a_watch_behind_a_compaction_reports_the_difference() {
     let store = Faulty::new();
     let map = Map::<u64>::new(store.shared(), "/m/");
     for key in ["changed", "deleted", "same"] {
-        map.put(key, &1).await.unwrap();
+        map.insert(key, &1).await.unwrap();
     }
     let mut watch = map.watch("");
     assert_eq!(next(&mut watch, 4).await, "changed=1 deleted=1 same=1 synced");
-    map.delete("deleted").await.unwrap();
-    map.put("changed", &2).await.unwrap();
-    map.put("changed", &3).await.unwrap();
-    store.compact(map.put("new", &1).await.unwrap()).await.unwrap();
+    map.remove("deleted").await.unwrap();
+    map.insert("changed", &2).await.unwrap();
+    map.insert("changed", &3).await.unwrap();
+    store.compact(map.insert("new", &1).await.unwrap()).await.unwrap();
     assert_eq!(next(&mut watch, 4).await, "-deleted changed=3 new=1 synced");
-    map.put("same", &2).await.unwrap();
+    map.insert("same", &2).await.unwrap();
     assert_eq!(next(&mut watch, 1).await, "same=2");
 }
 
@@ -112,19 +112,19 @@ async fn a_value_of_another_type_is_an_error_that_names_its_key() {
     let store = Faulty::new();
     let map = Map::<u64>::new(store.shared(), "/m/");
     store.txn(Txn::put("/m/a", "text")).await.unwrap();
-    map.put("b", &1).await.unwrap();
+    map.insert("b", &1).await.unwrap();
     for error in [map.get("a").await.unwrap_err(), map.list("").await.unwrap_err()] {
         assert!(error.to_string().contains("\"/m/a\""), "{error}");
     }
     assert_eq!(next(&mut map.watch(""), 3).await, "bad:/m/a b=1 synced");
-    assert!(map.delete("a").await.unwrap());
+    assert!(map.remove("a").await.unwrap());
 }
 
 #[tokio::test]
 async fn a_value_that_cannot_be_read_back_is_refused() {
     let map = Map::<f64>::new(Faulty::new().shared(), "/m/");
-    map.put("a", &0.5).await.unwrap();
-    assert!(matches!(map.put("a", &f64::NAN).await, Err(Error::Encode { .. })));
+    map.insert("a", &0.5).await.unwrap();
+    assert!(matches!(map.insert("a", &f64::NAN).await, Err(Error::Encode { .. })));
     assert!(matches!(map.update("a", |_| Some(f64::INFINITY)).await, Err(Error::Encode { .. })));
     assert_eq!(map.list("").await.unwrap()[0].value, 0.5);
 }
