@@ -96,7 +96,10 @@ impl Custom {
         let name = text(name);
         let ranked = self.routes.iter().filter_map(|route| {
             let block = route.block.longest(&name).or_else(|| route.block.longest(&asked))?;
-            let from = route.from.longest(&name).filter(|_| !route.except.contains(&name))?;
+            if route.except.contains(&name) {
+                return None;
+            }
+            let from = route.from.longest(&name)?;
             Some(((block.max(from), route.to == Resolver::Nobody), &route.to))
         });
         // Of equal routes `max_by_key` takes the last, and the first is wanted.

@@ -200,9 +200,10 @@ fn resolve(zone: &Zone, own: IpAddr, question: &Query, reply: &mut Message) -> O
         }
         if is_empty {
             // The zone of a rewritten name says nothing about the name that was asked for.
-            let authority = apex.filter(|_| rewritten.is_none()).zip(authority());
-            let record = |(apex, data)| Record::from_rdata(apex, TTL, data);
-            reply.authorities.extend(authority.map(record));
+            if rewritten.is_none() {
+                let record = |(apex, data)| Record::from_rdata(apex, TTL, data);
+                reply.authorities.extend(apex.zip(authority()).map(record));
+            }
             reply.metadata.response_code =
                 if exists { ResponseCode::NoError } else { ResponseCode::NXDomain };
         } else {
@@ -233,8 +234,10 @@ struct Authoritative {
 fn known(zone: &Zone, own: IpAddr, name: &Name) -> Option<Authoritative> {
     let Some(records) = zone.custom.host(name) else { return ours(zone, own, name) };
     let is_reverse = matches!(records[..], [RData::PTR(_)]);
-    let host = Authoritative { found: Some(Found::of(records)), apex: None };
-    Some(ours(zone, own, name).filter(|_| is_reverse).unwrap_or(host))
+    if is_reverse && let Some(of_the_cluster) = ours(zone, own, name) {
+        return Some(of_the_cluster);
+    }
+    Some(Authoritative { found: Some(Found::of(records)), apex: None })
 }
 
 /// Looks up a name of the cluster; `None` if it is not one.

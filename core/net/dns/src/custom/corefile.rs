@@ -50,7 +50,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Directive>, (usize, &'static str)>
                 let (owner, before) = open.pop().ok_or(stray)?;
                 let block = std::mem::replace(&mut current, before);
                 current.push(Directive { block, ..owner });
-            } else if let Some(last) = current.last_mut().filter(|_| !starts_directive) {
+            } else if !starts_directive && let Some(last) = current.last_mut() {
                 last.words.push(word);
             } else {
                 current.push(Directive { line, words: vec![word], block: Vec::new() });

@@ -201,10 +201,10 @@ impl<'m> Reader<'m> {
     /// A line as in `/etc/hosts`.
     fn entry(&mut self, within: &Zones, line: usize, words: &[String]) {
         let address = words.first().and_then(|word| word.parse().ok());
-        let Some(address) = address.filter(|_| words.len() > 1) else {
+        let (Some(address), Some(hosts @ [_, ..])) = (address, words.get(1..)) else {
             return self.check(line, Err("expected an IP address and its names".to_owned()));
         };
-        for host in &words[1..] {
+        for host in hosts {
             let added = self.host(within, address, host);
             self.check(line, added);
         }
