@@ -65,8 +65,17 @@ impl Fitness {
         self.own.lock().clone()
     }
 
-    pub(crate) fn record_report(&self, member: u64, report: Report) {
-        self.update(member, |it| it.report = Some((Moment::now(), report)));
+    /// Records the answer to a call that began at `sent`. Answers to overlapping calls arrive in any order, and an
+    /// older one is dropped: its shorter uptime would look like a restart.
+    pub(crate) fn record_report(&self, member: u64, sent: Moment, report: Report) {
+        self.update(member, |it| {
+            let is_overtaken = it.report.as_ref().is_some_and(|(received, latest)| {
+                sent <= *received && report.uptime < latest.uptime
+            });
+            if !is_overtaken {
+                it.report = Some((Moment::now(), report));
+            }
+        });
     }
 
     /// Records a member's time, which it has read between two readings of this member's clock.
@@ -121,6 +130,21 @@ fn least_offset(theirs: i64, [sent, answered]: [i64; 2]) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_a_restart_lowers_the_uptime() {
+        let fitness = Fitness::default();
+        let record = |sent, seconds| {
+            let report = Report { uptime: Duration::from_secs(seconds), ..Report::default() };
+            fitness.record_report(1, sent, report);
+            fitness.report_of(1).unwrap().1.uptime.as_secs()
+        };
+        let overlapping = Moment::now();
+        assert_eq!(record(overlapping, 60), 60);
+        assert_eq!(record(overlapping, 59), 60);
+        assert_eq!(record(overlapping, 61), 61);
+        assert_eq!(record(Moment::now() + Duration::from_secs(1), 0), 0);
+    }
 
     #[test]
     fn the_time_of_an_answer_is_no_offset() {

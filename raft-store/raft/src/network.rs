@@ -204,10 +204,11 @@ impl Link {
         &self,
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Rpc<(AppendResult<TypeConfig>, bool)> {
+        let sent = Moment::now();
         let reply = self.call(Method::Append, self.encode_append(&request)).await?;
         let has_promised = wire::promise::is_in(reply.clone());
         let report = wire::fitness::decode_report(reply.clone()).map_err(|it| wire_error(&it))?;
-        self.network.peers.fitness.record_report(self.target, report);
+        self.network.peers.fitness.record_report(self.target, sent, report);
         Ok((self.append_reply(request.vote, reply)?, has_promised))
     }
 
