@@ -11,6 +11,7 @@ use quorate_metrics::{Page, Type};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, Task, spawn};
 use quorate_store::{EventKind, KeyRange, SharedStore};
+use quorate_types::Revision;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +30,8 @@ type Values = BTreeMap<String, String>;
 /// The settings of all live instances.
 pub(crate) struct Comparison {
     presence: Arc<Presence>,
+    /// Older records have come with a backup. Their instances are gone, although their leases have not ended yet.
+    restored_at: Revision,
     state: Mutex<State>,
     /// Wakes the task that publishes.
     has_grown: Notify,
@@ -49,10 +52,11 @@ impl Comparison {
         store: SharedStore,
         presence: Arc<Presence>,
         own: Settings,
+        restored_at: Revision,
         clock: SharedClock,
     ) -> (Arc<Self>, Task<()>) {
         let state = Mutex::new(State { own: own.0, ..State::default() });
-        let comparison = Arc::new(Self { presence, state, has_grown: Notify::new() });
+        let comparison = Arc::new(Self { presence, restored_at, state, has_grown: Notify::new() });
         let shared = Arc::clone(&comparison);
         let task = spawn(async move {
             join(shared.publish(), shared.follow(store, clock)).await;
@@ -124,7 +128,7 @@ impl Comparison {
             let name = String::from_utf8_lossy(&kv.key[PREFIX.len()..]).into_owned();
             if *kind == EventKind::Delete {
                 state.others.remove(&name);
-            } else if name != self.presence.name() {
+            } else if name != self.presence.name() && kv.mod_revision >= self.restored_at {
                 let values = serde_json::from_slice(&kv.value).unwrap_or_default();
                 state.others.insert(name.clone(), values);
                 state.log_differences(self.presence.name(), &name);

@@ -92,6 +92,26 @@ async fn a_difference_is_reported_once_and_ends_with_the_rollout() {
 }
 
 #[tokio::test]
+async fn the_instances_in_a_backup_are_not_compared() {
+    let log = Log::capture();
+    let loopback = Loopback::new(1);
+    let former = loopback.builder(0).name("former").lease(Duration::from_secs(600));
+    let former = soon(former.start()).await.unwrap();
+    let other = soon(loopback.builder(1).name("other").may_vote(false).start()).await.unwrap();
+    wait_for_differences(&other, &["lease"]).await;
+    other.shutdown().await.unwrap();
+    former.backup(loopback.path("backup")).await.unwrap();
+    former.kill().await;
+
+    let builder = loopback.builder(0).name("restored").data_dir(loopback.path("restored"));
+    let builder = builder.offline().restore(loopback.path("backup")).await.unwrap();
+    let restored = soon(builder.start()).await.unwrap();
+    let _joined = soon(loopback.builder(2).quota(1 << 30).may_vote(false).start()).await.unwrap();
+    wait_for_differences(&restored, &["quota"]).await;
+    assert_eq!(log.count("`lease` differs: restored has"), 0);
+}
+
+#[tokio::test]
 async fn a_lease_that_an_election_outlasts_draws_a_warning() {
     let log = Log::capture();
     let loopback = Loopback::new(1);
