@@ -52,7 +52,8 @@ pub enum Error {
     /// Some member may not know the command, so it has not entered the log.
     #[error(
         "the command needs version {needed} of the machine {machine:?}, but the cluster {}: start \
-         all members and instances with a release that supports it, or remove those that are lost",
+         all members and instances with a release that supports it, and remove those that are lost. If \
+         the version is held, activate it",
         has(*active)
     )]
     Inactive {

@@ -147,7 +147,7 @@ impl GrpcTransport {
             }
             None => CallError::Lost {
                 peer: to.to_string(),
-                reason: format!("no answer to {method:?} within {limit:?}"),
+                reason: format!("no answer within {limit:.1?}"),
             },
         };
         Err(meter.failed(error))

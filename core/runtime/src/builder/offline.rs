@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 pub struct Offline(InstanceBuilder);
 
 impl Offline {
-    /// Rehearses a restore in the system's temporary directory, and reads all of the backup.
+    /// Rehearses a restore in the system's temporary directory (`TMPDIR`), and reads all of the backup.
     ///
     /// # Errors
     /// The file is not a backup or is damaged, or it needs a key or a version of a machine that the

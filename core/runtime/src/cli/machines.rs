@@ -60,7 +60,10 @@ pub(super) fn versions(status: &Status) -> Columns<4> {
             if stuck.is_some() { format!("{name} (stuck)") } else { name.clone() }
         });
         let unfinished = unfinished.collect::<Vec<_>>().join(", ");
-        [it.name.clone(), cell(it.version) + hold, support(it), unfinished]
+        // The answering instance supports some version, so without any its store has not answered.
+        let version =
+            if it.supported.is_empty() { "unknown".to_owned() } else { cell(it.version) + hold };
+        [it.name.clone(), version, support(it), unfinished]
     };
     Columns::new(["MACHINE", "VERSION", "SUPPORTED", "UNFINISHED"], status.machines.iter().map(row))
 }

@@ -57,7 +57,9 @@ impl Diagnosis<'_> {
             self.add(Critical, what, "Remove the cause, and restart it");
         } else if let Some(obstacle) = &self.survey.obstacle {
             let what = format!("This instance waits to start: {obstacle}");
-            self.add(Warning, what, "It goes on by itself once that has changed");
+            let advice = "It goes on by itself once that has changed. Only if its cluster is lost for good, with its \
+                          disks, stop all instances, and run the application's own program on one with `restore`";
+            self.add(Warning, what, advice);
         }
     }
 
@@ -171,9 +173,11 @@ impl Diagnosis<'_> {
             if is_last { ", and the next failure of a voter stops the cluster" } else { "" };
         let advice = if self.has_other_secret(instance) {
             SAME_SECRET.to_owned()
+        } else if instance.state == InstanceState::Starting {
+            format!("{} is starting. If this lasts, its log says why", instance.name)
         } else if instance.error.is_none() {
             format!(
-                "{} answers this instance, so check its disk, and its link to the leader",
+                "{} answers this instance, so check its log, its disk, and its link to the leader",
                 instance.name
             )
         } else if is_voter {

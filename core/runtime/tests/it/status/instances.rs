@@ -123,7 +123,9 @@ async fn an_instance_that_waits_to_start_says_for_whom() {
     let loopback = Loopback::new(3);
     let monitor = Monitor::new();
     let start = spawn(named(&loopback, 0).monitor(&monitor).start());
-    first_problem(&monitor, &["waits to start", "takes all seeds", loopback.address(1)]).await;
+    let words = ["waits to start", "takes all seeds", loopback.address(1)];
+    let problem = first_problem(&monitor, &words).await;
+    assert!(problem.advice.contains("Only if its cluster is lost for good"), "{problem:?}");
     let status = monitor.status().await;
     assert_eq!(
         (status.phase, status.instance.as_str(), &status.cluster_id),

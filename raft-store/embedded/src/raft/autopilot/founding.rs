@@ -35,7 +35,7 @@ pub(super) enum Obstacle {
     #[error("this instance is not one of the seeds, which have not founded the cluster yet")]
     NotASeed,
     #[error(
-        "the seed {0} has not agreed to the same founders yet: all seeds need the same list of seeds"
+        "the seed {0} has not agreed to the same founders yet. If this lasts, give all seeds the same list of seeds"
     )]
     NotPromised(String),
     #[error(
@@ -81,6 +81,9 @@ impl Obstacle {
             Self::ClusterExists(_) => Some(
                 "If that cluster is gone for good, restore a backup, or stop all instances and empty their directories",
             ),
+            Self::OtherFounder(_) => {
+                Some("If that instance and its cluster are gone for good, restore a backup")
+            }
             Self::Promised(_) => Some("Otherwise stop all seeds, and empty their directories"),
             _ => None,
         }
