@@ -20,6 +20,7 @@ x-settings: &settings
   QUORATE_SEEDS: a:7400,b:7400,c:7400
   QUORATE_SECRET: ${SECRET:?write it into .env}
   QUORATE_FOUNDER: ${FOUNDER:-}
+  QUORATE_SERVE_METRICS: 0.0.0.0:7480
 
 services:
   a:

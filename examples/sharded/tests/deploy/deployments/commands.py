@@ -9,7 +9,7 @@ from support.waiting import TIMEOUT_SCALE, CheckError
 
 def output(
     *command: object,
-    stdin: str = "",
+    stdin: str | bytes = "",
     environment: Mapping[str, str] | None = None,
     codes: Container[int] = (0,),
 ) -> str:
@@ -17,14 +17,13 @@ def output(
     words = [str(word) for word in command]
     done = subprocess.run(
         words,
-        input=stdin,
+        input=stdin.encode() if isinstance(stdin, str) else stdin,
         env=environment,
         capture_output=True,
-        text=True,
         timeout=300 * TIMEOUT_SCALE,
         check=False,
     )
     if done.returncode not in codes:
-        said = (done.stdout + done.stderr).strip()
+        said = (done.stdout + done.stderr).decode(errors="replace").strip()
         raise CheckError(f"{shlex.join(words)} has exited with {done.returncode}: {said}")
-    return done.stdout
+    return done.stdout.decode()

@@ -19,6 +19,7 @@ PROGRAM = "docker-compose-current"
 class Project:
     def __init__(self, directory: Path) -> None:
         self._name = f"sharded-test-{secrets.token_hex(4)}"
+        self._directory = directory
         self._log = directory / "containers.log"
         # An address of its own, because the ports are fixed.
         self._host = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
@@ -28,10 +29,19 @@ class Project:
             "SECRET": secrets.token_hex(32),
         }
 
-    def compose(self, *arguments: str, codes: tuple[int, ...] = (0,)) -> str:
+    def compose(self, *arguments: str, stdin: bytes = b"", codes: tuple[int, ...] = (0,)) -> str:
         options = ("--file", FILES / "compose.yaml", "--project-name", self._name)
         environment = {**os.environ, "FOUNDER": "", **self.variables}
-        return output(PROGRAM, *options, *arguments, environment=environment, codes=codes)
+        command = (PROGRAM, *options, *arguments)
+        return output(*command, stdin=stdin, environment=environment, codes=codes)
+
+    def back_up(self) -> bytes:
+        options = ("--user", str(os.getuid()), "--volume", f"{self._directory}:/out")
+        self.compose("run", "--rm", "-T", *options, "a", "backup", "/out/monday.backup")
+        return (self._directory / "monday.backup").read_bytes()
+
+    def restore(self, backup: bytes, flag: str) -> None:
+        self.compose("run", "--rm", "-T", "a", "restore", "/dev/stdin", flag, stdin=backup)
 
     def address(self, service: str) -> str:
         return f"{self._host}:{8001 + 'abcde'.index(service)}"
@@ -110,3 +120,16 @@ def exercise(project: Project) -> None:
     project.wait_until_settled("abc")
     client.check_writable("compose, after a full stop")
     client.check_stored(client.acknowledged)
+
+    backup = project.back_up()
+    saved = list(client.acknowledged)
+    project.restore(backup, "--check")
+    client.check_writable("compose, after the backup")
+    later = client.acknowledged[len(saved) :]
+    project.keep_logs("abc")
+    project.compose("--profile", "more", "down", "--volumes")
+    project.restore(backup, "--yes")
+    project.compose("up", "--wait")
+    project.wait_until_settled("abc")
+    client.check_stored(saved)
+    client.check_lost(later)
