@@ -165,9 +165,12 @@ fn warn_about(node: &Node, address: Option<IpAddr>) {
 
 /// Names `--listen` in the error of a start that has failed because of it.
 fn blame_listen(error: quorate::Error, address: IpAddr) -> quorate::Error {
-    let fault = identity::check_listen(address).err();
-    let fault = fault.filter(|_| error.to_string().contains(&address.to_string()));
-    fault.map_or(error, |fault| quorate::Error::other(fault.to_string()))
+    if error.to_string().contains(&address.to_string())
+        && let Err(fault) = identity::check_listen(address)
+    {
+        return quorate::Error::other(fault.to_string());
+    }
+    error
 }
 
 /// The reason why pods share the machine's network although they could have their own; empty if

@@ -181,10 +181,14 @@ impl Server {
                 "--credentials-file is not for a server with fixed peers: add --advertise".into()
             );
         }
-        match self.name.as_deref().filter(|_| self.is_joinable()) {
-            Some(name) if self.disable_agent => check_dns_subdomain(name).context("--name")?,
-            Some(name) => check_name(name)?,
-            None => {}
+        if let Some(name) = &self.name
+            && self.is_joinable()
+        {
+            if self.disable_agent {
+                check_dns_subdomain(name).context("--name")?;
+            } else {
+                check_name(name)?;
+            }
         }
         self.node.check()?;
         let peers = self.peers();

@@ -64,7 +64,8 @@ impl Children {
     }
 
     fn started(&self, child: &Child) -> Started {
-        let (pid, started_ms) = (child.id(), self.clock.wall().as_millis());
+        let pid = child.id();
+        let started_ms = self.clock.wall().as_millis();
         Started { started_ms, pid: Some(pid), external_id: format!("child://{pid}") }
     }
 

@@ -39,7 +39,8 @@ impl Deadlines {
 
     /// Removes the deadline of a container that is gone.
     pub(crate) async fn forget(&self, task: &TaskId) -> Result<(), Error> {
-        let (deadline, pod) = (self.of(task), self.dir.join(task.pod.as_str()));
+        let deadline = self.of(task);
+        let pod = self.dir.join(task.pod.as_str());
         if !pod.exists() {
             return Ok(());
         }
@@ -100,7 +101,8 @@ impl Shared {
         if deadline <= self.calls.clock.boot_time().0 {
             return Err(self.fail_start(task, container, "its deadline has passed".to_owned()));
         }
-        let (held, id) = (self.deadlines.of(task), container.id.clone());
+        let held = self.deadlines.of(task);
+        let id = container.id.clone();
         let deadline = self.on_machine_clock(deadline);
         let set = self.deadlines.update(move || held.set(&id, deadline)).await;
         if set.is_err() {

@@ -200,7 +200,8 @@ impl DockerExecutor {
             return Err(Error::Absent(task.clone()));
         }
         // The start continues even if the caller is cancelled, and later callers wait for its end.
-        let (shared, id) = (self.shared.clone(), task.clone());
+        let shared = self.shared.clone();
+        let id = task.clone();
         let started = spawn_detached(async move { shared.start(&id, deadline).await }).await;
         let stopped = |_| EngineError::Lost("the agent's runtime is shutting down".to_owned());
         started.map_err(stopped).map_err(|fault| engine_error("starting a task", &fault))?

@@ -104,7 +104,9 @@ impl Nomad {
 
 /// Each agent has an address for HTTP, RPC and gossip. It looks for no cloud, no Consul, no other driver and no update.
 fn configuration(agents: &[&[SocketAddr]], slot: usize, dir: &Path) -> String {
-    let (http, rpc, serf) = (agents[slot][0], agents[slot][1], agents[slot][2]);
+    let http = agents[slot][0];
+    let rpc = agents[slot][1];
+    let serf = agents[slot][2];
     let all =
         |port: usize| json!(Vec::from_iter(agents.iter().map(|ports| ports[port].to_string())));
     format!(

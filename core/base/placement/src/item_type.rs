@@ -105,7 +105,7 @@ impl ItemType {
     /// `None` if the item is removed.
     pub(crate) fn candidate(&self, key: &[u8], item: &Item) -> Result<Option<Candidate>, String> {
         let Some(row) = &item.row else { return Ok(None) };
-        let streak = item.streak.as_ref().filter(|_| item.grants.is_empty());
+        let streak = if item.grants.is_empty() { item.streak.as_ref() } else { None };
         Ok(Some(Candidate {
             value: decode_with(self.decode_for_policy, key, &row.value)?,
             avoided: streak.map(|streak| streak.avoided().to_vec()).unwrap_or_default(),

@@ -195,7 +195,10 @@ impl<'a, T: 'static> Draft<'a, T> {
     fn call_off_return(&self, slot: usize, demand: Demand, mean_cost: f64) -> Option<usize> {
         let former = self.items[self.layout.locate(slot).0].memory.former;
         let is_returning = self.owners[slot].is_some_and(|owner| former.contains(&owner));
-        self.before[slot].filter(|_| is_returning).filter(|to| {
+        if !is_returning {
+            return None;
+        }
+        self.before[slot].filter(|to| {
             let replica = self.replica(slot, demand);
             let cost = self.planner.loads.cost_of_adding(*to, demand.weight);
             (replica.is_measured() || cost <= mean_cost) && replica.evens_out(*to)

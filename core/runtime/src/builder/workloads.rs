@@ -54,7 +54,10 @@ impl InstanceBuilder {
     }
 
     fn with_host(&self, options: SupervisorOptions) -> Result<SupervisorOptions> {
-        let Some(address) = self.network.address.as_ref().filter(|_| options.host.is_none()) else {
+        if options.host.is_some() {
+            return Ok(options);
+        }
+        let Some(address) = &self.network.address else {
             return Ok(options);
         };
         let reason = "needs a `host`, because the instance's address is a name";

@@ -50,7 +50,7 @@ impl<'a> Choice<'a> {
 
     /// The error with which the job fails now, if waiting would not help.
     pub(super) fn rejection(&self) -> Option<JobError> {
-        self.rejection.clone().filter(|_| !self.has_hope)
+        if self.has_hope { None } else { self.rejection.clone() }
     }
 
     pub(super) fn refuse(&mut self, reason: &str) {

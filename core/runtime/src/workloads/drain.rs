@@ -49,7 +49,10 @@ fn obstacles<'a>(rows: &'a Rows, instance: &str) -> impl Iterator<Item = Option<
         .filter(|(_, it)| !it.has_ended() && it.marks.lost.is_none());
     left.map(|((name, _), allocation)| {
         let record = rows.workloads.get(name).filter(|it| it.workload().kind == Kind::Service)?;
-        let reason = record.progress.unplaced.as_ref().filter(|_| !allocation.marks.is_stopping)?;
+        if allocation.marks.is_stopping {
+            return None;
+        }
+        let reason = record.progress.unplaced.as_ref()?;
         Some(format!("workload {name:?} cannot move: {reason}"))
     })
 }

@@ -101,7 +101,8 @@ impl Guarded {
         object: &str,
         answer: BoxFuture<'_, Result<T, Error>>,
     ) -> Result<T, Error> {
-        let (key, clock) = ((method, object.to_owned()), &self.guard.clock);
+        let key = (method, object.to_owned());
+        let clock = &self.guard.clock;
         self.resting.lock().retain(|_, until| clock.now() < *until);
         if self.resting.lock().contains_key(&key) {
             return flatten(self.kind, Err(Unanswered::TimedOut(method, limits(method)[1])));

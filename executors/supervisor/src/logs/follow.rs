@@ -68,7 +68,8 @@ impl Follower {
     }
 
     async fn read(&mut self) -> io::Result<Option<Vec<u8>>> {
-        let (mut part, tail) = (std::mem::take(&mut self.part), self.tail.take());
+        let mut part = std::mem::take(&mut self.part);
+        let tail = self.tail.take();
         let read = on_disk(move || {
             if let Some(lines) = tail {
                 part.reader.skip_to_last(lines)?;

@@ -83,7 +83,8 @@ pub async fn on_disk<T: Send + 'static>(
 /// Reads the selected part of a log. A missing log counts as empty, because it is only created with
 /// its first line.
 pub fn select(path: &Path, options: &LogOptions) -> io::Result<Vec<u8>> {
-    let (mut part, mut output) = (Part::open(path.to_owned(), options)?, Vec::new());
+    let mut part = Part::open(path.to_owned(), options)?;
+    let mut output = Vec::new();
     while let Some(piece) = part.next()? {
         output.extend(piece);
     }

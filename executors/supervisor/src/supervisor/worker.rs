@@ -292,9 +292,10 @@ impl Worker {
     }
 
     async fn extend_deadline(&mut self) {
-        let Some(granted) = self.orders.deadline.filter(|_| self.statuses.may_run()) else {
+        if !self.statuses.may_run() {
             return;
-        };
+        }
+        let Some(granted) = self.orders.deadline else { return };
         let deadline = self.expiry().map_or(granted, |expiry| expiry.min(granted));
         if self.extended < Some(deadline) {
             match self.executor.extend_deadline(&self.slot.record.uid, deadline.0).await {
@@ -428,10 +429,8 @@ impl Worker {
             let has_deadline = self.slot.record.extras.has_deadline;
             let granted =
                 has_deadline.then(|| self.slot.orders.borrow().deadline.unwrap_or_default());
-            granted
-                .into_iter()
-                .chain(expiry.filter(|_| self.executor.capabilities().deadlines))
-                .min()
+            let enforced = if self.executor.capabilities().deadlines { expiry } else { None };
+            granted.into_iter().chain(enforced).min()
         };
         let started = match prepared {
             Ok(task) => start::launch(&self.node, &self.executor, &task, once, deadline).await,

@@ -211,7 +211,7 @@ impl Instance {
         }
         let (handler, admission) = self.admit(&request)?;
         let Request { role, scope, trace, body, .. } = request;
-        let placement = str::from_utf8(&scope).ok().filter(|_| role != Role::Instance);
+        let placement = if role == Role::Instance { None } else { str::from_utf8(&scope).ok() };
         let span = trace::handler_span(placement, handler.name);
         let call = async {
             self.continue_trace(&span, trace);

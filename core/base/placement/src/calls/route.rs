@@ -210,7 +210,10 @@ impl Route<'_> {
         let instance = self.target.instance();
         let own = self.owners.iter().find(|it| it.name() == instance.options.info.name);
         let turn = instance.endpoint.turn.fetch_add(1, Ordering::Relaxed);
-        own.filter(|_| self.failures == 0).or(self.owners.get(turn % self.owners.len()))
+        if own.is_some() && self.failures == 0 {
+            return own;
+        }
+        self.owners.get(turn % self.owners.len())
     }
 
     /// Waits before the next attempt. Returns whether there is time for one.
@@ -234,11 +237,13 @@ impl Route<'_> {
 
 impl Peer {
     pub(super) fn send(&self, request: &Request) -> BoxStream<'static, Reply> {
-        let transport = self.instance.options.transport.as_ref().filter(|_| !self.is_local);
-        let Some(transport) = transport else {
-            return self.instance.clone().answer(request.encode());
-        };
-        transport.send(&self.info.address, request.encode()).map(Reply::of_transport).boxed()
+        if !self.is_local
+            && let Some(transport) = &self.instance.options.transport
+        {
+            transport.send(&self.info.address, request.encode()).map(Reply::of_transport).boxed()
+        } else {
+            self.instance.clone().answer(request.encode())
+        }
     }
 
     /// The next reply. A connection to a paused or vanished machine may stay open for long, so its lease counts too.

@@ -63,6 +63,9 @@ impl Pace {
 
     /// When [`Pace::room`] may change although no move ends.
     pub(super) fn next_update(&self) -> Option<Monotonic> {
-        self.batches.front().filter(|_| self.limit > self.least).map(|batch| batch.slow_at)
+        if self.limit <= self.least {
+            return None;
+        }
+        self.batches.front().map(|batch| batch.slow_at)
     }
 }

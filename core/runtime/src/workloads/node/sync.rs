@@ -83,8 +83,8 @@ impl Follower<'_> {
             };
             if let Some(Report::Refused(reason)) = &report {
                 refusals.insert(key.1, reason.clone());
-            } else if let Some(reason) =
-                self.refusals.remove(&key.1).filter(|_| allocation.status().is_none())
+            } else if let Some(reason) = self.refusals.remove(&key.1)
+                && allocation.status().is_none()
             {
                 refusals.insert(key.1, reason);
             }
@@ -106,7 +106,9 @@ impl Follower<'_> {
     ) -> Option<Report> {
         if self.must_stop(allocation) || allocation.has_ended() {
             entry.stop();
-        } else if let Some(workload) = workload.filter(|_| entry.lacks_secrets) {
+        } else if let Some(workload) = workload
+            && entry.lacks_secrets
+        {
             entry.complete(&workload.program);
         }
         let mut status = entry.status;

@@ -81,11 +81,11 @@ fn stop_misplaced(draft: &mut Draft<'_, '_>) {
 /// The active allocations, those first that should be stopped last.
 fn replicas(draft: &Draft<'_, '_>) -> Vec<Replica> {
     let replica = |(id, allocation): (&u64, &Allocation)| {
-        let server = draft
-            .world
-            .placer
-            .server_of(allocation)
-            .filter(|_| !allocation.is_restored(draft.world.cluster));
+        let server = if allocation.is_restored(draft.world.cluster) {
+            None
+        } else {
+            draft.world.placer.server_of(allocation)
+        };
         Replica {
             id: *id,
             number: allocation.replica,

@@ -105,7 +105,7 @@ impl SimExecutor {
                 _ => return Err(Error::has_exited(id)),
             }
             task.started = Some(started.clone());
-            task.deadline = deadline.filter(|_| self.holds_deadlines).map(Monotonic);
+            task.deadline = if self.holds_deadlines { deadline.map(Monotonic) } else { None };
             if let Some(millis) = task.env.get(RUNS_FOR).and_then(|it| it.parse().ok()) {
                 let code = task.env.get(CODE).and_then(|it| it.parse().ok());
                 task.end_at(now + Duration::from_millis(millis), code.or(Some(0)));

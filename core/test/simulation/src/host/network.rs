@@ -106,8 +106,9 @@ impl Call {
         let is_of_application = request.is_of_application;
         let is_rejected = move |host: &Option<Host>| is_of_application && *host == Some(flow.to);
         let mut rejecting = cluster.rejecting.subscribe();
-        let services = services_of(&cluster, flow.to).filter(|_| !is_rejected(&rejecting.borrow()));
-        if let Some(services) = services {
+        if let Some(services) = services_of(&cluster, flow.to)
+            && !is_rejected(&rejecting.borrow())
+        {
             let (mut sender, requests) = pipe(&cluster.net, flow, Traffic::Requests);
             let bytes = request.bytes.len();
             sender.send(request, bytes);

@@ -60,7 +60,7 @@ impl Lookout {
             voters: status.voters.clone(),
             contacts: state.contacts.into_iter().chain(own.seeds.iter().cloned()).collect(),
             wanted_voters: if own.is_standalone { 1 } else { own.voters.count },
-            obstacle: obstacle.filter(|_| status.joined.is_none()),
+            obstacle: if status.joined.is_none() { obstacle } else { None },
             member: status.member.clone().map(|member| member as _),
             network: Arc::clone(&context.network),
         })

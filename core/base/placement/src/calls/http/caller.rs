@@ -44,7 +44,7 @@ pub(super) async fn forward(
     }
     splitter.write_ready(&mut inline);
     // The uploads carry either the rest of the body or the upgraded connection.
-    let upgrade = upgrade.filter(|_| splitter.has_ended());
+    let upgrade = if splitter.has_ended() { upgrade } else { None };
     head.can_upgrade = upgrade.is_some();
     let mut first = Writer::default();
     head.write(&mut first);
@@ -63,15 +63,15 @@ pub(super) async fn forward(
     if splitter.has_ended() {
         let (parts, first) = receive_head(&mut items).await?;
         let body = pieces::join(first, items.err_into().boxed());
-        let Some(upgrade) =
-            upgrade.filter(|_| tunnel::is_upgrade(&head.parts.method, parts.status))
-        else {
-            return Ok(Response::from_parts(parts, body));
-        };
-        // The connection outlives the response, as it does in the server's own handlers.
-        let straggler = target.instance().endpoint.relays.straggler();
-        drop(spawn_detached(relay(upgrade, body, uploads).map(|()| drop(straggler))));
-        return Ok(Response::from_parts(parts, Body::default()));
+        if let Some(upgrade) = upgrade
+            && tunnel::is_upgrade(&head.parts.method, parts.status)
+        {
+            // The connection outlives the response, as it does in the server's own handlers.
+            let straggler = target.instance().endpoint.relays.straggler();
+            drop(spawn_detached(relay(upgrade, body, uploads).map(|()| drop(straggler))));
+            return Ok(Response::from_parts(parts, Body::default()));
+        }
+        return Ok(Response::from_parts(parts, body));
     }
 
     let (fail, failure) = oneshot::channel();
