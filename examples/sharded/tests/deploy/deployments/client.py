@@ -1,9 +1,10 @@
 """A client of the service. It opens a connection for each request, and never repeats one."""
 
+import itertools
 import sys
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager
 from http.client import HTTPConnection, HTTPException
@@ -41,9 +42,13 @@ class Tally:
 
 
 class Client:
-    def __init__(self, route: Route, namespace: str) -> None:
-        """`namespace` is the file of the network namespace from which it connects."""
+    def __init__(self, route: Route, namespace: str, ports: Iterable[int] = (0,)) -> None:
+        """`namespace` is the file of the network namespace from which it connects.
+
+        It connects from each of `ports` in turn. For 0, the kernel chooses.
+        """
         self._route, self._namespace = route, namespace
+        self._ports = itertools.cycle(ports)
         # The path and the text of each write. A path that was given out twice is here twice.
         self.acknowledged: list[tuple[str, str]] = []
 
@@ -116,8 +121,10 @@ class Client:
         """Moves the calling thread into the namespace. The status is 0 if there is no answer."""
         enter_namespace(self._namespace)
         with self._route() as address:
+            source = ("", next(self._ports))
+            connection = HTTPConnection(address, timeout=60 * TIMEOUT_SCALE, source_address=source)
             try:
-                with closing(HTTPConnection(address, timeout=60 * TIMEOUT_SCALE)) as connection:
+                with closing(connection):
                     connection.request(method, path, body)
                     response = connection.getresponse()
                     return Response(response.status, response.read())

@@ -62,7 +62,10 @@ class Kubernetes:
         """Connects from a node to the cluster IP of the Service."""
         address = self.kubectl("get", "service/sharded", "--output=jsonpath={.spec.clusterIP}")
         node = self._cluster.agents[0].machine
-        return Client(lambda: nullcontext(address), f"/run/netns/{node.namespace}")
+        # For two minutes, the kernel remembers a connection that a stopped pod has not answered,
+        # and sends the next one from the same port to that pod. So no port is used again soon.
+        ports = range(12000, 30000)
+        return Client(lambda: nullcontext(address), f"/run/netns/{node.namespace}", ports)
 
     def pods(self) -> list[Object]:
         pods = self._cluster.api.items("pods", "sharded")
