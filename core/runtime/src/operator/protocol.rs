@@ -80,7 +80,7 @@ pub(crate) enum Request {
         digest: String,
         row: Option<String>,
     },
-    /// A list of [`Allocation`]s.
+    /// A list of `Allocation`s.
     Allocations {
         workload: String,
     },
@@ -132,6 +132,7 @@ pub(crate) struct TableSize {
     pub(crate) bytes: u64,
 }
 
+#[cfg(any(feature = "cli", feature = "workloads"))]
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Allocation {
     pub(crate) id: u64,
