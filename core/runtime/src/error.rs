@@ -1,6 +1,7 @@
 //! The one error type of an application.
 
 use quorate_embedded::with_causes;
+use quorate_placement::unstable::ErrorClass;
 use std::error::Error as StdError;
 use std::fmt;
 use std::path::PathBuf;
@@ -126,22 +127,49 @@ impl Error {
     /// [invalid for a machine](quorate_machine::Error::is_invalid_input), or has an invalid workload.
     #[must_use]
     pub fn is_invalid_input(&self) -> bool {
-        use quorate_store::Error::{TooLarge, TooManyOps};
         match self {
             Self::Machine(error) => error.is_invalid_input(),
             Self::Setting { field, .. } => *field == WORKLOAD,
-            Self::Call(error) => error.kind() == quorate_placement::CallErrorKind::Invalid,
+            Self::Call(error) => error.is_invalid_input(),
             Self::Store(error)
             | Self::Placement(quorate_placement::Error::Store(error))
-            | Self::Coordination(quorate_coordination::Error::Store(error)) => {
-                matches!(error, TooLarge { .. } | TooManyOps { .. })
-            }
+            | Self::Coordination(quorate_coordination::Error::Store(error)) => is_too_large(error),
             _ => false,
         }
     }
 
     pub(crate) fn setting(field: &'static str, reason: impl Into<String>) -> Self {
         Self::Setting { field, reason: reason.into() }
+    }
+}
+
+fn is_too_large(error: &quorate_store::Error) -> bool {
+    use quorate_store::Error::{TooLarge, TooManyOps};
+    matches!(error, TooLarge { .. } | TooManyOps { .. })
+}
+
+/// What [`Error`] says about an error that a handler has returned, for its caller.
+pub(crate) fn classify(error: &(dyn StdError + 'static)) -> Option<ErrorClass> {
+    use quorate_coordination::Error as Coordination;
+    use quorate_placement::{CallError, Error as Placement};
+    let class = |is_transient, is_invalid_input| match (is_transient, is_invalid_input) {
+        (true, _) => Some(ErrorClass::Transient),
+        (false, true) => Some(ErrorClass::InvalidInput),
+        (false, false) => None,
+    };
+    if let Some(error) = error.downcast_ref::<Error>() {
+        class(error.is_transient(), error.is_invalid_input())
+    } else if let Some(error) = error.downcast_ref::<quorate_machine::Error>() {
+        class(error.is_transient(), error.is_invalid_input())
+    } else if let Some(error) = error.downcast_ref::<CallError>() {
+        class(error.is_transient(), error.is_invalid_input())
+    } else if let Some(error) = error.downcast_ref::<Placement>() {
+        class(error.is_transient(), matches!(error, Placement::Store(it) if is_too_large(it)))
+    } else if let Some(error) = error.downcast_ref::<Coordination>() {
+        class(error.is_transient(), matches!(error, Coordination::Store(it) if is_too_large(it)))
+    } else {
+        let error = error.downcast_ref::<quorate_store::Error>()?;
+        class(error.is_transient(), is_too_large(error))
     }
 }
 

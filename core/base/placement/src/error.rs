@@ -113,13 +113,17 @@ impl Error {
 /// The message of an application's error, with those of its sources.
 pub(crate) fn with_sources(error: &TaskError) -> String {
     let mut message = error.to_string();
-    let sources = std::iter::successors(error.source(), |source| StdError::source(*source));
-    for source in sources.take(MAX_SOURCES).map(ToString::to_string) {
+    for source in sources(error).map(ToString::to_string) {
         if !message.contains(&source) {
             message = format!("{message}: {source}");
         }
     }
     message
+}
+
+/// The causes of an application's error, from the nearest. Their number is limited, since they may form a cycle.
+pub(crate) fn sources(error: &TaskError) -> impl Iterator<Item = &(dyn StdError + 'static)> {
+    std::iter::successors(error.source(), |source| StdError::source(*source)).take(MAX_SOURCES)
 }
 
 fn why_stale(cause: Option<&quorate_store::Error>) -> String {

@@ -1,6 +1,6 @@
 //! The settings of a [`crate::Registration`].
 
-use crate::calls::{Propagator, Transport};
+use crate::calls::{Classifier, Propagator, Transport};
 use crate::unstable::{Chronicle, Devices, Inventory};
 use crate::{InstanceInfo, Observer};
 use quorate_seams::{SharedClock, SystemClock};
@@ -22,6 +22,7 @@ pub struct Options {
     pub(crate) observer: Option<Arc<dyn Observer>>,
     pub(crate) transport: Option<Arc<dyn Transport>>,
     pub(crate) propagator: Option<Propagator>,
+    pub(crate) classifier: Classifier,
     pub(crate) chronicle: Chronicle,
 }
 
@@ -39,6 +40,7 @@ impl Options {
             observer: None,
             transport: None,
             propagator: None,
+            classifier: |_| None,
             chronicle: Chronicle::default(),
         }
     }
@@ -84,6 +86,12 @@ impl Options {
     #[doc(hidden)]
     pub fn propagator(self, propagator: Option<Propagator>) -> Self {
         Self { propagator, ..self }
+    }
+
+    /// What tells callers the class of a handler's error.
+    #[doc(hidden)]
+    pub fn classifier(self, classifier: Classifier) -> Self {
+        Self { classifier, ..self }
     }
 
     /// The ledger of the instance's resources, if others than its placements use that too.

@@ -1,7 +1,8 @@
 //! Unstable: only for Quorate's own crates.
 
 pub use crate::calls::{
-    Dispatch, InstanceCalls, MemoryTransport, Outsider, Propagator, Transport, TransportError,
+    Classifier, Dispatch, ErrorClass, InstanceCalls, MemoryTransport, Outsider, Propagator,
+    Transport, TransportError,
 };
 pub use crate::chronicle::Chronicle;
 pub use crate::inventory::{Devices, Inventory, Reservation, Shortage};

@@ -208,6 +208,7 @@ impl Instance {
         let backend = self.backend()?;
         options = options.succession(backend.succession()).inventory(self.inventory().clone());
         options = options.transport(self.transport()).propagator(profile.propagator.clone());
+        options = options.classifier(crate::error::classify);
         if let Some(revision) = backend.restored_at() {
             options = options.restored_at(revision).epoch_offset(backend.epoch_offset());
         }

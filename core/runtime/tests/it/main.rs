@@ -19,6 +19,7 @@ mod forwarding;
 #[cfg(feature = "raft")]
 mod full_store;
 #[cfg(feature = "raft")]
+mod handler_errors;
 mod hosted;
 #[cfg(feature = "raft")]
 mod idle_workers;

@@ -3,10 +3,9 @@
 use super::methods::Handler;
 use super::wire::Role;
 use super::{CallError, CallErrorKind, Origin, origin};
+use crate::Grant;
 use crate::context::Context;
-use crate::error::with_sources;
 use crate::grant::{Attached, OpenCall};
-use crate::{Grant, TaskError};
 use quorate_guard::Call;
 use std::fmt;
 use std::future::poll_fn;
@@ -116,10 +115,9 @@ impl Admission {
     /// well, so an answer from memory is one of the owner.
     pub(super) async fn run<T>(
         &self,
-        handler: impl Future<Output = Result<T, TaskError>>,
+        handler: impl Future<Output = Result<T, CallError>>,
     ) -> Result<T, CallError> {
-        let failed = |error| CallError::begun(CallErrorKind::Failed, with_sources(&error));
-        let Some((call, _)) = &self.item else { return handler.await.map_err(failed) };
+        let Some((call, _)) = &self.item else { return handler.await };
         let grant = &call.grant;
         let lost = || CallError::begun(CallErrorKind::Lost, "the grant has ended during the call");
         let mut handler = pin!(origin::mark(grant, handler));
@@ -131,7 +129,7 @@ impl Admission {
                 return Poll::Ready(Err(lost()));
             }
             match handler.as_mut().poll(cx) {
-                Poll::Ready(outcome) if grant.is_valid() => Poll::Ready(outcome.map_err(failed)),
+                Poll::Ready(outcome) if grant.is_valid() => Poll::Ready(outcome),
                 Poll::Ready(_) => Poll::Ready(Err(lost())),
                 Poll::Pending => ended.as_mut().poll(cx).map(|()| Err(lost())),
             }
@@ -142,7 +140,7 @@ impl Admission {
     /// As [`Admission::run`], for a handler that no move waits for.
     pub(super) async fn run_until_revoked(
         &self,
-        handler: impl Future<Output = Result<(), TaskError>>,
+        handler: impl Future<Output = Result<(), CallError>>,
     ) -> Result<(), CallError> {
         let Some((call, _)) = &self.item else { return self.run(handler).await };
         tokio::select! {

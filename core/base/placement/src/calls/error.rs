@@ -1,6 +1,8 @@
 //! How calls fail.
 
-use crate::Error;
+use crate::error::{sources, with_sources};
+use crate::{Error, TaskError};
+use std::error::Error as StdError;
 
 /// A call has no answer, or a stream has ended early.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -8,7 +10,30 @@ use crate::Error;
 pub struct CallError {
     kind: CallErrorKind,
     may_have_run: bool,
+    /// That of the handler's error.
+    class: ErrorClass,
     message: String,
+}
+
+/// What the error of a handler tells its caller, besides its text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ErrorClass {
+    /// The same request may succeed later.
+    Transient,
+    /// The request itself is at fault.
+    InvalidInput,
+    /// Neither is known.
+    Other,
+}
+
+/// Tells the class of one error, if it knows one. Most types of errors belong to the crates above this one.
+pub type Classifier = fn(&(dyn StdError + 'static)) -> Option<ErrorClass>;
+
+impl ErrorClass {
+    /// That of the error, or else of the nearest of its sources that has one.
+    pub(super) fn of(error: &TaskError, classify: Classifier) -> Self {
+        classify(&**error).or_else(|| sources(error).find_map(classify)).unwrap_or(Self::Other)
+    }
 }
 
 /// How a call has failed.
@@ -25,7 +50,8 @@ pub enum CallErrorKind {
     UnknownMethod,
     /// The request is too large, or cannot be encoded or decoded.
     Invalid,
-    /// The handler has returned an error or panicked, or its answer cannot be sent or decoded.
+    /// The handler has returned an error or panicked, or its answer cannot be sent or decoded. The handler of
+    /// an `Instance` passes on whether its error is transient, or one of invalid input.
     Failed,
     /// The deadline has passed while the call was under way.
     Timeout,
@@ -53,16 +79,35 @@ impl CallError {
     pub fn is_transient(&self) -> bool {
         use CallErrorKind::{Lost, Moved, Overloaded, Timeout, Unavailable};
         matches!(self.kind, Unavailable | Overloaded | Timeout | Lost | Moved)
+            || self.class == ErrorClass::Transient
+    }
+
+    /// Whether the request itself is at fault: it has not reached the handler for that, or the handler's error says so.
+    #[must_use]
+    pub fn is_invalid_input(&self) -> bool {
+        self.kind == CallErrorKind::Invalid || self.class == ErrorClass::InvalidInput
+    }
+
+    pub(super) fn class(&self) -> ErrorClass {
+        self.class
+    }
+
+    pub(super) fn with_class(self, class: ErrorClass) -> Self {
+        Self { class, ..self }
+    }
+
+    pub(super) fn of_handler(error: &TaskError) -> Self {
+        Self::begun(CallErrorKind::Failed, with_sources(error))
     }
 
     /// The failure of a call that has not run.
     pub(super) fn refused(kind: CallErrorKind, reason: impl Into<String>) -> Self {
-        Self { kind, may_have_run: false, message: reason.into() }
+        Self { kind, may_have_run: false, class: ErrorClass::Other, message: reason.into() }
     }
 
     /// The failure of a call that may have run.
     pub(super) fn begun(kind: CallErrorKind, reason: impl Into<String>) -> Self {
-        Self { kind, may_have_run: true, message: reason.into() }
+        Self { kind, may_have_run: true, class: ErrorClass::Other, message: reason.into() }
     }
 
     pub(super) fn unavailable(reason: impl Into<String>) -> Self {

@@ -1,11 +1,12 @@
 //! How an application says which calls it answers.
 
 use super::methods::Handler;
-use super::{Method, Owned, Responder, StreamMethod};
+use super::{CallError, Classifier, ErrorClass, Method, Owned, Responder, StreamMethod};
 use crate::context::Context;
 use crate::instance::Instance;
 use crate::{Grant, TaskError};
-use futures::FutureExt;
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use quorate_codec::Key;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -39,9 +40,12 @@ impl<K, S: Send + Sync + 'static> Handlers<K, S> {
         F: Fn(Owned<S>, Q) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<A, TaskError>> + Send + 'static,
     {
+        let classify = self.context.instance.options.classifier;
         self.add(Handler::of_call::<Q, A>(
             method.name,
-            Arc::new(move |admission, request| handler(admission.owned(), request).boxed()),
+            Arc::new(move |admission, request| {
+                classified(handler(admission.owned(), request), classify)
+            }),
         ))
     }
 
@@ -54,10 +58,11 @@ impl<K, S: Send + Sync + 'static> Handlers<K, S> {
         F: Fn(Owned<S>, Q, Responder<A>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<(), TaskError>> + Send + 'static,
     {
+        let classify = self.context.instance.options.classifier;
         self.add(Handler::of_stream::<Q, A>(
             method.name,
             Arc::new(move |admission, (request, responder)| {
-                handler(admission.owned(), request, responder).boxed()
+                classified(handler(admission.owned(), request, responder), classify)
             }),
         ))
     }
@@ -128,9 +133,10 @@ impl InstanceCalls {
         F: Fn(Q) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<A, TaskError>> + Send + 'static,
     {
+        let classify = self.0.options.classifier;
         let handler = Handler::of_call::<Q, A>(
             method.name,
-            Arc::new(move |_, request| handler(request).boxed()),
+            Arc::new(move |_, request| classified(handler(request), classify)),
         );
         Handling(self.0.endpoint.methods.add(handler))
     }
@@ -142,9 +148,12 @@ impl InstanceCalls {
         F: Fn(Q, Responder<A>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<(), TaskError>> + Send + 'static,
     {
+        let classify = self.0.options.classifier;
         let handler = Handler::of_stream::<Q, A>(
             method.name,
-            Arc::new(move |_, (request, responder)| handler(request, responder).boxed()),
+            Arc::new(move |_, (request, responder)| {
+                classified(handler(request, responder), classify)
+            }),
         );
         Handling(self.0.endpoint.methods.add(handler))
     }
@@ -154,4 +163,14 @@ impl fmt::Debug for InstanceCalls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("InstanceCalls").finish_non_exhaustive()
     }
+}
+
+/// Turns the error of a handler into that of its call.
+fn classified<A>(
+    handler: impl Future<Output = Result<A, TaskError>> + Send + 'static,
+    classify: Classifier,
+) -> BoxFuture<'static, Result<A, CallError>> {
+    let failed =
+        move |error| CallError::of_handler(&error).with_class(ErrorClass::of(&error, classify));
+    handler.map_err(failed).boxed()
 }

@@ -5,7 +5,6 @@ use super::relays::Relayed;
 use super::streams::Responder;
 use super::wire::{self, Kind};
 use super::{CallError, CallErrorKind};
-use crate::TaskError;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -37,7 +36,7 @@ pub(super) struct Handler {
 type Run =
     dyn Fn(Admission, Bytes, Pipes) -> BoxFuture<'static, Result<Bytes, CallError>> + Send + Sync;
 pub(super) type Direct<Q, A> =
-    dyn Fn(&Admission, Q) -> BoxFuture<'static, Result<A, TaskError>> + Send + Sync;
+    dyn Fn(&Admission, Q) -> BoxFuture<'static, Result<A, CallError>> + Send + Sync;
 
 /// What connects the handler of a stream with its caller.
 #[derive(Default)]

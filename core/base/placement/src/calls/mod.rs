@@ -31,7 +31,7 @@ mod wire;
 pub use admission::Owned;
 pub use callee::Callee;
 pub(crate) use endpoint::Endpoint;
-pub use error::{CallError, CallErrorKind};
+pub use error::{CallError, CallErrorKind, Classifier, ErrorClass};
 pub use handlers::{Handlers, Handling, InstanceCalls};
 pub(crate) use link::{Contact, Link};
 pub use method::{Method, StreamMethod};

@@ -1,6 +1,6 @@
 //! The messages of calls. `docs/reference/formats.md` describes them.
 
-use super::{CallError, CallErrorKind, Origin, TransportError};
+use super::{CallError, CallErrorKind, ErrorClass, Origin, TransportError};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -42,6 +42,8 @@ const KINDS: [Kind; 7] =
     [Kind::Call, Kind::Stream, Kind::Http, Kind::Upload, Kind::Link, Kind::Dismiss, Kind::Locate];
 const ORIGINS: [Origin; 3] = [Origin::Outside, Origin::Handler, Origin::MovingHandler];
 const ROLES: [Role; 4] = [Role::Instance, Role::Replica, Role::Primary, Role::AnyReplica];
+const ERROR_CLASSES: [ErrorClass; 3] =
+    [ErrorClass::Other, ErrorClass::Transient, ErrorClass::InvalidInput];
 const ERROR_KINDS: [CallErrorKind; 9] = {
     use CallErrorKind::{
         Failed, Invalid, Lost, Moved, NotFound, Overloaded, Timeout, Unavailable, UnknownMethod,
@@ -147,7 +149,12 @@ impl Reply {
         match self {
             Self::Done(body) => [&[0], &body[..]].concat().into(),
             Self::Failed(error) => {
-                let head = [1, position(&ERROR_KINDS, error.kind()), error.may_have_run().into()];
+                let progress = if error.may_have_run() {
+                    1 + position(&ERROR_CLASSES, error.class())
+                } else {
+                    0
+                };
+                let head = [1, position(&ERROR_KINDS, error.kind()), progress];
                 let reason = error.to_string();
                 let reason = &reason[..reason.floor_char_boundary(MAX_REASON_BYTES)];
                 [&head, reason.as_bytes()].concat().into()
@@ -160,10 +167,14 @@ impl Reply {
     pub(super) fn decode(bytes: Bytes) -> Self {
         match &bytes[..] {
             [0, ..] => Self::Done(bytes.slice(1..)),
-            [1, kind, may_have_run, reason @ ..] => {
+            [1, kind, progress, reason @ ..] => {
                 let kind = *ERROR_KINDS.get(usize::from(*kind)).unwrap_or(&CallErrorKind::Failed);
-                let error = if *may_have_run == 0 { CallError::refused } else { CallError::begun };
-                Self::Failed(error(kind, String::from_utf8_lossy(reason)))
+                let reason = String::from_utf8_lossy(reason);
+                let Some(class) = progress.checked_sub(1) else {
+                    return Self::Failed(CallError::refused(kind, reason));
+                };
+                let class = *ERROR_CLASSES.get(usize::from(class)).unwrap_or(&ErrorClass::Other);
+                Self::Failed(CallError::begun(kind, reason).with_class(class))
             }
             [2, ..] => Self::Accepted,
             [3, ..] => Self::Item(bytes.slice(1..)),

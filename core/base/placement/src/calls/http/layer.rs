@@ -228,9 +228,8 @@ impl Shared {
         let OwnerLayer { name, find_target, carriers, timeout, .. } = &self.layer;
         let (mut parts, body) = request.into_parts();
         let Some(target) = find_target(&parts).transpose()? else {
-            return Admission::OF_INSTANCE
-                .run((self.service.inner)(Request::from_parts(parts, body)))
-                .await;
+            let response = (self.service.inner)(Request::from_parts(parts, body)).await;
+            return response.map_err(|error| CallError::of_handler(&error));
         };
         let mut extensions = std::mem::take(&mut parts.extensions);
         let upgrade = extensions.remove::<OnUpgrade>();

@@ -9,6 +9,7 @@ use crate::calls::methods::Pipes;
 use crate::calls::wire::{self, Fields, Reply, Writer};
 use crate::{CallError, CallErrorKind, Owned};
 use bytes::Bytes;
+use futures::TryFutureExt;
 use futures::stream::{self, StreamExt};
 use http::{Extensions, Request, Response};
 use hyper::upgrade::OnUpgrade;
@@ -43,7 +44,8 @@ impl Service {
         if let Some(upgrade) = upgrade {
             parts.extensions.insert(upgrade);
         }
-        admission.run((self.inner)(Request::from_parts(parts, body))).await
+        let response = (self.inner)(Request::from_parts(parts, body));
+        admission.run(response.map_err(|error| CallError::of_handler(&error))).await
     }
 
     /// Serves a request from another instance. The first reply begins with the head of the response.
