@@ -5,7 +5,7 @@
 use crate::apply::{Registered, guard};
 use crate::hold::hold_version;
 use crate::keys::hold;
-use crate::maintenance::reset_time;
+use crate::maintenance::{dry_run, reset_time};
 use crate::span::{Direction, successor};
 use crate::tables::{Condition, JsonTable, RowEdit};
 use crate::wire::{Envelope, Kind, Mode, Outcome};
@@ -101,6 +101,12 @@ impl Operator {
     /// As [`crate::Client::hold_version`].
     pub async fn hold_version(&self) -> Result<u32, Error> {
         hold_version(&*self.store, self.name(), &*self.clock, Duration::ZERO).await
+    }
+
+    /// As [`crate::Client::dry_run`]. Returns the version that it has tried.
+    pub async fn dry_run(&self) -> Result<u32, Error> {
+        dry_run(&*self.store, &self.machine, &*self.clock).await?;
+        Ok(self.machine.version)
     }
 
     /// As [`crate::Client::activate_version`].

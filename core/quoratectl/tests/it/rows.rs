@@ -191,6 +191,26 @@ async fn a_held_version_is_activated_and_its_stuck_migration_is_mended() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dry_run_on_the_only_upgraded_instance_finds_the_row_that_would_stop_it() {
+    let cluster = Cluster::new(1);
+    let older = cluster.builder(0).machine(Shop::<1>).start().await.unwrap();
+    let shop = older.machine::<Shop<1>>().unwrap();
+    shop.execute(Command::Credit("bob".into(), -5)).await.unwrap().unwrap();
+    let _newer = cluster.builder(1).machine(Shop::<2>).start().await.unwrap();
+    cluster.until("versions", 0, "1 by n0; 2 by n1").await;
+
+    let failed = cluster.until("versions dry-run shop", 1, "on n1 has failed").await;
+    failed.expect(1, r#""bob""#).expect(1, "it is negative");
+    cluster.run("versions dry-run shop --instance n0").await.expect(0, "stops version 1");
+    cluster.run("versions dry-run shop --instance n7").await.expect(5, "there are: n0, n1");
+    cluster.run("versions dry-run shed").await.expect(5, "there are: shop");
+
+    shop.execute(Command::Credit("bob".into(), 5)).await.unwrap().unwrap();
+    cluster.run("versions dry-run shop").await.expect(0, "on n1 has passed");
+    assert_eq!(cluster.json("versions").await["machines"][0]["version"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_row_that_cannot_be_decoded_is_shown_and_mended() {
     let cluster = Cluster::new(1);
     let faulty = cluster.builder(0).machine(Faulty).start().await.unwrap();

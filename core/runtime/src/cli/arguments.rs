@@ -70,7 +70,7 @@ pub(super) enum Action {
         #[command(flatten)]
         consent: Consent,
     },
-    /// Show the versions of state machines and instances, or hold and activate one
+    /// Show the versions of state machines and instances, or hold, try and activate one
     Versions {
         #[command(subcommand)]
         change: Option<VersionChange>,
@@ -147,7 +147,15 @@ pub(super) enum VersionChange {
         /// The name of the state machine
         machine: String,
     },
-    /// End that: the version that all instances support becomes active, for good
+    /// Run the migrations and index builds of an upgraded instance on a copy in its memory, and change nothing
+    DryRun {
+        /// The name of the state machine
+        machine: String,
+        /// The instance whose release is tried [default: one that supports the highest version]
+        #[arg(long, value_name = "NAME")]
+        instance: Option<String>,
+    },
+    /// End the hold: the version that all instances support becomes active, for good
     Activate {
         /// The name of the state machine
         machine: String,

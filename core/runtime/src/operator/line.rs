@@ -114,6 +114,33 @@ impl Line {
         decode(self.send_to(address, request, &mut |_| Ok(())).await?)
     }
 
+    /// Asks only the instance of this name.
+    #[cfg(feature = "cli")]
+    pub(crate) async fn ask_instance<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        request: &Request,
+    ) -> Result<T, Refusal> {
+        let Greeting { name: chosen, mut instances, .. } = self.refresh().await?;
+        // Through a forwarded port, its own address leads nowhere.
+        if let Some(address) = self.contacts().into_iter().next() {
+            instances.insert(chosen, address);
+        }
+        let Some(address) = instances.get(name) else {
+            return Err(super::server::unknown(
+                "live instance",
+                name,
+                &Vec::from_iter(instances.keys()),
+            ));
+        };
+        // A request has no time limit, so it goes only to an instance that has just answered.
+        let greeting = self.greet_at(address).await?;
+        if greeting.name != name {
+            return Err(RefusalKind::Elsewhere.because("another instance has taken its address"));
+        }
+        self.ask_at(address, request).await
+    }
+
     /// Asks one instance after the other, until one carries the request out or refuses it for all.
     pub(crate) async fn send(
         &self,

@@ -12,6 +12,10 @@ impl Desk {
         answer(version)
     }
 
+    pub(super) async fn dry_run(&self, machine: &str) -> Answer {
+        answer(self.machine(machine)?.dry_run().await?)
+    }
+
     pub(super) async fn activate_version(&self, machine: &str) -> Answer {
         self.machine(machine)?.activate_version().await?;
         self.log(format_args!("no longer holds the version of the machine {machine}"));

@@ -53,6 +53,10 @@ pub(crate) enum Request {
     HoldVersion {
         machine: String,
     },
+    /// The version that this instance has tried.
+    DryRun {
+        machine: String,
+    },
     ActivateVersion {
         machine: String,
     },

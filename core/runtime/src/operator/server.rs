@@ -68,6 +68,7 @@ async fn dispatch(monitor: Monitor, request: Request) -> Answer {
         Request::Pin { item, instances } => desk()?.pin(&item, instances).boxed().await,
         Request::Unpin(item) => desk()?.unpin(&item).boxed().await,
         Request::HoldVersion { machine } => desk()?.hold_version(&machine).boxed().await,
+        Request::DryRun { machine } => desk()?.dry_run(&machine).boxed().await,
         Request::ActivateVersion { machine } => desk()?.activate_version(&machine).boxed().await,
         Request::ResetTime { machine } => desk()?.reset_time(&machine).boxed().await,
         Request::Tables => desk()?.tables().boxed().await,

@@ -10,7 +10,7 @@ use crate::source::{Source, Writes};
 use crate::span::{Direction, prefixed};
 use crate::versions::Versions;
 use crate::{Client, Error, StateMachine};
-use quorate_seams::spawn_blocking;
+use quorate_seams::{Clock, spawn_blocking};
 use quorate_store::{Error as StoreError, Store};
 use std::sync::Arc;
 
@@ -25,23 +25,30 @@ impl<M: StateMachine> Client<M> {
     /// # Errors
     /// [`Error::Stuck`] with the first row at which one of them would stop, [`Error::Incompatible`], or the store failed.
     pub async fn dry_run(&self) -> Result<(), Error> {
-        let store = &**self.store();
-        let machine = self.machine();
-        let active = Versions::read(store).await?.active(M::NAME);
-        if active > M::VERSION {
-            return Err(unsupported(machine, active));
-        }
-        check_keys(store, machine).await?;
-        let mut copy = copy(store, machine).await?;
-        loop {
-            copy.time = self.clock().wall();
-            copy.monotonic = self.clock().now();
-            let machine = Arc::clone(machine);
-            let stepped = spawn_blocking(move || step(&machine, copy)).await;
-            match stepped.ok_or_else(|| StoreError::unavailable("the dry run has stopped"))?? {
-                Some(rest) => copy = rest,
-                None => return Ok(()),
-            }
+        dry_run(&**self.store(), self.machine(), &**self.clock()).await
+    }
+}
+
+/// As [`Client::dry_run`], without the machine's types.
+pub(crate) async fn dry_run(
+    store: &dyn Store,
+    machine: &Arc<Registered>,
+    clock: &dyn Clock,
+) -> Result<(), Error> {
+    let active = Versions::read(store).await?.active(machine.name);
+    if active > machine.version {
+        return Err(unsupported(machine, active));
+    }
+    check_keys(store, machine).await?;
+    let mut copy = copy(store, machine).await?;
+    loop {
+        copy.time = clock.wall();
+        copy.monotonic = clock.now();
+        let machine = Arc::clone(machine);
+        let stepped = spawn_blocking(move || step(&machine, copy)).await;
+        match stepped.ok_or_else(|| StoreError::unavailable("the dry run has stopped"))?? {
+            Some(rest) => copy = rest,
+            None => return Ok(()),
         }
     }
 }

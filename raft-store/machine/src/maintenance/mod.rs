@@ -17,5 +17,6 @@ mod timers;
 
 pub(crate) use client::reset_time;
 pub(crate) use command::{Maintenance, Report};
+pub(crate) use dry_run::dry_run;
 pub(crate) use forecast::Forecast;
 pub(crate) use monitor::Monitors;
