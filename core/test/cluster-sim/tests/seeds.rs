@@ -53,6 +53,12 @@ fn a_status_that_a_rollback_has_undone_is_written_again() {
     assert_eq!(CLUSTER.run(107).violations, Vec::<String>::new());
 }
 
+/// The status waits for a server while the cluster is restored.
+#[test]
+fn a_pod_whose_binding_is_undone_does_not_become_ready() {
+    assert_eq!(CLUSTER.run(1173).violations, Vec::<String>::new());
+}
+
 #[test]
 fn a_pod_that_has_just_terminated_when_its_deletion_is_undone_runs_once() {
     assert_eq!(CLUSTER.run(8974).violations, Vec::<String>::new());

@@ -414,7 +414,8 @@ impl AgentBuilder {
         let (supervisor, sender) = Supervisor::new(node.clone(), managers.clone(), records);
         let supervisor = spawn(supervisor.run());
         let (statuses, lease) = (managers.statuses.clone(), managers.lease.clone());
-        let status_manager = spawn(statuses.run(node.objects.clone(), node.cache.clone()));
+        let name = node.options.node_name.clone();
+        let status_manager = spawn(statuses.run(name, node.objects.clone(), node.cache.clone()));
         let heartbeat =
             spawn(Heartbeat::new(node.clone(), pods.clone(), status.clone(), lease.clone()).run());
         let eviction =

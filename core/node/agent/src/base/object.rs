@@ -17,6 +17,11 @@ pub(crate) fn part_of<T: DeserializeOwned + Default>(object: &Object, name: &str
     part.and_then(|part| serde_json::from_value(part).ok()).unwrap_or_default()
 }
 
+/// Whether the pod is bound to this node.
+pub(crate) fn is_on(pod: &Object, node: &str) -> bool {
+    pod.pointer("/spec/nodeName").and_then(Value::as_str) == Some(node)
+}
+
 /// The address and the port of the agent that has written a Node object last.
 pub(crate) fn endpoint_of(node: &Object) -> Option<(String, Option<u64>)> {
     let addresses = node.pointer("/status/addresses")?.as_array()?;

@@ -4,14 +4,15 @@
 //! arrive during a transaction are written by the next one. Only the newest status of each pod is
 //! kept, so the number of pods on the node bounds the queue.
 //!
-//! Invariants: a status is written only to the pod with the same uid or to its mirror pod.
+//! Invariants: a status is written only to the pod with the same uid or to its mirror pod, and only
+//! while that is bound to this node: a restore can undo the binding and keep the uid.
 //! A terminal phase never changes. Conditions that others have set stay. A status that the API
 //! already shows is not written. A failed write is retried until a newer status replaces it or the
 //! pod is gone. A status that the API rejects does not hold up the others. The status of a
 //! terminating pod is dropped if a restore has undone the deletion: the pod is going to run again.
 
 use crate::base::control_plane::if_found;
-use crate::base::object::part_of;
+use crate::base::object::{is_on, part_of};
 use crate::lifecycle::machine::PodRecord;
 use crate::lifecycle::status::{is_terminal, merge_conditions};
 use crate::{ControlPlane, StatusChange};
@@ -128,7 +129,12 @@ impl StatusManager {
     }
 
     /// Writes statuses until the future is dropped.
-    pub(crate) async fn run(self: Arc<Self>, objects: Arc<dyn ControlPlane>, cache: SyncingCache) {
+    pub(crate) async fn run(
+        self: Arc<Self>,
+        node: String,
+        objects: Arc<dyn ControlPlane>,
+        cache: SyncingCache,
+    ) {
         let clock = objects.seams().clock.clone();
         let mut wait = RETRY.base;
         loop {
@@ -148,7 +154,7 @@ impl StatusManager {
                 }
                 continue;
             }
-            match self.write(&*objects, &cache, &batch).await {
+            match self.write(&node, &*objects, &cache, &batch).await {
                 Ok(()) => {
                     wait = RETRY.base;
                     self.settled.notify_waiters();
@@ -168,6 +174,7 @@ impl StatusManager {
     /// The store cannot be reached.
     async fn write(
         &self,
+        node: &str,
         objects: &dyn ControlPlane,
         cache: &SyncingCache,
         batch: &[(Uid, Pending)],
@@ -179,7 +186,7 @@ impl StatusManager {
             let current =
                 snapshot.as_ref().and_then(|all| all.object(&Pod::group_kind(), &pending.key));
             if let Some(old) = current
-                && let Some(object) = with_status(&old, uid, pending)
+                && let Some(object) = with_status(&old, node, uid, pending)
             {
                 changes.push(StatusChange { object, old });
                 together.push(entry);
@@ -196,7 +203,7 @@ impl StatusManager {
             Err(_) => alone.extend(together),
         }
         for (uid, pending) in alone {
-            match Self::write_one(objects, uid, pending).await {
+            match Self::write_one(node, objects, uid, pending).await {
                 Ok(()) => self.done(uid, &pending.status),
                 Err(error @ Error::Store(_)) => return Err(error),
                 Err(error) => self.set_aside(uid, pending, &error, objects.seams().clock.now()),
@@ -207,12 +214,13 @@ impl StatusManager {
 
     /// Writes one status to the current version of the pod in the store.
     async fn write_one(
+        node: &str,
         objects: &dyn ControlPlane,
         uid: &Uid,
         pending: &Pending,
     ) -> Result<(), Error> {
         if let Some(current) = if_found(objects.get(&Pod::group_kind(), &pending.key).await)?
-            && let Some(object) = with_status(&current, uid, pending)
+            && let Some(object) = with_status(&current, node, uid, pending)
         {
             if_found(objects.update_status(object).await)?;
         }
@@ -220,10 +228,13 @@ impl StatusManager {
     }
 }
 
-/// The pod with its new status; `None` if this is another pod, if it already has that status, if it
-/// has ended in another phase, or if it is no longer being deleted.
-fn with_status(current: &Object, uid: &Uid, pending: &Pending) -> Option<Object> {
+/// The pod with its new status; `None` if this is another pod, if it is not on this node, if it already
+/// has that status, if it has ended in another phase, or if it is no longer being deleted.
+fn with_status(current: &Object, node: &str, uid: &Uid, pending: &Pending) -> Option<Object> {
     let Pending { status, is_terminating, .. } = pending;
+    if !is_on(current, node) {
+        return None;
+    }
     if *is_terminating && !current.metadata.is_deleting() {
         return None;
     }
@@ -252,19 +263,32 @@ mod tests {
     use super::*;
     use serde_json::json;
 
+    /// Whether node-1 writes a status to the pod as the API has it.
+    fn is_written(node: Option<&str>, deletion: Option<&str>, is_terminating: bool) -> bool {
+        let metadata = json!({"name": "db-0", "uid": "a", "deletionTimestamp": deletion});
+        let spec = json!({"nodeName": node});
+        let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
+        let pod: Object = serde_json::from_value(pod).unwrap();
+        let pending = Pending {
+            key: pod.key(),
+            status: PodStatus { phase: Some("Failed".to_owned()), ..PodStatus::default() },
+            is_terminating,
+            refusals: 0,
+            not_before: Monotonic::default(),
+        };
+        with_status(&pod, "node-1", &Uid::from_stored("a"), &pending).is_some()
+    }
+
     #[test]
     fn a_pod_whose_deletion_was_undone_does_not_fail() {
-        let is_written = |is_terminating, deletion: Option<&str>| {
-            let metadata = json!({"name": "db-0", "uid": "a", "deletionTimestamp": deletion});
-            let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata});
-            let pod: Object = serde_json::from_value(pod).unwrap();
-            let status = PodStatus { phase: Some("Failed".to_owned()), ..PodStatus::default() };
-            let (key, not_before) = (pod.key(), Monotonic::default());
-            let pending = Pending { key, status, is_terminating, refusals: 0, not_before };
-            with_status(&pod, &Uid::from_stored("a"), &pending).is_some()
-        };
-        assert!(!is_written(true, None));
-        assert!(is_written(true, Some("2026-01-01T00:00:00Z")));
-        assert!(is_written(false, None));
+        assert!(!is_written(Some("node-1"), None, true));
+        assert!(is_written(Some("node-1"), Some("2026-01-01T00:00:00Z"), true));
+        assert!(is_written(Some("node-1"), None, false));
+    }
+
+    #[test]
+    fn a_pod_whose_binding_was_undone_gets_no_status_from_its_former_node() {
+        assert!(!is_written(None, None, false));
+        assert!(!is_written(Some("node-2"), None, false));
     }
 }

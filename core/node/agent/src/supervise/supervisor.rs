@@ -5,6 +5,7 @@ use super::health::check_health;
 use super::restore::confirm;
 use super::static_pods::{Manifests, StaticPods, mirrored};
 use crate::AgentOptions;
+use crate::base::object::is_on;
 use crate::base::pod_spec::grace_seconds;
 use crate::context::NodeContext;
 use crate::context::pod_manager::{PodManager, PodSignal};
@@ -547,10 +548,6 @@ fn subscribe(cache: &Cache, node: &NodeContext) -> Subscription {
         "ConfigMap" | "Secret" | "PersistentVolumeClaim" | "PersistentVolume" => true,
         _ => change.kind.group == "node.k8s.io",
     })
-}
-
-fn is_on(pod: &Object, node: &str) -> bool {
-    pod.pointer("/spec/nodeName").and_then(Value::as_str) == Some(node)
 }
 
 /// Waits for the next update of the cache; `None` when it has just synced instead. Cancel safe.
