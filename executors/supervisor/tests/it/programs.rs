@@ -106,7 +106,9 @@ async fn a_stop_sends_sigterm_and_then_sigkill() {
         let exit = status.last_exit.unwrap();
         assert_eq!((status.state, (exit.code, exit.signal)), (ProgramState::Stopped, ending));
     }
-    assert!(log(&supervisor, "polite").await.ends_with("bye\n"));
+    // The shell reports the end of its `sleep` on standard error, which may be logged before or after this line.
+    let output = log(&supervisor, "polite").await;
+    assert!(output.lines().any(|line| line == "bye"), "{output:?}");
 }
 
 #[tokio::test]
