@@ -123,17 +123,18 @@ impl Error {
         }
     }
 
-    /// Whether the request itself is at fault, as with HTTP's status 400: it is too large, is
-    /// [invalid for a machine](quorate_machine::Error::is_invalid_input), or has an invalid workload.
+    /// Whether the request itself is at fault, as with HTTP's status 400: it is too large or cannot be encoded, is invalid for
+    /// [a machine](quorate_machine::Error::is_invalid_input) or [a placement](quorate_placement::Error::is_invalid_input), or has an
+    /// invalid workload.
     #[must_use]
     pub fn is_invalid_input(&self) -> bool {
         match self {
             Self::Machine(error) => error.is_invalid_input(),
             Self::Setting { field, .. } => *field == WORKLOAD,
             Self::Call(error) => error.is_invalid_input(),
-            Self::Store(error)
-            | Self::Placement(quorate_placement::Error::Store(error))
-            | Self::Coordination(quorate_coordination::Error::Store(error)) => is_too_large(error),
+            Self::Placement(error) => error.is_invalid_input(),
+            Self::Coordination(error) => is_invalid_coordination(error),
+            Self::Store(error) => is_too_large(error),
             _ => false,
         }
     }
@@ -148,6 +149,14 @@ fn is_too_large(error: &quorate_store::Error) -> bool {
     matches!(error, TooLarge { .. } | TooManyOps { .. })
 }
 
+fn is_invalid_coordination(error: &quorate_coordination::Error) -> bool {
+    match error {
+        quorate_coordination::Error::Store(error) => is_too_large(error),
+        quorate_coordination::Error::Encode { .. } => true,
+        _ => false,
+    }
+}
+
 /// What [`Error`] says about an error that a handler has returned, for its caller.
 pub(crate) fn classify(error: &(dyn StdError + 'static)) -> Option<ErrorClass> {
     use quorate_coordination::Error as Coordination;
@@ -157,19 +166,32 @@ pub(crate) fn classify(error: &(dyn StdError + 'static)) -> Option<ErrorClass> {
         (false, true) => Some(ErrorClass::InvalidInput),
         (false, false) => None,
     };
-    if let Some(error) = error.downcast_ref::<Error>() {
+    if let Some(error) = wrapped(error) {
+        classify(error)
+    } else if let Some(error) = error.downcast_ref::<Error>() {
         class(error.is_transient(), error.is_invalid_input())
     } else if let Some(error) = error.downcast_ref::<quorate_machine::Error>() {
         class(error.is_transient(), error.is_invalid_input())
     } else if let Some(error) = error.downcast_ref::<CallError>() {
         class(error.is_transient(), error.is_invalid_input())
     } else if let Some(error) = error.downcast_ref::<Placement>() {
-        class(error.is_transient(), matches!(error, Placement::Store(it) if is_too_large(it)))
+        class(error.is_transient(), error.is_invalid_input())
     } else if let Some(error) = error.downcast_ref::<Coordination>() {
-        class(error.is_transient(), matches!(error, Coordination::Store(it) if is_too_large(it)))
+        class(error.is_transient(), is_invalid_coordination(error))
     } else {
         let error = error.downcast_ref::<quorate_store::Error>()?;
         class(error.is_transient(), is_too_large(error))
+    }
+}
+
+/// The error inside a wrapper whose `source` skips it.
+fn wrapped<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a (dyn StdError + 'static)> {
+    if let Some(error) = error.downcast_ref::<Box<Error>>() {
+        Some(&**error)
+    } else if let Some(error) = error.downcast_ref::<Arc<Error>>() {
+        Some(&**error)
+    } else {
+        Some(error.downcast_ref::<std::io::Error>()?.get_ref()?)
     }
 }
 

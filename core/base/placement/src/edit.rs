@@ -89,7 +89,7 @@ impl Context {
 
     pub(crate) fn check_size(&self, part: &str, bytes: usize, limit: usize) -> Result<(), Error> {
         if bytes > limit {
-            return Err(Error::invalid(format!(
+            return Err(Error::invalid_input(format!(
                 "a {part} of {bytes} bytes is too large for placement {}, the limit is {limit}",
                 self.name
             )));

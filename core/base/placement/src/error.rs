@@ -77,6 +77,8 @@ pub enum Error {
     Invalid {
         /// What is wrong with it.
         reason: String,
+        #[doc(hidden)]
+        is_input: bool,
     },
     /// The instance was shut down or dropped.
     #[error("the instance has stopped")]
@@ -105,8 +107,26 @@ impl Error {
         }
     }
 
+    /// Whether the request itself is at fault, as with HTTP's status 400: a key or a value is too large or cannot be
+    /// encoded, or a name is invalid.
+    #[must_use]
+    pub fn is_invalid_input(&self) -> bool {
+        use quorate_store::Error::{TooLarge, TooManyOps};
+        match self {
+            Self::Invalid { is_input, .. } => *is_input,
+            Self::Codec(error) => error.kind() != quorate_codec::ErrorKind::Decode,
+            Self::Store(TooLarge { .. } | TooManyOps { .. }) => true,
+            _ => false,
+        }
+    }
+
+    /// A call that does not fit the program or the cluster, whatever its arguments are.
     pub(crate) fn invalid(reason: String) -> Self {
-        Self::Invalid { reason }
+        Self::Invalid { reason, is_input: false }
+    }
+
+    pub(crate) fn invalid_input(reason: String) -> Self {
+        Self::Invalid { reason, is_input: true }
     }
 }
 

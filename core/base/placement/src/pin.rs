@@ -34,7 +34,10 @@ impl Context {
 
     fn check_pin(&self, key: &[u8], instances: &[String]) -> Result<(), Error> {
         let refuse = |reason: String| {
-            Err(Error::invalid(format!("cannot pin an item of placement {}: {reason}", self.name)))
+            Err(Error::invalid_input(format!(
+                "cannot pin an item of placement {}: {reason}",
+                self.name
+            )))
         };
         let replicas = self.asked_replicas(key).unwrap_or(usize::MAX).min(MAX_REPLICAS);
         if !(1..=replicas).contains(&instances.len()) {

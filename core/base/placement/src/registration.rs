@@ -272,7 +272,7 @@ impl Registration {
         let state = &self.0.instance.state;
         let lease = state.borrow().registered()?.clone();
         if !state.borrow().knows(name) {
-            return Err(Error::invalid(format!(
+            return Err(Error::invalid_input(format!(
                 "cannot drain {name:?}: no instance has this name, or has had it lately"
             )));
         }
@@ -444,7 +444,7 @@ impl Drop for Inner {
 fn check_labels(info: &InstanceInfo) -> Result<(), Error> {
     let bytes: usize = info.labels.iter().map(|(key, value)| key.len() + value.len()).sum();
     if bytes > MAX_LABEL_BYTES {
-        return Err(Error::invalid(format!(
+        return Err(Error::invalid_input(format!(
             "the labels would have {bytes} bytes, the limit is {MAX_LABEL_BYTES}"
         )));
     }
@@ -454,7 +454,7 @@ fn check_labels(info: &InstanceInfo) -> Result<(), Error> {
 fn validate(name: &str, item_type: &ItemType) -> Result<(), Error> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if !(1..=MAX_NAME_BYTES).contains(&name.len()) || !name.bytes().all(is_allowed) {
-        return Err(Error::invalid(format!(
+        return Err(Error::invalid_input(format!(
             "{name:?} cannot name a placement: use 1 to {MAX_NAME_BYTES} ASCII letters, digits, \
              '-', '_' and '.'"
         )));

@@ -7,6 +7,8 @@ use quorate_runtime::{
     TaskError,
 };
 use serde::{Deserialize, Serialize};
+use std::io;
+use std::sync::Arc;
 
 const FAIL: Method<Cause, ()> = Method::new("fail");
 const FAIL_STREAM: StreamMethod<Cause, ()> = StreamMethod::new("fail");
@@ -14,16 +16,32 @@ const FAIL_STREAM: StreamMethod<Cause, ()> = StreamMethod::new("fail");
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 enum Cause {
     LargeCommand,
+    LongItemKey,
+    LargeItem,
+    UnencodableItem,
+    UnencodableMapValue,
+    OtherItemType,
     Election,
     WrappedElection,
+    BoxedElection,
+    SharedElection,
+    ElectionInIo,
     Application,
 }
 
 /// Each cause, with whether it is transient and whether it is invalid input.
-const CLASSES: [(Cause, bool, bool); 4] = [
+const CLASSES: [(Cause, bool, bool); 12] = [
     (Cause::LargeCommand, false, true),
+    (Cause::LongItemKey, false, true),
+    (Cause::LargeItem, false, true),
+    (Cause::UnencodableItem, false, true),
+    (Cause::UnencodableMapValue, false, true),
+    (Cause::OtherItemType, false, false),
     (Cause::Election, true, false),
     (Cause::WrappedElection, true, false),
+    (Cause::BoxedElection, true, false),
+    (Cause::SharedElection, true, false),
+    (Cause::ElectionInIo, true, false),
     (Cause::Application, false, false),
 ];
 
@@ -31,14 +49,45 @@ const CLASSES: [(Cause, bool, bool); 4] = [
 #[error("the note is not saved")]
 struct Unsaved(#[source] Error);
 
+#[derive(Deserialize)]
+struct Unencodable;
+
+impl Serialize for Unencodable {
+    fn serialize<S: serde::Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {
+        Err(serde::ser::Error::custom("it has no encoding"))
+    }
+}
+
+async fn insert_text(instance: &Instance, key: String, text: String) -> Result<(), TaskError> {
+    let texts = instance.placement::<String, String>("texts", Policy::new()).await?;
+    Ok(texts.insert(&key, &text).await?)
+}
+
 async fn fail(instance: Instance, cause: Cause) -> Result<(), TaskError> {
     let election = quorate_store::Error::unavailable("there is no leader");
     match cause {
         Cause::LargeCommand => {
             Ok(client(&instance).execute(Command::Write(1, "x".repeat(16 << 20))).await??)
         }
+        Cause::LongItemKey => insert_text(&instance, "k".repeat(9000), String::new()).await,
+        Cause::LargeItem => insert_text(&instance, String::new(), "x".repeat(2 << 20)).await,
+        Cause::UnencodableItem => {
+            let items = instance.placement::<u32, Unencodable>("odd", Policy::new()).await?;
+            Ok(items.insert(&1, &Unencodable).await?)
+        }
+        Cause::UnencodableMapValue => {
+            instance.map::<Unencodable>("odd").insert("key", &Unencodable).await?;
+            Ok(())
+        }
+        Cause::OtherItemType => {
+            instance.placement::<u32, bool>("shards", Policy::new()).await?;
+            Ok(())
+        }
         Cause::Election => Err(election.into()),
         Cause::WrappedElection => Err(Unsaved(election.into()).into()),
+        Cause::BoxedElection => Err(Box::new(Error::from(election)).into()),
+        Cause::SharedElection => Err(Arc::new(Error::from(election)).into()),
+        Cause::ElectionInIo => Err(io::Error::other(election).into()),
         Cause::Application => Err("the show is sold out".into()),
     }
 }
