@@ -12,7 +12,7 @@ use crate::wire::{Envelope, Kind, Mode, Outcome};
 use crate::{Error, Machines, Proposer};
 use bytes::{Buf, Bytes};
 use quorate_seams::SharedClock;
-use quorate_store::{KeyValue, RangeRequest, SharedStore, Txn};
+use quorate_store::{Compare, KeyValue, RangeRequest, SharedStore, Txn};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -77,6 +77,15 @@ pub enum Edited {
     Changed,
 }
 
+/// A dry run that has passed.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct DryRun {
+    /// The version of the release.
+    pub version: u32,
+    /// Describes each migration and index that was due.
+    pub tried: Vec<String>,
+}
+
 impl Machines {
     /// An operator for each machine. `store` decrypts.
     #[doc(hidden)]
@@ -103,16 +112,16 @@ impl Operator {
         hold_version(&*self.store, self.name(), &*self.clock, Duration::ZERO).await
     }
 
-    /// As [`crate::Client::dry_run`]. Returns the version that it has tried.
-    pub async fn dry_run(&self) -> Result<u32, Error> {
-        dry_run(&*self.store, &self.machine, &*self.clock).await?;
-        Ok(self.machine.version)
+    /// As [`crate::Client::dry_run`].
+    pub async fn dry_run(&self) -> Result<DryRun, Error> {
+        let tried = dry_run(&*self.store, &self.machine, &*self.clock).await?;
+        Ok(DryRun { version: self.machine.version, tried })
     }
 
-    /// As [`crate::Client::activate_version`].
-    pub async fn activate_version(&self) -> Result<(), Error> {
-        self.store.txn(Txn::delete(hold(self.name()))).await?;
-        Ok(())
+    /// As [`crate::Client::activate_version`]. Returns whether the version was held.
+    pub async fn activate_version(&self) -> Result<bool, Error> {
+        let release = Txn::delete(hold(self.name())).when(Compare::present(hold(self.name())));
+        Ok(self.store.txn(release).await?.succeeded)
     }
 
     /// As [`crate::Client::reset_time`].

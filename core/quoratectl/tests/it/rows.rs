@@ -180,6 +180,7 @@ async fn a_held_version_is_activated_and_its_stuck_migration_is_mended() {
     cluster.until("versions", 0, "1 (held)  2 by all").await;
     cluster.run("versions activate shop").await.expect(7, "--yes");
     cluster.run("versions activate shop --yes").await.expect(0, "no longer held");
+    cluster.run("versions activate shop --yes").await.expect(0, "is not held");
     cluster.until("status", 4, r#"stuck at the row "bob""#).await.expect(4, "shop/credits");
     let mend =
         format!("rows mend credits bob 0 -y --if-match {}", digest(&cluster, "credits bob").await);
@@ -201,13 +202,29 @@ async fn a_dry_run_on_the_only_upgraded_instance_finds_the_row_that_would_stop_i
 
     let failed = cluster.until("versions dry-run shop", 1, "on n1 has failed").await;
     failed.expect(1, r#""bob""#).expect(1, "it is negative");
-    cluster.run("versions dry-run shop --instance n0").await.expect(0, "stops version 1");
-    cluster.run("versions dry-run shop --instance n7").await.expect(5, "there are: n0, n1");
+    cluster.until("versions dry-run shop --instance n0", 0, "nothing was tried").await;
+    let unknown = r#"cannot try shop: there is no live instance "n7" (there are: n0, n1)"#;
+    cluster.run("versions dry-run shop --instance n7").await.expect(5, unknown);
     cluster.run("versions dry-run shed").await.expect(5, "there are: shop");
 
     shop.execute(Command::Credit("bob".into(), 5)).await.unwrap().unwrap();
     cluster.run("versions dry-run shop").await.expect(0, "on n1 has passed");
+    let passed = cluster.json("versions dry-run shop").await;
+    assert_eq!((&passed["instance"], &passed["version"]), (&json!("n1"), &json!(2)));
+    assert_eq!(passed["tried"], json!([r#"the migration "positive""#]));
     assert_eq!(cluster.json("versions").await["machines"][0]["version"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dry_run_finds_the_instance_whose_release_only_adds_an_index() {
+    let cluster = Cluster::new(1);
+    let older = cluster.builder(0).machine(Faulty).start().await.unwrap();
+    older.machine::<Faulty>().unwrap().execute(()).await.unwrap().unwrap();
+    cluster.run("versions dry-run shop").await.expect(0, "nothing was tried");
+    assert_eq!(cluster.json("versions dry-run shop").await["tried"], json!([]));
+
+    let _newer = cluster.builder(1).machine(Shop::<1>).start().await.unwrap();
+    cluster.until("versions dry-run shop", 1, "on n1 has failed").await.expect(1, "acme");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,7 +4,7 @@ use super::arguments::{Consent, VersionChange};
 use super::columns::{Columns, cell};
 use super::terminal::Outcome;
 use super::{Session, status};
-use crate::operator::protocol::{Refusal, Request};
+use crate::operator::protocol::Request;
 use crate::status::{MachineStatus, Status};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -29,10 +29,10 @@ impl Session<'_> {
                      releases without that version will no longer start."
                 );
                 self.terminal.confirm(consent.yes, &[consequence]).await?;
-                let message =
-                    format!("{machine} is no longer held: `versions` shows how far it is");
-                self.line.ask::<()>(&Request::ActivateVersion { machine }).await?;
-                self.terminal.done(&message)
+                let request = Request::ActivateVersion { machine: machine.clone() };
+                let was_held: bool = self.line.ask(&request).await?;
+                let state = if was_held { "is no longer held" } else { "is not held" };
+                self.terminal.done(&format!("{machine} {state}: `versions` shows how far it is"))
             }
         }
     }
@@ -46,35 +46,6 @@ impl Session<'_> {
         let progress = || std::future::ready("moving the deadlines of its timers".to_owned());
         let seconds: u64 = self.terminal.with_progress(self.line.ask(&request), progress).await?;
         self.terminal.done(&format!("the time of {machine} was set back by {seconds} s"))
-    }
-
-    /// The copy may fill an instance's memory, so no other is tried after a failure.
-    async fn dry_run(&self, machine: String, instance: Option<String>) -> Outcome<()> {
-        let instance = match instance {
-            Some(name) => name,
-            None => self.most_upgraded(&machine).await?,
-        };
-        let request = Request::DryRun { machine: machine.clone() };
-        let answer = self.line.ask_instance::<u32>(&instance, &request);
-        let progress = || std::future::ready(format!("{instance} works on a copy of {machine}"));
-        let tried = self.terminal.with_progress(answer, progress).await;
-        let version = tried.map_err(|Refusal { kind, reason }| {
-            kind.because(format!("the dry run on {instance} has failed: {reason}"))
-        })?;
-        self.terminal.done(&format!(
-            "the dry run on {instance} has passed: no row of {machine} stops version {version}"
-        ))
-    }
-
-    /// A live instance that supports the highest version, and if possible the one that answers.
-    async fn most_upgraded(&self, machine: &str) -> Outcome<String> {
-        let machines = self.fetch_status().await?.machines;
-        let found = machines.into_iter().find(|it| it.name == machine);
-        let supported = found.map(|it| it.supported).unwrap_or_default();
-        let greeting = self.line.refresh().await?;
-        let live = greeting.instances.into_keys();
-        let best = live.max_by_key(|name| (supported.get(name).copied(), *name == greeting.name));
-        Ok(best.unwrap_or(greeting.name))
     }
 
     async fn show_versions(&self) -> Outcome<()> {

@@ -27,6 +27,7 @@
 mod application;
 mod arguments;
 mod columns;
+mod dry_run;
 mod instances;
 mod items;
 mod machines;

@@ -17,9 +17,11 @@ impl Desk {
     }
 
     pub(super) async fn activate_version(&self, machine: &str) -> Answer {
-        self.machine(machine)?.activate_version().await?;
-        self.log(format_args!("no longer holds the version of the machine {machine}"));
-        answer(())
+        let was_held = self.machine(machine)?.activate_version().await?;
+        if was_held {
+            self.log(format_args!("no longer holds the version of the machine {machine}"));
+        }
+        answer(was_held)
     }
 
     pub(super) async fn reset_time(&self, machine: &str) -> Answer {

@@ -53,10 +53,11 @@ pub(crate) enum Request {
     HoldVersion {
         machine: String,
     },
-    /// The version that this instance has tried.
+    /// What this instance has tried.
     DryRun {
         machine: String,
     },
+    /// Whether the version was held.
     ActivateVersion {
         machine: String,
     },

@@ -11,7 +11,7 @@ use crate::span::{Direction, prefixed};
 use crate::versions::Versions;
 use crate::{Client, Error, StateMachine};
 use quorate_seams::{Clock, spawn_blocking};
-use quorate_store::{Error as StoreError, Store};
+use quorate_store::{Error as StoreError, RangeRequest, Store};
 use std::sync::Arc;
 
 /// How many keys one request copies.
@@ -25,21 +25,42 @@ impl<M: StateMachine> Client<M> {
     /// # Errors
     /// [`Error::Stuck`] with the first row at which one of them would stop, [`Error::Incompatible`], or the store failed.
     pub async fn dry_run(&self) -> Result<(), Error> {
-        dry_run(&**self.store(), self.machine(), &**self.clock()).await
+        check_release(&**self.store(), self.machine()).await?;
+        run_on_copy(&**self.store(), self.machine(), &**self.clock()).await
     }
 }
 
-/// As [`Client::dry_run`], without the machine's types.
+/// As [`Client::dry_run`], without the machine's types. Describes what it has tried, and makes no copy if nothing is due.
 pub(crate) async fn dry_run(
     store: &dyn Store,
     machine: &Arc<Registered>,
     clock: &dyn Clock,
-) -> Result<(), Error> {
+) -> Result<Vec<String>, Error> {
+    check_release(store, machine).await?;
+    let stored = store.range(RangeRequest::key(machine.keys.catalog.clone())).await?.kvs;
+    let catalog = Catalog::decode(stored.first().map(|it| &it.value[..]))
+        .map_err(|failure| Error::Stuck { machine: machine.name, reason: failure.text() })?;
+    let due = catalog.due(&machine.schema, machine.version);
+    if !due.is_empty() {
+        run_on_copy(store, machine, clock).await?;
+    }
+    Ok(due)
+}
+
+/// Fails if this release cannot run the machine at all.
+async fn check_release(store: &dyn Store, machine: &Registered) -> Result<(), Error> {
     let active = Versions::read(store).await?.active(machine.name);
     if active > machine.version {
         return Err(unsupported(machine, active));
     }
-    check_keys(store, machine).await?;
+    check_keys(store, machine).await
+}
+
+async fn run_on_copy(
+    store: &dyn Store,
+    machine: &Arc<Registered>,
+    clock: &dyn Clock,
+) -> Result<(), Error> {
     let mut copy = copy(store, machine).await?;
     loop {
         copy.time = clock.wall();

@@ -168,6 +168,19 @@ impl Catalog {
         schema.indexes_at(version).try_for_each(|index| self.check_index(index, version))
     }
 
+    /// Describes the migrations and builds of a version that have not finished. An index without a shape may yet be built again.
+    pub(crate) fn due(&self, schema: &Declared, version: u32) -> Vec<String> {
+        let migrations = schema
+            .migrations_at(version)
+            .filter(|migration| self.check_migration(migration).is_err())
+            .map(|migration| format!("the migration {:?}", migration.name));
+        let is_settled = |index: &DeclaredIndex| {
+            self.check_index(index, version).is_ok() && self.indexes[&index.path].shape.is_some()
+        };
+        let indexes = schema.indexes_at(version).filter(|index| !is_settled(index));
+        migrations.chain(indexes.map(|index| index.id.to_string())).collect()
+    }
+
     /// Whether a build or a migration cannot get past the row with this key.
     pub(crate) fn is_stuck_at(&self, key: &[u8]) -> bool {
         let builds = self.indexes.values().map(|record| &record.phase);
