@@ -4,7 +4,7 @@
 //! To run a program and get its output, start at [`Job`]. [`FnExecutor`] makes an executor of an async function, and a
 //! [`Wrapper`] one of another executor.
 //!
-//! `core/node/agent` decides what should run, an [`Executor`] does it. Of Quorate, this crate needs
+//! `core/kube/node/agent` decides what should run, an [`Executor`] does it. Of Quorate, this crate needs
 //! only `quorate-types` and `quorate-seams`, so an executor can be written without linking the
 //! control plane.
 //!

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 /// The folders whose crates the crates in a folder may depend on, besides their own. The first match counts.
 const WINGS: &[(&str, &[&str])] = &[
     ("core/base", &[]),
-    ("core/api", &["core/base"]),
-    ("core/net", &["core/base", "core/api"]),
-    ("core/control", &["core/base", "core/api", "core/net"]),
-    ("core/node", &["core/base", "core/api", "core/net", "executors/api", "executors/supervisor"]),
+    ("core/kube/api", &["core/base"]),
+    ("core/kube/net", &["core/base", "core/kube/api"]),
+    ("core/kube/control", &["core/base", "core/kube/api", "core/kube/net"]),
+    ("core/kube/node", &["core/base", "core/kube/api", "core/kube/net", "executors/api", "executors/supervisor"]),
     ("raft-store", &["core/base"]),
     ("executors", &["core/base"]),
-    ("core/doctor", &["core/base", "core/net", "core/node", "executors"]),
+    ("core/doctor", &["core/base", "core/kube/net", "core/kube/node", "executors"]),
     ("core/runtime", &["core/base", "raft-store", "executors/api", "executors/supervisor"]),
     ("core/quoratectl", &["core/runtime"]),
     ("core/quorate", &["core", "raft-store", "executors"]),

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 
 /// Those with more than 10,000 lines.
 const CRATES: [&str; 11] = [
-    "../api/kinds/src",
-    "../api/resources/src",
-    "../api/server/src",
-    "../control/controllers/src",
-    "../control/scheduler/src",
-    "../net/network/src",
-    "../node/agent/src",
+    "../kube/api/kinds/src",
+    "../kube/api/resources/src",
+    "../kube/api/server/src",
+    "../kube/control/controllers/src",
+    "../kube/control/scheduler/src",
+    "../kube/net/network/src",
+    "../kube/node/agent/src",
     "../../executors/process/src",
     "../../raft-store/etcd/src",
     "../../raft-store/mvcc/src",

@@ -10,13 +10,13 @@ use std::path::{Path, PathBuf};
 
 /// The files and directories of that code.
 const GUARDED: [&str; 17] = [
-    "core/node/agent/src/node/logs",
-    "core/node/agent/src/pod/managed_files",
-    "core/node/agent/src/pod/managed_files.rs",
-    "core/node/agent/src/pod/pod_volumes.rs",
-    "core/node/agent/src/pod/relabel.rs",
-    "core/node/agent/src/pod/termination.rs",
-    "core/node/agent/src/volumes",
+    "core/kube/node/agent/src/node/logs",
+    "core/kube/node/agent/src/pod/managed_files",
+    "core/kube/node/agent/src/pod/managed_files.rs",
+    "core/kube/node/agent/src/pod/pod_volumes.rs",
+    "core/kube/node/agent/src/pod/relabel.rs",
+    "core/kube/node/agent/src/pod/termination.rs",
+    "core/kube/node/agent/src/volumes",
     "executors/api/src/disk.rs",
     "executors/docker/src/pins.rs",
     "executors/images/src/layers/unpack.rs",

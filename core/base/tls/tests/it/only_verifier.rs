@@ -19,10 +19,10 @@ const FORBIDDEN: [&str; 10] = [
 
 /// Files with a verifier that builds no chains.
 const EXCEPTIONS: [(&str, &str); 4] = [
-    ("core/api/api-client/src/trust.rs", "compares a fingerprint, or asks the `Verifier`"),
-    ("core/api/server/src/server/tls.rs", "leaves it to the `Verifier` of each request"),
+    ("core/kube/api/api-client/src/trust.rs", "compares a fingerprint, or asks the `Verifier`"),
+    ("core/kube/api/server/src/server/tls.rs", "leaves it to the `Verifier` of each request"),
     (
-        "core/node/agent/src/network/backend/tls/verifier.rs",
+        "core/kube/node/agent/src/network/backend/tls/verifier.rs",
         "compares with what nodes have published",
     ),
     ("raft-store/transport/src/tls/verify.rs", "asks the `Verifier`, then compares names"),
