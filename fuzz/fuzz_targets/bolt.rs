@@ -4,4 +4,4 @@
 
 use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|data: &[u8]| quorate_bolt::fuzz::file(data));
+fuzz_target!(|data: &[u8]| quorate_etcd::bolt::fuzz::file(data));

@@ -5,7 +5,7 @@ use super::{Rounds, busy, many, print};
 use crate::Outcome;
 use quorate::network::ProxyMode;
 use quorate::seams::Seams;
-use quorate_dns::{DnsOptions, DnsServer, LiveZone, Upstreams};
+use quorate_agent::dns::{DnsOptions, DnsServer, LiveZone, Upstreams};
 use std::net::SocketAddr;
 
 const SERVICES: usize = 5000;

@@ -9,7 +9,7 @@ use crate::lease::Lease;
 use crate::signal::Signal;
 use bytes::Bytes;
 use quorate_coordination::Fence;
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_types::Revision;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

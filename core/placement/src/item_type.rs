@@ -6,7 +6,7 @@ use crate::keys::{MAX_KEY_BYTES, MAX_REPLICAS};
 use crate::{InstanceInfo, Policy};
 use quorate_codec::shape::KeyType;
 use quorate_codec::{Key, key};
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_planner::unstable::{Amounts, too_little};
 use quorate_planner::{MAX_SCORE, Refusal};
 use quorate_seams::Moment;

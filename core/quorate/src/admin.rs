@@ -1,10 +1,10 @@
 //! Administering a cluster that runs in other processes, with the kubeconfig that `kubectl` uses.
 
 use crate::{Error, Result, StoreSize};
-use quorate_admin::{
+use quorate_api_client::{Client, JoinToken};
+use quorate_control_plane::admin::{
     Compacted, Connection, IntegrityReport, MemberInfo, MemberSize, Request, StoreStatus,
 };
-use quorate_api_client::{Client, JoinToken};
 use quorate_server::access::{JoinTokenInfo, NewJoinToken, Revocation, RevokedCertificate};
 use quorate_types::Revision;
 use serde::de::IgnoredAny;
@@ -249,12 +249,12 @@ impl AdminClient {
     }
 }
 
-impl From<quorate_admin::Error> for Error {
-    fn from(error: quorate_admin::Error) -> Self {
+impl From<quorate_control_plane::admin::Error> for Error {
+    fn from(error: quorate_control_plane::admin::Error) -> Self {
         match error {
-            quorate_admin::Error::Io { path, source } => Self::Io { path, source },
-            quorate_admin::Error::Objects(error) => Self::Objects(error),
-            quorate_admin::Error::Other(error) => Self::Other(error),
+            quorate_control_plane::admin::Error::Io { path, source } => Self::Io { path, source },
+            quorate_control_plane::admin::Error::Objects(error) => Self::Objects(error),
+            quorate_control_plane::admin::Error::Other(error) => Self::Other(error),
             other => Self::other(other),
         }
     }

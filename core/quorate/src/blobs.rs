@@ -4,9 +4,10 @@
 pub(crate) mod client;
 #[cfg(feature = "server")]
 pub(crate) mod paths;
+pub(crate) mod store;
 
+use crate::blobs::store::Blobs;
 use crate::{BlobStore, NodeContext};
-use quorate_blobs::Blobs;
 use std::sync::Arc;
 
 /// Where the API has them.

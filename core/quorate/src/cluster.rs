@@ -85,7 +85,7 @@ pub struct Cluster {
     pub(crate) proxy: Option<Proxy>,
     addons: Vec<RunningAddon>,
     #[cfg(feature = "server")]
-    pub(crate) server: Option<quorate_serving::RunningServer>,
+    pub(crate) server: Option<quorate_control_plane::serving::RunningServer>,
     /// They keep the peer certificate up to date, and take backups.
     pub(crate) tasks: quorate_seams::sync::Mutex<Vec<quorate_seams::Task<()>>>,
     drain: tokio::sync::watch::Sender<signals::Drain>,

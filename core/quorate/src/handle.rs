@@ -59,7 +59,7 @@ pub(crate) struct Shared {
     pub(crate) nodes: WeakNodes,
     /// Set during the start, if there can be nodes in other processes.
     #[cfg(feature = "server")]
-    pub(crate) remote: std::sync::OnceLock<Arc<quorate_kubelet_api::RemoteNodes>>,
+    pub(crate) remote: std::sync::OnceLock<Arc<quorate_worker::kubelet_api::RemoteNodes>>,
 }
 
 impl Handle {

@@ -58,6 +58,7 @@ mod blobs;
 mod builder;
 mod cluster;
 mod component;
+pub mod doctor;
 mod error;
 mod handle;
 mod jobs;
@@ -103,8 +104,6 @@ pub use serde_json::{self, json};
 pub use quorate_agent as agent;
 #[doc(inline)]
 pub use quorate_controllers as controllers;
-#[doc(inline)]
-pub use quorate_doctor as doctor;
 pub use quorate_kinds as kinds;
 #[doc(inline)]
 pub use quorate_network as network;
@@ -113,10 +112,14 @@ pub use quorate_runtime as runtime;
 #[doc(inline)]
 pub use quorate_seams as seams;
 
+#[cfg(any(feature = "process", feature = "wasm"))]
+pub use crate::blobs::store::{BlobStore, Digest};
 #[cfg(all(feature = "worker", any(feature = "process", feature = "wasm")))]
 pub use blobs::client::BlobClient;
-#[cfg(any(feature = "process", feature = "wasm"))]
-pub use quorate_blobs::{BlobStore, Digest};
+#[cfg(feature = "server")]
+pub use quorate_control_plane::serving::{
+    ApiService, ClusterCredentials, PodApi, ServeOptions, TlsFiles,
+};
 #[cfg(feature = "docker")]
 #[doc(inline)]
 pub use quorate_docker as docker;
@@ -128,8 +131,6 @@ pub use quorate_oci as oci;
 #[cfg(feature = "process")]
 #[doc(inline)]
 pub use quorate_process::{self as process, maybe_shim};
-#[cfg(feature = "server")]
-pub use quorate_serving::{ApiService, ClusterCredentials, PodApi, ServeOptions, TlsFiles};
 #[cfg(feature = "simulated")]
 #[doc(inline)]
 pub use quorate_simulated as simulated;
@@ -139,7 +140,7 @@ pub use quorate_wasm as wasm;
 #[cfg(feature = "server")]
 pub use {
     admin::AdminClient,
-    quorate_admin::{IntegrityReport, MemberHash, MemberInfo},
+    quorate_control_plane::admin::{IntegrityReport, MemberHash, MemberInfo},
 };
 #[cfg(feature = "raft")]
 pub use {

@@ -261,4 +261,4 @@ from_others!(
     tokio::task::JoinError,
 );
 #[cfg(feature = "client")]
-from_others!(quorate_remote::SecretError);
+from_others!(quorate_embedded::remote::SecretError);

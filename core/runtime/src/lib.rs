@@ -99,15 +99,15 @@ pub use quorate_types::{ClusterId, LeaseId, MemberId, Revision, Term};
 #[cfg(feature = "raft")]
 pub use {
     builder::Offline,
+    quorate_embedded::remote::PortError,
     quorate_embedded::{BackupSchedule, InstanceId},
     quorate_member::{Alarm, AlarmKind, Integrity, LOG_DIRECTIVES},
-    quorate_remote::PortError,
 };
 #[cfg(feature = "client")]
 pub use {
     client::{ClusterClient, ClusterClientBuilder},
+    quorate_embedded::remote::{Secret, SecretError},
     quorate_encryption::{EncryptionKey, Error as EncryptionError, Keyring},
-    quorate_remote::{Secret, SecretError},
 };
 #[cfg(feature = "jobs")]
 pub use {

@@ -34,7 +34,7 @@ pub enum Error {
     /// The port of this instance cannot be used.
     #[cfg(feature = "raft")]
     #[error(transparent)]
-    Port(#[from] quorate_remote::PortError),
+    Port(#[from] crate::remote::PortError),
     /// A state machine of the application cannot run.
     #[error(transparent)]
     Machine(#[from] quorate_machine::Error),

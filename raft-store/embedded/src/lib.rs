@@ -7,6 +7,7 @@
 //!
 //! # Features
 //!
+//! - `remote`: The port between instances, and the store of those that are not members. It needs no RocksDB.
 //! - `raft`: Members on disk, replicated with Raft.
 //! - `s3`: Backups in S3.
 
@@ -23,6 +24,8 @@ mod memory;
 mod mirrored;
 #[cfg(feature = "raft")]
 mod raft;
+#[cfg(feature = "remote")]
+pub mod remote;
 mod scratch;
 mod settings;
 #[doc(hidden)]

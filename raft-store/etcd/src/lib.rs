@@ -16,6 +16,7 @@
 //! | `config`, `initial_cluster` | etcd's flags, and the ids that follow from them |
 //! | `calls` | checks and counts every call |
 //! | `context` | what all services share |
+//! | `bolt` | reads and writes bbolt's file format |
 //! | `snapshot` | moves data from and to etcd |
 //! | `services` | the gRPC services |
 //! | `http` | the JSON gateway, health and metrics |
@@ -48,8 +49,11 @@
 //!
 //! - `ring`: TLS by rustls' provider for *ring*.
 //! - `aws-lc-rs`: TLS by rustls' provider for AWS-LC. It wins over `ring`.
+//! - `fuzzing`: Entry points for Quorate's fuzz targets.
 //! - `programs` (default): The programs `quorate-etcd` and `quorate-etcdutl`.
 
+#[doc(hidden)]
+pub mod bolt;
 mod calls;
 mod codec;
 pub mod config;

@@ -15,7 +15,7 @@ use crate::wire::{Envelope, FOREIGN, Kind, Mode, Outcome};
 use crate::{Schema, State, StateMachine, encode, versions};
 use bytes::Bytes;
 use quorate_codec::tagged;
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_seams::bug;
 use quorate_store::{Error as StoreError, Op, Txn};
 use quorate_types::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPS};

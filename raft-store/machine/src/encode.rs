@@ -8,8 +8,8 @@
 use crate::StateMachine;
 use crate::source::Source;
 use crate::versions::{EXACT, READ_BACK, all_publish};
+use quorate_codec::json::ErrorKind;
 use quorate_codec::tagged;
-use quorate_json::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::TypeId;
@@ -26,9 +26,10 @@ pub(crate) fn command<M: StateMachine>(command: &M::Command) -> serde_json::Resu
     if prefers_binary::<M>() {
         // Some types exist only in JSON, such as its raw values.
         return tagged::to_vec(command)
-            .or_else(|error| quorate_json::to_vec(command).map_err(|_| error.into_serde()));
+            .or_else(|error| quorate_codec::json::to_vec(command).map_err(|_| error.into_serde()));
     }
-    let json = quorate_json::to_vec(command).map_err(quorate_json::Error::into_serde)?;
+    let json =
+        quorate_codec::json::to_vec(command).map_err(quorate_codec::json::Error::into_serde)?;
     Ok(shorten(json, command))
 }
 
@@ -36,7 +37,7 @@ pub(crate) fn value<T: Serialize + DeserializeOwned>(
     source: &dyn Source,
     value: &T,
 ) -> serde_json::Result<Vec<u8>> {
-    match quorate_json::to_vec(value) {
+    match quorate_codec::json::to_vec(value) {
         Err(_) if !all_publish(source, EXACT) => {
             let json = serde_json::to_vec(value)?;
             if all_publish(source, READ_BACK) {
@@ -45,7 +46,7 @@ pub(crate) fn value<T: Serialize + DeserializeOwned>(
             Ok(json)
         }
         Ok(json) if source.runs_on_leader() => Ok(shorten(json, value)),
-        exact => exact.map_err(quorate_json::Error::into_serde),
+        exact => exact.map_err(quorate_codec::json::Error::into_serde),
     }
 }
 
@@ -58,7 +59,7 @@ pub(crate) fn answer<T: Serialize + DeserializeOwned>(
     if prefers_binary && let Some(binary) = binary(answer) {
         return Ok(binary);
     }
-    match catch_unwind(AssertUnwindSafe(|| quorate_json::to_vec(answer))) {
+    match catch_unwind(AssertUnwindSafe(|| quorate_codec::json::to_vec(answer))) {
         Ok(Ok(json)) if source.runs_on_leader() => Ok(shorten(json, answer)),
         Ok(Ok(json)) => Ok(json),
         Ok(Err(error)) if error.kind == ErrorKind::Altered && all_publish(source, EXACT) => {

@@ -105,7 +105,7 @@ impl<'a> Envelope<'a> {
         let envelope = Envelope::decode(command).filter(|it| it.fences.is_empty())?;
         let command: M::Command =
             quorate_codec::from_slice(tagged::strip_tag(envelope.body)?).ok()?;
-        let json = quorate_json::to_vec(&command).ok()?;
+        let json = quorate_codec::json::to_vec(&command).ok()?;
         Some(Envelope { body: &json, ..envelope }.to_bytes())
     }
 

@@ -13,7 +13,7 @@ use crate::machine::refused;
 use crate::write_id::WriteId;
 use crate::{Evaluation, LeaderCommand, LeaderView, Machines, Mvcc, Outcome, Reply};
 use bytes::Bytes;
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_seams::bug;
 use quorate_store::{Error as Refusal, Txn};
 use quorate_types::Revision;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-pub use quorate_json::ErrorKind;
+pub use crate::json::ErrorKind;
 
 /// A key or a value that cannot be written, cannot be read, or would be read as another.
 #[derive(Clone, Debug, PartialEq, Eq)]

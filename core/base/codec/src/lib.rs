@@ -5,6 +5,7 @@
 //! | [`key`] | keys of rows, indexes and placed items | bytes that sort as the keys do |
 //! | [`to_vec`], [`from_slice`] | rows and placed items | MessagePack, with the names of fields and variants |
 //! | [`tagged`] | commands, answers, values of a machine's map | the same after a tag, where JSON may stand as well |
+//! | [`json`] | Kubernetes' objects, and values of maps | JSON |
 //!
 //! Invariant: a value is read back as it was written, or refused.
 //!
@@ -25,6 +26,7 @@
 
 mod canonical;
 mod error;
+pub mod json;
 pub mod key;
 mod rewrite;
 mod scan;

@@ -94,7 +94,7 @@ pub(crate) fn with_header<T: Serialize + DeserializeOwned>(
         Canonical(value).serialize(&mut serializer).map_err(Error::encode)?;
         check_depth(&bytes[header.len()..])?;
         let read = decode(&bytes[header.len()..]).map_err(Error::on_read_back)?;
-        quorate_json::check_read_back(value, &read, bytes.len())
+        crate::json::check_read_back(value, &read, bytes.len())
             .map_err(|error| Error::new(error.kind, error))?;
         Ok::<_, Error>(bytes)
     };

@@ -1,6 +1,6 @@
 //! Runs something only on the leader.
 
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_seams::{Backoff, Moment, Task, entropy, sleep_until, spawn};
 use quorate_store::{SharedStore, Status};
 use quorate_types::Term;

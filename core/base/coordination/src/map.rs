@@ -212,7 +212,7 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     /// # Errors
     /// [`Error::Encode`].
     pub fn put_op(&self, key: &str, value: &V) -> Result<Op, Error> {
-        match quorate_json::to_vec(value) {
+        match quorate_codec::json::to_vec(value) {
             Ok(json) => Ok(Op::put(self.key(key), json)),
             Err(error) => Err(Error::Encode { key: self.key(key), source: error.into_serde() }),
         }

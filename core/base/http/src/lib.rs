@@ -2,6 +2,10 @@
 //!
 //! The caller brings the stream, because some lead through a tunnel or into a pod, and sets the time limit.
 //! Servers accept their connections through [`descriptors`]. Both take their settings of HTTP/2 from [`Http2Limits`].
+//!
+//! # Features
+//!
+//! - `resolver`: A stub resolver for addresses and SRV records.
 
 pub mod descriptors;
 mod dial;
@@ -12,6 +16,8 @@ mod non_empty;
 #[doc(hidden)]
 pub mod proxy_headers;
 mod redirect;
+#[cfg(feature = "resolver")]
+pub mod resolver;
 #[doc(hidden)]
 pub mod unstable;
 

@@ -1,4 +1,5 @@
-//! Metrics in Prometheus' text format, and the progress of long-running work.
+//! Metrics in Prometheus' text format, the progress of long-running work, and the [`guard`] that counts the panics
+//! and hangs of an application's code.
 //!
 //! Counting never blocks and keeps nothing but numbers; metrics get their names when a page is written.
 //!
@@ -19,6 +20,7 @@
 //!
 //! - `terminal`: `draw_progress`, which shows progress on a terminal.
 
+pub mod guard;
 mod histogram;
 mod legacy;
 mod page;

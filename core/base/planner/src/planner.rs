@@ -6,7 +6,7 @@ use crate::policy::Demand;
 use crate::replica::{Replica, SHARED_ZONE};
 use crate::unstable::{Amounts, Memory, too_little};
 use crate::{InstanceInfo, Policy, Refusal, Unplaced};
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use std::fmt;
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Why something is not placed.
 
-use quorate_guard::Panicked;
+use quorate_metrics::guard::Panicked;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;

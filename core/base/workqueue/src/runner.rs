@@ -2,7 +2,7 @@
 
 use crate::metrics::Counters;
 use crate::{RuntimeMetrics, span};
-use quorate_guard::{Call, Panicked};
+use quorate_metrics::guard::{Call, Panicked};
 use quorate_seams::{Seams, timeout};
 use std::error::Error;
 use std::future::poll_fn;

@@ -6,7 +6,7 @@ use super::{CallError, CallErrorKind, Origin, origin};
 use crate::Grant;
 use crate::context::Context;
 use crate::grant::{Attached, OpenCall};
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use std::fmt;
 use std::future::poll_fn;
 use std::ops::Deref;

@@ -8,7 +8,7 @@ use crate::item::StoredGrant;
 use crate::unstable::Reservation;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_seams::sync::RwLock;
 use quorate_seams::{Task, spawn, timeout};
 use quorate_types::Revision;

@@ -4,14 +4,14 @@ use super::ClusterBuilder;
 use super::server_client::HttpServerClient;
 use crate::node::last_address::LastAddress;
 use crate::{ClusterCredentials, Error, ServeOptions};
-use quorate_admin::JoinTarget;
 use quorate_agent::pod_range::PodNetworks;
 use quorate_api_client::JoinToken;
+use quorate_control_plane::admin::JoinTarget;
+use quorate_control_plane::serving::Cause;
 use quorate_embedded::{AdvertisedAddress, JoinClient, Peers, ServerLauncher, ServerSettings};
 use quorate_macros::async_impl;
 use quorate_network::is_local;
 use quorate_network::own_address::{self, SavedAddress};
-use quorate_serving::Cause;
 use serde_json::Value;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -143,7 +143,7 @@ impl ClusterBuilder {
             let found = SavedAddress::of_server(dir).read().or_else(|| is_new.then(new)?);
             self.join
                 .chosen
-                .insert(found.unwrap_or_else(quorate_serving::default_address))
+                .insert(found.unwrap_or_else(quorate_control_plane::serving::default_address))
                 .to_string()
         });
         let mut address =

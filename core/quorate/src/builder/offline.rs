@@ -28,7 +28,7 @@ impl Offline {
     /// A doctor for a node with these settings, whose report includes the checks that a start makes of them. Without a
     /// data directory, it checks the current one.
     #[quorate_macros::boxed]
-    pub async fn doctor(self) -> quorate_doctor::Doctor {
+    pub async fn doctor(self) -> crate::doctor::Doctor {
         self.0.node.doctor(&self.0.store.data_dir.unwrap_or_else(|| ".".into())).await
     }
 

@@ -140,7 +140,7 @@ impl ClusterBuilder {
         #[cfg(feature = "server")]
         if backup.keys > 0 && self.peer_launcher.is_none() && !crate::ServeOptions::was_secured(dir)
         {
-            quorate_serving::keep_tls_after_restore(dir)?;
+            quorate_control_plane::serving::keep_tls_after_restore(dir)?;
         }
         Ok(())
     }

@@ -3,10 +3,10 @@
 use super::ClusterBuilder;
 use crate::serve::PendingServer;
 use crate::{Error, ServeOptions};
+use quorate_control_plane::serving::BoundServer;
 use quorate_embedded::MemberLauncher;
 use quorate_seams::Seams;
 use quorate_server::{PodReach, Webhooks};
-use quorate_serving::BoundServer;
 use std::sync::Arc;
 
 impl ClusterBuilder {

@@ -7,7 +7,7 @@ impl ClusterBuilder {
     #[deprecated(since = "0.4.0", note = "use `offline().doctor`")]
     #[doc(hidden)]
     #[quorate_macros::boxed]
-    pub async fn doctor(self) -> quorate_doctor::Doctor {
+    pub async fn doctor(self) -> crate::doctor::Doctor {
         self.offline().doctor().await
     }
 

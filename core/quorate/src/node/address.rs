@@ -45,7 +45,7 @@ impl NodeAddress {
         else {
             return known(given);
         };
-        let guess = quorate_serving::node_address(&host).await;
+        let guess = quorate_control_plane::serving::node_address(&host).await;
         #[cfg(feature = "raft")]
         let urls = parts.launcher.server().map(|server| server.urls());
         #[cfg(not(feature = "raft"))]

@@ -2,8 +2,8 @@
 
 use super::NodeOptions;
 use crate::Error;
+use crate::doctor::{Check, Doctor, Severity};
 use quorate_agent::{AgentBuilder, CredentialProviders};
-use quorate_doctor::{Check, Doctor, Severity};
 use quorate_embedded::DirLock;
 use rustix::fs::{Access, access};
 use std::path::Path;

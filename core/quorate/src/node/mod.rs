@@ -161,7 +161,7 @@ pub(crate) async fn stop_with_pods(nodes: &Nodes, mode: StopMode) -> Result<(), 
 pub(crate) fn control_plane(objects: Objects) -> impl quorate_agent::ControlPlane {
     #[cfg(feature = "server")]
     let objects = quorate_agent::WithTokens::new(objects, |objects, account, request| {
-        Box::pin(quorate_serving::create_account_token(objects, account, request))
+        Box::pin(quorate_control_plane::serving::create_account_token(objects, account, request))
     });
     objects
 }

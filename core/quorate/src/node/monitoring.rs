@@ -3,11 +3,11 @@
 use super::NodeLauncher;
 use futures::future::BoxFuture;
 use quorate_agent::{Agent, AgentOptions};
-use quorate_kubelet_api::{Authenticator, NodeServer, TokenReviewer, Tunnels};
+use quorate_control_plane::serving::{ApiService, Cause};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, Task};
 use quorate_server::access::Action;
-use quorate_serving::{ApiService, Cause};
+use quorate_worker::kubelet_api::{Authenticator, NodeServer, TokenReviewer, Tunnels};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock, Weak};

@@ -2,9 +2,9 @@
 
 use crate::{Cluster, ClusterCredentials, Error};
 use quorate_api_client::JoinToken;
+use quorate_control_plane::serving::{BoundServer, Servers};
 use quorate_kinds::Namespace;
 use quorate_resources::Kind;
-use quorate_serving::{BoundServer, Servers};
 use quorate_types::ObjectKey;
 
 impl Cluster {

@@ -3,7 +3,7 @@
 use crate::maintenance::StoreHandle;
 use crate::{Error, Maintenance};
 use futures::future::join_all;
-use quorate_admin::{Maintainer, Request};
+use quorate_control_plane::admin::{Maintainer, Request};
 use quorate_macros::async_impl;
 use quorate_member::Role;
 use serde_json::{Value, json};

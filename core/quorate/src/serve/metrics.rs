@@ -112,13 +112,13 @@ impl fmt::Display for ClusterMetrics {
         }
         #[cfg(feature = "raft")]
         self.durable(&mut page);
-        quorate_serving::write_traffic(self.traffic.as_ref(), &mut page);
+        quorate_control_plane::serving::write_traffic(self.traffic.as_ref(), &mut page);
         self.panics(&mut page);
         self.instance.write_placement_metrics(&mut page);
         self.instance.write_machine_metrics(&mut page);
         #[cfg(feature = "raft")]
         self.instance.write_setting_metrics(&mut page);
-        quorate_guard::write_metrics(&mut page);
+        quorate_metrics::guard::write_metrics(&mut page);
         #[cfg(feature = "raft")]
         f.write_str(&self.instance.maintenance().backup_metrics())?;
         if let Some(scheduler) = &self.scheduler {

@@ -1,4 +1,4 @@
-//! Connects `quorate-serving` to the parts of a cluster: its nodes, scheduler, metrics and maintenance.
+//! Connects `quorate_control_plane::serving` to the parts of a cluster: its nodes, scheduler, metrics and maintenance.
 
 #[cfg(feature = "raft")]
 mod join;
@@ -14,15 +14,15 @@ use crate::node::role;
 use crate::{Cluster, Error};
 use metrics::ClusterMetrics;
 use quorate_api_client::JoinToken;
-use quorate_kubelet_api::{NodeClient, Pods, RemoteNodes, Tunnels};
-use quorate_macros::async_impl;
-use quorate_server::access::JoinTokens;
-use quorate_server::{Api, PodReach};
-use quorate_serving::{
+use quorate_control_plane::serving::{
     ApiService, BoundServer, Cause, ExplainPaths, NetworkPaths, NodeKeys, PodApi, Reserve,
     RunningServer, Storage,
 };
+use quorate_macros::async_impl;
+use quorate_server::access::JoinTokens;
+use quorate_server::{Api, PodReach};
 use quorate_store::SharedStore;
+use quorate_worker::kubelet_api::{NodeClient, Pods, RemoteNodes, Tunnels};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -171,7 +171,7 @@ impl Cluster {
     /// # Errors
     /// No port is free, or the store does not answer.
     pub async fn serve_pods(&self) -> Result<PodApi, Error> {
-        Ok(quorate_serving::serve_pods(&self.storage()).await?)
+        Ok(quorate_control_plane::serving::serve_pods(&self.storage()).await?)
     }
 
     fn storage(&self) -> Storage {
@@ -193,7 +193,7 @@ impl Cluster {
         #[cfg(any(feature = "process", feature = "wasm"))]
         let api = api.with_paths(Arc::new(crate::blobs::paths::BlobPaths(self.blobs())));
         #[cfg(feature = "raft")]
-        let api = api.with_paths(Arc::new(quorate_admin::MaintenancePaths::new(
+        let api = api.with_paths(Arc::new(quorate_control_plane::admin::MaintenancePaths::new(
             self.handle.0.store.clone(),
         )));
         let api =
@@ -226,12 +226,16 @@ impl Reserve for StoreHandle {
     }
 }
 
-impl From<quorate_serving::Error> for Error {
-    fn from(error: quorate_serving::Error) -> Self {
+impl From<quorate_control_plane::serving::Error> for Error {
+    fn from(error: quorate_control_plane::serving::Error) -> Self {
         match error {
-            quorate_serving::Error::Setting { field, reason } => Self::Builder { field, reason },
-            quorate_serving::Error::Io { path, source } => Self::Io { path, source },
-            quorate_serving::Error::Serve { address, source } => Self::Serve { address, source },
+            quorate_control_plane::serving::Error::Setting { field, reason } => {
+                Self::Builder { field, reason }
+            }
+            quorate_control_plane::serving::Error::Io { path, source } => Self::Io { path, source },
+            quorate_control_plane::serving::Error::Serve { address, source } => {
+                Self::Serve { address, source }
+            }
             other => Self::other(other),
         }
     }

@@ -191,7 +191,7 @@ impl WorkerBuilder {
         #[cfg(feature = "server")]
         if let Some(host) = self.host.take() {
             self.node.note_advertised(host.clone()).await;
-            self.options.address = quorate_serving::node_address(&host).await;
+            self.options.address = quorate_control_plane::serving::node_address(&host).await;
             let named =
                 quorate_seams::spawn_blocking(move || quorate_network::own_address::named(&host));
             self.options.finds_address =

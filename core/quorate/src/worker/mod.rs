@@ -9,8 +9,8 @@ use crate::Error;
 use crate::node::detected_address::DetectedAddress;
 use quorate_agent::{Agent, StopMode, init};
 use quorate_embedded::DirLock;
-use quorate_kubelet_api::NodeError;
 use quorate_worker::RunningNode;
+use quorate_worker::kubelet_api::NodeError;
 use std::fmt;
 use std::time::Duration;
 

@@ -30,7 +30,7 @@ fn one_build_serves_programs_and_tests() {
 #[test]
 fn tests_of_one_crate_use_the_build_of_all() {
     let all = builds("normal,build,dev");
-    for name in ["quorate-types", "quorate-scheduler", "quorate-dns"] {
+    for name in ["quorate-types", "quorate-scheduler", "quorate-ingress"] {
         let packages = ["--package", name, "--package", "quorate-workspace"];
         let what = ["--edges", "normal,build,dev", "--format", "{p} with {f}"];
         let one = tree(&[packages, what].concat());

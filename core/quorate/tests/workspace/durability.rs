@@ -24,7 +24,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("raft-store/log", "orders its own syncs, on a disk that is simulated"),
     ("raft-store/mvcc/src/digest_log.rs", "appends to a log, on a disk that is simulated"),
     ("raft-store/member/src/measured/disk.rs", "measures syncs"),
-    ("core/doctor/src/disk.rs", "measures syncs"),
+    ("core/quorate/src/doctor/disk.rs", "measures syncs"),
     ("raft-store/raft/src/snapshot/writer.rs", "moves parts between scratch directories"),
     ("executors/supervisor/src/journal.rs", "syncs only the records that need it"),
     ("core/kube/node/agent/src/volumes/fill.rs", "writes files again before a container starts"),

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
+use quorate_embedded::remote::{CallError, SharedNetwork};
 use quorate_placement::unstable::{Dispatch, Transport, TransportError};
-use quorate_remote::{CallError, SharedNetwork};
 use quorate_store::Certainty;
 use std::any::Any;
 

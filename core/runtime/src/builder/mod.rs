@@ -42,7 +42,7 @@ pub struct InstanceBuilder {
     profile: Profile,
     memory: Memory,
     #[cfg(feature = "jobs")]
-    local_services: quorate_remote::Services,
+    local_services: quorate_embedded::remote::Services,
     #[cfg(feature = "raft")]
     network: network::NetworkSettings,
     #[cfg(all(feature = "raft", feature = "http"))]

@@ -2,10 +2,10 @@
 
 use super::InstanceBuilder;
 use crate::{ClusterId, Error, Instance, InstanceId, MemberTiming, Result, Secret};
+use quorate_embedded::remote::SharedNetwork;
 use quorate_embedded::{Autopilot, AutopilotSettings, VoterPolicy};
 use quorate_member::Platform;
 use quorate_placement::Observer;
-use quorate_remote::SharedNetwork;
 use quorate_seams::Seams;
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,8 +3,8 @@
 use crate::Error;
 use crate::operator::Line;
 use quorate_embedded::FailoverStore;
+use quorate_embedded::remote::{Lineage, RemoteStore};
 use quorate_machine::unstable::Unannounced;
-use quorate_remote::{Lineage, RemoteStore};
 use quorate_store::Store;
 use std::sync::Arc;
 use std::time::Duration;

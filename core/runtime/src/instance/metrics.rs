@@ -35,7 +35,7 @@ impl Instance {
         self.write_setting_metrics(&mut page);
         #[cfg(feature = "raft")]
         self.shared.monitor.write_metrics(&mut page).await;
-        quorate_guard::write_metrics(&mut page);
+        quorate_metrics::guard::write_metrics(&mut page);
         let text = page.into_text() + &self.shared.machines.reconciler_metrics().to_string();
         #[cfg(feature = "raft")]
         let text = text + &self.maintenance().metrics().await?;

@@ -72,7 +72,7 @@ pub(crate) struct Shared {
     pub(crate) memory: Option<Arc<MemoryLauncher>>,
     /// What instances without a port offer each other. Those beside each other in memory share it.
     #[cfg(feature = "jobs")]
-    pub(crate) local_services: OnceLock<quorate_remote::Services>,
+    pub(crate) local_services: OnceLock<quorate_embedded::remote::Services>,
     /// `None` once the instance has stopped.
     running: Mutex<Option<Running>>,
     is_stopping: watch::Sender<bool>,
@@ -236,7 +236,7 @@ impl Instance {
         self.registration().map_or_else(|| self.shared.profile.info.clone(), |it| it.info())
     }
 
-    pub(crate) fn local_services(&self) -> quorate_remote::Services {
+    pub(crate) fn local_services(&self) -> quorate_embedded::remote::Services {
         self.shared.local_services.get_or_init(Default::default).clone()
     }
 

@@ -4,7 +4,7 @@ use super::wire::{Reply, Request, decode, encode};
 use crate::InstanceInfo;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use quorate_remote::{CallError, CallErrorKind, Services, SharedNetwork};
+use quorate_embedded::remote::{CallError, CallErrorKind, Services, SharedNetwork};
 
 pub(super) type Replies = BoxStream<'static, Result<(Reply, Bytes), CallError>>;
 
@@ -41,7 +41,7 @@ impl Link {
         instance: &InstanceInfo,
         request: &Request,
         bytes: &[u8],
-    ) -> Result<quorate_remote::Replies, CallError> {
+    ) -> Result<quorate_embedded::remote::Replies, CallError> {
         let address = &instance.address;
         let service = self.service_of(&instance.name);
         let request = encode(request, bytes)

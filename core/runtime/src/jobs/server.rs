@@ -11,12 +11,12 @@ use bytes::Bytes;
 use futures::future::{join, join_all};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, SinkExt, StreamExt};
+use quorate_embedded::remote::Registration;
 use quorate_executor::unstable::{Controller, JobOwner};
 use quorate_executor::{
     Error, ExecInput, JobControl, JobErrorKind, JobSession, JobSpec, SharedExecutor,
 };
 use quorate_planner::unstable::Amounts;
-use quorate_remote::Registration;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Backoff, Task, spawn, spawn_detached, timeout};
 use std::collections::BTreeMap;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::future::ready;
 use futures::{FutureExt, SinkExt, StreamExt, stream};
+use quorate_embedded::remote::CallError;
 use quorate_executor::{Error, JobControl, JobErrorKind, JobEvent, JobSession};
-use quorate_remote::CallError;
 use quorate_seams::spawn;
 use std::io;
 

@@ -7,7 +7,7 @@ use crate::{ClusterId, Error, Result};
 use bytes::Bytes;
 use futures::StreamExt;
 use quorate_embedded::ScratchDir;
-use quorate_remote::{Network, Replies};
+use quorate_embedded::remote::{Network, Replies};
 use quorate_seams::{OsDisk, Seams, disk, spawn_blocking};
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};

@@ -5,7 +5,7 @@ use crate::{Error, Instance, Result};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use quorate_remote::SharedNetwork;
+use quorate_embedded::remote::SharedNetwork;
 use quorate_seams::{Task, spawn};
 use std::io::{self, ErrorKind, Write};
 use tokio::sync::{Semaphore, mpsc};

@@ -6,7 +6,7 @@ use crate::{ClusterId, Error, Result, Secret};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use quorate_remote::{CallError, CallErrorKind, Port, SharedNetwork};
+use quorate_embedded::remote::{CallError, CallErrorKind, Port, SharedNetwork};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, timeout};
 use quorate_store::Certainty;

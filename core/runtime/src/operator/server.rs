@@ -6,8 +6,8 @@ use crate::{Error, Instance};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
+use quorate_embedded::remote::SharedNetwork;
 use quorate_placement::Registration;
-use quorate_remote::SharedNetwork;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -23,7 +23,7 @@ pub(super) struct Desk {
 pub(crate) fn serve(
     network: &SharedNetwork,
     monitor: impl Fn() -> Option<Monitor> + Send + Sync + 'static,
-) -> quorate_remote::Registration {
+) -> quorate_embedded::remote::Registration {
     network.services().insert(SERVICE, move |request| {
         replies(monitor(), &request)
             .unwrap_or_else(|refusal| async { end(Err(refusal)) }.into_stream().boxed())

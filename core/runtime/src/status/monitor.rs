@@ -34,7 +34,7 @@ struct Observed {
     chronicle: Chronicle,
     lookout: Option<Lookout>,
     /// They answer the other instances, and operators.
-    services: Option<[quorate_remote::Registration; 2]>,
+    services: Option<[quorate_embedded::remote::Registration; 2]>,
     instance: Option<WeakInstance>,
     has_started: bool,
     start_error: Option<String>,

@@ -5,8 +5,8 @@ use super::report::Report;
 use super::{Event, Status, diagnosis, roll_call, work};
 use bytes::Bytes;
 use futures::future::{join, join_all};
+use quorate_embedded::remote::{CallErrorKind, SharedNetwork};
 use quorate_embedded::unstable::Outlook;
-use quorate_remote::{CallErrorKind, SharedNetwork};
 use quorate_seams::{Clock, timeout};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -48,7 +48,7 @@ pub(super) enum Silence {
 pub(super) fn serve(
     network: &SharedNetwork,
     subject: impl Fn() -> Option<Subject> + Send + Sync + 'static,
-) -> quorate_remote::Registration {
+) -> quorate_embedded::remote::Registration {
     network.services().insert_unary(SERVICE, move |_| {
         let report = subject().map(|subject| Report::of(&subject));
         std::future::ready(Bytes::from(serde_json::json!(report).to_string()))

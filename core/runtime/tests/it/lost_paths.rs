@@ -6,7 +6,7 @@ use crate::notes::{Command, client, stop, wait_for_text, write};
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, stream};
-use quorate_remote::{Network, Port, Registration, Replies};
+use quorate_embedded::remote::{Network, Port, Registration, Replies};
 use quorate_runtime::seams::{Seams, SystemClock, unused_loopback};
 use quorate_runtime::{Grant, Instance, InstanceBuilder, Placement, Policy, Secret, Serving};
 use quorate_store::{KeyRange, Txn, WatchRequest};

@@ -10,7 +10,7 @@ pub(crate) use program::{Program, Started, TIMING};
 pub(crate) use stop::stop;
 
 use crate::cluster::Cluster;
-use quorate_remote::Services;
+use quorate_embedded::remote::Services;
 use quorate_runtime::Instance;
 use quorate_seams::{Crash, Host, SimDisk};
 use quorate_sim_hosts::{MemberDisk, copy_dir, remove_dir};

@@ -8,8 +8,8 @@ use quorate_executor::{
     Capabilities, Error, Event, ExecConfig, ExecSession, Executor, Found, Health, Observed,
     PodResources, Pull, SharedExecutor, Started, Stop, TaskConfig, TaskId, TaskResources, Usage,
 };
-use quorate_guard::Call;
 use quorate_macros::async_impl;
+use quorate_metrics::guard::Call;
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use quorate_types::Uid;

@@ -10,7 +10,7 @@ mod executor;
 pub use executor::Guarded;
 
 use futures::future::poll_immediate;
-use quorate_guard::{Call, Panicked};
+use quorate_metrics::guard::{Call, Panicked};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, timeout};
 use std::collections::BTreeMap;

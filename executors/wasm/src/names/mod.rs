@@ -9,7 +9,7 @@
 //! `network`.
 
 use quorate_executor::TaskConfig;
-use quorate_resolver::{Error, Name, Settings, addresses, in_hosts};
+use quorate_http::resolver::{Error, Name, Settings, addresses, in_hosts};
 use quorate_seams::{Seams, spawn_blocking};
 use std::fs::read_to_string;
 use std::net::IpAddr;

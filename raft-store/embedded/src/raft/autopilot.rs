@@ -47,11 +47,11 @@ pub use lookout::{Lookout, Outlook};
 pub use settings::AutopilotSettings;
 pub use state::InstanceId;
 
+use crate::remote::{Port, Secret, SharedNetwork};
 use crate::{CloseOnDrop, Error, FailoverStore, MemberSettings, RunningMember};
 use context::{Context, Status};
 use driver::Driver;
 use quorate_macros::boxed;
-use quorate_remote::{Port, Secret, SharedNetwork};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, TaskSet, spawn_detached};
 use quorate_types::{ClusterId, Revision};

@@ -5,8 +5,8 @@
 use super::LaunchError;
 use crate::config::Config;
 use crate::initial_cluster::addresses::{join, unmatched};
+use quorate_http::resolver::{Name, Settings, services};
 use quorate_member::net::Url;
-use quorate_resolver::{Name, Settings, services};
 use quorate_seams::Seams;
 use std::net::Ipv4Addr;
 

@@ -21,7 +21,7 @@ pub enum Error {
         /// The file.
         path: PathBuf,
         /// What is wrong, and where.
-        source: quorate_bolt::Error,
+        source: crate::bolt::Error,
     },
     /// The file has no checksum.
     #[error(

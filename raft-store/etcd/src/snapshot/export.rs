@@ -1,8 +1,8 @@
 //! Writes a state as an etcd database.
 
 use super::schema::*;
+use crate::bolt::{Layout, WriteError, Writer};
 use crate::proto::etcdserverpb as pb;
-use quorate_bolt::{Layout, WriteError, Writer};
 use quorate_member::{AuthTables, History};
 use quorate_types::Revision;
 use std::io::{self, Write};

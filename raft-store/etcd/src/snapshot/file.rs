@@ -2,7 +2,7 @@
 
 use super::error::Error;
 use super::schema::{KEY, META, STORAGE_VERSION, decode_revision};
-use quorate_bolt::{Bucket, Database, Item};
+use crate::bolt::{Bucket, Database, Item};
 use quorate_metrics::Progress;
 use quorate_types::Revision;
 use ring::digest::{Context, SHA256};
@@ -167,7 +167,7 @@ impl SnapshotFile {
         Ok(())
     }
 
-    fn format(&self, source: quorate_bolt::Error) -> Error {
+    fn format(&self, source: crate::bolt::Error) -> Error {
         Error::Format { path: self.path.clone(), source }
     }
 

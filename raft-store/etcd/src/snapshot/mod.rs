@@ -1,7 +1,7 @@
 //! Moving data from and to etcd: snapshots that an etcd can be restored from, and new clusters from
 //! an etcd's snapshot or data directory.
 //!
-//! [`quorate_bolt`] handles the file format, and the state exports and imports etcd's own encoding.
+//! The module `bolt` handles the file format, and the state exports and imports etcd's own encoding.
 //! This module maps the data to etcd's buckets (`schema`).
 //!
 //! Invariants: the whole history is moved, so `HashKV` is the same before and after. A snapshot

@@ -2,7 +2,7 @@
 
 use super::error::Error;
 use super::export::{ExportError, PAGE_BYTES, fill};
-use quorate_bolt::Writer;
+use crate::bolt::Writer;
 use quorate_member::History;
 use quorate_seams::OsDisk;
 use quorate_seams::disk::{Unfinished, sync_file};

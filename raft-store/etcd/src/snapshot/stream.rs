@@ -5,12 +5,12 @@
 //! that reads waits for the client, and it ends when the client disconnects.
 
 use super::export::{ExportError, PAGE_BYTES, fill};
+use crate::bolt::{WriteError, Writer};
 use crate::context::Context;
 use crate::errors::status;
 use crate::proto::etcdserverpb as pb;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt};
-use quorate_bolt::{WriteError, Writer};
 use quorate_member::History;
 use quorate_seams::spawn;
 use ring::digest::{Context as Digest, SHA256};

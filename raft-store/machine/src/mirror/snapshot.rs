@@ -13,7 +13,7 @@ use bytes::Bytes;
 use quorate_codec::Key;
 use quorate_codec::key::Order;
 use quorate_coordination::Changes;
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_store::{EventKind, KeyRange, KeyValue};
 use quorate_types::Revision;
 use rpds::RedBlackTreeMapSync;

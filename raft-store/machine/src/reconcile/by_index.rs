@@ -6,7 +6,7 @@ use crate::mirror::view::View;
 use crate::mirror::{Change, Snapshot};
 use quorate_codec::Key;
 use quorate_coordination::Changes;
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_store::KeyRange;
 use rpds::RedBlackTreeSetSync;
 use std::any::Any;

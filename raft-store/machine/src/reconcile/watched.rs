@@ -6,7 +6,7 @@ use crate::mirror::{Change, Snapshot, Tables};
 use crate::{Error, Index};
 use quorate_codec::Key;
 use quorate_coordination::Changes;
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_store::KeyRange;
 use std::any::Any;
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use super::Machine;
 use crate::machine::refused;
 use crate::{Digest, Error, MachineError, MachineView, Outcome, Reply};
 use bytes::Bytes;
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_store::Txn;
 use quorate_types::limits;
 use std::cell::Cell;

@@ -8,7 +8,10 @@
 //! # Features
 //!
 //! - `metrics-server`: Metrics for autoscalers from a server of the custom and external metrics APIs.
+//! - `server`: Serves the cluster's API, and the maintenance of its store.
 
+#[cfg(feature = "server")]
+pub mod admin;
 mod application;
 mod control_plane;
 mod controllers;
@@ -17,6 +20,8 @@ mod metrics_server;
 mod node_timing;
 mod plugins;
 mod scheduling;
+#[cfg(feature = "server")]
+pub mod serving;
 mod store_full;
 
 pub use application::{unknown_watch, with_extension};

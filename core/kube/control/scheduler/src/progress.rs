@@ -1,6 +1,6 @@
 //! Which plugin the scheduler's own thread is calling, for the task that watches that thread.
 
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_resources::Object;
 use quorate_seams::sync::Mutex;
 use std::cell::OnceCell;

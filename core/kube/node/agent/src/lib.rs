@@ -17,6 +17,7 @@
 //! | part | job |
 //! |---|---|
 //! | `base` | values, traits and small tools |
+//! | `dns` | resolves the names of Services for the pods of the node |
 //! | `lifecycle` | decides what one pod does next, probes it, and records and reports its state |
 //! | `context` | holds what all further parts share: options, events, the lease and the list of pods |
 //! | `csi`, `volumes`, `devices`, `plugins` | give pods volumes and devices |
@@ -57,6 +58,8 @@ mod base;
 mod context;
 pub mod csi;
 pub mod devices;
+#[doc(hidden)]
+pub mod dns;
 mod legacy;
 mod lifecycle;
 mod network;

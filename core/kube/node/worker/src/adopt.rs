@@ -1,7 +1,7 @@
 //! Lets a node that has run inside a cluster of one process go on as a client of the API.
 
+use crate::kubelet_api::CERTIFICATE;
 use quorate_kinds::{Lease, Node};
-use quorate_kubelet_api::CERTIFICATE;
 use quorate_resources::{DeleteOptions, Error, Kind, Objects};
 use quorate_types::ObjectKey;
 

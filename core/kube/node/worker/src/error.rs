@@ -1,6 +1,6 @@
 //! Why a node cannot join.
 
-use quorate_kubelet_api::NodeError;
+use crate::kubelet_api::NodeError;
 use std::path::PathBuf;
 
 pub(crate) type Cause = Box<dyn std::error::Error + Send + Sync>;

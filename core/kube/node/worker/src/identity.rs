@@ -11,6 +11,7 @@ mod credentials;
 
 use crate::Error;
 use crate::error::{Cause, failed};
+use crate::kubelet_api::ClusterTrust;
 use crate::remote::{PostError, ask, post};
 use crate::retry_log::RetryLog;
 use credentials::{Credentials, is_of_server};
@@ -20,7 +21,6 @@ use quorate_kinds::k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use quorate_kinds::k8s_openapi::api::certificates::v1::{
     CertificateSigningRequest, CertificateSigningRequestSpec,
 };
-use quorate_kubelet_api::ClusterTrust;
 use quorate_resources::Error as ObjectError;
 use quorate_seams::sync::RwLock;
 use quorate_seams::{Seams, WallTime, disk, timeout};

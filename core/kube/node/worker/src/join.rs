@@ -3,6 +3,7 @@
 use crate::error::{Error, failed};
 use crate::identity::Identity;
 use crate::joined::Joined;
+use crate::kubelet_api::{Authenticator, NodeServer};
 use crate::remote::Remote;
 use crate::review::Reviewer;
 use crate::{cidrs, duplicate, follow, network, nodes, pod_cidr, predecessor, range, servers};
@@ -10,7 +11,6 @@ use quorate_agent::{Agent, AgentBuilder, AgentOptions, PodAddresses, Ports};
 use quorate_api_client::{Client, ClientOptions, JoinToken, Trust};
 use quorate_ingress::IngressOptions;
 use quorate_kinds::k8s_openapi::api::core::v1::Taint;
-use quorate_kubelet_api::{Authenticator, NodeServer};
 use quorate_network::own_address::{SavedAddress, named, of_node};
 use quorate_network::{DeclaredCidrs, Proxy, ProxyOptions, is_local};
 use quorate_reconcile::{Cache, SyncingCache};

@@ -8,6 +8,10 @@
 //! volumes, Services with their endpoints, its own node object, and the objects behind policies and Ingresses; if
 //! servers fail, everything on the node keeps running; nothing reads a cache before it has synced; only the cluster's
 //! servers may read logs of pods and run commands in them.
+//!
+//! # Features
+//!
+//! - `server`: The API server's end of [`kubelet_api`], which answers requests about pods, wherever they run.
 
 mod adopt;
 mod cidrs;
@@ -17,6 +21,7 @@ mod follow;
 mod identity;
 mod join;
 mod joined;
+pub mod kubelet_api;
 mod network;
 mod nodes;
 mod pod_cidr;

@@ -1,4 +1,4 @@
-//! The pods of other nodes and the objects behind Ingresses, which servers stream to this node (see `quorate-serving`)
+//! The pods of other nodes and the objects behind Ingresses, which servers stream to this node (see `quorate_control_plane::serving`)
 //! and which have a cache of their own. Also runs the Ingress proxy.
 
 use hyper::StatusCode;

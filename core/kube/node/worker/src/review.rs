@@ -1,9 +1,9 @@
 //! Asks the servers about the tokens with which monitoring reads the node's pages.
 
+use crate::kubelet_api::TokenReviewer;
 use crate::remote::ask;
 use futures::future::BoxFuture;
 use quorate_api_client::Client;
-use quorate_kubelet_api::TokenReviewer;
 use quorate_types::{GroupKind, ObjectKey};
 use serde_json::{Value, json};
 use std::error::Error;

@@ -6,7 +6,7 @@
 use crate::cluster::Cluster;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use quorate_remote::{CallError, CallErrorKind, Network, Replies, Services};
+use quorate_embedded::remote::{CallError, CallErrorKind, Network, Replies, Services};
 use quorate_seams::Host;
 use quorate_sim_hosts::Flow;
 use quorate_sim_hosts::pipe::{Received, Receiver, Sender, Traffic, pipe};

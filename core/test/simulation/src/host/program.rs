@@ -9,7 +9,7 @@ use crate::cluster::Cluster;
 use crate::workload::Workload;
 use crate::{Invariant, Process};
 use futures::future::{join, pending};
-use quorate_remote::Services;
+use quorate_embedded::remote::Services;
 use quorate_runtime::{Error, Instance, InstanceBuilder, MemberTiming, Result};
 use quorate_seams::{Host, Seams, spawn};
 use quorate_sim_hosts::MemberDisk;

@@ -1,9 +1,9 @@
 //! What an instance knows of its cluster, from before it has joined. It serves the status.
 
 use super::context::Context;
+use crate::remote::{Lineage, SharedNetwork};
 use crate::{Error, RunningMember};
 use futures::stream::{self, BoxStream, StreamExt};
-use quorate_remote::{Lineage, SharedNetwork};
 use quorate_types::ClusterId;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};

@@ -3,8 +3,8 @@
 use super::settings::split;
 use super::state::{Founder, Founders, InstanceId, Lineage, State};
 use crate::raft::voters::{Exit, Phase};
+use crate::remote::{CallErrorKind, Network};
 use bytes::Bytes;
-use quorate_remote::{CallErrorKind, Network};
 use quorate_seams::{Clock, timeout};
 use quorate_types::MemberId;
 use serde::de::DeserializeOwned;
@@ -143,7 +143,7 @@ impl Request for Found {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CallError {
     #[error(transparent)]
-    Network(#[from] quorate_remote::CallError),
+    Network(#[from] crate::remote::CallError),
     #[error("{0} does not answer within {1:?}")]
     Timeout(String, Duration),
     #[error("the lookup of {0} has no answer within {1:?}: check the name servers")]

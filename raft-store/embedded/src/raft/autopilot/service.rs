@@ -6,7 +6,7 @@ use super::protocol::{
 };
 use super::state::Lineage;
 use crate::Error;
-use quorate_remote::{Network, Registration};
+use crate::remote::{Network, Registration};
 use quorate_seams::Clock;
 use quorate_types::ClusterId;
 use std::sync::Arc;

@@ -7,9 +7,9 @@
 use super::context::Context;
 use super::state::Lineage;
 use crate::raft::peer_member::PeerMember;
+use crate::remote::serve_store;
 use futures::future::join;
 use quorate_member::MemberStore;
-use quorate_remote::serve_store;
 use quorate_seams::timeout;
 use quorate_store::Store;
 use std::convert::Infallible;

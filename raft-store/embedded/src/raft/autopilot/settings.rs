@@ -2,8 +2,8 @@
 
 use super::InstanceId;
 use crate::raft::voters::MAX_VOTERS;
+use crate::remote::{Secret, SharedNetwork};
 use crate::{Error, VoterPolicy};
-use quorate_remote::{Secret, SharedNetwork};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 

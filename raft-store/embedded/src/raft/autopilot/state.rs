@@ -183,7 +183,7 @@ impl State {
     }
 }
 
-impl From<Lineage> for quorate_remote::Lineage {
+impl From<Lineage> for crate::remote::Lineage {
     fn from(lineage: Lineage) -> Self {
         Self::new(lineage.cluster, lineage.began.0.unsigned_abs())
     }

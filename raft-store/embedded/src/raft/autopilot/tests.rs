@@ -2,12 +2,12 @@ mod fixture;
 
 use super::protocol::{Heartbeat, Progress, Standing};
 use super::state::{Founders, State};
+use crate::remote::Secret;
 use crate::{Autopilot, Error, MemberLauncher, SeedLauncher};
 use fixture::{Fixture, addresses};
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
-use quorate_remote::Secret;
 use quorate_seams::Seams;
 use quorate_store::Store;
 use quorate_test_support::{eventually, soon};

@@ -10,7 +10,7 @@ mod upstream;
 mod users;
 
 use crate::support::{CLUSTER, MEMBER};
-use quorate_bolt::{Layout, Writer};
+use quorate_etcd::bolt::{Layout, Writer};
 use quorate_etcd::snapshot::{self, Imported, SnapshotFile};
 use quorate_member::{ClusterMember, Error, Restore, Role};
 use quorate_seams::Seams;

@@ -64,7 +64,8 @@ fn values(remark: &Remark) -> String {
 
 #[test]
 fn the_generated_page_is_up_to_date() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../docs/reference/kubernetes.md");
+    let file =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../docs/reference/kubernetes.md");
     let before = std::fs::read_to_string(&file).unwrap();
     let page = page(before.split_once(MARKER).expect("the page has the marker").0);
     if std::env::var_os("UPDATE").is_some() {

@@ -3,7 +3,7 @@
 use super::cached_object::CachedObject;
 use super::labels::LabelIndex;
 use crate::index;
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_resources::{Excerpt, Object};
 use quorate_types::{GroupKind, ObjectKey, Selector, Uid};
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};

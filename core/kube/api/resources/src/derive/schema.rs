@@ -84,7 +84,7 @@ impl Field {
 
     /// Sets the value that it gets if it is missing.
     pub fn with_default<T: Serialize>(self, value: &T) -> Self {
-        let mut value = quorate_json::Tree::of(value).unwrap_or_default().to_value();
+        let mut value = quorate_codec::json::Tree::of(value).unwrap_or_default().to_value();
         drop_nulls(&mut value);
         if value.is_null() {
             return self.optional();

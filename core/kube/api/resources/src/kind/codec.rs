@@ -13,7 +13,7 @@ pub(crate) use unchanged::keep_numbers;
 
 use crate::object::decode;
 use crate::{Error, FieldError, FieldReason, Kind, KindInfo, Object};
-use quorate_json::Tree;
+use quorate_codec::json::Tree;
 use quorate_seams::sync::Mutex;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -85,7 +85,7 @@ pub(crate) fn encode_status<K: Kind>(
     if K::IS_KUBERNETES_TYPE {
         return serde_json::to_value(status).map_err(malformed::<K>);
     }
-    let refused = |mut error: quorate_json::Error| {
+    let refused = |mut error: quorate_codec::json::Error| {
         let is_field = !error.path.is_empty() && !error.path.starts_with('[');
         error.path.insert_str(0, if is_field { "status." } else { "status" });
         Error::invalid(object, vec![fault(error)])
@@ -124,6 +124,6 @@ fn malformed<K: Kind>(reason: impl ToString) -> Error {
     Error::Malformed { what: K::KIND.to_owned(), message: reason.to_string() }
 }
 
-fn fault(error: quorate_json::Error) -> FieldError {
+fn fault(error: quorate_codec::json::Error) -> FieldError {
     FieldError::invalid(error.path, error.message)
 }

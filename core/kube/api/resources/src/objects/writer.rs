@@ -5,7 +5,7 @@ use super::plan::PlannedChange;
 use crate::kind::codec::{self, Codec};
 use crate::ownership::{self, IN_PROCESS, Manager};
 use crate::{Error, Kind, KindInfo, Object, timestamp};
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, Default)]

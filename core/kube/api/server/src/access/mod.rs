@@ -101,7 +101,7 @@ use authenticate::AlwaysAdmin;
 use authorize::{AlwaysAllow, Masters};
 use hosts::Hosts;
 use hyper::http::request::Parts;
-use quorate_guard::{Call, Panicked};
+use quorate_metrics::guard::{Call, Panicked};
 use quorate_resources::{Error, GroupKind, ObjectKey};
 use rbac::LastGrant;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use super::{NodeView, Permit, Plugin, PodView};
 use crate::cluster::Cluster;
 use crate::{Gang, Nomination, Refusal, progress};
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_resources::Change;
 use std::any::Any;
 use std::fmt;

@@ -9,7 +9,7 @@ use crate::base::object::endpoint_of;
 use crate::network::backend::{HostGateway, NetworkBackend, PeerNode, Tls};
 use crate::network::plain_routes::{Link, PlainRoutes};
 use crate::network::ports;
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_network::node_addresses::PUBLIC_ADDRESS;
 use quorate_pod_network::firewall::Port;
 use quorate_pod_network::{ClusterCidrs, NextHop, PodNetwork, Subnet};

@@ -11,8 +11,8 @@
 use super::{NetworkManager, NetworkMode, dns_checkpoint, dns_warnings};
 use crate::base::error::ignore_not_found;
 use crate::context::NodeContext;
+use crate::dns::{DnsOptions, DnsServer, LiveZone};
 use crate::lifecycle::status::ContainerEvent;
-use quorate_dns::{DnsOptions, DnsServer, LiveZone};
 use quorate_pod_network::{DnsRedirect, PodNetwork};
 use quorate_seams::{Monotonic, OsDisk, spawn_blocking};
 use std::fs;

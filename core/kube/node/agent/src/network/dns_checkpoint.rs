@@ -2,7 +2,7 @@
 //! no server answers serves the names from it, so that its pods keep finding their Services.
 
 use crate::context::NodeContext;
-use quorate_dns::Zone;
+use crate::dns::Zone;
 use quorate_executor::record;
 use quorate_reconcile::{Cache, Snapshot};
 use quorate_resources::{Metadata, Object};

@@ -2,8 +2,8 @@
 
 use crate::base::object::new_object;
 use crate::context::NodeContext;
+use crate::dns::Zone;
 use crate::lifecycle::status::ContainerEvent;
-use quorate_dns::Zone;
 use quorate_kinds::ConfigMap;
 use quorate_reconcile::Snapshot;
 use quorate_resources::Kind;

@@ -149,7 +149,7 @@ fn fuzzed_pods_stay_within_their_budgets() {
         "null",
     ];
     for name in ["doubling", "full"] {
-        let file = format!("{}/../../../fuzz/corpus/pod/{name}", env!("CARGO_MANIFEST_DIR"));
+        let file = format!("{}/../../../../fuzz/corpus/pod/{name}", env!("CARGO_MANIFEST_DIR"));
         assert!(valid(&std::fs::read(file).expect("an input")).is_some(), "{name}");
     }
     quorate_test_support::fuzz::feed("pod", 5_000, &words, tasks);

@@ -5,9 +5,9 @@
 mod hosts;
 mod resolv_conf;
 
+use crate::dns::ResolvConf;
 use crate::volumes::{API_ACCESS, api_access, create_file, find_file, own_dir, read_start};
 use hosts::hosts;
-use quorate_dns::ResolvConf;
 use quorate_executor::{TaskConfig, TaskId, TaskMount, remove_tree};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod};
 use quorate_seams::OsDisk;

@@ -168,7 +168,7 @@ impl Drivers {
     ) -> Result<T, BoxError> {
         let (name, clock) = (driver.driver.name(), &*self.node.seams.clock);
         let (began, mut is_stopping) = (clock.now(), self.is_stopping.subscribe());
-        let guarded = quorate_guard::Call::new("volume driver", name, call);
+        let guarded = quorate_metrics::guard::Call::new("volume driver", name, call);
         let answer = tokio::select! {
             biased;
             answer = self.node.guard.within(CALL_TIMEOUT, guarded, answer) => answer,

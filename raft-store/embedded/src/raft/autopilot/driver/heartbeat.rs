@@ -7,7 +7,7 @@ use crate::raft::autopilot::member::removed;
 use crate::raft::autopilot::protocol::{Heartbeat, HeartbeatAnswer, Progress, Standing};
 use crate::raft::autopilot::state::{Lineage, random_id};
 use crate::raft::voters::Exit;
-use quorate_remote::RemoteStore;
+use crate::remote::RemoteStore;
 use quorate_seams::bug;
 use quorate_store::Store;
 use quorate_types::MemberId;

@@ -1,8 +1,8 @@
 //! Instances with real members, directories and ports.
 
+use crate::remote::Secret;
 use crate::{Autopilot, AutopilotSettings, Layout, MemberSettings, MemberTiming};
 use futures::future::join_all;
-use quorate_remote::Secret;
 use quorate_seams::{Seams, Task, spawn, unused_loopback};
 use quorate_store::{RangeRequest, Store, Txn};
 use quorate_test_support::{eventually, soon};

@@ -3,7 +3,7 @@
 use super::merge;
 use crate::kind::codec::{self, Codec};
 use crate::{Error, FieldError, FieldReason, Kind, KindInfo, Object, field};
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use serde_json::{Map, Value};
 
 type Convert = fn(&Object) -> Result<Object, Error>;

@@ -4,7 +4,7 @@ use crate::{
     Admission, AdmissionRule, Admitted, Change, Claims, Error, GroupKind, Object, ObjectKey,
     Objects, Operation, PartRequest,
 };
-use quorate_guard::Call;
+use quorate_metrics::guard::Call;
 use quorate_seams::timeout;
 use std::pin::pin;
 use std::sync::Arc;

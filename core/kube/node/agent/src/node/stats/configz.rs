@@ -30,7 +30,7 @@ impl Settings<'_> {
             "address": options.host_ip(),
             "port": options.port,
             "authentication": { "anonymous": { "enabled": false } },
-            "clusterDomain": quorate_dns::DOMAIN,
+            "clusterDomain": crate::dns::DOMAIN,
             "maxPods": options.capacity.pods,
             "systemReserved": self.resources.reserved,
             "evictionHard": eviction,

@@ -54,7 +54,7 @@ pub(super) async fn metrics(stats: &Stats) -> String {
     }
     stats.node.counters.write(&mut page);
     Process::read().write(&mut page);
-    quorate_guard::write_metrics(&mut page);
+    quorate_metrics::guard::write_metrics(&mut page);
     page.into_text()
 }
 

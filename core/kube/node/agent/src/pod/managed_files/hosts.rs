@@ -1,7 +1,7 @@
 //! `/etc/hosts` of a pod, as a kubelet writes it. Pure.
 
 use crate::base::pod_spec::host_subdomain;
-use quorate_dns::DOMAIN;
+use crate::dns::DOMAIN;
 use quorate_kinds::k8s_openapi::api::core::v1::{HostAlias, Pod};
 use std::net::IpAddr;
 

@@ -1,7 +1,7 @@
 //! `/etc/resolv.conf` of a pod according to its `dnsPolicy` and `dnsConfig`, as a kubelet writes
 //! it. Pure.
 
-use quorate_dns::{DOMAIN, ResolvConf};
+use crate::dns::{DOMAIN, ResolvConf};
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodDNSConfig, PodDNSConfigOption};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
