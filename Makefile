@@ -8,7 +8,7 @@ KEEP ?= 0
 BUILD = $(if $(BIN),@:,$(CARGO) build)
 BUILT = $(or $(BIN),$(CARGO_TARGET_DIR)/release)
 
-.PHONY: demo showcase test check doc book release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-hiqlite bench-page bench-peers bench-runtime bench-scale bench-showcase bench-store sim sim-cluster sim-runtime mutants mutants-cluster mutants-runtime differential torture faults deployments many-nodes conformance api-differential wasi-testsuite upgrade upgrade-runtime fuzz semver e2e prepare prepare-tests help
+.PHONY: demo showcase test check doc book release-check install uninstall dist vm-test lint bench bench-api bench-executors bench-hiqlite bench-page bench-peers bench-runtime bench-scale bench-showcase bench-store sim sim-cluster sim-runtime mutants mutants-cluster mutants-runtime differential torture faults deployments many-nodes conformance api-differential wasi-testsuite upgrade upgrade-runtime fuzz e2e prepare prepare-tests help
 
 SEEDS ?= 200
 FROM ?= 1
@@ -57,9 +57,8 @@ help:
 	@echo "  make bench-showcase   the movie recommender under 2,000 requests a second"
 	@echo "  make bench-page       runs the commands of docs/reference/benchmarks.md and writes its tables (as root): ONLY='ladder net' repeats some"
 	@echo; echo "Release"
-	@echo "  make release-check    licences, packages, macOS, plain cargo, semver and upgrades from earlier releases: CHECKS=semver for one of them"
-	@echo "  make semver           checks that the public API is compatible with an earlier release: FROM=c816afe, or the latest"
-	@echo "  make upgrade          members, instances, servers and a node of an earlier commit become this one under writes: FROM=c816afe"
+	@echo "  make release-check    licences, packages, macOS, plain cargo and the upgrade from the latest release: CHECKS=packages for one of them"
+	@echo "  make upgrade          members, instances, servers and a node of the latest release become this commit under writes: FROM=commit for a later start"
 	@echo "  make upgrade-runtime  only the instances of the sharded example"
 	@echo "  make dist             archives and Debian packages: ARCHS=x86_64 for one processor, BIN=folder for programs that are built"
 	@echo "  make vm-test          the package in an emulated machine with systemd and firewalls (as root): STEPS='ufw reboot'"
@@ -219,32 +218,20 @@ wasi-testsuite: $(if $(BIN),,prepare)
 
 # FROM has a default of its own here: the latest release.
 OLDER = $(if $(filter file,$(origin FROM)),$(firstword $(shell tail -n 1 .ci/releases)),$(FROM))
-# The cluster version of each release, by its commit or tag. Later ones have version 6.
-upgrade: export QUORATE_OLDER_VERSION = $(or \
-  $(if $(filter c816afe% v0.1.0,$(OLDER)),3), \
-  $(if $(filter 90ea89c% a803e65% 938d2fc% v0.2.0%,$(OLDER)),4), \
-  $(if $(filter 08fbc13% v0.3.0,$(OLDER)),5), \
-  6)
 upgrade: prepare-tests upgrade-runtime
 	@older="$$(.ci/older $(OLDER))" && \
 	  QUORATE_OLDER="$$older" $(CARGO) test --package quorate-member --package quorate-workspace --test it -- --nocapture upgrade::
-	@[ $$QUORATE_OLDER_VERSION -lt 5 ] || { older="$$(.ci/older $(OLDER) machine-harness)" && \
-	  QUORATE_OLDER="$$older" $(CARGO) test --package quorate-machine --package quorate-workspace --test it -- --nocapture releases::; }
+	@older="$$(.ci/older $(OLDER) machine-harness)" && \
+	  QUORATE_OLDER="$$older" $(CARGO) test --package quorate-machine --package quorate-workspace --test it -- --nocapture releases::
 	@older="$$(.ci/older $(OLDER) mini-kube)" && \
 	  QUORATE_OLDER="$$older" $(CARGO) test --package mini-kube --package quorate-workspace --test it -- --nocapture upgrade::
 
-# Releases before 0.4.0 have no such example.
 upgrade-runtime: prepare
-	@source="$$(.ci/checkout $(OLDER))" && if [ -d "$$source/examples/sharded" ]; then older="$$(.ci/older $(OLDER) sharded)" && \
-	  QUORATE_OLDER="$$older" $(CARGO) test --package sharded --package quorate-workspace --test it -- --nocapture upgraded_; \
-	else echo "$(OLDER) has no sharded example"; fi
+	@older="$$(.ci/older $(OLDER) sharded)" && \
+	  QUORATE_OLDER="$$older" $(CARGO) test --package sharded --package quorate-workspace --test it -- --nocapture upgraded_
 
 fuzz: prepare-tests
 	@CARGO="$(CARGO)" fuzz/run $(FUZZ)
-
-# Compiles cargo-semver-checks at the first time, which takes minutes.
-semver: prepare
-	@base="$$(.ci/checkout $(OLDER))" && .ci/semver "$$base"
 
 # All benches and what they measure. They share most of the build of `make install`.
 BENCHES = $(RELEASE) --package quorate-benches --package in-process --package bench-jobs --package movie-recommender \

@@ -16,7 +16,7 @@ from rustdoc_json import Api, Item
 
 ROOT = Path(__file__).resolve().parent.parent
 API = Api(Path(sys.argv[1]))
-# `Keyring::to_encryption` is released, but only the users of `quorate` need it.
+# Only the users of `quorate` need `Keyring::to_encryption`.
 FOR_THE_API_SERVER = {"Encryption"}
 
 
@@ -40,7 +40,7 @@ def reachable(roots: Iterable[Item], *, with_hidden: bool) -> dict[Item, set[str
 def in_signatures(shown: dict[Item, set[str]]) -> Iterator[str]:
     for item, names in shown.items():
         for named in API.named_by(item):
-            if named not in shown and not API[item]["deprecation"]:
+            if named not in shown:
                 yield f"{item.crate}: {max(names, key=len)} names {API[named]['name']}"
 
 
@@ -50,7 +50,7 @@ def unnameable() -> Iterator[str]:
     shown = reachable([root], with_hidden=False)
     own = [it for _, it, is_shown in API.members(root) if is_shown and it not in API.roots.values()]
     for item, names in reachable(own, with_hidden=False).items():
-        if "function" not in API[item]["inner"] or API[item]["deprecation"]:
+        if "function" not in API[item]["inner"]:
             continue
         for named in API.named_by(item):
             if named not in shown and API[named]["name"] not in FOR_THE_API_SERVER:
@@ -59,10 +59,7 @@ def unnameable() -> Iterator[str]:
 
 def in_manual(hidden: set[str]) -> Iterator[str]:
     for page in [ROOT / "README.md", *ROOT.glob("docs/**/*.md")]:
-        # These pages say what has replaced an earlier form, and so have to name it.
-        if page.name.startswith("upgrade-to-"):
-            continue
-        text = page.read_text().split("## Deprecated names")[0]
+        text = page.read_text()
         blocks = re.findall(r"^```rust.*?^```", text, re.MULTILINE | re.DOTALL)
         code = " ".join(blocks + re.findall(r"`([^`\n]+)`", text))
         # A single word in lower case is rarely meant as an item.
