@@ -31,10 +31,6 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub struct SharedPort(Arc<Inner>);
 
-// The released types that hold a port are unwind safe.
-impl std::panic::UnwindSafe for SharedPort {}
-impl std::panic::RefUnwindSafe for SharedPort {}
-
 struct Inner {
     addr: SocketAddr,
     clock: SharedClock,

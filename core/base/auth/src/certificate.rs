@@ -10,7 +10,7 @@ mod request;
 #[cfg(feature = "jwt")]
 pub use request::SigningRequest;
 
-use crate::der::{OBJECT_IDENTIFIER, SEQUENCE, SET, content, element, subject_on};
+use quorate_types::der::{Element, OID, SEQUENCE, SET, content};
 
 /// The names in a certificate's subject that identify a user and its groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub struct Subject {
     pub organizations: Vec<String>,
 }
 
+/// The tag of the first, optional field of a certificate.
+const VERSION: u8 = 0xa0;
 /// Object identifiers 2.5.4.3 and 2.5.4.10.
 const COMMON_NAME: [u8; 3] = [0x55, 0x04, 0x03];
 const ORGANIZATION: [u8; 3] = [0x55, 0x04, 0x0a];
@@ -34,8 +36,18 @@ const BMP_STRING: u8 = 0x1e;
 /// text.
 #[must_use]
 pub fn subject(certificate: &[u8]) -> Option<Subject> {
-    let (names, _) = content(subject_on(certificate)?, SEQUENCE)?;
-    read(names)
+    let (subject, _) = subject_and_key(certificate)?;
+    read(subject.content_of(SEQUENCE)?)
+}
+
+/// The subject of a certificate, and its `SubjectPublicKeyInfo` (RFC 5280, section 4.1).
+pub(crate) fn subject_and_key(certificate: &[u8]) -> Option<(Element<'_>, Element<'_>)> {
+    let fields = Element::sequence(Element::tagged(SEQUENCE, certificate)?.content)?;
+    let has_version = fields.first()?.tag == VERSION;
+    match fields[usize::from(has_version)..] {
+        [_serial, _algorithm, _issuer, _validity, subject, key, ..] => Some((subject, key)),
+        _ => None,
+    }
 }
 
 fn read(mut names: &[u8]) -> Option<Subject> {
@@ -46,7 +58,7 @@ fn read(mut names: &[u8]) -> Option<Subject> {
         while !set.is_empty() {
             let (attribute, rest) = content(set, SEQUENCE)?;
             set = rest;
-            let (kind, value) = content(attribute, OBJECT_IDENTIFIER)?;
+            let (kind, value) = content(attribute, OID)?;
             if kind == COMMON_NAME {
                 subject.common_name = text(value)?;
             } else if kind == ORGANIZATION {
@@ -59,7 +71,7 @@ fn read(mut names: &[u8]) -> Option<Subject> {
 
 /// Bytes that are not UTF-8 give no name: a lossy conversion could make two users one.
 fn text(value: &[u8]) -> Option<String> {
-    let (tag, text, _) = element(value)?;
+    let Element { tag, content: text, .. } = Element::first(value)?;
     if tag == BMP_STRING {
         let (pairs, []) = text.as_chunks::<2>() else { return None };
         let units: Vec<u16> = pairs.iter().map(|pair| u16::from_be_bytes(*pair)).collect();

@@ -40,7 +40,6 @@ mod caller;
 pub mod certificate;
 mod change;
 mod check;
-mod der;
 #[cfg(feature = "encryption")]
 pub mod encryption;
 #[cfg(feature = "jwt")]

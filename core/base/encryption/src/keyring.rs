@@ -6,6 +6,7 @@ use quorate_auth::encryption::MACHINES_PREFIX;
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fmt;
+use std::io;
 use std::path::Path;
 use std::str::FromStr;
 use zeroize::Zeroizing;
@@ -45,24 +46,19 @@ impl EncryptionKey {
     /// The key as text.
     #[must_use]
     pub fn expose(&self) -> String {
-        hex(&*self.0)
+        hex::encode(self.0.as_slice())
     }
 
     /// The name by which stored values and errors refer to the key. It does not reveal the key.
     #[must_use]
     pub fn id(&self) -> String {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &*self.0);
-        hex(&hmac::sign(&key, b"quorate key id").as_ref()[..4])
+        hex::encode(&hmac::sign(&key, b"quorate key id").as_ref()[..4])
     }
 
     fn parse(text: &str) -> Option<Self> {
-        if text.len() != 2 * KEY_BYTES || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            return None;
-        }
         let mut key = Self::from([0; KEY_BYTES]);
-        for (at, byte) in key.0.iter_mut().enumerate() {
-            *byte = u8::from_str_radix(&text[2 * at..][..2], 16).ok()?;
-        }
+        hex::decode_to_slice(text, &mut *key.0).ok()?;
         Some(key)
     }
 }
@@ -113,9 +109,17 @@ impl Keyring {
     /// [`Error::Read`] or [`Error::InvalidKey`].
     pub fn read(path: impl AsRef<Path>) -> Result<Self, Error> {
         let path = path.as_ref();
-        let text = std::fs::read_to_string(path)
-            .map_err(|source| Error::Read { path: path.to_owned(), source })?;
-        Zeroizing::new(text).parse()
+        let unreadable = |source| Error::Read { path: path.to_owned(), source };
+        let bytes = Zeroizing::new(std::fs::read(path).map_err(unreadable)?);
+        let (text, _, had_errors) = encoding_rs::UTF_8.decode(&bytes);
+        let text = Zeroizing::new(text.into_owned());
+        if had_errors {
+            return Err(unreadable(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "not text in UTF-8",
+            )));
+        }
+        text.parse()
     }
 
     /// The configuration that encrypts state machines and the items of placements with these keys.
@@ -153,13 +157,8 @@ impl FromStr for Keyring {
     }
 }
 
-/// A comma, white space, or the byte order mark of a file.
 fn is_separator(character: char) -> bool {
-    character.is_whitespace() || matches!(character, ',' | '\u{feff}')
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    character.is_whitespace() || character == ','
 }
 
 #[cfg(test)]
@@ -170,9 +169,16 @@ mod tests {
     fn a_keyring_is_read_as_editors_save_it_and_never_printed() {
         let key = EncryptionKey::generate();
         let text = format!("\u{feff}none,\r\n{}\r\n", key.expose().to_uppercase());
-        let keyring: Keyring = text.parse().unwrap();
-        assert!(matches!(&keyring.keys[..], [None, Some(read)] if read.0 == key.0));
-        assert!(!format!("{keyring:?}").contains(&key.expose()));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [utf16, text.into_bytes()] {
+            std::fs::write(&file, bytes).unwrap();
+            let keyring = Keyring::read(&file).unwrap();
+            assert!(matches!(&keyring.keys[..], [None, Some(read)] if read.0 == key.0));
+            assert!(!format!("{keyring:?}").contains(&key.expose()));
+        }
+        std::fs::write(&file, b"none\xe9").unwrap();
+        assert!(matches!(Keyring::read(&file), Err(Error::Read { .. })));
     }
 
     #[test]

@@ -69,8 +69,8 @@ fn move_body(method: &mut ImplItemFn, prefix: &str) -> syn::Result<Moved> {
     };
     let mut original = method.clone();
     (original.vis, original.sig.ident) = (Visibility::Inherited, body.clone());
-    original.attrs.retain(|it| !is_among(it, &["doc", "deprecated"]));
-    method.attrs.retain(|it| is_among(it, &["doc", "deprecated", "allow", "cfg"]));
+    original.attrs.retain(|it| !is_among(it, &["doc"]));
+    method.attrs.retain(|it| is_among(it, &["doc", "allow", "cfg"]));
     let shared = method.attrs.iter().filter(|it| is_among(it, &["allow", "cfg"]));
 
     let arguments: Vec<_> = method.sig.inputs.iter_mut().enumerate().map(plain_name).collect();

@@ -2,7 +2,7 @@
 
 use crate::certificate::Certificate;
 use crate::path::{CLIENT_AUTH, Rules, SERVER_AUTH};
-use crate::x509::{OID, SEQUENCE, encode};
+use crate::x509::{OID, SEQUENCE, SET, encode};
 use crate::{Unsupported, certificates_in_pem, provider};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
@@ -17,7 +17,6 @@ use webpki::{EndEntityCert, KeyUsage};
 const AUTHORITIES: [&str; 3] = ["quorate", "quorate-front-proxy", "quorate-pod-api"];
 
 const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
-const SET: u8 = 0x31;
 const UTF8_STRING: u8 = 0x0c;
 
 /// rustls' own verifiers, for mutual TLS in which Quorate has issued every certificate. They know an
@@ -35,15 +34,17 @@ impl PeerVerifiers {
     /// Trusts the authorities in a PEM text.
     ///
     /// # Errors
-    /// One of them cannot be decoded, or there is none.
+    /// One of them cannot be decoded, there is none, or the application has chosen no provider.
     pub fn of_pem(authorities: &[u8]) -> Result<Self, Unsupported> {
         let mut roots = RootCertStore::empty();
         for authority in certificates_in_pem(authorities)? {
             roots.add(authority).map_err(refused)?;
         }
         let roots = Arc::new(roots);
-        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
-        let servers = WebPkiServerVerifier::builder_with_provider(roots, provider());
+        let provider = provider().map_err(|error| Unsupported::new(error.to_string()))?;
+        let clients =
+            WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider.clone());
+        let servers = WebPkiServerVerifier::builder_with_provider(roots, provider);
         Ok(Self {
             clients: clients.build().map_err(refused)?,
             servers: servers.build().map_err(refused)?,

@@ -13,9 +13,9 @@ pub const HTTP2: &[u8] = b"h2";
 /// Begins the configuration of a server.
 ///
 /// # Errors
-/// The application's provider supports no safe version of TLS.
+/// The application has chosen no provider, or its provider supports no safe version of TLS.
 pub fn server_builder() -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, Error> {
-    ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()
+    ServerConfig::builder_with_provider(provider()?).with_safe_default_protocol_versions()
 }
 
 /// Begins the configuration of a client.
@@ -23,7 +23,7 @@ pub fn server_builder() -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, Er
 /// # Errors
 /// As [`server_builder`].
 pub fn client_builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Error> {
-    ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()
+    ClientConfig::builder_with_provider(provider()?).with_safe_default_protocol_versions()
 }
 
 /// A client without a certificate that offers these protocols, the preferred one first.

@@ -1,7 +1,6 @@
-//! Fuzz targets that compare our code with that of rustls.
+//! A fuzz target that compares our code with that of rustls.
 
 mod chain;
-mod records;
 
 use quorate_test_support::fuzz::feed;
 use std::cell::Cell;
@@ -16,9 +15,4 @@ fn chains_are_judged_as_webpki_judges_them() {
         accepted.update(|count| count + u64::from(chain::compare(input)));
     });
     assert!(accepted.get() > 0, "the corpus has a valid chain");
-}
-
-#[test]
-fn records_are_read_as_the_provider_of_rustls_reads_them() {
-    feed("records", 150, &[], records::compare);
 }

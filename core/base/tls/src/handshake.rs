@@ -3,42 +3,31 @@
 use crate::x509::Tbs;
 use crate::{Unsupported, provider};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, Error, SignatureScheme};
-use std::sync::Arc;
 
 /// Implements the three methods with which a `ServerCertVerifier` or `ClientCertVerifier` checks
-/// that the peer holds the key of its certificate. They use [`provider`](crate::provider), or the
-/// provider in the named field. A verifier of clients with certificates from elsewhere passes `@clients`.
+/// that the peer holds the key of its certificate. The methods use [`provider`](crate::provider). A verifier
+/// of clients with certificates from elsewhere passes `@clients`.
 #[macro_export]
 macro_rules! signature_methods {
-    () => { $crate::signature_methods!(@with _this $crate::provider()); };
-    ($field:tt) => { $crate::signature_methods!(@with this this.$field); };
-    (@clients) => {
-        $crate::signature_methods!(@verify verify_tls12_signature _this $crate::provider());
-        $crate::signature_methods!(@verify verify_tls13_signature _this $crate::provider());
+    () => { $crate::signature_methods!(@with supported_schemes); };
+    (@clients) => { $crate::signature_methods!(@with client_schemes); };
+    (@with $schemes:ident) => {
+        $crate::signature_methods!(@verify verify_tls12_signature);
+        $crate::signature_methods!(@verify verify_tls13_signature);
         fn supported_verify_schemes(&self) -> Vec<::rustls::SignatureScheme> {
-            $crate::client_schemes()
+            $crate::$schemes()
         }
     };
-    (@with $this:ident $provider:expr) => {
-        $crate::signature_methods!(@verify verify_tls12_signature $this $provider);
-        $crate::signature_methods!(@verify verify_tls13_signature $this $provider);
-        fn supported_verify_schemes(&self) -> Vec<::rustls::SignatureScheme> {
-            let $this = self;
-            $provider.signature_verification_algorithms.supported_schemes()
-        }
-    };
-    (@verify $method:ident $this:ident $provider:expr) => {
+    (@verify $method:ident) => {
         fn $method(
             &self,
             message: &[u8],
             certificate: &::rustls::pki_types::CertificateDer<'_>,
             signed: &::rustls::DigitallySignedStruct,
         ) -> Result<::rustls::client::danger::HandshakeSignatureValid, ::rustls::Error> {
-            let $this = self;
-            let algorithms = $provider.signature_verification_algorithms;
+            let algorithms = $crate::provider()?.signature_verification_algorithms;
             $crate::verify_handshake(certificate, |certificate| {
                 ::rustls::crypto::$method(message, certificate, signed, &algorithms)
             })
@@ -61,11 +50,19 @@ pub fn verify_handshake(
     verified.map_err(|error| Unsupported::of_public_key(tbs.public_key).map_or(error, Error::from))
 }
 
+/// The signatures that the provider can verify. Without a provider there are none, but then no configuration of TLS
+/// can be built either.
+#[must_use]
+pub fn supported_schemes() -> Vec<SignatureScheme> {
+    let algorithms = provider().map(|provider| provider.signature_verification_algorithms);
+    algorithms.map(|algorithms| algorithms.supported_schemes()).unwrap_or_default()
+}
+
 /// The signatures that clients are asked for. P-521 is among them even if it cannot be verified: otherwise a client
 /// with such a key would show no certificate, and nobody would learn why it is turned away.
 #[must_use]
 pub fn client_schemes() -> Vec<SignatureScheme> {
-    let mut schemes = provider().signature_verification_algorithms.supported_schemes();
+    let mut schemes = supported_schemes();
     if !schemes.contains(&SignatureScheme::ECDSA_NISTP521_SHA512) {
         schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
     }
@@ -74,22 +71,9 @@ pub fn client_schemes() -> Vec<SignatureScheme> {
 
 /// Accepts any certificate whose private key the server holds. The connection is encrypted, but the server is not
 /// authenticated: anybody could be at the other end.
-#[derive(Debug)]
-pub struct AnyServer(Arc<CryptoProvider>);
-
-impl AnyServer {
-    /// Checks the server's signatures with this provider.
-    #[must_use]
-    pub fn new(provider: Arc<CryptoProvider>) -> Self {
-        Self(provider)
-    }
-}
-
-impl Default for AnyServer {
-    fn default() -> Self {
-        Self(provider())
-    }
-}
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct AnyServer;
 
 impl ServerCertVerifier for AnyServer {
     fn verify_server_cert(
@@ -103,5 +87,5 @@ impl ServerCertVerifier for AnyServer {
         Ok(ServerCertVerified::assertion())
     }
 
-    signature_methods!(0);
+    signature_methods!();
 }

@@ -13,7 +13,6 @@ mod constraints;
 #[cfg(test)]
 mod fuzz;
 mod handshake;
-mod legacy;
 mod names;
 mod path;
 mod pem;
@@ -30,15 +29,9 @@ pub use cluster::PeerVerifiers;
 pub use config::{HTTP1, HTTP2, client_builder, client_config, server_builder};
 pub use handshake::AnyServer;
 #[doc(hidden)]
-pub use handshake::{client_schemes, verify_handshake};
-#[allow(deprecated, reason = "released API")]
-pub use legacy::{
-    ca_verifier, client_verifier, roots_in, roots_in_pem, server_verifier, system_roots,
-};
+pub use handshake::{client_schemes, supported_schemes, verify_handshake};
 pub use names::is_valid_for_host;
 pub use pem::{certificates_in_pem, certified_key};
-#[doc(hidden)]
-pub use provider::fallback_provider;
 pub use provider::provider;
 pub use unsupported::Unsupported;
 pub use verifier::Verifier;

@@ -8,15 +8,10 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use std::borrow::Cow;
 
-/// The byte order marks of UTF-8 and UTF-16.
-const MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
-
-/// PEM as plain ASCII, also if an editor has saved it with a byte order mark or in UTF-16.
-pub(crate) fn ascii(pem: &[u8]) -> Cow<'_, [u8]> {
-    if !MARKS.iter().any(|mark| pem.starts_with(mark)) {
-        return Cow::Borrowed(pem);
-    }
-    Cow::Owned(pem.iter().copied().filter(|byte| (1..0x80).contains(byte)).collect())
+/// PEM as text, however an editor has saved it. Bytes that are no text are replaced: around the blocks they mean
+/// nothing, and within a block the parser of PEM refuses the replacement.
+pub(crate) fn decode(pem: &[u8]) -> Cow<'_, str> {
+    encoding_rs::UTF_8.decode(pem).0
 }
 
 /// The certificates in a PEM text.
@@ -24,7 +19,7 @@ pub(crate) fn ascii(pem: &[u8]) -> Cow<'_, [u8]> {
 /// # Errors
 /// The text is damaged, or has none.
 pub fn certificates_in_pem(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Unsupported> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&ascii(pem)).collect();
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(decode(pem).as_bytes()).collect();
     let found = found.map_err(|error| Unsupported::new(format!("invalid PEM: {error}")))?;
     match (found.is_empty(), Tbs::of(pem)) {
         (false, _) => Ok(found),
@@ -47,7 +42,7 @@ pub fn certified_key(
 ) -> Result<CertifiedKey, Unsupported> {
     let public = chain.first().and_then(|own| Tbs::of(own)).map(|tbs| tbs.public_key);
     let public = public.ok_or_else(|| Unsupported::new("the certificate cannot be decoded"))?;
-    let key = provider.key_provider.load_private_key(private_key(&ascii(key))?).map_err(|_| {
+    let key = provider.key_provider.load_private_key(private_key(decode(key).as_bytes())?).map_err(|_| {
         let fields = Element::first(public).map_or(&[][..], |key| key.content);
         Unsupported::of_key("the", fields, MAX_RSA_BITS_TO_SIGN).unwrap_or_else(|| {
             Unsupported::new(

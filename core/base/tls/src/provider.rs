@@ -1,72 +1,45 @@
-//! Chooses the crypto provider, and has the one for programs that choose none.
+//! Chooses the crypto provider.
 //!
 //! Features apply to the whole program, and rustls picks its default provider by them: with `ring` beside its default
-//! `aws-lc-rs`, the application's own `ClientConfig::builder()` panics. So only the application turns one on. The fallback
-//! connects rustls to the algorithms of *ring* without a feature. The crate `rustls-ring` replaces it once that is stable.
+//! `aws-lc-rs`, the application's own `ClientConfig::builder()` panics. So only the application turns a provider on.
 
-mod hashes;
-mod key_exchange;
-mod records;
-mod signatures;
-mod suites;
-
-use ring::rand::{SecureRandom as _, SystemRandom};
-use rustls::crypto::{CryptoProvider, GetRandomFailed, SecureRandom};
+use rustls::Error;
+use rustls::crypto::CryptoProvider;
 use std::sync::Arc;
 
-/// The crypto provider of every connection: the one that the application has installed with
-/// [`CryptoProvider::install_default`]. Otherwise it is rustls' own for the feature `aws-lc-rs` or `ring`, and
-/// without either one of Quorate's on the algorithms of *ring*.
-#[must_use]
-pub fn provider() -> Arc<CryptoProvider> {
-    CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(from_features()))
+const NO_PROVIDER: &str = "no TLS provider: turn on the feature \"ring\" or \"aws-lc-rs\" of the Quorate crate in your \
+    Cargo.toml, or call rustls::crypto::CryptoProvider::install_default before the start";
+
+/// The crypto provider of every connection: the provider that the application has installed with
+/// [`CryptoProvider::install_default`], or else rustls' own for the feature `aws-lc-rs` or `ring`.
+///
+/// # Errors
+/// The application has neither installed a provider nor turned on one of the features.
+pub fn provider() -> Result<Arc<CryptoProvider>, Error> {
+    let chosen = CryptoProvider::get_default().cloned().or_else(|| from_features().map(Arc::new));
+    chosen.ok_or_else(|| Error::General(NO_PROVIDER.to_owned()))
 }
 
 #[allow(deprecated, reason = "ring has no post-quantum key exchange, but the application chose it")]
-pub(crate) fn from_features() -> CryptoProvider {
+fn from_features() -> Option<CryptoProvider> {
     cfg_select! {
-        feature = "aws-lc-rs" => rustls::crypto::aws_lc_rs::default_provider(),
-        feature = "ring" => rustls::crypto::ring::default_provider(),
-        _ => fallback_provider(),
-    }
-}
-
-/// The provider of programs that name none.
-#[must_use]
-pub fn fallback_provider() -> CryptoProvider {
-    CryptoProvider {
-        cipher_suites: suites::ALL.to_vec(),
-        kx_groups: key_exchange::GROUPS.to_vec(),
-        signature_verification_algorithms: signatures::VERIFICATION,
-        secure_random: &Random,
-        key_provider: &signatures::Keys,
-    }
-}
-
-#[derive(Debug)]
-struct Random;
-
-impl SecureRandom for Random {
-    fn fill(&self, buffer: &mut [u8]) -> Result<(), GetRandomFailed> {
-        SystemRandom::new().fill(buffer).map_err(|_| GetRandomFailed)
+        feature = "aws-lc-rs" => Some(rustls::crypto::aws_lc_rs::default_provider()),
+        feature = "ring" => Some(rustls::crypto::ring::default_provider()),
+        _ => None,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rustls::NamedGroup;
 
-    /// The only unit test that installs one: an installed provider applies to the whole process.
+    /// The only unit test that installs a provider, which then applies to the whole process.
     #[test]
-    fn the_application_chooses_the_cryptography() {
-        let random = |provider: &CryptoProvider| format!("{:?}", provider.secure_random);
-        let is_named = cfg!(any(feature = "aws-lc-rs", feature = "ring"));
-        assert_eq!(random(&provider()) != random(&fallback_provider()), is_named);
-        assert_ne!(provider().kx_groups[0].name(), NamedGroup::secp256r1);
-        let own =
-            CryptoProvider { kx_groups: vec![key_exchange::GROUPS[1]], ..fallback_provider() };
+    fn an_installed_provider_wins_over_the_features() {
+        let mut own = CryptoProvider::clone(&provider().unwrap());
+        own.kx_groups.truncate(1);
+        assert!(provider().unwrap().kx_groups.len() > 1);
         own.install_default().unwrap();
-        assert_eq!(provider().kx_groups[0].name(), NamedGroup::secp256r1);
+        assert_eq!(provider().unwrap().kx_groups.len(), 1);
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::Unsupported;
 use crate::certificate::Certificate;
-use crate::pem::ascii;
+use crate::pem::decode;
 use crate::x509::{Element, INTEGER, SEQUENCE};
 use rustls::pki_types::CertificateRevocationListDer;
 use rustls::pki_types::pem::PemObject;
@@ -20,7 +20,7 @@ impl Revoked {
         if all.add(lists).is_some() {
             return Ok(all);
         }
-        let is_read = CertificateRevocationListDer::pem_slice_iter(&ascii(lists))
+        let is_read = CertificateRevocationListDer::pem_slice_iter(decode(lists).as_bytes())
             .all(|list| list.is_ok_and(|list| all.add(&list).is_some()));
         match is_read && !all.0.is_empty() {
             true => Ok(all),

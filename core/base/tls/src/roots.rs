@@ -1,7 +1,7 @@
 //! Trusted certificates: those of a machine, and those that somebody has chosen.
 
 use crate::certificate::Certificate;
-use crate::pem::ascii;
+use crate::pem::decode;
 use rustls::DistinguishedName;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -50,7 +50,7 @@ impl Roots {
         }
         let mut all = Vec::new();
         for text in &texts {
-            all.extend(CertificateDer::pem_slice_iter(&ascii(text)).flatten());
+            all.extend(CertificateDer::pem_slice_iter(decode(text).as_bytes()).flatten());
         }
         let roots = Self::new(all);
         if !roots.certificates.is_empty() {

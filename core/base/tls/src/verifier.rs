@@ -6,7 +6,6 @@ use crate::revocation::Revoked;
 use crate::roots::Roots;
 use crate::{Unsupported, certificates_in_pem, cluster, names, provider};
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DistinguishedName, Error};
@@ -23,7 +22,6 @@ pub struct Verifier {
     checks_dates_of_roots: bool,
     revoked: Arc<Revoked>,
     requires_certificate: bool,
-    algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Verifier {
@@ -68,7 +66,6 @@ impl Verifier {
             checks_dates_of_roots: true,
             revoked: Arc::default(),
             requires_certificate: true,
-            algorithms: provider().signature_verification_algorithms,
         }
     }
 
@@ -108,7 +105,7 @@ impl Verifier {
             roots: &self.roots,
             checks_dates_of_roots: self.checks_dates_of_roots,
             revoked: &self.revoked,
-            algorithms: self.algorithms.all,
+            algorithms: provider()?.signature_verification_algorithms.all,
             usage,
             now,
         };

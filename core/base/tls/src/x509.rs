@@ -2,104 +2,11 @@
 //!
 //! Invariant: no input causes a panic; unreadable input gives `None`.
 
-/// The tag of a `SEQUENCE`.
-pub const SEQUENCE: u8 = 0x30;
-pub(crate) const BOOLEAN: u8 = 0x01;
-pub(crate) const INTEGER: u8 = 0x02;
-pub(crate) const BIT_STRING: u8 = 0x03;
-pub(crate) const OCTET_STRING: u8 = 0x04;
-pub(crate) const OID: u8 = 0x06;
+pub(crate) use quorate_types::der::{BIT_STRING, BOOLEAN, INTEGER, OCTET_STRING, OID, SET};
+pub use quorate_types::der::{Element, SEQUENCE, encode};
+
 const VERSION: u8 = 0xa0;
 const EXTENSIONS: u8 = 0xa3;
-
-/// An element of DER.
-#[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct Element<'a> {
-    /// Its type.
-    pub tag: u8,
-    /// The bytes after tag and length.
-    pub content: &'a [u8],
-    /// All its bytes.
-    pub whole: &'a [u8],
-}
-
-impl<'a> Element<'a> {
-    /// The element that these bytes begin with.
-    #[must_use]
-    pub fn first(bytes: &'a [u8]) -> Option<Self> {
-        let &[tag, first, ref rest @ ..] = bytes else { return None };
-        let (length, rest) = match first {
-            0..=0x7f => (usize::from(first), rest),
-            0x81..=0x84 => {
-                let (length, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
-                (length.iter().fold(0, |sum, byte| (sum << 8) | usize::from(*byte)), rest)
-            }
-            _ => return None,
-        };
-        // DER allows only the shortest form of a length.
-        if first > 0x7f && (length < 0x80 || bytes[2] == 0) {
-            return None;
-        }
-        let content = rest.get(..length)?;
-        Some(Self { tag, content, whole: &bytes[..bytes.len() - rest.len() + length] })
-    }
-
-    /// The elements that it consists of.
-    #[must_use]
-    pub fn children(self) -> Option<Vec<Self>> {
-        let (mut children, mut rest) = (Vec::new(), self.content);
-        while !rest.is_empty() {
-            let child = Self::first(rest)?;
-            rest = &rest[child.whole.len()..];
-            children.push(child);
-        }
-        Some(children)
-    }
-
-    /// The element that these bytes begin with, if it has this tag.
-    pub(crate) fn tagged(tag: u8, bytes: &'a [u8]) -> Option<Self> {
-        Self::first(bytes).filter(|element| element.tag == tag)
-    }
-
-    /// The elements of the `SEQUENCE` that these bytes begin with.
-    pub(crate) fn sequence(bytes: &'a [u8]) -> Option<Vec<Self>> {
-        Self::tagged(SEQUENCE, bytes)?.children()
-    }
-
-    /// Its content, if it has this tag.
-    pub(crate) fn content_of(self, tag: u8) -> Option<&'a [u8]> {
-        (self.tag == tag).then_some(self.content)
-    }
-
-    pub(crate) fn boolean(self) -> Option<bool> {
-        match self.content_of(BOOLEAN)? {
-            [0x00] => Some(false),
-            [0xff] => Some(true),
-            _ => None,
-        }
-    }
-
-    /// Its content as an integer, if that is neither negative nor huge.
-    pub(crate) fn count(self) -> Option<usize> {
-        self.content.first().filter(|first| **first < 0x80)?;
-        let append = |sum: usize, byte: &u8| Some(sum.checked_mul(256)? + usize::from(*byte));
-        self.content.iter().try_fold(0, append)
-    }
-}
-
-/// An element with these parts as its content.
-#[must_use]
-pub fn encode(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let content = parts.concat();
-    let length = content.len().to_be_bytes();
-    let length = &length[length.iter().take_while(|byte| **byte == 0).count()..];
-    let head = match u8::try_from(content.len()) {
-        Ok(short @ ..0x80) => vec![tag, short],
-        _ => [&[tag, 0x80 | length.len().to_le_bytes()[0]][..], length].concat(),
-    };
-    [head, content].concat()
-}
 
 /// The part of a certificate that is signed (`TBSCertificate`). Its fields are whole elements.
 #[derive(Clone, Debug)]
@@ -170,24 +77,5 @@ impl<'a> Tbs<'a> {
     pub fn with_signature(&self, signature: &[u8]) -> Vec<u8> {
         let signature = encode(BIT_STRING, &[&[0], signature]);
         encode(SEQUENCE, &[&self.to_der(), self.algorithm, &signature])
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_element_of_any_length_is_read_back_and_a_truncated_one_is_not() {
-        for length in [0, 1, 127, 128, 255, 256, 65_535, 65_536] {
-            let content = vec![7; length];
-            let der = encode(SEQUENCE, &[&content]);
-            let element = Element::first(&der).unwrap();
-            assert_eq!((element.content, element.whole), (&content[..], &der[..]));
-            assert!(Element::first(&der[..der.len() - 1]).is_none());
-        }
-        for padded in [&[SEQUENCE, 0x81, 1, 7][..], &[SEQUENCE, 0x82, 0, 1, 7]] {
-            assert!(Element::first(padded).is_none());
-        }
     }
 }

@@ -17,6 +17,8 @@
 
 mod context;
 #[doc(hidden)]
+pub mod der;
+#[doc(hidden)]
 pub mod fnv;
 #[doc(hidden)]
 pub mod go_duration;

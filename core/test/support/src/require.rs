@@ -22,8 +22,6 @@ const OPTIONAL: &[&str] = &[
     "a writable pids cgroup",
     "writable cgroups",
     "writable memory cgroups",
-    // `make release-check` also upgrades from the first release.
-    "a release with `store backup`",
 ];
 
 /// What a test needs, in words that complete "needs …".

@@ -52,8 +52,7 @@ impl AuthorityKey {
 
     fn authority(&self) -> Result<(CertificateParams, KeyPair), TlsError> {
         let key = KeyPair::try_from([PKCS8_PREFIX, &self.0].concat()).map_err(failed)?;
-        let id: String =
-            key.public_key_raw().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+        let id = hex::encode(&key.public_key_raw()[..8]);
         let mut params = authority();
         params.distinguished_name.push(DnType::CommonName, format!("quorate-{id}"));
         // A cross-signed authority may stand between this one and a holder's certificate.

@@ -1,8 +1,9 @@
 //! Cipher suites by name.
 
-use super::options::TlsError;
+use super::options::{TlsError, failed};
 use rustls::crypto::CryptoProvider;
 use rustls::{CipherSuite, ProtocolVersion, SupportedCipherSuite};
+use std::sync::Arc;
 
 /// The supported cipher suites of TLS 1.2, which have the same names in Go.
 const SUPPORTED: [CipherSuite; 6] = [
@@ -39,7 +40,7 @@ const IGNORED_SUITES: [&str; 17] = [
 
 /// The cryptography provider with the named suites of TLS 1.2, or with all if the list is empty.
 pub(crate) fn provider(names: &[String]) -> Result<CryptoProvider, TlsError> {
-    let mut provider = CryptoProvider::clone(&quorate_tls::provider());
+    let mut provider = Arc::unwrap_or_clone(quorate_tls::provider().map_err(failed)?);
     if names.is_empty() {
         return Ok(provider);
     }

@@ -180,7 +180,7 @@ impl TlsOptions {
         let verifier: Arc<dyn ServerCertVerifier> = if self.self_signed {
             // Members with generated certificates encrypt their connections but do not verify each
             // other, as with etcd's `--peer-auto-tls`.
-            Arc::new(AnyServer::new(keys.provider()))
+            Arc::new(AnyServer::default())
         } else {
             Arc::new(self.verifier()?)
         };

@@ -1,6 +1,6 @@
 //! Certificates that a member generates for itself.
 
-use super::options::{TlsError, TlsOptions};
+use super::options::{TlsError, TlsOptions, failed};
 use quorate_seams::{Disk, OsDisk, disk};
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair};
 use rustls::pki_types::CertificateDer;
@@ -27,7 +27,8 @@ pub fn self_signed(
     let (cert, key) = (dir.join("cert.pem"), dir.join("key.pem"));
     let key_pem = read(&key)?;
     let chain = CertificateDer::pem_slice_iter(&read(&cert)?).map_while(Result::ok).collect();
-    if quorate_tls::certified_key(chain, &key_pem, &quorate_tls::provider()).is_err() {
+    let provider = quorate_tls::provider().map_err(failed)?;
+    if quorate_tls::certified_key(chain, &key_pem, &provider).is_err() {
         OsDisk.create_dir_all(dir).map_err(at(dir))?;
         let pair = match KeyPair::from_pem(&String::from_utf8_lossy(&key_pem)) {
             Ok(pair) => pair,

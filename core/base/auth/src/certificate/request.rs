@@ -3,11 +3,8 @@
 //! Invariant: as for certificates, no input causes a panic; unreadable input gives `None`.
 
 use super::{Subject, read};
-use crate::der::{OBJECT_IDENTIFIER, SEQUENCE, content, element};
+use quorate_types::der::{BIT_STRING, INTEGER, OID, SEQUENCE, content};
 use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
-
-const INTEGER: u8 = 0x02;
-const BIT_STRING: u8 = 0x03;
 
 /// Object identifiers of public keys on elliptic curves, of the curve P-256, and of signatures with its keys.
 const EC_PUBLIC_KEY: [u8; 7] = [0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
@@ -37,12 +34,8 @@ impl SigningRequest {
         let (names, fields) = content(fields, SEQUENCE)?;
         let (key, _) = content(fields, SEQUENCE)?;
         let (kind, point) = content(key, SEQUENCE)?;
-        let (family, curve) = content(kind, OBJECT_IDENTIFIER)?;
-        let ids = [
-            content(algorithm, OBJECT_IDENTIFIER)?.0,
-            family,
-            content(curve, OBJECT_IDENTIFIER)?.0,
-        ];
+        let (family, curve) = content(kind, OID)?;
+        let ids = [content(algorithm, OID)?.0, family, content(curve, OID)?.0];
         if ids != [&ECDSA_WITH_SHA256[..], &EC_PUBLIC_KEY, &P256] {
             return None;
         }
@@ -55,9 +48,8 @@ impl SigningRequest {
 
 /// The bytes of a bit string whose length is a whole number of bytes.
 fn bits(bytes: &[u8]) -> Option<&[u8]> {
-    let (tag, content, _) = element(bytes)?;
-    let (unused, bits) = content.split_first()?;
-    (tag == BIT_STRING && *unused == 0).then_some(bits)
+    let (unused, bits) = content(bytes, BIT_STRING)?.0.split_first()?;
+    (*unused == 0).then_some(bits)
 }
 
 #[cfg(test)]

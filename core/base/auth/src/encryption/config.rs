@@ -8,8 +8,8 @@ use serde_json::{Map, Value};
 
 const VERSIONS: [&str; 2] = ["apiserver.config.k8s.io/v1", "v1"];
 const KIND: &str = "EncryptionConfiguration";
-/// The resource that stands for all state machines. No wildcard includes it, because releases up to 0.3 accept
-/// wildcards but cannot read encrypted machines.
+/// The resource that stands for all state machines. No wildcard includes it: as in Kubernetes, a wildcard
+/// stands for the resources of the API.
 const MACHINES: &str = "statemachines.quorate.dev";
 
 type Read<T> = Result<T, EncryptionError>;

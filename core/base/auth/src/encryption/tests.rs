@@ -45,8 +45,7 @@ fn a_value_decrypts_only_with_its_key_and_storage_path() {
 fn values_of_the_first_format_are_read() {
     let with = read(&["secrets"], &json!([{ "aesgcm": { "keys": [key("k", "A")] } }]));
     let sealed = with.seal(SECRET, b"sesame", &SALT).unwrap();
-    let text: String = sealed.iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(text, include_str!("sealed-1.hex").trim());
+    assert_eq!(hex::encode(sealed), include_str!("sealed-1.hex").trim());
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::pem::{certified, find, public_bits, wrap_private};
 use super::{Error, KeyFiles};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use quorate_tls::x509;
+use quorate_types::der::{self, INTEGER, SEQUENCE};
 use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::signature::{
@@ -176,11 +176,11 @@ impl Key {
             let bytes = number(name)?;
             let digits = &bytes[bytes.iter().position(|byte| *byte != 0)?..];
             let sign: &[u8] = if digits[0] < 0x80 { &[] } else { &[0] };
-            Some(x509::encode(0x02, &[sign, digits]))
+            Some(der::encode(INTEGER, &[sign, digits]))
         };
         let family = algorithm.family();
         let bits = match (&family, jwk["kty"].as_str()?) {
-            (Family::Rsa(..), "RSA") => x509::encode(0x30, &[&integer("n")?, &integer("e")?]),
+            (Family::Rsa(..), "RSA") => der::encode(SEQUENCE, &[&integer("n")?, &integer("e")?]),
             (Family::Ec(..), "EC") => [vec![4], number("x")?, number("y")?].concat(),
             (Family::Ed, "OKP") => number("x")?,
             _ => return None,

@@ -1,23 +1,20 @@
 //! Reads key files: PEM blocks, and the formats that ring does not read. Pure; accepts untrusted input.
 
-use crate::der::{OBJECT_IDENTIFIER, SEQUENCE, content, element, subject_on};
+use crate::certificate::subject_and_key;
 use pem::Pem;
-use quorate_tls::x509::encode;
+use quorate_types::der::{BIT_STRING, OCTET_STRING, OID, SEQUENCE, content, encode};
 
 /// The first block with one of these labels.
 pub(super) fn find(file: &[u8], labels: &[&str]) -> Option<Pem> {
     pem::parse_many(file).ok()?.into_iter().find(|block| labels.contains(&block.tag()))
 }
 
-const BIT_STRING: u8 = 0x03;
-const OCTET_STRING: u8 = 0x04;
-
 /// The key bits of a `SubjectPublicKeyInfo` whose algorithm has these object identifiers.
 pub(super) fn public_bits(der: &[u8], ids: &[&[u8]]) -> Option<Vec<u8>> {
     let (info, after) = content(der, SEQUENCE)?;
     let (mut algorithm, rest) = content(info, SEQUENCE)?;
     for id in ids {
-        let (found, following) = content(algorithm, OBJECT_IDENTIFIER)?;
+        let (found, following) = content(algorithm, OID)?;
         if found != *id {
             return None;
         }
@@ -31,14 +28,12 @@ pub(super) fn public_bits(der: &[u8], ids: &[&[u8]]) -> Option<Vec<u8>> {
 /// The `SubjectPublicKeyInfo` in a certificate. Nothing else in it is checked: configuring a certificate as
 /// a key means trusting it.
 pub(super) fn certified(der: &[u8]) -> Option<&[u8]> {
-    let (_, _, fields) = element(subject_on(der)?)?;
-    let (_, _, after) = element(fields)?;
-    Some(&fields[..fields.len() - after.len()])
+    subject_and_key(der).map(|(_, key)| key.whole)
 }
 
 /// Converts a private key on an elliptic curve from the older format to PKCS #8.
 pub(super) fn wrap_private(key: &[u8], ids: &[&[u8]]) -> Vec<u8> {
-    let ids: Vec<u8> = ids.iter().flat_map(|id| encode(OBJECT_IDENTIFIER, &[id])).collect();
+    let ids: Vec<u8> = ids.iter().flat_map(|id| encode(OID, &[id])).collect();
     let version = [0x02, 0x01, 0x00];
     encode(SEQUENCE, &[&version, &encode(SEQUENCE, &[&ids]), &encode(OCTET_STRING, &[key])])
 }

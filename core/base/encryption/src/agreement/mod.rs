@@ -5,7 +5,7 @@
 //! an announcement has changed meanwhile. A starting instance announces first and reads the record afterwards, so either the
 //! change takes it into account, or it sees the change.
 //!
-//! Instances that are down, or of a release without announcements, have no say.
+//! Instances that are down have no say.
 
 mod admission;
 mod participant;

@@ -37,43 +37,16 @@ pub struct Settings {
 impl Settings {
     /// Parses `/etc/resolv.conf`. Ignores options that have no meaning here.
     pub fn parse(text: &str) -> Self {
-        let mut read = Self {
-            servers: Vec::new(),
-            searches: Vec::new(),
-            dots: 1,
-            timeout: Duration::from_secs(5),
-            attempts: 2,
-        };
-        for line in text.lines() {
-            let line = line.split(['#', ';']).next().unwrap_or_default();
-            let mut words = line.split_whitespace();
-            match words.next() {
-                Some("nameserver") => {
-                    let address = words.next().and_then(|word| word.parse::<IpAddr>().ok());
-                    read.servers.extend(address.map(|address| SocketAddr::new(address, PORT)));
-                }
-                // The last line wins, and `domain` means a single search domain.
-                Some("search" | "domain") => {
-                    let domains = words.filter_map(|word| Name::from_str_relaxed(word).ok());
-                    read.searches = domains.collect();
-                }
-                Some("options") => words.for_each(|option| read.set(option)),
-                _ => {}
-            }
-        }
-        read.servers.truncate(MAX_SERVERS);
-        read
-    }
-
-    /// Sets an option. Values that are too large are reduced to the maximum, as in a C library.
-    fn set(&mut self, option: &str) {
-        let Some((name, value)) = option.split_once(':') else { return };
-        let Ok(value) = value.parse::<u64>() else { return };
-        match name {
-            "ndots" => self.dots = usize::try_from(value.min(15)).unwrap_or(15),
-            "timeout" => self.timeout = Duration::from_secs(value.clamp(1, 30)),
-            "attempts" => self.attempts = value.clamp(1, 5),
-            _ => {}
+        // As in a C library, a wrong line is ignored, and a value that is too large is reduced to the maximum.
+        let (config, _wrong_lines) = resolv_conf::Config::parse_with_errors(text.as_bytes());
+        let servers = config.nameservers.iter().take(MAX_SERVERS);
+        let searches = config.get_last_search_or_domain();
+        Self {
+            servers: servers.map(|server| SocketAddr::new(server.into(), PORT)).collect(),
+            searches: searches.filter_map(|domain| Name::from_str_relaxed(domain).ok()).collect(),
+            dots: config.ndots.min(15) as usize,
+            timeout: Duration::from_secs(config.timeout.clamp(1, 30).into()),
+            attempts: config.attempts.clamp(1, 5).into(),
         }
     }
 

@@ -4,9 +4,7 @@
 
 mod chains;
 mod cluster;
-mod legacy;
 mod only_verifier;
-mod provider;
 mod system;
 
 use quorate_test_support::installed;
@@ -74,7 +72,11 @@ impl Folder {
     }
 
     fn load(&self, certificate: &str, key: &str) -> Result<CertifiedKey, Unsupported> {
-        certified_key(certificates_in_pem(&self.read(certificate))?, &self.read(key), &provider())
+        certified_key(
+            certificates_in_pem(&self.read(certificate))?,
+            &self.read(key),
+            &provider().unwrap(),
+        )
     }
 
     fn clients_of(&self, authority: &str) -> Arc<dyn ClientCertVerifier> {
@@ -270,6 +272,7 @@ fn pem_is_read_as_editors_save_it() {
     };
     for (certificate, key) in forms("ca.crt").iter().zip(forms("ca.key")) {
         Verifier::of_pem(certificate).unwrap();
-        certified_key(certificates_in_pem(certificate).unwrap(), &key, &provider()).unwrap();
+        certified_key(certificates_in_pem(certificate).unwrap(), &key, &provider().unwrap())
+            .unwrap();
     }
 }
