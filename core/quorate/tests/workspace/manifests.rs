@@ -16,6 +16,16 @@ const WITHOUT_TESTS: &[(&str, &[&str])] = &[
     ("quorate-wasm", &["mimalloc"]),
 ];
 
+/// The packages of which the manual shows something. All other published packages are internal.
+const DOCUMENTED: &str = "quorate quorate-runtime quorate-simulation quorate-testing quorate-test-cluster quoratectl \
+    mini-kube quorate-etcd quorate-executor quorate-process quorate-docker quorate-oci quorate-wasm quorate-supervisor \
+    quorate-conformance quorate-member quorate-machine quorate-coordination quorate-store quorate-seams quorate-client \
+    quorate-server quorate-embedded quorate-reconcile quorate-scheduler quorate-cel quorate-codec quorate-http";
+
+fn is_internal(name: &str) -> bool {
+    name.starts_with("quorate") && !DOCUMENTED.split(' ').any(|documented| documented == name)
+}
+
 fn text(value: &Value) -> &str {
     value.as_str().expect("a string")
 }
@@ -57,6 +67,23 @@ fn every_package_has_its_licences_and_a_readme() {
         for key in ["description", "license", "rust_version"] {
             if package[key].is_null() {
                 faults.push(format!("set `{key}`"));
+            }
+        }
+    });
+}
+
+#[test]
+fn internal_packages_say_so_and_are_pinned() {
+    check_published(|package, faults| {
+        let says_so = text(&package["description"]).starts_with("Internal to Quorate");
+        if says_so != is_internal(text(&package["name"])) {
+            faults.push("begin `description` with \"Internal to Quorate\" if it is so".to_owned());
+        }
+        for dependency in items(&package["dependencies"]) {
+            let name = text(&dependency["name"]);
+            let is_pinned = text(&dependency["req"]).starts_with('=');
+            if dependency["kind"] != "dev" && is_internal(name) && !is_pinned {
+                faults.push(format!("pin the version of {name} with `=`"));
             }
         }
     });

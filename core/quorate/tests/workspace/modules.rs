@@ -1,5 +1,5 @@
 //! The direction of dependencies within the largest crates, as the table of parts in each `lib.rs` gives it. Tests and
-//! the modules `legacy` and `unstable` are not restricted.
+//! the module `unstable` are not restricted.
 
 use crate::here;
 use std::fs;
@@ -61,7 +61,7 @@ fn a_part_uses_only_those_before_it() {
         for file in files(&src) {
             let path = file.strip_prefix(&src).unwrap().to_str().unwrap();
             let part = words(path).next().unwrap();
-            let is_unrestricted = ["lib", "legacy", "unstable"].contains(&part);
+            let is_unrestricted = ["lib", "unstable"].contains(&part);
             if !path.ends_with(".rs") || path.contains("tests") || is_unrestricted {
                 continue;
             }
