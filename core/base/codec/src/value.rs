@@ -70,7 +70,7 @@ pub fn is_same<T: Serialize + DeserializeOwned>(first: &[u8], second: &[u8]) -> 
     Rewrite::SortedMaps.apply(&once) == Rewrite::SortedMaps.apply(&other) && is_accidental()
 }
 
-/// Only what this reads is written, because release 0.4.0 has no other way to read it.
+/// Decodes without any rewriting. A value is written only if this function reads it back.
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     let mut deserializer = Deserializer::from_read_ref(bytes).with_human_readable();
     deserializer.set_max_depth(MAX_DEPTH + 1);

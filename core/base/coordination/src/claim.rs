@@ -225,5 +225,5 @@ fn put(key: &Bytes, value: Bytes, lease: LeaseId) -> Op {
 
 fn stopped() -> StoreError {
     let reason = "the async runtime is shutting down".to_owned();
-    StoreError::Unavailable { reason, certainty: Certainty::Unknown }
+    StoreError::unavailable_with(reason, Certainty::Unknown)
 }

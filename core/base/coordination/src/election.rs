@@ -1,7 +1,7 @@
 //! Elections among sessions.
 
 use crate::claim::{Claim, oldest, prefix};
-use crate::follower::Follower;
+use crate::range_watcher::RangeWatcher;
 use crate::retry::retry;
 use crate::{Error, Session};
 use bytes::Bytes;
@@ -89,8 +89,9 @@ impl Election {
     /// majority, and then reports the leader again.
     #[must_use]
     pub fn observe(&self) -> BoxStream<'static, Result<Option<Leader>, Error>> {
-        let follower = Follower::new(Arc::clone(&self.store), KeyRange::prefix(prefix(&self.name)));
-        let observer = Observer { follower, candidates: BTreeMap::new(), reported: None };
+        let watcher =
+            RangeWatcher::new(Arc::clone(&self.store), KeyRange::prefix(prefix(&self.name)));
+        let observer = Observer { watcher, candidates: BTreeMap::new(), reported: None };
         let next = |mut observer: Observer| async move { Some((observer.next().await?, observer)) };
         stream::unfold(observer, next).boxed()
     }
@@ -146,16 +147,16 @@ impl Leadership {
 }
 
 struct Observer {
-    follower: Follower,
+    watcher: RangeWatcher,
     candidates: BTreeMap<Bytes, Leader>,
-    /// The last report; `None` at the start and after an error, until the follower is up to date.
+    /// The last report; `None` at the start and after an error, until the watcher is up to date.
     reported: Option<Option<Leader>>,
 }
 
 impl Observer {
     async fn next(&mut self) -> Option<Result<Option<Leader>, Error>> {
         loop {
-            let changes = match self.follower.next().await? {
+            let changes = match self.watcher.next().await? {
                 Ok(changes) => changes,
                 Err(error) => {
                     self.reported = None;

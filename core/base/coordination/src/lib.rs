@@ -3,7 +3,7 @@
 //! | to | use |
 //! |---|---|
 //! | share typed values, change them atomically, follow them | [`Map`] |
-//! | keep a local copy of any keys, in whole revisions | [`Follower`] |
+//! | keep a local copy of any keys, in whole revisions | [`RangeWatcher`] |
 //! | own something for as long as this process lives | [`Session`] |
 //! | exclude others, and reject the writes of a former holder | [`Session::lock`] |
 //! | choose one of several processes, and tell the others which | [`Election`] |
@@ -34,12 +34,12 @@ mod claim;
 mod election;
 mod error;
 mod fence;
-mod follower;
 mod leader_loss;
 mod leading;
 mod lock;
 mod map;
 mod presence;
+mod range_watcher;
 #[doc(hidden)]
 pub mod retry;
 mod session;
@@ -49,9 +49,9 @@ pub mod unstable;
 pub use election::{Election, Leader, Leadership};
 pub use error::Error;
 pub use fence::Fence;
-pub use follower::{Changes, Follower};
 pub use leader_loss::{leader_found, leader_lost};
 pub use leading::{for_each_term, while_leading};
 pub use lock::LockGuard;
 pub use map::{Entry, Event, Map};
+pub use range_watcher::{Changes, RangeWatcher};
 pub use session::Session;

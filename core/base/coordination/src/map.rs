@@ -1,7 +1,7 @@
 //! Typed values below a prefix.
 
 use crate::Error;
-use crate::follower::{Changes, Follower};
+use crate::range_watcher::{Changes, RangeWatcher};
 use crate::retry::{commit, retry};
 use futures::stream::{self, BoxStream, StreamExt};
 use quorate_store::{
@@ -120,24 +120,6 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
         Ok(matches!(done.responses[..], [OpResponse::Delete { deleted: 1, .. }]))
     }
 
-    /// The former name of [`Map::insert`].
-    ///
-    /// # Errors
-    /// As [`Map::insert`].
-    #[deprecated(since = "0.5.0", note = "use `insert`")]
-    pub async fn put(&self, key: &str, value: &V) -> Result<Revision, Error> {
-        self.insert(key, value).await
-    }
-
-    /// The former name of [`Map::remove`].
-    ///
-    /// # Errors
-    /// As [`Map::remove`].
-    #[deprecated(since = "0.5.0", note = "use `remove`")]
-    pub async fn delete(&self, key: &str) -> Result<bool, Error> {
-        self.remove(key).await
-    }
-
     /// Writes a key, or deletes it for `None`, if its last change was at `expected`;
     /// [`Revision::NONE`] expects that it does not exist. Returns the store's revision afterwards.
     ///
@@ -239,13 +221,14 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
         prefix: &str,
         mut events: impl FnMut(&Self, &Changes) -> Vec<Result<Event<V>, Error>> + Send + 'static,
     ) -> BoxStream<'static, Result<Event<V>, Error>> {
-        let follower = Follower::new(Arc::clone(&self.store), KeyRange::prefix(self.key(prefix)));
+        let watcher =
+            RangeWatcher::new(Arc::clone(&self.store), KeyRange::prefix(self.key(prefix)));
         let map = self.clone();
         let events = move |changes| match changes {
             Ok(changes) => events(&map, &changes),
             Err(error) => vec![Err(Error::Store(error))],
         };
-        follower.into_stream().map(events).flat_map(stream::iter).boxed()
+        watcher.into_stream().map(events).flat_map(stream::iter).boxed()
     }
 
     fn events(&self, changes: &Changes) -> Vec<Result<Event<V>, Error>> {

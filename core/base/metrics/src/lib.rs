@@ -22,18 +22,15 @@
 
 pub mod guard;
 mod histogram;
-mod legacy;
 mod page;
 mod process;
 mod progress;
+#[cfg(feature = "terminal")]
 mod terminal;
 
 pub use histogram::{Buckets, Histogram};
-#[allow(deprecated, reason = "they are released")]
-pub use legacy::{ShownProgress, show_progress};
 pub use page::{FORMAT, Labels, Page, Type};
 pub use process::Process;
 pub use progress::{Progress, ProgressStatus};
-pub use terminal::ProgressDisplay;
 #[cfg(feature = "terminal")]
-pub use terminal::bar::draw_progress;
+pub use terminal::{ProgressDisplay, bar::draw_progress};

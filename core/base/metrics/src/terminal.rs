@@ -1,6 +1,5 @@
 //! The thread that keeps the last line of a terminal up to date with the work in progress.
 
-#[cfg(feature = "terminal")]
 pub(crate) mod bar;
 
 use crate::{Progress, ProgressStatus};

@@ -17,13 +17,11 @@ pub mod queue;
 mod runner;
 mod runs;
 mod span;
-#[doc(hidden)]
-pub mod unstable;
 mod workers;
 mod write_tracker;
 
 pub use calls::{Known, STUCK_AFTER, Wake};
-pub use metrics::RuntimeMetrics;
+pub use metrics::{Failing, RuntimeMetrics};
 pub use offload::offloaded;
 pub use runner::{Next, Runner};
 pub use workers::{Failure, Finished, STALL_WARNING, Workers};

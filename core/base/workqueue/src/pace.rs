@@ -1,7 +1,7 @@
 //! How soon a key may be processed again, so that a key that is expensive or loops does not starve
 //! the others. Pure.
 //!
-//! A key rests for as long as its last call has computed: changes that arrive meanwhile are handled
+//! A key pauses for as long as its last call has computed: changes that arrive meanwhile are handled
 //! together, and a key never takes more than half of a worker's time. Waiting for the store does not count.
 //! A key that is processed again and again, because a reconciler reacts to its own writes, is slowed down.
 
@@ -9,9 +9,9 @@ use quorate_seams::Monotonic;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Calls that compute for less than this need no rest.
+/// Calls that compute for less than this need no pause.
 const MIN_THROTTLED: Duration = Duration::from_millis(2);
-/// No key rests for longer.
+/// No key pauses for longer.
 const MAX_DELAY: Duration = Duration::from_secs(1);
 /// The time over which calls are counted.
 const WINDOW: Duration = Duration::from_secs(10);
@@ -31,7 +31,7 @@ pub(crate) struct Pace<K> {
 
 /// The pause of a key before it is processed again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Rest {
+pub(crate) struct Pause {
     pub(crate) time: Duration,
     /// Whether the key has started to loop with this call.
     pub(crate) loops: bool,
@@ -42,8 +42,8 @@ impl<K: Ord + Clone> Pace<K> {
         Self { since: Monotonic::default(), calls: BTreeMap::new() }
     }
 
-    /// The rest after a call that has computed for this long.
-    pub(crate) fn rest(&mut self, key: &K, now: Monotonic, spent: Duration) -> Rest {
+    /// The pause after a call that has computed for this long.
+    pub(crate) fn pause(&mut self, key: &K, now: Monotonic, spent: Duration) -> Pause {
         if now - self.since > WINDOW || self.calls.len() >= MAX_KEYS {
             *self = Self { since: now, calls: BTreeMap::new() };
         }
@@ -51,7 +51,7 @@ impl<K: Ord + Clone> Pace<K> {
         *calls = calls.saturating_add(1);
         let own = if spent < MIN_THROTTLED { Duration::ZERO } else { spent.min(MAX_DELAY) };
         let time = if *calls > HOT_LOOP_CALLS { own.max(HOT_LOOP_DELAY) } else { own };
-        Rest { time, loops: *calls == HOT_LOOP_CALLS + 1 }
+        Pause { time, loops: *calls == HOT_LOOP_CALLS + 1 }
     }
 }
 
@@ -67,9 +67,9 @@ mod tests {
     fn a_key_is_delayed_by_its_compute_time() {
         let mut pace = Pace::new();
         let key = "a";
-        for (spent, rest) in [(0, 0), (1, 0), (40, 40), (9_000, 1_000)] {
+        for (spent, pause) in [(0, 0), (1, 0), (40, 40), (9_000, 1_000)] {
             let spent = Duration::from_millis(spent);
-            assert_eq!(pace.rest(&key, at(0), spent).time, Duration::from_millis(rest));
+            assert_eq!(pace.pause(&key, at(0), spent).time, Duration::from_millis(pause));
         }
     }
 
@@ -77,12 +77,12 @@ mod tests {
     fn only_the_key_that_loops_is_slowed_down_until_it_stops() {
         let mut pace = Pace::new();
         let busy = "busy";
-        let rests: Vec<Rest> =
-            (0..=HOT_LOOP_CALLS + 1).map(|_| pace.rest(&busy, at(5), Duration::ZERO)).collect();
-        assert_eq!(rests.iter().filter(|rest| rest.loops).count(), 1, "it is told once");
-        assert_eq!(rests.iter().filter(|rest| rest.time == HOT_LOOP_DELAY).count(), 2);
-        let other = pace.rest(&"other", at(5), Duration::ZERO);
-        assert_eq!(other, Rest { time: Duration::ZERO, loops: false });
-        assert_eq!(pace.rest(&busy, at(20_000), Duration::ZERO).time, Duration::ZERO);
+        let pauses: Vec<Pause> =
+            (0..=HOT_LOOP_CALLS + 1).map(|_| pace.pause(&busy, at(5), Duration::ZERO)).collect();
+        assert_eq!(pauses.iter().filter(|pause| pause.loops).count(), 1, "it is told once");
+        assert_eq!(pauses.iter().filter(|pause| pause.time == HOT_LOOP_DELAY).count(), 2);
+        let other = pace.pause(&"other", at(5), Duration::ZERO);
+        assert_eq!(other, Pause { time: Duration::ZERO, loops: false });
+        assert_eq!(pace.pause(&busy, at(20_000), Duration::ZERO).time, Duration::ZERO);
     }
 }

@@ -141,13 +141,13 @@ impl<K: Ord + Clone + Display, E: Failure> Workers<K, E> {
             }
         };
         let now = self.now();
-        let rest = self.pace.rest(&key, now, spent);
-        if rest.loops {
+        let pause = self.pace.pause(&key, now, spent);
+        if pause.loops {
             self.runner.counters.looped();
             log_loop(self.runner.name, &key);
         }
-        if !rest.time.is_zero() {
-            self.queue.rest(&key, now + rest.time);
+        if !pause.time.is_zero() {
+            self.queue.pause(&key, now + pause.time);
         }
         self.queue.finish(&key, now, outcome, self.runner.seams.random.next_u64());
     }

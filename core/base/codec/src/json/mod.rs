@@ -8,8 +8,8 @@
 //! have to agree before either changes.
 //!
 //! ```
-//! assert_eq!(crate::json::to_vec(&[Some(0.5), None]).unwrap(), b"[0.5,null]");
-//! assert_eq!(crate::json::to_vec(&[None, Some(f64::NAN)]).unwrap_err().path, "[1]");
+//! assert_eq!(quorate_codec::json::to_vec(&[Some(0.5), None]).unwrap(), b"[0.5,null]");
+//! assert_eq!(quorate_codec::json::to_vec(&[None, Some(f64::NAN)]).unwrap_err().path, "[1]");
 //! ```
 
 mod byte;
@@ -40,7 +40,11 @@ pub fn to_vec<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, Err
 ///
 /// # Errors
 /// The first field that differs.
-pub fn check_read_back<T: Serialize>(value: &T, read: &T, bytes: usize) -> Result<(), Error> {
+pub(crate) fn check_read_back<T: Serialize>(
+    value: &T,
+    read: &T,
+    bytes: usize,
+) -> Result<(), Error> {
     let written = Tape::sized(value, bytes)?;
     let read = Tape::sized(read, bytes)?;
     if written != read {

@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
 
 mod election;
-mod follower;
 mod leading;
 mod lock;
 mod map;
+mod range_watcher;
 mod session;
 mod support;

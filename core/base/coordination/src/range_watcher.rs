@@ -34,7 +34,7 @@ pub struct Changes {
 /// Lists keys and then watches them, for a local copy that never shows half of a transaction.
 ///
 /// It keeps all keys in memory, but no values, so that it can report what a compaction has hidden as one difference.
-pub struct Follower {
+pub struct RangeWatcher {
     store: SharedStore,
     /// At least one.
     ranges: Vec<KeyRange>,
@@ -61,7 +61,7 @@ enum Contact {
     CatchingUp(Revision),
 }
 
-impl Follower {
+impl RangeWatcher {
     /// Follows a range.
     #[must_use]
     pub fn new(store: SharedStore, range: KeyRange) -> Self {
@@ -87,7 +87,7 @@ impl Follower {
         self
     }
 
-    /// Also reports a later revision without events, when this handle requests it. A request is lost while the follower
+    /// Also reports a later revision without events, when this handle requests it. A request is lost while the watcher
     /// reconnects.
     #[must_use]
     pub fn with_progress_requester(mut self, requester: &ProgressRequester) -> Self {
@@ -101,11 +101,11 @@ impl Follower {
     /// are [`Changes::synced`]. The stream ends after an error that is not transient.
     #[must_use]
     pub fn into_stream(self) -> BoxStream<'static, Result<Changes, Error>> {
-        let next = |mut follower: Self| async move { Some((follower.next().await?, follower)) };
+        let next = |mut watcher: Self| async move { Some((watcher.next().await?, watcher)) };
         stream::unfold(self, next).fuse().boxed()
     }
 
-    /// The next item of [`Follower::into_stream`]. Dropping the future loses no change, but it closes the watch and restarts
+    /// The next item of [`RangeWatcher::into_stream`]. Dropping the future loses no change, but it closes the watch and restarts
     /// the wait for a lost leader, so prefer the stream in a `select!`.
     pub async fn next(&mut self) -> Option<Result<Changes, Error>> {
         while !self.has_ended {
@@ -238,9 +238,9 @@ impl Follower {
     }
 }
 
-impl fmt::Debug for Follower {
+impl fmt::Debug for RangeWatcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Follower").field("ranges", &self.ranges).finish_non_exhaustive()
+        f.debug_struct("RangeWatcher").field("ranges", &self.ranges).finish_non_exhaustive()
     }
 }
 

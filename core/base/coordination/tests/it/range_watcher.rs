@@ -2,7 +2,7 @@
 
 use crate::support::{Faulty, soon};
 use futures::StreamExt;
-use quorate_coordination::{Changes, Follower};
+use quorate_coordination::{Changes, RangeWatcher};
 use quorate_macros::async_impl;
 use quorate_store::{Error, KeyRange, Op, RangeRequest, RangeResponse, SharedStore, Store, Txn};
 use std::sync::Arc;
@@ -41,8 +41,8 @@ async fn several_ranges_are_listed_in_pages_and_followed_at_the_same_revisions()
     let store = Faulty::new().shared();
     store.txn(write_all(0)).await.unwrap();
     let store = Arc::new(Busy { store, pages: AtomicUsize::new(0) });
-    let follower = Follower::new(store, KeyRange::prefix("/c/")).and(KeyRange::prefix("/a/"));
-    let mut changes = follower.into_stream();
+    let watcher = RangeWatcher::new(store, KeyRange::prefix("/c/")).and(KeyRange::prefix("/a/"));
+    let mut changes = watcher.into_stream();
     for value in ["1", "2", "3", "4"] {
         let Changes { events, synced, .. } = soon(changes.next()).await.unwrap().unwrap();
         let keys: Vec<_> = events.iter().map(|(_, kv)| kv.key.clone()).collect();
