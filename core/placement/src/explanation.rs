@@ -105,7 +105,7 @@ impl Context {
     fn backing_off(&self, key: &[u8]) -> Option<String> {
         let item = self.view.borrow().item(key);
         let wait = item.retry_at()? - self.instance.clock().now();
-        let error = &item.streak.as_ref()?.last_error;
+        let error = &item.backoff.as_ref()?.last_error;
         let seconds = wait.as_secs() + 1;
         (!wait.is_zero()).then(|| {
             format!("it has failed on several instances, and is tried again within {seconds} s; it last {error}")

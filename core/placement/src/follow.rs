@@ -2,7 +2,7 @@
 
 use crate::writes::log_failure;
 use bytes::Bytes;
-use quorate_coordination::Follower;
+use quorate_coordination::RangeWatcher;
 use quorate_coordination::retry::back_off;
 use quorate_store::{Error, EventKind, KeyRange, KeyValue, SharedStore};
 use quorate_types::Revision;
@@ -54,9 +54,9 @@ pub(crate) async fn follow<S>(
 ) {
     let mut failures = 0_u32;
     loop {
-        let mut follower = Follower::new(store.clone(), KeyRange::prefix(prefix.clone()));
+        let mut watcher = RangeWatcher::new(store.clone(), KeyRange::prefix(prefix.clone()));
         let mut is_first = true;
-        while let Some(next) = follower.next().await {
+        while let Some(next) = watcher.next().await {
             state.send_modify(|state| match next {
                 Ok(changes) => {
                     if std::mem::take(&mut is_first) {

@@ -1,10 +1,10 @@
 //! What all placements of an instance share: its lease, and the records of the cluster.
 
-use crate::attendance::Attendance;
 use crate::calls::Endpoint;
 use crate::follow::{Progress, Sink, find, follow, until};
 use crate::holdings::Published;
 use crate::lease::Lease;
+use crate::presence::PresenceTracker;
 use crate::records::Records;
 use crate::writes::{persist, put};
 use crate::{Error, InstanceInfo, Options, keys, known_names};
@@ -33,7 +33,7 @@ pub(crate) struct State {
     pub(crate) leases_lost: u64,
     pub(crate) is_stopped: bool,
     pub(crate) instances: Records,
-    pub(crate) attendance: Attendance,
+    pub(crate) presence: PresenceTracker,
     pub(crate) holdings: Published,
     /// Whether this process has asked to be drained.
     wants_drain: bool,
@@ -194,7 +194,7 @@ impl Sink<State> for ClusterSink<'_> {
 
     fn clear(&self, state: &mut State) {
         state.instances = Records::default();
-        state.attendance.is_current = false;
+        state.presence.is_current = false;
         state.is_on_hold = false;
         state.duplicates.clear();
         state.holdings.clear();
@@ -210,10 +210,10 @@ impl Sink<State> for ClusterSink<'_> {
             state.is_on_hold = kv.is_some();
         } else if key.starts_with(keys::INSTANCES.as_bytes()) {
             state.instances.apply(key, kv, self.0.clock.now());
-            state.attendance.is_current = false;
+            state.presence.is_current = false;
         } else if key.starts_with(keys::NAMES.as_bytes()) {
             if kv.is_none() {
-                state.attendance.forget(&String::from_utf8_lossy(&key[keys::NAMES.len()..]));
+                state.presence.forget(&String::from_utf8_lossy(&key[keys::NAMES.len()..]));
             }
             state.names.remove(key);
             state.names.extend(kv.map(|kv| (Bytes::copy_from_slice(key), kv.mod_revision)));
@@ -251,9 +251,9 @@ impl Sink<State> for ClusterSink<'_> {
     }
 
     fn settle(&self, state: &mut State) {
-        let Options { info, clock, chronicle, .. } = self.0;
-        for line in state.attendance.compare(&state.instances, &info.name, clock.now()) {
-            chronicle.log(&**clock, line);
+        let Options { info, clock, event_log, .. } = self.0;
+        for line in state.presence.compare(&state.instances, &info.name, clock.now()) {
+            event_log.log(&**clock, line);
         }
     }
 }

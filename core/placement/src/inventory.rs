@@ -18,7 +18,7 @@ pub type Devices = BTreeMap<String, Vec<String>>;
 /// What each account holds. No account is empty, and no amount is 0.
 pub(crate) type Holdings = BTreeMap<String, Amounts>;
 
-/// Admits tasks to an instance, and books their resources on one account.
+/// Admits tasks to an instance, and accounts their resources on one account.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Inventory {
@@ -55,11 +55,11 @@ pub struct Shortage {
 #[derive(Debug)]
 struct Ledger {
     info: InstanceInfo,
-    books: watch::Sender<Books>,
+    accounts: watch::Sender<Accounts>,
 }
 
 #[derive(Debug, Default)]
-struct Books {
+struct Accounts {
     held: Holdings,
     /// The least that each account has held since [`Inventory::begin_period`].
     lasting: Holdings,
@@ -82,8 +82,9 @@ impl Inventory {
         let devices = devices
             .iter()
             .map(|(resource, names)| (resource.clone(), names.iter().map(unused).collect()));
-        let books = watch::Sender::new(Books { devices: devices.collect(), ..Books::default() });
-        Self { ledger: Arc::new(Ledger { info: info.clone(), books }), account: "".into() }
+        let accounts =
+            watch::Sender::new(Accounts { devices: devices.collect(), ..Accounts::default() });
+        Self { ledger: Arc::new(Ledger { info: info.clone(), accounts }), account: "".into() }
     }
 
     /// The same ledger with another account. Whoever plans for an account knows its tasks, and
@@ -112,9 +113,10 @@ impl Inventory {
             *amount = amount.saturating_add(spare.get(resource).copied().unwrap_or(0));
         }
         let mut admitted = Ok(Devices::new());
-        self.ledger.books.send_if_modified(|books| {
-            admitted = self.check(books, &with_spare).map(|()| books.choose_devices(&amounts));
-            admitted.as_ref().is_ok_and(|devices| books.add(&self.account, &amounts, devices))
+        self.ledger.accounts.send_if_modified(|accounts| {
+            admitted =
+                self.check(accounts, &with_spare).map(|()| accounts.choose_devices(&amounts));
+            admitted.as_ref().is_ok_and(|devices| accounts.add(&self.account, &amounts, devices))
         });
         Ok(Reservation { devices: admitted?, inventory: self.clone(), amounts })
     }
@@ -123,42 +125,44 @@ impl Inventory {
     pub async fn admit_when_free(&self, needs: &Amounts) -> Reservation {
         let amounts = self.limited(needs);
         loop {
-            until(&self.ledger.books, |books| self.check(books, &amounts).is_ok()).await;
+            until(&self.ledger.accounts, |accounts| self.check(accounts, &amounts).is_ok()).await;
             if let Ok(reservation) = self.admit(needs) {
                 return reservation;
             }
         }
     }
 
-    /// Books a task that already runs, with the devices that it has, whether or not there is room.
+    /// Accounts a task that already runs, with the devices that it has, whether or not there is room.
     pub fn readmit(&self, needs: &Amounts, devices: &Devices) -> Reservation {
         let amounts = self.limited(needs);
-        self.ledger.books.send_if_modified(|books| books.add(&self.account, &amounts, devices));
+        self.ledger
+            .accounts
+            .send_if_modified(|accounts| accounts.add(&self.account, &amounts, devices));
         Reservation { inventory: self.clone(), amounts, devices: devices.clone() }
     }
 
     /// What all accounts hold together, of the resources that have a limit.
     #[must_use]
     pub fn held(&self) -> Amounts {
-        sum(self.ledger.books.borrow().held.values())
+        sum(self.ledger.accounts.borrow().held.values())
     }
 
     /// Waits until the accounts hold anything else than this.
     pub(crate) async fn differs_from(&self, holdings: &Holdings) {
-        until(&self.ledger.books, |books| books.held != *holdings).await;
+        until(&self.ledger.accounts, |accounts| accounts.held != *holdings).await;
     }
 
     /// Begins the period of [`Inventory::lasting`].
     pub(crate) fn begin_period(&self) {
-        self.ledger.books.send_if_modified(|books| {
-            books.lasting = books.held.clone();
+        self.ledger.accounts.send_if_modified(|accounts| {
+            accounts.lasting = accounts.held.clone();
             false
         });
     }
 
     /// What the accounts have held during the whole period.
     pub(crate) fn lasting(&self) -> Holdings {
-        self.ledger.books.borrow().lasting.clone()
+        self.ledger.accounts.borrow().lasting.clone()
     }
 
     fn limited(&self, needs: &Amounts) -> Amounts {
@@ -167,13 +171,13 @@ impl Inventory {
         amounts
     }
 
-    fn check(&self, books: &Books, amounts: &Amounts) -> Result<(), Shortage> {
+    fn check(&self, accounts: &Accounts, amounts: &Amounts) -> Result<(), Shortage> {
         for (resource, &needed) in amounts {
             let offered = self.ledger.info.resources.get(resource).copied().unwrap_or(0);
-            let held = books.held.values().filter_map(|account| account.get(resource));
+            let held = accounts.held.values().filter_map(|account| account.get(resource));
             let mut free = held.fold(offered, |free, held| free.saturating_sub(*held));
-            if books.devices.contains_key(resource) {
-                free = free.min(books.free_devices(resource).count() as u64);
+            if accounts.devices.contains_key(resource) {
+                free = free.min(accounts.free_devices(resource).count() as u64);
             }
             if needed > free {
                 return Err(Shortage { resource: resource.clone(), needed, free, offered });
@@ -202,7 +206,9 @@ impl Reservation {
 impl Drop for Reservation {
     fn drop(&mut self) {
         let Inventory { ledger, account } = &self.inventory;
-        ledger.books.send_if_modified(|books| books.remove(account, &self.amounts, &self.devices));
+        ledger
+            .accounts
+            .send_if_modified(|accounts| accounts.remove(account, &self.amounts, &self.devices));
     }
 }
 
@@ -214,7 +220,7 @@ impl Shortage {
     }
 }
 
-impl Books {
+impl Accounts {
     fn free_devices(&self, resource: &str) -> impl Iterator<Item = &String> {
         let devices = self.devices.get(resource).into_iter().flatten();
         devices.filter(|device| device.holders == 0).map(|device| &device.name)

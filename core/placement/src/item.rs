@@ -1,8 +1,8 @@
 //! What the store says about one item.
 
+use crate::backoff::FailureBackoff;
 use crate::keys::PRIMARY;
 use crate::pin::Pin;
-use crate::streak::Streak;
 use bytes::Bytes;
 use quorate_seams::{Moment, Monotonic};
 use quorate_types::{LeaseId, Revision};
@@ -23,7 +23,7 @@ pub(crate) struct Item {
     pub(crate) failures: Vec<Failure>,
     /// When this instance last saw a failure begin or end.
     pub(crate) failed_at: Option<Moment>,
-    pub(crate) streak: Option<Box<Streak>>,
+    pub(crate) backoff: Option<Box<FailureBackoff>>,
     pub(crate) pin: Option<Box<Pin>>,
     pub(crate) claims: Option<StoredClaims>,
 }
@@ -125,7 +125,7 @@ impl Item {
         }
         // An owner that has handed the replica over was able to run it.
         if grant.is_some() && self.grant(replica).is_some() {
-            self.streak = None;
+            self.backoff = None;
         }
         self.grants.retain(|grant| grant.replica != replica);
         if let Some(grant) = grant {
@@ -137,7 +137,7 @@ impl Item {
 
     /// When it may get another owner, if it fails wherever it goes.
     pub(crate) fn retry_at(&self) -> Option<Monotonic> {
-        self.streak.as_ref()?.retry_at(self.row.as_ref()?.modified)
+        self.backoff.as_ref()?.retry_at(self.row.as_ref()?.modified)
     }
 
     pub(crate) fn is_primary(&self, lease: LeaseId) -> bool {

@@ -34,7 +34,7 @@ pub(crate) struct Candidate {
     value: Value,
     /// The names of the instances that keep it off, with their reasons.
     failed_on: Vec<(String, Refusal)>,
-    /// See [`crate::streak::Streak::avoided`]. It is empty while the item has an owner.
+    /// See [`crate::backoff::FailureBackoff::avoided`]. It is empty while the item has an owner.
     avoided: Vec<String>,
     pinned_to: Vec<String>,
     /// Whether it has failed lately, so that no other item should make way for it.
@@ -105,10 +105,10 @@ impl ItemType {
     /// `None` if the item is removed.
     pub(crate) fn candidate(&self, key: &[u8], item: &Item) -> Result<Option<Candidate>, String> {
         let Some(row) = &item.row else { return Ok(None) };
-        let streak = if item.grants.is_empty() { item.streak.as_ref() } else { None };
+        let backoff = if item.grants.is_empty() { item.backoff.as_ref() } else { None };
         Ok(Some(Candidate {
             value: decode_with(self.decode_for_policy, key, &row.value)?,
-            avoided: streak.map(|streak| streak.avoided().to_vec()).unwrap_or_default(),
+            avoided: backoff.map(|backoff| backoff.avoided().to_vec()).unwrap_or_default(),
             failed_on: item.failures.iter().map(|it| (it.instance.clone(), refusal(it))).collect(),
             pinned_to: item.pinned_to().to_vec(),
             is_unstable: item.failed_at.is_some_and(|at| Moment::now() < at + UNSTABLE_FOR),

@@ -19,7 +19,7 @@
 //! safe to repeat. A grant's epoch is the revision that wrote it, plus [`Options::epoch_offset`].
 //! The one exception is that of [`Policy::fast_failover`], with which others may delete a grant (`takeover`).
 //!
-//! Any instance can call an item's owner, by [`Placement::to`] (`calls`). Each logs who comes and goes (`attendance`), and
+//! Any instance can call an item's owner, by [`Placement::to`] (`calls`). Each logs who comes and goes (`presence`), and
 //! what moves (`transfers`).
 //!
 //! ```
@@ -44,15 +44,15 @@
 //! - `http`: A tower layer that passes requests to their owners.
 
 mod assignment;
-mod attendance;
+mod backoff;
 mod calls;
-mod chronicle;
 mod context;
 mod controller;
 mod drain;
 mod edit;
 mod equal_keys;
 mod error;
+mod event_log;
 mod explanation;
 mod follow;
 mod grant;
@@ -76,6 +76,7 @@ mod owner;
 mod owner_changes;
 mod pin;
 mod placement;
+mod presence;
 mod records;
 mod registration;
 mod replica_counts;
@@ -84,7 +85,6 @@ mod roster;
 mod shape;
 mod signal;
 mod status;
-mod streak;
 mod succession;
 mod takeover;
 mod transfers;

@@ -1,7 +1,7 @@
 //! The settings of a [`crate::Registration`].
 
 use crate::calls::{Classifier, Propagator, Transport};
-use crate::unstable::{Chronicle, Devices, Inventory};
+use crate::unstable::{Devices, EventLog, Inventory};
 use crate::{InstanceInfo, Observer};
 use quorate_seams::{SharedClock, SystemClock};
 use quorate_types::Revision;
@@ -23,7 +23,7 @@ pub struct Options {
     pub(crate) transport: Option<Arc<dyn Transport>>,
     pub(crate) propagator: Option<Propagator>,
     pub(crate) classifier: Classifier,
-    pub(crate) chronicle: Chronicle,
+    pub(crate) event_log: EventLog,
 }
 
 impl Options {
@@ -41,7 +41,7 @@ impl Options {
             transport: None,
             propagator: None,
             classifier: |_| None,
-            chronicle: Chronicle::default(),
+            event_log: EventLog::default(),
         }
     }
 
@@ -102,8 +102,8 @@ impl Options {
 
     /// Where the events that it logs are kept.
     #[doc(hidden)]
-    pub fn chronicle(self, chronicle: Chronicle) -> Self {
-        Self { chronicle, ..self }
+    pub fn event_log(self, event_log: EventLog) -> Self {
+        Self { event_log, ..self }
     }
 
     /// Reports grants to a simulation.

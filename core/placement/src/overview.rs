@@ -18,7 +18,7 @@ const PROBATION: Duration = Duration::from_secs(5);
 
 /// The instances of the cluster.
 #[derive(Debug, Default)]
-pub struct Census {
+pub struct InstanceOverview {
     /// Those with a lease.
     pub live: Vec<InstanceInfo>,
     /// Those whose leases have ended lately, with the time since.
@@ -43,14 +43,14 @@ pub struct Overview {
     /// The planned moves under way.
     pub moving: usize,
     /// The items that cannot go where they should.
-    pub unplaced: Trouble,
+    pub unplaced: ItemProblem,
     /// The items whose tasks fail.
-    pub failing: Trouble,
+    pub failing: ItemProblem,
 }
 
 /// The items that have one kind of trouble.
 #[derive(Debug, Default)]
-pub struct Trouble {
+pub struct ItemProblem {
     /// How many they are.
     pub count: usize,
     /// The key of one of them, and the reason.
@@ -105,12 +105,12 @@ impl Registration {
     /// The instances, as last seen.
     #[doc(hidden)]
     #[must_use]
-    pub fn census(&self) -> Census {
+    pub fn instance_overview(&self) -> InstanceOverview {
         let instance = self.instance();
         let state = instance.state.borrow();
-        Census {
+        InstanceOverview {
             live: state.instances.by_name().values().map(|it| (*it.info).clone()).collect(),
-            gone: state.attendance.gone(instance.clock().now()),
+            gone: state.presence.gone(instance.clock().now()),
             is_stale: state.registered().is_err() || state.progress.check().is_err(),
         }
     }
@@ -246,7 +246,7 @@ impl Item {
             return Some(failure.text());
         }
         let is_waiting = self.grants.is_empty() || now < self.retry_at()? + PROBATION;
-        let streak = self.retry_at().and(self.streak.as_ref())?;
-        is_waiting.then(|| streak.last_error.clone())
+        let backoff = self.retry_at().and(self.backoff.as_ref())?;
+        is_waiting.then(|| backoff.last_error.clone())
     }
 }

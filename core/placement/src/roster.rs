@@ -34,12 +34,12 @@ struct Entry {
     lease: LeaseId,
     modified: Revision,
     /// `None` while it serves.
-    absent_since: Option<Sighting>,
+    absent_since: Option<ObservedAt>,
 }
 
 /// When this instance saw a change.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Sighting {
+pub(crate) struct ObservedAt {
     pub(crate) revision: Revision,
     pub(crate) time: Monotonic,
 }
@@ -91,7 +91,7 @@ impl Roster {
         name: &str,
         kv: Option<&KeyValue>,
         servers: &Records,
-        now: Sighting,
+        now: ObservedAt,
     ) {
         self.entries.remove(name);
         let Some(kv) = kv else { return };
@@ -103,7 +103,7 @@ impl Roster {
     }
 
     /// Takes the fact that a record of this name has been added to `servers`, or removed.
-    pub(crate) fn update(&mut self, name: &str, servers: &Records, now: Sighting) {
+    pub(crate) fn update(&mut self, name: &str, servers: &Records, now: ObservedAt) {
         let is_present = servers.named(name).next().is_some();
         if let Some(entry) = self.entries.get_mut(name) {
             entry.absent_since = (!is_present).then_some(now);
@@ -185,7 +185,7 @@ impl Roster {
         absent.chain(draining).max().map(|(.., name)| name.clone())
     }
 
-    fn absent(&self) -> impl Iterator<Item = (&String, &Entry, Sighting)> {
+    fn absent(&self) -> impl Iterator<Item = (&String, &Entry, ObservedAt)> {
         self.entries.iter().filter_map(|(name, entry)| Some((name, entry, entry.absent_since?)))
     }
 }

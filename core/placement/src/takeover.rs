@@ -42,7 +42,7 @@ pub(crate) async fn watch_owners(context: Arc<Context>, lease: LeaseId) {
         .await;
         witnesses.retain(|owner, _| owners.contains(owner));
         for owner in owners {
-            let witness = Witness { context: context.clone(), lease, owner };
+            let witness = FailureDetector { context: context.clone(), lease, owner };
             witnesses.entry(owner).or_insert_with(|| spawn(witness.run()));
         }
     }
@@ -60,13 +60,13 @@ fn watched_by(view: &View, own: LeaseId) -> BTreeSet<LeaseId> {
     owners
 }
 
-struct Witness {
+struct FailureDetector {
     context: Arc<Context>,
     lease: LeaseId,
     owner: LeaseId,
 }
 
-impl Witness {
+impl FailureDetector {
     async fn run(self) {
         tokio::select! {
             biased;

@@ -119,7 +119,7 @@ impl Context {
                 list(&from),
                 list(&to)
             );
-            self.instance.options.chronicle.log(clock, text);
+            self.instance.options.event_log.log(clock, text);
         }
     }
 }

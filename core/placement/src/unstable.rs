@@ -1,8 +1,8 @@
 //! Unstable: only for Quorate's own crates.
 
 pub use crate::calls::{
-    Classifier, Dispatch, ErrorClass, InstanceCalls, MemoryTransport, Outsider, Propagator,
+    Classifier, Dispatch, ErrorClass, ExternalClient, InstanceCalls, MemoryTransport, Propagator,
     Transport, TransportError,
 };
-pub use crate::chronicle::Chronicle;
+pub use crate::event_log::EventLog;
 pub use crate::inventory::{Devices, Inventory, Reservation, Shortage};

@@ -8,7 +8,7 @@ use crate::item::{Failure, Item, Move, Row, StoredClaims, StoredGrant};
 use crate::keys::{self, Keys};
 use crate::pin::Pin;
 use crate::records::{Records, decode};
-use crate::roster::{Roster, Sighting};
+use crate::roster::{ObservedAt, Roster};
 use crate::transfers::Transfers;
 use bytes::Bytes;
 use quorate_codec::shape::KeyType;
@@ -158,8 +158,8 @@ pub(crate) struct ControlSink<'a> {
 }
 
 impl ControlSink<'_> {
-    fn now(&self, view: &View) -> Sighting {
-        Sighting { revision: view.control.revision, time: self.clock.now() }
+    fn now(&self, view: &View) -> ObservedAt {
+        ObservedAt { revision: view.control.revision, time: self.clock.now() }
     }
 }
 
@@ -254,7 +254,7 @@ impl Sink<View> for ControlSink<'_> {
                 if let Some(failure) = &failure
                     && !is_refusal
                 {
-                    item.streak.get_or_insert_default().add(failure, self.clock.now());
+                    item.backoff.get_or_insert_default().add(failure, self.clock.now());
                 }
                 item.failures.retain(|failure| failure.lease != lease);
                 item.failures.extend(failure);

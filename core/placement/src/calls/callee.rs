@@ -1,8 +1,8 @@
 //! The application's way to make calls.
 
 use super::admission::{Admission, guarded};
+use super::external::Destination;
 use super::methods::{Direct, Handler};
-use super::outsider::Destination;
 use super::route::Target;
 use super::wire::{self, Kind, Reply, Role};
 use super::{CallError, CallErrorKind, Method, Origin, Replies, StreamMethod, trace};
@@ -27,36 +27,39 @@ pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 #[must_use]
 pub struct Callee {
-    way: Result<Way, CallError>,
+    routing: Result<Routing, CallError>,
     timeout: Duration,
 }
 
 #[derive(Clone)]
-enum Way {
+enum Routing {
     /// From an instance.
-    Inside(Target),
-    /// From a program that is none.
-    Outside(Destination),
+    Internal(Target),
+    /// From an external client.
+    External(Destination),
 }
 
 impl Callee {
     pub(crate) fn of_item<K: Key>(context: &Arc<Context>, key: &K, role: Role) -> Self {
-        Self { way: Target::of_item(context, key, role).map(Way::Inside), timeout: DEFAULT_TIMEOUT }
+        Self {
+            routing: Target::of_item(context, key, role).map(Routing::Internal),
+            timeout: DEFAULT_TIMEOUT,
+        }
     }
 
     pub(crate) fn of_instance(instance: Arc<Instance>, name: &str) -> Self {
         let target = Target::Instance { instance, name: name.to_owned() };
-        Self { way: Ok(Way::Inside(target)), timeout: DEFAULT_TIMEOUT }
+        Self { routing: Ok(Routing::Internal(target)), timeout: DEFAULT_TIMEOUT }
     }
 
     pub(super) fn from_outside(destination: Result<Destination, CallError>) -> Self {
-        Self { way: destination.map(Way::Outside), timeout: DEFAULT_TIMEOUT }
+        Self { routing: destination.map(Routing::External), timeout: DEFAULT_TIMEOUT }
     }
 
     /// One to which every call fails for this reason.
     #[doc(hidden)]
     pub fn unavailable(reason: &str) -> Self {
-        Self { way: Err(CallError::unavailable(reason)), timeout: DEFAULT_TIMEOUT }
+        Self { routing: Err(CallError::unavailable(reason)), timeout: DEFAULT_TIMEOUT }
     }
 
     /// How long a call may take, with its wait for an owner; 30 seconds by default. For a stream it
@@ -75,9 +78,9 @@ impl Callee {
         Q: Serialize + DeserializeOwned + Send + 'static,
         A: Serialize + DeserializeOwned + Send + 'static,
     {
-        let target = match self.way.as_ref().map_err(Clone::clone)? {
-            Way::Inside(target) => target,
-            Way::Outside(to) => {
+        let target = match self.routing.as_ref().map_err(Clone::clone)? {
+            Routing::Internal(target) => target,
+            Routing::External(to) => {
                 let call = async move {
                     let body = wire::encode_request(&request)?;
                     wire::decode_answer(&Box::pin(to.call(method.name, body, self.timeout)).await?)
@@ -116,23 +119,23 @@ impl Callee {
         Q: Serialize + DeserializeOwned + Send + 'static,
         A: Serialize + DeserializeOwned + Send + 'static,
     {
-        let way = self.way.as_ref().map_err(Clone::clone)?;
-        let placement = match way {
-            Way::Inside(target) => target.placement(),
-            Way::Outside(_) => None,
+        let routing = self.routing.as_ref().map_err(Clone::clone)?;
+        let placement = match routing {
+            Routing::Internal(target) => target.placement(),
+            Routing::External(_) => None,
         };
         let span = trace::call_span(placement, method.name);
         let open = async move {
-            if let Way::Inside(target) = way {
+            if let Routing::Internal(target) = routing {
                 target.instance().endpoint.pace().await;
             }
             let body = wire::encode_request(&request)?;
-            Box::pin(way.open_stream(method.name, body, self.timeout)).await
+            Box::pin(routing.open_stream(method.name, body, self.timeout)).await
         };
         let opened = open.instrument(span).await;
-        let way = way.clone();
+        let routing = routing.clone();
         let describe =
-            move |it: CallError| it.within(format_args!("stream {} from {way}", method.name));
+            move |it: CallError| it.within(format_args!("stream {} from {routing}", method.name));
         Ok(Replies::new(opened.map_err(&describe)?.map_err(describe).boxed()))
     }
 
@@ -173,12 +176,12 @@ impl Callee {
 
 impl fmt::Debug for Callee {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let target = self.way.as_ref().map(ToString::to_string);
+        let target = self.routing.as_ref().map(ToString::to_string);
         f.debug_struct("Callee").field("target", &target).field("timeout", &self.timeout).finish()
     }
 }
 
-impl Way {
+impl Routing {
     async fn open_stream(
         &self,
         method: &'static str,
@@ -186,20 +189,20 @@ impl Way {
         limit: Duration,
     ) -> Result<BoxStream<'static, Result<Bytes, CallError>>, CallError> {
         match self {
-            Self::Inside(target) => target
+            Self::Internal(target) => target
                 .exchange(target.request(Kind::Stream, method, body), limit)
                 .await?
                 .into_items(),
-            Self::Outside(destination) => destination.stream(method, body, limit).await,
+            Self::External(destination) => destination.stream(method, body, limit).await,
         }
     }
 }
 
-impl fmt::Display for Way {
+impl fmt::Display for Routing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Inside(target) => target.fmt(f),
-            Self::Outside(destination) => destination.fmt(f),
+            Self::Internal(target) => target.fmt(f),
+            Self::External(destination) => destination.fmt(f),
         }
     }
 }
@@ -223,7 +226,7 @@ impl Target {
                     return None;
                 }
                 let handler = context.methods.get(kind, method.as_bytes()).ok()?;
-                let origin = if kind == Kind::Call { Origin::current() } else { Origin::Outside };
+                let origin = if kind == Kind::Call { Origin::current() } else { Origin::External };
                 let admission = Admission::of_item(&grant, &handler, origin).ok()?;
                 Some((handler, admission))
             }

@@ -18,7 +18,7 @@ pub(super) struct Relays {
     /// Dismisses the requests of this instance's own clients.
     pub(super) is_closing: Arc<Signal<bool>>,
     /// The requests from other instances, by their ids.
-    inlets: Arc<Mutex<BTreeMap<u64, Inlet>>>,
+    inputs: Arc<Mutex<BTreeMap<u64, RequestInput>>>,
     /// Its receivers are the responses for which a stop waits as it does for the application's servers.
     responses: watch::Sender<()>,
     /// Its receivers are upgraded connections and late requests, for which a stop waits briefly.
@@ -26,7 +26,7 @@ pub(super) struct Relays {
 }
 
 #[derive(Clone)]
-struct Inlet {
+struct RequestInput {
     uploads: mpsc::Sender<Bytes>,
     is_dismissed: Arc<Signal<bool>>,
 }
@@ -36,7 +36,7 @@ pub(super) struct Relayed {
     id: u64,
     pub(super) uploads: Option<mpsc::Receiver<Bytes>>,
     pub(super) is_dismissed: Arc<Signal<bool>>,
-    inlets: Arc<Mutex<BTreeMap<u64, Inlet>>>,
+    inputs: Arc<Mutex<BTreeMap<u64, RequestInput>>>,
     stragglers: watch::Sender<()>,
     hold: watch::Receiver<()>,
 }
@@ -44,15 +44,15 @@ pub(super) struct Relayed {
 impl Relays {
     pub(super) fn open(&self, id: u64) -> Relayed {
         let (sender, uploads) = mpsc::channel(1);
-        let mut inlets = self.inlets.lock();
+        let mut inputs = self.inputs.lock();
         let is_closing = *self.is_closing.lock();
         let is_dismissed = Arc::new(Signal::new(is_closing));
-        inlets.insert(id, Inlet { uploads: sender, is_dismissed: is_dismissed.clone() });
+        inputs.insert(id, RequestInput { uploads: sender, is_dismissed: is_dismissed.clone() });
         Relayed {
             id,
             uploads: Some(uploads),
             is_dismissed,
-            inlets: self.inlets.clone(),
+            inputs: self.inputs.clone(),
             stragglers: self.stragglers.clone(),
             hold: if is_closing { &self.stragglers } else { &self.responses }.subscribe(),
         }
@@ -60,24 +60,24 @@ impl Relays {
 
     /// The reply says whether the handler takes more.
     pub(super) async fn upload(&self, id: u64, message: Bytes) -> Reply {
-        let inlet = self.inlets.lock().get(&id).cloned();
-        match inlet {
-            Some(inlet) if inlet.uploads.send(message).await.is_ok() => Reply::Accepted,
+        let input = self.inputs.lock().get(&id).cloned();
+        match input {
+            Some(input) if input.uploads.send(message).await.is_ok() => Reply::Accepted,
             _ => Reply::Done(Bytes::new()),
         }
     }
 
     pub(super) fn dismiss(&self, id: u64) {
-        if let Some(inlet) = self.inlets.lock().get(&id) {
-            inlet.is_dismissed.update(|is_dismissed| *is_dismissed = true);
+        if let Some(input) = self.inputs.lock().get(&id) {
+            input.is_dismissed.update(|is_dismissed| *is_dismissed = true);
         }
     }
 
     /// Dismisses all requests, and waits for the responses that other instances are receiving.
     pub(super) async fn close(&self) {
         self.is_closing.update(|is_closing| *is_closing = true);
-        for inlet in self.inlets.lock().values() {
-            inlet.is_dismissed.update(|is_dismissed| *is_dismissed = true);
+        for input in self.inputs.lock().values() {
+            input.is_dismissed.update(|is_dismissed| *is_dismissed = true);
         }
         self.responses.closed().await;
     }
@@ -102,6 +102,6 @@ impl Relayed {
 
 impl Drop for Relayed {
     fn drop(&mut self) {
-        self.inlets.lock().remove(&self.id);
+        self.inputs.lock().remove(&self.id);
     }
 }

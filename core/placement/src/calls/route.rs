@@ -184,7 +184,7 @@ impl Route<'_> {
         if state.instances.get(lease).is_none() {
             return Err(peer.blame(CallError::unavailable("it is not running")));
         }
-        let reason = "it takes no calls: it runs Quorate 0.4, or belongs to a Cluster";
+        let reason = "it takes no calls: it belongs to a Cluster, or runs a release of Quorate older than 0.5";
         Err(peer.blame(CallError::refused(CallErrorKind::UnknownMethod, reason)))
     }
 

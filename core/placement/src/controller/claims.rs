@@ -44,7 +44,7 @@ pub(super) struct Claimants {
 
 /// Who is there, and who is not.
 #[derive(Clone, Copy)]
-pub(super) struct Attendance<'a> {
+pub(super) struct Liveness<'a> {
     pub(super) servers: &'a Servers,
     pub(super) absences: &'a Absences,
 }
@@ -60,7 +60,7 @@ impl Claims {
     }
 }
 
-impl Attendance<'_> {
+impl Liveness<'_> {
     /// The claimants for an item whose replicas have these owners.
     pub(super) fn claimants(self, claims: &[Claim], owners: &[Option<usize>]) -> Claimants {
         let vacancies = owners.iter().filter(|owner| owner.is_none()).count();

@@ -1,6 +1,6 @@
 //! The plan for one item. Pure.
 
-use super::claims::{Attendance, Claimants, Claims};
+use super::claims::{Claimants, Claims, Liveness};
 use super::room::Size;
 use super::servers::Servers;
 use super::step::Step;
@@ -44,7 +44,7 @@ impl Target {
         key: &[u8],
         item: Arc<Item>,
         item_type: &ItemType,
-        attendance: Attendance<'_>,
+        liveness: Liveness<'_>,
     ) -> Self {
         let candidate = match item_type.candidate(key, &item) {
             Ok(Some(candidate)) => candidate,
@@ -53,12 +53,12 @@ impl Target {
         };
         let present = || item.grants.last().map_or(0, |last| usize::from(last.replica) + 1);
         let replicas = item_type.replicas(&candidate).unwrap_or_else(present).min(MAX_REPLICAS);
-        let owners = attendance.servers.owners(&item, replicas);
+        let owners = liveness.servers.owners(&item, replicas);
         let needs = item_type.needs(&candidate).ok().filter(|needs| !needs.is_empty());
         let claims = stored_claims(&item).replicas;
-        let claimants = attendance.claimants(&claims, &owners);
+        let claimants = liveness.claimants(&claims, &owners);
         let is_new = claims.is_empty() && item.grants.is_empty();
-        let waits_for_all = is_new && attendance.absences.is_starting;
+        let waits_for_all = is_new && liveness.absences.is_starting;
         Self {
             size: Size { weight: item_type.weight(&candidate), needs: needs.map(Arc::new) },
             candidate: Some(candidate),
@@ -83,13 +83,13 @@ impl Target {
     }
 
     /// The planned owner that should be the primary unless another has fewer such roles.
-    pub(super) fn preferred_primary(&self, attendance: Attendance<'_>) -> Option<usize> {
-        let claimant = attendance.primary(&stored_claims(&self.item).primary, &self.owners);
-        claimant.or_else(|| attendance.servers.owner(&self.item, PRIMARY))
+    pub(super) fn preferred_primary(&self, liveness: Liveness<'_>) -> Option<usize> {
+        let claimant = liveness.primary(&stored_claims(&self.item).primary, &self.owners);
+        claimant.or_else(|| liveness.servers.owner(&self.item, PRIMARY))
     }
 
     /// Sets `new_claims`, once the owners and the primary are planned.
-    pub(super) fn update_claims(&mut self, attendance: Attendance<'_>) {
+    pub(super) fn update_claims(&mut self, liveness: Liveness<'_>) {
         self.new_claims = None;
         if self.candidate.is_none() {
             return;
@@ -97,13 +97,13 @@ impl Target {
         let stored = stored_claims(&self.item);
         // Any replica may take a vacant role, so the plan alone does not say who will have it.
         let is_primary_certain = self.item.grants.is_empty()
-            || self.primary == attendance.servers.owner(&self.item, PRIMARY);
+            || self.primary == liveness.servers.owner(&self.item, PRIMARY);
         let primary = if self.primary.is_some() && is_primary_certain {
-            attendance.update(&stored.primary, &[self.primary], &[])
+            liveness.update(&stored.primary, &[self.primary], &[])
         } else {
             stored.primary.clone()
         };
-        let replicas = attendance.update(&stored.replicas, &self.owners, &self.claimants.awaited);
+        let replicas = liveness.update(&stored.replicas, &self.owners, &self.claimants.awaited);
         let claims = Claims { replicas, primary };
         self.new_claims = (claims != stored).then(|| claims.encode());
     }

@@ -1,6 +1,6 @@
 //! The planned owners of all items, and which items are not with them yet. Pure.
 
-use super::claims::Attendance;
+use super::claims::Liveness;
 use super::primaries::Primaries;
 use super::room::Room;
 use super::servers::Servers;
@@ -90,10 +90,10 @@ impl Targets {
     pub(crate) fn plan(item_type: ItemType, snapshot: Snapshot) -> Self {
         let servers = Servers::new(&snapshot.servers, &snapshot.held);
         let absences = snapshot.absences;
-        let attendance = Attendance { servers: &servers, absences: &absences };
+        let liveness = Liveness { servers: &servers, absences: &absences };
         let mut targets = Vec::with_capacity(snapshot.items.len());
         for (key, item) in snapshot.items {
-            let target = Target::new(&key, item, &item_type, attendance);
+            let target = Target::new(&key, item, &item_type, liveness);
             targets.push((key, target));
         }
         let mut planned: Vec<&mut Target> = targets.iter_mut().map(|(_, target)| target).collect();
@@ -138,7 +138,7 @@ impl Targets {
                 // Other items may move once this one has proved stable.
                 this.is_outdated |= candidate.is_unstable;
             }
-            target.update_claims(this.attendance());
+            target.update_claims(this.liveness());
             this.track(key, target);
         }
         Self { targets: targets.into_iter().collect(), ..this }
@@ -147,7 +147,7 @@ impl Targets {
     /// After the first round, each change evens out the numbers of primaries, so the rounds end.
     fn plan_primaries(&mut self, targets: &mut [&mut Target]) {
         for target in &mut *targets {
-            let preferred = target.preferred_primary(self.attendance());
+            let preferred = target.preferred_primary(self.liveness());
             target.primary = preferred.filter(|server| target.owners.contains(&Some(*server)));
             self.primaries.add(target.primary);
         }
@@ -239,12 +239,12 @@ impl Targets {
         };
         if self.item_type.policy.has_primary() {
             self.primaries.remove(planned_primary);
-            let present = new.preferred_primary(self.attendance()).or(planned_primary);
+            let present = new.preferred_primary(self.liveness()).or(planned_primary);
             new.primary = self.primaries.choose(&new.item, &new.owners, present, &self.servers);
             self.is_outdated |= new.primary != planned_primary;
         }
         if !new.item.is_empty() {
-            new.update_claims(self.attendance());
+            new.update_claims(self.liveness());
             self.track(&key, &new);
             self.targets.insert(key, new);
         }
@@ -298,8 +298,8 @@ impl Targets {
         txns.take(limit).collect()
     }
 
-    fn attendance(&self) -> Attendance<'_> {
-        Attendance { servers: &self.servers, absences: &self.absences }
+    fn liveness(&self) -> Liveness<'_> {
+        Liveness { servers: &self.servers, absences: &self.absences }
     }
 
     fn grants_for<'a>(
@@ -369,7 +369,7 @@ impl Targets {
         if let Some(candidate) = &old.candidate {
             self.planner.remove(candidate, &old.owners);
         }
-        let mut new = Target::new(key, item, &self.item_type, self.attendance());
+        let mut new = Target::new(key, item, &self.item_type, self.liveness());
         let Some(candidate) = &new.candidate else {
             self.is_outdated |= old.candidate.is_some();
             // It takes up room until its tasks have ended.

@@ -4,11 +4,11 @@
 //! the view shows it, so that it never takes a released grant for its own.
 
 use super::dispatch::Worker;
+use crate::backoff::BACKOFF;
 use crate::context::Context;
 use crate::item::{Failure, Item, Move, Phase, StoredGrant};
 use crate::keys::PRIMARY;
 use crate::records::encode;
-use crate::streak::BACKOFF;
 use crate::{signal, writes};
 use bytes::Bytes;
 use quorate_seams::{Monotonic, entropy};

@@ -263,14 +263,14 @@ async fn each_fault_of_a_handler_or_a_release_fails_one_call_with_its_cause() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_owner_of_a_release_without_calls_is_named_at_once() {
+async fn an_owner_that_takes_no_calls_is_named_at_once() {
     let callers = Callers::new();
     let old = callers.join_with(callers.options("old").transport(None), Policy::new()).await;
     let _serving = old.serve();
     let new = callers.join("new", Policy::new()).await;
     new.shards.insert(&0, &()).await.unwrap();
     assert_eq!(old.who(0).await, "old");
-    assert_fails(new.shards.to(&0).call(WHO, SECOND).await, UnknownMethod, false, "Quorate 0.4");
+    assert_fails(new.shards.to(&0).call(WHO, SECOND).await, UnknownMethod, false, "takes no calls");
 }
 
 #[tokio::test(start_paused = true)]

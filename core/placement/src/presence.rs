@@ -15,7 +15,7 @@ const KEEP_FOR: Duration = Duration::from_hours(1);
 const MAX_GONE: usize = 256;
 
 #[derive(Default)]
-pub(crate) struct Attendance {
+pub(crate) struct PresenceTracker {
     /// Whether no record has changed since the last comparison.
     pub(crate) is_current: bool,
     /// By name, as of the last comparison; `None` before the first.
@@ -29,7 +29,7 @@ struct Presence {
     info: Arc<InstanceInfo>,
 }
 
-impl Attendance {
+impl PresenceTracker {
     /// Returns a sentence for each change since the last call. Those that were there before `own` have not joined.
     pub(crate) fn compare(&mut self, records: &Records, own: &str, now: Monotonic) -> Vec<String> {
         if std::mem::replace(&mut self.is_current, true) {

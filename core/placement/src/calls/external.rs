@@ -1,4 +1,4 @@
-//! Calls from a program that is no instance. It asks an instance where the callee is, and then calls that directly.
+//! Calls from an external client, which asks an instance where the callee is, and then calls the callee directly.
 //!
 //! Invariant: a location is only a guess. The callee checks its grant, and a request that it refuses is sent again.
 
@@ -29,23 +29,23 @@ const LOCATE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The addresses of instances.
 type Contacts = dyn Fn() -> Vec<String> + Send + Sync;
 
-/// Addresses the calls of such a program.
+/// Addresses the calls of a program that is not an instance.
 #[doc(hidden)]
-pub struct Outsider {
+pub struct ExternalClient {
     transport: Arc<dyn Transport>,
     contacts: Box<Contacts>,
     clock: SharedClock,
     /// Each with the time at which it expires.
-    locations: Mutex<BTreeMap<Question, (Arc<Location>, Monotonic)>>,
+    locations: Mutex<BTreeMap<LocationKey, (Arc<Location>, Monotonic)>>,
     /// Chooses the contact that is asked. It moves on when one fails.
-    guide: AtomicUsize,
+    contact_index: AtomicUsize,
     /// Spreads calls over the replicas of an item.
     turn: AtomicUsize,
 }
 
 /// Whom a call is for.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Question {
+struct LocationKey {
     role: Role,
     scope: Bytes,
     key: Bytes,
@@ -54,13 +54,13 @@ struct Question {
 
 #[derive(Clone)]
 pub(super) struct Destination {
-    outsider: Arc<Outsider>,
-    question: Question,
+    client: Arc<ExternalClient>,
+    question: LocationKey,
     key_type: fn() -> KeyType,
     describe_key: fn(&[u8]) -> String,
 }
 
-impl Outsider {
+impl ExternalClient {
     /// It asks the instances at `contacts` for locations.
     pub fn new(
         transport: Arc<dyn Transport>,
@@ -72,7 +72,7 @@ impl Outsider {
             contacts: Box::new(contacts),
             clock,
             locations: Mutex::default(),
-            guide: AtomicUsize::new(0),
+            contact_index: AtomicUsize::new(0),
             turn: AtomicUsize::new(0),
         })
     }
@@ -94,8 +94,8 @@ impl Outsider {
 
     fn callee<K: Key>(self: &Arc<Self>, role: Role, scope: &str, key: &K) -> Callee {
         let destination = key::to_vec(key).map(|key| Destination {
-            outsider: Arc::clone(self),
-            question: Question {
+            client: Arc::clone(self),
+            question: LocationKey {
                 role,
                 scope: Bytes::copy_from_slice(scope.as_bytes()),
                 key: key.into(),
@@ -128,9 +128,9 @@ impl Outsider {
     }
 }
 
-impl fmt::Debug for Outsider {
+impl fmt::Debug for ExternalClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Outsider").finish_non_exhaustive()
+        f.debug_struct("ExternalClient").finish_non_exhaustive()
     }
 }
 
@@ -179,7 +179,7 @@ impl Destination {
         body: Bytes,
         limit: Duration,
     ) -> Result<(Reply, BoxStream<'static, Reply>), CallError> {
-        let clock = &*self.outsider.clock;
+        let clock = &*self.client.clock;
         let deadline = clock.now() + limit;
         let mut request = Request { method: method.into(), ..self.request(kind, body) };
         let mut failures = 0_u32;
@@ -189,7 +189,7 @@ impl Destination {
                 Err(error) => error,
             };
             if error.is_transient() {
-                self.outsider.locations.lock().remove(&self.question);
+                self.client.locations.lock().remove(&self.question);
             }
             if !error.is_misdirected() {
                 return Err(error);
@@ -207,30 +207,30 @@ impl Destination {
         request: &mut Request,
         deadline: Monotonic,
     ) -> Result<(Reply, BoxStream<'static, Reply>), CallError> {
-        let outsider = &*self.outsider;
+        let client = &*self.client;
         let location = self.location(deadline).await?;
-        let turn = outsider.turn.fetch_add(1, Ordering::Relaxed);
+        let turn = client.turn.fetch_add(1, Ordering::Relaxed);
         let callee = location.callees.get(turn % location.callees.len().max(1));
         let (name, address) = callee.ok_or_else(wire::unexpected)?;
         request.key = location.key.clone().into();
         request.role = if location.is_for_primary { Role::Primary } else { self.question.role };
-        request.timeout = deadline - outsider.clock.now();
-        let mut replies = outsider.send(address, request);
-        let first = outsider.first(&mut replies, request.timeout).await;
+        request.timeout = deadline - client.clock.now();
+        let mut replies = client.send(address, request);
+        let first = client.first(&mut replies, request.timeout).await;
         Ok((first.map_err(|error| error.within(format_args!("on {name}")))?, replies))
     }
 
     async fn location(&self, deadline: Monotonic) -> Result<Arc<Location>, CallError> {
-        let Outsider { locations, clock, guide, .. } = &*self.outsider;
+        let ExternalClient { locations, clock, contact_index, .. } = &*self.client;
         if let Some((location, expires)) = locations.lock().get(&self.question)
             && clock.now() < *expires
         {
             return Ok(Arc::clone(location));
         }
-        let asked = guide.load(Ordering::Relaxed);
+        let asked = contact_index.load(Ordering::Relaxed);
         let location = self.locate(asked, LOCATE_TIMEOUT.min(deadline - clock.now())).await;
         if location.as_ref().is_err_and(CallError::is_misdirected) {
-            guide.store(asked.wrapping_add(1), Ordering::Relaxed);
+            contact_index.store(asked.wrapping_add(1), Ordering::Relaxed);
         }
         let location = Arc::new(location?);
         let mut locations = locations.lock();
@@ -242,14 +242,14 @@ impl Destination {
         Ok(location)
     }
 
-    async fn locate(&self, guide: usize, limit: Duration) -> Result<Location, CallError> {
-        let contacts = (self.outsider.contacts)();
-        let address = contacts.get(guide % contacts.len().max(1));
+    async fn locate(&self, contact_index: usize, limit: Duration) -> Result<Location, CallError> {
+        let contacts = (self.client.contacts)();
+        let address = contacts.get(contact_index % contacts.len().max(1));
         let address = address.ok_or_else(|| CallError::unavailable("no instance is known"))?;
         let key_type = Bytes::copy_from_slice((self.key_type)().record().as_bytes());
         let request = Request { timeout: limit, ..self.request(Kind::Locate, key_type) };
-        let mut replies = self.outsider.send(address, &request);
-        match self.outsider.first(&mut replies, limit).await {
+        let mut replies = self.client.send(address, &request);
+        match self.client.first(&mut replies, limit).await {
             Ok(Reply::Done(location)) => wire::decode_answer(&location),
             Ok(_) => Err(wire::unexpected()),
             Err(error)
@@ -263,14 +263,14 @@ impl Destination {
     }
 
     fn request(&self, kind: Kind, body: Bytes) -> Request {
-        let Question { role, scope, key, .. } = self.question.clone();
+        let LocationKey { role, scope, key, .. } = self.question.clone();
         Request { role, scope, key, ..Request::control(kind, 0, body) }
     }
 }
 
 impl fmt::Display for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Question { role, scope, key, .. } = &self.question;
+        let LocationKey { role, scope, key, .. } = &self.question;
         let scope = String::from_utf8_lossy(scope);
         if *role == Role::Instance {
             return write!(f, "instance {scope}");

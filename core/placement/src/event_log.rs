@@ -9,9 +9,9 @@ const MAX_EVENTS: usize = 100;
 
 /// The latest events that an instance has seen. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Chronicle(Arc<Mutex<VecDeque<(WallTime, String)>>>);
+pub struct EventLog(Arc<Mutex<VecDeque<(WallTime, String)>>>);
 
-impl Chronicle {
+impl EventLog {
     /// Keeps an event that is logged elsewhere.
     pub fn keep(&self, clock: &dyn Clock, text: String) {
         let mut events = self.0.lock();

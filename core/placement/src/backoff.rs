@@ -11,12 +11,12 @@ pub(crate) const BACKOFF: Backoff =
 /// After failures on so many instances, the item is suspected rather than they.
 const SUSPICIOUS: usize = 3;
 const MAX_INSTANCES: usize = 64;
-/// A failure that comes so long after the end of the wait begins a new streak.
+/// A failure that comes so long after the end of the wait starts the back-off anew.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 /// The failures of an item since it last ran well.
 #[derive(Clone, Default)]
-pub(crate) struct Streak {
+pub(crate) struct FailureBackoff {
     /// Where it has failed, the most recent last.
     instances: Vec<String>,
     /// How often it has had to wait.
@@ -28,7 +28,7 @@ pub(crate) struct Streak {
     pub(crate) last_error: String,
 }
 
-impl Streak {
+impl FailureBackoff {
     pub(crate) fn add(&mut self, failure: &Failure, now: Monotonic) {
         // A watch that starts again repeats failures.
         if failure.modified < self.revision {
