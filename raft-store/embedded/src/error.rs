@@ -19,7 +19,11 @@ pub enum Error {
     Io { path: PathBuf, source: std::io::Error },
     /// A member cannot run, or refuses a change.
     #[error("member {:x}: {reason}", member.0)]
-    Member { member: MemberId, reason: String },
+    Member {
+        member: MemberId,
+        reason: String,
+        source: Option<Box<dyn std::error::Error + Send + Sync>>,
+    },
     /// This server cannot join its cluster.
     #[error("cannot join the cluster: {0}")]
     Join(#[source] Box<dyn std::error::Error + Send + Sync>),
@@ -44,18 +48,23 @@ pub enum Error {
 }
 
 impl Error {
-    /// An error of a member, without repeating its id. [`Error::Member`] has no source, so its reason includes the causes.
-    pub fn member(member: MemberId, error: &dyn std::error::Error) -> Self {
-        let text = with_causes(error, ": ");
+    /// An error of a member, without repeating its id. The reason includes the causes, for those who log only the message.
+    pub fn member(
+        member: MemberId,
+        error: impl Into<Box<dyn std::error::Error + Send + Sync>>,
+    ) -> Self {
+        let error = error.into();
+        let text = with_causes(&*error, ": ");
         let subject = format!("member {:x} ", member.0);
-        Self::Member { member, reason: text.strip_prefix(&subject).unwrap_or(&text).to_owned() }
+        let reason = text.strip_prefix(&subject).unwrap_or(&text).to_owned();
+        Self::Member { member, reason, source: Some(error) }
     }
 
     /// Adds the name of the member to an error about it.
     pub(crate) fn named(self, name: &str) -> Self {
         match self {
-            Self::Member { member, reason } if !name.is_empty() => {
-                Self::Member { member, reason: format!("({name}): {reason}") }
+            Self::Member { member, reason, source } if !name.is_empty() => {
+                Self::Member { member, reason: format!("({name}): {reason}"), source }
             }
             other => other,
         }

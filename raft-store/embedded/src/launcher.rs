@@ -3,7 +3,6 @@
 use crate::Error;
 use async_trait::async_trait;
 use quorate_machine::Proposer;
-use quorate_seams::Clock;
 use quorate_store::SharedStore;
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
@@ -100,11 +99,6 @@ pub trait RunningMember: Send + Sync + fmt::Debug {
     }
     /// Waits until the member knows the leader and has caught up with it.
     async fn ready(&self, limit: Duration) -> Result<(), Error>;
-    /// Whether all members of the cluster can read the formats of this version. This waits a moment for members that
-    /// are just starting.
-    async fn all_read(&self, _: u8, _: &dyn Clock) -> bool {
-        true
-    }
     /// Waits until the member has failed permanently, and returns the reason. Never returns if that does not happen.
     async fn failed(&self) -> Error {
         std::future::pending().await

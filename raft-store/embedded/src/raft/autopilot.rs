@@ -15,7 +15,7 @@
 //! driver      the loop that founds or joins, sends heartbeats, and does what the answers say
 //! service     answers other instances
 //! recovery    begins a new lineage, from a backup or from one member
-//! lookout     what the status shows of it
+//! observer    what the status shows of it
 //! launcher    all of this for the servers of a `Cluster`
 //! ```
 //!
@@ -28,8 +28,8 @@ mod driver;
 mod founding;
 mod launcher;
 mod leader;
-mod lookout;
 mod member;
+mod observer;
 mod protocol;
 mod recovery;
 mod roster;
@@ -43,7 +43,7 @@ mod tests;
 
 pub use launcher::SeedLauncher;
 #[doc(hidden)]
-pub use lookout::{Lookout, Outlook};
+pub use observer::{MembershipObserver, MembershipView};
 pub use settings::AutopilotSettings;
 pub use state::InstanceId;
 
@@ -72,19 +72,19 @@ impl Autopilot {
     /// must be locked.
     #[boxed]
     pub async fn start(own: AutopilotSettings, settings: MemberSettings) -> Result<Self, Error> {
-        Self::start_with_lookout(own, settings, &drop).await
+        Self::start_with_observer(own, settings, &drop).await
     }
 
-    /// As [`Autopilot::start`], and hands out a lookout before it waits.
+    /// As [`Autopilot::start`], and hands out an observer before it waits.
     #[doc(hidden)]
     #[boxed]
-    pub async fn start_with_lookout(
+    pub async fn start_with_observer(
         own: AutopilotSettings,
         settings: MemberSettings,
-        opened: &(dyn Fn(Lookout) + Sync),
+        opened: &(dyn Fn(MembershipObserver) + Sync),
     ) -> Result<Self, Error> {
         let context = Arc::new(Context::open(own, settings).await?);
-        opened(Lookout(Arc::downgrade(&context)));
+        opened(MembershipObserver(Arc::downgrade(&context)));
         // A forced cluster still has the addresses of its former peers.
         let is_original = context.lineage().is_some_and(|lineage| !lineage.is_restored);
         if context.own.is_standalone && is_original && context.state().has_peers() {

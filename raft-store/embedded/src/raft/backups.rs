@@ -196,10 +196,10 @@ impl Folder {
         };
         let (unverified, restored) = self.blocking(prepare).await?;
         let file = unverified.path().join("backup");
-        member.backup(&file).await.map_err(|error| Error::member(id, &error))?;
+        member.backup(&file).await.map_err(|error| Error::member(id, error))?;
         let to = Restore::new(member.cluster(), id, vec![ClusterMember::new(id, "", Role::Voter)]);
         let verified = restore(&file, restored.path(), to, self.seams.clone()).await;
-        verified.map_err(|error| Error::member(id, &error))?;
+        verified.map_err(|error| Error::member(id, error))?;
         let time =
             Timestamp::from_second(now).unwrap_or_default().strftime("%Y%m%dT%H%M%SZ").to_string();
         let finish = move |Self { dir, owner, seams }: &Self| {

@@ -1,49 +1,25 @@
 //! Puts `quorate-encryption` around every member of the store, which are the only way to it.
 //!
-//! Invariants: a cluster whose store contains encrypted values does not start without a configuration; nothing is
-//! encrypted before every member can read it. Servers agree on their keys as instances do.
+//! Invariant: a cluster whose store contains encrypted values does not start without a configuration. Servers agree on
+//! their keys as instances do.
 
 use crate::{Error, MemberLauncher, RunningMember};
 use quorate_coordination::retry::may_pass;
 use quorate_coordination::unstable::Presence;
 use quorate_encryption::unstable::Participant;
-use quorate_encryption::{Encryption, MACHINES_PREFIX, Marker};
+use quorate_encryption::{Encryption, Marker};
 use quorate_machine::Proposer;
 use quorate_macros::async_impl;
 use quorate_member::{Member, Role};
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Clock, Seams, Task, timeout};
+use quorate_seams::{Seams, Task};
 use quorate_store::SharedStore;
 use quorate_types::{MemberId, Revision};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The cluster version from which on all members can read encrypted values. Earlier ones take them for damaged objects.
-const READ_SINCE: u8 = 4;
-/// The same for state machines. Before it, their commands also enter the log unencrypted.
-const MACHINES_SINCE: u8 = 6;
-/// Interval at which the cluster's version is checked.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The pause before the keys are announced again, when there was no leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-
-/// Waits until every member can read encrypted values.
-async fn all_can_read(
-    since: u8,
-    version: impl Fn() -> u8,
-    clock: &dyn Clock,
-    limit: Duration,
-) -> Result<(), Error> {
-    let rises = async {
-        while version() < since {
-            clock.sleep(POLL_INTERVAL).await;
-        }
-    };
-    let reason = "a server does not respond or runs a release that cannot read encrypted values: \
-                  upgrade all servers before you configure encryption";
-    let refused = || Error::Setting { field: "encryption_config", reason: reason.to_owned() };
-    timeout(clock, limit, rises).await.ok_or_else(refused)
-}
 
 /// The failure of a server whose keys do not fit its cluster.
 fn unfit(error: quorate_encryption::Error) -> Error {
@@ -156,7 +132,7 @@ struct EncryptedMember {
 impl EncryptedMember {
     /// Checks the keys and announces them, before any value is encrypted.
     async fn begin(&self, limit: Duration) -> Result<(), Error> {
-        self.check_members(limit).await?;
+        self.check_members().await?;
         let clock = &self.seams.clock;
         let deadline = clock.now() + limit;
         let upkeep = loop {
@@ -170,8 +146,8 @@ impl EncryptedMember {
         Ok(())
     }
 
-    /// Fails if the releases or the configurations of the other members rule out that this one encrypts.
-    async fn check_members(&self, limit: Duration) -> Result<(), Error> {
+    /// Fails if this server would encrypt although it joins a cluster that does not.
+    async fn check_members(&self) -> Result<(), Error> {
         let Some(with) = &self.with else { return Ok(()) };
         let store = self.member.reserve();
         if with.seals()
@@ -179,17 +155,10 @@ impl EncryptedMember {
         {
             let is_joining =
                 member.members().iter().any(|it| it.id == member.id() && it.role == Role::Learner);
-            let is_first = Marker::read(&store).await?.is_none();
-            if is_first && is_joining {
+            if is_joining && Marker::read(&store).await?.is_none() {
                 let reason = "the cluster does not encrypt, so its servers could not read what this one writes: \
                               join without --encryption-provider-config, then turn encryption on for all";
                 return Err(Error::Setting { field: "encryption_config", reason: reason.into() });
-            }
-            let version = || member.core().cluster_version();
-            if with.prefixes().iter().any(|prefix| prefix == MACHINES_PREFIX) {
-                all_can_read(MACHINES_SINCE, version, &*self.seams.clock, limit).await?;
-            } else if is_first {
-                all_can_read(READ_SINCE, version, &*self.seams.clock, limit).await?;
             }
         }
         Ok(())
@@ -228,10 +197,6 @@ impl RunningMember for EncryptedMember {
         self.begin(limit).await
     }
 
-    async fn all_read(&self, version: u8, clock: &dyn Clock) -> bool {
-        self.member.all_read(version, clock).await
-    }
-
     async fn failed(&self) -> Error {
         tokio::select! {
             biased;
@@ -248,34 +213,5 @@ impl RunningMember for EncryptedMember {
     async fn kill(&self) {
         self.end();
         self.member.kill().await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use futures::FutureExt;
-    use quorate_seams::ManualClock;
-    use std::sync::atomic::{AtomicU8, Ordering};
-
-    #[test]
-    fn encryption_waits_for_the_cluster_version() {
-        let (clock, version) = (ManualClock::new(), AtomicU8::new(3));
-        let limit = Duration::from_secs(60);
-        let wait = || {
-            let version = || version.load(Ordering::Relaxed);
-            all_can_read(READ_SINCE, version, &*clock, limit).boxed()
-        };
-        let mut waits = wait();
-        assert!((&mut waits).now_or_never().is_none());
-        clock.advance(limit);
-        let refused = (&mut waits).now_or_never().expect("an end").unwrap_err().to_string();
-        assert!(refused.contains("a release that cannot read encrypted values"), "{refused}");
-
-        let mut waits = wait();
-        assert!((&mut waits).now_or_never().is_none());
-        version.store(READ_SINCE, Ordering::Relaxed);
-        clock.advance(POLL_INTERVAL);
-        (&mut waits).now_or_never().expect("an end").unwrap();
     }
 }

@@ -70,7 +70,7 @@ async fn remove_others(first: &DurableMember) -> Result<(), Error> {
         member.wait_ready(READY_TIMEOUT).await?;
         // A leader that is removed cannot answer if the last voter has taken over before the commit.
         if member.members().iter().any(|left| left.id == other.id) {
-            removed.map_err(|error| Error::member(other.id, &error))?;
+            removed.map_err(|error| Error::member(other.id, error))?;
         }
     }
     Ok(())

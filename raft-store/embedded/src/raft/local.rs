@@ -46,8 +46,11 @@ impl LocalLauncher {
     }
 
     pub(super) async fn start_member(&self, id: MemberId) -> Result<DurableMember, Error> {
-        let unknown =
-            || Error::Member { member: id, reason: "is not part of this cluster".to_owned() };
+        let unknown = || Error::Member {
+            member: id,
+            reason: "is not part of this cluster".to_owned(),
+            source: None,
+        };
         let address = *self.addresses.get(&id).ok_or_else(unknown)?;
         let peers: BTreeMap<MemberId, String> = self.peers().collect();
         let dir = self.settings.layout.member(id);
@@ -84,7 +87,7 @@ impl MemberLauncher for LocalLauncher {
     async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
         let MemberSettings { layout, seams, .. } = &self.settings;
         if id == super::grow::FIRST && seams.disk.exists(&layout.file()) {
-            // Earlier releases do not keep the copy.
+            // A stored directory may lack the copy, or have an outdated one.
             layout.mirrored_file().update_copy(seams)?;
         }
         Ok(Arc::new(self.start_member(id).await?))
@@ -110,7 +113,7 @@ impl MemberLauncher for LocalLauncher {
             let voters = self.peers().map(|(id, url)| ClusterMember::new(id, url, Role::Voter));
             let to = Restore::new(self.identity.cluster, id, voters.collect());
             let restored = restore_at(backup, bump, layout.member(id), to, seams.clone()).await;
-            let first = restored.map_err(|error| Error::member(id, &error))?;
+            let first = restored.map_err(|error| Error::member(id, error))?;
             RestoreRecord::new(first, seams.clock.wall()).write(seams, &layout.member(id))?;
         }
         // Pods that run keep their addresses.

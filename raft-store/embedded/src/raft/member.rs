@@ -6,7 +6,7 @@ use futures::future::join;
 use quorate_macros::async_impl;
 use quorate_member::{Member, MemberOptions, Retention, Timing, WhenFull};
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Clock, Task, spawn, spawn_detached, timeout};
+use quorate_seams::{Task, spawn, spawn_detached};
 use quorate_store::{SharedStore, auto_compact};
 use quorate_types::MemberId;
 use std::io::ErrorKind;
@@ -14,10 +14,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-/// How long to wait for members that are just starting to report which versions they can read.
-const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
-/// Interval at which the cluster's version is checked.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval at which a member compares its hash with those of the others.
 const HASH_INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -29,6 +25,7 @@ pub fn raft_member<'a>(
     running.durable().ok_or_else(|| Error::Member {
         member: running.store().status().member,
         reason: format!("keeps all data in memory and cannot be {what}: set data_dir"),
+        source: None,
     })
 }
 
@@ -37,8 +34,8 @@ pub(super) fn raft_timing(timing: MemberTiming) -> Timing {
 }
 
 /// As [`Error::member`], for a member that does not start.
-fn not_started(id: MemberId, error: &quorate_member::Error) -> Error {
-    let listening = match error {
+fn not_started(id: MemberId, error: quorate_member::Error) -> Error {
+    let listening = match &error {
         quorate_member::Error::Listen { addr, source } => Some((addr.to_string(), source)),
         quorate_member::Error::ListenUrl(error) => Some((error.url.to_string(), &error.source)),
         _ => None,
@@ -49,7 +46,7 @@ fn not_started(id: MemberId, error: &quorate_member::Error) -> Error {
                 "cannot listen on {address}, which is not an address of this machine: if its address has \
                  changed, start the member with the new one in its peers, and the others follow it there"
             );
-            Error::Member { member: id, reason }
+            Error::Member { member: id, reason, source: Some(error.into()) }
         }
         None => Error::member(id, error),
     }
@@ -84,7 +81,7 @@ impl DurableMember {
         // If it is not, starting the member fails with the reason.
         is_released(&options.data_dir, &*seams.clock).await;
         let member = Member::start(options, seams.clone()).await;
-        let member = member.map_err(|error| not_started(id, &error))?;
+        let member = member.map_err(|error| not_started(id, error))?;
         if settings.has_short_lease_extension {
             member.core().shorten_lease_extension();
         }
@@ -108,7 +105,7 @@ impl DurableMember {
     /// Shuts down without handing leadership over.
     pub(crate) async fn close(&self) -> Result<(), Error> {
         drop(self.versions.lock().take());
-        self.member.close().await.map_err(|error| Error::member(self.member.id(), &error))
+        self.member.close().await.map_err(|error| Error::member(self.member.id(), error))
     }
 }
 
@@ -144,35 +141,20 @@ impl RunningMember for DurableMember {
 
     async fn ready(&self, limit: Duration) -> Result<(), Error> {
         let ready = self.member.wait_ready(limit).await;
-        ready.map_err(|error| Error::member(self.member.id(), &error))?;
+        ready.map_err(|error| Error::member(self.member.id(), error))?;
         self.publish_machines().await
-    }
-
-    async fn all_read(&self, version: u8, clock: &dyn Clock) -> bool {
-        let core = self.member.core();
-        let rises = async {
-            while core.cluster_version() < version {
-                let common = core.consensus().common_version().await;
-                if common.is_some_and(|common| common < version) {
-                    return false;
-                }
-                clock.sleep(POLL_INTERVAL).await;
-            }
-            true
-        };
-        timeout(clock, VERSION_TIMEOUT, rises).await.unwrap_or(false)
     }
 
     async fn failed(&self) -> Error {
         match self.member.ended().await {
-            Err(error) => Error::member(self.member.id(), &error),
+            Err(error) => Error::member(self.member.id(), error),
             Ok(()) => std::future::pending().await,
         }
     }
 
     async fn shut_down(&self) -> Result<(), Error> {
         drop(self.versions.lock().take());
-        self.member.shutdown().await.map_err(|error| Error::member(self.member.id(), &error))
+        self.member.shutdown().await.map_err(|error| Error::member(self.member.id(), error))
     }
 
     async fn kill(&self) {
@@ -184,26 +166,10 @@ impl RunningMember for DurableMember {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_seams::Seams;
-    use quorate_types::ClusterId;
 
     #[test]
     fn the_latest_election_and_a_short_extension_add_less_than_two_seconds_to_a_lease() {
         let Timing { election_min, election_max, .. } = raft_timing(MemberTiming::default());
         assert_eq!(2 * election_max + election_min / 5, Duration::from_millis(1880));
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn all_members_support_the_cluster_version_and_no_later_one() {
-        let dir = tempfile::tempdir().unwrap();
-        let (seams, address) = (Seams::system(), quorate_seams::unused_loopback(1).unwrap()[0]);
-        let options = MemberOptions::new(ClusterId(7), MemberId(1), dir.path().join("m"), address);
-        let (layout, timing) = (crate::Layout::new(dir.path()), MemberTiming::default());
-        let settings = MemberSettings::new(layout, timing, Default::default(), seams.clone());
-        let member = DurableMember::start(options, &settings).await.unwrap();
-        member.ready(VERSION_TIMEOUT).await.unwrap();
-        assert!(member.all_read(4, &*seams.clock).await);
-        assert!(!member.all_read(u8::MAX, &*seams.clock).await);
-        member.shut_down().await.unwrap();
     }
 }

@@ -50,7 +50,7 @@ impl Membership {
             None => Peers::successor(name, self.next_number(name).await?),
         };
         let added = raft_member(&self.running, "extended")?.core().add_joining(id, address).await;
-        added.map(drop).map_err(|error| Error::member(id, &error).named(name))
+        added.map(drop).map_err(|error| Error::member(id, error).named(name))
     }
 
     /// Promotes a learner to a voter.
@@ -58,7 +58,7 @@ impl Membership {
     pub async fn promote(&self, name: &str) -> Result<(), Error> {
         let id = self.member(name).await?.id;
         let promoted = raft_member(&self.running, "extended")?.promote(id).await;
-        promoted.map(drop).map_err(|error| Error::member(id, &error).named(name))
+        promoted.map(drop).map_err(|error| Error::member(id, error).named(name))
     }
 
     /// Removes a member permanently.
@@ -68,7 +68,7 @@ impl Membership {
         // This comes first, because the removal may stop the only member in this process.
         self.running.reserve().txn(Txn::delete(format!("{REPLACED}{name}"))).await?;
         let member = raft_member(&self.running, "reduced")?;
-        member.remove(id).await.map_err(|error| Error::member(id, &error).named(name))?;
+        member.remove(id).await.map_err(|error| Error::member(id, error).named(name))?;
         if let Some(server) = self.server.as_ref().filter(|_| id != member.id()) {
             // Clients forget the server now, instead of at the next regular check.
             server.sync_soon();
@@ -83,7 +83,7 @@ impl Membership {
         let (lost, next, address) = self.replacement(name, address).await?;
         let replaced =
             raft_member(&self.running, "changed")?.core().replace(lost, next, address).await;
-        replaced.map_err(|error| Error::member(next, &error).named(name))?;
+        replaced.map_err(|error| Error::member(next, error).named(name))?;
         self.running.reserve().txn(Txn::delete(format!("{REPLACED}{name}"))).await?;
         Ok(())
     }
@@ -102,7 +102,7 @@ impl Membership {
             let leader = members.into_iter().find(|one| Some(one.id) == status.leader);
             let leader = leader.map_or("another member".to_owned(), |one| label(&one));
             let reason = format!("is not the leader: send the request to the server of {leader}");
-            return Err(Error::Member { member: member.id(), reason });
+            return Err(Error::Member { member: member.id(), reason, source: None });
         }
         member.transfer_leadership(next.id).await;
         let mut status = member.status_watch();
@@ -112,7 +112,7 @@ impl Membership {
             _ => {
                 let reason =
                     "did not take over in time: it may be down or lagging behind".to_owned();
-                Err(Error::Member { member: next.id, reason }.named(name))
+                Err(Error::Member { member: next.id, reason, source: None }.named(name))
             }
         }
     }
@@ -166,7 +166,7 @@ impl Membership {
     fn missing(&self, name: &str) -> Error {
         let names: Vec<String> = self.members().iter().map(label).collect();
         let reason = format!("there is no member {name:?}, the members are {}", names.join(", "));
-        Error::Member { member: Peers::id(name), reason }
+        Error::Member { member: Peers::id(name), reason, source: None }
     }
 
     /// The member to replace, its successor and the address: from the record of an interrupted call, or newly recorded.

@@ -22,7 +22,7 @@ mod voters;
 
 pub use autopilot::{Autopilot, AutopilotSettings, InstanceId, SeedLauncher};
 #[doc(hidden)]
-pub use autopilot::{Lookout, Outlook};
+pub use autopilot::{MembershipObserver, MembershipView};
 pub use backups::{BackupMetrics, BackupSchedule};
 pub use encrypted::EncryptingLauncher;
 pub use local::LocalLauncher;

@@ -61,7 +61,7 @@ impl PeerLauncher {
         let dir = self.dir()?;
         let (name, first) = (&self.peers.own, Peers::id(&self.peers.own));
         let before = owner(&self.settings.seams.disk, &dir)
-            .map_err(|error| Error::member(first, &error).named(name))?;
+            .map_err(|error| Error::member(first, error).named(name))?;
         Ok(match before {
             // If the directory belongs to a member of another name, opening it fails because of the id.
             Some((cluster, found)) => {
@@ -114,7 +114,7 @@ impl MemberLauncher for PeerLauncher {
         let to = Restore::new(cluster, id, members);
         let seams = &self.settings.seams;
         let restored = restore_at(backup, bump, &dir, to, seams.clone()).await;
-        let first = restored.map_err(|error| Error::member(id, &error).named(&self.peers.own))?;
+        let first = restored.map_err(|error| Error::member(id, error).named(&self.peers.own))?;
         RestoreRecord::new(first, seams.clock.wall()).write(seams, &dir)?;
         staging.commit()
     }

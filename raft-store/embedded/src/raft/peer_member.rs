@@ -6,7 +6,7 @@ use crate::unstable::Waiting;
 use crate::{Error, MemberSettings, RunningMember};
 use quorate_macros::async_impl;
 use quorate_member::{Member, MemberOptions, MemberStore};
-use quorate_seams::{Clock, SharedClock, Task, spawn};
+use quorate_seams::{SharedClock, Task, spawn};
 use quorate_store::SharedStore;
 use std::time::Duration;
 
@@ -123,7 +123,7 @@ impl PeerMember {
                 Err(error) if error.is_transient() => {
                     waiting.log(&*self.clock, &self.core().explain(error));
                 }
-                Err(error) => return Err(Error::member(self.member.member.id(), &error)),
+                Err(error) => return Err(Error::member(self.member.member.id(), error)),
             }
         }
     }
@@ -134,7 +134,7 @@ impl PeerMember {
         member.core().removed().await;
         let reason = "was removed from its cluster, and its data directory cannot be used again: to bring it back, add \
                       it, and let it join with an empty directory";
-        Error::Member { member: member.id(), reason: reason.to_owned() }
+        Error::Member { member: member.id(), reason: reason.to_owned(), source: None }
     }
 
     /// Publishes the member's name, for people who list the members.
@@ -178,10 +178,6 @@ impl RunningMember for PeerMember {
             removed = self.removed() => Err(removed),
         };
         ready.map_err(|error| error.named(&self.name))
-    }
-
-    async fn all_read(&self, version: u8, clock: &dyn Clock) -> bool {
-        self.member.all_read(version, clock).await
     }
 
     async fn failed(&self) -> Error {

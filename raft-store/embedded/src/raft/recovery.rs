@@ -36,7 +36,7 @@ pub(super) async fn restore_alone(
         Restore { cluster, id, members: vec![ClusterMember::new(id, address, Role::Voter)], log };
     let paths = (backup.to_owned(), layout.only_member());
     let restored = restore_on(platform.clone(), paths, first, to, seams.clone()).await;
-    restored.map_err(|error| Error::member(id, &error))
+    restored.map_err(|error| Error::member(id, error))
 }
 
 /// Makes a backup of all that a stopped member has, including what it does not know to be committed. The member's
@@ -57,14 +57,14 @@ pub(super) async fn back_up_stopped(
 
     // No other member knows this port.
     options.listen = (Ipv4Addr::LOCALHOST, 0).into();
-    options.sockets = Some(private_sockets(settings).map_err(|error| Error::member(id, &*error))?);
+    options.sockets = Some(private_sockets(settings).map_err(|error| Error::member(id, error))?);
     let forced = force_new_cluster(options.clone(), address, settings.seams.clone()).await;
-    forced.map_err(|error| Error::member(id, &error))?;
+    forced.map_err(|error| Error::member(id, error))?;
     let alone = DurableMember::start(options, settings).await?;
     let backup = scratch.path().join("backup");
     let saved = async {
         alone.member.wait_ready(REPLAY_TIMEOUT).await?;
-        alone.member.backup(&backup).await.map_err(|error| Error::member(id, &error))
+        alone.member.backup(&backup).await.map_err(|error| Error::member(id, error))
     };
     let saved = saved.await;
     alone.kill().await;
@@ -72,7 +72,9 @@ pub(super) async fn back_up_stopped(
 }
 
 /// A port on loopback, with an authority that nobody else has.
-fn private_sockets(settings: &MemberSettings) -> Result<PeerSockets, Box<dyn std::error::Error>> {
+fn private_sockets(
+    settings: &MemberSettings,
+) -> Result<PeerSockets, Box<dyn std::error::Error + Send + Sync>> {
     let authority = PeerAuthority::generate()?;
     let expires = WallTime(settings.seams.clock.wall().0 + REPLAY_TIMEOUT);
     let (server, client) = authority.issue(&authority.certificate, expires)?;

@@ -90,13 +90,13 @@ pub(super) async fn force_in_place(
 ) -> Result<(), Error> {
     let id = options.id;
     let dir = &options.data_dir;
-    let found = owner(&seams.disk, dir).map_err(|error| Error::member(id, &error))?;
+    let found = owner(&seams.disk, dir).map_err(|error| Error::member(id, error))?;
     // Any other directory is refused below, and stays as it is.
     if found == Some((options.cluster, id)) {
         let former = RestoreRecord::read(seams, dir)?.unwrap_or_default();
         RestoreRecord { format: FORMAT, is_forced: true, ..former }.write(seams, dir)?;
     }
-    force_new_cluster(options, url, seams.clone()).await.map_err(|error| Error::member(id, &error))
+    force_new_cluster(options, url, seams.clone()).await.map_err(|error| Error::member(id, error))
 }
 
 /// The first revision after a backup's. It cannot follow the clock, because members restore on their own and must agree.

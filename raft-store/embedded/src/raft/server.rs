@@ -94,7 +94,7 @@ impl Server {
         if member.members().len() == 1 {
             // The first one to join calls it at the recorded address.
             let moved = member.core().relocate(member.id(), self.0.address.peer_url()).await;
-            moved.map_err(|error| Error::member(member.id(), &error))?;
+            moved.map_err(|error| Error::member(member.id(), error))?;
         }
         let (member, store) = (member.core().clone(), running.reserve());
         let clock = &*self.0.settings.seams.clock;

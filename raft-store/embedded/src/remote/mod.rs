@@ -25,9 +25,11 @@ mod port;
 mod secret;
 mod services;
 mod store;
+mod too_old;
 
 pub use network::{CallError, CallErrorKind, Network, Replies, SharedNetwork};
 pub use port::{Port, PortError};
 pub use secret::{Secret, SecretError};
 pub use services::{Registration, Services};
 pub use store::{Lineage, RemoteStore, serve_store};
+pub use too_old::too_old;

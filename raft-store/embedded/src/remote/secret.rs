@@ -29,7 +29,7 @@ const ADVICE: &str = "generate one with `openssl rand -hex 32` or `Secret::gener
 /// let secret = Secret::generate();
 /// assert_eq!(secret.expose().parse::<Secret>()?, secret);
 /// assert!("correct horse battery staple".parse::<Secret>().is_err());
-/// # Ok::<(), crate::remote::SecretError>(())
+/// # Ok::<(), quorate_embedded::remote::SecretError>(())
 /// ```
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret {
@@ -71,7 +71,7 @@ impl Secret {
         Self { keys: vec![AuthorityKey::new(bytes)] }
     }
 
-    /// Reads a file with the secret's text.
+    /// Reads a file with the secret's text, in UTF-8, or in UTF-16 with a byte order mark.
     ///
     /// # Errors
     /// [`SecretError::File`].
@@ -91,8 +91,7 @@ impl Secret {
     /// The text, in one line. Keep it out of logs.
     #[must_use]
     pub fn expose(&self) -> String {
-        let digits = |key: &AuthorityKey| key.expose().map(|byte| format!("{byte:02x}")).concat();
-        self.keys.iter().map(digits).collect::<Vec<_>>().join(",")
+        self.keys.iter().map(|key| hex::encode(key.expose())).collect::<Vec<_>>().join(",")
     }
 }
 
@@ -100,7 +99,7 @@ impl FromStr for Secret {
     type Err = SecretError;
 
     fn from_str(text: &str) -> Result<Self, SecretError> {
-        let words = text.split(|c: char| matches!(c, ',' | '\u{feff}') || c.is_whitespace());
+        let words = text.split(|c: char| c == ',' || c.is_whitespace());
         let mut secrets = words.filter(|word| !word.is_empty()).map(parse_one);
         let first = secrets.next().ok_or(SecretError::Empty)??;
         secrets.try_fold(first, |all, next| Ok(all.and(next?)))
@@ -120,13 +119,8 @@ impl fmt::Debug for Secret {
 }
 
 fn parse_one(word: &str) -> Result<Secret, SecretError> {
-    if word.len() != 2 * KEY_BYTES || !word.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        return Err(SecretError::Malformed);
-    }
     let mut bytes = [0; KEY_BYTES];
-    for (at, byte) in bytes.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(&word[2 * at..][..2], 16).map_err(|_| SecretError::Malformed)?;
-    }
+    hex::decode_to_slice(word, &mut bytes).map_err(|_| SecretError::Malformed)?;
     if BTreeSet::from(bytes).len() < MIN_DISTINCT_BYTES {
         return Err(SecretError::NotRandom);
     }
@@ -134,11 +128,16 @@ fn parse_one(word: &str) -> Result<Secret, SecretError> {
 }
 
 fn read_file(path: &Path) -> io::Result<Secret> {
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     let mut file = File::open(path)?.take(MAX_FILE_BYTES);
-    file.read_to_string(&mut text)?;
+    file.read_to_end(&mut bytes)?;
     if file.limit() == 0 {
         return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    let (text, _, had_errors) = encoding_rs::UTF_8.decode(&bytes);
+    if had_errors {
+        let reason = "the file is neither UTF-8, nor UTF-16 with a byte order mark";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
     }
     text.parse().map_err(|error: SecretError| io::Error::new(io::ErrorKind::InvalidData, error))
 }

@@ -7,25 +7,20 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 /// The first bytes of the protobuf fields of some calls.
 const POLL: u8 = (3 << 3) | 2;
 const WATCH: u8 = (7 << 3) | 2;
-const JOIN: u8 = (12 << 3) | 2;
-const UNKNOWN: u8 = (15 << 3) | 2;
-/// How the report of a voter that serves joins ends.
-const SERVES_JOINS: [u8; 2] = [5 << 3, 1];
+/// How the report of a voter ends since release 0.5.
+const IS_SUPPORTED: [u8; 2] = [5 << 3, 1];
 
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     /// The voter and the first byte of each call but polls.
     sent: Mutex<Vec<(u64, u8)>>,
-    /// Whether voters take a join for a call that they do not know.
-    pub(crate) refuse_joins: AtomicBool,
-    /// Whether their reports say so.
-    pub(crate) report_no_joins: AtomicBool,
+    /// Whether the reports of voters look like those of release 0.4.
+    pub(crate) are_voters_old: AtomicBool,
 }
 
 impl Calls {
-    /// Returns the request as it arrives, and what happens to its replies.
-    pub(crate) fn record(&self, to: u64, request: Bytes) -> (Bytes, fn(Bytes) -> Bytes) {
-        let mut request = request.to_vec();
+    /// Returns what happens to the replies to this request.
+    pub(crate) fn record(&self, to: u64, request: &[u8]) -> fn(Bytes) -> Bytes {
         // The call follows the lineage and, unless it is zero, the revision that was seen.
         let mut at = 2 + usize::from(request[1]);
         if request[at] == 2 << 3 {
@@ -35,13 +30,10 @@ impl Calls {
         if call != POLL {
             self.sent.lock().push((to, call));
         }
-        if call == JOIN && self.refuse_joins.load(Relaxed) {
-            request[at] = UNKNOWN;
+        if call == POLL && self.are_voters_old.load(Relaxed) {
+            return as_old_report;
         }
-        if call == POLL && self.report_no_joins.load(Relaxed) {
-            return (request.into(), without_joins);
-        }
-        (request.into(), std::convert::identity)
+        std::convert::identity
     }
 
     /// How many calls there were since the record was last taken.
@@ -56,6 +48,6 @@ impl Calls {
     }
 }
 
-fn without_joins(report: Bytes) -> Bytes {
-    [report.strip_suffix(&SERVES_JOINS).unwrap(), &[SERVES_JOINS[0], 0]].concat().into()
+fn as_old_report(report: Bytes) -> Bytes {
+    [report.strip_suffix(&IS_SUPPORTED).unwrap(), &[IS_SUPPORTED[0], 0]].concat().into()
 }

@@ -9,11 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Waits until commands run on the leader, and returns its id.
+/// Lets the cluster settle, and returns the id of its leader.
 async fn leader(cluster: &Cluster) -> u64 {
-    while (1..=3).any(|id| cluster.member(id).cluster_version() < 6) {
-        cluster.sleep(1).await;
-    }
     cluster.sleep(1).await;
     cluster.member(1).status().leader.unwrap().0
 }

@@ -89,31 +89,6 @@ fn a_large_answer_comes_in_parts() {
 }
 
 #[test]
-fn voters_of_an_earlier_release_answer_in_two_round_trips() {
-    simulate(3, async |cluster| {
-        let shop = shop(cluster).await;
-        shop.execute((0, 500, 1)).await.unwrap().unwrap();
-        let clock = &cluster.seams.clock;
-        let query = async || {
-            cluster.calls.take_count();
-            let began = clock.now();
-            let page = shop.index(BY_TENANT).get_all(&7).await.unwrap();
-            assert_eq!(keys(page.rows), Vec::from_iter(0..500));
-            (cluster.calls.take_count(), clock.now() - began)
-        };
-        let (_, one_request) = query().await;
-
-        cluster.calls.refuse_joins.store(true, Relaxed);
-        assert_eq!(query().await.0, 1 + 5, "the voter was rolled back after its report");
-        cluster.calls.report_no_joins.store(true, Relaxed);
-        cluster.sleep(1).await;
-        let (requests, took) = query().await;
-        assert_eq!(requests, 5, "the entries, and then all rows at once");
-        assert!(took <= 2 * one_request, "{took:?}, {one_request:?}");
-    });
-}
-
-#[test]
 fn only_the_queries_that_ask_for_it_rely_on_the_leaders_lease() {
     simulate(4, async |cluster| {
         let shop = shop(cluster).await;

@@ -8,13 +8,16 @@ fn a_file_is_read_as_editors_save_it() {
     let old = Secret::generate();
     assert_ne!(new, old);
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(
-        &file,
-        format!("\u{feff}{}\r\n{}\r\n", new.expose().to_uppercase(), old.expose()),
-    )
-    .unwrap();
+    let text = format!("\u{feff}{}\r\n{}\r\n", new.expose().to_uppercase(), old.expose());
     let both = new.and(old);
-    assert_eq!(Secret::read(&file).unwrap(), both);
+    let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [text.as_bytes(), &utf16] {
+        std::fs::write(&file, bytes).unwrap();
+        assert_eq!(Secret::read(&file).unwrap(), both);
+    }
+    std::fs::write(&file, b"\xe9").unwrap();
+    let error = Secret::read(&file).unwrap_err().to_string();
+    assert!(error.contains("neither UTF-8"), "{error}");
     assert_eq!(both.expose().parse::<Secret>().unwrap(), both);
     assert_eq!(format!("{both:?}"), "Secret { .. }");
 }

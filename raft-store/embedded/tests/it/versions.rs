@@ -1,10 +1,11 @@
-//! Instances that are not members count when a machine's version is activated.
+//! Instances that are not members count when a machine's version is activated, and use no voter of too old a release.
 
-use crate::world::{Cluster, OWN, simulate};
+use crate::world::{Cluster, LINEAGE, OWN, simulate};
 use quorate_machine::{Announcement, Error, Machines, State, StateMachine};
 use quorate_seams::Task;
 use quorate_store::{RangeRequest, Store};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// Answers with twice the command.
@@ -74,5 +75,21 @@ fn a_silent_instance_stops_counting_and_is_refused_when_it_returns() {
         assert_eq!(active_after(10, cluster).await, "2");
         cluster.heal();
         assert!(matches!(old.refused().await, Error::Unsupported { active: 2, supported: 1, .. }));
+    });
+}
+
+#[test]
+fn voters_of_release_0_4_are_refused_with_the_way_to_upgrade() {
+    simulate(3, async |cluster| {
+        let store = cluster.remote(OWN, LINEAGE, 1);
+        let read = || store.range(RangeRequest::key("key"));
+        cluster.calls.are_voters_old.store(true, Relaxed);
+        cluster.sleep(2).await;
+        let refusal = read().await.unwrap_err().to_string();
+        assert!(refusal.contains("older than 0.5: stop all"), "{refusal}");
+
+        cluster.calls.are_voters_old.store(false, Relaxed);
+        cluster.sleep(2).await;
+        read().await.unwrap();
     });
 }

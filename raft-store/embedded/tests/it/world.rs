@@ -208,7 +208,7 @@ impl Network for End {
         let services = self.cluster.services[&to].clone();
         let missing = CallError::new(CallErrorKind::NoService, address, service);
         let service = service.to_owned();
-        let (request, rewrite) = self.cluster.calls.record(to, request);
+        let rewrite = self.cluster.calls.record(to, &request);
         let replies = Arc::clone(&self.cluster).carry(self.host, to, request).map(move |request| {
             match services.dispatch(&service, request) {
                 Some(replies) => replies.map(rewrite).map(Ok).boxed(),

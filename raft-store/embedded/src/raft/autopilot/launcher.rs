@@ -9,7 +9,6 @@ use crate::raft::peer_member::PeerMember;
 use crate::{Error, MemberLauncher, MemberSettings, RunningMember};
 use quorate_macros::async_impl;
 use quorate_member::Member;
-use quorate_seams::Clock;
 use quorate_seams::sync::Mutex;
 use quorate_store::SharedStore;
 use quorate_types::{MemberId, Revision};
@@ -140,10 +139,6 @@ impl RunningMember for SeedMember {
     async fn ready(&self, _: Duration) -> Result<(), Error> {
         // It had caught up before it was handed out.
         Ok(())
-    }
-
-    async fn all_read(&self, version: u8, clock: &dyn Clock) -> bool {
-        self.member.all_read(version, clock).await
     }
 
     async fn failed(&self) -> Error {

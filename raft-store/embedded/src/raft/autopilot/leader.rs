@@ -177,8 +177,7 @@ impl Context {
             if let Some(heartbeat) = roster.heartbeat_of(member.id) {
                 member.zone = Some(heartbeat.zone.clone());
                 member.is_ready = heartbeat.progress == Progress::Ready;
-                member.is_serving = heartbeat.is_serving == Some(true);
-                member.knows_stops = heartbeat.is_serving.is_some();
+                member.is_serving = heartbeat.is_serving;
                 member.is_leaving = !heartbeat.may_vote;
                 member.stop = heartbeat.stop;
                 // A standby that has just returned is not to blame for the time that it was down.

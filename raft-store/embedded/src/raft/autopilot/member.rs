@@ -110,5 +110,5 @@ impl Context {
 /// The failure of a server, which cannot go on without its member.
 pub(super) fn removed(member: MemberId) -> Error {
     let reason = "was removed from its cluster: restart this server to join as a new member";
-    Error::Member { member, reason: reason.to_owned() }
+    Error::Member { member, reason: reason.to_owned(), source: None }
 }

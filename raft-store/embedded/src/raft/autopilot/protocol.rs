@@ -3,12 +3,13 @@
 use super::settings::split;
 use super::state::{Founder, Founders, InstanceId, Lineage, State};
 use crate::raft::voters::{Exit, Phase};
-use crate::remote::{CallErrorKind, Network};
+use crate::remote::{CallErrorKind, Network, too_old};
 use bytes::Bytes;
 use quorate_seams::{Clock, timeout};
 use quorate_types::MemberId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -69,11 +70,9 @@ pub(super) struct Heartbeat {
     pub member: MemberId,
     pub progress: Progress,
     pub may_vote: bool,
-    /// Whether its member may have requests under way. Release 0.4 leaves it out.
-    #[serde(default)]
-    pub is_serving: Option<bool>,
+    /// Whether its member may have requests under way.
+    pub is_serving: bool,
     /// How far its orderly stop has come.
-    #[serde(default)]
     pub stop: Option<Phase>,
 }
 
@@ -95,12 +94,12 @@ pub(super) struct HeartbeatAnswer {
     pub standing: Standing,
     pub voters: Vec<String>,
     pub contacts: BTreeSet<String>,
-    /// For an instance that stops. Leaders of release 0.4 move no vote for that, and leave it out.
-    #[serde(default)]
+    /// For an instance that stops. The field is required even if it is null: see [`is_from_old_leader`].
+    #[serde(deserialize_with = "Option::deserialize")]
     pub exit: Option<Exit>,
 }
 
-/// A heartbeat for the receiver to pass on to its leader. Release 0.4 does not offer this service.
+/// A heartbeat for the receiver to pass on to its leader.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Forward {
     pub heartbeat: Heartbeat,
@@ -150,6 +149,8 @@ pub(super) enum CallError {
     SlowLookup(String, Duration),
     #[error("the answer is malformed: {0}")]
     Malformed(#[from] serde_json::Error),
+    #[error("{}", too_old(.0))]
+    TooOld(String),
     #[error("{0}")]
     Refused(String),
     #[error("cannot resolve {0}: {1}")]
@@ -178,7 +179,24 @@ pub(super) async fn call<R: Request>(
             CallError::Timeout(address.to_owned(), limit)
         }
     })??;
-    serde_json::from_slice::<Result<R::Answer, String>>(&answer)?.map_err(CallError::Refused)
+    match serde_json::from_slice::<Result<R::Answer, String>>(&answer) {
+        Ok(answer) => answer.map_err(CallError::Refused),
+        Err(_) if is_from_old_leader(&answer) => Err(CallError::TooOld(address.to_owned())),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Whether these bytes answer a heartbeat as leaders before release 0.5 did: without the field `exit`.
+fn is_from_old_leader(answer: &[u8]) -> bool {
+    let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
+    answer.pointer("/Ok/standing").is_some() && answer.pointer("/Ok/exit").is_none()
+}
+
+/// The sender's address, if these bytes are a heartbeat as instances before release 0.5 sent it: without the field `is_serving`.
+pub(super) fn old_sender(request: &[u8]) -> Option<String> {
+    let request: Value = serde_json::from_slice(request).ok()?;
+    let is_old = request.get("progress").is_some() && request.get("is_serving").is_none();
+    Some(request.get("address")?.as_str()?.to_owned()).filter(|_| is_old)
 }
 
 pub(super) fn encode(message: &impl Serialize) -> Bytes {

@@ -25,6 +25,8 @@ pub(super) struct Roster {
     /// The voters, at the addresses that they report.
     voters: Vec<String>,
     pub indispensable: BTreeSet<MemberId>,
+    /// The addresses of the instances that were refused for their release.
+    pub too_old: BTreeSet<String>,
     /// Since when there is no heartbeat for a member.
     pub missed: BTreeMap<MemberId, Monotonic>,
     /// The instances that were known before this term, and have neither reported nor failed to answer. `None` if there
@@ -38,7 +40,7 @@ struct Entry {
     heard_at: Monotonic,
     /// When this process was first heard from.
     since: Monotonic,
-    trial: Trial,
+    probe: ProbeState,
     /// The decision on the stop that the latest heartbeat reports.
     exit: Option<Exit>,
     /// Whether it has been told that it may exit.
@@ -47,7 +49,7 @@ struct Entry {
 
 /// What the leader has found by calling an instance.
 #[derive(Clone, Copy, Debug, Default)]
-struct Trial {
+struct ProbeState {
     /// How often it was removed as a learner that did not answer.
     failures: u32,
     is_reachable: bool,
@@ -73,8 +75,8 @@ impl Roster {
         // What was found of a process that has stopped says nothing about the next one.
         let former = former.filter(|it| it.heartbeat.stop.is_none());
         let since = former.as_ref().map_or(heard_at, |it| it.since);
-        let trial = former.map(|it| it.trial).unwrap_or_default();
-        let entry = Entry { heartbeat, heard_at, since, trial, exit: None, is_released: false };
+        let probe = former.map(|it| it.probe).unwrap_or_default();
+        let entry = Entry { heartbeat, heard_at, since, probe, exit: None, is_released: false };
         self.instances.insert(address, entry);
         is_news
     }
@@ -109,7 +111,7 @@ impl Roster {
     pub(super) fn candidates(&self, members: &[MemberState]) -> Vec<Candidate> {
         let candidate = |entry: &Entry| {
             let Heartbeat { member: id, address, zone, .. } = entry.heartbeat.clone();
-            let Trial { failures, is_reachable, .. } = entry.trial;
+            let ProbeState { failures, is_reachable, .. } = entry.probe;
             let is_blocked = members.iter().any(|it| it.address == address);
             Candidate { id, address, zone, failures, is_reachable, is_blocked }
         };
@@ -119,11 +121,11 @@ impl Roster {
 
     /// Chooses candidates that are to be called now.
     pub(super) fn begin_probes(&mut self, now: Monotonic) -> Vec<String> {
-        let is_due = |it: &&mut Entry| it.is_offer() && it.trial.next_probe <= now;
+        let is_due = |it: &&mut Entry| it.is_offer() && it.probe.next_probe <= now;
         let untried =
-            self.instances.values_mut().filter(is_due).filter(|it| !it.trial.is_reachable);
+            self.instances.values_mut().filter(is_due).filter(|it| !it.probe.is_reachable);
         let begin = |entry: &mut Entry| {
-            entry.trial.next_probe = now + PROBE_INTERVAL;
+            entry.probe.next_probe = now + PROBE_INTERVAL;
             entry.heartbeat.address.clone()
         };
         untried.take(PROBES_AT_ONCE).map(begin).collect()
@@ -131,15 +133,16 @@ impl Roster {
 
     pub(super) fn note_reachable(&mut self, address: &str) {
         if let Some(entry) = self.instances.get_mut(address) {
-            entry.trial.is_reachable = true;
+            entry.probe.is_reachable = true;
         }
     }
 
     /// Notes that a learner was removed because it did not answer, although its instance runs.
     pub(super) fn note_failure(&mut self, learner: MemberId, now: Monotonic) {
         for entry in self.instances.values_mut().filter(|it| it.heartbeat.member == learner) {
-            let failures = entry.trial.failures + 1;
-            entry.trial = Trial { failures, is_reachable: false, next_probe: now + PROBE_INTERVAL };
+            let failures = entry.probe.failures + 1;
+            entry.probe =
+                ProbeState { failures, is_reachable: false, next_probe: now + PROBE_INTERVAL };
         }
     }
 

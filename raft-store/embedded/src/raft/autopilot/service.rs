@@ -6,7 +6,7 @@ use super::protocol::{
 };
 use super::state::Lineage;
 use crate::Error;
-use crate::remote::{Network, Registration};
+use crate::remote::{Network, Registration, too_old};
 use quorate_seams::Clock;
 use quorate_types::ClusterId;
 use std::sync::Arc;
@@ -79,8 +79,20 @@ where
         async move {
             encode(&match serde_json::from_slice(&request) {
                 Ok(request) => answer(context, request).await,
-                Err(error) => Err(format!("the request is malformed: {error}")),
+                Err(error) => Err(refuse_unreadable(&context, &request, &error)),
             })
         }
     })
+}
+
+/// The reason to refuse a request that cannot be decoded. An old instance may not show the reason, so this instance logs it, once.
+fn refuse_unreadable(context: &Context, request: &[u8], error: &serde_json::Error) -> String {
+    let Some(address) = protocol::old_sender(request) else {
+        return format!("the request is malformed: {error}");
+    };
+    let reason = too_old(&address);
+    if context.roster.lock().too_old.insert(address) {
+        tracing::warn!("{reason}");
+    }
+    reason
 }

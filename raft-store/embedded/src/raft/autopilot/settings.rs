@@ -136,7 +136,7 @@ pub(super) fn normalize(field: &'static str, text: &str) -> Result<String, Error
         );
         Err(Error::Setting { field, reason })
     };
-    let address = text.trim_start_matches('\u{feff}').trim().to_ascii_lowercase();
+    let address = text.trim().to_ascii_lowercase();
     let (host, port) = split(&address);
     let Ok(port) = port.parse::<u16>() else { return invalid("has no valid port") };
     if port == 0 && field != "address" {
@@ -168,10 +168,7 @@ mod tests {
 
     #[test]
     fn an_address_is_normalized_or_refused_with_the_cause() {
-        assert_eq!(
-            normalize("seeds", "\u{feff} App_1.Internal:7400\r\n").unwrap(),
-            "app_1.internal:7400"
-        );
+        assert_eq!(normalize("seeds", " App_1.Internal:7400\r\n").unwrap(), "app_1.internal:7400");
         assert_eq!(normalize("seeds", "[fd00:0::1]:1").unwrap(), "[fd00::1]:1");
         for (text, cause) in [
             ("", "no valid port"),

@@ -29,7 +29,7 @@ impl FromStr for InstanceId {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        let digits = text.trim_start_matches('\u{feff}').trim();
+        let digits = text.trim();
         match u64::from_str_radix(digits, 16) {
             Ok(id) if digits.len() == 16 => Ok(Self(id)),
             _ => {

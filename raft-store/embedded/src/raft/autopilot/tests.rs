@@ -1,4 +1,5 @@
 mod fixture;
+mod releases;
 
 use super::protocol::{Heartbeat, Progress, Standing};
 use super::state::{Founders, State};
@@ -275,7 +276,7 @@ async fn a_learner_that_is_removed_before_its_next_heartbeat_is_not_admitted_aga
         member: MemberId(at as u64),
         progress: Progress::Offered,
         may_vote: true,
-        is_serving: None,
+        is_serving: false,
         stop: None,
     });
     eventually("the admission", async || {

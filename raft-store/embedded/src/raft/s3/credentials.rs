@@ -4,7 +4,6 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use rusty_s3::Credentials;
 use std::error::Error as StdError;
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -34,10 +33,10 @@ impl fmt::Debug for S3Credentials {
     }
 }
 
+#[derive(Clone)]
 pub(super) enum Source {
     Fixed(S3Credentials),
-    /// The wrapper keeps the options as safe to unwind as they are without a callback.
-    Callback(AssertUnwindSafe<Arc<Callback>>),
+    Callback(Arc<Callback>),
 }
 
 impl Source {
@@ -46,23 +45,13 @@ impl Source {
         F: Future<Output = Result<S3Credentials, E>> + Send + 'static,
         E: Into<Box<dyn StdError + Send + Sync>> + 'static,
     {
-        let erased: Arc<Callback> = Arc::new(move || callback().map_err(io::Error::other).boxed());
-        Self::Callback(AssertUnwindSafe(erased))
+        Self::Callback(Arc::new(move || callback().map_err(io::Error::other).boxed()))
     }
 
     pub(super) async fn get(&self) -> io::Result<Credentials> {
         match self {
             Self::Fixed(credentials) => Ok(credentials.0.clone()),
-            Self::Callback(callback) => Ok((callback.0)().await?.0),
-        }
-    }
-}
-
-impl Clone for Source {
-    fn clone(&self) -> Self {
-        match self {
-            Self::Fixed(credentials) => Self::Fixed(credentials.clone()),
-            Self::Callback(callback) => Self::Callback(AssertUnwindSafe(Arc::clone(&callback.0))),
+            Self::Callback(callback) => Ok(callback().await?.0),
         }
     }
 }
@@ -72,7 +61,7 @@ impl PartialEq for Source {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Fixed(own), Self::Fixed(other)) => own == other,
-            (Self::Callback(own), Self::Callback(other)) => Arc::ptr_eq(&own.0, &other.0),
+            (Self::Callback(own), Self::Callback(other)) => Arc::ptr_eq(own, other),
             _ => false,
         }
     }

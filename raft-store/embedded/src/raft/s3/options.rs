@@ -106,6 +106,9 @@ impl S3Options {
         if access.timeout.is_zero() {
             return Err(invalid("the timeout must be more than 0"));
         }
+        if access.bucket.base_url().scheme() == "https" {
+            quorate_tls::provider().map_err(|error| invalid(error.to_string()))?;
+        }
         for (name, value) in &self.upload_headers {
             if HeaderName::try_from(name).is_err() || HeaderValue::try_from(value).is_err() {
                 return Err(invalid(format!("the header {name:?} or its value is invalid")));

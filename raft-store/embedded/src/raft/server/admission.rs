@@ -7,6 +7,7 @@ use super::Server;
 use super::identity::Authorities;
 use super::registry::{Registry, ServerRecord, refused};
 use crate::raft::voters::{admit, remove};
+use crate::remote::too_old;
 use crate::{Error, RunningMember, raft_member};
 use quorate_member::{ClusterMember, Role};
 use quorate_types::name::check_dns_subdomain;
@@ -34,11 +35,21 @@ pub(super) struct JoinResponse {
     pub(super) cluster: ClusterId,
     pub(super) authorities: Authorities,
     /// The first revision of the cluster's incarnation.
-    #[serde(default)]
     pub(super) revision: Revision,
     /// Where members call the server that answers.
-    #[serde(default)]
-    pub(super) peer_url: Option<String>,
+    pub(super) peer_url: String,
+}
+
+impl JoinResponse {
+    pub(super) fn decode(answer: &Value) -> Result<Self, Error> {
+        Self::deserialize(answer).map_err(|error| {
+            if answer.get("authorities").is_some() && answer.get("peer_url").is_none() {
+                Error::Refused { reason: too_old("the server that was asked") }
+            } else {
+                Error::Join(error.into())
+            }
+        })
+    }
 }
 
 impl Server {
@@ -90,7 +101,7 @@ impl Server {
         let authorities = entered?.authorities;
         tracing::info!(name = request.name, url = request.peer_url, "a server joins");
         let revision = self.restored_at().unwrap_or_default();
-        let peer_url = Some(self.0.address.peer_url());
+        let peer_url = self.0.address.peer_url();
         Ok(json!(JoinResponse { cluster: member.cluster(), authorities, revision, peer_url }))
     }
 
@@ -132,5 +143,20 @@ fn check_name(
             other.addr
         )),
         None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_answer_of_an_old_server_is_refused_with_the_way_to_upgrade() {
+        let mut answer = json!({ "cluster": ClusterId(1), "authorities": Authorities::default() });
+        let refusal = JoinResponse::decode(&answer).err().unwrap().to_string();
+        assert!(refusal.contains("older than 0.5"), "{refusal}");
+        answer["revision"] = json!(Revision(0));
+        answer["peer_url"] = json!("https://a:6445");
+        assert_eq!(JoinResponse::decode(&answer).unwrap().peer_url, "https://a:6445");
     }
 }

@@ -58,7 +58,7 @@ pub enum Unanswered {
     Unreachable,
     /// It has a certificate of another authority.
     Untrusted,
-    /// It runs, but refuses the request, as earlier releases do.
+    /// It runs, but refuses the request.
     Refused,
     /// It runs, because it has accepted the request, but has not answered in time.
     Silent,

@@ -225,11 +225,10 @@ impl ServerLauncher {
             machines: self.settings.machines.versions(),
         };
         let answer = client.send(json!(request)).await.map_err(Error::Join)?;
-        let answer: JoinResponse =
-            serde_json::from_value(answer).map_err(|error| Error::Join(error.into()))?;
+        let answer = JoinResponse::decode(&answer)?;
         // A custom platform, such as the simulation, does not reach its peers through sockets.
-        if let (Some(url), None) = (&answer.peer_url, &self.settings.platform) {
-            self.check_reaches(url, client.urls()).await?;
+        if self.settings.platform.is_none() {
+            self.check_reaches(&answer.peer_url, client.urls()).await?;
         }
         (identity.cluster, identity.authorities) = (Some(answer.cluster), answer.authorities);
         (identity.joined, identity.incarnation.revision) = (true, answer.revision);
@@ -343,8 +342,11 @@ impl MemberLauncher for ServerLauncher {
     }
 
     async fn start(&self, id: MemberId) -> Result<Arc<dyn RunningMember>, Error> {
-        let unknown =
-            || Error::Member { member: id, reason: "is not part of this process".to_owned() };
+        let unknown = || Error::Member {
+            member: id,
+            reason: "is not part of this process".to_owned(),
+            source: None,
+        };
         let (server, address) = (self.server.get().ok_or_else(unknown)?, &self.own.address);
         let listen = format!("https://{}", address.peer_socket()).parse().map_err(|_| unknown())?;
         let (identity, sockets) = {
@@ -369,7 +371,7 @@ impl MemberLauncher for ServerLauncher {
         let checked = match (is_saved, identity.joined && !identity.formed) {
             (false, _) => self.check_changeover(&member, &identity),
             (true, true) => self.check_reached(&member).await,
-            // Earlier releases do not keep the copy.
+            // A stored directory may lack the copy, or have an outdated one.
             (true, false) => {
                 self.settings.layout.mirrored_server_file().update_copy(&self.settings.seams)
             }

@@ -43,8 +43,6 @@ pub(in crate::raft) struct MemberState {
     pub is_ready: bool,
     /// Whether it may have requests under way, which fail if it is removed.
     pub is_serving: bool,
-    /// Whether its release moves the votes of voters that stop.
-    pub knows_stops: bool,
     /// Whether it wants to be no member.
     pub is_leaving: bool,
     /// How far its orderly stop has come.
@@ -133,11 +131,10 @@ impl Situation {
             || self.candidates.iter().any(|it| it.failures == 0)
     }
 
-    /// The voters to which the leader can hand over: if possible those that would carry on with a stop.
+    /// The voters to which the leader can hand over.
     pub(super) fn heirs(&self) -> Vec<MemberId> {
         let able = self.voters().filter(|it| !it.is_leader && it.can_take_over());
-        let any_knows_stops = able.clone().any(|it| it.knows_stops);
-        able.filter(|it| it.knows_stops || !any_knows_stops).map(|it| it.id).collect()
+        able.map(|it| it.id).collect()
     }
 }
 

@@ -42,7 +42,6 @@ fn situation(count: usize, words: &str) -> Situation {
             zone: (flag != "absent").then_some(zone),
             is_ready: !["behind", "absent"].contains(&flag),
             is_serving: ["serving", "demoted"].contains(&flag),
-            knows_stops: flag != "old",
             stop: match flag {
                 "draining" => Some(Phase::Draining),
                 "done" => Some(Phase::Done),
@@ -181,7 +180,6 @@ fn standbys_are_kept_and_take_the_votes_of_voters_that_stop_or_crash() {
         ("Va Vb Vc:draining La Lb Cc", "^4 v3"),
         ("Va Va Va La La La:demoted", ""),
         ("Va Va:leaving Va:draining", ""),
-        ("Va:draining Va:old Va La", "^4 >3 v1"),
     ] {
         assert_eq!(settle(&mut with_standbys(words)), steps, "{words}");
     }

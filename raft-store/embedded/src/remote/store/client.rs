@@ -12,7 +12,7 @@ use quorate_macros::async_impl;
 use quorate_member::unstable::{Gates, Traffic, is_system};
 use quorate_mvcc::{Command, Outcome, Reply};
 use quorate_seams::{Seams, Task, spawn};
-use quorate_store::join::{JoinRequest, JoinResponse, in_steps};
+use quorate_store::join::{JoinRequest, JoinResponse};
 use quorate_store::{
     Consistency, Error, LeaseGranted, LeaseTimeToLive, Op, RangeRequest, RangeResponse, Status,
     Store, Txn, TxnResponse, WatchRequest, WatchStream,
@@ -27,8 +27,6 @@ use tokio::sync::{Semaphore, watch};
 const WRITE_WINDOW: usize = 1024;
 const MAX_REQUESTS: usize = 1024;
 const MAX_WATCHES: usize = 4096;
-/// The transactions of one join that are under way together, if the voter cannot carry it out.
-const JOIN_STEPS_AT_ONCE: usize = 8;
 /// Below this, a voter would count as silent whenever a process is busy.
 const MIN_SILENCE: Duration = Duration::from_millis(100);
 
@@ -36,7 +34,7 @@ const MIN_SILENCE: Duration = Duration::from_millis(100);
 ///
 /// Requests go to the leader or, if that cannot be reached, to a voter that hears from it. Watches go to a follower
 /// that keeps up, if there is one. Each request is sent once, and a
-/// watch ends with its voter; `FailoverStore` of `quorate-embedded` adds retries and resumes watches. No read sees an
+/// watch ends with its voter; a [`FailoverStore`](crate::FailoverStore) adds retries and resumes watches. No read sees an
 /// older state than an earlier answer has shown, except for a serializable one while no voter has a leader.
 ///
 /// In its [`Status`], the member is 0, and there is no leader while no voter with one answers.
@@ -166,16 +164,8 @@ impl Store for RemoteStore {
     }
 
     async fn read_join(&self, request: JoinRequest) -> Result<JoinResponse, Error> {
-        let serves_joins = self.voters.borrow().best().is_some_and(|(_, it)| it.serves_joins);
-        if serves_joins {
-            let call = Call::Join(wire::Join::new(request.clone())?);
-            match self.read(call, serializable_at(&request.range)).await?.into_join() {
-                // The voter may have been rolled back since its report.
-                Err(Error::Invalid { .. }) => {}
-                answer => return answer,
-            }
-        }
-        in_steps(self, request, JOIN_STEPS_AT_ONCE).await
+        let revision = serializable_at(&request.range);
+        self.read(Call::Join(wire::Join::new(request)?), revision).await?.into_join()
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {

@@ -115,7 +115,7 @@ impl Link {
         let (answer, _) = self.decode(reply.map_err(|error| {
             let certainty =
                 if repeat == Repeat::Safe { Certainty::DefinitelyNot } else { error.certainty() };
-            Error::Unavailable { reason: error.to_string(), certainty }
+            Error::unavailable_with(error.to_string(), certainty)
         })?)?;
         Ok(answer)
     }

@@ -7,7 +7,7 @@ use super::link::Link;
 use super::voters::{Contact, Voters};
 use super::wire::{Answer, Call, Poll, Report, Request, Response};
 use super::{REFERRAL, STORE};
-use crate::remote::{CallErrorKind, Registration};
+use crate::remote::{CallErrorKind, Registration, too_old};
 use prost::Message;
 use quorate_seams::{Backoff, Task, spawn, timeout};
 use quorate_store::Status;
@@ -131,6 +131,7 @@ impl Poller {
         let (answer, revision) = decoded.map_err(|error| format!("{address}: {error}"))?;
         let contact = match answer {
             Answer::Report(report) if is_referral => Contact::Referral(report.voters),
+            Answer::Report(report) if !report.is_supported => return Err(too_old(address)),
             Answer::Report(report) => Contact::Member(report),
             Answer::OtherLineage(id) => Contact::OtherLineage(id.into()),
             other => return Err(format!("{address}: {}", other.into_error())),

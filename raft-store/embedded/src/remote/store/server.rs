@@ -13,7 +13,7 @@ use quorate_member::MemberStore;
 use quorate_mvcc::{Command, Outcome, Reply};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, timeout};
-use quorate_store::{Error, ProgressRequester, Status, Store, Unavailability};
+use quorate_store::{Certainty, Error, ProgressRequester, Status, Store, Unavailability};
 use quorate_types::{LeaseId, MemberId, Revision};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,11 +63,9 @@ impl Server {
         let member = &self.member;
         // A caller that comes from another member must not go back in time.
         if member.revision().0 < seen && !matches!(call, Call::Poll(_) | Call::KeepAlive(_)) {
-            member
-                .consensus()
-                .read_barrier()
-                .await
-                .map_err(|error| Error::unavailable(error.to_string()))?;
+            member.consensus().read_barrier().await.map_err(|error| {
+                Error::decode_unavailable(error.to_string(), Certainty::DefinitelyNot)
+            })?;
         }
         Ok(only(match call {
             Call::Watch(watch) => return self.watch(watch).await,
@@ -152,7 +150,7 @@ impl Server {
             leader: status.leader.map(|leader| leader.0),
             term: status.term.0,
             voters: self.member.consensus().voters().into_values().collect(),
-            serves_joins: true,
+            is_supported: true,
         }
     }
 

@@ -37,6 +37,7 @@ impl Driver {
             let delivery = self.deliver(&heartbeat).await;
             self.followers.clear();
             if let Some(Delivery { answer, leader, forwarder }) = delivery {
+                let answer = answer?;
                 self.note_route(leader, lineage, forwarder);
                 return self.obey(&heartbeat, answer).await;
             }
@@ -112,7 +113,7 @@ impl Driver {
             member: status.member.as_ref().map_or(idle, |it| it.core().id()),
             progress,
             may_vote: is_able && !is_deferred && !has_failed && !status.is_leaving(),
-            is_serving: Some(status.is_serving),
+            is_serving: status.is_serving,
             stop: if bug("stop-keeps-the-vote") { None } else { status.stop },
         }
     }
@@ -156,11 +157,13 @@ impl Driver {
         }
         self.context.status.send_if_modified(|status| {
             let was_leaderless = std::mem::take(&mut status.is_leaderless);
-            let is_answer = status.stop.is_some() && (sent.stop == status.stop || exit.is_none());
-            if is_answer {
-                status.exit = Some(exit.unwrap_or(Exit::FREE));
+            // A decision on an earlier phase of the stop is outdated.
+            let mut exit = exit.filter(|_| sent.stop == status.stop);
+            if bug("stop-keeps-the-vote") {
+                exit = status.stop.map(|_| Exit::FREE);
             }
-            was_leaderless || is_answer
+            status.exit = exit.or(status.exit);
+            was_leaderless || exit.is_some()
         });
         let is_voter = matches!(standing, Standing::Voter | Standing::Indispensable);
         if is_voter && let Some(withdrawal) = self.withdrawal.take() {

@@ -4,6 +4,7 @@
 //! twice, which does no harm.
 
 use super::Driver;
+use crate::Error;
 use crate::raft::autopilot::context::Context;
 use crate::raft::autopilot::protocol::{CallError, Forward, Forwarded, Heartbeat, HeartbeatAnswer};
 use futures::future::BoxFuture;
@@ -17,7 +18,8 @@ const MAX_FORWARDERS: usize = 8;
 
 /// The leader's answer, and how it has come.
 pub(super) struct Delivery {
-    pub answer: HeartbeatAnswer,
+    /// An error if the leader is too old for this instance to work under it.
+    pub answer: Result<HeartbeatAnswer, Error>,
     pub leader: String,
     pub forwarder: Option<String>,
 }
@@ -47,7 +49,7 @@ impl Driver {
             return race.await.flatten();
         }
         let answer = context.answer_heartbeat(heartbeat.clone()).await.ok()?;
-        Some(Delivery { answer, leader: leader.clone(), forwarder: None })
+        Some(Delivery { answer: Ok(answer), leader: leader.clone(), forwarder: None })
     }
 
     async fn race(&self, heartbeat: &Heartbeat) -> Option<Delivery> {
@@ -106,7 +108,10 @@ async fn call_leader(
     leader: String,
     heartbeat: &Heartbeat,
 ) -> Result<Delivery, CallError> {
-    let answer = context.call(&leader, heartbeat).await?;
+    let answer = match context.call(&leader, heartbeat).await {
+        Err(error @ CallError::TooOld(_)) => Err(Error::Refused { reason: error.to_string() }),
+        answer => Ok(answer?),
+    };
     Ok(Delivery { answer, leader, forwarder: None })
 }
 
@@ -117,7 +122,7 @@ async fn call_forwarder(
 ) -> Result<Delivery, CallError> {
     let request = Forward { heartbeat: heartbeat.clone() };
     let Forwarded { leader, answer } = context.call(&address, &request).await?;
-    Ok(Delivery { answer, leader, forwarder: Some(address) })
+    Ok(Delivery { answer: Ok(answer), leader, forwarder: Some(address) })
 }
 
 /// Waits until this instance leads, or a leader has greeted it. The driver's next pause ends at once if it was woken meanwhile.

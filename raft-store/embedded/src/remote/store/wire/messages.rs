@@ -40,7 +40,6 @@ pub(crate) enum Call {
     TimeToLive(i64),
     #[prost(message, tag = "11")]
     Leases(()),
-    /// Only for a member whose report has [`Report::serves_joins`].
     #[prost(message, tag = "12")]
     Join(Join),
 }
@@ -105,9 +104,9 @@ pub(crate) struct Report {
     pub(crate) term: u64,
     #[prost(string, repeated, tag = "4")]
     pub(crate) voters: Vec<String>,
-    /// Whether it knows [`Call::Join`], which release 0.4.0 does not.
+    /// Set by every member since release 0.5. A member that leaves it out is not used.
     #[prost(bool, tag = "5")]
-    pub(crate) serves_joins: bool,
+    pub(crate) is_supported: bool,
 }
 
 /// It is answered like a transaction of three reads: the single keys, the range and the rows.

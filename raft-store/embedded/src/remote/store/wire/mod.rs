@@ -26,7 +26,7 @@ pub(super) fn invalid(reason: impl Display) -> Error {
 
 /// A request may have taken effect.
 pub(super) fn unknown(reason: impl Display) -> Error {
-    Error::Unavailable { reason: reason.to_string(), certainty: Certainty::Unknown }
+    Error::unavailable_with(reason.to_string(), Certainty::Unknown)
 }
 
 pub(super) fn unexpected() -> Error {

@@ -8,13 +8,13 @@ use quorate_types::ClusterId;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
-/// Looks at an instance without keeping it running.
+/// Reads what an instance knows of its cluster, without keeping the instance running.
 #[derive(Clone, Debug)]
-pub struct Lookout(pub(super) Weak<Context>);
+pub struct MembershipObserver(pub(super) Weak<Context>);
 
 /// What an instance knows at one moment.
 #[derive(Debug)]
-pub struct Outlook {
+pub struct MembershipView {
     /// Its name.
     pub name: String,
     /// Where others reach it.
@@ -41,16 +41,16 @@ pub struct Outlook {
     pub network: SharedNetwork,
 }
 
-impl Lookout {
+impl MembershipObserver {
     /// `None` once the instance is gone.
     #[must_use]
-    pub fn look(&self) -> Option<Outlook> {
+    pub fn view(&self) -> Option<MembershipView> {
         let context = self.0.upgrade()?;
         let state = context.state();
         let own = &context.own;
         let obstacle = context.obstacle.lock().clone();
         let status = context.status.borrow();
-        Some(Outlook {
+        Some(MembershipView {
             name: context.name.clone(),
             address: own.address.clone(),
             cluster: state.lineage.map(|lineage| lineage.cluster),
@@ -74,7 +74,7 @@ impl Lookout {
         Ok(lineage.map_err(|reason| Error::Refused { reason })?.cluster)
     }
 
-    /// Yields whenever the outlook may have changed.
+    /// Yields whenever the view may have changed.
     #[must_use]
     pub fn changes(&self) -> BoxStream<'static, ()> {
         let status = self.0.upgrade().map(|context| context.status.subscribe());
