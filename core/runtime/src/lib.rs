@@ -39,7 +39,7 @@
 //! | `raft` (default) | instances on disk and on the network; it compiles RocksDB |
 //! | `client` | `ClusterClient` alone, without RocksDB; `raft` includes it |
 //! | `cli` | the operator's commands, as subcommands of clap |
-//! | `ring` or `aws-lc-rs` | that provider of rustls, for TLS |
+//! | `ring` or `aws-lc-rs` | that provider of rustls. An instance on disk and a client need one of them, unless the program installs a provider |
 //! | `http` | a tower layer that passes HTTP requests to their owners; with `raft`, also probes, metrics and a page |
 //! | `jobs` | pools of instances that run jobs for each other; Linux only |
 //! | `workloads` | services, batch jobs and cron jobs, which the instances keep running; Linux only |

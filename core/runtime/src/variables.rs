@@ -16,7 +16,7 @@ pub(crate) fn apply<B>(
     for &(name, apply) in variables {
         let value = lookup(name).unwrap_or_default();
         let text = value.to_str().ok_or_else(|| Error::setting(name, "is not UTF-8"))?;
-        let text = text.trim_start_matches('\u{feff}').trim();
+        let text = text.trim();
         if !text.is_empty() {
             builder =
                 apply(builder, text).map_err(|error| Error::setting(name, error.to_string()))?;

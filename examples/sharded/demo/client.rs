@@ -32,10 +32,11 @@ pub(crate) async fn write(
         let text = format!("message {count} to instance {instance}");
         let url = format!("http://{}/{partition}", all[instance]);
         if let Ok(response) = request("POST", &url, &text).await {
-            // The program of release 0.4 names no owner, and takes writes only for its own partitions.
             let is_owner = |http: &SocketAddr| response.served_by == Some(http.to_string());
-            let owner = all.iter().position(is_owner).unwrap_or(instance);
+            let owner = all.iter().position(is_owner);
             if let Ok(path) = response.success() {
+                let owner =
+                    owner.expect("a successful response names the instance that has served it");
                 acknowledged.lock().push(Acknowledged { owner, partition, path, text });
             }
         }

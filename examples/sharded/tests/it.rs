@@ -50,7 +50,7 @@ async fn joins_drains_kills_and_pauses_lose_no_write() -> Result<(), BoxError> {
     Ok(())
 }
 
-/// `make upgrade` names the program of an earlier release. Without one, this is a rolling restart.
+/// `make upgrade` names the program of the previous release. Without one, this is a rolling restart.
 #[tokio::test]
 async fn instances_are_upgraded_one_at_a_time_and_lose_no_write() -> Result<(), BoxError> {
     let older = std::env::var("QUORATE_OLDER").unwrap_or_else(|_| PROGRAM.to_owned());

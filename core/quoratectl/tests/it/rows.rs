@@ -136,9 +136,10 @@ async fn a_row_is_mended_only_as_it_was_seen_and_its_index_is_kept() {
     let file = cluster.path("row.json");
     let from_file = format!("rows mend {row} -f {} --yes --if-match", file.display());
     let from_file = format!("{from_file} {}", digest(&cluster, row).await);
-    std::fs::write(&file, b"\xff\xfe{\0}\0").unwrap();
-    cluster.run(&from_file).await.expect(1, "save it as UTF-8");
-    std::fs::write(&file, "\u{feff}{\"email\": \"b\",\r\n\"token\": 2}\r\n").unwrap();
+    std::fs::write(&file, b"{\"email\": \"\xe9\"}").unwrap();
+    cluster.run(&from_file).await.expect(1, "row.json is neither UTF-8");
+    let text = "\u{feff}{\"email\": \"b\",\r\n\"token\": 2}\r\n";
+    std::fs::write(&file, Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
     cluster.run(&from_file).await.expect(0, "is mended");
 
     let delete = format!("rows delete {row} --yes --if-match {}", digest(&cluster, row).await);

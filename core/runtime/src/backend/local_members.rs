@@ -219,5 +219,5 @@ async fn stop_all(members: Members) -> Result<()> {
 }
 
 fn member_error(member: MemberId, reason: &str) -> Error {
-    quorate_embedded::Error::Member { member, reason: reason.to_owned() }.into()
+    quorate_embedded::Error::Member { member, reason: reason.to_owned(), source: None }.into()
 }

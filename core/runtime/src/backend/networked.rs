@@ -60,8 +60,8 @@ impl Networked {
         // A start that fails after it has been given a vote could cost the cluster its majority.
         own.defers_vote = true;
         let members = settings.member_settings(dir).short_lease_extension();
-        let opened = |lookout| monitor.attach_lookout(lookout);
-        let autopilot = Autopilot::start_with_lookout(own, members, &opened).await?;
+        let opened = |observer| monitor.attach_observer(observer);
+        let autopilot = Autopilot::start_with_observer(own, members, &opened).await?;
         let (presence, renewal) =
             Presence::start(autopilot.store(), autopilot.name(), lease, clock.clone());
         let joined = tokio::select! {

@@ -183,7 +183,7 @@ mod tests {
         let builder = read(&[
             ("QUORATE_ADDRESS", "a:1\r"),
             ("QUORATE_SEEDS", "a:1, b:1\r\nc:1 d:1,"),
-            ("QUORATE_SECRET", &format!("\u{feff}{secret}\n")),
+            ("QUORATE_SECRET", &format!(" {secret}\n")),
             ("QUORATE_LABELS", "disk = ssd, url=/?a=b"),
             ("QUORATE_OFFERS", "cpu = 4000"),
             ("QUORATE_DEVICES", "gpu=0 1"),

@@ -1,6 +1,6 @@
 //! The commands within an application, which has those of recovery besides.
 
-use super::arguments::{Action, Consent, Options};
+use super::arguments::{Action, Confirmation, Options};
 use super::terminal::{Exit, Outcome, Terminal};
 use crate::InstanceBuilder;
 use clap::error::ErrorKind;
@@ -29,12 +29,12 @@ enum AnyAction {
         #[arg(long)]
         check: bool,
         #[command(flatten)]
-        consent: Consent,
+        confirmation: Confirmation,
     },
     /// Begin a new cluster from this voter's data, when a majority is lost for good; stop all instances first
     ForceNewCluster {
         #[command(flatten)]
-        consent: Consent,
+        confirmation: Confirmation,
     },
 }
 
@@ -51,10 +51,12 @@ impl Command {
             AnyAction::Restore { backup, check: true, .. } => {
                 check(&terminal, builder, backup).await
             }
-            AnyAction::Restore { backup, consent, .. } => {
-                restore(&terminal, builder, backup, consent).await
+            AnyAction::Restore { backup, confirmation, .. } => {
+                restore(&terminal, builder, backup, confirmation).await
             }
-            AnyAction::ForceNewCluster { consent } => force(&terminal, builder, consent).await,
+            AnyAction::ForceNewCluster { confirmation } => {
+                force(&terminal, builder, confirmation).await
+            }
         };
         terminal.finish(outcome)
     }
@@ -73,26 +75,30 @@ async fn restore(
     terminal: &Terminal,
     builder: InstanceBuilder,
     backup: PathBuf,
-    consent: Consent,
+    confirmation: Confirmation,
 ) -> Outcome {
     let consequence = [
         format!("A new cluster will begin from {}, with this instance as its only voter.", backup.display()),
         "What was written since that backup will be lost: the other instances set their data aside when they start.".to_owned(),
     ];
-    terminal.confirm(consent.yes, &consequence).await?;
+    terminal.confirm(confirmation.yes, &consequence).await?;
     let progress = || ready("checking and restoring the backup".to_owned());
     drop(terminal.with_progress(builder.offline().restore(backup), progress).await?);
     terminal.done(&format!("the backup is restored: {NEXT_STEPS}"))?;
     Ok(Exit::Success)
 }
 
-async fn force(terminal: &Terminal, builder: InstanceBuilder, consent: Consent) -> Outcome {
+async fn force(
+    terminal: &Terminal,
+    builder: InstanceBuilder,
+    confirmation: Confirmation,
+) -> Outcome {
     let consequence = [
         "A new cluster will begin from the data of this instance, which will be its only voter.",
         "Writes that only the others have will be lost: they set their data aside when they start.",
         "If a majority of the voters can be started again, do that instead.",
     ];
-    terminal.confirm(consent.yes, &consequence.map(String::from)).await?;
+    terminal.confirm(confirmation.yes, &consequence.map(String::from)).await?;
     let progress = || ready("copying this instance's data".to_owned());
     drop(terminal.with_progress(builder.offline().force_new_cluster(), progress).await?);
     terminal.done(&format!("this instance has a new cluster: {NEXT_STEPS}"))?;

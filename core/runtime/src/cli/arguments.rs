@@ -68,7 +68,7 @@ pub(super) enum Action {
         /// Its name
         instance: String,
         #[command(flatten)]
-        consent: Consent,
+        confirmation: Confirmation,
     },
     /// Show the versions of state machines and instances, or hold, try and activate one
     Versions {
@@ -80,7 +80,7 @@ pub(super) enum Action {
         /// The name of the state machine
         machine: String,
         #[command(flatten)]
-        consent: Consent,
+        confirmation: Confirmation,
     },
     /// List the declared tables
     Tables,
@@ -107,7 +107,7 @@ pub(super) enum Action {
 }
 
 #[derive(Clone, Copy, Debug, Args)]
-pub(super) struct Consent {
+pub(super) struct Confirmation {
     /// Do not ask
     #[arg(short, long)]
     pub(super) yes: bool,
@@ -160,7 +160,7 @@ pub(super) enum VersionChange {
         /// The name of the state machine
         machine: String,
         #[command(flatten)]
-        consent: Consent,
+        confirmation: Confirmation,
     },
 }
 

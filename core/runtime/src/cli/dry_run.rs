@@ -42,7 +42,7 @@ impl Session<'_> {
 
     async fn dry_run_on(&self, instance: &str, machine: &str) -> Result<DryRun, Refusal> {
         let request = Request::DryRun { machine: machine.to_owned() };
-        let answer = self.line.ask_instance(instance, &request);
+        let answer = self.operator.ask_instance(instance, &request);
         let progress = || std::future::ready(format!("{instance} works on a copy of {machine}"));
         let tried = self.terminal.with_progress(answer, progress).await;
         tried.map_err(|Refusal { kind, reason }| match kind {
@@ -58,7 +58,7 @@ impl Session<'_> {
         let machines = self.fetch_status().await?.machines;
         let found = machines.into_iter().find(|it| it.name == machine);
         let supported = found.map(|it| it.supported).unwrap_or_default();
-        let greeting = self.line.refresh().await?;
+        let greeting = self.operator.refresh().await?;
         let mut live = Vec::from_iter(greeting.instances.into_keys());
         let highest = live.iter().map(|name| supported.get(name)).max().flatten();
         live.retain(|name| supported.get(name) == highest);

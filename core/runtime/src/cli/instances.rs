@@ -1,7 +1,7 @@
 //! The commands that act on one instance, or on the whole cluster: `drain`, `undrain`, `remove`, `found` and `backup`.
 
 use super::Session;
-use super::arguments::Consent;
+use super::arguments::Confirmation;
 use super::columns::{printable, size};
 use super::status::work_of;
 use super::terminal::{Exit, Outcome};
@@ -18,7 +18,7 @@ impl Session<'_> {
             Ok(status) => format!("{name} still has {}", work_of(&status, name).unwrap_or(0)),
             Err(_) => "no instance answers".to_owned(),
         };
-        let drained = self.terminal.with_progress(self.line.drain(name), progress).await;
+        let drained = self.terminal.with_progress(self.operator.drain(name), progress).await;
         if drained.as_ref().is_err_and(|refusal| refusal.kind == RefusalKind::Failed) {
             self.terminal.note(&format!(
                 "{name} goes on draining, and takes no work until `undrain {name}`"
@@ -30,11 +30,11 @@ impl Session<'_> {
 
     pub(super) async fn undrain(&self, instance: String) -> Outcome<()> {
         let message = format!("{instance} takes work again");
-        self.line.ask::<()>(&Request::Undrain { instance }).await?;
+        self.operator.ask::<()>(&Request::Undrain { instance }).await?;
         self.terminal.done(&message)
     }
 
-    pub(super) async fn remove(&self, instance: String, consent: Consent) -> Outcome<()> {
+    pub(super) async fn remove(&self, instance: String, confirmation: Confirmation) -> Outcome<()> {
         let status = self.fetch_status().await?;
         let known = status.instances.iter().find(|it| it.name == instance);
         if known.is_some_and(|it| it.state == InstanceState::Starting) {
@@ -49,19 +49,19 @@ impl Session<'_> {
                 "The cluster will have one voter fewer, until another instance takes the vote.";
             consequence.push(text.to_owned());
         }
-        self.terminal.confirm(consent.yes, &consequence).await?;
+        self.terminal.confirm(confirmation.yes, &consequence).await?;
         let request = Request::Remove { instance: instance.clone() };
         let progress = || ready(format!("waiting until the lease of {instance} has expired"));
-        self.terminal.with_progress(self.line.ask::<()>(&request), progress).await?;
+        self.terminal.with_progress(self.operator.ask::<()>(&request), progress).await?;
         self.terminal.done(&format!("{instance} is removed"))
     }
 
     pub(super) async fn found(&self) -> Outcome<()> {
         let address = self.own_address()?;
         let failed = |reason: &str| Exit::Failed.because(format!("{address}: {reason}"));
-        let before = self.line.greet_at(address).await.map_err(|it| failed(&it.reason))?;
+        let before = self.operator.greet_at(address).await.map_err(|it| failed(&it.reason))?;
         let progress = || ready(format!("{address} makes sure that there is no cluster yet"));
-        let founding = self.line.ask_at::<u64>(address, &Request::Found);
+        let founding = self.operator.ask_at::<u64>(address, &Request::Found);
         let id = self.terminal.with_progress(founding, progress).await;
         let id = format!("{:x}", id.map_err(|it| failed(&it.reason))?);
         let verb = if before.lineage.is_some() { "already belongs" } else { "now belongs" };
@@ -73,7 +73,7 @@ impl Session<'_> {
         let received = AtomicU64::new(0);
         let progress = || ready(format!("received {}", size(received.load(Ordering::Relaxed))));
         let bytes =
-            self.terminal.with_progress(self.line.backup(file, &received), progress).await?;
+            self.terminal.with_progress(self.operator.backup(file, &received), progress).await?;
         let file = file.display().to_string();
         let text = || printable(&format!("wrote {} to {file}", size(bytes)));
         self.terminal.show(&json!({ "file": file, "bytes": bytes }), text)

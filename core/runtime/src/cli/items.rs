@@ -22,7 +22,7 @@ impl Session<'_> {
             skip: 0,
             limit: if limit == 0 { usize::MAX } else { limit },
         };
-        let list: ItemList = self.line.ask(&Request::Items { placement, filter }).await?;
+        let list: ItemList = self.operator.ask(&Request::Items { placement, filter }).await?;
         let row = |ListedItem { key, owners, moving_to, pinned_to, reason }: &ListedItem| {
             let owners = if owners.is_empty() { "none".to_owned() } else { owners.join(",") };
             [
@@ -59,7 +59,7 @@ impl Session<'_> {
     }
 
     async fn show_item(&self, request: &Request) -> Outcome<()> {
-        let report: ItemReport = self.line.ask(request).await?;
+        let report: ItemReport = self.operator.ask(request).await?;
         self.terminal.show(&report, || printable(&format!("{}: {}", report.key, report.summary)))
     }
 }

@@ -1,6 +1,6 @@
 //! The commands `versions` and `reset-time`.
 
-use super::arguments::{Consent, VersionChange};
+use super::arguments::{Confirmation, VersionChange};
 use super::columns::{Columns, cell};
 use super::terminal::Outcome;
 use super::{Session, status};
@@ -15,7 +15,7 @@ impl Session<'_> {
             None => self.show_versions().await,
             Some(VersionChange::Hold { machine }) => {
                 let request = Request::HoldVersion { machine: machine.clone() };
-                let version: u32 = self.line.ask(&request).await?;
+                let version: u32 = self.operator.ask(&request).await?;
                 let message =
                     format!("{machine} stays at version {version} until `versions activate`");
                 self.terminal.done(&message)
@@ -23,28 +23,33 @@ impl Session<'_> {
             Some(VersionChange::DryRun { machine, instance }) => {
                 self.dry_run(machine, instance).await
             }
-            Some(VersionChange::Activate { machine, consent }) => {
+            Some(VersionChange::Activate { machine, confirmation }) => {
                 let consequence = format!(
                     "The version of {machine} that all instances support will become active. Its migrations will run, and \
                      releases without that version will no longer start."
                 );
-                self.terminal.confirm(consent.yes, &[consequence]).await?;
+                self.terminal.confirm(confirmation.yes, &[consequence]).await?;
                 let request = Request::ActivateVersion { machine: machine.clone() };
-                let was_held: bool = self.line.ask(&request).await?;
+                let was_held: bool = self.operator.ask(&request).await?;
                 let state = if was_held { "is no longer held" } else { "is not held" };
                 self.terminal.done(&format!("{machine} {state}: `versions` shows how far it is"))
             }
         }
     }
 
-    pub(super) async fn reset_time(&self, machine: String, consent: Consent) -> Outcome<()> {
+    pub(super) async fn reset_time(
+        &self,
+        machine: String,
+        confirmation: Confirmation,
+    ) -> Outcome<()> {
         let consequence = format!(
             "The time of {machine} will fall back to the leader's clock. Make sure that this clock is right."
         );
-        self.terminal.confirm(consent.yes, &[consequence]).await?;
+        self.terminal.confirm(confirmation.yes, &[consequence]).await?;
         let request = Request::ResetTime { machine: machine.clone() };
         let progress = || std::future::ready("moving the deadlines of its timers".to_owned());
-        let seconds: u64 = self.terminal.with_progress(self.line.ask(&request), progress).await?;
+        let seconds: u64 =
+            self.terminal.with_progress(self.operator.ask(&request), progress).await?;
         self.terminal.done(&format!("the time of {machine} was set back by {seconds} s"))
     }
 

@@ -41,7 +41,7 @@ pub use application::Command;
 
 use crate::Secret;
 use crate::client::Access;
-use crate::operator::Line;
+use crate::operator::OperatorClient;
 use arguments::{Action, Options};
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue};
@@ -80,7 +80,7 @@ pub async fn main() -> ExitCode {
 
 /// What the commands that talk to a cluster share.
 struct Session<'a> {
-    line: Line,
+    operator: OperatorClient,
     terminal: &'a Terminal,
     /// The address of the instance that `ready` and `found` mean, if there is just one.
     own: Option<String>,
@@ -106,7 +106,7 @@ async fn run(
     }
     let only_seed = if access.seeds.len() == 1 { access.seeds.first() } else { None };
     let own = access.address.as_ref().or(only_seed).cloned();
-    let session = Session { line: access.open().await?, terminal, own };
+    let session = Session { operator: access.open().await?, terminal, own };
     match action {
         Action::Status => return session.status().await,
         Action::Ready { .. } => return session.ready().await,
@@ -117,11 +117,13 @@ async fn run(
         Action::Unpin(item) => session.unpin(item).await?,
         Action::Drain { instance } => session.drain(&instance).await?,
         Action::Undrain { instance } => session.undrain(instance).await?,
-        Action::Remove { instance, consent } => session.remove(instance, consent).await?,
+        Action::Remove { instance, confirmation } => session.remove(instance, confirmation).await?,
         Action::Found { .. } => session.found().await?,
         Action::Backup { file } => session.backup(&file).await?,
         Action::Versions { change } => session.versions(change).await?,
-        Action::ResetTime { machine, consent } => session.reset_time(machine, consent).await?,
+        Action::ResetTime { machine, confirmation } => {
+            session.reset_time(machine, confirmation).await?
+        }
         Action::Tables => session.tables().await?,
         Action::Rows(action) => session.rows(action).await?,
         Action::Workloads { workload } => session.workloads(workload).await?,

@@ -16,7 +16,7 @@ const LISTED_BYTES: usize = 160;
 
 /// A row in the output. Its JSON is passed on as it is, so that large numbers keep their digits.
 #[derive(Serialize)]
-struct Shown<'a> {
+struct RowOutput<'a> {
     key: Option<&'a RawValue>,
     row: Option<&'a RawValue>,
     digest: &'a str,
@@ -26,7 +26,7 @@ struct Shown<'a> {
 
 impl Session<'_> {
     pub(super) async fn tables(&self) -> Outcome<()> {
-        let tables: Vec<TableSize> = self.line.ask(&Request::Tables).await?;
+        let tables: Vec<TableSize> = self.operator.ask(&Request::Tables).await?;
         let rows = tables.iter().map(|it| [it.table.clone(), it.rows.to_string(), size(it.bytes)]);
         self.terminal.show(&tables, || {
             Columns::new(["TABLE", "ROWS", "ESTIMATED SIZE"], rows).to_string()
@@ -58,7 +58,7 @@ impl Session<'_> {
         let mut next = Some(after.map_or(Start::First, Start::After));
         while let Some(start) = next.take_if(|_| rows.len() < limit) {
             let request = Request::Rows { table: table.clone(), start, limit: limit - rows.len() };
-            let page: JsonPage = self.line.ask(&request).await?;
+            let page: JsonPage = self.operator.ask(&request).await?;
             rows.extend(page.rows);
             next = page.next;
         }
@@ -71,7 +71,7 @@ impl Session<'_> {
     }
 
     async fn get(&self, Row { table, key }: &Row) -> Outcome<JsonRow> {
-        Ok(self.line.ask(&Request::Row { table: table.clone(), key: key.clone() }).await?)
+        Ok(self.operator.ask(&Request::Row { table: table.clone(), key: key.clone() }).await?)
     }
 
     /// Without JSON, it deletes the row.
@@ -99,17 +99,22 @@ impl Session<'_> {
         self.terminal.confirm_unless(&options, guard.yes, &consequence).await?;
         let verb = if json.is_some() { "mended" } else { "deleted" };
         let message = format!("the row {key} of {table} is {verb}");
-        self.line.ask::<()>(&Request::Edit { table, key, digest, row: json }).await?;
+        self.operator.ask::<()>(&Request::Edit { table, key, digest, row: json }).await?;
         self.terminal.done(&message)
     }
 }
 
-fn shown(row: &JsonRow) -> Shown<'_> {
+fn shown(row: &JsonRow) -> RowOutput<'_> {
     fn raw(json: Option<&str>) -> Option<&RawValue> {
         serde_json::from_str(json?).ok()
     }
     let JsonRow { key, row, digest, error } = row;
-    Shown { key: raw(key.as_deref()), row: raw(row.as_deref()), digest, error: error.as_deref() }
+    RowOutput {
+        key: raw(key.as_deref()),
+        row: raw(row.as_deref()),
+        digest,
+        error: error.as_deref(),
+    }
 }
 
 /// Each row is cut after so many bytes.
@@ -126,9 +131,10 @@ fn columns(rows: &[JsonRow], limit: usize) -> String {
 
 fn read_text(path: PathBuf) -> Result<String, Error> {
     let bytes = std::fs::read(&path).map_err(|source| Error::Io { path: path.clone(), source })?;
-    match String::from_utf8(bytes) {
-        // UTF-16 contains many zero bytes, JSON none.
-        Ok(text) if !text.contains('\0') => Ok(text.trim_start_matches('\u{feff}').to_owned()),
-        _ => Err(format!("{} may be UTF-16: save it as UTF-8", path.display()).into()),
+    let (text, _, had_errors) = encoding_rs::UTF_8.decode(&bytes);
+    if had_errors {
+        let path = path.display();
+        return Err(format!("{path} is neither UTF-8, nor UTF-16 with a byte order mark").into());
     }
+    Ok(text.into_owned())
 }

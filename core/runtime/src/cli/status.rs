@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 
 impl Session<'_> {
     pub(super) async fn fetch_status(&self) -> Outcome<Status> {
-        Ok(self.line.ask(&Request::Status).await?)
+        Ok(self.operator.ask(&Request::Status).await?)
     }
 
     pub(super) async fn status(&self) -> Outcome {
@@ -35,7 +35,7 @@ impl Session<'_> {
             events.extend(status.events.into_iter().filter(|it| it.text.starts_with(BY_OPERATOR)));
         }
         events.sort_by_key(|event| Reverse(event.time_ms));
-        let now = self.line.seams.clock.wall().as_millis();
+        let now = self.operator.seams.clock.wall().as_millis();
         self.terminal.show(&events, || {
             let rows = events.iter().rev().map(|event| {
                 let seconds = u64::try_from(now.saturating_sub(event.time_ms) / 1000).unwrap_or(0);
@@ -46,14 +46,14 @@ impl Session<'_> {
     }
 
     async fn status_at(&self, address: &str) -> Option<Status> {
-        self.line.greet_at(address).await.ok()?;
-        self.line.ask_at(address, &Request::Status).await.ok()
+        self.operator.greet_at(address).await.ok()?;
+        self.operator.ask_at(address, &Request::Status).await.ok()
     }
 
     pub(super) async fn ready(&self) -> Outcome {
         let address = self.own_address()?;
         let failed = |reason: &str| Exit::Failed.because(format!("{address}: {reason}"));
-        let greeting = self.line.greet_at(address).await.map_err(|it| failed(&it.reason))?;
+        let greeting = self.operator.greet_at(address).await.map_err(|it| failed(&it.reason))?;
         if let Some(reason) = greeting.unreadiness {
             return Err(failed(&reason));
         }

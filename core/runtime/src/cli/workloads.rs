@@ -13,7 +13,7 @@ impl Session<'_> {
             let all = self.fetch_status().await?.workloads;
             return self.terminal.show(&all, || summaries(&all).to_string());
         };
-        let all: Vec<Allocation> = self.line.ask(&Request::Allocations { workload }).await?;
+        let all: Vec<Allocation> = self.operator.ask(&Request::Allocations { workload }).await?;
         let row = |it: &Allocation| {
             [
                 it.id.to_string(),
@@ -41,7 +41,7 @@ impl Session<'_> {
             unwritten = write_output(bytes).err();
             unwritten.as_ref().map_or(Ok(()), |it| Err(RefusalKind::Failed.because(it.to_string())))
         };
-        let sent = self.line.send(&Request::Logs(request), &mut print).await;
+        let sent = self.operator.send(&Request::Logs(request), &mut print).await;
         match unwritten {
             Some(error) => Err(error.into()),
             None => Ok(sent.map(drop)?),

@@ -1,6 +1,6 @@
 //! Where a program that is no instance finds the cluster.
 
-use crate::operator::Line;
+use crate::operator::OperatorClient;
 use crate::variables::{self, Apply, addresses};
 use crate::{Error, Result, Secret};
 
@@ -32,7 +32,7 @@ impl Access {
         Ok(access)
     }
 
-    pub(crate) async fn open(&self) -> Result<Line> {
+    pub(crate) async fn open(&self) -> Result<OperatorClient> {
         let seeds: Vec<_> =
             self.address.iter().chain(&self.seeds).chain(&self.dns).cloned().collect();
         if seeds.is_empty() {
@@ -41,6 +41,6 @@ impl Access {
         }
         let reason = "is not set: give the cluster's (QUORATE_SECRET or QUORATE_SECRET_FILE)";
         let secret = self.secret.as_ref().ok_or_else(|| Error::setting("secret", reason))?;
-        Line::open(seeds, secret).await
+        OperatorClient::open(seeds, secret).await
     }
 }

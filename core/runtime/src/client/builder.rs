@@ -2,7 +2,7 @@
 
 use super::{Access, ClusterClient, Shared, upkeep};
 use crate::backend::NetworkTransport;
-use crate::operator::Line;
+use crate::operator::OperatorClient;
 use crate::operator::protocol::Greeting;
 use crate::variables::{self, Apply};
 use crate::{ClusterId, Keyring, Result, Secret, StateMachine};
@@ -11,7 +11,7 @@ use quorate_embedded::{CloseOnDrop, FailoverStore};
 use quorate_encryption::unstable::Participant;
 use quorate_machine::Machines;
 use quorate_machine::unstable::Unannounced;
-use quorate_placement::unstable::Outsider;
+use quorate_placement::unstable::ExternalClient;
 use quorate_seams::spawn;
 use quorate_store::Error as StoreError;
 use std::sync::Arc;
@@ -89,11 +89,12 @@ impl ClusterClientBuilder {
     pub async fn connect(self) -> Result<ClusterClient> {
         let Self { access, machines, keys } = self;
         machines.check()?;
-        let line = Arc::new(access.open().await?);
-        let (greeting, lineage) = find_cluster(&line).await?;
-        let Line { network, seams, .. } = &*line;
+        let operator = Arc::new(access.open().await?);
+        let (greeting, lineage) = find_cluster(&operator).await?;
+        let OperatorClient { network, seams, .. } = &*operator;
 
-        let remote = RemoteStore::start(network.clone(), lineage, line.contacts(), SILENCE, seams);
+        let remote =
+            RemoteStore::start(network.clone(), lineage, operator.contacts(), SILENCE, seams);
         let raw = FailoverStore::new(seams.clone(), RETRY_TIMEOUT);
         raw.set_remote(remote.clone(), remote.clone());
         let close = CloseOnDrop(raw.clone());
@@ -107,17 +108,23 @@ impl ClusterClientBuilder {
         }
 
         let transport = Arc::new(NetworkTransport(network.clone()));
-        let contacts = Arc::clone(&line);
-        let calls = Outsider::new(transport, move || contacts.contacts(), seams.clock.clone());
+        let contacts = Arc::clone(&operator);
+        let calls =
+            ExternalClient::new(transport, move || contacts.contacts(), seams.clock.clone());
         let (failure, failures) = watch::channel(None);
         let store = encryption.wrap(raw.clone());
-        let upkeep =
-            upkeep::Upkeep { line: line.clone(), lineage, remote, raw, proposer: proposer.clone() };
+        let upkeep = upkeep::Upkeep {
+            operator: operator.clone(),
+            lineage,
+            remote,
+            raw,
+            proposer: proposer.clone(),
+        };
         let shared = Shared {
             _upkeep: spawn(upkeep.run(failure)),
             _close: close,
             cluster_id: lineage.cluster,
-            line,
+            operator,
             machines,
             store,
             proposer,
@@ -128,11 +135,11 @@ impl ClusterClientBuilder {
     }
 }
 
-async fn find_cluster(line: &Line) -> Result<(Greeting, Lineage)> {
-    let clock = &line.seams.clock;
+async fn find_cluster(operator: &OperatorClient) -> Result<(Greeting, Lineage)> {
+    let clock = &operator.seams.clock;
     let deadline = clock.now() + CONNECT_TIMEOUT;
     loop {
-        let error = match line.greet().await {
+        let error = match operator.greet().await {
             Ok(greeting @ Greeting { lineage: Some((cluster, incarnation)), .. }) => {
                 return Ok((greeting, Lineage::new(ClusterId(cluster), incarnation)));
             }

@@ -10,14 +10,14 @@ mod upkeep;
 pub(crate) use access::Access;
 pub use builder::ClusterClientBuilder;
 
-use crate::operator::Line;
+use crate::operator::OperatorClient;
 use crate::operator::protocol::Request;
 use crate::status::Status;
 use crate::{Callee, Client, ClusterId, Error, Key, Map, Result, StateMachine, Task};
 use quorate_embedded::CloseOnDrop;
 use quorate_machine::Machines;
 use quorate_machine::unstable::Unannounced;
-use quorate_placement::unstable::Outsider;
+use quorate_placement::unstable::ExternalClient;
 use quorate_store::SharedStore;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -48,12 +48,12 @@ struct Shared {
     _upkeep: Task<()>,
     _close: CloseOnDrop,
     cluster_id: ClusterId,
-    line: Arc<Line>,
+    operator: Arc<OperatorClient>,
     machines: Machines,
     /// It decrypts.
     store: SharedStore,
     proposer: Arc<Unannounced>,
-    calls: Arc<Outsider>,
+    calls: Arc<ExternalClient>,
     failures: watch::Receiver<Option<Arc<Error>>>,
 }
 
@@ -64,8 +64,8 @@ impl ClusterClient {
     /// # Errors
     /// It was not added with [`ClusterClientBuilder::machine`].
     pub fn machine<M: StateMachine>(&self) -> Result<Client<M>> {
-        let Shared { machines, proposer, line, .. } = &*self.0;
-        Ok(machines.client(self.store(), proposer.clone(), &line.seams)?)
+        let Shared { machines, proposer, operator, .. } = &*self.0;
+        Ok(machines.client(self.store(), proposer.clone(), &operator.seams)?)
     }
 
     /// As [`Instance::map`](crate::Instance::map).
@@ -117,7 +117,7 @@ impl ClusterClient {
     /// No instance answers.
     #[quorate_macros::boxed]
     pub async fn status(&self) -> Result<Status> {
-        Ok(self.0.line.ask(&Request::Status).await?)
+        Ok(self.0.operator.ask(&Request::Status).await?)
     }
 
     /// As [`Instance::drain_instance`](crate::Instance::drain_instance).
@@ -126,7 +126,7 @@ impl ClusterClient {
     /// No instance has had this name, no other can take an item, or none answers.
     #[quorate_macros::boxed]
     pub async fn drain_instance(&self, name: &str) -> Result<()> {
-        Ok(self.0.line.drain(name).await?)
+        Ok(self.0.operator.drain(name).await?)
     }
 
     /// Ends the effect of [`drain_instance`](Self::drain_instance).
@@ -135,7 +135,7 @@ impl ClusterClient {
     /// No instance has had this name, or none answers.
     #[quorate_macros::boxed]
     pub async fn undrain_instance(&self, name: &str) -> Result<()> {
-        Ok(self.0.line.ask(&Request::Undrain { instance: name.to_owned() }).await?)
+        Ok(self.0.operator.ask(&Request::Undrain { instance: name.to_owned() }).await?)
     }
 
     /// Removes an instance that will not return: it loses its vote, and no item waits for it any more. This first waits until
@@ -145,7 +145,7 @@ impl ClusterClient {
     /// It is running, no instance has had this name, or the cluster has no majority.
     #[quorate_macros::boxed]
     pub async fn remove_instance(&self, name: &str) -> Result<()> {
-        Ok(self.0.line.ask(&Request::Remove { instance: name.to_owned() }).await?)
+        Ok(self.0.operator.ask(&Request::Remove { instance: name.to_owned() }).await?)
     }
 
     /// Fetches a backup of the whole cluster into a new file, which only its owner can read. Returns its size in bytes.
@@ -153,7 +153,7 @@ impl ClusterClient {
     /// # Errors
     /// The file exists or cannot be written, or no voter with a leader answers. No file is left behind then.
     pub async fn backup(&self, file: impl Into<PathBuf> + Send) -> Result<u64> {
-        self.0.line.backup(&file.into(), &AtomicU64::new(0)).await
+        self.0.operator.backup(&file.into(), &AtomicU64::new(0)).await
     }
 }
 

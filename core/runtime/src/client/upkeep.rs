@@ -1,7 +1,7 @@
 //! Keeps a client's contacts fresh, and ends the client when it can no longer work.
 
 use crate::Error;
-use crate::operator::Line;
+use crate::operator::OperatorClient;
 use quorate_embedded::FailoverStore;
 use quorate_embedded::remote::{Lineage, RemoteStore};
 use quorate_machine::unstable::Unannounced;
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Upkeep {
-    pub(super) line: Arc<Line>,
+    pub(super) operator: Arc<OperatorClient>,
     pub(super) lineage: Lineage,
     pub(super) remote: Arc<RemoteStore>,
     pub(super) raw: Arc<FailoverStore>,
@@ -36,9 +36,9 @@ impl Upkeep {
     async fn follow_instances(&self) -> Error {
         let own = (self.lineage.cluster.0, self.lineage.incarnation);
         loop {
-            self.line.seams.clock.sleep(REFRESH_INTERVAL).await;
-            let Ok(greeting) = self.line.refresh().await else { continue };
-            self.remote.set_seeds(self.line.contacts());
+            self.operator.seams.clock.sleep(REFRESH_INTERVAL).await;
+            let Ok(greeting) = self.operator.refresh().await else { continue };
+            self.remote.set_seeds(self.operator.contacts());
             let is_other = greeting.unreadiness.is_none() && greeting.lineage != Some(own);
             if is_other && self.remote.status().leader.is_none() {
                 let name = greeting.name;

@@ -6,7 +6,7 @@
 use super::Settings;
 use futures::future::join;
 use quorate_coordination::unstable::Presence;
-use quorate_coordination::{Changes, Follower};
+use quorate_coordination::{Changes, RangeWatcher};
 use quorate_metrics::{Page, Type};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, Task, spawn};
@@ -110,8 +110,8 @@ impl Comparison {
 
     async fn follow(&self, store: SharedStore, clock: SharedClock) {
         loop {
-            let mut follower = Follower::new(store.clone(), KeyRange::prefix(PREFIX));
-            while let Some(next) = follower.next().await {
+            let mut watcher = RangeWatcher::new(store.clone(), KeyRange::prefix(PREFIX));
+            while let Some(next) = watcher.next().await {
                 match next {
                     Ok(changes) => self.apply(&changes),
                     Err(error) => tracing::debug!(%error, "cannot read the settings of others"),

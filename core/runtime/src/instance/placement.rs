@@ -214,7 +214,7 @@ impl Instance {
         }
         #[cfg(feature = "raft")]
         {
-            options = options.chronicle(self.shared.monitor.chronicle());
+            options = options.event_log(self.shared.monitor.event_log());
         }
         if let Some(observer) = &profile.observer {
             options = options.observer(observer.clone());

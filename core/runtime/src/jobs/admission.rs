@@ -34,7 +34,7 @@ impl Admission {
     }
 
     /// Whether a job fits into the capacity.
-    pub(super) fn has_room(&self, weight: u64, ticket: Option<u64>, capacity: Option<u64>) -> bool {
+    pub(super) fn has_room(&self, weight: u64, ticket: u64, capacity: Option<u64>) -> bool {
         let heaviest = self.ahead_of(ticket).map(|it| it.weight).max().unwrap_or(0);
         let reserved = if (1..heaviest).contains(&weight) { heaviest } else { 0 };
         let needed = self.load().saturating_add(reserved).saturating_add(weight);
@@ -42,7 +42,7 @@ impl Admission {
     }
 
     /// What a job has to leave free of the resources that it needs.
-    pub(super) fn spare(&self, needs: &Amounts, ticket: Option<u64>) -> Amounts {
+    pub(super) fn spare(&self, needs: &Amounts, ticket: u64) -> Amounts {
         let spare = needs.iter().filter_map(|(resource, own)| {
             let most = self.ahead_of(ticket).filter_map(|it| it.needs.get(resource)).max()?;
             (most > own).then(|| (resource.clone(), *most))
@@ -51,8 +51,8 @@ impl Admission {
     }
 
     /// Takes the room for a job until [`release`](Self::release).
-    pub(super) fn admit(&mut self, id: u64, weight: u64, ticket: Option<u64>) {
-        self.waiting.retain(|it| Some(it.ticket) != ticket);
+    pub(super) fn admit(&mut self, id: u64, weight: u64, ticket: u64) {
+        self.waiting.retain(|it| it.ticket != ticket);
         self.running.insert(id, weight);
     }
 
@@ -78,8 +78,8 @@ impl Admission {
         self.waiting.retain(|it| it != reservation);
     }
 
-    fn ahead_of(&self, ticket: Option<u64>) -> impl Iterator<Item = &Reservation> {
-        self.waiting.iter().take_while(move |it| Some(it.ticket) != ticket)
+    fn ahead_of(&self, ticket: u64) -> impl Iterator<Item = &Reservation> {
+        self.waiting.iter().take_while(move |it| it.ticket != ticket)
     }
 }
 
@@ -87,11 +87,14 @@ impl Admission {
 mod tests {
     use super::*;
 
+    /// The ticket of a job that has no reservation.
+    const UNRESERVED: u64 = 0;
+
     fn cpu(amount: u64) -> Amounts {
         Amounts::from([("cpu".into(), amount)])
     }
 
-    fn admit(admission: &mut Admission, id: u64, weight: u64, ticket: Option<u64>) -> bool {
+    fn admit(admission: &mut Admission, id: u64, weight: u64, ticket: u64) -> bool {
         let has_room = admission.has_room(weight, ticket, Some(8));
         if has_room {
             admission.admit(id, weight, ticket);
@@ -104,18 +107,18 @@ mod tests {
         let instance = InstanceInfo::new("a").with_capacity(8);
         let waiting = |weight| Reservation { ticket: weight, weight, needs: Amounts::new() };
         let admission = &mut Admission::default();
-        assert!(admit(admission, 1, 4, None));
+        assert!(admit(admission, 1, 4, UNRESERVED));
         assert!(!admission.reserve(waiting(9), &instance), "it never fits");
         for weight in [2, 6] {
             assert!(admission.reserve(waiting(weight), &instance));
         }
-        assert!(!admit(admission, 2, 1, None) && !admit(admission, 2, 2, None));
-        assert!(admit(admission, 2, 0, None) && admit(admission, 3, 2, Some(2)));
+        assert!(!admit(admission, 2, 1, UNRESERVED) && !admit(admission, 2, 2, UNRESERVED));
+        assert!(admit(admission, 2, 0, UNRESERVED) && admit(admission, 3, 2, 2));
         admission.release(1);
-        assert!(!admit(admission, 4, 1, None));
-        assert!(admit(admission, 4, 6, Some(6)));
+        assert!(!admit(admission, 4, 1, UNRESERVED));
+        assert!(admit(admission, 4, 6, 6));
         admission.release(3);
-        assert!(admit(admission, 5, 1, None));
+        assert!(admit(admission, 5, 1, UNRESERVED));
     }
 
     #[test]
@@ -128,8 +131,8 @@ mod tests {
         assert!(
             admission.reserve(waiting(2), &instance) && admission.reserve(waiting(6), &instance)
         );
-        assert_eq!(admission.spare(&cpu(1), None), cpu(6));
-        assert_eq!(admission.spare(&cpu(6), None), Amounts::new());
-        assert_eq!(admission.spare(&cpu(2), Some(2)), Amounts::new());
+        assert_eq!(admission.spare(&cpu(1), UNRESERVED), cpu(6));
+        assert_eq!(admission.spare(&cpu(6), UNRESERVED), Amounts::new());
+        assert_eq!(admission.spare(&cpu(2), 2), Amounts::new());
     }
 }

@@ -8,7 +8,7 @@ use quorate_planner::unstable::{Amounts, CPU, MEMORY, too_little};
 pub(super) const ACCOUNT: &str = "jobs";
 
 /// A job needs the CPU and the memory to which it is limited.
-pub(super) fn of_limits(job: &JobSpec) -> Amounts {
+fn of_limits(job: &JobSpec) -> Amounts {
     let limits = job.resources.effective();
     let limits = [(CPU, limits.cpu_milli), (MEMORY, limits.memory_bytes)].into_iter();
     limits.filter_map(|(resource, limit)| Some((resource.to_owned(), limit?))).collect()

@@ -221,15 +221,12 @@ impl JobPool {
         ticket: u64,
     ) -> Result<Offer, JobError> {
         let weight = self.policy.weight_of(job);
-        let needs = Some(needs::of(&self.original, job));
+        let needs = needs::of(&self.original, job);
         let mut claim = Claim::new(&self.own, &instance.name, weight);
         let mut job = Box::new(job.clone());
         job.start_timeout = MIN_START_TIMEOUT.max(deadline - self.instance.clock().now());
-        let mut replies = self.link.call(
-            instance,
-            &Request::Run { job, weight, ticket: Some(ticket), needs },
-            &[],
-        );
+        let mut replies =
+            self.link.call(instance, &Request::Run { job, weight, ticket, needs }, &[]);
         let name = &instance.name;
         match replies.next().await {
             Some(Ok((Reply::Started { id }, _))) => {

@@ -1,6 +1,6 @@
 //! The room that instances keep for a job while it waits.
 //!
-//! A reservation lasts as long as its call. An instance of 0.4 refuses it, and admits jobs as they come.
+//! A reservation lasts as long as its call.
 
 use super::link::Link;
 use super::wire::Request;

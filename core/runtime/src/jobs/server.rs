@@ -5,7 +5,7 @@ use super::health::Watched;
 use super::link::Link;
 use super::needs;
 use super::relay::relay;
-use super::wire::{Reply, Request, decode};
+use super::wire::{Reply, Request, decode_request};
 use crate::{Instance, Serving, StopGuard};
 use bytes::Bytes;
 use futures::future::{join, join_all};
@@ -122,7 +122,7 @@ impl Server {
 
     fn answer(self: Arc<Self>, request: Bytes) -> BoxStream<'static, Bytes> {
         let stopped = self.instance.stopped();
-        let reply = match decode(request) {
+        let reply = match decode_request(request) {
             Ok((Request::Load, _)) => return only(&self.load()),
             Ok((Request::Run { job, weight, ticket, needs }, _)) => {
                 return self
@@ -138,8 +138,7 @@ impl Server {
             }
             Ok((Request::Input { id }, bytes)) => self.write(id, bytes).boxed(),
             Ok((Request::Control { id, control }, _)) => self.control(id, control).boxed(),
-            Err(error) => {
-                let reason = format!("it may be of an earlier release: {error}");
+            Err(reason) => {
                 return only(&Reply::Failed { kind: JobErrorKind::Refused, reason });
             }
         };
@@ -170,20 +169,18 @@ impl Server {
         self: Arc<Self>,
         mut job: JobSpec,
         weight: u64,
-        ticket: Option<u64>,
-        needs: Option<Amounts>,
+        ticket: u64,
+        needs: Amounts,
     ) -> BoxStream<'static, Bytes> {
         let has_class = |it: &&Watched| {
             job.runtime_class.as_deref().is_none_or(|class| class == it.executor.kind())
         };
         let watched = self.executors.iter().find(has_class).filter(|it| it.problem().is_none());
         let Some(watched) = watched else { return only(&Reply::Busy) };
-        let knows_resources = needs.is_some();
-        let needs = needs.unwrap_or_else(|| needs::of_limits(&job));
         let admitted = match self.admit(weight, &needs, ticket) {
             Ok(admitted) => admitted,
-            Err(Some(resource)) if knows_resources => return only(&Reply::Lacking { resource }),
-            Err(_) => return only(&Reply::Busy),
+            Err(Some(resource)) => return only(&Reply::Lacking { resource }),
+            Err(None) => return only(&Reply::Busy),
         };
         for (name, value) in admitted.resources.variables() {
             job.env.retain(|(other, _)| *other != name);
@@ -234,7 +231,7 @@ impl Server {
         self: &Arc<Self>,
         weight: u64,
         needs: &Amounts,
-        ticket: Option<u64>,
+        ticket: u64,
     ) -> Result<Admitted, Option<String>> {
         let stop = self.instance.stop_guard();
         if stop.requested().now_or_never().is_some() {

@@ -1,9 +1,10 @@
 //! The messages between a job's caller and its instance. Each is a line of JSON, followed by raw bytes.
 //!
-//! An instance of 0.4 ignores the fields that it does not know, except in a job. It answers an unknown request with
+//! An instance ignores the fields that it does not know, except in a job. It answers an unknown request with
 //! [`Reply::Failed`].
 
 use bytes::Bytes;
+use quorate_embedded::remote::too_old;
 use quorate_executor::{ExitRecord, JobControl, JobErrorKind, JobSpec};
 use quorate_planner::unstable::Amounts;
 use serde::de::DeserializeOwned;
@@ -20,10 +21,9 @@ pub(super) enum Request {
     Run {
         job: Box<JobSpec>,
         weight: u64,
-        /// That of its reservation.
-        ticket: Option<u64>,
-        /// A caller of 0.4 sends none. The job then needs its limits, and the answer is never [`Reply::Lacking`].
-        needs: Option<Amounts>,
+        /// Identifies the job's reservations, if it has any.
+        ticket: u64,
+        needs: Amounts,
     },
     /// Keeps room for a job that waits, until this call is cancelled or the limit has passed. It has no answer.
     Reserve { ticket: u64, weight: u64, needs: Amounts, limit: Duration },
@@ -78,16 +78,33 @@ pub(super) fn decode<T: DeserializeOwned>(mut bytes: Bytes) -> serde_json::Resul
     Ok((serde_json::from_slice(&bytes.split_to(end))?, bytes))
 }
 
+/// Decodes a request. The error is the reason to refuse the request.
+pub(super) fn decode_request(bytes: Bytes) -> Result<(Request, Bytes), String> {
+    decode(bytes.clone()).map_err(|error| {
+        let (request, _) = decode::<serde_json::Value>(bytes).unwrap_or_default();
+        // Callers have sent the needs of a job since release 0.5.
+        if request.get("run").is_some_and(|run| run.get("needs").is_none()) {
+            too_old("the caller")
+        } else {
+            format!("it may be of an earlier release: {error}")
+        }
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
-    fn messages_of_release_0_4_are_read_and_written() {
-        let load = r#"{"load":{"weight":1,"runtime_classes":["process"]}}"#;
-        assert_eq!(decode::<Reply>(load.into()).unwrap().0.with(&[]), format!("{load}\n"));
-        let run = serde_json::json!({ "run": { "job": JobSpec::default(), "weight": 2 } });
-        let (run, _) = decode(run.to_string().into()).unwrap();
-        assert!(matches!(run, Request::Run { weight: 2, ticket: None, needs: None, .. }));
+    fn a_job_of_release_0_4_is_refused_and_one_of_0_5_is_read() {
+        let mut request = json!({ "run": { "job": JobSpec::default(), "weight": 2 } });
+        let refusal = decode_request(request.to_string().into()).err().unwrap();
+        assert!(refusal.contains("older than 0.5: stop all"), "{refusal}");
+
+        request["run"]["ticket"] = json!(7);
+        request["run"]["needs"] = json!({});
+        let (run, _) = decode_request(request.to_string().into()).unwrap();
+        assert!(matches!(run, Request::Run { weight: 2, ticket: 7, .. }));
     }
 }

@@ -38,7 +38,7 @@ impl Maintenance<'_> {
         let running = self.member_to_copy().await?;
         let member = raft_member(&running, "backed up")?;
         let written = member.backup_to(writer).await;
-        Ok(written.map_err(|error| MemberError::member(member.id(), &error))?)
+        Ok(written.map_err(|error| MemberError::member(member.id(), error))?)
     }
 
     #[quorate_macros::boxed]
@@ -56,7 +56,7 @@ impl Maintenance<'_> {
         }
         let running = self.member_to_copy().await?;
         let member = raft_member(&running, "backed up")?;
-        Ok(member.backup(file).await.map_err(|error| MemberError::member(member.id(), &error))?)
+        Ok(member.backup(file).await.map_err(|error| MemberError::member(member.id(), error))?)
     }
 
     /// Returns a member in this process, once it has all that was committed.

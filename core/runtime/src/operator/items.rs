@@ -1,12 +1,12 @@
 //! Requests about the items of placements, and drains.
 
 use super::protocol::{ItemName, ItemReport, Refusal};
-use super::server::{Answer, Desk, answer, unknown};
+use super::server::{Answer, RequestHandler, answer, unknown};
 use quorate_placement::operator::ItemHandle;
 use quorate_placement::overview::ItemFilter;
 use quorate_placement::{Explanation, Registration};
 
-impl Desk {
+impl RequestHandler {
     pub(super) async fn items(&self, placement: &str, filter: ItemFilter) -> Answer {
         filter.owner.iter().try_for_each(|name| self.check_instance(name))?;
         answer(self.with_placement(placement)?.list_items(placement, filter).await?)
@@ -52,7 +52,8 @@ impl Desk {
         if registration.knows_instance(name) {
             return Ok(());
         }
-        let live: Vec<_> = registration.census().live.into_iter().map(|it| it.name).collect();
+        let live: Vec<_> =
+            registration.instance_overview().live.into_iter().map(|it| it.name).collect();
         Err(unknown("instance", name, &live))
     }
 

@@ -1,11 +1,11 @@
 //! Requests about state machines: their versions, their time and their rows.
 
 use super::protocol::{BY_OPERATOR, Refusal, RefusalKind, TableSize};
-use super::server::{Answer, Desk, answer, unknown};
+use super::server::{Answer, RequestHandler, answer, unknown};
 use quorate_machine::operator::{Edited, Operator, Start};
 use quorate_store::Certainty;
 
-impl Desk {
+impl RequestHandler {
     pub(super) async fn hold_version(&self, machine: &str) -> Answer {
         let version = self.machine(machine)?.hold_version().await?;
         self.log(format_args!("holds the machine {machine} at version {version}"));
@@ -67,7 +67,7 @@ impl Desk {
                 "{BY_OPERATOR} {has} {verb} the row {key:?} of the table {table} without a command (its digest was {digest})"
             );
             tracing::warn!("{text}");
-            self.subject.chronicle.keep(&*self.subject.clock, text);
+            self.subject.event_log.keep(&*self.subject.clock, text);
         };
         match edited {
             Ok(Edited::Done) => {

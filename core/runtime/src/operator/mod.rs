@@ -1,14 +1,14 @@
 //! The service by which programs that are no instance operate a cluster. An instance carries out each request, because only it
 //! has the application's types and policies.
 //!
-//! The `line` sends a request of the `protocol`. The `server` passes it to what deals with `items`, `machines`, `removal` or
+//! The `client` sends a request of the `protocol`. The `server` passes it to what deals with `items`, `machines`, `removal` or
 //! `workloads`.
 //!
 //! Invariants: an instance answers from the beginning of its start. Each change is one line in its log.
 
+mod client;
 #[cfg(feature = "raft")]
 mod items;
-mod line;
 #[cfg(feature = "raft")]
 mod machines;
 pub(crate) mod protocol;
@@ -19,7 +19,7 @@ mod server;
 #[cfg(feature = "workloads")]
 mod workloads;
 
-pub(crate) use line::Line;
+pub(crate) use client::OperatorClient;
 #[cfg(feature = "raft")]
 pub(crate) use server::serve;
 

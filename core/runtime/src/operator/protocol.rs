@@ -239,7 +239,7 @@ impl From<Refusal> for Error {
                 } else {
                     quorate_store::Certainty::Unknown
                 };
-                quorate_store::Error::Unavailable { reason, certainty }.into()
+                quorate_store::Error::decode_unavailable(reason, certainty).into()
             }
             _ => Self::other(reason),
         }

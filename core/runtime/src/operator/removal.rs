@@ -3,11 +3,11 @@
 //! Invariant: its lease ends by itself. An instance that seems dead may be paused, and relies on that time.
 
 use super::protocol::RefusalKind;
-use super::server::{Answer, Desk, answer};
+use super::server::{Answer, RequestHandler, answer};
 use crate::status::name_at;
 use quorate_member::MembershipError;
 
-impl Desk {
+impl RequestHandler {
     pub(super) async fn remove(&self, name: &str) -> Answer {
         let registration = self.registration()?;
         let running = self.instance.maintenance().running();
@@ -22,7 +22,8 @@ impl Desk {
             self.check_instance(name)?;
         }
 
-        let live = registration.census().live.into_iter().filter(|info| info.name == name);
+        let live =
+            registration.instance_overview().live.into_iter().filter(|info| info.name == name);
         let mut addresses: Vec<_> = live.map(|info| info.address).collect();
         addresses.extend(members.iter().map(|member| member.addr.clone()));
         addresses.dedup();

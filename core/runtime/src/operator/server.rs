@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 pub(super) type Answer = Result<Value, Refusal>;
 
 /// An instance that has started, for the time of one request.
-pub(super) struct Desk {
+pub(super) struct RequestHandler {
     pub(super) instance: Instance,
     pub(super) subject: Subject,
 }
@@ -47,39 +47,41 @@ fn replies(monitor: Option<Monitor>, request: &[u8]) -> Result<BoxStream<'static
     })?;
     #[cfg(feature = "workloads")]
     if let Request::Logs(request) = request {
-        return Ok(Desk::of(&monitor)?.logs(request));
+        return Ok(RequestHandler::of(&monitor)?.logs(request));
     }
     Ok(dispatch(monitor, request).map(end).into_stream().boxed())
 }
 
 async fn dispatch(monitor: Monitor, request: Request) -> Answer {
-    let desk = || Desk::of(&monitor)?.with_leader();
+    let handler = || RequestHandler::of(&monitor)?.with_leader();
     match request {
         Request::Greet => answer(greeting(&monitor.subject())),
         Request::Status => answer(monitor.status().await),
         Request::Found => found(&monitor).await,
-        Request::Drain { instance } => desk()?.drain(&instance).boxed().await,
-        Request::Undrain { instance } => desk()?.undrain(&instance).boxed().await,
-        Request::Remove { instance } => desk()?.remove(&instance).boxed().await,
+        Request::Drain { instance } => handler()?.drain(&instance).boxed().await,
+        Request::Undrain { instance } => handler()?.undrain(&instance).boxed().await,
+        Request::Remove { instance } => handler()?.remove(&instance).boxed().await,
         Request::Items { placement, filter } => {
-            Desk::of(&monitor)?.items(&placement, filter).boxed().await
+            RequestHandler::of(&monitor)?.items(&placement, filter).boxed().await
         }
-        Request::Explain(item) => desk()?.explain(&item).boxed().await,
-        Request::Pin { item, instances } => desk()?.pin(&item, instances).boxed().await,
-        Request::Unpin(item) => desk()?.unpin(&item).boxed().await,
-        Request::HoldVersion { machine } => desk()?.hold_version(&machine).boxed().await,
-        Request::DryRun { machine } => desk()?.dry_run(&machine).boxed().await,
-        Request::ActivateVersion { machine } => desk()?.activate_version(&machine).boxed().await,
-        Request::ResetTime { machine } => desk()?.reset_time(&machine).boxed().await,
-        Request::Tables => desk()?.tables().boxed().await,
-        Request::Rows { table, start, limit } => desk()?.rows(&table, start, limit).boxed().await,
-        Request::Row { table, key } => desk()?.row(&table, &key).boxed().await,
+        Request::Explain(item) => handler()?.explain(&item).boxed().await,
+        Request::Pin { item, instances } => handler()?.pin(&item, instances).boxed().await,
+        Request::Unpin(item) => handler()?.unpin(&item).boxed().await,
+        Request::HoldVersion { machine } => handler()?.hold_version(&machine).boxed().await,
+        Request::DryRun { machine } => handler()?.dry_run(&machine).boxed().await,
+        Request::ActivateVersion { machine } => handler()?.activate_version(&machine).boxed().await,
+        Request::ResetTime { machine } => handler()?.reset_time(&machine).boxed().await,
+        Request::Tables => handler()?.tables().boxed().await,
+        Request::Rows { table, start, limit } => {
+            handler()?.rows(&table, start, limit).boxed().await
+        }
+        Request::Row { table, key } => handler()?.row(&table, &key).boxed().await,
         Request::Edit { table, key, digest, row } => {
-            desk()?.edit(&table, &key, &digest, row.as_deref()).boxed().await
+            handler()?.edit(&table, &key, &digest, row.as_deref()).boxed().await
         }
         #[cfg(feature = "workloads")]
         Request::Allocations { workload } => {
-            Desk::of(&monitor)?.allocations(&workload).boxed().await
+            RequestHandler::of(&monitor)?.allocations(&workload).boxed().await
         }
         #[cfg(not(feature = "workloads"))]
         Request::Allocations { .. } => Err(no_workloads()),
@@ -93,23 +95,23 @@ pub(super) fn no_workloads() -> Refusal {
 
 fn greeting(subject: &Subject) -> Greeting {
     let registration = subject.instance.as_ref().and_then(Instance::registration);
-    let live = registration.map(|it| it.census().live).unwrap_or_default();
-    let outlook = subject.outlook.as_ref();
+    let live = registration.map(|it| it.instance_overview().live).unwrap_or_default();
+    let membership = subject.membership.as_ref();
     Greeting {
         name: subject.name.clone(),
         unreadiness: subject.unreadiness().map(str::to_owned),
-        lineage: outlook.and_then(|it| it.lineage).map(|it| (it.cluster.0, it.incarnation)),
-        voters: outlook.map(|it| it.voters.clone()).unwrap_or_default(),
+        lineage: membership.and_then(|it| it.lineage).map(|it| (it.cluster.0, it.incarnation)),
+        voters: membership.map(|it| it.voters.clone()).unwrap_or_default(),
         instances: live.into_iter().map(|info| (info.name, info.address)).collect(),
     }
 }
 
 async fn found(monitor: &Monitor) -> Answer {
-    let cluster = monitor.lookout().ok_or(Error::Stopped)?.found().await.map_err(Error::from)?;
+    let cluster = monitor.observer().ok_or(Error::Stopped)?.found().await.map_err(Error::from)?;
     answer(cluster.0)
 }
 
-impl Desk {
+impl RequestHandler {
     fn of(monitor: &Monitor) -> Result<Self, Refusal> {
         let subject = monitor.subject();
         match subject.instance.clone() {
@@ -130,7 +132,7 @@ impl Desk {
 
     /// Logs what an operator has done, and keeps it among the events.
     pub(super) fn log(&self, deed: impl std::fmt::Display) {
-        self.subject.chronicle.log(&*self.subject.clock, format!("{BY_OPERATOR} {deed}"));
+        self.subject.event_log.log(&*self.subject.clock, format!("{BY_OPERATOR} {deed}"));
     }
 }
 

@@ -1,14 +1,14 @@
 //! Requests about the allocations of workloads, and their logs.
 
 use super::protocol::{Allocation, LogRequest, OUTPUT, Refusal, RefusalKind};
-use super::server::{Answer, Desk, answer, end, no_workloads, unknown};
+use super::server::{Answer, RequestHandler, answer, end, no_workloads, unknown};
 use crate::workloads::{AllocationStatus, LogOptions, Workloads};
 use crate::{Error, Result};
 use bytes::Bytes;
 use futures::TryFutureExt;
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 
-impl Desk {
+impl RequestHandler {
     pub(super) async fn allocations(&self, workload: &str) -> Answer {
         let (_, allocations) = self.workload(workload).await?;
         let summary = |it: AllocationStatus| Allocation {

@@ -4,7 +4,7 @@
 
 use super::Severity::{Critical, Warning};
 use super::report::brief;
-use super::survey::{Silence, Survey};
+use super::survey::{NoReport, Survey};
 use super::work::PlacementTrouble;
 use super::{InstanceState, InstanceStatus, Phase, Problem, Role, Severity, Status};
 
@@ -77,7 +77,7 @@ impl Diagnosis<'_> {
     }
 
     fn has_other_secret(&self, instance: &InstanceStatus) -> bool {
-        matches!(self.survey.others.get(&instance.address), Some(Err(Silence::OtherSecret)))
+        matches!(self.survey.others.get(&instance.address), Some(Err(NoReport::OtherSecret)))
     }
 
     fn check_leader(&mut self) {

@@ -13,9 +13,9 @@ impl Monitor {
         let Some(instance) = &subject.instance else { return };
         let report = Report::of(&subject);
         write_instances(page, &report);
-        if let Some(outlook) = &subject.outlook {
+        if let Some(membership) = &subject.membership {
             let help = "Instances that should vote.";
-            page.one("quorate_wanted_voters", Type::Gauge, help, outlook.wanted_voters);
+            page.one("quorate_wanted_voters", Type::Gauge, help, membership.wanted_voters);
         }
         if !report.is_leader {
             return;

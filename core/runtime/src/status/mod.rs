@@ -10,7 +10,7 @@
 //! ```
 //!
 //! Nothing is stored for it. An instance takes its own `report`, and asks the members of the store for theirs (`survey`). It joins
-//! these (`roll_call`), adds its copies of placements and workloads (`work`), and looks for problems (`diagnosis`).
+//! these (`instance_list`), adds its copies of placements and workloads (`work`), and looks for problems (`diagnosis`).
 //!
 //! Invariant: a status needs neither a leader nor a majority, and takes a bounded time.
 
@@ -21,13 +21,13 @@ mod events;
 #[cfg(all(feature = "raft", feature = "http"))]
 mod http;
 #[cfg(feature = "raft")]
+mod instance_list;
+#[cfg(feature = "raft")]
 mod metrics;
 #[cfg(feature = "raft")]
 mod monitor;
 #[cfg(feature = "raft")]
 mod report;
-#[cfg(feature = "raft")]
-mod roll_call;
 #[cfg(feature = "raft")]
 mod survey;
 mod types;

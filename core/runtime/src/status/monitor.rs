@@ -3,8 +3,8 @@
 use super::{Phase, Status, survey};
 use crate::instance::WeakInstance;
 use crate::{Error, Instance, Result};
-use quorate_embedded::unstable::{Lookout, Outlook};
-use quorate_placement::unstable::Chronicle;
+use quorate_embedded::unstable::{MembershipObserver, MembershipView};
+use quorate_placement::unstable::EventLog;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, SystemClock};
 use std::fmt;
@@ -31,8 +31,8 @@ pub struct Monitor(Arc<Mutex<Observed>>);
 struct Observed {
     name: String,
     clock: Option<SharedClock>,
-    chronicle: Chronicle,
-    lookout: Option<Lookout>,
+    event_log: EventLog,
+    observer: Option<MembershipObserver>,
     /// They answer the other instances, and operators.
     services: Option<[quorate_embedded::remote::Registration; 2]>,
     instance: Option<WeakInstance>,
@@ -47,9 +47,9 @@ pub(crate) struct Subject {
     /// Why it has failed.
     pub(crate) failure: Option<String>,
     pub(crate) clock: SharedClock,
-    pub(crate) chronicle: Chronicle,
+    pub(crate) event_log: EventLog,
     /// `None` in memory, and in a `Cluster`.
-    pub(crate) outlook: Option<Outlook>,
+    pub(crate) membership: Option<MembershipView>,
     /// From when its store works until it has stopped.
     pub(crate) instance: Option<Instance>,
 }
@@ -75,15 +75,15 @@ impl Monitor {
     }
 
     /// Takes the instance's port, and answers there.
-    pub(crate) fn attach_lookout(&self, lookout: Lookout) {
+    pub(crate) fn attach_observer(&self, observer: MembershipObserver) {
         let weak = Arc::downgrade(&self.0);
         let monitor = move || weak.upgrade().map(Self);
-        let services = lookout.look().map(|Outlook { network, .. }| {
+        let services = observer.view().map(|MembershipView { network, .. }| {
             let operators = crate::operator::serve(&network, monitor.clone());
             [operators, survey::serve(&network, move || Some(monitor()?.subject()))]
         });
         let mut observed = self.0.lock();
-        observed.lookout = Some(lookout);
+        observed.observer = Some(observer);
         observed.services = services;
     }
 
@@ -100,12 +100,12 @@ impl Monitor {
         observed.start_error = error.map(ToString::to_string);
     }
 
-    pub(crate) fn chronicle(&self) -> Chronicle {
-        self.0.lock().chronicle.clone()
+    pub(crate) fn event_log(&self) -> EventLog {
+        self.0.lock().event_log.clone()
     }
 
-    pub(crate) fn lookout(&self) -> Option<Lookout> {
-        self.0.lock().lookout.clone()
+    pub(crate) fn observer(&self) -> Option<MembershipObserver> {
+        self.0.lock().observer.clone()
     }
 
     pub(crate) fn subject(&self) -> Subject {
@@ -115,7 +115,7 @@ impl Monitor {
         let has_started = observed.has_started;
         let name = observed.name.clone();
         let clock = observed.clock.clone().unwrap_or_else(SystemClock::shared);
-        let chronicle = observed.chronicle.clone();
+        let event_log = observed.event_log.clone();
         drop(observed);
 
         let failure = start_error.or_else(|| instance.as_ref()?.failure());
@@ -127,9 +127,9 @@ impl Monitor {
             Some(_) => Phase::Running,
             None => Phase::Stopped,
         };
-        let outlook = self.lookout().and_then(|lookout| lookout.look());
-        let name = outlook.as_ref().map_or(name, |outlook| outlook.name.clone());
-        Subject { name, phase, failure, clock, chronicle, outlook, instance }
+        let membership = self.observer().and_then(|observer| observer.view());
+        let name = membership.as_ref().map_or(name, |membership| membership.name.clone());
+        Subject { name, phase, failure, clock, event_log, membership, instance }
     }
 
     /// As [`Instance::metrics`]. Before the start and after the stop, the page only says that there is no leader.
@@ -158,8 +158,8 @@ impl Subject {
 
     /// Whether a leader has answered, with the patience that an election needs.
     fn has_leader(&self) -> bool {
-        match (&self.outlook, &self.instance) {
-            (Some(outlook), _) => !outlook.is_leaderless,
+        match (&self.membership, &self.instance) {
+            (Some(membership), _) => !membership.is_leaderless,
             (None, Some(instance)) => instance.store().status().leader.is_some(),
             (None, None) => false,
         }

@@ -62,10 +62,10 @@ impl Report {
             report.add_instance(instance);
             members = instance.maintenance().running();
         }
-        if let Some(outlook) = &subject.outlook {
-            report.address.clone_from(&outlook.address);
-            report.cluster = outlook.cluster.map(|id| id.0);
-            members = outlook.member.iter().cloned().collect();
+        if let Some(membership) = &subject.membership {
+            report.address.clone_from(&membership.address);
+            report.cluster = membership.cluster.map(|id| id.0);
+            members = membership.member.iter().cloned().collect();
         }
         // A `Cluster` may run several members in one process.
         let member = members.iter().max_by_key(|it| it.store().status().leading().is_some());
@@ -95,7 +95,7 @@ impl Report {
         self.address = instance.address().to_owned();
         self.cluster = Some(instance.cluster_id().0);
         self.is_leader = instance.is_leader();
-        if let Some(census) = instance.registration().map(|it| it.census()) {
+        if let Some(instance_overview) = instance.registration().map(|it| it.instance_overview()) {
             let versions = instance.quorate_versions();
             let entry = |info: InstanceInfo, state| InstanceStatus {
                 quorate_version: versions.get(&info.name).cloned(),
@@ -106,18 +106,18 @@ impl Report {
                 state,
                 ..InstanceStatus::default()
             };
-            for info in census.live {
+            for info in instance_overview.live {
                 let state =
                     if info.draining { InstanceState::Draining } else { InstanceState::Live };
                 self.instances.push(entry(info, state));
             }
-            for (info, time) in census.gone {
+            for (info, time) in instance_overview.gone {
                 let state =
                     if info.draining { InstanceState::Stopped } else { InstanceState::Lost };
                 let absent_seconds = Some(time.as_secs());
                 self.instances.push(InstanceStatus { absent_seconds, ..entry(info, state) });
             }
-            self.is_current = !census.is_stale;
+            self.is_current = !instance_overview.is_stale;
         }
         let machines = instance.machines();
         for (machine, ahead, error) in machines.timers() {

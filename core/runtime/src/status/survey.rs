@@ -2,11 +2,11 @@
 
 use super::monitor::Subject;
 use super::report::Report;
-use super::{Event, Status, diagnosis, roll_call, work};
+use super::{Event, Status, diagnosis, instance_list, work};
 use bytes::Bytes;
 use futures::future::{join, join_all};
 use quorate_embedded::remote::{CallErrorKind, SharedNetwork};
-use quorate_embedded::unstable::Outlook;
+use quorate_embedded::unstable::MembershipView;
 use quorate_seams::{Clock, timeout};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Survey {
     pub(super) own: Report,
     /// By address.
-    pub(super) others: BTreeMap<String, Result<Report, Silence>>,
+    pub(super) others: BTreeMap<String, Result<Report, NoReport>>,
     /// How many milliseconds the clock of each instance that has answered is ahead of this one's, by name.
     pub(super) clocks: BTreeMap<String, i64>,
     /// The addresses of the leader and the voters, as this instance's heartbeats know them.
@@ -36,7 +36,7 @@ pub(super) struct Survey {
 
 /// Why there is no report.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Silence {
+pub(super) enum NoReport {
     /// It runs, but its release sends none that this one reads.
     OtherRelease,
     OtherSecret,
@@ -63,14 +63,14 @@ pub(super) async fn status(subject: &Subject) -> Status {
     }
     let reconcilers = leader.iter().flat_map(|it| &it.reconcilers).filter(|it| it.failing > 0);
     let stores = survey.reports().filter_map(|report| report.store.clone());
-    let events = subject.chronicle.events().into_iter();
-    let instances = roll_call::instances(&survey);
+    let events = subject.event_log.events().into_iter();
+    let instances = instance_list::instances(&survey);
     let mut status = Status {
         problems: Vec::new(),
         instance: subject.name.clone(),
         phase: subject.phase,
         cluster_id: survey.own.cluster.map(|id| format!("{id:x}")),
-        leader: roll_call::leader(&survey, &instances),
+        leader: instance_list::leader(&survey, &instances),
         failure_tolerance: leader.and_then(Report::failure_tolerance),
         instances,
         store: stores.max_by_key(|store| (store.is_full, store.bytes)),
@@ -101,19 +101,19 @@ impl Survey {
         let own = Report::of(subject);
         let clocks = BTreeMap::from([(own.name.clone(), 0)]);
         let mut survey = Self { own, clocks, failure: subject.failure.clone(), ..Self::default() };
-        let Some(outlook) = &subject.outlook else {
+        let Some(membership) = &subject.membership else {
             // The servers of a `Cluster` cannot ask each other.
             survey.leader.clone_from(&survey.own.follows);
             return survey;
         };
-        survey.leader.clone_from(&outlook.leader);
-        survey.voters.clone_from(&outlook.voters);
-        survey.wanted_voters = outlook.wanted_voters;
-        survey.obstacle.clone_from(&outlook.obstacle);
+        survey.leader.clone_from(&membership.leader);
+        survey.voters.clone_from(&membership.voters);
+        survey.wanted_voters = membership.wanted_voters;
+        survey.obstacle.clone_from(&membership.obstacle);
 
-        let mut known: BTreeSet<_> = outlook.voters.iter().cloned().collect();
+        let mut known: BTreeSet<_> = membership.voters.iter().cloned().collect();
         if known.is_empty() && survey.own.members.is_empty() {
-            known.clone_from(&outlook.contacts);
+            known.clone_from(&membership.contacts);
         }
         // The second round is for the members that only the answers have named.
         for _ in 0..2 {
@@ -121,7 +121,8 @@ impl Survey {
             known.extend(members.map(|member| member.address.clone()));
             known.retain(|it| *it != survey.own.address && !survey.others.contains_key(it));
             let clock = &*subject.clock;
-            let answers = join_all(known.iter().map(|address| ask(outlook, clock, address))).await;
+            let answers =
+                join_all(known.iter().map(|address| ask(membership, clock, address))).await;
             for (address, answer) in known.iter().zip(answers) {
                 if let Ok((report, ahead)) = &answer {
                     survey.clocks.insert(report.name.clone(), *ahead);
@@ -135,25 +136,26 @@ impl Survey {
 
 /// The name of the instance that answers at an address.
 pub(crate) async fn name_at(subject: &Subject, address: &str) -> Option<String> {
-    let (report, _) = ask(subject.outlook.as_ref()?, &*subject.clock, address).await.ok()?;
+    let (report, _) = ask(subject.membership.as_ref()?, &*subject.clock, address).await.ok()?;
     Some(report.name)
 }
 
 /// The report, and how far the sender's clock is ahead.
 async fn ask(
-    outlook: &Outlook,
+    membership: &MembershipView,
     clock: &dyn Clock,
     address: &str,
-) -> Result<(Report, i64), Silence> {
+) -> Result<(Report, i64), NoReport> {
     let answer =
-        timeout(clock, ANSWER_TIMEOUT, outlook.network.ask(address, SERVICE, Bytes::new()));
-    let late = || Silence::NoAnswer(format!("{address} does not answer within {ANSWER_TIMEOUT:?}"));
+        timeout(clock, ANSWER_TIMEOUT, membership.network.ask(address, SERVICE, Bytes::new()));
+    let late =
+        || NoReport::NoAnswer(format!("{address} does not answer within {ANSWER_TIMEOUT:?}"));
     let json = answer.await.ok_or_else(late)?.map_err(|error| match error.kind() {
-        CallErrorKind::NoService => Silence::OtherRelease,
-        CallErrorKind::WrongSecret => Silence::OtherSecret,
-        _ => Silence::NoAnswer(error.to_string()),
+        CallErrorKind::NoService => NoReport::OtherRelease,
+        CallErrorKind::WrongSecret => NoReport::OtherSecret,
+        _ => NoReport::NoAnswer(error.to_string()),
     })?;
-    let report: Report = serde_json::from_slice(&json).map_err(|_| Silence::OtherRelease)?;
+    let report: Report = serde_json::from_slice(&json).map_err(|_| NoReport::OtherRelease)?;
     let ahead = report.time_ms.saturating_sub(clock.wall().as_millis());
     Ok((report, ahead))
 }

@@ -90,7 +90,7 @@ pub struct InstanceStatus {
     pub zone: Option<String>,
     /// Its label `release`, which is for the version of your program.
     pub release: Option<String>,
-    /// The release of Quorate that it runs. Release 0.4 does not say.
+    /// The release of Quorate that it runs.
     pub quorate_version: Option<String>,
     /// Whether it is there.
     pub state: InstanceState,

@@ -7,7 +7,7 @@ use super::{MachineStatus, PlacementStatus, WorkloadSummary};
 use crate::Instance;
 use crate::operator::OWN_NAMES;
 use futures::future::join;
-use quorate_placement::overview::{Overview, Trouble};
+use quorate_placement::overview::{ItemProblem, Overview};
 use quorate_seams::timeout;
 
 #[derive(Default)]
@@ -21,8 +21,8 @@ pub(super) struct Work {
 /// The items of one placement that are not as they should be.
 pub(super) struct PlacementTrouble {
     pub(super) placement: String,
-    pub(super) unplaced: Trouble,
-    pub(super) failing: Trouble,
+    pub(super) unplaced: ItemProblem,
+    pub(super) failing: ItemProblem,
     /// The replicas without an owner; none if that is not known.
     pub(super) unowned: usize,
 }

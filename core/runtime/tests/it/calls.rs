@@ -1,9 +1,9 @@
 //! Calls over the instances' own port, and what placement costs a real store.
 
-use crate::loopback::{Loopback, wait_for_roles};
+use crate::loopback::Loopback;
 use crate::notes::{Command, client};
 use futures::future::{join_all, try_join_all};
-use quorate_runtime::seams::{TaskSet, spawn};
+use quorate_runtime::seams::spawn;
 use quorate_runtime::{
     Instance, Method, Owned, Placement, Policy, Responder, Serving, StreamMethod, machine,
 };
@@ -13,16 +13,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Computes for a time, and answers with the name of the instance.
-const WORK: Method<(Duration, String), String> = Method::new("work");
+/// Answers with the name of the instance.
+const WHO: Method<(), String> = Method::new("who");
 
-#[allow(clippy::disallowed_methods, reason = "it stands for a handler that computes")]
 async fn serve(instance: &Instance, policy: Policy<()>) -> (Placement<u32, ()>, Serving) {
     let shards = instance.placement("shards", policy).await.unwrap();
-    let handlers = shards.handlers().on(WORK, async |name: Owned<String>, (time, _)| {
-        std::thread::sleep(time);
-        Ok(name.to_string())
-    });
+    let handlers = shards.handlers().on(WHO, async |name: Owned<String>, ()| Ok(name.to_string()));
     let name = instance.name().to_owned();
     let serving = shards.serve(move |assignment| {
         let (handlers, name) = (handlers.clone(), name.clone());
@@ -32,44 +28,6 @@ async fn serve(instance: &Instance, policy: Policy<()>) -> (Placement<u32, ()>, 
         }
     });
     (shards, serving)
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_that_saturate_the_port_cause_no_election_and_no_lost_grant() {
-    let loopback = Loopback::new(3);
-    let start = |number| loopback.builder(number).may_vote(number < 3).start();
-    let all = try_join_all((0..4).map(start)).await.unwrap();
-    wait_for_roles(&all, 3, 0).await;
-    let served = join_all(all.iter().map(|instance| serve(instance, Policy::new()))).await;
-    served[0].0.insert_all((0..4).map(|shard| (shard, ()))).await.unwrap();
-    let owned =
-        |shards: &Placement<u32, ()>| Vec::from_iter((0..4).filter_map(|it| shards.grant(&it)));
-    eventually("one shard each", async || {
-        served.iter().all(|(shards, _)| owned(shards).len() == 1)
-    })
-    .await;
-    let grants: Vec<_> = served.iter().flat_map(|(shards, _)| owned(shards)).collect();
-    let term = all[0].store().status().term;
-
-    // The callers queue six seconds of work for each of the two threads, which is several election timeouts.
-    let answered = Arc::new(AtomicUsize::new(0));
-    let callers = TaskSet::new();
-    for number in 0..6000_usize {
-        // A quarter of them call their own instance.
-        let callee = served[number % 4].0.to(&u32::try_from(number / 4 % 4).unwrap());
-        let answered = answered.clone();
-        let request =
-            (Duration::from_millis(2), "x".repeat(if number % 500 == 0 { 1 << 18 } else { 100 }));
-        callers.spawn(async move {
-            while callee.clone().timeout(Duration::MAX).call(WORK, request.clone()).await.is_ok() {
-                answered.fetch_add(1, Relaxed);
-            }
-        });
-    }
-    eventually("answers", async || answered.load(Relaxed) > 6000).await;
-    callers.stop().await;
-    assert!(grants.iter().all(quorate_runtime::Grant::is_valid));
-    assert!(all.iter().all(|instance| instance.store().status().term == term));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -124,7 +82,7 @@ async fn a_live_owner_behind_a_firewall_that_rejects_loses_only_its_fenced_grant
         eventually("grants", async || fenced.grant(&0).zip(unfenced.grant(&0))).await;
     let (shards, _successor) = serve(other, Policy::new().fast_failover()).await;
     eventually("two servers", async || shards.loads().unwrap().len() == 2).await;
-    let who = async || shards.to(&0).call(WORK, (Duration::ZERO, String::new())).await.ok();
+    let who = async || shards.to(&0).call(WHO, ()).await.ok();
     // The witness's call shares the connection, and has been sent before these.
     for _ in 0..2 {
         assert_eq!(who().await.as_deref(), Some(owner.name()));

@@ -92,13 +92,12 @@ async fn a_query_and_a_mirror_select_all_rows_by_the_same_name() {
 }
 
 #[tokio::test(start_paused = true)]
-#[expect(deprecated, reason = "the former names are released")]
-async fn a_map_has_the_verbs_of_tables_and_its_former_ones() {
+async fn a_map_has_the_verbs_of_tables() {
     let instance = Instance::in_memory().start().await.unwrap();
     let limits = instance.map::<u32>("/limits/");
     limits.insert("a", &1).await.unwrap();
-    limits.put("b", &2).await.unwrap();
-    assert!(limits.delete("a").await.unwrap());
+    limits.insert("b", &2).await.unwrap();
+    assert!(limits.remove("a").await.unwrap());
     assert!(limits.remove("b").await.unwrap());
     assert!(limits.list("").await.unwrap().is_empty());
 }

@@ -43,7 +43,7 @@ impl StateMachine for Numbers {
 
 /// What has become of a call.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Fate {
+enum CallOutcome {
     Begun,
     /// Its caller was told that it has not run.
     Refused,
@@ -51,7 +51,7 @@ enum Fate {
 
 #[derive(Clone, Default)]
 pub(crate) struct Counters {
-    fates: Arc<Mutex<BTreeMap<u64, Fate>>>,
+    outcomes: Arc<Mutex<BTreeMap<u64, CallOutcome>>>,
     acknowledged: Arc<Mutex<BTreeMap<(u64, u64), u64>>>,
 }
 
@@ -109,7 +109,7 @@ impl Application for Counters {
                     "{error}"
                 );
                 if !error.may_have_run() {
-                    self.record(id, Fate::Refused, process);
+                    self.record(id, CallOutcome::Refused, process);
                 }
                 return Err(error.into());
             }
@@ -135,10 +135,10 @@ impl Application for Counters {
 }
 
 impl Counters {
-    /// A call has only one fate.
-    fn record(&self, id: u64, fate: Fate, process: &Process) {
-        if let Some(former) = self.fates.lock().insert(id, fate) {
-            process.fail(format!("call {id} is {fate:?} after it was {former:?}"));
+    /// A call has only one outcome.
+    fn record(&self, id: u64, outcome: CallOutcome, process: &Process) {
+        if let Some(former) = self.outcomes.lock().insert(id, outcome) {
+            process.fail(format!("call {id} is {outcome:?} after it was {former:?}"));
         }
     }
 }
@@ -158,7 +158,7 @@ async fn own(
 
 async fn draw(counter: Owned<Counter>, id: u64) -> Result<u64, TaskError> {
     let Counter { key, next, store, counters, process } = &*counter;
-    counters.record(id, Fate::Begun, process);
+    counters.record(id, CallOutcome::Begun, process);
     for pause in [process.random(200), 0] {
         if !counter.grant().is_valid() {
             process.fail(format!("call {id} runs without a valid grant"));

@@ -53,7 +53,7 @@ pub(super) struct Page {
 
 impl Token {
     pub(crate) fn new(text: &str) -> Self {
-        Self(text.trim_start_matches('\u{feff}').trim().to_owned())
+        Self(text.trim().to_owned())
     }
 
     pub(super) fn checked(self) -> Result<Self> {

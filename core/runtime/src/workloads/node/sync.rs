@@ -17,7 +17,7 @@ use std::time::Duration;
 const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_MESSAGE_BYTES: usize = 1024;
 
-struct Follower<'a> {
+struct NodeSync<'a> {
     workloads: Workloads,
     supervisor: &'a Supervisor,
     identity: &'a Registration,
@@ -35,7 +35,7 @@ pub(super) async fn follow(
     let clock = workloads.instance.clock();
     let mut changes = supervisor.changes();
     let mut this =
-        Follower { workloads, supervisor, identity, resources, refusals: BTreeMap::new() };
+        NodeSync { workloads, supervisor, identity, resources, refusals: BTreeMap::new() };
     loop {
         changes.mark_unchanged();
         let mut reports = this.step();
@@ -57,7 +57,7 @@ pub(super) async fn follow(
     }
 }
 
-impl Follower<'_> {
+impl NodeSync<'_> {
     /// Returns the reports that the rows lack.
     fn step(&mut self) -> Vec<(AllocationKey, Report)> {
         let mut entries = self.supervisor.entries();

@@ -17,7 +17,7 @@ const HISTORY: usize = 5;
 const MAX_REASON_BYTES: usize = 2048;
 
 /// What a step knows beyond its workload.
-pub(super) struct World<'a> {
+pub(super) struct StepContext<'a> {
     pub(super) cluster: u64,
     /// Whether a program that runs at most once may be left from before a restore.
     pub(super) is_held: bool,
@@ -32,7 +32,7 @@ pub(super) struct Draft<'a, 'w> {
     pub(super) progress: Progress,
     pub(super) allocations: BTreeMap<u64, Allocation>,
     pub(super) timers: &'a mut Timers,
-    pub(super) world: &'a mut World<'w>,
+    pub(super) world: &'a mut StepContext<'w>,
 }
 
 /// After what time a program with this deadline has certainly ended. One clock may run a twelfth slower and another a
@@ -49,7 +49,7 @@ pub(super) fn step(
     record: &Record,
     stored: &BTreeMap<u64, &Allocation>,
     timers: &mut Timers,
-    world: &mut World<'_>,
+    world: &mut StepContext<'_>,
 ) -> Option<Plan> {
     let allocations = stored.iter().map(|(id, allocation)| (*id, (*allocation).clone())).collect();
     let progress = Progress { unplaced: None, ..record.progress.clone() };

@@ -1,6 +1,6 @@
 //! The leader's loop: it takes a step for each workload that may need one, and waits until its copy shows them.
 
-use super::draft::{World, step, with_margin};
+use super::draft::{StepContext, step, with_margin};
 use super::placer::{Placer, Server, Servers};
 use super::timers::Timers;
 use crate::Policy;
@@ -166,7 +166,7 @@ impl Leader {
         let now = self.clock.now();
         let due = self.timers.iter().filter(|(_, timers)| timers.due.is_some_and(|due| due <= now));
         self.changed.extend(due.map(|(name, _)| name.clone()));
-        let mut world = World {
+        let mut world = StepContext {
             cluster: self.workloads.cluster(),
             is_held: self.was_held,
             wall: self.clock.wall(),

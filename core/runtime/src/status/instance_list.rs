@@ -1,7 +1,7 @@
 //! Joins what the reports say about each instance. Pure.
 
 use super::report::Report;
-use super::survey::{Silence, Survey};
+use super::survey::{NoReport, Survey};
 use super::{InstanceState, InstanceStatus, Phase, Role};
 use std::collections::BTreeMap;
 
@@ -21,13 +21,13 @@ pub(super) fn instances(survey: &Survey) -> Vec<InstanceStatus> {
     all
 }
 
-/// The leader may be of a release that sends no report, or a server that cannot be asked. In memory, only the leader itself knows.
+/// The leader may be of a release whose report cannot be read, or a server that cannot be asked. In memory, only the leader itself knows.
 pub(super) fn leader(survey: &Survey, instances: &[InstanceStatus]) -> Option<String> {
     if let Some(report) = survey.leader_report() {
         return Some(report.name.clone());
     }
     let address = survey.leader.as_ref().filter(|address| **address != survey.own.address)?;
-    if !matches!(survey.others.get(address), None | Some(Err(Silence::OtherRelease))) {
+    if !matches!(survey.others.get(address), None | Some(Err(NoReport::OtherRelease))) {
         return None;
     }
     let mut known = survey.own.members.iter().chain(instances);
@@ -83,11 +83,11 @@ fn add_answer(instance: &mut InstanceStatus, report: &Report) {
 }
 
 /// The leader knows better whether a member is there.
-fn add_silence(instance: &mut InstanceStatus, silence: &Silence, has_leader: bool) {
+fn add_silence(instance: &mut InstanceStatus, silence: &NoReport, has_leader: bool) {
     instance.error = match silence {
-        Silence::OtherRelease => return,
-        Silence::OtherSecret => Some(format!("{} has another secret", instance.address)),
-        Silence::NoAnswer(reason) => Some(reason.clone()),
+        NoReport::OtherRelease => return,
+        NoReport::OtherSecret => Some(format!("{} has another secret", instance.address)),
+        NoReport::NoAnswer(reason) => Some(reason.clone()),
     };
     let has_lease = instance.absent_seconds.is_none();
     if instance.state == InstanceState::Unknown || !has_leader && has_lease {

@@ -24,9 +24,9 @@ const WRONG_SECRET: &str = "it has another secret";
 /// Takes the output of a request. An error ends the request.
 pub(crate) type Sink<'a> = &'a mut (dyn FnMut(&[u8]) -> Result<(), Refusal> + Send);
 
-/// The way to the instances of a cluster. It has no port, and needs no leader.
+/// Sends an operator's requests to the instances of a cluster. The client listens on no port, and needs no leader.
 #[derive(Debug)]
-pub(crate) struct Line {
+pub(crate) struct OperatorClient {
     pub(crate) network: SharedNetwork,
     pub(crate) seams: Seams,
     pub(crate) seeds: Vec<String>,
@@ -34,7 +34,7 @@ pub(crate) struct Line {
     latest: Mutex<Option<(String, Greeting)>>,
 }
 
-impl Line {
+impl OperatorClient {
     pub(crate) async fn open(seeds: Vec<String>, secret: &Secret) -> Result<Self> {
         for seed in &seeds {
             if seed.rsplit_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
@@ -82,7 +82,7 @@ impl Line {
         Ok(greeting)
     }
 
-    /// As [`Line::greet`], but it keeps the instance that was chosen while that is ready, and then calls no other.
+    /// As [`OperatorClient::greet`], but it keeps the instance that was chosen while that is ready, and then calls no other.
     pub(crate) async fn refresh(&self) -> Result<Greeting> {
         let chosen = self.latest.lock().as_ref().map(|(address, _)| address.clone());
         if let Some(address) = chosen
@@ -242,8 +242,9 @@ fn unreadable(error: serde_json::Error) -> Refusal {
 fn undelivered(error: &CallError) -> Refusal {
     match error.kind() {
         CallErrorKind::WrongSecret => RefusalKind::Elsewhere.because(WRONG_SECRET),
-        CallErrorKind::NoService => RefusalKind::Elsewhere
-            .because("it takes no clients: it runs Quorate 0.4, or has stopped"),
+        CallErrorKind::NoService => RefusalKind::Elsewhere.because(
+            "it takes no clients: it has stopped, or runs a release of Quorate older than 0.5",
+        ),
         _ if error.certainty() == Certainty::DefinitelyNot => {
             let cause = std::error::Error::source(error).map(ToString::to_string);
             RefusalKind::Elsewhere.because(cause.unwrap_or_else(|| error.to_string()))
