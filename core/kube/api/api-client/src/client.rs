@@ -17,8 +17,7 @@ use std::time::Duration;
 
 /// Most objects in one page of a list.
 const PAGE: &str = "500";
-/// The time limit for the deletion of a CustomResourceDefinition: the server deletes its objects first, and one of
-/// release 0.2 waits up to 30 seconds for their finalizers.
+/// The time limit for the deletion of a CustomResourceDefinition: the server deletes its objects first.
 const DEFINITION_GONE: Duration = Duration::from_secs(40);
 
 /// The objects behind an HTTP API. Cheap to clone; clones share their connections.
@@ -228,7 +227,7 @@ fn write(method: Method, path: String, value: &impl Serialize) -> Result<Call, E
 fn deletion(options: &DeleteOptions) -> Value {
     let policy = match options.propagation {
         // As in process, the default leaves the object's finalizers alone.
-        Propagation::Background => None,
+        Propagation::Background => options.names_propagation.then_some("Background"),
         Propagation::Foreground => Some("Foreground"),
         Propagation::Orphan => Some("Orphan"),
     };

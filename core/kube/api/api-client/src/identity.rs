@@ -42,7 +42,8 @@ impl ClientIdentity {
     pub fn replace(&self, certificates: &str, key: &str) -> Result<(), OptionsError> {
         let fault = |error: &dyn fmt::Display| OptionsError::Identity(error.to_string());
         let chain = certificates_in_pem(certificates.as_bytes()).map_err(|error| fault(&error))?;
-        let certified = certified_key(chain, key.as_bytes(), &quorate_tls::provider());
+        let provider = quorate_tls::provider().map_err(|error| fault(&error))?;
+        let certified = certified_key(chain, key.as_bytes(), &provider);
         let certified = certified.map_err(|error| fault(&error))?;
         let mut shown = self.0.write();
         shown.certificate = Some(Arc::new(certified));

@@ -67,7 +67,7 @@ impl FromStr for JoinToken {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let fail = |reason| JoinTokenError { reason };
         let (secret, authority) =
-            text.trim_start_matches('\u{feff}').trim().split_once('.').ok_or(fail(
+            text.trim().split_once('.').ok_or(fail(
                 "there is no dot; tokens are not chosen, but copied from a server's data directory or generated with its CA",
             ))?;
         if secret.is_empty() {
@@ -93,9 +93,7 @@ fn join_from(
     let failed =
         |name: &str, error: &dyn fmt::Display| io::Error::other(format!("{name}: {error}"));
     let token = match (variable("QUORATE_TOKEN"), variable("QUORATE_TOKEN_FILE")) {
-        (None, Some(file)) => {
-            Some(std::fs::read_to_string(&file).map_err(|error| io_context(&file, error))?)
-        }
+        (None, Some(file)) => Some(read_text(&file).map_err(|error| io_context(&file, error))?),
         (token, _) => token,
     };
     match (variable("QUORATE_URL"), token) {
@@ -107,6 +105,16 @@ fn join_from(
             Ok(Some((urls.split(',').map(|url| url.trim().to_owned()).collect(), token)))
         }
     }
+}
+
+fn read_text(file: &str) -> io::Result<String> {
+    let bytes = std::fs::read(file)?;
+    let (text, _, had_errors) = encoding_rs::UTF_8.decode(&bytes);
+    if had_errors {
+        let reason = "the text is not UTF-8: save the file as UTF-8";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+    }
+    Ok(text.into_owned())
 }
 
 #[cfg(test)]
@@ -123,13 +131,29 @@ mod tests {
         };
         assert_eq!(read("", " "), Ok(None));
         let urls = vec!["https://a".to_owned(), "https://b".to_owned()];
-        assert_eq!(
-            read("https://a, https://b", &format!("\u{feff}{token}\r\n")),
-            Ok(Some((urls, token)))
-        );
+        assert_eq!(read("https://a, https://b", &format!("{token}\r\n")), Ok(Some((urls, token))));
         assert!(read("https://a", "").unwrap_err().starts_with("QUORATE_TOKEN: must be set"));
         assert!(read("", "a.b").unwrap_err().starts_with("QUORATE_URL: must be set"));
         assert!(read("https://a", "a").unwrap_err().contains("no dot"));
+    }
+
+    #[test]
+    fn the_file_of_a_token_may_have_a_byte_order_mark() {
+        let token = JoinToken::new("s3cret", Fingerprint::of(b"authority"));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let path = file.path().to_str().unwrap();
+        let read = |bytes: &[u8]| {
+            std::fs::write(path, bytes).unwrap();
+            let all = [("QUORATE_URL", "https://a"), ("QUORATE_TOKEN_FILE", path)];
+            join_from(|name| Some(all.iter().find(|pair| pair.0 == name)?.1.to_owned()))
+        };
+        let marked = format!("\u{feff}{token}\r\n");
+        let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [marked.as_bytes(), &wide] {
+            assert_eq!(read(bytes).unwrap().unwrap().1, token);
+        }
+        let error = read(b"caf\xe9").unwrap_err().to_string();
+        assert!(error.contains(path) && error.contains("not UTF-8"), "{error}");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use serde_json::Value;
 /// The error if no server has responded.
 pub(crate) fn unanswered(lost: &Unanswered) -> Error {
     let certainty = if lost.sent { Certainty::Unknown } else { Certainty::DefinitelyNot };
-    Error::Store(quorate_store::Error::Unavailable { reason: lost.to_string(), certainty })
+    Error::Store(quorate_store::Error::unavailable_with(lost.to_string(), certainty))
 }
 
 /// The error for a response that cannot be parsed.
@@ -51,7 +51,9 @@ pub(crate) fn of_status(code: u16, status: &Value, kind: &GroupKind, key: &Objec
             Error::Invalid { kind, key, causes: vec![FieldError::invalid("", reason)] }
         }
         (401 | 403, _) => Error::Denied { kind, key, reason },
-        (429 | 502 | 503, _) => Error::Store(quorate_store::Error::unavailable(reason)),
+        (429 | 502 | 503, _) => {
+            Error::Store(quorate_store::Error::decode_unavailable(reason, Certainty::DefinitelyNot))
+        }
         (504, _) => Error::Store(quorate_store::Error::Timeout),
         _ => malformed(&format!("{kind} {key}"), reason),
     }

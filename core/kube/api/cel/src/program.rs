@@ -92,7 +92,7 @@ pub struct Program {
 
 impl Program {
     /// Parses an expression without checking its types, as for one that is stored already. Unlike
-    /// [`Environment::compile`], this allows the functions that only earlier versions of Quorate had.
+    /// [`Environment::compile`], this allows the functions that only stored expressions may use.
     ///
     /// # Errors
     /// A mistake in its syntax.

@@ -7,7 +7,7 @@
 
 use crate::default::JOB_LABELS;
 use crate::json::{Fields, child_mut, child_or_new, fill, is_empty};
-use crate::legacy::{keep_former_defaults, keep_pull_policies};
+use crate::stored::{keep_pull_policies, keep_stored_defaults};
 use serde_json::Value;
 
 /// Fields of the spec, by API version and kind.
@@ -32,7 +32,7 @@ pub fn keep_given(object: &mut Value, present: &Value) {
     if present["apiVersion"] == "apps/v1" && ROLLING.iter().any(|kind| present["kind"] == *kind) {
         let template = object.pointer_mut("/spec/template/spec").and_then(Value::as_object_mut);
         if let Some(template) = template {
-            keep_former_defaults(template, &present["spec"]["template"]["spec"]);
+            keep_stored_defaults(template, &present["spec"]["template"]["spec"]);
         }
         return;
     }
@@ -68,7 +68,7 @@ fn keep_of_job(spec: &mut Fields, present: &Value) {
     }
     let Some(template) = child_mut(spec, "template") else { return };
     if let Some(pod) = child_mut(template, "spec") {
-        keep_former_defaults(pod, &present["template"]["spec"]);
+        keep_stored_defaults(pod, &present["template"]["spec"]);
     }
     for name in JOB_LABELS.iter().filter(|_| is_generated) {
         if let Some(value) = present["template"]["metadata"]["labels"].get(name)

@@ -11,7 +11,7 @@
 //! | `selection`, `node_selector`, `toleration` | match objects with selectors, claims and taints |
 //! | `csi`, `failover`, `gate`, `idling`, `restore`, `runtime_class` | state what servers, controllers and nodes agree on |
 //! | `default` | sets defaults |
-//! | `equivalent`, `given`, `template_generation` | compare an object with the one that it replaces |
+//! | `equivalent`, `stored`, `given`, `template_generation` | compare an object with the one that it replaces |
 //! | `validate` | refuses invalid objects |
 //! | `column`, `merge` | give the columns of `kubectl get`, and the merge keys of lists |
 //! | `info`, `schema` | assemble the registry and the OpenAPI schemas |
@@ -56,7 +56,6 @@ pub mod idling;
 mod image;
 mod info;
 mod json;
-mod legacy;
 mod merge;
 mod node_selector;
 pub mod restore;
@@ -64,6 +63,7 @@ pub mod runtime_class;
 #[cfg(feature = "schemas")]
 mod schema;
 mod selection;
+mod stored;
 #[cfg(feature = "schemas")]
 mod support;
 mod template_generation;

@@ -24,7 +24,8 @@ pub const NAMESPACE_DEFAULT: &str = "quorate.dev/default-runtime-class";
 /// The annotation that makes a RuntimeClass the default of the cluster: `"true"`, or `"auto"` if it follows from the nodes.
 pub const IS_DEFAULT: &str = "quorate.dev/is-default-class";
 
-/// The label of nodes that find a pod's class in its annotation, too. Those of earlier releases would run it as a process.
+/// The label with which an agent says that it finds a pod's class in the pod's annotation, too. Every supported agent
+/// does, but the admission and the scheduler of release 0.5 look for the label.
 pub const READS_ANNOTATION: &str = "quorate.dev/reads-class-annotation";
 
 /// The label with which a node says where it finds an image with a plain name, such as `nginx:1.27`.
@@ -53,7 +54,7 @@ impl ImageSource {
         }
     }
 
-    /// The source that a node names. Nodes of earlier releases, and those whose default executor is the application's,
+    /// The source that a node names. Simulated nodes, and nodes whose default executor is the application's,
     /// name none.
     #[must_use]
     pub fn of(node: &Object) -> Option<Self> {

@@ -8,7 +8,7 @@ use quorate_resources::Kind;
 use quorate_types::Quantity;
 use serde::{Deserialize, Serialize};
 
-/// The annotation with the usage of the whole machine, as JSON. Unlike a field, it is kept by servers of every release.
+/// The annotation with the usage of the whole machine, as JSON.
 const MACHINE: &str = "quorate.dev/machine-usage";
 
 /// The resource usage of a node's pods.

@@ -135,7 +135,7 @@ impl CacheBuilder {
     }
 }
 
-pub(crate) fn with_feeder(snapshot: Snapshot) -> (Arc<Cache>, Feeder) {
+fn with_feeder(snapshot: Snapshot) -> (Arc<Cache>, Feeder) {
     let publisher = Publisher::new(&snapshot);
     let feeder = Feeder::new(Arc::clone(&publisher), snapshot);
     (Arc::new(Cache { publisher, feed: None }), feeder)

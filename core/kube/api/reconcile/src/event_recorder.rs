@@ -21,16 +21,12 @@ const BATCH: usize = 64;
 const BATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// An event that waits to be written.
-#[derive(Clone, Debug)]
-pub struct PendingEvent {
-    /// The object that it is about.
-    pub regarding: Arc<Object>,
-    /// Whether it is a warning.
-    pub kind: EventType,
-    /// One word, for programs: `Scheduled`.
-    pub reason: &'static str,
-    /// A sentence, for people.
-    pub message: String,
+#[derive(Debug)]
+struct PendingEvent {
+    regarding: Arc<Object>,
+    kind: EventType,
+    reason: &'static str,
+    message: String,
 }
 
 /// Writes Kubernetes Events in the background until it is dropped.
@@ -58,10 +54,7 @@ impl EventRecorder {
         reason: &'static str,
         message: impl Into<String>,
     ) {
-        self.send(PendingEvent { regarding, kind, reason, message: message.into() });
-    }
-
-    pub(crate) fn send(&self, event: PendingEvent) {
+        let event = PendingEvent { regarding, kind, reason, message: message.into() };
         if self.events.try_send(event).is_err() {
             tracing::debug!("the event queue is full, dropping an event");
         }

@@ -57,7 +57,6 @@ mod event_recorder;
 mod event_series;
 mod finalizer;
 pub mod index;
-mod legacy;
 mod own_writes;
 mod reconciler;
 mod runtime;
@@ -76,8 +75,6 @@ pub use event::{EventBuilder, EventType};
 pub use event_recorder::EventRecorder;
 #[doc(hidden)]
 pub use event_series::EventSeries;
-#[expect(deprecated, reason = "the former names stay usable")]
-pub use legacy::{News, Occurrence, Recorder};
 pub use quorate_coordination::while_leading;
 pub use quorate_seams::Backoff;
 pub use quorate_workqueue::{Next, RuntimeMetrics, queue};

@@ -27,8 +27,10 @@ pub enum FieldReason {
     Invalid,
     /// The field is unknown.
     Unknown,
-    /// The value has the wrong type.
+    /// The value has the wrong type, so the object cannot be decoded.
     Type,
+    /// The value has another type than the schema of a CustomResourceDefinition gives it. The object could be decoded.
+    SchemaType,
     /// The value occurs twice where it must be unique.
     Duplicate,
     /// The field is immutable.
@@ -56,23 +58,7 @@ pub struct FieldError {
     pub message: String,
 }
 
-/// Kubernetes' words for a value of another type than a definition's schema gives it. They also mark such an error,
-/// because [`FieldError`] and the reason that it has for this case are released.
-const SCHEMA_TYPE: &str = " in body must be of type ";
-
 impl FieldError {
-    /// The message for a value of another type than a definition's schema gives it.
-    pub(crate) fn schema_type_message(path: &str, wanted: &str, found: &str) -> String {
-        format!("{found}: {path}{SCHEMA_TYPE}{wanted}: {found}")
-    }
-
-    /// Whether the value has another type than a definition's schema gives it. Unlike with other errors of
-    /// [`FieldReason::Type`], the object could be decoded.
-    #[must_use]
-    pub fn is_of_schema_type(&self) -> bool {
-        self.reason == FieldReason::Type && self.message.contains(SCHEMA_TYPE)
-    }
-
     /// An error of a field.
     pub fn new(path: impl Into<String>, reason: FieldReason, message: impl Into<String>) -> Self {
         Self { path: path.into(), reason, message: message.into() }

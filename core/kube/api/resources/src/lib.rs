@@ -70,7 +70,6 @@ pub mod field;
 mod has_schema;
 pub mod incarnation;
 mod kind;
-mod legacy;
 pub mod manifest;
 pub mod merge;
 mod object;

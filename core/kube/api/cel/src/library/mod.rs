@@ -7,7 +7,6 @@
 pub(crate) mod authorizer;
 pub(crate) mod conversions;
 pub(crate) mod formats;
-mod legacy;
 pub(crate) mod lists;
 mod network;
 pub(crate) mod operators;
@@ -16,6 +15,7 @@ pub(crate) mod printf;
 pub(crate) mod quantity;
 pub(crate) mod regex;
 pub(crate) mod semver;
+mod stored;
 mod strings;
 pub(crate) mod time;
 pub(crate) mod url;
@@ -54,7 +54,7 @@ const TABLES: &[Table] = &[
 
 static FUNCTIONS: LazyLock<BTreeMap<String, Vec<Overload>>> = LazyLock::new(|| {
     let mut functions = BTreeMap::<String, Vec<Overload>>::new();
-    let tables = TABLES.iter().map(|table| (*table, false)).chain([(legacy::TABLE, true)]);
+    let tables = TABLES.iter().map(|table| (*table, false)).chain([(stored::TABLE, true)]);
     for (table, is_stored_only) in tables {
         for (signatures, cost, run) in table {
             for signature in signatures.split("; ") {

@@ -98,8 +98,6 @@ pub(super) fn format(text: &str, arguments: &[Value]) -> Result<Value> {
 
 fn clause(verb: char, precision: usize, value: &Value) -> Result<String> {
     check_clause(verb, value.type_name())?;
-    let hex =
-        |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
     let whole = value.whole().or(value.as_bool().map(i128::from)).unwrap_or(0);
     let (sign, magnitude) = (if whole < 0 { "-" } else { "" }, whole.unsigned_abs());
     Ok(match (verb, value) {
@@ -117,8 +115,8 @@ fn clause(verb: char, precision: usize, value: &Value) -> Result<String> {
         ('b', _) => format!("{sign}{magnitude:b}"),
         ('o', _) => format!("{sign}{magnitude:o}"),
         ('X', _) => clause('x', precision, value)?.to_ascii_uppercase(),
-        (_, Value::String(text)) => hex(text.as_bytes()),
-        (_, Value::Bytes(bytes)) => hex(bytes),
+        (_, Value::String(text)) => hex::encode(text.as_bytes()),
+        (_, Value::Bytes(bytes)) => hex::encode(bytes),
         _ => format!("{sign}{magnitude:x}"),
     })
 }

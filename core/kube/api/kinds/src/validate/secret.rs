@@ -44,19 +44,19 @@ fn frozen(object: &Object, old: Option<&Object>, fields: &[&str], faults: &mut F
 
 /// What a type of secret requires of its keys.
 #[derive(Clone, Copy, PartialEq)]
-enum Needs {
+enum RequiredKeys {
     All,
     Any,
     Content,
     Json,
 }
 
-const TYPES: &[(&str, Needs, &[&str])] = &[
-    ("kubernetes.io/tls", Needs::All, &["tls.crt", "tls.key"]),
-    ("kubernetes.io/ssh-auth", Needs::Content, &["ssh-privatekey"]),
-    ("kubernetes.io/dockercfg", Needs::Json, &[".dockercfg"]),
-    ("kubernetes.io/dockerconfigjson", Needs::Json, &[".dockerconfigjson"]),
-    ("kubernetes.io/basic-auth", Needs::Any, &["username", "password"]),
+const TYPES: &[(&str, RequiredKeys, &[&str])] = &[
+    ("kubernetes.io/tls", RequiredKeys::All, &["tls.crt", "tls.key"]),
+    ("kubernetes.io/ssh-auth", RequiredKeys::Content, &["ssh-privatekey"]),
+    ("kubernetes.io/dockercfg", RequiredKeys::Json, &[".dockercfg"]),
+    ("kubernetes.io/dockerconfigjson", RequiredKeys::Json, &[".dockerconfigjson"]),
+    ("kubernetes.io/basic-auth", RequiredKeys::Any, &["username", "password"]),
 ];
 
 const ACCOUNT_TOKEN: &str = "kubernetes.io/service-account-token";
@@ -80,15 +80,15 @@ pub(crate) fn secret(object: &Object, old: Option<&Object>) -> Faults {
     faults
 }
 
-fn typed(kind: &str, needs: Needs, keys: &[&str], data: &At<'_>, faults: &mut Faults) {
-    if needs == Needs::Any && keys.iter().any(|key| data.field(key).is_set()) {
+fn typed(kind: &str, needs: RequiredKeys, keys: &[&str], data: &At<'_>, faults: &mut Faults) {
+    if needs == RequiredKeys::Any && keys.iter().any(|key| data.field(key).is_set()) {
         return;
     }
     for key in keys {
         let at = table::renamed(&data.field(key), format!("data[{key}]"));
-        if !at.is_set() || needs == Needs::Content && at.is_empty() {
+        if !at.is_set() || needs == RequiredKeys::Content && at.is_empty() {
             faults.push(at.required(&format!("is required for secrets of type {kind}")));
-        } else if needs == Needs::Json
+        } else if needs == RequiredKeys::Json
             && serde_json::from_slice::<Option<Fields>>(&decoded(&at)).is_err()
         {
             faults.push(at.invalid("must be a Docker configuration in JSON"));

@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod decodable;
-mod former;
 mod growth;
 mod inherited;
+mod stored;
 mod table;
 
 use quorate_kinds::{Deployment, Namespace, Pod, registry};

@@ -4,7 +4,7 @@
 //! Invariant: a packed object is decoded again from the same text, so readers see no difference.
 
 use super::stored_json::StoredJson;
-use super::working_set::Woken;
+use super::working_set::RecentlyDecoded;
 use quorate_resources::{Excerpt, Kind, Object, Typed, decode_excerpt};
 use quorate_seams::sync::Mutex;
 use quorate_store::KeyValue;
@@ -41,7 +41,7 @@ pub(super) struct CachedObject {
 struct Stored {
     json: StoredJson,
     /// Is notified when the object is decoded again.
-    woken: Arc<Woken>,
+    woken: Arc<RecentlyDecoded>,
 }
 
 /// The result of an attempt to pack an object.
@@ -82,7 +82,7 @@ impl CachedObject {
     }
 
     /// An object that can be packed, with the text from which it was decoded.
-    pub(super) fn of_store(self, json: StoredJson, woken: Arc<Woken>) -> Self {
+    pub(super) fn of_store(self, json: StoredJson, woken: Arc<RecentlyDecoded>) -> Self {
         Self { stored: Some(Stored { json, woken }), ..self }
     }
 

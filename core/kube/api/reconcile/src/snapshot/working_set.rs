@@ -34,13 +34,13 @@ pub(super) fn is_event(kind: &GroupKind) -> bool {
 /// The objects that were decoded since the last call of `take`, each with whether it had been
 /// decoded again before.
 #[derive(Debug, Default)]
-pub(super) struct Woken {
+pub(super) struct RecentlyDecoded {
     objects: Mutex<Vec<(Weak<CachedObject>, bool)>>,
     /// Notified when there are many.
     many: Notify,
 }
 
-impl Woken {
+impl RecentlyDecoded {
     pub(super) fn add(&self, object: &Arc<CachedObject>, again: bool) {
         let mut objects = self.objects.lock();
         objects.push((Arc::downgrade(object), again));
@@ -62,7 +62,7 @@ type Seen = (Monotonic, Weak<CachedObject>);
 pub(crate) struct WorkingSet {
     /// Number of objects that may stay decoded without being used.
     most: usize,
-    woken: Arc<Woken>,
+    woken: Arc<RecentlyDecoded>,
     /// All others, in the order in which they were checked.
     known: VecDeque<Seen>,
     /// Objects that stay decoded however many there are, because packing them would save nothing:

@@ -14,7 +14,6 @@ mod quantity;
 pub mod table;
 mod walk;
 
-pub use crate::legacy::canonical_check as check;
 pub(crate) use conforms::conforms;
 
 use crate::{FieldError, Object};

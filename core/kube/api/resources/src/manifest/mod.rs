@@ -13,9 +13,6 @@ mod load;
 mod parse;
 mod split;
 
-#[doc(hidden)]
-#[allow(deprecated, reason = "they are released")]
-pub use crate::legacy::apply::{apply, apply_in, apply_path};
 pub use encoding::text;
 pub use error::{Fault, ManifestError};
 pub use files::{PathError, load_path};

@@ -80,10 +80,10 @@ pub(super) fn line_described(text: &str, document: usize, error: &str) -> Option
     Some(chunk.line + confusable::line(chunk.text, error)?)
 }
 
-/// The text with line feeds, and without the byte order marks of files that were joined. Some
-/// programs end lines with carriage returns alone, and a comment would then never end.
+/// The text with line feeds, and without the byte order marks that YAML allows before each document, as in files that
+/// were joined. Some programs end lines with carriage returns alone, and a comment would then never end.
 fn plain(text: &str) -> Cow<'_, str> {
-    let mut text = Cow::Borrowed(text);
+    let mut text = Cow::Borrowed(text.strip_prefix('\u{feff}').unwrap_or(text));
     if text.contains('\r') && !text.contains('\n') {
         text = Cow::Owned(text.replace('\r', "\n"));
     }

@@ -13,7 +13,6 @@ pub(super) struct Chunk<'t> {
 
 /// The documents that contain anything; the marker line belongs to the document that follows it.
 pub(super) fn split(text: &str) -> Vec<Chunk<'_>> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let (mut chunks, mut start, mut at, mut first_line) = (Vec::new(), 0, 0, 1);
     for (index, line) in text.split_inclusive('\n').enumerate() {
         if is_marker(line, "---") {

@@ -77,6 +77,9 @@ pub struct DeleteOptions {
     pub grace_seconds: Option<i64>,
     /// What happens to its dependents.
     pub propagation: Propagation,
+    /// Whether the caller has chosen `propagation`. Only then does `Background`, which is also the default, remove the
+    /// finalizers `orphan` and `foregroundDeletion`.
+    pub names_propagation: bool,
     /// Fails if the object has another uid.
     pub uid: Option<Uid>,
     /// Fails if the object has another resource version.

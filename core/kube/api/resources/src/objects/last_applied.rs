@@ -37,7 +37,7 @@ pub(super) fn remember(manifest: &mut Object, reconciler: Option<&str>, keys: Me
 pub(super) fn take(live: &mut Object, manifest: &Object, reconciler: Option<&str>) -> Value {
     let (annotations, name) = (&mut live.metadata.annotations, annotation(reconciler));
     let text = annotations.remove(&name).or_else(|| {
-        // Reconcilers of earlier releases have used kubectl's annotation.
+        // A stored object may have the reconciler's last state in kubectl's annotation.
         let last: Object = serde_json::from_str(annotations.get(LAST_APPLIED)?).ok()?;
         let owner = manifest.metadata.controller();
         let is_own = owner.is_some() && owner == last.metadata.controller();

@@ -35,11 +35,12 @@ mod requested;
 mod server_side;
 mod settle;
 mod shared;
-mod turns;
+mod stored;
 mod versions;
 mod write;
 mod write_through;
 mod writer;
+mod writer_queues;
 
 pub use change::{
     Action, Applied, Change, Committed, DeleteOptions, Deleted, ObjectList, Propagation,

@@ -3,12 +3,11 @@
 //! There are two steps, with admission in between: `create`, `update`, `status` and [`remove::delete`] build
 //! the new object; [`finish`] validates it and decides what is written.
 
-use super::{generation, pod_update, remove};
+use super::{generation, pod_update, remove, stored};
 use crate::canonical::list_items;
 use crate::custom::Scope;
 use crate::kind::complete::{complete, complete_after, complete_status, drop_transient, read};
 use crate::kind::{codec, validate};
-use crate::legacy::former;
 use crate::object::nesting;
 use crate::{Error, FieldError, KindInfo, Metadata, Object, Operation, Uid, canonical};
 use serde_json::{Map, Value};
@@ -178,7 +177,7 @@ pub(super) fn update<'i>(
     // The new body has today's form, and the metadata of a pod has no defaults.
     let is_current = object.kind == "Pod" && object.body == old.body;
     let (old, stored) =
-        match (!is_binding && !is_current).then(|| former::renewed(info, &old)).flatten() {
+        match (!is_binding && !is_current).then(|| stored::renewed(info, &old)).flatten() {
             Some(renewed) => (renewed, Some(old)),
             None => (old, None),
         };
@@ -220,7 +219,7 @@ pub(super) fn status<'i>(
     }
     let mut next = info.to_own_version(next, None)?;
     complete_status(info, &mut next, &old)?;
-    former::restore_spec(info, &mut next, &old);
+    stored::restore_spec(info, &mut next, &old);
     Ok(PlannedChange { is_requested, ..PlannedChange::new(info, None, Some(old), next, pinned) })
 }
 
@@ -274,7 +273,7 @@ pub(super) fn finish(step: &mut PlannedChange<'_>) -> Result<Effect, Error> {
     {
         // Admission has changed the body after all.
         step.keeps_body = false;
-        if let Some(renewed) = former::renewed(step.info, old) {
+        if let Some(renewed) = stored::renewed(step.info, old) {
             step.info.normalize(&mut step.next);
             step.stored = step.old.replace(renewed);
         }
@@ -308,7 +307,7 @@ pub(super) fn finish(step: &mut PlannedChange<'_>) -> Result<Effect, Error> {
         }
     }
     if let (Some(old), Some(stored)) = (&old, &step.stored) {
-        former::restore(info, &mut step.next, old, stored);
+        stored::restore(info, &mut step.next, old, stored);
     }
     Ok(effect)
 }

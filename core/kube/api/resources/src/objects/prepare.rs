@@ -202,18 +202,16 @@ impl Objects {
             }
             Change::Delete { kind, key, options, old } => {
                 let info = self.registry().require(&kind)?;
-                let names_policy = self.request().is_some_and(|it| it.names_propagation);
                 let now = || self.seams().clock.wall();
                 let mut planned = match self.old(info, &key, old.as_ref()).await {
-                    Ok((old, given)) => {
-                        remove::delete(info, (&options, names_policy), old, given, now())?
-                    }
+                    Ok((old, given)) => remove::delete(info, &options, old, given, now())?,
                     Err(Error::Malformed { .. }) if !info.is_built_in() => {
                         let old = Arc::new(Box::pin(self.find_damaged(info, &key)).await?);
                         // Without its uid, its dependents cannot be found.
                         let propagation = Propagation::Background;
-                        let options = DeleteOptions { propagation, ..options };
-                        remove::delete(info, (&options, false), old, false, now())?
+                        let options =
+                            DeleteOptions { propagation, names_propagation: false, ..options };
+                        remove::delete(info, &options, old, false, now())?
                     }
                     Err(error) => return Err(error),
                 };

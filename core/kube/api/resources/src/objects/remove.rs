@@ -1,8 +1,7 @@
 //! How objects are deleted: marks, grace periods and finalizers. Pure.
 
 use super::plan::{Effect, PlannedChange};
-use super::{DeleteOptions, Propagation};
-use crate::legacy::former;
+use super::{DeleteOptions, Propagation, stored};
 use crate::{Error, KindInfo, Object, Operation, timestamp};
 use quorate_seams::WallTime;
 use std::sync::Arc;
@@ -15,7 +14,7 @@ const FOREGROUND: &str = "foregroundDeletion";
 /// Builds the object after a deletion request. Unless the request names a policy, the finalizers decide it.
 pub(super) fn delete<'i>(
     info: &'i KindInfo,
-    (options, names_policy): (&DeleteOptions, bool),
+    options: &DeleteOptions,
     old: Arc<Object>,
     given_old: bool,
     now: WallTime,
@@ -23,7 +22,7 @@ pub(super) fn delete<'i>(
     preconditions(options, &old)?;
     let grace = grace_seconds(info, options, &old);
     let mut next = Object::clone(&old);
-    if names_policy || options.propagation != Propagation::Background {
+    if options.names_propagation || options.propagation != Propagation::Background {
         finalizers(&mut next, options.propagation);
     }
     let shorter = next.metadata.deletion_grace_period_seconds.is_none_or(|before| grace < before);
@@ -37,7 +36,7 @@ pub(super) fn delete<'i>(
         next.metadata.deletion_grace_period_seconds = Some(grace);
     }
     info.fill_unchecked(&mut next);
-    former::restore_spec(info, &mut next, &old);
+    stored::restore_spec(info, &mut next, &old);
     let pinned = given_old || options.resource_version.is_some();
     Ok(PlannedChange::new(info, Some(Operation::Delete), Some(old), next, pinned))
 }

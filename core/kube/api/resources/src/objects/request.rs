@@ -5,7 +5,6 @@ use quorate_seams::sync::Mutex;
 use serde_json::Value;
 use std::any::Any;
 use std::fmt;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 /// The most warnings of one request.
@@ -23,19 +22,12 @@ pub struct Request {
     pub dry_run: bool,
     /// The `apiVersion` in which the object was sent; empty for the one in which its kind is stored.
     pub api_version: String,
-    /// Whether a deletion names its propagation policy. Only then does `Background` remove the finalizers `orphan` and
-    /// `foregroundDeletion`.
-    pub names_propagation: bool,
     /// Calls conversion webhooks for it.
     #[doc(hidden)]
     pub converter: Option<Arc<dyn Converter>>,
     warnings: Arc<Mutex<Vec<String>>>,
     extension: Option<Arc<dyn Any + Send + Sync>>,
 }
-
-// Released API: a request was unwind safe before it had an extension, which is only read.
-impl UnwindSafe for Request {}
-impl RefUnwindSafe for Request {}
 
 impl Request {
     /// A request of a user for an object itself.

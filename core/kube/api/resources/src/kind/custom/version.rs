@@ -63,7 +63,7 @@ impl KindInfo {
     }
 
     /// Removes the fields that this version lacks from the JSON of an object. An object whose schema names no fields
-    /// keeps all: earlier releases have stored them.
+    /// keeps all fields, because a stored object may have any.
     #[doc(hidden)]
     pub fn prune_json(&self, object: &mut Value) {
         if let Some(schema) = self.merge_schema() {

@@ -195,8 +195,8 @@ impl<'k> SchemaValidator<'k> {
 
     fn wrong_type(&mut self, path: &str, wanted: &str, found: &str) {
         let found = quoted(&excerpt(found));
-        let message = FieldError::schema_type_message(path, wanted, &found);
-        self.fault(path, FieldReason::Type, message);
+        let message = format!("{found}: {path} in body must be of type {wanted}: {found}");
+        self.fault(path, FieldReason::SchemaType, message);
     }
 }
 

@@ -1,4 +1,5 @@
-//! Defaults that earlier releases have stored, and that an unchanged manifest must not take away.
+//! Defaults that stored objects may have although new objects do not get them. An unchanged manifest must not take
+//! these values away.
 
 use crate::amounts::quantity;
 use crate::image;
@@ -6,7 +7,7 @@ use crate::json::{Fields, child_or_new, fill_empty, items_mut};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Keeps `Always` for names that are not image references, such as paths: former versions chose it.
+/// Keeps a stored `Always` for names that are not image references, such as paths.
 pub(crate) fn keep_pull_policies(spec: &mut Fields, present: &Value) {
     for list in ["containers", "initContainers"] {
         let former = present[list].as_array().into_iter().flatten();
@@ -21,9 +22,9 @@ pub(crate) fn keep_pull_policies(spec: &mut Fields, present: &Value) {
     }
 }
 
-/// Keeps values that templates got as defaults in former versions and that now only pods get.
+/// Keeps the defaults of pods that a stored template has.
 /// Otherwise an unchanged manifest would replace all pods.
-pub(crate) fn keep_former_defaults(template: &mut Fields, present: &Value) {
+pub(crate) fn keep_stored_defaults(template: &mut Fields, present: &Value) {
     keep_pull_policies(template, present);
     let grace = "terminationGracePeriodSeconds";
     let is_negative = template.get(grace).and_then(Value::as_i64).is_some_and(i64::is_negative);

@@ -1,4 +1,4 @@
-//! Functions that Kubernetes does not have, but earlier versions of Quorate had. Only stored expressions may use them.
+//! Functions that Kubernetes does not have. Expressions that are already stored may use them; new expressions may not.
 
 use super::lists::extreme;
 use super::network::{cidr, ip};

@@ -14,9 +14,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
-struct Turns(Mutex<BTreeMap<(GroupKind, ObjectKey), Weak<Semaphore>>>);
+struct WriterQueues(Mutex<BTreeMap<(GroupKind, ObjectKey), Weak<Semaphore>>>);
 
-impl Turns {
+impl WriterQueues {
     fn queue(&self, kind: GroupKind, key: ObjectKey) -> Arc<Semaphore> {
         let mut queues = self.0.lock();
         queues.retain(|_, queue| queue.strong_count() > 0);
@@ -34,7 +34,7 @@ impl Objects {
         kind: GroupKind,
         key: ObjectKey,
     ) -> Option<OwnedSemaphorePermit> {
-        let queue = self.shared("turns", Turns::default).queue(kind, key);
+        let queue = self.shared("turns", WriterQueues::default).queue(kind, key);
         timeout(&*self.seams().clock, MAX_WAIT, queue.acquire_owned()).await?.ok()
     }
 }

@@ -1,4 +1,4 @@
-//! Canonical forms and generations, and objects that earlier versions have stored without them.
+//! Canonical forms and generations, and stored objects that lack them.
 
 use super::{pod, put, set, shop};
 use quorate_resources::{

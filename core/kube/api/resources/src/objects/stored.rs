@@ -1,10 +1,10 @@
-//! Objects that earlier versions have stored in another form, or with fewer defaults. Pure.
+//! Stored objects that are not in the canonical form, or lack some of the present defaults. Pure.
 //!
 //! An update is compared with what the stored object would be today. Invariant: a write that means no change to the
-//! spec, or to the pod template in it, leaves that as it is stored. Controllers and nodes, also those of earlier
-//! versions, would otherwise replace running pods.
+//! spec, or to the pod template in it, leaves the spec or template as it is stored. Controllers and nodes would
+//! otherwise replace running pods.
 
-use crate::objects::desires_same;
+use super::desires_same;
 use crate::{KindInfo, Object};
 use std::sync::Arc;
 
