@@ -52,7 +52,6 @@ mod dashboard;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
 mod handlers;
-mod legacy;
 mod metrics;
 mod outbound;
 pub mod pki;

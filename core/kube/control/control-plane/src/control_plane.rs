@@ -5,7 +5,6 @@ use quorate_reconcile::{Cache, Reconciler, Running, Runtime, RuntimeMetrics};
 use quorate_resources::Objects;
 use quorate_seams::{SharedClock, Task, timeout};
 use std::fmt;
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -15,8 +14,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The control plane beside one member.
 pub struct ControlPlane {
     running: Running,
-    /// The wrapper keeps the auto traits of this type, which are public.
-    clock: AssertUnwindSafe<SharedClock>,
+    clock: SharedClock,
     scheduler: Option<Task<()>>,
     _reporter: Task<()>,
 }
@@ -34,7 +32,7 @@ impl ControlPlane {
         let runtime = Runtime::builder(objects.clone(), cache.clone()).metrics(metrics);
         let running = runtime.reconcilers(reconcilers).start();
         let reporter = store_full::report(is_full, cache.clone(), objects.clone());
-        let clock = AssertUnwindSafe(objects.seams().clock.clone());
+        let clock = objects.seams().clock.clone();
         let scheduler = scheduler.map(|scheduling| scheduling.start(objects, cache));
         Self { running, clock, scheduler, _reporter: reporter }
     }
@@ -52,7 +50,7 @@ impl ControlPlane {
                 scheduler.stop().await;
             }
         };
-        if timeout(&*self.clock.0, STOP_TIMEOUT, stopped).await.is_none() {
+        if timeout(&*self.clock, STOP_TIMEOUT, stopped).await.is_none() {
             tracing::warn!("a reconciler or a plugin blocks its thread, stopping without it");
         }
     }

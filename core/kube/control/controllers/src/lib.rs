@@ -49,7 +49,6 @@ mod garbage;
 mod idling;
 mod ingress;
 mod job;
-mod legacy;
 mod limits;
 mod namespace;
 mod node;
@@ -160,7 +159,7 @@ pub fn all(options: ControllerOptions) -> Vec<Arc<dyn Reconciler>> {
 #[must_use]
 pub fn admission() -> Vec<Arc<dyn Admission>> {
     vec![
-        Arc::new(serviceaccount::ServiceAccountAdmission::default()),
+        Arc::new(serviceaccount::ServiceAccountAdmission),
         Arc::new(node::MirrorPods),
         Arc::new(node::PodTopologyLabels),
         Arc::new(runtimeclass::PodRuntimeClass),

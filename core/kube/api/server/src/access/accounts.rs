@@ -228,7 +228,7 @@ impl AccountTokens {
         Ok(Authenticated { user, audiences })
     }
 
-    /// Names the node of a pod. Tokens have no such claim: servers of 0.3 would take it for a binding to the Node.
+    /// Names the node of a pod. Tokens have no claim for it.
     async fn add_node_of(&self, pod: &Object, user: &mut User) -> Result<(), Error> {
         let Some(name) = pod.pointer("/spec/nodeName").and_then(Value::as_str) else {
             return Ok(());

@@ -72,7 +72,6 @@ pub enum AuthenticateError {
         reason: String,
     },
     /// The certificate is that of a node that was deleted, or has not registered in time.
-    // Agents of release 0.3 know this refusal by how its text begins; later ones read the cause of the `Status`.
     #[error("the certificate has ended with its node {name:?}, which was deleted")]
     NodeDeleted {
         /// The name of the node.

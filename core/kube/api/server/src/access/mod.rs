@@ -58,8 +58,6 @@ mod tokens;
 mod validity;
 mod write;
 
-#[expect(deprecated, reason = "the former name stays usable")]
-pub use crate::legacy::Known;
 pub use crate::protocol::action::{Action, ResourceAction, Target};
 pub use crate::protocol::field_selector::FieldSelector;
 pub use crate::protocol::user::User;
@@ -86,13 +84,14 @@ pub(crate) use credentials::PeerCertificates;
 pub(crate) use identity_cache::{Identity, IdentityCache};
 pub(crate) use impersonate::impersonated;
 pub(crate) use node::{
-    is_signing_path, is_signing_request, may_request_token, node_name, registered, sign,
+    is_signing_path, is_signing_request, may_report_version, may_request_token, node_name,
+    registered, sign,
 };
 pub(crate) use notes::Notes;
 pub(crate) use notifier::Notifier;
 pub(crate) use request::{action, attempted, entering};
 pub(crate) use revocation::revocations;
-pub(crate) use session::{Proof, Session};
+pub(crate) use session::{Authentication, Session};
 pub(crate) use validity::Validity;
 pub(crate) use write::may_write;
 

@@ -9,10 +9,10 @@ use std::sync::{Arc, MutexGuard};
 
 /// Notes on a request. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Notes(Arc<Mutex<Noted>>);
+pub(crate) struct Notes(Arc<Mutex<NotesState>>);
 
 #[derive(Debug, Default)]
-struct Noted {
+struct NotesState {
     warnings: Vec<String>,
     annotations: BTreeMap<String, String>,
     /// The `Status` of each denial, by its message. Several webhooks may deny at once.
@@ -20,33 +20,33 @@ struct Noted {
 }
 
 impl Notes {
-    fn noted(&self) -> MutexGuard<'_, Noted> {
+    fn state(&self) -> MutexGuard<'_, NotesState> {
         self.0.lock()
     }
 
     /// Adds a warning for the user to the response.
     pub(super) fn warn(&self, text: String) {
-        let mut noted = self.noted();
-        if !noted.warnings.contains(&text) {
-            noted.warnings.push(text);
+        let mut state = self.state();
+        if !state.warnings.contains(&text) {
+            state.warnings.push(text);
         }
     }
 
     /// Adds an annotation to the audit log, with the name that Kubernetes uses, unless it has that one already.
     pub(crate) fn annotate(&self, name: impl Into<String>, text: String) {
-        self.noted().annotations.entry(name.into()).or_insert(text);
+        self.state().annotations.entry(name.into()).or_insert(text);
     }
 
     /// Keeps the `Status` of a denial by admission, for which [`Error::Rejected`] has no field.
     pub(crate) fn deny(&self, message: String, status: Value) {
-        self.noted().denials.insert(message, status);
+        self.state().denials.insert(message, status);
     }
 
     /// A failure with the `Status` that was kept for it, if any, and then also with the warnings of admission.
     pub(crate) fn explain(&self, failure: Failure, warnings: Vec<String>) -> Failure {
         let Failure::Objects(error) = failure else { return failure };
         if let Error::Rejected { message, .. } = &error
-            && let Some(status) = self.noted().denials.remove(message)
+            && let Some(status) = self.state().denials.remove(message)
         {
             return Failure::Denied { error: Box::new(error), status, warnings };
         }
@@ -55,11 +55,11 @@ impl Notes {
 
     /// Takes the warnings for the user.
     pub(super) fn warnings(&self) -> Vec<String> {
-        std::mem::take(&mut self.noted().warnings)
+        std::mem::take(&mut self.state().warnings)
     }
 
     /// Takes the annotations for the audit log.
     pub(crate) fn annotations(&self) -> BTreeMap<String, String> {
-        std::mem::take(&mut self.noted().annotations)
+        std::mem::take(&mut self.state().annotations)
     }
 }

@@ -23,7 +23,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How the user of a request was authenticated.
 #[derive(Debug)]
-pub(crate) struct Proof {
+pub(crate) struct Authentication {
     pub(crate) identity: Arc<Identity>,
     /// The permissions that its impersonation of another user needs.
     pub(crate) impersonation: Vec<Action>,
@@ -62,12 +62,12 @@ impl Session {
     /// The session of a request that was authorized just now; `None` if nothing can end its access.
     pub(crate) fn open(
         notifier: &Arc<Notifier>,
-        proof: Proof,
+        authentication: Authentication,
         caller: &Caller,
         action: &Action,
         fields: FieldSelector,
     ) -> Option<Self> {
-        let Proof { identity, impersonation, generation } = proof;
+        let Authentication { identity, impersonation, generation } = authentication;
         let (mut credentials, validity) = (identity.credentials.clone(), identity.validity.clone());
         if validity.certificate.is_some() {
             credentials.token = None;

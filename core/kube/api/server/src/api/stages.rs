@@ -10,7 +10,7 @@
 //! Invariant: no byte of the body is read before the request is authorized.
 
 use super::{Api, span};
-use crate::access::{self, Action, Caller, Credentials, Identity, Proof, Session};
+use crate::access::{self, Action, Authentication, Caller, Credentials, Identity, Session};
 use crate::audit::Trail;
 use crate::handlers::aggregation::Backend;
 use crate::handlers::forward::Forwarded;
@@ -120,7 +120,7 @@ impl Api {
     ) -> Result<Reply, Failure> {
         self.inner.access.check_host(&parts)?;
         self.check_incarnation(&parts.headers)?;
-        let (caller, mut proof) = self.authenticate(&parts).await?;
+        let (caller, mut authentication) = self.authenticate(&parts).await?;
         let served = &self.current().await?;
         let backend = self.aggregator().backend(parts.uri.path());
         let route = match backend {
@@ -130,7 +130,7 @@ impl Api {
         let head = self.parse(&mut parts, &route, backend.is_some())?;
         let action = access::action(&head, &route);
         let (caller, impersonation) = access::impersonated(caller, &parts.headers, &action).await?;
-        proof.impersonation = impersonation;
+        authentication.impersonation = impersonation;
         span::record_user(span, &caller.user);
         let in_flight = self.inner.metrics.begin(metrics::labels(&head, &action, &route));
         let series = Arc::clone(&in_flight.0);
@@ -152,7 +152,7 @@ impl Api {
         }
 
         let request = Identified { head, caller, served, route, backend, action, series, flow };
-        let rest = Box::pin(self.authorize(request, proof, parts, body, trail));
+        let rest = Box::pin(self.authorize(request, authentication, parts, body, trail));
         match &accounting.client {
             Some(client) => client.share().pace(rest).await,
             None => rest.await,
@@ -179,7 +179,7 @@ impl Api {
         head
     }
 
-    async fn authenticate(&self, parts: &Parts) -> Result<(Caller, Proof), Failure> {
+    async fn authenticate(&self, parts: &Parts) -> Result<(Caller, Authentication), Failure> {
         let generation = self.inner.notifier.generation();
         let known = match (&self.user, &self.identity) {
             (Some(fixed), _) => Some(Arc::clone(fixed)),
@@ -192,7 +192,7 @@ impl Api {
         let (user, access) = (Arc::clone(&identity.user), Arc::clone(&self.inner.access));
         let mut caller = Caller::new(user, access, self.inner.objects.clone());
         caller.certificate.clone_from(&identity.validity.certificate);
-        Ok((caller, Proof { identity, impersonation: Vec::new(), generation }))
+        Ok((caller, Authentication { identity, impersonation: Vec::new(), generation }))
     }
 
     async fn verify(&self, parts: &Parts) -> Result<Arc<Identity>, Failure> {
@@ -216,18 +216,18 @@ impl Api {
     async fn authorize(
         &self,
         request: Identified<'_>,
-        proof: Proof,
+        authentication: Authentication,
         mut parts: Parts,
         body: impl RequestBody,
         trail: &mut Option<Trail>,
     ) -> Result<Reply, Failure> {
         let Identified { caller, action, head, .. } = &request;
-        let last = caller.original.is_none().then_some(&proof.identity.grant);
+        let last = caller.original.is_none().then_some(&authentication.identity.grant);
         if !caller.access.allows_now(&caller.user, action, last) {
             Box::pin(caller.may_select(action, &head.fields())).await?;
         }
         trail.iter_mut().for_each(Trail::allowed);
-        let session = self.session(&request, proof, &mut parts);
+        let session = self.session(&request, authentication, &mut parts);
         let guard = |reply| match session {
             Some(session) => session.guard(reply),
             None => reply,
@@ -268,7 +268,7 @@ impl Api {
     fn session(
         &self,
         request: &Identified<'_>,
-        proof: Proof,
+        authentication: Authentication,
         parts: &mut Parts,
     ) -> Option<Session> {
         // Of aggregated servers and of the application's paths, only the response tells.
@@ -276,7 +276,8 @@ impl Api {
             return None;
         }
         let Identified { caller, action, head, .. } = request;
-        let session = Session::open(&self.inner.notifier, proof, caller, action, head.fields())?;
+        let session =
+            Session::open(&self.inner.notifier, authentication, caller, action, head.fields())?;
         parts.extensions.insert(session.clone());
         Some(session)
     }

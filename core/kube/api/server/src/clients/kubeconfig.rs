@@ -140,7 +140,7 @@ impl Kubeconfig {
                 // As for `kubectl`, a relative path begins at the kubeconfig's directory.
                 None => std::fs::read(path.parent()?.join(from.get(field)?.as_str()?)).ok()?,
             };
-            String::from_utf8(bytes).ok()
+            manifest::text(field, bytes).ok()
         };
         let mut read = Self::new(name.as_str()?, cluster.get("server")?.as_str()?);
         read.authority = decoded(cluster, "certificate-authority");
@@ -273,7 +273,7 @@ fn share(path: &Path, mode: u32, former: Option<&Metadata>) -> io::Result<()> {
 
 /// The fields of a kubeconfig, which `kubectl config` writes as YAML.
 fn fields(path: &Path) -> io::Result<Map<String, Value>> {
-    let text = std::fs::read_to_string(path)?;
+    let text = manifest::text("this file", std::fs::read(path)?).map_err(io::Error::other)?;
     let is_config = |fields: &Map<String, Value>| {
         fields.get("kind").is_none_or(|kind| kind.as_str() == Some("Config"))
     };

@@ -31,9 +31,9 @@ const MAX_ENDPOINTS_TRIED: usize = 16;
 /// Access to the pods of a cluster, for webhooks that run in them. It can be set after the value was cloned.
 /// Until then, pods are reached at their IP addresses.
 #[derive(Clone, Default)]
-pub struct PodReach(Arc<OnceLock<Held>>);
+pub struct PodReach(Arc<OnceLock<StreamsHandle>>);
 
-enum Held {
+enum StreamsHandle {
     Strong(Arc<dyn PodStreams>),
     Weak(Weak<dyn PodStreams>),
 }
@@ -41,16 +41,16 @@ enum Held {
 impl PodReach {
     /// Sets the access; only the first call has an effect.
     pub fn set(&self, pods: Arc<dyn PodStreams>) {
-        self.hold(Held::Strong(pods));
+        self.hold(StreamsHandle::Strong(pods));
     }
 
     /// The same, for as long as another owner keeps the access. Use this if it refers to the objects that the webhooks
     /// admit, or neither would ever be freed.
     pub fn set_weak(&self, pods: Weak<dyn PodStreams>) {
-        self.hold(Held::Weak(pods));
+        self.hold(StreamsHandle::Weak(pods));
     }
 
-    fn hold(&self, pods: Held) {
+    fn hold(&self, pods: StreamsHandle) {
         if self.0.set(pods).is_err() {
             tracing::debug!("access to pods is already set, ignoring another one");
         }
@@ -62,8 +62,8 @@ impl PodReach {
 
     fn get(&self) -> Result<Arc<dyn PodStreams>, PodStreamError> {
         let pods = self.0.get().and_then(|held| match held {
-            Held::Strong(pods) => Some(pods.clone()),
-            Held::Weak(pods) => pods.upgrade(),
+            StreamsHandle::Strong(pods) => Some(pods.clone()),
+            StreamsHandle::Weak(pods) => pods.upgrade(),
         });
         pods.ok_or_else(|| PodStreamError::of("access to pods is not configured"))
     }
@@ -175,7 +175,7 @@ impl PodAccess {
     }
 
     pub(crate) async fn connect(self, port: u16) -> Result<Outbound, PodStreamError> {
-        // Nodes of earlier releases would connect to its address, which another pod may have by now.
+        // Another pod may have the address of this pod by now.
         if self.has_ended {
             return Err(PodStreamError(format!("pod {} has ended", self.key)));
         }

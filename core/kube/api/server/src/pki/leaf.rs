@@ -2,6 +2,7 @@
 
 use quorate_resources::timestamp;
 use quorate_tls::x509::Element;
+use ring::rand::{SecureRandom, SystemRandom};
 use std::fmt;
 
 /// How many bytes at the beginning of a serial number name its series.
@@ -26,7 +27,7 @@ impl Serial {
     /// A new number, in the series of another one if that is given. `None` if the machine has no randomness.
     pub(crate) fn random(series: Option<&Self>) -> Option<Self> {
         let mut bytes = [0; SERIAL_BYTES];
-        quorate_tls::provider().secure_random.fill(&mut bytes).ok()?;
+        SystemRandom::new().fill(&mut bytes).ok()?;
         // It is positive, and needs no further byte for its sign.
         bytes[0] = (bytes[0] & 0x3f) | 0x40;
         if let Some(series) = series {
@@ -37,12 +38,9 @@ impl Serial {
 
     /// Reads hexadecimal digits, as OpenSSL prints them: with or without colons.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let digits = text.chars().filter(|it| *it != ':');
-        let digits = digits.map(|digit| u8::try_from(digit.to_digit(16)?).ok());
-        let digits: Vec<u8> = digits.collect::<Option<_>>()?;
-        let bytes = digits.rchunks(2).rev();
-        let bytes: Vec<u8> =
-            bytes.map(|pair| pair.iter().fold(0, |byte, digit| (byte << 4) | digit)).collect();
+        let digits = text.replace(':', "");
+        let padding = if digits.len().is_multiple_of(2) { "" } else { "0" };
+        let bytes = hex::decode(format!("{padding}{digits}")).ok()?;
         Some(Self::new(&bytes)).filter(|serial| (1..=2 * SERIAL_BYTES).contains(&serial.0.len()))
     }
 
@@ -61,7 +59,7 @@ impl Serial {
 
 impl fmt::Display for Serial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02X}"))
+        f.write_str(&hex::encode_upper(&self.0))
     }
 }
 

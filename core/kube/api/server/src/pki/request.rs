@@ -103,6 +103,7 @@ mod tests {
         let chain = quorate_tls::certificates_in_pem(issued.as_bytes()).unwrap();
         assert_eq!(subject(&chain[0]).unwrap().organizations, ["app1", "app2"]);
         let key = key.serialize_pem();
-        quorate_tls::certified_key(chain, key.as_bytes(), &quorate_tls::provider()).unwrap();
+        quorate_tls::certified_key(chain, key.as_bytes(), &quorate_tls::provider().unwrap())
+            .unwrap();
     }
 }

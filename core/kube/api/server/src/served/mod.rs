@@ -32,12 +32,12 @@ struct Parts {
     kinds: Arc<DefinedKinds>,
     documents: OnceLock<Documents>,
     discovery: Aggregated,
-    lasting: Arc<Lasting>,
+    shared: Arc<SharedState>,
 }
 
 /// What outlasts the changes of definitions.
 #[derive(Debug)]
-struct Lasting {
+struct SharedState {
     base: Objects,
     /// `None` if the registry has no kind for definitions.
     definitions: Option<Followed<DefinedKinds>>,
@@ -55,7 +55,7 @@ impl Served {
         let kinds = DefinedKinds::new(Arc::clone(base.registry()));
         let range = base.key_range(&definition_kind(), None).ok();
         let clock = &base.seams().clock;
-        let lasting = Lasting {
+        let shared = SharedState {
             base: base.clone(),
             definitions: range.map(|range| Followed::new(range, kinds.clone())),
             schemas: OnceLock::new(),
@@ -65,36 +65,29 @@ impl Served {
             watch_index: WatchIndex::default(),
             started: (clock.wall(), clock.now()),
         };
-        Self::with(Arc::new(lasting), Arc::new(kinds))
+        Self::with(Arc::new(shared), Arc::new(kinds))
     }
 
-    fn with(lasting: Arc<Lasting>, kinds: Arc<DefinedKinds>) -> Self {
-        let objects = lasting.base.with_registry(Arc::clone(kinds.registry()));
+    fn with(shared: Arc<SharedState>, kinds: Arc<DefinedKinds>) -> Self {
+        let objects = shared.base.with_registry(Arc::clone(kinds.registry()));
         let dry = objects.over(Arc::new(DryRun(objects.store().clone()))).with_write_through(None);
-        let objects = match &lasting.cache {
+        let objects = match &shared.cache {
             Some(cache) => cache.write_through(objects),
             None => objects,
         };
         let discovery = Aggregated::default();
-        Self(Arc::new(Parts {
-            objects,
-            dry,
-            kinds,
-            documents: OnceLock::new(),
-            discovery,
-            lasting,
-        }))
+        Self(Arc::new(Parts { objects, dry, kinds, documents: OnceLock::new(), discovery, shared }))
     }
 
     /// The kinds to serve from now on; `None` if they have not changed.
     pub(crate) async fn renewed(&self) -> Result<Option<Self>, Error> {
-        let lasting = &self.0.lasting;
-        let Some(definitions) = &lasting.definitions else { return Ok(None) };
-        let kinds = definitions.current(lasting.base.store()).await?;
+        let shared = &self.0.shared;
+        let Some(definitions) = &shared.definitions else { return Ok(None) };
+        let kinds = definitions.current(shared.base.store()).await?;
         if Arc::ptr_eq(&kinds, &self.0.kinds) {
             return Ok(None);
         }
-        Ok(Some(Self::with(Arc::clone(lasting), kinds)))
+        Ok(Some(Self::with(Arc::clone(shared), kinds)))
     }
 
     /// Waits until the definition of a kind has another spec or is gone, or the store can no longer tell.
@@ -102,8 +95,8 @@ impl Served {
         &self,
         info: Arc<KindInfo>,
     ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
-        let lasting = Arc::clone(&self.0.lasting);
-        async move { lasting.replaced(&info).await }
+        let shared = Arc::clone(&self.0.shared);
+        async move { shared.replaced(&info).await }
     }
 
     pub(crate) fn registry(&self) -> &Registry {
@@ -112,7 +105,7 @@ impl Served {
 
     /// When the server started, and how long ago that was.
     pub(crate) fn uptime(&self) -> (WallTime, Duration) {
-        let (wall, monotonic) = self.0.lasting.started;
+        let (wall, monotonic) = self.0.shared.started;
         (wall, self.0.objects.seams().clock.now() - monotonic)
     }
 
@@ -128,22 +121,22 @@ impl Served {
 
     /// The latest changes, decoded once for all watches.
     pub(crate) fn watch_cache(&self) -> &WatchCache {
-        &self.0.lasting.watch_cache
+        &self.0.shared.watch_cache
     }
 
     /// The watches that require a value of a field or label.
     pub(crate) fn watch_index(&self) -> &WatchIndex {
-        &self.0.lasting.watch_index
+        &self.0.shared.watch_index
     }
 
     /// The cache that the controllers of this process read, if the application has passed it.
     pub(crate) fn cache(&self) -> Option<&Arc<Cache>> {
-        self.0.lasting.cache.as_ref()
+        self.0.shared.cache.as_ref()
     }
 
     /// The schemas of all kinds but those of definitions.
     pub(crate) fn schemas(&self) -> &Schemas {
-        self.0.lasting.schemas.get_or_init(|| openapi::custom::of_types(self.registry()))
+        self.0.shared.schemas.get_or_init(|| openapi::custom::of_types(self.registry()))
     }
 
     /// The schema by which the objects of a kind are pruned and merged.
@@ -156,12 +149,12 @@ impl Served {
     }
 
     pub(crate) fn documents(&self) -> &Documents {
-        let cache = &self.0.lasting.documents;
+        let cache = &self.0.shared.documents;
         self.0.documents.get_or_init(|| Documents::new(self.registry(), self.schemas(), cache))
     }
 }
 
-impl Lasting {
+impl SharedState {
     async fn replaced(&self, info: &Arc<KindInfo>) -> Result<(), Error> {
         let Self { base, definitions: Some(definitions), .. } = self else {
             return std::future::pending().await;

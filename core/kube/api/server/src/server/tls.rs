@@ -42,6 +42,9 @@ pub enum TlsError {
     /// The certificate authorities for clients cannot be used.
     #[error(transparent)]
     Clients(#[from] CertificateError),
+    /// The program has no provider of cryptography for TLS.
+    #[error(transparent)]
+    Provider(Error),
 }
 
 /// The server's side of TLS 1.2 and 1.3. Clones share their certificate.
@@ -61,16 +64,17 @@ impl ServerTls {
     /// them.
     ///
     /// # Errors
-    /// One of these cannot be read, or the key does not belong to the certificate.
+    /// One of these cannot be read, the key does not belong to the certificate, or the program has no TLS provider.
     pub fn new(
         certificates: &[u8],
         key: &[u8],
         client_authorities: Option<&[u8]>,
     ) -> Result<Self, TlsError> {
         let fault = |what: &'static str| move |reason: String| TlsError::Server { what, reason };
+        let provider = quorate_tls::provider().map_err(TlsError::Provider)?;
         let chain = certificates_in_pem(certificates);
         let chain = chain.map_err(|error| fault("certificate")(error.to_string()))?;
-        let key = certified_key(chain, key, &quorate_tls::provider());
+        let key = certified_key(chain, key, &provider);
         let key = key.map_err(|error| fault("key")(error.to_string()))?;
         let builder = quorate_tls::server_builder()
             .map_err(|error| fault("TLS version")(error.to_string()))?;

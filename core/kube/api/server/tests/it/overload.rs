@@ -5,7 +5,7 @@ use crate::world::{create, namespace};
 use quorate_resources::Objects;
 use quorate_seams::Seams;
 use quorate_server::Api;
-use quorate_store::{Error, MemoryStore, Unavailability};
+use quorate_store::{MemoryStore, Unavailability};
 
 #[tokio::test]
 async fn a_write_that_the_store_sheds_gets_429_and_a_time_to_retry() {
@@ -15,8 +15,7 @@ async fn a_write_that_the_store_sheds_gets_429_and_a_time_to_retry() {
     create(&objects, namespace("default")).await;
     let (_server, mut client) = Client::with_server(Api::new(objects)).await;
 
-    let kind = Unavailability::TooManyRequests.reason();
-    store.fail_next(Error::unavailable(format!("{kind}: the cluster is overloaded")));
+    store.fail_next(Unavailability::TooManyRequests.because("the cluster is overloaded"));
     let json = [("content-type", "application/json")];
     let response = client.send("POST", MAPS, &json, map("a").to_string()).await;
     assert_eq!(response.headers()["retry-after"], "1");

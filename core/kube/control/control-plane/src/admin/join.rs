@@ -48,7 +48,7 @@ impl JoinTarget {
                     429 | 500.. => refusal(&body),
                     401 | 403 | 404 => {
                         return Err(Error::other(
-                            "that server runs a release which admits no servers",
+                            "that server admits no servers. If it runs a release before 0.5, upgrade the cluster first: stop all servers, or go through 0.5",
                         ));
                     }
                     _ => return Err(refusal(&body)),

@@ -19,7 +19,7 @@ pub struct MemberInfo {
     pub votes: bool,
     /// Whether it is the leader.
     pub leads: bool,
-    /// Whether it answers the server that was asked; `None` if that runs an earlier release.
+    /// Whether it answers the server that was asked; `None` if the response does not say.
     pub reachable: Option<bool>,
     /// The round trip from the server that was asked; `None` for its own member, and until it is measured.
     #[serde(default, rename = "roundTripMicros", deserialize_with = "micros")]
@@ -59,7 +59,7 @@ pub struct StoreStatus {
     pub sizes: Vec<MemberSize>,
     /// The alarms of all members.
     pub alarms: Vec<String>,
-    /// Whether the server reaches a majority; `None` if it runs an earlier release.
+    /// Whether the server reaches a majority; `None` if the response does not say.
     pub majority: Option<bool>,
 }
 

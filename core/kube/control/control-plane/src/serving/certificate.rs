@@ -3,6 +3,7 @@
 use crate::serving::options::TlsFiles;
 use crate::serving::{Cause, Error};
 use quorate_api_client::{Fingerprint, JoinToken};
+use quorate_resources::manifest;
 use quorate_server::ServerTls;
 use quorate_server::pki::KeyPair;
 use std::path::Path;
@@ -54,6 +55,8 @@ impl ServerCertificate {
     }
 }
 
-fn read(path: &Path) -> Result<String, Error> {
-    std::fs::read_to_string(path).map_err(|source| Error::Io { path: path.to_owned(), source })
+fn read(path: &Path) -> Result<String, Cause> {
+    let bytes =
+        std::fs::read(path).map_err(|source| Error::Io { path: path.to_owned(), source })?;
+    Ok(manifest::text(&path.to_string_lossy(), bytes)?)
 }

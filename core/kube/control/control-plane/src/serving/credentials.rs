@@ -4,8 +4,8 @@ use crate::serving::keys::{StoredKeys, new_secret};
 use crate::serving::{Cause, Storage};
 use quorate_api_client::{Fingerprint, JoinToken};
 use quorate_seams::Seams;
-use quorate_server::ServerTls;
 use quorate_server::pki::Authority;
+use quorate_server::{ServerTls, TlsError};
 use serde::Deserialize;
 use serde_json::json;
 use std::fmt;
@@ -55,7 +55,7 @@ impl ClusterCredentials {
     /// Generates a CA, valid for ten years, and both tokens.
     ///
     /// # Errors
-    /// The key or the certificate cannot be made.
+    /// The key or the certificate cannot be made, or the program has no TLS provider.
     pub fn generate() -> Result<Self, Cause> {
         let seams = Seams::system();
         let authority = Authority::create("quorate", seams.clock.wall())?;
@@ -68,12 +68,12 @@ impl ClusterCredentials {
         })
     }
 
-    /// Reads what [`Self::to_json`] has written, also with a byte order mark and other line endings.
+    /// Reads what [`Self::to_json`] has written, also with other line endings.
     ///
     /// # Errors
     /// The text is something else, or is damaged. The error contains none of it.
     pub fn from_json(text: &str) -> Result<Self, Cause> {
-        let fields = serde_json::from_str::<Fields>(text.trim_start_matches('\u{feff}'));
+        let fields = serde_json::from_str::<Fields>(text);
         // The parser's own message may quote a secret.
         let invalid = |error: serde_json::Error| {
             format!("not the credentials of a cluster, or damaged in line {}", error.line())
@@ -95,8 +95,12 @@ impl ClusterCredentials {
             return Err("a secret is damaged: secrets are generated, not chosen".into());
         }
         Authority::from_pem(authority, authority_key)?;
-        ServerTls::new(authority.as_bytes(), authority_key.as_bytes(), None)
-            .map_err(|_| "the key does not belong to the certificate of the CA")?;
+        ServerTls::new(authority.as_bytes(), authority_key.as_bytes(), None).map_err(|error| {
+            match error {
+                TlsError::Provider(_) => Cause::from(error),
+                _ => "the key does not belong to the certificate of the CA".into(),
+            }
+        })?;
         let fingerprint = Fingerprint::of_pem(authority).ok_or("cannot read the CA")?;
         Ok(Self { fields, fingerprint })
     }

@@ -40,7 +40,7 @@ pub(crate) struct Keys {
 
 /// The credentials by which servers and nodes recognize each other.
 pub struct NodeKeys {
-    /// The join token that any number of nodes can use. Nodes of earlier releases have no other credentials.
+    /// The join token that any number of nodes can use.
     pub(crate) secret: String,
     authority: [String; 2],
 }
@@ -58,12 +58,7 @@ impl NodeKeys {
         Ok(StoredKeys::open(objects, dir).await?.of_nodes())
     }
 
-    /// The secret by which nodes without a certificate recognize servers.
-    pub fn secret(&self) -> &str {
-        &self.secret
-    }
-
-    /// The certificate by which all other nodes recognize this server, and the task that renews it.
+    /// The certificate by which nodes recognize this server, and the task that renews it.
     pub fn client_identity(&self, clock: SharedClock) -> Result<(ClientIdentity, Task<()>), Cause> {
         let (authority, identity) = (self.authority()?, ClientIdentity::new());
         let shown = identity.clone();

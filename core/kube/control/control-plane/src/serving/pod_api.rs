@@ -29,7 +29,6 @@ use quorate_types::{GroupKind, ObjectKey};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -44,7 +43,7 @@ const NAMES: [&str; 4] = [
     "kubernetes.default.svc",
     "kubernetes.default.svc.cluster.local",
 ];
-/// Interval of checks of the servers of earlier releases, and of retries after a failure.
+/// Interval of checks of endpoints without a lease, and of retries after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Access to the API for pods. Dropping this value closes the listener and all connections; the Service loses
@@ -55,7 +54,7 @@ pub struct PodApi {
     /// The certificates by which clients verify the listener.
     pub(crate) authority: String,
     serving: Task<()>,
-    stop: AssertUnwindSafe<oneshot::Sender<()>>,
+    stop: oneshot::Sender<()>,
 }
 
 /// What the listener for pods has in common with a main API server with TLS.
@@ -156,12 +155,7 @@ impl PodApi {
                 running.stop().await;
             }
         });
-        Ok(Self {
-            address,
-            authority: credentials.authority,
-            serving,
-            stop: AssertUnwindSafe(stop),
-        })
+        Ok(Self { address, authority: credentials.authority, serving, stop })
     }
 
     /// Leaves the Service, and stops once pending requests are answered.

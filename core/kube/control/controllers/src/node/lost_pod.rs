@@ -155,8 +155,8 @@ mod tests {
             (said("True"), true, true, "enforced"),
             (said("False"), true, false, "not enforced"),
             (json!({}), true, true, "never started"),
-            (json!({}), false, false, "perhaps started by an earlier release"),
-            (json!({ "startTime": "t" }), true, false, "started by an earlier release"),
+            (json!({}), false, false, "perhaps started by an agent without failover"),
+            (json!({ "startTime": "t" }), true, false, "started without a deadline"),
         ];
         for (status, supports_failover, fails_over, what) in table {
             let (pod, at) =

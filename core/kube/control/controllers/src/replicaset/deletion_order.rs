@@ -11,14 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The most important criteria: without a node, not running, not ready, lowest deletion cost.
-type Standing = (bool, Phase, bool, i64);
+type DeletionRank = (bool, Phase, bool, i64);
 /// The first pod of a node, with the number of pods there.
-type Head = (Standing, Reverse<usize>, Arc<Rank>);
+type Head = (DeletionRank, Reverse<usize>, Arc<Rank>);
 
 /// The place of a pod among those of its node.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    standing: Standing,
+    standing: DeletionRank,
     ready_since: Reverse<Option<String>>,
     restarts: Reverse<i64>,
     created: Reverse<Option<String>>,

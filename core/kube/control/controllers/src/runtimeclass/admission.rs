@@ -4,7 +4,7 @@ use super::{OCI, follows_nodes, has_plain_images};
 use crate::admission::{default_class, local_read};
 use crate::objects::{edit, pods};
 use quorate_kinds::runtime_class::{
-    self, BUILT_IN, DOCKER, IS_DEFAULT, LABEL_PREFIX, NAMESPACE_DEFAULT, PROCESS, READS_ANNOTATION,
+    self, BUILT_IN, DOCKER, IS_DEFAULT, LABEL_PREFIX, NAMESPACE_DEFAULT, PROCESS,
 };
 use quorate_kinds::{Namespace, Node, Pod, RuntimeClass};
 use quorate_macros::async_impl;
@@ -82,7 +82,7 @@ impl Admission for PodRuntimeClass {
         if executor == PROCESS && name != PROCESS {
             check_as_process(objects, pod).await?;
         }
-        if is_default && may_annotate(objects, pod, class).await? {
+        if is_default && may_annotate(pod, class) {
             pod.metadata.annotations.insert(ANNOTATION.to_owned(), name);
         } else {
             edit::set_field(pod, &["spec", "runtimeClassName"], json!(name));
@@ -115,37 +115,12 @@ async fn default(objects: &Objects, pod: &Object) -> Result<Option<String>, Erro
     Ok(Option::clone(&*objects.read_once("default runtime class", read).await?))
 }
 
-/// Whether the annotation can stand for the field. The scheduler keeps such a pod from nodes that do not read it.
-async fn may_annotate(
-    objects: &Objects,
-    pod: &Object,
-    class: Option<&Object>,
-) -> Result<bool, Error> {
+/// Whether the annotation can stand for the field.
+fn may_annotate(pod: &Object, class: Option<&Object>) -> bool {
     // Validation allows these only together with the field.
     let needs_field = class.is_some_and(|class| class.body.contains_key("overhead"))
         || programs(pod).any(|image| image.as_str().is_none_or(str::is_empty));
-    if needs_field
-        || pod.metadata.controller().is_some()
-        || objects.registry().kind(&Node::group_kind()).is_none()
-    {
-        return Ok(false);
-    }
-    if let Some(name) = pods::node(pod) {
-        let node =
-            local_read::get(objects, &Node::group_kind(), &ObjectKey::cluster(name), true).await?;
-        return Ok(Option::as_ref(&node)
-            .is_some_and(|it| it.metadata.labels.contains_key(READS_ANNOTATION)));
-    }
-    let nodes = objects.stored_page(first_nodes()).await?.items;
-    let reads =
-        |node: &KeyValue| str::from_utf8(&node.value).is_ok_and(|it| it.contains(READS_ANNOTATION));
-    Ok(!nodes.is_empty() && nodes.iter().all(reads))
-}
-
-fn first_nodes() -> PageRequest {
-    let mut request = PageRequest::new(Node::group_kind(), None);
-    (request.consistency, request.limit) = (Consistency::Serializable, MAX_NODES);
-    request
+    !needs_field && pod.metadata.controller().is_none()
 }
 
 /// Whether a node has an executor of this name, or the first node may have one.
@@ -153,8 +128,10 @@ async fn is_offered(objects: &Objects, class: &str) -> Result<bool, Error> {
     if objects.registry().kind(&Node::group_kind()).is_none() {
         return Ok(true);
     }
+    let mut request = PageRequest::new(Node::group_kind(), None);
+    (request.consistency, request.limit) = (Consistency::Serializable, MAX_NODES);
     // Without counting the remaining nodes.
-    let nodes = objects.stored_page(first_nodes()).await?;
+    let nodes = objects.stored_page(request).await?;
     let label = format!("{LABEL_PREFIX}{class}");
     let offers = |node: &KeyValue| {
         let node = decode_stored(node);

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{World, annotated, node, pod, pod_on, replica_set, with_spec};
+use crate::testing::{World, annotated, node, pod, replica_set, with_spec};
 use quorate_kinds::runtime_class::{IMAGE_SOURCE, NAMESPACE_DEFAULT};
 use serde_json::Value;
 
@@ -174,7 +174,6 @@ async fn the_default_class_leaves_the_spec_of_a_bare_pod_as_it_was_sent() {
     use quorate_resources::pod::RUNTIME_CLASS_ANNOTATION as ANNOTATION;
     let world = world().await;
     world.create(marked(DOCKER)).await;
-    world.create(node("new", &json!({ runtime_class::READS_ANNOTATION: "true" }))).await;
     let mut bare = world.create(annotated(pod("bare", "web"), ANNOTATION, PROCESS)).await;
     assert_eq!(
         (bare.pointer("/spec/runtimeClassName"), runtime_class::of(&bare)),
@@ -182,10 +181,4 @@ async fn the_default_class_leaves_the_spec_of_a_bare_pod_as_it_was_sent() {
     );
     bare.metadata.annotations.clear();
     assert_eq!(runtime_class::of(&world.objects.update(bare).await.unwrap()), Some(DOCKER));
-
-    world.create(node("old", &json!({}))).await;
-    for (name, node) in [("anywhere", ""), ("on-old", "old"), ("on-unknown", "later")] {
-        let sent = pod_on(name, node);
-        assert_eq!(world.create(sent).await.body["spec"]["runtimeClassName"], DOCKER, "{name}");
-    }
 }

@@ -3,7 +3,6 @@
 
 use super::NAME;
 use crate::admission::local_read;
-use crate::legacy::AgentVersions;
 use crate::objects::{canonical, edit, field, pods};
 use quorate_kinds::{ConfigMap, Pod, ServiceAccount};
 use quorate_macros::async_impl;
@@ -52,10 +51,8 @@ impl Admission for PodAccounts {
 
 /// The built-in plugin. It accepts the account `default` before that exists, because a new namespace gets it a moment
 /// after it was created.
-#[derive(Debug, Default)]
-pub(crate) struct ServiceAccountAdmission {
-    agents: AgentVersions,
-}
+#[derive(Debug)]
+pub(crate) struct ServiceAccountAdmission;
 
 #[async_impl]
 impl Admission for ServiceAccountAdmission {
@@ -95,7 +92,6 @@ impl Admission for ServiceAccountAdmission {
         let root_ca = ObjectKey::namespaced("default", ROOT_CA);
         if automount != Some(false)
             && local_read::get(objects, &ConfigMap::group_kind(), &root_ca, true).await?.is_some()
-            && self.agents.are_current(objects).await?
         {
             mount_token(pod);
         }

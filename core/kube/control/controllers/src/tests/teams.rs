@@ -156,7 +156,7 @@ async fn slices_that_would_repeat_too_much_of_a_service_are_not_made() {
 
 #[tokio::test]
 async fn pods_get_no_copy_of_a_very_long_list_of_pull_secrets() {
-    let plugin = crate::serviceaccount::ServiceAccountAdmission::default();
+    let plugin = crate::serviceaccount::ServiceAccountAdmission;
     let world = World::new().await.with_admission(Arc::new(plugin));
     let account = json!({
         "apiVersion": "v1", "kind": "ServiceAccount", "metadata": { "name": "default", "namespace": "shop" },

@@ -22,20 +22,20 @@ pub(super) enum Step {
     /// Change the claim; the next step follows from that.
     Edit(Box<Object>),
     /// Wait.
-    Pending(Option<Notice>),
+    Pending(Option<UnboundEvent>),
     /// The claim has lost its volume.
-    Lost(Notice),
+    Lost(UnboundEvent),
 }
 
 /// An event that says why a claim is not bound.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Notice {
+pub(super) struct UnboundEvent {
     pub(super) kind: EventType,
     pub(super) reason: &'static str,
     pub(super) message: String,
 }
 
-impl Notice {
+impl UnboundEvent {
     pub(super) fn normal(reason: &'static str, message: impl Into<String>) -> Self {
         Self { kind: EventType::Normal, reason, message: message.into() }
     }
@@ -80,7 +80,7 @@ fn was_bound(claim: &Typed<PersistentVolumeClaim>) -> bool {
 }
 
 fn lost(reason: &'static str, what: &str) -> Step {
-    Step::Lost(Notice::warning(reason, format!("{what} Data on the volume is lost!")))
+    Step::Lost(UnboundEvent::warning(reason, format!("{what} Data on the volume is lost!")))
 }
 
 /// For a claim that names its volume: a user, the scheduler or this controller has chosen it.
@@ -89,7 +89,7 @@ fn by_name(snapshot: &Snapshot, claim: &Typed<PersistentVolumeClaim>, name: &str
     let Some(volume) = snapshot.get::<PersistentVolume>(&ObjectKey::cluster(name)) else {
         return match was_bound {
             true => lost("ClaimLost", "Bound claim has lost its PersistentVolume."),
-            false => Step::Pending(Some(Notice::normal(
+            false => Step::Pending(Some(UnboundEvent::normal(
                 "FailedBinding",
                 format!("waiting for volume {name:?} to be created"),
             ))),
@@ -98,14 +98,14 @@ fn by_name(snapshot: &Snapshot, claim: &Typed<PersistentVolumeClaim>, name: &str
     if !is_volume_free_for(claim, &volume) {
         let message = "Two claims are bound to the same volume, this one is bound incorrectly";
         return match was_bound {
-            true => Step::Lost(Notice::warning("ClaimMisbound", message)),
-            false => Step::Pending(Some(Notice::warning("FailedBinding", taken(&volume)))),
+            true => Step::Lost(UnboundEvent::warning("ClaimMisbound", message)),
+            false => Step::Pending(Some(UnboundEvent::warning("FailedBinding", taken(&volume)))),
         };
     }
     match volume_mismatch(claim, &volume).filter(|_| !was_bound && !is_volume_reserved(&volume)) {
         Some(why) => {
             let message = format!("Cannot bind to requested volume {name:?}: {why}");
-            Step::Pending(Some(Notice::warning("VolumeMismatch", message)))
+            Step::Pending(Some(UnboundEvent::warning("VolumeMismatch", message)))
         }
         None => Step::Bind(volume),
     }
@@ -145,21 +145,21 @@ fn by_consumer(snapshot: &Snapshot, claim: &Typed<PersistentVolumeClaim>) -> Ste
     Step::Edit(Box::new(next))
 }
 
-fn waiting(pods: &[Arc<Object>]) -> Notice {
+fn waiting(pods: &[Arc<Object>]) -> UnboundEvent {
     let names: Vec<&str> = pods.iter().map(|pod| pod.metadata.name.as_str()).collect();
     if names.is_empty() {
         let message = "waiting for first consumer to be created before binding";
-        return Notice::normal("WaitForFirstConsumer", message);
+        return UnboundEvent::normal("WaitForFirstConsumer", message);
     }
     let pods = if names.len() == 1 { "pod" } else { "pods" };
     let message = format!("waiting for {pods} {} to be scheduled", names.join(","));
-    Notice::normal("WaitForPodScheduled", message)
+    UnboundEvent::normal("WaitForPodScheduled", message)
 }
 
 /// For a claim that no volume fits. Its class names the provisioner, which watches for its own name
 /// on claims.
 fn provision(claim: &Typed<PersistentVolumeClaim>, class: Option<&Typed<StorageClass>>) -> Step {
-    let failed = |message: String| Notice::warning("ProvisioningFailed", message);
+    let failed = |message: String| UnboundEvent::warning("ProvisioningFailed", message);
     let has_source = claim.spec.as_ref().is_some_and(|spec| spec.data_source.is_some());
     if has_source && class.is_none_or(|class| class.provisioner == "kubernetes.io/no-provisioner") {
         let message = "no provisioner can fill a volume from the claim's dataSource: use the storage class of a CSI driver";
@@ -167,7 +167,7 @@ fn provision(claim: &Typed<PersistentVolumeClaim>, class: Option<&Typed<StorageC
     }
     let Some(class) = class else {
         return Step::Pending(Some(match storage_class(&claim.object).unwrap_or_default() {
-            "" => Notice::normal(
+            "" => UnboundEvent::normal(
                 "FailedBinding",
                 "no persistent volumes available for this claim and no storage class is set",
             ),
@@ -196,6 +196,6 @@ fn provision(claim: &Typed<PersistentVolumeClaim>, class: Option<&Typed<StorageC
              or manually by the system administrator. If volume creation is delayed, please verify \
              that the provisioner is running and correctly registered."
         );
-        Notice::normal("ExternalProvisioning", message)
+        UnboundEvent::normal("ExternalProvisioning", message)
     }))
 }

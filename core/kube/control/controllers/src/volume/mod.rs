@@ -32,7 +32,7 @@ pub(crate) use local::{LocalClass, LocalProvisioner};
 pub(crate) use protection::Protection;
 
 use crate::objects::edit;
-use binding::{Notice, Step};
+use binding::{Step, UnboundEvent};
 use names::{BIND_COMPLETED, BOUND_BY_CONTROLLER};
 use phase::Phase;
 use quorate_kinds::{
@@ -118,11 +118,11 @@ async fn unbound(
     cx: &Context,
     claim: &Typed<PersistentVolumeClaim>,
     phase: &str,
-    notice: Option<Notice>,
+    notice: Option<UnboundEvent>,
 ) -> Result<(), Error> {
     let shown = edit::status(&claim.object, status::in_phase(&claim.object, phase));
     cx.commit(shown.into_iter().collect()).await?;
-    if let Some(Notice { kind, reason, message }) = notice {
+    if let Some(UnboundEvent { kind, reason, message }) = notice {
         cx.event(&claim.object, kind, reason, message).await;
     }
     Ok(())

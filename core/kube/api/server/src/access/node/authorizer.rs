@@ -2,9 +2,8 @@
 //! in [`super::restriction`], when their objects are known.
 
 use super::graph::{Edges, NodeGraph, place};
-use super::joined::shares_token;
 use super::rules::common;
-use super::{NodeUser, get_local, is_join_token};
+use super::{get_local, is_join_token, join_token_refusal, node_name};
 use crate::access::rule_index::RuleIndex;
 use crate::access::{
     Action, Authorizer, FieldSelector, ResourceAction, Rule, Target, User, Verdict,
@@ -52,19 +51,17 @@ impl NodeAuthorizer {
 
     /// Whether the action is certainly allowed: either every node may perform it, or a pod of this node is known to
     /// refer to the object. That covers most requests of agents.
-    fn may_now(&self, node: NodeUser<'_>, action: &Action) -> bool {
-        // The path of the network shows the private keys of Ingresses, which no join token may read.
-        let is_path = matches!(action.target, Target::Path(_));
-        if self.common.allows(action) && !(is_path && node == NodeUser::Shared) {
+    fn may_now(&self, node: &str, action: &Action) -> bool {
+        if self.common.allows(action) {
             return true;
         }
-        let (NodeUser::Named(own), Some(object)) = (node, named(action)) else { return false };
-        object == CUSTOM_DNS || self.graph.has_now(|edges| edges.is_named_on(own, &object))
+        let Some(object) = named(action) else { return false };
+        object == CUSTOM_DNS || self.graph.has_now(|edges| edges.is_named_on(node, &object))
     }
 
     async fn may(
         &self,
-        node: NodeUser<'_>,
+        node: &str,
         action: &Action,
         fields: &FieldSelector,
     ) -> Result<bool, Error> {
@@ -91,17 +88,17 @@ impl NodeAuthorizer {
                 // `restriction` checks the owner when the object is known.
                 "create" => Ok(true),
                 "get" | "list" | "watch" if target.resource == "nodes" => {
-                    Ok(self.is(node, &target.name).await? || self.reaches_others(node).await?)
+                    Ok(target.name == node || self.reaches_others(node).await?)
                 }
-                "get" | "list" | "patch" | "update" | "watch" => self.is(node, &target.name).await,
+                "get" | "list" | "patch" | "update" | "watch" => Ok(target.name == node),
                 _ => Ok(false),
             },
             ("", "nodes", "status") if matches!(verb, "patch" | "update") => {
-                self.is(node, &target.name).await
+                Ok(target.name == node)
             }
             ("coordination.k8s.io", "leases", "") if target.namespace == LEASES => match verb {
                 "create" => Ok(true),
-                "delete" | "get" | "patch" | "update" => self.is(node, &target.name).await,
+                "delete" | "get" | "patch" | "update" => Ok(target.name == node),
                 _ => Ok(false),
             },
             ("", "pods", _) => self.may_pod(node, verb, target, fields).await,
@@ -113,18 +110,9 @@ impl NodeAuthorizer {
         }
     }
 
-    /// Whether a name is that of the node.
-    pub(super) async fn is(&self, node: NodeUser<'_>, name: &str) -> Result<bool, Error> {
-        match node {
-            _ if name.is_empty() => Ok(false),
-            NodeUser::Named(own) => Ok(own == name),
-            NodeUser::Shared => shares_token(&self.objects, name).await,
-        }
-    }
-
     async fn may_pod(
         &self,
-        node: NodeUser<'_>,
+        node: &str,
         verb: &str,
         target: &ResourceAction,
         fields: &FieldSelector,
@@ -132,7 +120,7 @@ impl NodeAuthorizer {
         match (target.subresource.as_str(), verb) {
             ("", "create") => Ok(true),
             ("", "list" | "watch") if target.name.is_empty() => {
-                self.is(node, fields.required("spec.nodeName").unwrap_or_default()).await
+                Ok(fields.required("spec.nodeName") == Some(node))
             }
             ("", "delete" | "get" | "list" | "watch")
             | ("status", "patch" | "update")
@@ -145,15 +133,13 @@ impl NodeAuthorizer {
     }
 
     /// Whether the node has a Node object.
-    async fn is_registered(&self, node: NodeUser<'_>) -> Result<bool, Error> {
-        let NodeUser::Named(name) = node else { return Ok(false) };
-        Ok(get_local(&self.objects, "Node", &ObjectKey::cluster(name)).await?.is_some())
+    async fn is_registered(&self, node: &str) -> Result<bool, Error> {
+        Ok(get_local(&self.objects, "Node", &ObjectKey::cluster(node)).await?.is_some())
     }
 
     /// Whether other machines can reach the pods of this node. Such a node reads other nodes to find their pods.
-    async fn reaches_others(&self, node: NodeUser<'_>) -> Result<bool, Error> {
-        let NodeUser::Named(name) = node else { return Ok(false) };
-        let object = get_local(&self.objects, "Node", &ObjectKey::cluster(name)).await?;
+    async fn reaches_others(&self, node: &str) -> Result<bool, Error> {
+        let object = get_local(&self.objects, "Node", &ObjectKey::cluster(node)).await?;
         let range = object.as_ref().and_then(|object| object.pointer("/spec/podCIDR")?.as_str());
         let first = range.and_then(|range| range.split('/').next()?.parse::<IpAddr>().ok());
         Ok(first.is_some_and(|first| !first.is_loopback()))
@@ -161,43 +147,27 @@ impl NodeAuthorizer {
 
     /// Whether a pod is bound to the node. A negative answer is checked with the store, because the node's agent
     /// would give up the pod.
-    pub(super) async fn has_pod(&self, node: NodeUser<'_>, pod: &ObjectKey) -> Result<bool, Error> {
+    pub(super) async fn has_pod(&self, node: &str, pod: &ObjectKey) -> Result<bool, Error> {
         let known = self.graph.look(|edges| edges.node_of(pod).map(str::to_owned)).await?;
-        if self.is(node, &known.unwrap_or_default()).await? {
+        if known.as_deref() == Some(node) {
             return Ok(true);
         }
         let found = match self.objects.get(&GroupKind::new("", "Pod"), pod).await {
             Err(error) if error.is_not_found() => return Ok(false),
             found => found?,
         };
-        let bound = view::spec(&found).node_name();
-        self.is(node, bound.unwrap_or_default()).await
+        Ok(view::spec(&found).node_name() == Some(node))
     }
 
     /// Whether a pod of the node refers to an object.
-    async fn needs(&self, node: NodeUser<'_>, object: &str) -> Result<bool, Error> {
-        let nodes = match node {
-            NodeUser::Named(own) => {
-                let is_own = |edges: &Edges| edges.is_named_on(own, object).then_some(());
-                return Ok(self.graph.find(is_own).await?.is_some());
-            }
-            NodeUser::Shared => {
-                let any =
-                    |edges: &Edges| Some(edges.nodes_of(object)).filter(|nodes| !nodes.is_empty());
-                self.graph.find(any).await?.unwrap_or_default()
-            }
-        };
-        for name in nodes {
-            if shares_token(&self.objects, &name).await? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+    async fn needs(&self, node: &str, object: &str) -> Result<bool, Error> {
+        let is_own = |edges: &Edges| edges.is_named_on(node, object).then_some(());
+        Ok(self.graph.find(is_own).await?.is_some())
     }
 
     /// Whether the action gets a Secret that a CSI driver needs on the node, for the volume of one of its pods.
-    async fn is_driver_secret(&self, node: NodeUser<'_>, action: &Action) -> Result<bool, Error> {
-        let (NodeUser::Named(own), Target::Resource(secret)) = (node, &action.target) else {
+    async fn is_driver_secret(&self, node: &str, action: &Action) -> Result<bool, Error> {
+        let Target::Resource(secret) = &action.target else {
             return Ok(false);
         };
         if action.verb != "get" || secret.resource != "secrets" {
@@ -206,7 +176,7 @@ impl NodeAuthorizer {
         let is = |it: &Value, namespace: &str, name: &str| {
             it["namespace"] == namespace && it["name"] == name
         };
-        for key in self.graph.look(|edges| Some(edges.claims_on(own))).await?.unwrap_or_default() {
+        for key in self.graph.look(|edges| Some(edges.claims_on(node))).await?.unwrap_or_default() {
             let claim = get_local(&self.objects, "PersistentVolumeClaim", &key).await?;
             let Some(name) = claim.as_ref().and_then(|it| it.pointer("/spec/volumeName")?.as_str())
             else {
@@ -228,11 +198,7 @@ impl NodeAuthorizer {
     }
 
     /// A node reads the attachments of the volumes that it may read. They may still be those to another node.
-    async fn may_get_attachment(
-        &self,
-        node: NodeUser<'_>,
-        target: &ResourceAction,
-    ) -> Result<bool, Error> {
+    async fn may_get_attachment(&self, node: &str, target: &ResourceAction) -> Result<bool, Error> {
         let kind = GroupKind::new("storage.k8s.io", "VolumeAttachment");
         let attachment = match self.objects.get(&kind, &ObjectKey::cluster(&target.name)).await {
             Err(error) if error.is_not_found() => return Ok(true),
@@ -250,17 +216,13 @@ impl NodeAuthorizer {
     /// claims are gone.
     async fn may_volume(
         &self,
-        node: NodeUser<'_>,
+        node: &str,
         verb: &str,
         target: &ResourceAction,
     ) -> Result<bool, Error> {
         let writes = matches!(verb, "patch" | "update");
         if !writes && !READ.contains(&verb) {
             return Ok(false);
-        }
-        if node == NodeUser::Shared {
-            // Nodes of earlier releases watch all volumes.
-            return Ok(true);
         }
         let key = ObjectKey::cluster(target.name.as_str());
         let found = match target.name.as_str() {
@@ -269,7 +231,7 @@ impl NodeAuthorizer {
         };
         // A node may learn that a volume is gone, but nothing about a new one.
         let Some(volume) = found else { return Ok(!writes && verb != "watch") };
-        if matches!(node, NodeUser::Named(own) if lies_on(&volume, own)) {
+        if lies_on(&volume, node) {
             return Ok(true);
         }
         let text = |pointer: &str| volume.pointer(pointer).and_then(Value::as_str);
@@ -301,7 +263,7 @@ fn named(action: &Action) -> Option<String> {
 }
 
 /// A join token can request a certificate, and ask who it is.
-fn of_join_token(action: &Action) -> Verdict {
+fn of_join_token(user: &User, action: &Action) -> Verdict {
     let Target::Resource(target) = &action.target else { return Verdict::NoOpinion(String::new()) };
     match (action.verb.as_str(), target.group.as_str(), target.combined().as_str()) {
         ("create", "certificates.k8s.io", "certificatesigningrequests") => {
@@ -311,7 +273,7 @@ fn of_join_token(action: &Action) -> Verdict {
         | ("create", "authorization.k8s.io", "selfsubjectaccessreviews") => {
             Verdict::NoOpinion(String::new())
         }
-        _ => Verdict::Deny("a join token can only request the certificate of a node".to_owned()),
+        _ => Verdict::Deny(join_token_refusal(user)),
     }
 }
 
@@ -337,9 +299,9 @@ impl Authorizer for NodeAuthorizer {
         fields: &FieldSelector,
     ) -> Result<Verdict, Error> {
         if is_join_token(user) {
-            return Ok(of_join_token(action));
+            return Ok(of_join_token(user, action));
         }
-        let Some(node) = NodeUser::of(user) else { return Ok(Verdict::NoOpinion(String::new())) };
+        let Some(node) = node_name(user) else { return Ok(Verdict::NoOpinion(String::new())) };
         if self.may(node, action, fields).await? {
             return Ok(Verdict::Allow(String::new()));
         }
@@ -353,7 +315,7 @@ impl Authorizer for NodeAuthorizer {
     }
 
     fn allows_now(&self, user: &User, action: &Action) -> Option<bool> {
-        let Some(node) = NodeUser::of(user) else {
+        let Some(node) = node_name(user) else {
             return (!is_join_token(user)).then_some(false);
         };
         self.may_now(node, action).then_some(true)
@@ -361,7 +323,7 @@ impl Authorizer for NodeAuthorizer {
 
     async fn rules(&self, user: &User, _: &str) -> Result<Option<Vec<Rule>>, Error> {
         // The permissions of a node depend on its pods, so rules cannot list them.
-        Ok(if NodeUser::of(user).is_some() { None } else { Some(Vec::new()) })
+        Ok(if node_name(user).is_some() { None } else { Some(Vec::new()) })
     }
 }
 

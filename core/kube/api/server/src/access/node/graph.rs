@@ -51,12 +51,6 @@ impl Edges {
         self.pods.get(pod).map(|bound| bound.node.as_str())
     }
 
-    /// The nodes whose pods refer to an object.
-    pub(super) fn nodes_of(&self, object: &str) -> Vec<String> {
-        let nodes = self.named.get(object).into_iter().flatten();
-        nodes.map(|(node, _)| node.clone()).collect()
-    }
-
     /// Whether a pod of a node refers to an object.
     pub(super) fn is_named_on(&self, node: &str, object: &str) -> bool {
         self.named.get(object).is_some_and(|nodes| nodes.contains_key(node))
@@ -153,11 +147,11 @@ pub(super) struct NodeGraph {
     edges: RwLock<Option<Edges>>,
     /// The edges contain all changes up to this revision.
     seen: watch::Sender<Revision>,
-    follower: Mutex<Option<Follower>>,
+    follower: Mutex<Option<PodWatch>>,
 }
 
 /// The watch of pods.
-struct Follower {
+struct PodWatch {
     changes: WatchStream,
     progress: ProgressRequester,
     /// Whether the store is in this process, where asking for progress costs nothing.
@@ -237,7 +231,7 @@ impl NodeGraph {
             .unwrap_or_else(|| Err(unavailable("the node authorizer is still loading pods")))
     }
 
-    async fn take_ready(&self, place: &mut Option<Follower>) -> Result<(), Error> {
+    async fn take_ready(&self, place: &mut Option<PodWatch>) -> Result<(), Error> {
         if !self.apply_pending(place) {
             let wanted = self.objects.store().status().revision;
             if place.is_none() {
@@ -253,7 +247,7 @@ impl NodeGraph {
 
     /// Processes all received events; returns whether the watch goes on and is not behind. One that was not polled for
     /// long has to wait for the store's history, which may withdraw what the graph allows.
-    fn apply_pending(&self, place: &mut Option<Follower>) -> bool {
+    fn apply_pending(&self, place: &mut Option<PodWatch>) -> bool {
         let local = place.as_ref().filter(|follower| follower.is_local);
         let wanted = local.map_or(Revision::NONE, |_| self.objects.store().status().revision);
         let is_current = || *self.seen.borrow() >= wanted;
@@ -282,7 +276,7 @@ impl NodeGraph {
 
     async fn take_until(
         &self,
-        place: &mut Option<Follower>,
+        place: &mut Option<PodWatch>,
         wanted: Revision,
     ) -> Result<(), Error> {
         while *self.seen.borrow() < wanted {
@@ -309,7 +303,7 @@ impl NodeGraph {
     }
 
     /// Reads all pods and starts a watch. The former edges stay until that is done.
-    async fn start(&self) -> Result<Follower, Error> {
+    async fn start(&self) -> Result<PodWatch, Error> {
         let (objects, kind) = (&self.objects, GroupKind::new("", "Pod"));
         let prefix = objects.registry().require(&kind)?.storage_prefix();
         let found = objects.store().range(RangeRequest::prefix(prefix.clone())).await?;
@@ -325,7 +319,7 @@ impl NodeGraph {
         };
         *self.edges.write() = Some(edges);
         self.advance(found.revision);
-        Ok(Follower { changes, progress, is_local, prefix })
+        Ok(PodWatch { changes, progress, is_local, prefix })
     }
 
     /// Adds a batch of events; returns whether it contains any.
@@ -364,6 +358,11 @@ mod tests {
     use quorate_resources::DeleteOptions;
     use serde_json::json;
 
+    /// The nodes whose pods refer to an object.
+    fn nodes_of(edges: &Edges, object: &str) -> Vec<String> {
+        edges.named.get(object).into_iter().flat_map(BTreeMap::keys).cloned().collect()
+    }
+
     #[tokio::test]
     async fn edges_follow_the_references_of_pods() {
         let (_, objects) = objects();
@@ -372,7 +371,7 @@ mod tests {
         let keys = place("Secret", "shop", "keys");
         let nodes = async || {
             let found =
-                graph.find(|edges| Some(edges.nodes_of(&keys)).filter(|nodes| !nodes.is_empty()));
+                graph.find(|edges| Some(nodes_of(edges, &keys)).filter(|nodes| !nodes.is_empty()));
             found.await.unwrap().unwrap_or_default()
         };
         assert!(nodes().await.is_empty());
@@ -389,7 +388,7 @@ mod tests {
         // The graph may find the first node before it has the others.
         let all = async || {
             let both =
-                graph.find(|edges| Some(edges.nodes_of(&keys)).filter(|nodes| nodes.len() == 2));
+                graph.find(|edges| Some(nodes_of(edges, &keys)).filter(|nodes| nodes.len() == 2));
             both.await.unwrap()
         };
         assert_eq!(all().await.unwrap(), ["one", "two"]);

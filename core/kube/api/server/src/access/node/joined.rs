@@ -6,7 +6,7 @@
 //!
 //! Invariants: a certificate that has ended is never accepted again; a node is refused only after a linearizable read.
 
-use super::{NODE, NodeUser, is_single_token};
+use super::{NODE, is_single_token};
 use crate::access::{Caller, User, Validity};
 use crate::pki::{Leaf, Serial};
 use base64::Engine;
@@ -22,9 +22,6 @@ pub(in crate::access) const PREFIX: &str = "/quorate/nodes/";
 const CERTIFICATE: &str = "quorate.dev/agent-certificate";
 /// The label of simulated nodes, which exist only as objects.
 const SIMULATED: &str = "quorate.dev/simulated";
-/// How long, in seconds, a node may still use the shared token after its first certificate was issued, because it may
-/// have to ask again.
-const MOVING: i64 = 600;
 /// How long, in seconds, a certificate is accepted before its Node exists. There is nothing to delete until then.
 const REGISTERING: i64 = 600;
 /// Stands for the uid of a Node that was deleted before a record named it.
@@ -35,7 +32,7 @@ const VERSION: Excerpt = Excerpt::Fields(&[(
     Excerpt::Fields(&[("nodeInfo", Excerpt::Fields(&[("kubeletVersion", Excerpt::Whole)]))]),
 )]);
 
-/// The latest certificate of a node. Earlier releases write only the first three fields.
+/// The latest certificate of a node. A stored record may have only the first two fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Certified {
@@ -43,8 +40,6 @@ struct Certified {
     public_key: String,
     /// When it expires, in seconds since the Unix epoch.
     ends: i64,
-    /// Until when the node may still use its former token.
-    moves_until: i64,
     serial: String,
     /// The uid of the Node; empty until there is one.
     node_uid: String,
@@ -73,37 +68,6 @@ pub(super) struct NodeName<'o> {
     revision: Revision,
     node: Option<Object>,
     now: i64,
-}
-
-/// Whether the shared token stands for a node: it has joined with the first release, and has no certificate yet, or has
-/// got one only recently.
-pub(super) async fn shares_token(objects: &Objects, name: &str) -> Result<bool, Error> {
-    let name = NodeName::read(objects, name, Consistency::Serializable).await?;
-    let shown = name.node.as_ref().and_then(|node| node.metadata.annotations.get(CERTIFICATE));
-    Ok(match name.certified {
-        Some(_) => name.live().is_some_and(|certified| certified.moves_until > name.now),
-        // It is empty while a node moves out of a server's process.
-        None => shown.is_some_and(|shown| !shown.is_empty()),
-    })
-}
-
-/// Any node for which the shared token stands.
-pub(super) async fn any_sharing_token(objects: &Objects) -> Result<Option<String>, Error> {
-    let Some(info) = objects.registry().kind(&GroupKind::new("", "Node")) else { return Ok(None) };
-    let (prefix, now) = (info.storage_prefix(), objects.seams().clock.wall().as_secs());
-    let mut request = RangeRequest::prefix(prefix.clone()).keys_only();
-    request.consistency = Consistency::Serializable;
-    let nodes = objects.store().range(request).await?;
-    let records = records(objects, Consistency::Serializable).await?;
-    for kv in &nodes.kvs {
-        let name = name_in(kv, &prefix);
-        let record = records.binary_search_by(|(other, _)| other.cmp(&name)).ok();
-        let may_share = record.is_none_or(|at| records[at].1.moves_until > now);
-        if may_share && shares_token(objects, &name).await? {
-            return Ok(Some(name));
-        }
-    }
-    Ok(None)
 }
 
 /// The node for which a certificate is accepted, if any.
@@ -238,6 +202,11 @@ impl<'o> NodeName<'o> {
         Ok(Self { objects, name, certified, revision, node, now })
     }
 
+    /// The metadata and the `kubeletVersion` of the Node.
+    pub(super) fn node(&self) -> Option<&Object> {
+        self.node.as_ref()
+    }
+
     fn node_uid(&self) -> String {
         self.node.as_ref().map(uid).unwrap_or_default()
     }
@@ -246,10 +215,10 @@ impl<'o> NodeName<'o> {
     fn registration(&self) -> Option<Registration> {
         let certified = self.certified.as_ref()?;
         let is_awaited = self.now < certified.registers_until;
-        let is_of_earlier_release = certified.serial.is_empty();
+        let lacks_serial = certified.serial.is_empty();
         Some(match (&self.node, certified.node_uid.as_str()) {
             (None, "") if is_awaited => Registration::Unregistered,
-            (Some(node), "") if joins(node) && (is_awaited || is_of_earlier_release) => {
+            (Some(node), "") if joins(node) && (is_awaited || lacks_serial) => {
                 Registration::Registering
             }
             (Some(node), known) if !known.is_empty() && known == uid(node) => {
@@ -313,18 +282,11 @@ impl<'o> NodeName<'o> {
         public_key: &[u8],
         ends: i64,
     ) -> Result<bool, Error> {
-        let moves = NodeUser::of(user) == Some(NodeUser::Shared)
-            && self.certified.is_none()
-            && self.node.as_ref().is_some_and(has_joined);
         let former = self.certified.clone().unwrap_or_default();
         let is_renewal = self.serial().is_some_and(|latest| serial.is_in_series_of(&latest));
         let certified = Certified {
             public_key: STANDARD.encode(public_key),
             ends,
-            moves_until: match moves {
-                true => self.now.saturating_add(MOVING),
-                false => self.live().map_or(0, |certified| certified.moves_until),
-            },
             serial: serial.to_string(),
             node_uid: self.node_uid(),
             registers_until: match is_renewal {

@@ -7,13 +7,11 @@
 //! NodeSigner      a certificate for one node name, in return for a token or for the node's former certificate
 //! NodeAuthorizer  reads, lists and watches, by the graph of pods (`graph`)
 //! restriction     what a node may write
+//! version         refuses agents that are too old
 //! ```
 //!
 //! Invariants: no node reads a Secret to which none of its pods refers; a join token reads nothing; the name of a
 //! node is not given to another one; the certificates of a node end with its Node (`joined`).
-//!
-//! In the first release, all nodes had the same token and shared the user `system:node`. That user still stands for
-//! such nodes while they have no certificate of their own. In a cluster without any, it is a join token like the others.
 
 mod authorizer;
 mod graph;
@@ -23,6 +21,7 @@ mod rules;
 mod secret;
 mod signer;
 mod tokens;
+mod version;
 
 pub use authorizer::NodeAuthorizer;
 pub use joined::release_node;
@@ -36,6 +35,7 @@ pub(super) use joined::{PREFIX as RECORDS, is_deleted, node_with_certificate};
 pub(crate) use joined::registered;
 pub(crate) use restriction::{may_request_token, may_write};
 pub(crate) use signer::{is_signing_path, is_signing_request, sign};
+pub(crate) use version::may_report_version;
 
 use super::local_read::get_local;
 use super::{Action, Target, User};
@@ -45,39 +45,17 @@ use quorate_resources::{GroupKind, ObjectKey};
 pub(super) const NODES: &str = "system:nodes";
 /// The group of join tokens.
 const BOOTSTRAPPERS: &str = "system:bootstrappers";
-/// The user that nodes without a certificate share. With a colon and a name, it is one node.
+/// The user of the shared join token. With a colon and a name, it is one node.
 const NODE: &str = "system:node";
 /// The prefix of the user names of join tokens for a single node, before the id.
 const TOKEN_USER: &str = "system:bootstrap:";
 /// The annotation of mirror pods, which represent a static pod of their node.
 const MIRROR: &str = "kubernetes.io/config.mirror";
 
-/// The node as which a user is authenticated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum NodeUser<'u> {
-    Named(&'u str),
-    /// Any node that has no certificate of its own.
-    Shared,
-}
-
-impl<'u> NodeUser<'u> {
-    /// `None` for other users.
-    fn of(user: &'u User) -> Option<Self> {
-        let rest = user.name.strip_prefix(NODE).filter(|_| user.is_in(NODES))?;
-        match rest.strip_prefix(':') {
-            Some(name) if !name.is_empty() => Some(Self::Named(name)),
-            None if rest.is_empty() => Some(Self::Shared),
-            _ => None,
-        }
-    }
-}
-
 /// The name of the node that a user is, if any.
 pub(crate) fn node_name(user: &User) -> Option<&str> {
-    match NodeUser::of(user)? {
-        NodeUser::Named(name) => Some(name),
-        NodeUser::Shared => None,
-    }
+    let name = user.name.strip_prefix(NODE)?.strip_prefix(':')?;
+    (!name.is_empty() && user.is_in(NODES)).then_some(name)
 }
 
 /// Whether a user is a join token for a single node.
@@ -85,9 +63,19 @@ fn is_single_token(user: &User) -> bool {
     user.name.starts_with(TOKEN_USER)
 }
 
-/// Whether a user is a join token that stands for no node.
+/// Whether a user is a join token, shared or for a single node.
 fn is_join_token(user: &User) -> bool {
     (is_single_token(user) || user.name == NODE) && user.is_in(BOOTSTRAPPERS) && !user.is_in(NODES)
+}
+
+/// Why a join token is refused anything but a certificate.
+fn join_token_refusal(user: &User) -> String {
+    let refusal = "a join token can only request the certificate of a node";
+    if is_single_token(user) {
+        return refusal.to_owned();
+    }
+    // An agent of 0.1 sends the shared token with every request, and never asks for a certificate.
+    format!("{refusal}. If an agent of Quorate 0.1 has sent this request, {}", version::ADVICE)
 }
 
 /// The object to report as not found instead of forbidden, because it may belong to another node. For an agent, it
@@ -102,5 +90,5 @@ pub(super) fn is_hidden(user: &User, action: &Action) -> Option<(GroupKind, Obje
     let single = !target.name.is_empty() && !matches!(action.verb.as_str(), "list" | "watch");
     let namespace = Some(target.namespace.clone()).filter(|namespace| !namespace.is_empty());
     let key = ObjectKey { namespace, name: target.name.clone() };
-    (single && NodeUser::of(user).is_some()).then(|| (GroupKind::new("", kind), key))
+    (single && node_name(user).is_some()).then(|| (GroupKind::new("", kind), key))
 }

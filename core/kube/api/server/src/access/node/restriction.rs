@@ -1,6 +1,6 @@
 //! Limits what a node may write, once the object is known: the rules of Kubernetes' NodeRestriction.
 
-use super::{MIRROR, NodeAuthorizer, NodeUser, is_join_token};
+use super::{MIRROR, is_join_token, join_token_refusal, node_name, version};
 use crate::access::Caller;
 use crate::protocol::request::Target;
 use crate::protocol::response::Failure;
@@ -38,25 +38,29 @@ pub(crate) async fn may_write(
     old: Option<&Object>,
 ) -> Result<(), Failure> {
     if is_join_token(&caller.user) {
-        let reason = "a join token can only request the certificate of a node".to_owned();
+        let reason = join_token_refusal(&caller.user);
         return Err(Failure::Objects(Error::Denied {
             kind: new.group_kind(),
             key: new.key(),
             reason,
         }));
     }
-    let Some((node, nodes)) = NodeUser::of(&caller.user).zip(caller.access.nodes()) else {
+    let Some(node) = node_name(&caller.user).filter(|_| caller.access.nodes().is_some()) else {
         return Ok(());
     };
     let kind = new.group_kind();
     let of_node = matches!(kind.kind.as_str(), "CSINode" | "Lease" | "Node" | "NodeUsage");
-    let is_own = !of_node || nodes.is(node, &new.metadata.name).await?;
+    let is_own = !of_node || new.metadata.name == node;
     let fault = match (kind.group.as_str(), kind.kind.as_str()) {
         _ if !is_own => {
             Some(format!("is not allowed to modify what belongs to node {:?}", new.metadata.name))
         }
         ("", "Node") => node_fault(new, old),
-        ("", "Pod") if old.is_none() => pod_fault(nodes, node, new).await?,
+        // Boxed, so that the future of any other write stays small.
+        ("coordination.k8s.io", "Lease") => {
+            Box::pin(version::lease_fault(&caller.objects, node)).await?
+        }
+        ("", "Pod") if old.is_none() => pod_fault(node, new),
         ("", "Pod") => {
             let Some(field) = old.and_then(|old| changed_metadata(new, old)) else { return Ok(()) };
             let (given, live) =
@@ -143,34 +147,29 @@ pub fn is_reserved_label(label: &str) -> bool {
 
 /// A node may create only mirror pods, without references: it could read every object to which a pod
 /// refers. An owner other than the node itself could not be deleted before the pod.
-async fn pod_fault(
-    nodes: &NodeAuthorizer,
-    node: NodeUser<'_>,
-    pod: &Object,
-) -> Result<Option<String>, Failure> {
+fn pod_fault(node: &str, pod: &Object) -> Option<String> {
     let spec = view::spec(pod);
-    let node_name = spec.node_name().unwrap_or_default();
     if !pod.metadata.annotations.contains_key(MIRROR) {
-        return Ok(Some(format!("can only create mirror pods, with the annotation {MIRROR:?}")));
+        return Some(format!("can only create mirror pods, with the annotation {MIRROR:?}"));
     }
-    if !nodes.is(node, node_name).await? {
-        return Ok(Some("can only create pods with spec.nodeName set to itself".to_owned()));
+    if spec.node_name() != Some(node) {
+        return Some("can only create pods with spec.nodeName set to itself".to_owned());
     }
     let is_itself = |owner: &OwnerReference| {
-        owner.kind == "Node" && owner.name == node_name && !owner.block_owner_deletion
+        owner.kind == "Node" && owner.name == node && !owner.block_owner_deletion
     };
     if !pod.metadata.owner_references.iter().all(is_itself) {
-        return Ok(Some("can only create pods with an owner reference set to itself".to_owned()));
+        return Some("can only create pods with an owner reference set to itself".to_owned());
     }
     if !pod.metadata.finalizers.is_empty() {
-        return Ok(Some("can not create pods with finalizers".to_owned()));
+        return Some("can not create pods with finalizers".to_owned());
     }
     let named = references(pod).into_iter().next().map(|(kind, _)| kind.kind);
     let accounts = [spec.service_account_name(), spec.service_account()];
     let account = accounts.into_iter().flatten().any(|name| !name.is_empty());
     let named = named.or_else(|| account.then(|| "ServiceAccount".to_owned()));
     let named = named.or_else(|| other_reference(spec).map(str::to_owned));
-    Ok(named.map(|kind| format!("can not create pods that reference a {kind}")))
+    named.map(|kind| format!("can not create pods that reference a {kind}"))
 }
 
 /// The kind of an object to which a pod refers in a way that [`references`] does not list.
@@ -238,7 +237,7 @@ pub(crate) async fn may_request_token(
     if target.subresource.as_deref() != Some("token") {
         return Ok(());
     }
-    let Some((node, nodes)) = NodeUser::of(&caller.user).zip(caller.access.nodes()) else {
+    let Some((node, nodes)) = node_name(&caller.user).zip(caller.access.nodes()) else {
         return Ok(());
     };
     let request = body()?;

@@ -116,6 +116,7 @@ impl NodeSigner {
                 return Err(denied(name, reason));
             }
             let tokens = JoinTokens::new(self.objects.clone());
+            // A node whose directory release 0.1 has written has a Node, but no other credentials than the shared token.
             let is_known =
                 user.name == NODE || tokens.node_of(user).await?.as_deref() == Some(name);
             let free = place.is_free(user, &request.public_key, is_known);

@@ -1,51 +1,35 @@
 //! Authenticates join tokens, and ties each to one node.
 
-use super::joined::{any_sharing_token, shares_token};
 use super::secret::{ID_LENGTH, JoinTokenInfo, NAMESPACE, admits, bound_to, key, object};
-use super::{BOOTSTRAPPERS, NODE, NODES, TOKEN_USER, get_local};
+use super::{BOOTSTRAPPERS, NODE, TOKEN_USER, get_local};
 use crate::access::{AuthenticateError, Authenticated, Authenticator, Credentials, User, Validity};
 use quorate_macros::async_impl;
-use quorate_resources::{Error, Metadata, Object, ObjectKey, Objects};
-use quorate_seams::Monotonic;
-use quorate_seams::sync::Mutex;
+use quorate_resources::{Error, Metadata, Object, Objects};
 use quorate_store::{RangeRequest, Txn};
 use quorate_types::ContextError;
 use serde_json::Map;
-use std::sync::Arc;
-use std::time::Duration;
 
 /// The prefix of keys that record that the shared token once had a Secret.
 const SHARED: &str = "/quorate/join-tokens/";
 /// The length of the shared token, which has no separate id.
 const SHARED_LENGTH: usize = 32;
-/// How long a search that has found no node of the first release is not repeated.
-const SEARCH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The join tokens of a cluster: Secrets of the type `bootstrap.kubernetes.io/token` in `kube-system`. A join token
 /// allows its holder to request the certificate of one node, and nothing else.
 #[derive(Clone, Debug)]
 pub struct JoinTokens {
     objects: Objects,
-    search: Arc<Mutex<Search>>,
-}
-
-/// The result of the last search for a node of the first release.
-#[derive(Clone, Debug)]
-enum Search {
-    Found(String),
-    NoneUntil(Monotonic),
 }
 
 impl JoinTokens {
     /// The tokens among these objects.
     #[must_use]
     pub fn new(objects: Objects) -> Self {
-        Self { objects, search: Arc::new(Mutex::new(Search::NoneUntil(Monotonic::default()))) }
+        Self { objects }
     }
 
     /// Creates the Secret of the shared token, which the servers keep in a file and with which any number of nodes
-    /// can join. Nodes of earlier releases have no other credentials. Returns `false` if the Secret was deleted,
-    /// which revokes the token.
+    /// can join. Returns `false` if the Secret was deleted, which revokes the token.
     ///
     /// # Errors
     /// The store failed.
@@ -65,30 +49,6 @@ impl JoinTokens {
         }
         self.objects.store().txn(Txn::put(noted, "")).await?;
         Ok(true)
-    }
-
-    /// Whether a node may still have no certificate of its own. It then identifies the servers by the shared token.
-    ///
-    /// # Errors
-    /// The store failed.
-    pub async fn are_shared_by(&self, node: &str) -> Result<bool, Error> {
-        shares_token(&self.objects, node).await
-    }
-
-    /// Any node that has no other credentials than the shared token.
-    async fn sharing_node(&self) -> Result<Option<String>, Error> {
-        let (last, now) = (self.search.lock().clone(), self.objects.seams().clock.now());
-        match last {
-            Search::Found(node) if shares_token(&self.objects, &node).await? => {
-                return Ok(Some(node));
-            }
-            Search::NoneUntil(next) if now < next => return Ok(None),
-            _ => {}
-        }
-        let found = any_sharing_token(&self.objects).await?;
-        let none = Search::NoneUntil(now + SEARCH_INTERVAL);
-        *self.search.lock() = found.clone().map_or(none, Search::Found);
-        Ok(found)
     }
 
     async fn ensure_namespace(&self) -> Result<(), Error> {
@@ -182,18 +142,10 @@ impl Authenticator for JoinTokens {
         if let Some(ends) = info.ends {
             validity.ends(ends);
         }
-        let mut user = match shown.len() {
+        let user = match shown.len() {
             SHARED_LENGTH => User::new(NODE),
             _ => User::new(format!("{TOKEN_USER}{id}")),
         };
-        if user.name == NODE
-            && let Some(node) = self.sharing_node().await?
-        {
-            user = user.with_group(NODES);
-            validity.needs(&self.objects, "Node", &ObjectKey::cluster(node));
-            // What it may do depends on all such nodes.
-            validity.poll();
-        }
         Ok(Some(user.with_group(BOOTSTRAPPERS).into()))
     }
 }
@@ -203,6 +155,7 @@ mod tests {
     use super::super::NewJoinToken;
     use super::*;
     use crate::access::tests::objects;
+    use std::time::Duration;
 
     async fn user(tokens: &JoinTokens, token: &str) -> Option<String> {
         let known = tokens.authenticate(&Credentials::token(token)).await;

@@ -1,7 +1,7 @@
 //! What nodes and join tokens can do, and when that ends.
 
 use super::cluster::{Client, Cluster, NETWORK, REQUESTS, SHARED, named, pod};
-use super::{joined, new_key};
+use super::{joined, named_in, new_key};
 use crate::access::User;
 use crate::pki::Leaf;
 use base64::Engine;
@@ -22,8 +22,8 @@ async fn assert_ended(cluster: &Cluster, node: &Client) {
     assert!(cluster.certify(node, "a", &new_key()).await.is_err(), "it is not renewed");
 }
 
-/// A node as an earlier release has left it: with a certificate, and a record of three fields.
-async fn of_earlier_release(cluster: &Cluster, name: &str) -> Client {
+/// A node with a certificate, whose stored record names neither the serial number nor the Node.
+async fn with_short_record(cluster: &Cluster, name: &str) -> Client {
     let node = cluster.user(&User::new(format!("system:node:{name}")).with_group("system:nodes"));
     let chain = quorate_tls::certificates_in_pem(node.certificate.as_bytes()).unwrap();
     let leaf = Leaf::of(&chain[0]).unwrap();
@@ -47,7 +47,7 @@ async fn all_certificates_of_a_node_end_with_it_and_do_not_pass_for_its_successo
     for node in [&first, &renewed] {
         assert_ended(&cluster, node).await;
     }
-    // An agent of an earlier release shows both credentials, and asks with the key that it has.
+    // A client may show both credentials, and ask with the key that it has.
     let both = Client { token: shared.token, ..renewed.clone() };
     assert_eq!(cluster.get(&both, SERVICES).await, 401);
     let successor = cluster.certify(&both, "a", &key).await.unwrap();
@@ -79,10 +79,10 @@ async fn a_certificate_without_a_node_ends_by_itself() {
 }
 
 #[tokio::test]
-async fn nodes_of_earlier_releases_keep_their_access_until_they_are_deleted() {
+async fn nodes_with_short_stored_records_keep_their_access_until_they_are_deleted() {
     let cluster = Cluster::new().await;
-    let replaced = of_earlier_release(&cluster, "a").await;
-    let node = of_earlier_release(&cluster, "a").await;
+    let replaced = with_short_record(&cluster, "a").await;
+    let node = with_short_record(&cluster, "a").await;
     cluster.create(joined("a")).await;
     assert_ended(&cluster, &replaced).await;
     cluster.advance(86_400);
@@ -93,7 +93,7 @@ async fn nodes_of_earlier_releases_keep_their_access_until_they_are_deleted() {
     cluster.delete(named("Node", "a")).await;
     assert_ended(&cluster, &node).await;
 
-    let deleted_before = of_earlier_release(&cluster, "a").await;
+    let deleted_before = with_short_record(&cluster, "a").await;
     assert_ended(&cluster, &deleted_before).await;
     assert_eq!(cluster.register(&cluster.admin, "a").await, 201);
     assert_ended(&cluster, &deleted_before).await;
@@ -162,17 +162,46 @@ async fn the_token_of_one_node_does_not_bring_it_back_after_its_deletion() {
 }
 
 #[tokio::test]
-async fn the_shared_token_stands_for_nodes_of_the_first_release_while_there_are_any() {
+async fn a_node_without_a_certificate_gets_its_first_one_with_the_shared_token() {
     let cluster = Cluster::new().await;
-    let shared = Client::token(SHARED);
+    let (shared, key) = (Client::token(SHARED), new_key());
     cluster.create(joined("old")).await;
     cluster.create(pod("web", "old")).await;
-    assert_eq!(cluster.get(&shared, KEYS).await, 200);
-    assert_eq!(cluster.register(&shared, "another").await, 403);
-    let node = cluster.certify(&shared, "old", &new_key()).await.unwrap();
-    assert_eq!(cluster.get(&shared, KEYS).await, 200, "the response may have been lost");
-    cluster.advance(601);
-    assert_eq!((cluster.get(&shared, SERVICES).await, cluster.get(&node, KEYS).await), (403, 200));
+    let (code, answer) = cluster.send(&shared, "GET", KEYS, &Value::Null).await;
+    assert!(code == 403 && answer.to_string().contains("go through 0.5"), "{code} {answer}");
+    cluster.certify(&shared, "old", &key).await.unwrap();
+    // The first response may have been lost.
+    let node = cluster.certify(&shared, "old", &key).await.unwrap();
+    assert!(cluster.certify(&shared, "old", &new_key()).await.is_err());
+    assert_eq!((cluster.get(&shared, KEYS).await, cluster.get(&node, KEYS).await), (403, 200));
+}
+
+#[tokio::test]
+async fn an_agent_older_than_0_5_is_refused_until_it_is_upgraded() {
+    const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
+    const NODE: &str = "/api/v1/nodes/a";
+    const STATUS: &str = "/api/v1/nodes/a/status";
+    let cluster = Cluster::new().await;
+    cluster.create(named_in("", "Namespace", "kube-node-lease")).await;
+    let node = cluster.node("a").await;
+    let status = |version: &str| json!({ "status": { "nodeInfo": { "kubeletVersion": version } } });
+    let lease = json!({ "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": { "name": "a" } });
+    let assert_refused = |(code, answer): (u16, Value)| {
+        assert!(code == 403 && answer.to_string().contains("go through 0.5"), "{code} {answer}");
+    };
+    for old in ["quorate-0.1.0", "v1.36.0+quorate-0.4.0"] {
+        assert_refused(cluster.send(&node, "PATCH", STATUS, &status(old)).await);
+        // The agent has written this status before the servers were upgraded.
+        assert_eq!(cluster.send(&cluster.admin, "PATCH", STATUS, &status(old)).await.0, 200);
+        assert_refused(cluster.send(&node, "POST", LEASES, &lease).await);
+    }
+
+    let labels = json!({ "metadata": { "labels": { "upgraded": "true" } } });
+    assert_eq!(cluster.send(&node, "PATCH", NODE, &labels).await.0, 200);
+    for supported in ["v1.36.0+quorate-0.10.0", "v1.36.0+quorate-0.5.0"] {
+        assert_eq!(cluster.send(&node, "PATCH", STATUS, &status(supported)).await.0, 200);
+    }
+    assert_eq!(cluster.send(&node, "POST", LEASES, &lease).await.0, 201);
 }
 
 #[tokio::test]

@@ -1,8 +1,7 @@
 //! Requests that last end with their credentials and permissions. A test whose stream does not end times out.
 
-use super::cluster::{Client, Cluster, NETWORK, SHARED, binding, named, pod};
+use super::cluster::{Client, Cluster, NETWORK, binding, named, pod};
 use super::revocations::{of, revoke};
-use super::{joined, named_in};
 use crate::access::{
     Access, AccountTokens, AuthenticateError, Authenticated, Authenticator, Credentials, User,
 };
@@ -73,16 +72,6 @@ async fn a_node_watches_a_secret_only_while_a_pod_needs_it() {
     cluster.create(pod("web", "a")).await;
     let body = stream(&cluster, &node, KEYS).await;
     cluster.delete(named("Pod", "web")).await;
-    assert_aborted(body).await;
-}
-
-#[tokio::test]
-async fn a_watch_ends_with_the_shared_token() {
-    let cluster = Cluster::new().await;
-    cluster.create(joined("old")).await;
-    cluster.create(pod("web", "old")).await;
-    let body = stream(&cluster, &Client::token(SHARED), KEYS).await;
-    cluster.delete(named_in("kube-system", "Secret", "bootstrap-token-012345")).await;
     assert_aborted(body).await;
 }
 

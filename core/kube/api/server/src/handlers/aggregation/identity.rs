@@ -25,7 +25,8 @@ impl ClientCertificate {
     pub(super) fn set(&self, pair: &KeyPair) -> Result<(), BoxError> {
         let chain = vec![CertificateDer::from_pem_slice(pair.certificate.as_bytes())?];
         let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes())?;
-        let key = CertifiedKey::from_der(chain, key, &quorate_tls::provider())?;
+        let provider = quorate_tls::provider()?;
+        let key = CertifiedKey::from_der(chain, key, &provider)?;
         *self.0.write() = Some(Arc::new(key));
         Ok(())
     }

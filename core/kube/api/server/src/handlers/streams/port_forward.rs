@@ -77,7 +77,7 @@ impl Listener {
 impl Ports {
     /// Serves a client with streams until it disconnects.
     pub(super) async fn serve(self, mut connection: Connection) {
-        let (mut halves, mut running) = (Halves::default(), FuturesUnordered::new());
+        let (mut halves, mut running) = (UnpairedStreams::default(), FuturesUnordered::new());
         loop {
             tokio::select! {
                 stream = connection.opened.recv() => {
@@ -173,9 +173,9 @@ struct Data {
 
 /// Streams that wait for their counterpart, by the request ID that both have.
 #[derive(Default)]
-struct Halves(BTreeMap<String, (Option<Data>, Option<Output>)>);
+struct UnpairedStreams(BTreeMap<String, (Option<Data>, Option<Output>)>);
 
-impl Halves {
+impl UnpairedStreams {
     /// Adds a stream; returns both if its counterpart has arrived. Invalid streams are closed.
     fn join(&mut self, stream: Stream, pod: &PodAccess) -> Option<(Data, Output)> {
         let number = stream.header("requestid").unwrap_or_default();

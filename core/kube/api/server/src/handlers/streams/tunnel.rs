@@ -10,7 +10,7 @@
 //! connection ends with that certificate.
 
 use super::Streams;
-use super::upgrade::{Switch, switched};
+use super::upgrade::{PendingUpgrade, switched};
 use crate::PathReply;
 use crate::access::{Caller, PeerCertificates, node_name};
 use crate::outbound::PodConnection;
@@ -102,7 +102,7 @@ impl Streams {
                 .into());
             }
         };
-        let switch = Switch::of(&mut parts, &self.tasks)?;
+        let switch = PendingUpgrade::of(&mut parts, &self.tasks)?;
         Ok(match tunnels.accept(request).await {
             Ok(session) => {
                 switch.uncounted().then(|io| session(Box::new(io)));

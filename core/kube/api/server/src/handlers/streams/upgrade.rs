@@ -55,12 +55,12 @@ pub(super) enum Protocol {
 pub(crate) struct Upgrade {
     pub(super) protocol: Protocol,
     pub(super) headers: HeaderMap,
-    switch: Switch,
+    switch: PendingUpgrade,
 }
 
 /// The connection of such a request, whatever the protocol.
 #[derive(Debug)]
-pub(super) struct Switch {
+pub(super) struct PendingUpgrade {
     connection: OnUpgrade,
     spawner: UpgradeSpawner,
     session: Option<Session>,
@@ -76,17 +76,17 @@ impl Upgrade {
             (_, true) => Protocol::Spdy,
             _ => return Err(Failure::bad("Upgrade request required")),
         };
-        let switch = Switch::of(&mut head, tasks)?;
+        let switch = PendingUpgrade::of(&mut head, tasks)?;
         Ok(Self { protocol, headers: head.headers, switch })
     }
 
-    /// See [`Switch::then`].
+    /// See [`PendingUpgrade::then`].
     pub(crate) fn then(self, talk: impl FnOnce(Io) -> BoxFuture<'static, ()> + Send + 'static) {
         self.switch.then(talk);
     }
 }
 
-impl Switch {
+impl PendingUpgrade {
     pub(super) fn of(head: &mut Parts, tasks: &Arc<TaskSet>) -> Result<Self, Failure> {
         // HTTP/2 does not support upgrades. Clients use HTTP/1.1 for them.
         let connection = head.extensions.remove::<OnUpgrade>();

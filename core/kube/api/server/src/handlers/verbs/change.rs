@@ -3,7 +3,7 @@
 use super::incoming::Incoming;
 use super::written::Written;
 use super::{Context, approval, ephemeral, incoming, managed, namespace, status, undecodable};
-use crate::access::{may_write, may_write_status};
+use crate::access::{may_report_version, may_write, may_write_status};
 use crate::handlers::{conversion, versions};
 use crate::protocol::response::{Failure, Reply, reply};
 use crate::served::Served;
@@ -205,6 +205,7 @@ pub(super) async fn store(
     super::claim::keep_source(&mut object, live);
     may_write(&cx.call.caller, info, &object, Some(live)).await?;
     if part == "status" {
+        may_report_version(&cx.call.caller.user, &object)?;
         let verb = if cx.call.method == Method::PUT { "update" } else { "patch" };
         may_write_status(&cx.call.caller, verb, &object, live).await?;
     }

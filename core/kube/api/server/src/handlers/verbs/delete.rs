@@ -11,7 +11,6 @@ use quorate_resources::{
     Propagation, Revision, Uid,
 };
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 /// Whether the deletion of an object of this kind answers with the object instead of a `Status`. Generated clients
 /// decode only what Kubernetes sends.
@@ -45,7 +44,7 @@ pub(super) async fn delete(cx: &Context<'_>, key: &ObjectKey) -> Result<Reply, F
         conversion::shown(api, call, target.info, vec![live]).await?;
     }
     let (object, code) =
-        match remove(api, &deleting(api, call, &kind)?, &kind, key, options).await? {
+        match remove(api, &call.writing(api, "", is_dry(call)?), &kind, key, options).await? {
             Deleted::Removed(object) if !returns_object(target.info) => {
                 return Ok(reply::value(
                     200,
@@ -66,18 +65,6 @@ fn is_event(kind: &GroupKind) -> bool {
     kind.group.is_empty() && kind.kind == "Event"
 }
 
-/// The handle by which a call deletes objects.
-fn deleting(api: &Served, call: &Call, kind: &GroupKind) -> Result<Objects, Failure> {
-    let objects = call.writing(api, "", is_dry(call)?);
-    let mut request = objects.request().cloned().unwrap_or_default();
-    // A node only confirms the deletions of others, and those of release 0.2 always name `Background`.
-    let is_node =
-        request.user["username"].as_str().is_some_and(|it| it.starts_with("system:node:"));
-    request.names_propagation =
-        is_event(kind) || (!is_node && propagation(&sent(call)?, call)?.is_some());
-    Ok(objects.requested(Arc::new(request)))
-}
-
 /// Deletes an object. A CustomResourceDefinition is marked, and the objects of its kind are deleted. If their
 /// finalizers keep some, the controller of definitions does the rest.
 async fn remove(
@@ -88,7 +75,7 @@ async fn remove(
     mut options: DeleteOptions,
 ) -> Result<Deleted, Failure> {
     if is_event(kind) {
-        options.propagation = Propagation::Background;
+        (options.propagation, options.names_propagation) = (Propagation::Background, true);
     }
     let deleted = objects.delete(kind, key, options).await?;
     if let Deleted::Terminating(definition) = &deleted
@@ -138,7 +125,7 @@ pub(super) async fn collection(cx: &Context<'_>) -> Result<Reply, Failure> {
     let options = options(call)?;
     let selection = Selection::of(&call.query, target)?;
     let kind = target.info.group_kind();
-    let objects = deleting(api, call, &kind)?;
+    let objects = call.writing(api, "", is_dry(call)?);
     let (revision, found) = list::all(cx, &selection).await?;
     let found = conversion::selected(api, call, target.info, &selection, found).await?;
     let found = conversion::shown(api, call, target.info, found).await?;
@@ -220,7 +207,7 @@ pub(super) fn from_value(value: &Value, call: &Call) -> Result<DeleteOptions, Fa
         Some(seconds) => Some(seconds),
         None => call.query.number("gracePeriodSeconds")?,
     };
-    let propagation = propagation(value, call)?.unwrap_or_default();
+    let propagation = propagation(value, call)?;
     let condition =
         |name: &str| value.pointer(&format!("/preconditions/{name}")).and_then(Value::as_str);
     let version = match condition("resourceVersion") {
@@ -231,7 +218,8 @@ pub(super) fn from_value(value: &Value, call: &Call) -> Result<DeleteOptions, Fa
     };
     Ok(DeleteOptions {
         grace_seconds: grace,
-        propagation,
+        propagation: propagation.unwrap_or_default(),
+        names_propagation: propagation.is_some(),
         uid: condition("uid").map(Uid::from_stored),
         resource_version: version,
     })

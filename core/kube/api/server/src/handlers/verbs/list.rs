@@ -1,7 +1,7 @@
 //! Reads single objects, and lists in pages at one revision.
 
 use super::chunks::{ChunkReader, OBJECT_BYTES, for_each_selected, newest};
-use super::reader::{Framing, Reader, Reading};
+use super::reader::{Framing, ReadContext, Reader};
 use super::render::{Source, View};
 use super::token::Token;
 use super::{Context, render, undecodable, unpaged};
@@ -148,7 +148,7 @@ pub(super) async fn list(cx: &Context<'_>) -> Result<Reply, Failure> {
     let options = options(cx, &prefix(target), limit).await?;
     let request = options.request(target);
     let chunks = ChunkReader::new(api, target, &selection, request, &call.flow.cpu_pool).await?;
-    let reader = Reader::new(Reading::new(cx, selection)?, chunks, Framing::Items);
+    let reader = Reader::new(ReadContext::new(cx, selection)?, chunks, Framing::Items);
     let token = options.token.as_ref();
     let answer = match limit {
         0 => unpaged::list(reader).await,

@@ -18,14 +18,14 @@ use std::sync::Arc;
 /// What a list or a watch keeps of its request. Thousands of watches may last for hours, so it has nothing that only
 /// writes need, and no schemas.
 #[derive(Debug)]
-pub(super) struct Reading {
+pub(super) struct ReadContext {
     pub(super) objects: Objects,
     pub(super) call: Call,
     pub(super) info: Arc<KindInfo>,
     pub(super) selection: Selection,
 }
 
-impl Reading {
+impl ReadContext {
     /// Takes over the request's permit.
     pub(super) fn new(cx: &Context<'_>, selection: Selection) -> Result<Arc<Self>, Failure> {
         let mut call = Call {
@@ -68,7 +68,7 @@ pub(super) enum Framing {
 /// Encodes the selected objects from a position on.
 #[derive(Clone, Debug)]
 pub(super) struct Reader {
-    pub(super) reading: Arc<Reading>,
+    pub(super) reading: Arc<ReadContext>,
     pub(super) chunks: ChunkReader,
     framing: Framing,
     /// The number of objects so far.
@@ -85,7 +85,7 @@ type Candidate = (Item, Option<Bytes>);
 type Unconverted = Vec<(usize, Object)>;
 
 impl Reader {
-    pub(super) fn new(reading: Arc<Reading>, chunks: ChunkReader, framing: Framing) -> Self {
+    pub(super) fn new(reading: Arc<ReadContext>, chunks: ChunkReader, framing: Framing) -> Self {
         Self { reading, chunks, framing, count: 0, warnings: Vec::new(), measured: 0 }
     }
 
@@ -184,7 +184,7 @@ impl Reader {
             cpu_pool.process(bytes, move || reader.candidates(items)).await?;
         drop(permit);
         let (places, sent): (Vec<usize>, Vec<Object>) = unconverted.into_iter().unzip();
-        let Reading { objects, call, info, .. } = &*self.reading;
+        let ReadContext { objects, call, info, .. } = &*self.reading;
         let version = call.api_version(info);
         let received = conversion::convert(objects, &call.reach, info, &version, sent).await?;
         let reading = Arc::clone(&self.reading);
@@ -211,7 +211,7 @@ impl Reader {
 
     /// The selected objects with the conversions that are kept, and those that lack theirs, each with its position.
     fn candidates(&self, items: Vec<Item>) -> Result<(Vec<Candidate>, Unconverted), Failure> {
-        let Reading { call, info, selection, .. } = &*self.reading;
+        let ReadContext { call, info, selection, .. } = &*self.reading;
         let view = self.reading.view()?;
         let version = call.api_version(info);
         let mut candidates = Vec::new();

@@ -6,7 +6,7 @@
 //! as fast as the client reads. No event is skipped: a watch that fails sends an `ERROR` event and is aborted.
 
 use super::chunks::{CHUNK_BYTES, ChunkReader};
-use super::reader::{Framing, Reader, Reading};
+use super::reader::{Framing, ReadContext, Reader};
 use super::{Context, list};
 use crate::handlers::Call;
 use crate::protocol::leader::RequiresLeader;
@@ -139,7 +139,7 @@ pub(super) async fn watch(cx: &Context<'_>, name: Option<&str>) -> Result<Reply,
 
 /// Creates the lines of a watch, or in protobuf its frames.
 struct Lines {
-    reading: Arc<Reading>,
+    reading: Arc<ReadContext>,
     cache: WatchCache,
     format: Arc<Format>,
     bookmarks: bool,
@@ -161,7 +161,7 @@ struct Lines {
 
 impl Lines {
     fn new(cx: &Context<'_>, selection: Selection, options: &Options) -> Result<Self, Failure> {
-        let reading = Reading::new(cx, selection)?;
+        let reading = ReadContext::new(cx, selection)?;
         Ok(Self {
             cache: WatchCache::clone(cx.api.watch_cache()),
             format: Arc::new(reading.format()),

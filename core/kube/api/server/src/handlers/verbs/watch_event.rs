@@ -4,7 +4,7 @@
 //! Invariant: while a change is in the watch cache, it is converted once for each version, and encoded once for each
 //! format.
 
-use super::reader::Reading;
+use super::reader::ReadContext;
 use super::render::{Source, decode, unencodable};
 use crate::handlers::conversion;
 use crate::protocol::response::Failure;
@@ -14,7 +14,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use std::sync::Arc;
 
-impl Reading {
+impl ReadContext {
     /// What the events of this watch depend on, besides the change.
     pub(super) fn format(&self) -> Format {
         Format {

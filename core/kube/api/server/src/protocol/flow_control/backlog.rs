@@ -54,14 +54,14 @@ pub(crate) struct Backlog(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     clock: SharedClock,
-    held: Mutex<Held>,
+    held: Mutex<BacklogState>,
     shares: CpuShares,
     rate_limit: Mutex<RateLimit>,
     uploads: Uploads,
 }
 
 #[derive(Debug)]
-struct Held {
+struct BacklogState {
     limit: usize,
     bytes: usize,
     /// The number of the next piece.
@@ -93,7 +93,7 @@ struct CloseSignal(Arc<Semaphore>);
 
 impl Backlog {
     pub(crate) fn new(clock: SharedClock) -> Self {
-        let held = Held {
+        let held = BacklogState {
             limit: LIMIT,
             bytes: 0,
             next: 0,
@@ -140,7 +140,7 @@ impl Backlog {
     }
 }
 
-impl Held {
+impl BacklogState {
     fn add(&mut self, user: &Arc<str>, piece: Piece) -> u64 {
         let number = self.next;
         self.next += 1;

@@ -13,13 +13,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// All open connections. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionTable {
-    taken: Arc<Mutex<Taken>>,
+    taken: Arc<Mutex<TableState>>,
     permits: Arc<Semaphore>,
     limit: usize,
 }
 
 #[derive(Debug, Default)]
-struct Taken {
+struct TableState {
     /// The number of the next response.
     next: u64,
     /// By user, and by the number of the connection's latest response. The user is empty until the first request is
@@ -39,7 +39,7 @@ pub(crate) struct ConnectionPermit {
     _permit: OwnedSemaphorePermit,
 }
 
-impl Taken {
+impl TableState {
     fn add(&mut self, client: Client) -> Row {
         let (user, number) = (Arc::clone(client.user()), self.next);
         self.next += 1;

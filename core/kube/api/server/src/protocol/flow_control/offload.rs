@@ -19,7 +19,7 @@ pub(crate) async fn offload<T: Send + 'static>(
     cpu_pool: &CpuPool,
     mut future: BoxFuture<'static, T>,
 ) -> Option<T> {
-    let (woken, runtime) = (Arc::new(Woken::default()), Handle::try_current().ok());
+    let (woken, runtime) = (Arc::new(WakeState::default()), Handle::try_current().ok());
     loop {
         let (waker, runtime) = (Waker::from(Arc::clone(&woken)), runtime.clone());
         let polled = cpu_pool.run(move || {
@@ -38,12 +38,12 @@ pub(crate) async fn offload<T: Send + 'static>(
 
 /// Whether the future was woken, and who waits for that.
 #[derive(Debug, Default)]
-struct Woken {
+struct WakeState {
     is_woken: AtomicBool,
     waits: AtomicWaker,
 }
 
-impl Woken {
+impl WakeState {
     async fn wait(&self) {
         poll_fn(|context| {
             self.waits.register(context.waker());
@@ -56,7 +56,7 @@ impl Woken {
     }
 }
 
-impl Wake for Woken {
+impl Wake for WakeState {
     fn wake(self: Arc<Self>) {
         self.is_woken.store(true, Ordering::Release);
         self.waits.wake();

@@ -14,10 +14,10 @@ const LIMIT: usize = 64 << 20;
 
 /// The bytes that bodies may hold before they are read.
 #[derive(Debug, Default)]
-pub(super) struct Uploads(Mutex<Held>);
+pub(super) struct Uploads(Mutex<UploadBytes>);
 
 #[derive(Debug, Default)]
-struct Held {
+struct UploadBytes {
     bytes: usize,
     users: BTreeMap<Arc<str>, usize>,
 }

@@ -13,6 +13,7 @@ use hyper::{HeaderMap, Method};
 use quorate_resources::manifest;
 use quorate_types::limits::MAX_MANIFEST_BYTES;
 use serde_json::Value;
+use std::borrow::Cow;
 use std::pin::{Pin, pin};
 use tokio::task::yield_now;
 
@@ -157,7 +158,9 @@ pub(crate) fn sent(method: &Method, media_type: &str, bytes: &[u8]) -> Result<Se
     match (method, media_type) {
         (&Method::PATCH, APPLY) => lenient_yaml(bytes),
         (&Method::PATCH, _) | (_, "application/json") => {
-            json(bytes).map(|value| Sent { duplicates: duplicates::find(bytes, &value), value })
+            let text = text(bytes)?;
+            let value = parse_json(&text)?;
+            Ok(Sent { duplicates: duplicates::find(text.as_bytes(), &value), value })
         }
         (_, "application/yaml") => lenient_yaml(bytes),
         _ => Ok(Sent { value: object(media_type, bytes)?, duplicates: Vec::new() }),
@@ -177,17 +180,23 @@ pub(crate) fn object(media_type: &str, bytes: &[u8]) -> Result<Value, Failure> {
     }
 }
 
-/// JSON in UTF-8, with or without a byte order mark, or in UTF-16 as Windows PowerShell saves it.
+/// The text of a body in UTF-8, or in UTF-16 with a byte order mark, as Windows PowerShell saves it. UTF-8 is not copied.
+fn text(bytes: &[u8]) -> Result<Cow<'_, str>, Failure> {
+    let (text, encoding, had_errors) = encoding_rs::UTF_8.decode(bytes);
+    if had_errors {
+        return Err(Failure::bad(format!("the body is not {}: send it as UTF-8", encoding.name())));
+    }
+    Ok(text)
+}
+
+/// JSON in the encodings in which editors save it.
 pub(crate) fn json(bytes: &[u8]) -> Result<Value, Failure> {
-    let read = serde_json::from_slice(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes));
-    read.or_else(|error| {
-        // UTF-16 contains many zero bytes, JSON none.
-        let wide = bytes.contains(&0).then(|| manifest::text("the body", bytes.to_vec()).ok());
-        let wide = wide
-            .flatten()
-            .and_then(|text| serde_json::from_str(text.trim_start_matches('\u{feff}')).ok());
-        wide.ok_or_else(|| Failure::bad(format!("the body is not valid JSON: {error}")))
-    })
+    parse_json(&text(bytes)?)
+}
+
+fn parse_json(text: &str) -> Result<Value, Failure> {
+    serde_json::from_str(text)
+        .map_err(|error| Failure::bad(format!("the body is not valid JSON: {error}")))
 }
 
 /// YAML, which includes JSON, in the encodings in which editors save it.
@@ -196,15 +205,14 @@ pub(crate) fn yaml(bytes: &[u8]) -> Result<Value, Failure> {
 }
 
 fn lenient_yaml(bytes: &[u8]) -> Result<Sent, Failure> {
+    let text = text(bytes)?;
     // Clients send JSON for an apply, and its own parser takes a fraction of the time.
-    if let Ok(value @ Value::Object(_)) = serde_json::from_slice(bytes)
+    if let Ok(value @ Value::Object(_)) = serde_json::from_str(&text)
         && !has_fraction(&value)
-        && duplicates::find(bytes, &value).is_empty()
+        && duplicates::find(text.as_bytes(), &value).is_empty()
     {
         return Ok(Sent { value, duplicates: Vec::new() });
     }
-    let text = manifest::text("the body", bytes.to_vec())
-        .map_err(|error| Failure::bad(error.to_string()))?;
     let (value, duplicate) = manifest::lenient_value(&text)
         .map_err(|error| Failure::bad(format!("the body is not valid YAML: {error}")))?;
     Ok(Sent { value, duplicates: duplicate.into_iter().collect() })
@@ -251,7 +259,9 @@ mod tests {
         for bytes in [text.as_bytes(), &wide] {
             assert_eq!(json(bytes).unwrap()["greeting"], "grüß dich");
         }
-        assert!(json(b"{\0}").is_err());
+        assert!(json(b"{\0}\0").is_err(), "UTF-16 needs a byte order mark");
+        let refusal = json(b"\"caf\xe9\"").unwrap_err().to_string();
+        assert!(refusal.contains("not UTF-8"), "{refusal}");
     }
 
     #[tokio::test]

@@ -315,8 +315,7 @@ fn reason(code: u16) -> &'static str {
 
 /// Whether the object could not be decoded at all, rather than being invalid.
 fn undecodable(causes: &[FieldError]) -> bool {
-    // The objects of definitions are decoded without types, and then validated against their schema.
-    matches!(causes, [one] if matches!(one.reason, FieldReason::Type | FieldReason::Unknown) && !one.is_of_schema_type())
+    matches!(causes, [one] if matches!(one.reason, FieldReason::Type | FieldReason::Unknown))
 }
 
 /// Plural name and group of a kind: `deployments.apps`.
@@ -374,7 +373,7 @@ fn cause_class(cause: &FieldError) -> (&'static str, &'static str) {
         FieldReason::NotSupported => ("Unsupported value", "FieldValueNotSupported"),
         FieldReason::Forbidden => ("Forbidden", "FieldValueForbidden"),
         FieldReason::NotFound => ("Not found", "FieldValueNotFound"),
-        FieldReason::Type => ("Invalid value", "FieldValueTypeInvalid"),
+        FieldReason::Type | FieldReason::SchemaType => ("Invalid value", "FieldValueTypeInvalid"),
         _ => ("Invalid value", "FieldValueInvalid"),
     }
 }

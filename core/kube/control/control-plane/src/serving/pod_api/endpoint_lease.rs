@@ -165,8 +165,8 @@ fn report(is_failing: &mut bool, verb: &str, outcome: Result<(), Error>) {
     *is_failing = outcome.is_err();
 }
 
-/// Removes an EndpointSlice without a lease if its server accepts no connections; servers of earlier releases write
-/// such slices. `is_local` ignores the lease, so that a server need not wait for that of its own earlier run.
+/// Removes an EndpointSlice without a lease if its server accepts no connections; an old store may
+/// still have such slices. `is_local` ignores the lease, so that a server need not wait for that of its own earlier run.
 ///
 /// Returns whether the slice needs no further checks.
 pub(super) async fn remove_if_dead(

@@ -9,7 +9,7 @@ fn service_account(name: &str, mut fields: Value) -> Object {
 }
 
 async fn world() -> World {
-    World::new().await.with_admission(Arc::new(ServiceAccountAdmission::default()))
+    World::new().await.with_admission(Arc::new(ServiceAccountAdmission))
 }
 
 async fn publish_api(world: &World) {
@@ -77,16 +77,4 @@ async fn own_mounts_stay_and_the_manifest_can_be_applied_again() {
     assert_eq!(pod.pointer("/spec/containers/0/volumeMounts/1"), None);
     assert_eq!(pod.body["spec"]["containers"][1]["volumeMounts"][1]["mountPath"], MOUNT_PATH);
     assert_eq!(world.objects.client_side_apply(manifest).await.unwrap().action, Action::Unchanged);
-}
-
-#[tokio::test]
-async fn the_volume_is_left_to_the_agents_until_all_are_upgraded() {
-    let world = world().await;
-    publish_api(&world).await;
-    let status = json!({ "nodeInfo": { "kubeletVersion": "quorate-0.1.0" } });
-    let node = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "a" }, "status": status });
-    world.create_with_status(object(node)).await;
-    assert!(world.create(pod("during", "web")).await.pointer("/spec/volumes").is_none());
-    world.delete("/Node", None, "a").await;
-    assert!(world.create(pod("after", "web")).await.pointer("/spec/volumes").is_some());
 }

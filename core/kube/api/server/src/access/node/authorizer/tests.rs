@@ -198,33 +198,25 @@ async fn nodes_of_other_machines_are_seen_where_pods_are_reached_across_them() {
         node.body.insert("spec".to_owned(), json!({ "podCIDR": range }));
         objects.update(node).await.unwrap();
         assert_eq!(may(&nodes, "system:node:a", "list nodes").await, reaches, "{range}");
-        let (node, stream) = (NodeUser::Named("a"), Action::path("get", "/quorate/network/nodes"));
+        let (node, stream) = ("a", Action::path("get", "/quorate/network/nodes"));
         let all = FieldSelector::default();
         assert_eq!(nodes.may(node, &stream, &all).await, Ok(true));
-        assert_eq!(nodes.may(NodeUser::Named("gone"), &stream, &all).await, Ok(false));
+        assert_eq!(nodes.may("gone", &stream, &all).await, Ok(false));
         assert_eq!(nodes.may(node, &Action::path("get", TUNNEL_RELAY), &all).await, Ok(reaches));
         assert!(!may(&nodes, "system:node:a", "update nodes b").await);
     }
 }
 
 #[tokio::test]
-async fn the_shared_user_stands_for_nodes_without_a_certificate_and_for_no_others() {
-    let (nodes, objects) = cluster().await;
-    assert!(may(&nodes, "system:node", "get secrets keys").await);
-    assert!(may(&nodes, "system:node", "get nodes b").await);
-    assert!(!may(&nodes, "system:node", "list secrets").await);
-    assert!(!may(&nodes, "system:node", "list pods - spec.nodeName=unknown").await);
+async fn only_a_user_with_the_name_of_a_node_is_a_node() {
+    let (nodes, _) = cluster().await;
     let network = Action::path("get", "/quorate/network");
-    let shared = User::new("system:node").with_group("system:nodes");
-    assert_eq!(nodes.allows_now(&shared, &network), None, "it has the keys of Ingresses");
-    let node = User::new("system:node:a").with_group("system:nodes");
-    let name = super::super::joined::NodeName::read(&objects, "a", Default::default());
-    let (name, serial) = (name.await.unwrap(), crate::pki::Serial::random(None).unwrap());
-    assert_eq!(nodes.allows_now(&node, &network), Some(true));
-    assert!(name.certify(&node, &serial, b"key", i64::MAX).await.unwrap());
-    assert!(!may(&nodes, "system:node", "get secrets keys").await);
-    assert!(!may(&nodes, "system:node", "get nodes a").await);
-    assert!(may(&nodes, "system:node", "get nodes b").await);
+    for (name, expected) in
+        [("system:node:a", true), ("system:node", false), ("system:node:", false)]
+    {
+        let user = User::new(name).with_group("system:nodes");
+        assert_eq!(nodes.allows_now(&user, &network), Some(expected), "{name}");
+    }
     let alice = User::new("alice");
     let get = Action::resource("get", "", "secrets").in_namespace("shop");
     let verdict = nodes.authorize(&alice, &get).await.unwrap();

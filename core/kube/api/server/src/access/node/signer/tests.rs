@@ -1,5 +1,4 @@
 use super::*;
-use crate::access::node::joined::shares_token;
 use crate::access::tests::{create, joined, named_in, new_key, objects};
 use crate::access::{Authenticator, Credentials, NewJoinToken};
 use quorate_auth::certificate::subject;
@@ -53,69 +52,69 @@ impl Fixture {
 
 #[tokio::test]
 async fn a_join_token_gets_a_certificate_for_one_node() {
-    let desk = Fixture::open().await;
-    let (token, key, other) = (desk.token(NewJoinToken::new()).await, new_key(), new_key());
-    let got = desk.ask(&token, "system:node:a", &key).await.unwrap();
+    let fixture = Fixture::open().await;
+    let (token, key, other) = (fixture.token(NewJoinToken::new()).await, new_key(), new_key());
+    let got = fixture.ask(&token, "system:node:a", &key).await.unwrap();
     assert_eq!(got, "system:nodes system:node:a");
     // The response may have been lost.
-    desk.ask(&token, "system:node:a", &key).await.unwrap();
-    let error = desk.ask(&token, "system:node:b", &other).await.unwrap_err();
+    fixture.ask(&token, "system:node:a", &key).await.unwrap();
+    let error = fixture.ask(&token, "system:node:b", &other).await.unwrap_err();
     assert!(error.contains("is for node \"a\""), "{error}");
     for name in ["alice", "system:node:", "system:node:A b", "system:masters"] {
-        assert!(desk.ask(&token, name, &key).await.is_err(), "{name}");
+        assert!(fixture.ask(&token, name, &key).await.is_err(), "{name}");
     }
     let alice = User::new("alice");
-    assert!(desk.ask(&alice, "system:node:c", &key).await.is_err());
-    assert!(desk.ask(&alice.with_group("system:masters"), "system:node:c", &key).await.is_ok());
+    assert!(fixture.ask(&alice, "system:node:c", &key).await.is_err());
+    assert!(fixture.ask(&alice.with_group("system:masters"), "system:node:c", &key).await.is_ok());
 }
 
 #[tokio::test]
 async fn a_name_that_a_node_has_is_given_to_no_other() {
-    let desk = Fixture::open().await;
+    let fixture = Fixture::open().await;
     let (key, other) = (new_key(), new_key());
-    let first = desk.token(NewJoinToken::new()).await;
-    desk.ask(&first, "system:node:a", &key).await.unwrap();
-    create(&desk.objects, joined("a")).await;
-    let second = desk.token(NewJoinToken::new()).await;
-    let error = desk.ask(&second, "system:node:a", &other).await.unwrap_err();
+    let first = fixture.token(NewJoinToken::new()).await;
+    fixture.ask(&first, "system:node:a", &key).await.unwrap();
+    create(&fixture.objects, joined("a")).await;
+    let second = fixture.token(NewJoinToken::new()).await;
+    let error = fixture.ask(&second, "system:node:a", &other).await.unwrap_err();
     assert!(error.contains("has joined already"), "{error}");
     let this = User::new("system:node:a").with_group("system:nodes");
-    desk.ask(&this, "system:node:a", &other).await.unwrap();
-    assert!(desk.ask(&this, "system:node:b", &other).await.is_err());
+    fixture.ask(&this, "system:node:a", &other).await.unwrap();
+    assert!(fixture.ask(&this, "system:node:b", &other).await.is_err());
 
-    create(&desk.objects, named_in("", "Node", "server")).await;
-    let mut server = desk.objects.get(&node_kind(), &ObjectKey::cluster("server")).await.unwrap();
+    create(&fixture.objects, named_in("", "Node", "server")).await;
+    let mut server =
+        fixture.objects.get(&node_kind(), &ObjectKey::cluster("server")).await.unwrap();
     server.body.insert("status".to_owned(), json!({ "nodeInfo": { "kubeletVersion": "v1.34.0" } }));
-    desk.objects.update_status(server).await.unwrap();
-    let error = desk.ask(&second, "system:node:server", &other).await.unwrap_err();
+    fixture.objects.update_status(server).await.unwrap();
+    let error = fixture.ask(&second, "system:node:server", &other).await.unwrap_err();
     assert!(error.contains("runs in the process of a server"), "{error}");
 
-    // A node of an earlier release, with the shared token.
-    create(&desk.objects, joined("old")).await;
-    assert!(desk.ask(&second, "system:node:old", &key).await.is_err());
-    let shared =
-        User::new("system:node").with_group("system:nodes").with_group("system:bootstrappers");
-    desk.ask(&shared, "system:node:old", &key).await.unwrap();
-    assert!(desk.ask(&shared, "system:node:old", &other).await.is_err());
-    let nodes = shares_token(&desk.objects, "old").await;
-    assert!(nodes.unwrap(), "it goes on with the token until it has the answer");
-    desk.clock.advance(Duration::from_secs(601));
-    assert!(!shares_token(&desk.objects, "old").await.unwrap());
+    // A node that release 0.1 has registered has no certificate, only the shared token.
+    create(&fixture.objects, joined("old")).await;
+    assert!(fixture.ask(&second, "system:node:old", &key).await.is_err());
+    let shared = User::new("system:node").with_group("system:bootstrappers");
+    fixture.ask(&shared, "system:node:old", &key).await.unwrap();
+    assert!(fixture.ask(&shared, "system:node:old", &other).await.is_err());
 
-    desk.objects.delete(&node_kind(), &ObjectKey::cluster("a"), Default::default()).await.unwrap();
-    desk.ask(&second, "system:node:a", &key).await.unwrap();
+    fixture
+        .objects
+        .delete(&node_kind(), &ObjectKey::cluster("a"), Default::default())
+        .await
+        .unwrap();
+    fixture.ask(&second, "system:node:a", &key).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_node_that_was_off_for_longer_than_a_year_gets_in_with_a_new_token() {
-    let desk = Fixture::open().await;
+    let fixture = Fixture::open().await;
     let (key, other) = (new_key(), new_key());
-    let first = desk.token(NewJoinToken::new()).await;
-    desk.ask(&first, "system:node:a", &key).await.unwrap();
-    create(&desk.objects, joined("a")).await;
-    let second = desk.token(NewJoinToken::new()).await;
-    assert!(desk.ask(&second, "system:node:a", &other).await.is_err(), "the certificate holds");
-    desk.clock.advance(MAX_LIFETIME + Duration::from_secs(1));
-    let late = desk.token(NewJoinToken::new()).await;
-    desk.ask(&late, "system:node:a", &other).await.unwrap();
+    let first = fixture.token(NewJoinToken::new()).await;
+    fixture.ask(&first, "system:node:a", &key).await.unwrap();
+    create(&fixture.objects, joined("a")).await;
+    let second = fixture.token(NewJoinToken::new()).await;
+    assert!(fixture.ask(&second, "system:node:a", &other).await.is_err(), "the certificate holds");
+    fixture.clock.advance(MAX_LIFETIME + Duration::from_secs(1));
+    let late = fixture.token(NewJoinToken::new()).await;
+    fixture.ask(&late, "system:node:a", &other).await.unwrap();
 }
