@@ -21,10 +21,7 @@ const FORBIDDEN: [&str; 10] = [
 const EXCEPTIONS: [(&str, &str); 4] = [
     ("core/kube/api/api-client/src/trust.rs", "compares a fingerprint, or asks the `Verifier`"),
     ("core/kube/api/server/src/server/tls.rs", "leaves it to the `Verifier` of each request"),
-    (
-        "core/kube/node/agent/src/network/backend/tls/verifier.rs",
-        "compares with what nodes have published",
-    ),
+    ("core/kube/node/agent/src/backend/tls/verifier.rs", "compares with what nodes have published"),
     ("raft-store/transport/src/tls/verify.rs", "asks the `Verifier`, then compares names"),
 ];
 
